@@ -37,13 +37,14 @@ const (
 
 const (
 	fileName = "absent.json" // in the stream's directory
-	maxSpans = 4096          // of unseen messages; older ones merge, which errs towards keeping
+	maxSpans = 4096          // of unseen messages, and of evicted ones; older ones merge
 )
 
 // Record belongs to one replica of a stream. A nil Record is empty.
 type Record struct {
 	store     server.StreamStore
 	config    func() server.StreamConfig
+	expiry    *seam.Expiry
 	isolation *sync.RWMutex
 	path      string // "" for a stream in memory
 	repeats   atomic.Bool
@@ -51,9 +52,10 @@ type Record struct {
 	saving sync.Mutex
 	saved  gaps
 
-	mu     sync.Mutex
-	gaps   gaps
-	stored uint64 // the store has skipped the sequences after this one
+	mu      sync.Mutex
+	gaps    gaps
+	evicted evictions
+	stored  uint64 // the store has skipped the sequences after this one
 }
 
 // gaps is the content of the file. It may only gain fields.
@@ -69,11 +71,11 @@ func (g gaps) empty() bool { return len(g.Lost)+len(g.Unseen) == 0 }
 // Follow records the changes of a replica from now on. dir is "" for a stream in memory. Unless the server has just
 // opened the stream from its files, what it lacks so far counts as unseen.
 func Follow(m seam.Machine, dir string, opened bool) *Record {
-	r := &Record{store: m.Store(), config: m.Config, isolation: m.Isolation()}
+	r := &Record{store: m.Store(), config: m.Config, expiry: m.Expiry(), isolation: m.Isolation()}
 	if dir != "" {
 		r.path = filepath.Join(dir, fileName)
 	}
-	r.stored = r.state().LastSeq
+	r.stored, r.evicted.limits = r.state().LastSeq, limitsOf(m.Config())
 	if !opened || r.load() != nil {
 		r.addUnseen(r.absent())
 	}
@@ -137,10 +139,14 @@ func (r *Record) Settle(gone seqset.Set) error {
 	}
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	last := r.state().LastSeq
+	last, uneven := r.state().LastSeq, evictsUnevenly(r.config())
 	r.mu.Lock()
 	r.skipTo(min(last, gone[len(gone)-1].Last))
 	r.gaps = r.gaps.without(gone)
+	r.evicted.forget(gone)
+	if uneven { // a replica that applies the log again may keep one of them
+		r.evicted.settled = seqset.Union(r.evicted.settled, gone)
+	}
 	r.mu.Unlock()
 	if r.saved.empty() {
 		return nil

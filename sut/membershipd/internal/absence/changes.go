@@ -23,8 +23,10 @@ func (r *Record) changed(msgs int64, seq uint64, subject string) {
 		r.stored = max(r.stored, seq)
 	case r.repeats.Load():
 	case seq > 0:
+		r.noteEviction(seq)
 		r.removedOne(seq, subject)
 	default:
+		r.noteEviction(0)
 		r.removedSeveral(msgs < 0)
 	}
 }
@@ -33,7 +35,7 @@ func (r *Record) removedOne(seq uint64, subject string) {
 	explained := r.applies()
 	if !explained {
 		cfg := r.config()
-		explained = cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0 || TrimsFront(cfg) && seq < r.state().FirstSeq ||
+		explained = ExpiresUnlogged(cfg) || TrimsFront(cfg) && seq < r.state().FirstSeq ||
 			cfg.MaxMsgsPer > 0 && r.superseded(seq, subject)
 	}
 	r.mu.Lock()
@@ -66,7 +68,9 @@ func (r *Record) removedSeveral(some bool) {
 	defer r.mu.Unlock()
 	switch {
 	case r.state().LastSeq < r.stored:
-		r.stored, r.gaps = state.LastSeq, r.gaps.without(seqset.Range(state.LastSeq+1, seqset.Endless))
+		cut := seqset.Range(state.LastSeq+1, seqset.Endless)
+		r.stored, r.gaps = state.LastSeq, r.gaps.without(cut)
+		r.evicted.forget(cut)
 	case applies: // a purge may cover what is lost
 		r.addUnseen(r.gaps.Lost)
 		r.gaps.Lost = nil
@@ -96,12 +100,15 @@ func (r *Record) skipTo(seq uint64) {
 	}
 }
 
-func (r *Record) addUnseen(more seqset.Set) {
+func (r *Record) addUnseen(more seqset.Set) { insert(&r.gaps.Unseen, more) }
+
+// insert keeps a set within maxSpans.
+func insert(s *seqset.Set, more seqset.Set) {
 	for _, x := range more {
-		r.gaps.Unseen.Insert(x)
-		if all := r.gaps.Unseen; len(all) > maxSpans {
+		s.Insert(x)
+		if all := *s; len(all) > maxSpans {
 			all[maxSpans/2].First = all[0].First
-			r.gaps.Unseen = all[maxSpans/2:]
+			*s = all[maxSpans/2:]
 		}
 	}
 }

@@ -41,11 +41,14 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 	switch q.Verb {
 	case survey:
 		a, err = r.survey()
+		a.Evicts = c.evictionsOf(r, nil).Evicts
 		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
 		behind := slices.ContainsFunc(c.logs(r), q.After.isAhead)
 		a, err = c.read(r, q)
 		a.AcksBehind = behind
+	case evictions:
+		a = c.evictionsOf(r, q.Spans)
 	case lend:
 		a, err = r.lend(q.Spans)
 	case suspect:

@@ -107,7 +107,7 @@ func (c *Comparer) compare(ctx context.Context, r *replica, at seqset.Set, whole
 	if err != nil {
 		return nil, err
 	}
-	all, uneven, err := o.sequences()
+	all, uneven, err := o.sequences(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -185,7 +185,7 @@ func (c *Comparer) dropLeftovers(r *replica, o *round) error {
 	if _, err := c.keep(r, o.skipped); err != nil {
 		return err
 	}
-	for seq := range o.leftovers.All {
+	for seq := range seqset.Union(o.leftovers, o.outlived).All {
 		_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
 	}
 	return nil

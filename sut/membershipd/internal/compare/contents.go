@@ -107,7 +107,7 @@ func (c *Comparer) turn(ctx context.Context, r *replica, k *cursor) (wait time.D
 		return maxRetry, err
 	}
 	o.gently = true
-	at, _, err := o.sequences()
+	at, _, err := o.sequences(ctx)
 	if err != nil {
 		return maxRetry, err
 	}

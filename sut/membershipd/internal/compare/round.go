@@ -35,6 +35,8 @@ type round struct {
 	end       uint64       // that all must reach; 0 once that is known
 	leftovers seqset.Set   // messages of this replica that await a removal which will not come
 	skipped   seqset.Set   // those of them that another replica has lost: a consumer may have passed over them
+	evicted   seqset.Set   // by the stream's limits, on some replicas
+	outlived  seqset.Set   // those of them that this replica has, and a majority has evicted
 	settled   seqset.Set   // what all replicas have reached, and lack
 	partial   bool         // some replica has not applied all acks
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
@@ -97,22 +99,28 @@ func (o *round) askAll(ctx context.Context, q request) ([]answer, []error) {
 	return answers, errs
 }
 
-// sequences returns those that any replica has, and a sample of those that each one lacks.
-func (o *round) sequences() (all, uneven seqset.Set, err error) {
-	var sets []seqset.Set
+// sequences returns those that any replica has, and a sample of those that each one lacks. Evicted messages
+// do not crowd others out of it.
+func (o *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
+	sets, lacking := make([]seqset.Set, o.voters), make([]seqset.Set, o.voters)
 	for i, a := range o.surveys {
 		if i > 0 && a.State != nil && bytes.Equal(a.State, o.surveys[0].State) {
+			sets[i] = sets[0]
 			continue
 		}
-		set, err := a.sequences()
-		if err != nil {
+		if sets[i], err = a.sequences(); err != nil {
 			return nil, nil, err
 		}
-		sets = append(sets, set)
+		all = seqset.Union(all, sets[i])
 	}
-	all = seqset.Union(sets...)
-	for _, set := range sets {
-		uneven = seqset.Union(uneven, all.Without(set).Sample())
+	for i, set := range sets {
+		lacking[i] = all.Without(set)
+	}
+	if err := o.excuse(ctx, lacking); err != nil {
+		return nil, nil, err
+	}
+	for _, set := range lacking {
+		uneven = seqset.Union(uneven, set.Sample(), set.Without(o.evicted).Sample())
 	}
 	if o.voters == o.size && o.r.stream == nil {
 		shortest := slices.MinFunc(o.surveys, func(a, b answer) int { return cmp.Compare(a.End, b.End) })
@@ -132,13 +140,22 @@ func (o *round) examine(ctx context.Context, at seqset.Set) (err error) {
 // page compares the first sequences, and removes them from the set.
 func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error) {
 	var again seqset.Set
-	first := map[uint64][]uint64{}
+	first, lacking := map[uint64][]uint64{}, make([]seqset.Set, o.voters)
 	cost, err = o.read(ctx, at, false, func(seq uint64, sums []uint64, _ testimonies) {
-		if slices.Min(sums) != slices.Max(sums) {
-			again.Add(seq, seq)
-			first[seq] = slices.Clone(sums)
+		if slices.Min(sums) == slices.Max(sums) {
+			return
+		}
+		again.Add(seq, seq)
+		first[seq] = slices.Clone(sums)
+		for i, sum := range sums {
+			if sum == absent {
+				lacking[i].Add(seq, seq)
+			}
 		}
 	})
+	if err == nil {
+		err = o.excuse(ctx, lacking) // what was evicted since the survey
+	}
 	testify := o.r.stream == nil && !o.r.expendable()
 	for err == nil && len(again) > 0 {
 		_, err = o.read(ctx, &again, testify, func(seq uint64, sums []uint64, said testimonies) {
@@ -153,9 +170,11 @@ func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error
 // count takes a difference that two reads have shown.
 func (o *round) count(seq uint64, sums []uint64, said testimonies) {
 	lost := said.give(absence.Lost)
+	live := !slices.Contains(sums, moot) && !slices.Contains(sums, acked)
 	switch {
 	case o.partial && !lost: // an ack may explain it
-	case !slices.Contains(sums, moot) && !slices.Contains(sums, acked):
+	case live && o.evicted.Has(seq):
+	case live:
 		o.vote(seq, sums, said)
 	case !o.mayGo(sums):
 	case o.awaitsRemoval(sums[o.own]):

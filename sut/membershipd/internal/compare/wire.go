@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
@@ -33,6 +34,8 @@ const (
 	lend     verb = "lend"     // the same, for a merge
 	bound    verb = "bound"    // to the leader: how far can this log match yours?
 	choose   verb = "choose"   // an operator has chosen a replica
+
+	evictions verb = "evictions" // which of these sequences have the limits removed?
 )
 
 // Nodes of different releases exchange requests and answers: only add fields.
@@ -68,6 +71,9 @@ type answer struct {
 	Differs     bool            `json:"differs,omitempty"`
 	Doubts      bool            `json:"doubts,omitempty"` // it waits for an operator
 	Forked      bool            `json:"forked,omitempty"`
+
+	Evicts    bool              `json:"evicts,omitempty"` // it is worth asking for evictions
+	Evictions absence.Evictions `json:"evictions,omitzero"`
 }
 
 const sumSize = 8

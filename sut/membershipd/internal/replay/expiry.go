@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -32,16 +33,11 @@ type expiry struct {
 
 func byTime(a, b expiry) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) }
 
-// expiresUnlogged reports whether messages expire out of order, and without an entry. Markers are entries.
-func expiresUnlogged(cfg server.StreamConfig) bool {
-	return cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0
-}
-
 func (e *expirer) on() bool { return e.set.On(workaround.ReplayExpiry) }
 
 // resume takes over the overdue messages of a store, whose timer may fire only after the replay.
 func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, reached uint64) error {
-	if !e.on() || !expiresUnlogged(m.Config()) {
+	if !e.on() || !absence.ExpiresUnlogged(m.Config()) {
 		return nil
 	}
 	e.reached = reached
@@ -59,7 +55,7 @@ func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, 
 // begin takes over from a timer that is held, just before the stream applies its log.
 func (e *expirer) begin(m seam.Machine, files *seam.Appender) error {
 	node := m.Group()
-	if !e.on() || node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
+	if !e.on() || node == nil || !absence.ExpiresUnlogged(m.Config()) || !evicts(m.Config()) {
 		return nil
 	}
 	e.collect(files)
@@ -86,7 +82,7 @@ func (e *expirer) stored(m seam.Machine, store server.StreamStore, seq uint64) e
 		e.set.Count(workaround.ReplayExpiry)
 		seam.ExpireSoon(store) // the server would count from now
 	}
-	if !expiresUnlogged(cfg) {
+	if !absence.ExpiresUnlogged(cfg) {
 		e.overdue = nil
 		return nil
 	}

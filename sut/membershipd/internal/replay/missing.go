@@ -73,6 +73,7 @@ func (f *followed) noteMissing(t *tail, cfg server.StreamConfig, marked uint64, 
 		return err
 	}
 	f.absences.Add(lost, unseen)
+	f.absences.Opened(cfg)
 	if len(lost) > 0 {
 		log.Warn("the store lacks messages that its Raft log shows: the other replicas will be asked",
 			"from", lost[0].First, "to", lost[len(lost)-1].Last)

@@ -87,6 +87,13 @@ func (e *Expiry) Hold() {
 	*e.held = true
 }
 
+// Held reports whether it is stopped.
+func (e *Expiry) Held() bool {
+	e.lock.RLock()
+	defer e.lock.RUnlock()
+	return *e.held
+}
+
 // Resume undoes Hold. A store in files has removed its overdue messages when it returns.
 func (e *Expiry) Resume() {
 	e.store.Ready()

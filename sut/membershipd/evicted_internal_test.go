@@ -1,0 +1,122 @@
+//go:build long
+
+package membershipd
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+)
+
+// TestUnevenEvictionIsNoDamage has replicas whose timers are late, so that a limit takes one more message from them.
+func TestUnevenEvictionIsNoDamage(t *testing.T) {
+	c := startedCluster(t, nil)
+	bySubject := func(name string) jetstream.StreamConfig {
+		return jetstream.StreamConfig{Name: name, AllowMsgTTL: true, MaxMsgs: 100, MaxMsgsPerSubject: 5}
+	}
+	one := newComparedStream(t, c, bySubject("one"))
+	held := newComparedStream(t, c, bySubject("held"))
+	most := newComparedStream(t, c, jetstream.StreamConfig{Name: "most", AllowMsgTTL: true, MaxMsgs: 12,
+		Storage: jetstream.MemoryStorage})
+	without := seqset.Union(seqset.Range(2, 11), seqset.Range(13, 13))
+	with := seqset.Union(without, seqset.Range(1, 1))
+
+	most.evictFirstOn(most.delayExpiry, 0, 1)
+	one.evictFirstOn(one.delayExpiry, 0)
+	held.evictFirstOn(held.holdExpiry, 0)
+
+	// The third replica follows a majority.
+	most.awaitHeld(without, 0, 1, 2)
+	most.wantNoAlarm(0, 1, 2)
+
+	// What the daemon's own hold has cost comes back.
+	held.awaitHeld(with, 0, 1, 2)
+
+	// A single replica takes the message from no other. A loss beside it is healed.
+	one.lead(2, "")
+	one.remove(2, healingNode)
+	one.checkSoon()
+	untilTrue(t, "the loss is healed", one.healed)
+	one.awaitHeld(with, 2)
+	one.wantNoAlarm(0, 2)
+
+	c.stop(0)
+	c.start(0)
+	c.ready(0, 1, 2)
+	one.wantNoAlarm(0, 2)
+	one.awaitHeld(without, 0)
+}
+
+// evictFirstOn writes while the late nodes still have message 12, which has expired on the others.
+func (s *comparedStream) evictFirstOn(stopExpiry func(node int) (resume func()), late ...int) {
+	s.put(11, ".1", time.Hour) // now each store has a timer
+	s.awaitHeld(seqset.Range(1, 11), 0, 1, 2)
+	defer s.checkSoon()
+	for _, node := range late {
+		s.absences(node)
+		defer stopExpiry(node)()
+	}
+	s.put(12, ".0", time.Second)
+	s.awaitHolders(12, len(late))
+	s.put(13, ".0", 0)
+	s.awaitHolders(13, 3)
+}
+
+func (s *comparedStream) put(seq uint64, suffix string, ttl time.Duration) {
+	servertest.Ask(s, "a publish is acknowledged", func(ctx context.Context) bool {
+		_, err := s.js.Publish(ctx, s.cfg.Name+suffix, nil, jetstream.WithMsgID(fmt.Sprint(seq)), jetstream.WithMsgTTL(ttl))
+		return err == nil
+	})
+}
+
+// awaitHolders waits until all replicas have reached a message, and so many have it.
+func (s *comparedStream) awaitHolders(seq uint64, want int) {
+	untilTrue(s, fmt.Sprint(want, " replicas have message ", seq), func() bool {
+		holders := 0
+		for node := range s.c.nodes {
+			if s.member(node, "").Store().State().LastSeq < seq {
+				return false
+			}
+			if s.held(node).Has(seq) {
+				holders++
+			}
+		}
+		return holders == want
+	})
+}
+
+func (s *comparedStream) delayExpiry(node int) (resume func()) {
+	var delay sync.WaitGroup
+	var waits atomic.Bool
+	delay.Add(1)
+	timer := s.member(node, "").Machine().Expiry()
+	untilTrue(s, "the timer waits", func() bool {
+		timer.Before(func() { waits.Store(true); delay.Wait() })
+		return waits.Load()
+	})
+	return delay.Done
+}
+
+func (s *comparedStream) holdExpiry(node int) (resume func()) {
+	expiry := s.member(node, "").Machine().Expiry()
+	expiry.Hold()
+	return expiry.Resume
+}
+
+func (s *comparedStream) wantNoAlarm(nodes ...int) {
+	s.Helper()
+	for _, node := range nodes {
+		now := s.status(node)
+		if alarm := s.in(now.Differ) + s.in(now.Healed) + s.in(now.Kept); alarm != "" {
+			s.Fatalf("n%d: %s", node+1, alarm)
+		}
+	}
+}

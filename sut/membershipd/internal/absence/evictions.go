@@ -1,0 +1,132 @@
+package absence
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+)
+
+// Evictions is a replica's word on what the stream's limits have removed. It holds only for sequences that the
+// replica lacks. Nodes of different releases exchange it: only add fields.
+type Evictions struct {
+	// The replica has evicted these for a new message, or has seen that all replicas lacked them.
+	Known seqset.Set `json:"known,omitempty"`
+	// It had removed these before its start, or has heard that another replica evicted them.
+	Presumed seqset.Set `json:"presumed,omitempty"`
+}
+
+// evictions is the part of a Record behind Evictions. It stays empty while the stream evicts evenly.
+type evictions struct {
+	recent, settled, presumed seqset.Set
+
+	limits limits // see NoteLimits
+}
+
+type limits struct {
+	msgs, bytes, perSubject int64
+}
+
+func limitsOf(cfg server.StreamConfig) limits {
+	l := limits{perSubject: cfg.MaxMsgsPer}
+	if cfg.Discard == server.DiscardOld {
+		l.msgs, l.bytes = cfg.MaxMsgs, cfg.MaxBytes
+	}
+	return l
+}
+
+// ExpiresUnlogged reports whether messages expire out of order, and without an entry. Markers are entries.
+func ExpiresUnlogged(cfg server.StreamConfig) bool {
+	return cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0
+}
+
+// evictsUnevenly reports whether sound replicas can evict different messages. Each removes some messages at a moment
+// of its own, so a write finds one replica at a limit while another has room.
+func evictsUnevenly(cfg server.StreamConfig) bool {
+	l := limitsOf(cfg)
+	counts := l.msgs > 0 || l.bytes > 0 || l.perSubject > 1 // a subject's only message goes in any case
+	return counts && (ExpiresUnlogged(cfg) || cfg.Retention != server.LimitsPolicy)
+}
+
+// Opened takes the stream's settings at a start, after Add. A store's files do not tell an eviction from another
+// removal.
+func (r *Record) Opened(cfg server.StreamConfig) {
+	var gone seqset.Set
+	if evictsUnevenly(cfg) {
+		gone = r.absent()
+	}
+	if cfg.MaxMsgsPer <= 1 {
+		gone = gone.Within(seqset.Range(1, r.state().FirstSeq))
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.evicted = evictions{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
+}
+
+// noteEviction takes each removal; seq is 0 for several. It leaves out what a replica evicts while its expiry is held:
+// that replica may be full of overdue messages, or may have missed an edit.
+func (r *Record) noteEviction(seq uint64) {
+	if !r.applies() || !evictsUnevenly(r.config()) || r.expiry.Held() {
+		return
+	}
+	state := r.state()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case state.LastSeq <= r.stored: // the store reports a new message after those that it evicts
+	case seq > 0:
+		insert(&r.evicted.recent, seqset.Range(seq, seq))
+	default: // whole blocks
+		insert(&r.evicted.recent, seqset.Range(1, max(state.FirstSeq, 1)-1))
+	}
+}
+
+// Evicts reports whether Evictions can have anything to tell.
+func (r *Record) Evicts() bool {
+	if r == nil {
+		return false
+	}
+	uneven := evictsUnevenly(r.config())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return uneven || len(r.evicted.recent)+len(r.evicted.presumed) > 0
+}
+
+// Evictions speaks of these sequences.
+func (r *Record) Evictions(at seqset.Set) Evictions {
+	if r == nil {
+		return Evictions{}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	recent := at.Within(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen) // spans may have merged
+	return Evictions{Known: seqset.Union(recent, at.Within(r.evicted.settled)), Presumed: at.Within(r.evicted.presumed)}
+}
+
+// NoteLimits forgets the evictions of a replica that was away, if it has got other limits since the last call.
+// It may have applied the former ones for too long.
+func (r *Record) NoteLimits(away bool) {
+	if r == nil {
+		return
+	}
+	now := limitsOf(r.config())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if away && now != r.evicted.limits {
+		r.evicted = evictions{}
+	}
+	r.evicted.limits = now
+}
+
+// Presume takes sequences that this replica lacks, and that a replica has evicted. That one may be down next time.
+func (r *Record) Presume(evicted seqset.Set) {
+	if r == nil || len(evicted) == 0 {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.evicted.presumed = seqset.Union(r.evicted.presumed, evicted)
+}
+
+func (e *evictions) forget(s seqset.Set) {
+	e.recent, e.settled, e.presumed = e.recent.Without(s), e.settled.Without(s), e.presumed.Without(s)
+}
