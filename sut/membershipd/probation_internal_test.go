@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
@@ -87,9 +88,12 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	// A stream without limits goes on probation too: the others may give it a limit meanwhile.
 	unlimited := newComparedStream(t, c, jetstream.StreamConfig{Name: "unlimited"})
 	unlimited.awaitEqual()
+	news := newComparedStream(t, c, jetstream.StreamConfig{Name: "news", Retention: jetstream.InterestPolicy})
+	news.lead(0, "")
 	c.stop(0)
 	c.stop(1)
 	untilTrue(t, "n3 would lead no consumer", unlimited.member(2, "c").Node.IsObserver)
+	news.keepsForUnknownConsumers(2)
 	aged.connect(2)
 	servertest.Ask(t, "n3 neither reads nor campaigns", func(ctx context.Context) bool {
 		return !aged.answersDirect(ctx) && aged.member(2, "c").Node.IsObserver()
@@ -119,6 +123,20 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	aged.cfg.MaxAge = time.Second
 	aged.checkSoon()
 	aged.awaitHeld(nil, 0, 1)
+}
+
+// keepsForUnknownConsumers has a node that is out of touch learn that the consumers it knows are done.
+func (s *comparedStream) keepsForUnknownConsumers(node int) {
+	replica := s.member(node, "")
+	untilTrue(s, "the replica is on probation", s.member(node, "c").Node.IsObserver)
+	for consumer := range replica.Store().Consumers() {
+		done := server.SequencePair{Consumer: 10, Stream: 10}
+		s.must(consumer.ForceUpdate(&server.ConsumerState{Delivered: done, AckFloor: done}))
+	}
+	s.must(replica.Machine().AddStandIn(nil).Delete()) // like the deletion of any consumer
+	if held := s.held(node); held.Len() != 10 {
+		s.Errorf("the replica keeps only %v, although another consumer may exist by now", held)
+	}
 }
 
 // TestALossDoesNotSpread has the only complete replica catch up from a snapshot of the others.

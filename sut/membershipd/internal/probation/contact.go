@@ -18,12 +18,15 @@ type contact struct {
 	mu     sync.Mutex
 	looked time.Time
 	heard  time.Time // the meta leader
+
+	standIns standIns
 }
 
 // watchContact puts replicas on probation again, until ctx ends.
 func (w *Watch) watchContact(ctx context.Context) {
 	timers := map[seam.Machine]*seam.Expiry{}
 	for n := 0; tick.Wait(ctx, idlePause); n++ {
+		w.endStandIns()
 		w.checkContact()
 		if n%2 == 0 {
 			timers = w.precedeTimers(ctx, timers)
@@ -66,6 +69,9 @@ func (w *Watch) checkContact() {
 		return
 	}
 	for m := range w.exposed {
+		if w.returned.Load() { // else the stream waits for the settings, and its consumers may not run yet
+			w.contact.standIns.add(m, frozen)
+		}
 		if frozen || !w.follows(m.Group()) {
 			w.lostTouch(m)
 		}

@@ -72,6 +72,7 @@ type Watch struct {
 // New starts nothing.
 func New(cfg Config) *Watch {
 	w := &Watch{Config: cfg, wake: make(chan struct{}, 1), held: map[seam.Machine]*replica{}}
+	w.contact.standIns.of = map[seam.Machine]seam.StandIn{}
 	w.returned.Store(cfg.Alone)
 	return w
 }

@@ -79,7 +79,7 @@ func (w *Watch) holdGets(ctx context.Context) error {
 	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
 		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		r := w.find(m)
-		if r == nil || !r.muted.Load() || !r.leads() {
+		if r == nil || !r.muted.Load() || !leads(m) {
 			c.Proceed()
 			return
 		}
@@ -94,7 +94,7 @@ func (w *Watch) holdGets(ctx context.Context) error {
 	})
 }
 
-func (r *replica) leads() bool {
-	node := r.machine.Group()
+func leads(m seam.Machine) bool {
+	node := m.Group()
 	return node != nil && node.State() == server.Leader
 }

@@ -59,15 +59,26 @@ func (l Ledgers) SortByAckFloor() {
 // filters match. Clients do not see it.
 type StandIn struct{ consumer *consumer }
 
+// standInSubject gets no messages.
+const standInSubject = "$JS.STANDIN"
+
 // AddStandIn begins at the stream's first message.
 //
 // The limits of the stream, the account and the server can refuse a new consumer, or let it expire. So the server
 // does not create this one: it is only an entry in the stream's list, without a goroutine, timer or subscription.
-func (m Machine) AddStandIn(filters []string) StandIn {
+func (m Machine) AddStandIn(filters []string) StandIn { return m.addStandIn(newConsumer(), filters) }
+
+// AddPassiveStandIn keeps all that the replica stores, but does not make it store a message.
+func (m Machine) AddPassiveStandIn() StandIn {
 	c := newConsumer()
+	*consumerSignals.of(c) = []string{standInSubject}
+	return m.addStandIn(c, nil)
+}
+
+func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
 	*consumerName.of(c), *consumerStreamName.of(c) = nuid.Next(), m.Config().Name
 	*consumerConfig.of(c) = server.ConsumerConfig{Direct: true, AckPolicy: server.AckNone, FilterSubjects: filters,
-		DeliverSubject: "$JS.STANDIN"} // a pull consumer would need a queue of requests
+		DeliverSubject: standInSubject} // a pull consumer would need a queue of requests
 	*consumerDirect.of(c), *consumerNextSeq.of(c), *consumerNextDelivery.of(c) = true, 1, 1
 	consumerLeader.of(c).Store(true) // the server would look for a follower's ack floor in its store
 	for _, subject := range filters {
