@@ -6,10 +6,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// Evictions is a replica's word on what the stream's limits have removed. It holds only for sequences that the
-// replica lacks. Nodes of different releases exchange it: only add fields.
+// Evictions is a replica's word on what the stream's limits have removed. Nodes of different releases exchange it:
+// only add fields.
 type Evictions struct {
-	// The replica has evicted these for a new message, or has seen that all replicas lacked them.
+	// The replica has evicted these for a new message, or has seen that all replicas lacked them. Spans merge, so
+	// this holds only for sequences that it lacks.
 	Known seqset.Set `json:"known,omitempty"`
 	// It had removed these before its start, or has heard that another replica evicted them.
 	Presumed seqset.Set `json:"presumed,omitempty"`
@@ -117,7 +118,7 @@ func (r *Record) NoteLimits(away bool) {
 	r.evicted.limits = now
 }
 
-// Presume takes sequences that this replica lacks, and that a replica has evicted. That one may be down next time.
+// Presume takes what any replica has evicted. That one may be down next time, or may have forgotten.
 func (r *Record) Presume(evicted seqset.Set) {
 	if r == nil || len(evicted) == 0 {
 		return

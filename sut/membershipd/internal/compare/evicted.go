@@ -26,8 +26,7 @@ func (o *round) excuse(ctx context.Context, lacking []seqset.Set) error {
 		byAny, byMost := o.weigh(said, lacking)
 		o.evicted = seqset.Union(o.evicted, byAny)
 		o.outlived = seqset.Union(o.outlived, byMost.Without(lacking[o.own]))
-		reached := seqset.Range(1, o.surveys[o.own].End)
-		o.c.Absences(o.r.Machine()).Presume(byAny.Within(lacking[o.own]).Within(reached))
+		o.c.Absences(o.r.Machine()).Presume(byAny)
 	}
 	return nil
 }
@@ -37,7 +36,7 @@ func (t *tally) weigh(said []absence.Evictions, lacking []seqset.Set) (byAny, by
 	moreThan := make([]seqset.Set, t.size/2+1) // so many replicas know
 	for i, e := range said {
 		known := e.Known.Within(lacking[i])
-		byAny = seqset.Union(byAny, known, e.Presumed.Within(lacking[i]))
+		byAny = seqset.Union(byAny, known, e.Presumed)
 		for n := t.size / 2; n > 0; n-- {
 			moreThan[n] = seqset.Union(moreThan[n], moreThan[n-1].Within(known))
 		}

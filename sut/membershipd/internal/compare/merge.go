@@ -49,7 +49,8 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 		r.Node.DrainAndReplaySnapshot() // the server gets the rest from the leader
 		return err
 	}
-	c.Absences(r.Machine()).Presume(o.evicted.Without(seqset.Held(state)))     // the refill has emptied the record
+	c.Absences(r.Machine()).Presume(o.evicted) // the refill has emptied the record
+
 	if _, err := c.snapshotAtRest(context.WithoutCancel(ctx), r); err != nil { // the earlier one lists them as deleted
 		return err
 	}
