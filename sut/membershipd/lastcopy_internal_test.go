@@ -39,6 +39,7 @@ func TestNoLastCopyGoes(t *testing.T) {
 		{Name: "memory", Storage: jetstream.MemoryStorage},
 		{Name: "files", MaxBytes: smallBlocks, MaxAge: time.Hour},
 		{Name: "bucket", MaxBytes: smallBlocks, MaxMsgsPerSubject: 20},
+		{Name: "uneven", MaxBytes: smallBlocks, MaxMsgsPerSubject: 20, MaxMsgs: 100, AllowMsgTTL: true},
 	} {
 		all = append(all, newComparedStream(t, c, cfg))
 	}
