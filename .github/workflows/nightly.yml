@@ -33,6 +33,8 @@ jobs:
         run: go test -tags long -timeout 40m ./scenarios/regress -older
       - if: always() && matrix.shard == 2
         run: go test -tags long -timeout 40m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
+      - if: always() && matrix.shard == 3
+        run: go test -tags long -timeout 40m ./sut/membershipd -run NoHealingWithoutAFault -all-pairs
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "shard-${{ matrix.shard }}", path: proofs-nightly/shards, overwrite: true, retention-days: 30 }
