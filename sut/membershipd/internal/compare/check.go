@@ -74,11 +74,16 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 	}
 	at := o.outvoted(o.own)
 	if len(at) > 0 && known == nil {
+		end := o.surveys[o.own].End
 		await.Sleep(ctx, confirmAfter)
 		if o, err = c.compare(ctx, r, at.Sample(), false); err != nil {
 			return nil, err
 		}
 		at = at.Within(o.outvoted(o.own))
+		// At each roll-up a consumer's leader stores its deliveries ahead of its log. Another end confirms nothing.
+		if r.stream != nil && o.surveys[o.own].End != end {
+			at = messages(at)
+		}
 	}
 	if len(at) == 0 {
 		o.tell(ctx)
