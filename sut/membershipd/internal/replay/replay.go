@@ -127,7 +127,8 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 // Applies must be called before a replica whose expiry is held begins to apply its log.
 func (k *Keeper) Applies(m seam.Machine) {
 	k.ConfineLoss(m)
-	if f := k.find(m); f != nil && f.files != nil {
+	f, _ := k.follow(m, false) // a replica in memory is new after a start; the sweep reports an error
+	if f != nil && f.files != nil {
 		if err := f.late.begin(m, f.files.end); err != nil {
 			k.Log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
 		}
