@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -19,8 +20,8 @@ var tighter = map[string]string{
 	"JetStreamMaxStore":      "likewise",
 	"LameDuckDuration":       "JetStream has stopped by then, so clients are better off on another node",
 	"LameDuckGracePeriod":    "likewise",
-	"Cluster.PingInterval":   "failover",
-	"Cluster.MaxPingsOut":    "failover",
+	"Cluster.PingInterval":   "queue groups and direct gets must avoid a node that is lost",
+	"Cluster.MaxPingsOut":    "likewise",
 	"ConnectErrorReports":    "it only concerns the log",
 	"Role.Connections":       "one user that leaks must not take all connections of a node",
 	"Role.Subscriptions":     "every node holds the subscriptions that one client leaks",
@@ -48,6 +49,9 @@ func TestNoDefaultIsTighterThanOnPlainNATS(t *testing.T) {
 		if _, err := server.NewServer(options); err != nil { // it fills in the defaults, and opens no port
 			t.Fatal(err)
 		}
+	}
+	if silence := o.Cluster.PingInterval * time.Duration(o.Cluster.MaxPingsOut); silence <= 5*time.Second {
+		t.Errorf("a route closes after %s, while stock clients still wait for answers on it", silence)
 	}
 	plain := defaults{Options: p, Role: access.Limits{Pending: p.MaxPending, Payload: int(p.MaxPayload)}}
 	for _, role := range access.Builtins() {
