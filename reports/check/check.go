@@ -36,7 +36,7 @@ func checkers() []Checker {
 		DeliveryGap{}, Trimmed{},
 		KVLinearizable{}, KVDurable{}, CASSerialized{}, StaleReads{}, KeyRemoval{},
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
-		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
+		Disruption{}, NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
 		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
 		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{}, Application{},
 	}
