@@ -126,3 +126,6 @@ func each[T any](xs []T, name string, line func(string, any)) {
 		line(name, &xs[i])
 	}
 }
+
+// HeadlineTimes is the line of times at the top of a report.
+func HeadlineTimes(p Proof) string { return highlightsOf(p).Times() }

@@ -92,12 +92,12 @@ func (p Proof) gravestFigure() string {
 type family []Proof
 
 // values returns a figure of all claims with this checker that the build satisfied with this verdict.
-func (f family) values(v check.Verdict, c check.Checker, figure string) (all []float64) {
+func (f family) values(v check.Verdict, c check.Checker, figure string) (all []scoped) {
 	for _, p := range f {
 		for _, r := range p.Claims {
 			x, ok := r.Result.Figure(figure)
 			if ok && p.Evidence.Variant == "" && r.Satisfied && r.Result.Verdict == v && r.Claim.Spec.Checker == c.Name() {
-				all = append(all, x)
+				all = append(all, scopedBy(r.Claim, x))
 			}
 		}
 	}
@@ -110,20 +110,20 @@ func (f family) longest(format string, c check.Checker, figure string) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return fmt.Sprintf(format, text.Number(slices.Max(all)))
+	return fmt.Sprintf(format, text.Number(largest(all...).Value))
 }
 
 func (f family) total(format string, c check.Checker, figure string) string {
 	return sumText(format, f.values(check.Pass, c, figure))
 }
 
-func sumText(format string, values []float64) string {
+func sumText(format string, values []scoped) string {
 	if len(values) == 0 {
 		return ""
 	}
 	sum := 0
 	for _, x := range values {
-		sum += int(x)
+		sum += int(x.Value)
 	}
 	return fmt.Sprintf(format, text.Thousands(sum))
 }
@@ -136,6 +136,14 @@ func (f family) lost(format string) string {
 	return fmt.Sprintf(format, text.Thousands(h.Lost), text.Thousands(h.Acked))
 }
 
+// writes names those that the longest of these times is about: "ORDERS writes".
+func (f family) writes(figure string) string {
+	if of := largest(f.values(check.Pass, check.Availability{}, figure)...).of; of != "" {
+		return of + " writes"
+	}
+	return "Writes"
+}
+
 // writeGaps tells a plain failover from one whose quorum needs a node that is still catching up.
 func (f family) writeGaps() string {
 	gap := func(f family) string { return f.longest("%s s", check.Availability{}, "longest_gap_s") }
@@ -146,9 +154,9 @@ func (f family) writeGaps() string {
 		return p
 	})
 	if gap(plain) != gap(f) {
-		return "Writes paused up to " + gap(plain) + ", in a catch-up " + gap(f) + "."
+		return f.writes("longest_gap_s") + " paused up to " + gap(plain) + ", in a catch-up " + gap(f) + "."
 	}
-	return f.longest("Writes paused up to %s s.", check.Availability{}, "longest_gap_s")
+	return f.longest(f.writes("longest_gap_s")+" paused up to %s s.", check.Availability{}, "longest_gap_s")
 }
 
 func (f family) clientsWaited(scenario, fault string) string {
@@ -160,7 +168,8 @@ func (f family) withoutQuorum() []string {
 	return []string{
 		f.total("Without a quorum, %s of ", check.NoAck{}, "acked_without_quorum") +
 			f.total("%s writes were acknowledged.", check.NoAck{}, "attempts"),
-		f.longest("Writes resumed within %s s of a second node's start.", check.Availability{}, "first_ok_s"),
+		f.longest(f.writes("first_ok_s")+" resumed within %s s of a second node's start.", check.Availability{},
+			"first_ok_s"),
 	}
 }
 

@@ -45,3 +45,21 @@ FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 		t.Errorf("a bound that held stands beside a failure, or a control counts as a claim:\n%s", table)
 	}
 }
+
+func TestHeadlinesSayWhoseTimeTheyGive(t *testing.T) {
+	h := &history.History{Ops: []history.Op{
+		{ID: 1, Client: "pub-0", Target: "ORDERS", Kind: history.Publish, Complete: 2 * second, Outcome: history.OK},
+		{ID: 2, Client: "ledger-0", Target: "LEDGER", Kind: history.Publish, Complete: 3 * second, Outcome: history.OK},
+	}}
+	p := reports.JudgeEvidence(sampleEvidence("node-kill",
+		positive("writes", "It holds.", check.Availability{Targets: []string{"ORDERS"}}),
+		positive("clients", "It holds.", check.ClientGaps{Clients: []string{"pub"}})), h)
+	if got := reports.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), clients pub* waited up to 2 s" {
+		t.Errorf("the report says %q", got)
+	}
+	var b strings.Builder
+	must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
+	if !strings.Contains(b.String(), "ORDERS writes paused up to 2 s.") {
+		t.Errorf("the family says %q", &b)
+	}
+}

@@ -68,13 +68,13 @@ func notExamined(proofs []Proof) []string {
 type highlights struct {
 	Acked, Lost    int     // acknowledged writes of the test clients
 	Messages, Keys bool    // which kinds of writes these are
-	Gap            float64 // longest time without an acked write, in seconds; 0 if it was not measured
+	Gap            scoped  // longest time without an acked write
 	GapIn          string  // the scenario that it was measured in
-	Return         float64 // longest time until the first ack, once writes were possible again
-	ClientGap      float64 // longest time that one test client was not served
+	Return         scoped  // longest time until the first ack, once writes were possible again
+	ClientGap      scoped  // longest time that one test client was not served
 	Recovery       float64 // longest wait for convergence
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
-	DeliveryGap    float64 // longest time without a delivery while messages waited
+	DeliveryGap    scoped  // longest time without a delivery while messages waited
 	Faults         int     // that were measured in force
 	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
@@ -119,25 +119,28 @@ func highlightsOf(p Proof) highlights {
 		if own.Publishes > 0 {
 			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors
 		}
-		h.DeliveryGap = max(h.DeliveryGap, own.DeliveryGap)
+		h.DeliveryGap = largest(h.DeliveryGap, scopedBy(r.Claim, own.DeliveryGap))
+		if wait, ok := r.Result.Figure("longest_wait_s"); ok && r.Claim.Spec.Checker == (check.Disruption{}).Name() {
+			h.ClientGap = largest(h.ClientGap, scopedBy(r.Claim, wait))
+		}
 		if r.Claim.Information {
 			continue
 		}
 		if c, ok := paramsOf[check.Availability](r.Claim); ok && c.WithinSeconds > 0 && c.MaxGapSeconds == 0 && r.Satisfied {
 			// Its window begins within an outage, so it has not measured the whole gap.
 			first, _ := r.Result.Figure("first_ok_s")
-			h.Return, own.Gap = max(h.Return, first), 0
+			h.Return, own.Gap = largest(h.Return, scopedBy(r.Claim, first)), 0
 		}
 		if r.Claim.Spec.Checker == (check.ClientGaps{}).Name() {
 			longest, _ := r.Result.Figure("longest_gap_s")
-			h.ClientGap = max(h.ClientGap, longest)
+			h.ClientGap = largest(h.ClientGap, scopedBy(r.Claim, longest))
 		}
 		if r.Claim.Spec.Checker == (check.Converged{}).Name() && r.Satisfied {
 			longest, _ := r.Result.Figure("max_s")
 			h.Recovery = max(h.Recovery, longest)
 		}
 		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
-		h.Gap, h.AppGap = max(h.Gap, own.Gap), max(h.AppGap, own.AppGap)
+		h.Gap, h.AppGap = largest(h.Gap, scopedBy(r.Claim, own.Gap)), max(h.AppGap, own.AppGap)
 		if own.Acked > 0 {
 			h.Keys, h.Messages = h.Keys || own.Keys, h.Messages || !own.Keys
 		}
@@ -179,7 +182,7 @@ func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
-	h.AppGap, h.DeliveryGap = max(h.AppGap, o.AppGap), max(h.DeliveryGap, o.DeliveryGap)
+	h.AppGap, h.DeliveryGap = max(h.AppGap, o.AppGap), largest(h.DeliveryGap, o.DeliveryGap)
 	for reason, n := range o.Excused {
 		h.Excused[reason] += n
 	}
@@ -189,7 +192,7 @@ func (h *highlights) add(o highlights) {
 		}
 	}
 	h.Publishes, h.Failed = h.Publishes+o.Publishes, h.Failed+o.Failed
-	if o.Gap > h.Gap {
+	if o.Gap.Value > h.Gap.Value {
 		h.Gap, h.GapIn = o.Gap, o.GapIn
 	}
 }
@@ -211,7 +214,7 @@ func (h highlights) Loss() string {
 		text.Thousands(h.Acked), strings.Join(counted, " and "))
 }
 
-// Rest is "longest write gap 5.3 s, 6 faults".
+// Rest is "longest write gap 5.3 s (ORDERS), 6 faults".
 func (h highlights) Rest() string {
 	var parts []string
 	if h.Publishes > 0 {
@@ -220,17 +223,17 @@ func (h highlights) Rest() string {
 			parts[0] += " (" + h.Errors + ")"
 		}
 	}
-	if h.Gap > 0 {
-		parts = append(parts, "longest write gap "+text.Number(h.Gap)+" s")
+	if h.Gap.Value > 0 {
+		parts = append(parts, "longest write gap "+h.Gap.seconds())
 	}
-	if h.Return > 0 {
-		parts = append(parts, "writes resumed within "+text.Number(h.Return)+" s")
+	if h.Return.Value > 0 {
+		parts = append(parts, "writes resumed within "+h.Return.seconds())
 	}
 	if h.App && len(parts) > 0 {
 		parts[0] = "test clients: " + parts[0]
 	}
-	if h.DeliveryGap > 0 {
-		parts = append(parts, "longest delivery gap "+text.Number(h.DeliveryGap)+" s")
+	if h.DeliveryGap.Value > 0 {
+		parts = append(parts, "longest delivery gap "+h.DeliveryGap.seconds())
 	}
 	if h.AppGap > 0 {
 		parts = append(parts, "application without success for "+text.Number(h.AppGap)+" s")
@@ -247,8 +250,8 @@ func (h highlights) Rest() string {
 // Times is Rest with the further times that the pages show for one scenario.
 func (h highlights) Times() string {
 	parts := []string{h.Rest()}
-	if h.ClientGap > 0 {
-		parts = append(parts, "slowest client waited "+text.Number(h.ClientGap)+" s")
+	if h.ClientGap.Value > 0 {
+		parts = append(parts, joinSome(" ", "clients", h.ClientGap.of, "waited up to", text.Number(h.ClientGap.Value), "s"))
 	}
 	if h.Recovery > 0 {
 		parts = append(parts, "converged within "+text.Number(h.Recovery)+" s")

@@ -134,7 +134,7 @@ func longestIn(gaps []Span, from, to int64) (longest Span) {
 	return longest
 }
 
-// slowestClients shows the longest time that a client was not served, in each window of the claims.
+// slowestClients shows the longest time that one of the claims' clients was not served, in each of their windows.
 func slowestClients(h *history.History, claims []check.ClientGaps) Row {
 	longest := map[check.Span]Span{}
 	for _, c := range claims {
@@ -149,7 +149,7 @@ func slowestClients(h *history.History, claims []check.ClientGaps) Row {
 			}
 		}
 	}
-	return Row{"slowest client", slices.Compact(slices.SortedFunc(maps.Values(longest), func(a, b Span) int {
+	return Row{"timed clients", slices.Compact(slices.SortedFunc(maps.Values(longest), func(a, b Span) int {
 		return cmp.Or(cmp.Compare(a.From, b.From), cmp.Compare(a.To, b.To), cmp.Compare(a.Label, b.Label))
 	}))}
 }

@@ -55,7 +55,7 @@ func TestFaultsGapsAndRecoveriesAreLabeled(t *testing.T) {
 		[]check.ClientGaps{{Window: check.Window{From: "faults"}}})
 	want := []string{"n1, kill: kill", "n2, freeze: freeze", "n2, kill: exit", "n3, fault: stop",
 		"ORDERS writes, gap: 1.50 s", "ORDERS writes, gap: 100 ms", "ORDERS writes, pace: 10 ms",
-		"ORDERS writes, pace: 10 ms", "slowest client, gap: 1.50 s (pub)", "recovery, converged: 2 s"}
+		"ORDERS writes, pace: 10 ms", "timed clients, gap: 1.50 s (pub)", "recovery, converged: 2 s"}
 	for _, width := range []float64{270, 780} {
 		var got []string
 		for _, lane := range o.Layout(width, 8).Lanes {
