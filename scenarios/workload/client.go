@@ -69,14 +69,20 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
-	c.nc, err = unibus.Connect(ctx, unibus.Options{
-		Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.config()),
-		Name: name, Background: true, NATS: append(c.handlers(), login...),
-	})
+	timeout := APITimeout
+	if e.stock {
+		timeout = stockTimeout
+		c.nc, err = e.dialStock(name, servers, c.handlers()...)
+	} else {
+		c.nc, err = unibus.Connect(ctx, unibus.Options{
+			Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.config()),
+			Name: name, Background: true, NATS: append(c.handlers(), login...),
+		})
+	}
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
-	if c.JS, err = jetstream.NewWithAPIPrefix(c.nc, c.api(""), jetstream.WithDefaultTimeout(APITimeout)); err != nil {
+	if c.JS, err = jetstream.NewWithAPIPrefix(c.nc, c.api(""), jetstream.WithDefaultTimeout(timeout)); err != nil {
 		c.nc.Close()
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
@@ -204,8 +210,11 @@ func (c *Client) onDisconnect(state string, err error) {
 
 // opContext is the context of one operation. It ends with the timeout, or with errDisconnected when
 // the connection is lost. It does not end with ctx: operations in flight are recorded when a run
-// ends.
+// ends. A stock client waits for its answer across a reconnect.
 func (c *Client) opContext(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	if c.env.stock {
+		return context.WithTimeoutCause(context.WithoutCancel(ctx), max(timeout, stockTimeout), errTimeout)
+	}
 	ctx, release := c.whileConnected(context.WithoutCancel(ctx))
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
 	return ctx, func() {
@@ -269,6 +278,9 @@ func (g *Group) Connect(ctx context.Context, e *Env, label string, n int) error 
 }
 
 func (g *Group) connect(ctx context.Context, e *Env, label string, n int, wait time.Duration) error {
+	if e.stock {
+		label = StockPrefix + label
+	}
 	label = e.Label(label)
 	for i := range n {
 		c, err := e.Connect(ctx, fmt.Sprintf("%s-%d", label, i), i)

@@ -182,6 +182,9 @@ func (w *PullConsumer) setup(ctx context.Context, e *Env, label string) error {
 	if err := w.Connect(ctx, e, label, w.Clients); err != nil {
 		return err
 	}
+	if e.stock {
+		return w.Members[0].ensureConsumer(ctx, w.Target, stockConsumer(w.durable()))
+	}
 	return w.Members[0].ensureConsumer(ctx, w.Target, jetstream.ConsumerConfig{Durable: w.durable(),
 		AckPolicy: jetstream.AckExplicitPolicy, AckWait: ackWait, MaxAckPending: acksInFlight * w.Clients * 2,
 		MaxDeliver: cmp.Or(w.refusals.MaxDeliver, -1), BackOff: w.refusals.BackOff,
@@ -206,6 +209,9 @@ func (c *Client) ensureConsumer(ctx context.Context, stream string, cfg jetstrea
 // work pulls messages until ctx ends.
 func (w *PullConsumer) work(ctx context.Context, c *Client, i int) {
 	slots := make(chan struct{}, acksInFlight)
+	if c.env.stock {
+		slots = make(chan struct{}, stockJobs)
+	}
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	var cons jetstream.Consumer
@@ -244,6 +250,9 @@ func (c *Client) pauseAfter(ctx context.Context, err error) {
 // pull makes one request, and passes on its messages with the time just before the request.
 func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Consumer, s *share,
 	handle func(m jetstream.Msg, asked int64)) (err error) {
+	if c.env.stock {
+		return w.consume(ctx, c, handle)
+	}
 	ctx, release := c.whileConnected(ctx)
 	defer release()
 	if *cons == nil {

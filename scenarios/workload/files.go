@@ -111,6 +111,9 @@ func (w *Files) open(ctx context.Context, c *Client) jetstream.ObjectStore {
 }
 
 func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) history.Outcome {
+	if c.env.stock {
+		return w.putStock(ctx, c, store, op)
+	}
 	return c.Do(ctx, op, fileTimeout, func(ctx context.Context) error {
 		meta := jetstream.ObjectMeta{Name: op.Key, Description: op.Value, Opts: &jetstream.ObjectMetaOptions{
 			ChunkSize: fileChunk}}

@@ -247,5 +247,9 @@ func (w *Watcher) Setup(ctx context.Context, e *Env) error {
 	w.item = func(m jetstream.Msg) (string, string) {
 		return strings.TrimPrefix(m.Subject(), prefix), string(m.Data())
 	}
-	return w.setup(ctx, e, bucketStream(w.target), w.Clients)
+	err := w.setup(ctx, e, bucketStream(w.target), w.Clients)
+	if e.stock {
+		w.read = w.watchStock
+	}
+	return err
 }

@@ -144,7 +144,7 @@ func (e *Env) LeadFrom(ctx context.Context, stream string, node cluster.NodeID, 
 			if err != nil || m.Leader == string(node) {
 				return err
 			}
-			if err := c.stepDown(ctx, stream, node); err != nil {
+			if err := c.stepDown(ctx, "STREAM", stream, node); err != nil {
 				return err
 			}
 			return fmt.Errorf("%s leads", m.Leader)
@@ -156,14 +156,15 @@ func (e *Env) LeadFrom(ctx context.Context, stream string, node cluster.NodeID, 
 	})
 }
 
-func (c *Client) stepDown(ctx context.Context, target string, node cluster.NodeID) error {
+// stepDown asks the leader of a "STREAM" or a "CONSUMER" to hand over to a node.
+func (c *Client) stepDown(ctx context.Context, kind, target string, node cluster.NodeID) error {
 	b, err := json.Marshal(map[string]any{"placement": map[string]any{"preferred": node}})
 	if err != nil {
 		return fmt.Errorf("encode request: %w", err)
 	}
 	ctx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
-	resp, err := c.nc.RequestWithContext(ctx, c.api("STREAM.LEADER.STEPDOWN."+target), b)
+	resp, err := c.nc.RequestWithContext(ctx, c.api(kind+".LEADER.STEPDOWN."+target), b)
 	if err != nil {
 		return err
 	}

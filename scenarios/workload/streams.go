@@ -60,6 +60,7 @@ type Streams struct {
 	NoID    bool              // messages have no Nats-Msg-Id, so a retry may be stored twice
 
 	subjects *rotation
+	subject  func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
 	once     bool                              // a message without an ack is not published again
 	within   time.Duration                     // of the repetition; 0 means repeatWithin
 	adjust   func(cfg *jetstream.StreamConfig) // changes the configuration of a new stream; nil for none
@@ -159,6 +160,9 @@ func (w *Streams) Run(ctx context.Context, e *Env) error {
 	}
 	return w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
 		subject, id := w.subjects.at(i, n), c.value(n)
+		if w.subject != nil {
+			subject = w.subject(c, i, n)
+		}
 		if w.publishOften(ctx, c, subject, id) {
 			w.repeat(ctx, w.Members[(i+1)%len(w.Members)], subject, id)
 		}
@@ -230,8 +234,8 @@ func (c *Client) publish(ctx context.Context, op *history.Op, timeout time.Durat
 	})
 }
 
-// store is one JetStream publish, without the retries of nats.go. The ack must name the stream and
-// a sequence.
+// store is one JetStream publish. Only a stock client has the retries of nats.go. The ack must name the
+// stream and a sequence.
 func (c *Client) store(ctx context.Context, op *history.Op, stream string, m *nats.Msg,
 	opts ...jetstream.PublishOpt) error {
 	ack, err := c.publishMsg(ctx, m, opts)
@@ -248,6 +252,9 @@ func (c *Client) store(ctx context.Context, op *history.Op, stream string, m *na
 func (c *Client) publishMsg(ctx context.Context, m *nats.Msg, opts []jetstream.PublishOpt) (*jetstream.PubAck, error) {
 	if c.repeats {
 		return unibus.Publish(ctx, c.JS, m, opts...)
+	}
+	if c.env.stock {
+		return c.JS.PublishMsg(ctx, m, opts...)
 	}
 	return c.JS.PublishMsg(ctx, m, append(opts, jetstream.WithRetryAttempts(0))...)
 }

@@ -54,6 +54,7 @@ type Env struct {
 	Density float64
 
 	scope  Scope
+	stock  bool // see stock.go
 	parent *Env // of an Env in a scope; it has the fields below
 
 	mu      sync.Mutex
