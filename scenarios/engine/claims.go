@@ -36,6 +36,9 @@ func Converged(r *Run) reports.Claim {
 		c.Buckets = -1
 		text = "The cluster converged every time: all nodes ready, every replica current and identical."
 	}
+	if s := r.Scenario.Uneven; s != "" {
+		text += " Those of " + s + " need only end at the same sequence."
+	}
 	return Claim("converged", text, c)
 }
 

@@ -100,6 +100,7 @@ type Scenario struct {
 	// Recovery is how long [Converge] waits before the steps go on. They also go on when clients are
 	// no longer served, so that everything is read back. 0 means that they end, after a minute.
 	Recovery time.Duration
+	Uneven   string // see [observe.Want]
 
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string

@@ -229,6 +229,7 @@ func (r *Run) waitConverged(
 	if d := r.Settings.Density; d > 0 && !r.Scenario.Exact {
 		want.Every = time.Duration(float64(convergePoll) / d)
 	}
+	want.Uneven = r.Scenario.Uneven
 	p := observe.WaitConverged(limited, r.Cluster, want)
 	if ctx.Err() != nil {
 		return p, interrupted(ctx)

@@ -57,6 +57,9 @@ type Want struct {
 	Replicas int // of the buckets
 	// Every is how often to look; 0 means ten times a second.
 	Every time.Duration
+	// Uneven is a stream, as ACCOUNT/STREAM, whose own settings let its replicas keep different messages. They
+	// must only end at the same sequence.
+	Uneven string
 }
 
 // WaitConverged polls until the cluster has converged or ctx ends. Replicas of a busy stream are
@@ -117,6 +120,11 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 		return p
 	}
 	views := All(ctx, c)
+	for _, v := range views {
+		if s := v.Stream(want.Uneven); s != nil {
+			s.First, s.Msgs, s.Bytes = 0, 0, 0
+		}
+	}
 	busy.note(views, agreed)
 	p.Current, p.Identical, p.Why = agreement(views, agreed)
 	if p.Why = cmp.Or(p.Why, membership(views), oneMetaLeader(views)); p.Why == "" {
