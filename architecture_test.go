@@ -181,6 +181,7 @@ var floors = []string{
 	"scenarios/internal/catalogue/operations",
 	"scenarios/internal/catalogue/daemon",
 	"scenarios/internal/catalogue/selftest",
+	"scenarios/internal/catalogue/everyday",
 	"scenarios/internal/catalogue",
 	"scenarios/rehearsal",
 	"scenarios/upgrade",

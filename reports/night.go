@@ -13,6 +13,7 @@ type Night struct {
 	Earlier  []Outcome // of other nights, the latest first
 	// Expected reports whether a build is known to fail in this way. It may be nil.
 	Expected func(Outcome) bool
+	Beside   []Beside
 }
 
 // Outcome is what is kept of one scenario on one build.

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/daemon"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/disk"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/elections"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/everyday"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/move"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/network"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
@@ -51,7 +52,7 @@ func All() []engine.Scenario {
 		list{daemon.AuthColdStart(), rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario()},
 		daemon.UserAdds(), disk.PowerFailures(), network.Partitions(), network.GrayFailures(), disk.Faults(),
 		nodes.FaultSequences(), disk.DamagedData(), operations.Plans(), operations.Topologies(), restart.Scenarios(),
-		regressions.Scenarios(),
+		everyday.Scenarios(), regressions.Scenarios(),
 	)
 }
 

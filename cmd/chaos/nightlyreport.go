@@ -46,7 +46,9 @@ func (n *night) report(shards []string, problems []error) error {
 	if err != nil {
 		problems = append(problems, fmt.Errorf("exploration: %w", err))
 	}
-	m.Night = &reports.Night{Problems: []string{}, Expected: func(o reports.Outcome) bool {
+	beside, worse := n.compareColumns(m)
+	problems = append(problems, worse...)
+	m.Night = &reports.Night{Problems: []string{}, Beside: beside, Expected: func(o reports.Outcome) bool {
 		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.Build == o.Build && c.Judge(o) == nil })
 	}}
 	for _, err := range problems {
@@ -126,10 +128,15 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string
 
 			Problems []string `json:"problems"`
 			Baseline string   `json:"baseline"` // of the next night
-		}{tonight, m.Night.Problems, record.Baseline()})
+
+			Beside []reports.Beside `json:"beside,omitempty"`
+		}{tonight, m.Night.Problems, record.Baseline(), m.Night.Beside})
 	}
 	w := printable(n.out)
 	drawMatrix(w, m)
+	for _, table := range m.Night.Beside {
+		drawBeside(w, table)
+	}
 	_, _ = fmt.Fprintln(w)
 	for i, c := range n.plan {
 		n.saySkips(c, platformOf(m.Columns[i].Proofs))

@@ -40,6 +40,8 @@ func TestBuiltInPlanRunsEveryScenario(t *testing.T) {
 func TestBadPlans(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`: "no build",
+		`[{build: membershipd, beside: membershipd}]`:         "another build",
+		`[{build: membershipd, trades: [{fault: kill}]}]`:     "another build",
 		`[{build: membershipd, skip_on: {arm64: [acl]}}]`:     "want a platform",
 		`[{build: membershipd, skip_on: {a/b: [lone-node]}}]`: "none of its scenarios",
 		`[{build: membershipd}, {build: membershipd}]`:        "twice",

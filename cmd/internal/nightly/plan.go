@@ -30,6 +30,10 @@ type Column struct {
 	Also  []string `yaml:"also"` // the same, in addition
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
+	// Beside is another build of the plan. No fault may cost an application clearly more than there, but for Trades.
+	Beside string  `yaml:"beside"`
+	Trades []Trade `yaml:"trades"`
+
 	// Policy is the file of --policy; "" for the built-in policy.
 	Policy string `yaml:"-"`
 
@@ -56,7 +60,7 @@ func Parse(text []byte) (plan []Column, err error) {
 		if slices.ContainsFunc(plan[:i], func(other Column) bool { return other.Build == c.Build }) {
 			return nil, fmt.Errorf("it names %s twice", c.Build)
 		}
-		if err := c.check(); err != nil {
+		if err := errors.Join(c.check(), c.checkBeside(plan)); err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Build, err)
 		}
 	}

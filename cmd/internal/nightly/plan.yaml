@@ -4,18 +4,21 @@
 #   may_fail:  the same, where timing decides whether it shows.
 #   unjudged:  claims without a verdict, because such a failure ends the run.
 # Every scenario must run, unless skip_on lists it for the platform, which is GOOS/GOARCH.
+# No fault of the family everyday may cost clearly more than on the build that 'beside' names, unless a trade says so:
+#   trades: [{fault: pause-5s, figure: failed_calls, up_to: 100, why: the reason}]
 
 # It embeds the server that this chaos was built with: under 'make nightly' the newest, as in the packages.
 - build: membershipd
   full: true
   gate: true
+  beside: nats-server@v2.15.4
   skip_on:
     # Clock faults work on amd64 only.
     "*/arm64": [clock-jump, clock-strobe, clock-drift, clock-age, clock-running, every-fault]
     # Power and disk faults, limits, and hosts with systemd need chaos and the engine on one Linux kernel.
     "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
       restart-power, disk-full, disk-short, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
-      rebuild-in-turn, deploy-rehearsal]
+      rebuild-in-turn, deploy-rehearsal, everyday-three, everyday-five]
 
 # The server of go.mod, which 'go install' embeds.
 - build: membershipd+v2.15.3
@@ -44,8 +47,10 @@
 
 - <<: *release
   build: nats-server@v2.15.4
+  also: [operations, topologies, everyday]
+  skip_on: {"darwin/*": [disk-full, everyday-three, everyday-five]}
 
-# The default scenarios but rolling-upgrade, which begins with a later release than this one.
+# The default scenarios but everyday-short, and rolling-upgrade, which begins with a later release than this one.
 - build: nats-server@v2.12.1
   only: [noop-faults, lone-node-leader, quorum-loss, node-kill, dataplane-kill, dataplane-pause, cold-start,
     graceful-stop, leader-hunt, partition, partition-bridge, partition-one-way, flapping-link, disk-full, cert-rotation]

@@ -129,6 +129,7 @@ func (p plan) checkClaims() {
 type params struct {
 	Window  check.Window  `json:"window"`
 	Logins  check.Window  `json:"logins"`
+	Settled check.Window  `json:"settled"`
 	Marks   []string      `json:"marks"`
 	Min     int           `json:"min"`
 	Names   []string      `json:"names"`
@@ -160,7 +161,7 @@ func (p plan) checkMarks() {
 	}
 	for _, c := range p.claims {
 		ps := p.params(c)
-		for _, m := range append(ps.Marks, ps.Window.From, ps.Window.To, ps.Logins.From) {
+		for _, m := range append(ps.Marks, ps.Window.From, ps.Window.To, ps.Logins.From, ps.Settled.From) {
 			if _, ok := at[m]; !ok && m != "" {
 				p.errorf("%s refers to the mark %q, which no step writes", c.ID, m)
 			}

@@ -1,0 +1,56 @@
+package nightly_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/cmd/internal/nightly"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+)
+
+func costing(fault string, failed, disconnects, wait float64) []reports.Proof {
+	return []reports.Proof{{Claims: []reports.ClaimResult{{
+		Claim: reports.Claim{ID: fault, Spec: check.Of(check.Disruption{})},
+		Result: check.Result{Figures: []check.Figure{{Name: "failed_calls", Value: failed},
+			{Name: "disconnects", Value: disconnects}, {Name: "longest_wait_s", Value: wait}}},
+	}}}}
+}
+
+func TestOnlyAClearlyWorseFigureIsRed(t *testing.T) {
+	c := nightly.Column{Trades: []nightly.Trade{{Fault: "pause", Figure: "failed_calls", UpTo: 90, Why: "it fails over"}}}
+	otherSeed, otherSync := costing("kill", 0, 0, 0), costing("kill", 0, 0, 0)
+	otherSeed[0].Evidence.Seed, otherSync[0].Evidence.Build.Sync = 2, "2m"
+	const green, red, open = reports.StatusPass, reports.StatusFail, reports.StatusInconclusive
+	for name, x := range map[string]struct {
+		own, other []reports.Proof
+		want       reports.Status
+	}{
+		"at each limit":    {costing("kill", 220, 40, 38), costing("kill", 100, 10, 4), green},
+		"failed calls":     {costing("kill", 221, 0, 0), costing("kill", 100, 10, 4), red},
+		"disconnects":      {costing("kill", 0, 41, 0), costing("kill", 100, 10, 4), red},
+		"wait":             {costing("kill", 0, 0, 38.1), costing("kill", 100, 10, 4), red},
+		"a trade":          {costing("pause", 90, 0, 2), costing("pause", 0, 0, 2), green},
+		"beyond the trade": {costing("pause", 91, 0, 2), costing("pause", 0, 0, 2), red},
+		"another figure":   {costing("pause", 0, 0, 60), costing("pause", 0, 0, 2), red},
+		"another fault":    {costing("kill", 90, 0, 2), costing("kill", 0, 0, 2), red},
+		"no other run":     {costing("kill", 0, 0, 0), nil, open},
+		"another seed":     {costing("kill", 0, 0, 0), otherSeed, open},
+		"another sync":     {costing("kill", 0, 0, 0), otherSync, open},
+	} {
+		table, problems := c.Compare(x.own, x.other)
+		got := &reports.StatusError{Status: green}
+		if errors.As(errors.Join(problems...), &got); got.Status != x.want {
+			t.Errorf("%s: %s, want %s: %v", name, got.Status, x.want, problems)
+		}
+		page, err := reports.Matrix{Night: &reports.Night{Beside: []reports.Beside{table}}}.HTML()
+		if err != nil {
+			t.Fatal(err)
+		}
+		marked, traded := strings.Contains(string(page), ">WORSE<"), strings.Contains(string(page), "it fails over")
+		if marked != (x.want == red) || traded != (x.own[0].Claims[0].Claim.ID == "pause") {
+			t.Errorf("%s: the page marks a figure: %t; it shows the trade: %t", name, marked, traded)
+		}
+	}
+}

@@ -1,0 +1,40 @@
+package everyday
+
+import (
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
+	for _, ph := range phases {
+		c := engine.Claim(ph.name, "Without a fault no call fails, and no client is disconnected.", ph.disruption())
+		if ph.name != noFault {
+			c.Text, c.Information = "Every client is served again after "+ph.what+".", !selfHealing(r.Plan)
+		}
+		cs = append(cs, c)
+	}
+	nodes := len(r.Plan.Nodes())
+	if selfHealing(r.Plan) {
+		cs = append(cs, engine.Converged(r), engine.ReplicasAgree(account+"KV_"+settings, account+"OBJ_"+files),
+			engine.Claim("no-healing", "Without a fault no node heals a replica.", check.Measured{
+				Names: []string{choresAfter + noFault}, Nodes: nodes, Bounds: []check.Bound{check.AtMost("healings", 0)}}),
+			engine.Claim("no-operator", "With a fault or without, no replica stays damaged, and no file is left to review.",
+				check.Measured{Names: []string{choresAfter}, Min: nodes * len(phases),
+					Bounds: []check.Bound{check.AtMost("unhealed", 0), check.AtMost("to_review", 0)}}))
+	}
+	return append(cs, engine.FaultsInForce(r), traffic.Queued(jobs), traffic.Durable(settings),
+		engine.Claim("backlog-intact", "No job of the backlog is lost, and none is delivered after its ack.",
+			check.WorkQueue{Target: backlog, MinAcked: 300, MinHandled: 200}),
+		engine.Claim("kv-watcher", "The watchers of the settings receive the revisions in order, up to the last ones.",
+			check.Consumers{Target: settings, Kinds: []string{"watch"}, Clients: []string{workload.StockPrefix + "watch-"},
+				MinClients: nodes, MinDeliveries: 20, Complete: true}),
+		engine.Claim("presence-intact", "Only its TTL or the limit of its subject removes a message.",
+			check.StreamAccounting{Target: presenceStream, MinAcked: 100, AsConfigured: true}),
+		engine.Claim("leases-serialized", "No two renewals of a lease succeed with the same revision.",
+			check.CASSerialized{Target: leases}),
+		engine.Claim("objects-intact", "A deleted object is never found again, and every other one is read whole.",
+			check.KeyRemoval{Target: files}))
+}
