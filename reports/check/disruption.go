@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-const promiseUndisturbed = "The scenario's own bound: without a fault, every call of a client succeeds."
+const promiseUndisturbed = "The scenario's own bound: no more calls of clients fail than the claim allows."
 
 // Disruption measures what a part of the run cost the clients: failed calls, disconnects, and the longest wait of
 // any one. Each client must be served again.
@@ -21,8 +21,9 @@ type Disruption struct {
 	Window  Window   `json:"window"`
 	Clients []string `json:"clients,omitempty"` // prefixes of names; empty means all
 	// Settled is the part of the window in which each client must have a success.
-	Settled Window `json:"settled"`
-	None    bool   `json:"none,omitempty"` // no call may fail, and no connection may end
+	Settled   Window `json:"settled"`
+	None      bool   `json:"none,omitempty"`       // no call may fail, and no connection may end
+	MaxFailed int    `json:"max_failed,omitempty"` // calls; 0 means no bound
 }
 
 // Name implements Checker.
@@ -64,6 +65,8 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 	}
 	if c.None {
 		j.broken = append(j.broken, ended, failed)
+	} else if c.MaxFailed > 0 && failed.count > c.MaxFailed {
+		j.broken = append(j.broken, failed)
 	}
 	return j, nil
 }

@@ -56,3 +56,14 @@ func TestDisruption(t *testing.T) {
 		}
 	}
 }
+
+func TestDisruptionBoundsFailedCalls(t *testing.T) {
+	t.Parallel()
+	_, h := example{}.Disruption()
+	h.Ops[3].Outcome, h.Ops[4].Outcome = history.Failed, history.Unknown
+	for most, want := range []check.Verdict{check.Pass, check.Fail, check.Pass} {
+		if r := check.Judge(check.Disruption{Clients: []string{"app-"}, MaxFailed: most}, &h); r.Verdict != want {
+			t.Errorf("with a bound of %d: %s: %s", most, r.Verdict, r.Reason)
+		}
+	}
+}

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	backlogJobs  = 300 // one default pull takes them all
+	backlogJobs  = 450 // one default pull takes them all
 	backlogBytes = 120_000
 	objectBytes  = 1 << 20
 	leaseTTL     = 10 * time.Second
@@ -29,7 +29,7 @@ const (
 // with the default limits. The fields name its streams and buckets.
 type Everyday struct {
 	Jobs     string // a work queue with a worker at each node; instances declare it at each start
-	Backlog  string // a work queue whose only worker finds 36 MB of jobs
+	Backlog  string // a work queue whose only worker finds 54 MB of jobs
 	Settings string // a bucket with a long TTL, and a watcher at each node
 	Presence string // a watched bucket with a short history; half of its values live for a second
 	Leases   string // a bucket with a short TTL

@@ -1,6 +1,8 @@
 package everyday
 
 import (
+	"fmt"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -13,6 +15,9 @@ func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 		c := engine.Claim(ph.name, "Without a fault no call fails, and no client is disconnected.", ph.disruption())
 		if ph.name != noFault {
 			c.Text, c.Information = "Every client is served again after "+ph.what+".", !selfHealing(r.Plan)
+		}
+		if ph.maxFailed > 0 {
+			c.Text += fmt.Sprintf(" At most %d calls fail.", ph.maxFailed)
 		}
 		cs = append(cs, c)
 	}
@@ -27,7 +32,7 @@ func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 	}
 	return append(cs, engine.FaultsInForce(r), traffic.Queued(jobs), traffic.Durable(settings),
 		engine.Claim("backlog-intact", "No job of the backlog is lost, and none is delivered after its ack.",
-			check.WorkQueue{Target: backlog, MinAcked: 300, MinHandled: 200}),
+			check.WorkQueue{Target: backlog, MinAcked: 450, MinHandled: 200}),
 		engine.Claim("kv-watcher", "The watchers of the settings receive the revisions in order, up to the last ones.",
 			check.Consumers{Target: settings, Kinds: []string{"watch"}, Clients: []string{workload.StockPrefix + "watch-"},
 				MinClients: nodes, MinDeliveries: 20, Complete: true}),

@@ -34,14 +34,15 @@ const noFault = "no-fault"
 type phase struct {
 	name, what string
 	play       []engine.Step
+	maxFailed  int // calls; 0 means no bound
 }
 
-func shortPhases([]cluster.NodeID) []phase { return []phase{quiet(), pause(2)} }
+func shortPhases([]cluster.NodeID) []phase { return []phase{quiet(), shortPause()} }
 
 // allPhases has the faults that move no client first. The full disk is last: nats-server does not return from it.
 func allPhases(nodes []cluster.NodeID) []phase {
 	return []phase{
-		quiet(), pause(2), pause(5), shortDisk(),
+		quiet(), shortPause(), pause(5), shortDisk(),
 		held("broken-link", "a broken link", faults.CutLinks(), faults.LeaderAndFollower(faults.MetaGroup), cutFor),
 		held("kill", "a kill", faults.Kill(), faults.MetaLeader(), downFor),
 		rollingRestart(nodes),
@@ -54,12 +55,20 @@ func quiet() phase {
 }
 
 func held(name, what string, fault faults.Constructor, on faults.Selector, d time.Duration) phase {
-	return phase{name, what, []engine.Step{engine.Inject(name, fault, on), engine.Hold(what, d), engine.Heal(name)}}
+	return phase{name: name, what: what,
+		play: []engine.Step{engine.Inject(name, fault, on), engine.Hold(what, d), engine.Heal(name)}}
 }
 
 func pause(seconds int) phase {
 	return held(fmt.Sprintf("pause-%ds", seconds), fmt.Sprintf("a pause of %d s", seconds), faults.Pause(),
 		faults.MetaLeader(), time.Duration(seconds)*time.Second)
+}
+
+// shortPause only delays the writes, about 30 a second. The few API requests and acks in flight may get no answer.
+func shortPause() phase {
+	ph := pause(2)
+	ph.maxFailed = 12
+	return ph
 }
 
 // shortDisk leaves less than membershipd's reserve, and more than the application writes meanwhile.
@@ -70,7 +79,7 @@ func shortDisk() phase {
 	if err != nil {
 		steps = []engine.Step{engine.Do("plan "+name, func(context.Context, *engine.Run) error { return err })}
 	}
-	return phase{name, "a disk with 50 MB left", steps}
+	return phase{name: name, what: "a disk with 50 MB left", play: steps}
 }
 
 func rollingRestart(nodes []cluster.NodeID) phase {
@@ -85,7 +94,7 @@ func rollingRestart(nodes []cluster.NodeID) phase {
 
 // disruption is the checker of the phase.
 func (ph phase) disruption() check.Disruption {
-	return check.Disruption{Clients: []string{workload.StockPrefix}, None: ph.name == noFault,
+	return check.Disruption{Clients: []string{workload.StockPrefix}, None: ph.name == noFault, MaxFailed: ph.maxFailed,
 		Window: engine.Window(ph.name, ph.name+"-end"), Settled: engine.Window(ph.name+"-settled", ph.name+"-end")}
 }
 
