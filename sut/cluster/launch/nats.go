@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// Settings of plain nats-server, with membershipd's values, so that the two are comparable.
+// Settings of plain nats-server. The timeouts are short, so that it notices a fault within a scenario.
 const (
 	writeDeadline = "4s"
 	clientPing    = "20s"
@@ -37,8 +37,7 @@ const (
 	sinceHarmlessHealth = "v2.11" // see cluster.Spec.FullHealth
 )
 
-// plain configures a release like membershipd: the same accounts for clients, sync policy and
-// timeouts.
+// plain configures a release like membershipd: the same accounts for clients, and sync policy.
 func (n Node) plain() (settings, error) {
 	version := n.oldestBuild()
 	if semver.Major(version) != "v2" || release.Before(version, oldest) {

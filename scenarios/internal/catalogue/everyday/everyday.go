@@ -3,6 +3,8 @@
 package everyday
 
 import (
+	"maps"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
@@ -42,9 +44,10 @@ func scenario(name, meets string, phases func(nodes []cluster.NodeID) []phase) e
 		Name: name, Family: "everyday", HealthHz: catalogue.ChartHz, Recovery: recoverWithin,
 		Doc: "an application with the defaults of nats.go meets " + meets + ": nothing fails without a fault, and no " +
 			"fault needs an operator",
-		Needs:  []cluster.Capability{cluster.CapLifecycle},
-		Uneven: account + presenceStream, // each replica expires messages by its own timer, and then evicts others
-		Alone:  true,                     // the load of another cluster would count as the cost of a fault
+		Needs:          []cluster.Capability{cluster.CapLifecycle},
+		Uneven:         account + presenceStream, // each replica expires messages by its own timer, and then evicts others
+		Alone:          true,                     // the load of another cluster would count as the cost of a fault
+		ServerSettings: stockTimeouts(),
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,
 				Files: files}
@@ -56,4 +59,13 @@ func scenario(name, meets string, phases func(nodes []cluster.NodeID) []phase) e
 		},
 		Claims: func(r *engine.Run) []reports.Claim { return claims(r, phases(r.Plan.Nodes())) },
 	}
+}
+
+// stockTimeouts removes the short ones that other scenarios give to plain nats-server. With those, a pause would
+// close its routes, and cost more than it costs its users.
+func stockTimeouts() cluster.Settings {
+	unset := cluster.Settings{"write_deadline": nil, "ping_interval": nil, "ping_max": nil}
+	all := maps.Clone(unset)
+	all["cluster"] = unset
+	return all
 }
