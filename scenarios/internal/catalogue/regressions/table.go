@@ -99,6 +99,8 @@ var tests = []tested{
 		test{internal + "space", "TestNeededNodeStays"}},
 	{Entry{"short-pause", "A deposed leader has clients repeat the publishes that are not stored, and no others."},
 		test{internal + "failover", "TestDeposedLeaderAnswersOnlyWhatIsNotStored"}},
+	{Entry{"short-pause-pulls", "A deposed leader tells its workers to pull again."},
+		test{internal + "failover", "TestDeposedLeaderEndsItsPulls"}},
 	{Entry{"slow-catch-up", "A deposed leader drops its uncommitted entries at once."},
 		test{internal + "failover", "TestDeposedLeaderDropsItsTail"}},
 	{Entry{"stock-defaults", "No default is tighter than nats-server's without a reason."},

@@ -10,7 +10,8 @@
 //	                                     leaves out those that it works on, or has committed
 //	answers the rest <───────────────────┘
 //
-// Wherever a step fails, the publishes stay without an answer.
+// Wherever a step fails, the publishes stay without an answer. pulls.go does the like for a consumer, where a
+// repeat cannot do that harm.
 package inflight
 
 import (
@@ -34,20 +35,22 @@ const (
 	ageEvery = 120 // ticks; clients have given up by then
 )
 
-// Tracker follows the publishes of the users' replicated streams on one server.
+// Tracker follows the publishes and pulls of the users' replicated streams on one server.
 type Tracker struct {
 	srv *server.Server
 	log *slog.Logger
 
-	mu      sync.Mutex
-	streams map[string]*requests
+	mu        sync.Mutex
+	streams   map[string]*requests
+	consumers map[string]*pulls // by Raft group
 }
 
 // New takes a server that has not started, and its events before they are attached.
 func New(srv *server.Server, events *seam.Events, log *slog.Logger) *Tracker {
-	t := &Tracker{srv: srv, log: log, streams: map[string]*requests{}}
+	t := &Tracker{srv: srv, log: log, streams: map[string]*requests{}, consumers: map[string]*pulls{}}
 	events.On(seam.StreamStarts, t.track)
 	events.On(seam.StreamLeads, t.track) // a restored stream exists only then
+	events.On(seam.ConsumerLeads, t.trackPulls)
 	return t
 }
 
@@ -69,13 +72,39 @@ func (t *Tracker) track(e seam.Event) {
 	t.streams[e.Stream].join(node)
 }
 
+func (t *Tracker) trackPulls(e seam.Event) {
+	replica, ok := seam.MachineOf(t.srv, e.Account, e.Stream)
+	if !ok {
+		return
+	}
+	consumer, ok := replica.PullConsumer(e.Consumer)
+	if !ok {
+		return
+	}
+	group := consumer.Node.Group()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if p := t.consumers[group]; p != nil && p.PullConsumer == consumer {
+		p.clear()
+		return
+	}
+	t.consumers[group] = &pulls{PullConsumer: consumer}
+	consumer.OnPulls(t.consumers[group].arrive)
+}
+
+func (t *Tracker) pullsOf(group string) *pulls {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.consumers[group]
+}
+
 func (t *Tracker) requestsOf(name string) *requests {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.streams[name]
 }
 
-// Run answers publishes and other nodes, until ctx ends. sys is in the system account, and bus in the users'.
+// Run answers clients and other nodes, until ctx ends. sys is in the system account, and bus in the users'.
 func (t *Tracker) Run(ctx context.Context, sys, bus *nats.Conn) error {
 	raft := seam.OpenRaft(t.srv)
 	if raft == nil {
@@ -85,28 +114,31 @@ func (t *Tracker) Run(ctx context.Context, sys, bus *nats.Conn) error {
 	if err := s.listen(ctx); err != nil {
 		return fmt.Errorf("listen for former leaders: %w", err)
 	}
-	all := map[string]*requests{}
 	for n := 1; tick.Wait(ctx, interval); n++ {
-		t.current(all)
 		var round sync.WaitGroup
-		for name, r := range all {
-			if n%ageEvery == 0 {
-				r.age()
-			}
-			if node, left := r.orphans(); len(left) > 0 {
-				round.Go(func() { s.settle(ctx, name, r, node, left) })
-			}
-		}
+		s.begin(ctx, &round, n%ageEvery == 0)
 		round.Wait()
 	}
 	return nil
 }
 
-// current forgets the replicas that have ended, and makes all a copy of the others.
-func (t *Tracker) current(all map[string]*requests) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	maps.DeleteFunc(t.streams, func(_ string, r *requests) bool { return r.replica.Closed() })
-	clear(all)
-	maps.Copy(all, t.streams)
+// begin starts to settle all that former leaders have left, and forgets the replicas that have ended.
+func (s settler) begin(ctx context.Context, round *sync.WaitGroup, age bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.streams, func(_ string, r *requests) bool { return r.replica.Closed() })
+	maps.DeleteFunc(s.consumers, func(_ string, p *pulls) bool { return p.Node.State() == server.Closed })
+	for name, r := range s.streams {
+		if age {
+			r.age()
+		}
+		if node, left := r.orphans(); len(left) > 0 {
+			round.Go(func() { s.settle(ctx, name, r, node, left) })
+		}
+	}
+	for _, p := range s.consumers {
+		if p.orphaned() {
+			round.Go(func() { s.settlePulls(ctx, p) })
+		}
+	}
 }

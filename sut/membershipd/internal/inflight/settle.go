@@ -38,7 +38,7 @@ type (
 		Final   bool     `json:"final"` // otherwise, ask again
 		Replies []string `json:"replies,omitempty"`
 	}
-	termRequest struct {
+	groupRequest struct {
 		Group string `json:"group"`
 	}
 	termResponse struct {
@@ -120,7 +120,7 @@ func (s settler) confirm(ctx context.Context, group string, own seam.RaftStatus)
 	followers := 0
 	for _, name := range slices.Sorted(maps.Keys(streams.NewestRoutes(streams.Routes(s.srv)))) {
 		id := store.PeerID(name)
-		peer, err := sysreq.JSON[termResponse](ctx, s.sys, subjectTerm+id, termRequest{group})
+		peer, err := sysreq.JSON[termResponse](ctx, s.sys, subjectTerm+id, groupRequest{group})
 		if err == nil {
 			_, err = s.bus.RequestWithContext(ctx, peer.Echo, nil)
 		}
@@ -140,7 +140,7 @@ func (s settler) confirm(ctx context.Context, group string, own seam.RaftStatus)
 }
 
 func (s settler) answerTerm(m *nats.Msg) {
-	var req termRequest
+	var req groupRequest
 	if json.Unmarshal(m.Data, &req) != nil {
 		return
 	}
@@ -158,5 +158,6 @@ func (s settler) listen(ctx context.Context) error {
 	_, errEcho := s.bus.Subscribe(s.echo, func(m *nats.Msg) { _ = m.Respond(nil) })
 	_, errTerm := s.sys.Subscribe(subjectTerm+self, s.answerTerm)
 	_, errUnstored := s.sys.Subscribe(subjectUnstored+self, func(m *nats.Msg) { go s.answerUnstored(ctx, m) })
-	return errors.Join(errEcho, errTerm, errUnstored)
+	_, errPulls := s.sys.Subscribe(subjectPulls+self, s.answerPulls)
+	return errors.Join(errEcho, errTerm, errUnstored, errPulls)
 }

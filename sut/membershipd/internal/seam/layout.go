@@ -38,6 +38,7 @@ type (
 	membChange                  opaque
 	msgBlock                    opaque
 	msgTrace                    opaque
+	nextMsgReq                  opaque
 	node                        opaque
 	peerState                   opaque
 	proposedEntry               opaque
@@ -290,6 +291,8 @@ var (
 	consumerFilters       = find[consumer, []*subjectFilter]("subjf")
 	consumerSkipList      = find[consumer, *lastSeqSkipList]("lss")
 	consumerAcks          = find[consumer, *ipQueue[*jsAckMsg]]("ackMsgs")
+	consumerPulls         = find[consumer, *ipQueue[*nextMsgReq]]("nextMsgReqs")
+	consumerPullSub       = find[consumer, *subscription]("reqSub")
 	countResets           = counter[consumer]("rsm") // that are proposed, and not yet applied
 
 	newFilter      = maker[subjectFilter]()
@@ -298,6 +301,8 @@ var (
 	filterWildcard = find[subjectFilter, bool]("hasWildcard")
 	skipListSeqs   = find[lastSeqSkipList, []uint64]("seqs")
 	skipListResume = find[lastSeqSkipList, uint64]("resume")
+	pullQueue      = findQueue[*nextMsgReq]()
+	pullReply      = find[nextMsgReq, string]("reply")
 	ackQueue       = findQueue[*jsAckMsg]()
 	ackSubject     = find[jsAckMsg, string]("subject")
 	ackHeader      = find[jsAckMsg, int]("hdr")

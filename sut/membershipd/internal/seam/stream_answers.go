@@ -13,9 +13,11 @@ func (m Machine) OnSends(f func(subject string)) {
 
 // AnswerNoResponders gives a request the answer that it gets while the stream has no leader.
 // [Machine.OnSends] does not see it.
-func (m Machine) AnswerNoResponders(reply string) {
+func (m Machine) AnswerNoResponders(reply string) { m.sendStatus(reply, noResponders) }
+
+func (m Machine) sendStatus(reply, header string) {
 	answer, queue := newOutMsg(), *outItems.of(*streamOut.of(m.stream))
-	*outSubject.of(answer), *outHeader.of(answer) = reply, []byte(noResponders)
+	*outSubject.of(answer), *outHeader.of(answer) = reply, []byte(header)
 	outQueue.lock.of(queue).Lock()
 	defer outQueue.lock.of(queue).Unlock()
 	outQueue.add(queue, answer)

@@ -1,0 +1,104 @@
+package inflight
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+)
+
+const (
+	subjectPulls = "unibus.internal.pulls." // followed by a node id
+
+	maxPulls  = 512              // as many as may wait at a consumer by default
+	pullsLast = 10 * time.Second // longer than a route outlasts a pause
+)
+
+// pullsResponse answers a groupRequest. Nodes of different releases exchange it: only add fields.
+type pullsResponse struct {
+	Leads   bool     `json:"leads"`
+	Replies []string `json:"replies,omitempty"`
+}
+
+// pulls are the latest requests for messages that reached a consumer's leader.
+//
+// A new leader tells the clients of the pulls in its log to pull again. A pull that waited for a paused leader is
+// in no log, and nats.go misses it only after 30 s.
+type pulls struct {
+	seam.PullConsumer
+
+	mu     sync.Mutex
+	latest []pull
+}
+
+type pull struct {
+	reply string
+	at    time.Time
+}
+
+func (p *pulls) arrive(reply string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.latest = append(p.latest[max(len(p.latest)+1-maxPulls, 0):], pull{reply, time.Now()})
+}
+
+func (p *pulls) clear() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.latest = nil
+}
+
+// replies returns each recent reply subject once.
+func (p *pulls) replies() (all []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.latest = slices.DeleteFunc(p.latest, func(x pull) bool { return time.Since(x.at) > pullsLast })
+	for _, x := range p.latest {
+		all = append(all, x.reply)
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+func (p *pulls) orphaned() bool { return p.Node.State() == server.Follower && len(p.replies()) > 0 }
+
+// settlePulls tells the clients of a former leader to pull again, unless they have reached its successor. A needless
+// pull would double what waits for a worker.
+func (s settler) settlePulls(ctx context.Context, p *pulls) {
+	leader := p.Node.GroupLeader()
+	if leader == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	defer cancel()
+	successor, err := sysreq.JSON[pullsResponse](ctx, s.sys, subjectPulls+leader, groupRequest{p.Node.Group()})
+	if err != nil || !successor.Leads {
+		return
+	}
+	for _, reply := range p.replies() {
+		if !slices.Contains(successor.Replies, reply) {
+			p.AnswerLeaderChanged(reply)
+		}
+	}
+	p.clear()
+}
+
+func (s settler) answerPulls(m *nats.Msg) {
+	var req groupRequest
+	if json.Unmarshal(m.Data, &req) != nil {
+		return
+	}
+	var resp pullsResponse
+	if p := s.pullsOf(req.Group); p != nil && p.Serves() {
+		resp = pullsResponse{true, p.replies()}
+	}
+	body, _ := json.Marshal(resp) // strings
+	_ = m.Respond(body)           // the other node asks again
+}
