@@ -4,14 +4,16 @@
 #   may_fail:  the same, where timing decides whether it shows.
 #   unjudged:  claims without a verdict, because such a failure ends the run.
 # Every scenario must run, unless skip_on lists it for the platform, which is GOOS/GOARCH.
-# No fault of the family everyday may cost clearly more than on the build that 'beside' names, unless a trade says so:
-#   trades: [{fault: pause-5s, figure: failed_calls, up_to: 100, why: the reason}]
+# No fault of the family everyday may cost clearly more than on the build that 'beside' names, unless a trade says so.
 
 # It embeds the server that this chaos was built with: under 'make nightly' the newest, as in the packages.
 - build: membershipd
   full: true
   gate: true
   beside: nats-server@v2.15.4
+  trades: # five nodes have 42 clients
+    - {fault: short-disk, figure: disconnects, up_to: 42, why: &out a node that steps out sends its clients to the others}
+    - {fault: full-disk, figure: disconnects, up_to: 42, why: *out}
   skip_on:
     # Clock faults work on amd64 only.
     "*/arm64": [clock-jump, clock-strobe, clock-drift, clock-age, clock-running, every-fault]

@@ -42,10 +42,10 @@ func shortPhases([]cluster.NodeID) []phase { return []phase{quiet(), shortPause(
 // allPhases has the faults that move no client first. The full disk is last: nats-server does not return from it.
 func allPhases(nodes []cluster.NodeID) []phase {
 	return []phase{
-		quiet(), shortPause(), pause(5), shortDisk(),
+		quiet(), shortPause(), pause(5),
 		held("broken-link", "a broken link", faults.CutLinks(), faults.LeaderAndFollower(faults.MetaGroup), cutFor),
 		held("kill", "a kill", faults.Kill(), faults.MetaLeader(), downFor),
-		rollingRestart(nodes),
+		shortDisk(), rollingRestart(nodes),
 		held("full-disk", "a full disk", faults.DiskFull(), faults.MetaLeader(), diskFor),
 	}
 }
