@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -23,7 +24,7 @@ const (
 	subjectUnstored = "unibus.internal.unstored."
 	subjectTerm     = "unibus.internal.term."
 
-	confirmLimit = time.Second
+	confirmLimit = 3 * time.Second
 	askLimit     = 5 * time.Second // as long as a stock client waits
 )
 
@@ -113,23 +114,24 @@ func (s settler) unstored(ctx context.Context, req unstoredRequest) ([]string, e
 }
 
 // confirm waits for all publishes that are on their way to this node, and checks that no later leader exists.
-// One route carries all messages of an account, in their order.
 func (s settler) confirm(ctx context.Context, group string, own seam.RaftStatus) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
 	defer cancel()
+	names := slices.Sorted(maps.Keys(streams.NewestRoutes(streams.Routes(s.srv))))
+	terms, errs := make([]uint64, len(names)), make([]error, len(names))
+	var asks sync.WaitGroup
+	for i, name := range names {
+		asks.Go(func() { terms[i], errs[i] = s.flush(ctx, name, group) })
+	}
+	asks.Wait()
 	followers := 0
-	for _, name := range slices.Sorted(maps.Keys(streams.NewestRoutes(streams.Routes(s.srv)))) {
-		id := store.PeerID(name)
-		peer, err := sysreq.JSON[termResponse](ctx, s.sys, subjectTerm+id, groupRequest{group})
-		if err == nil {
-			_, err = s.bus.RequestWithContext(ctx, peer.Echo, nil)
-		}
+	for i, name := range names {
 		switch {
-		case err != nil:
-			return fmt.Errorf("ask %s: %w", name, err)
-		case peer.Term > own.Term:
+		case errs[i] != nil:
+			return fmt.Errorf("ask %s: %w", name, errs[i])
+		case terms[i] > own.Term:
 			return errNotLeader
-		case peer.Term == own.Term && slices.Contains(own.Members, id):
+		case terms[i] == own.Term && slices.Contains(own.Members, store.PeerID(name)):
 			followers++
 		}
 	}
@@ -137,6 +139,16 @@ func (s settler) confirm(ctx context.Context, group string, own seam.RaftStatus)
 		return errNotLeader
 	}
 	return nil
+}
+
+// flush returns a node's term in a group, once all that its clients have sent so far has arrived here. One route
+// carries all messages of an account, in their order.
+func (s settler) flush(ctx context.Context, node, group string) (term uint64, _ error) {
+	peer, err := sysreq.JSON[termResponse](ctx, s.sys, subjectTerm+store.PeerID(node), groupRequest{group})
+	if err == nil {
+		_, err = s.bus.RequestWithContext(ctx, peer.Echo, nil)
+	}
+	return peer.Term, err
 }
 
 func (s settler) answerTerm(m *nats.Msg) {
@@ -156,7 +168,7 @@ func (s settler) answerTerm(m *nats.Msg) {
 func (s settler) listen(ctx context.Context) error {
 	self := s.srv.NodeName()
 	_, errEcho := s.bus.Subscribe(s.echo, func(m *nats.Msg) { _ = m.Respond(nil) })
-	_, errTerm := s.sys.Subscribe(subjectTerm+self, s.answerTerm)
+	_, errTerm := s.sys.Subscribe(subjectTerm+self, func(m *nats.Msg) { go s.answerTerm(m) })
 	_, errUnstored := s.sys.Subscribe(subjectUnstored+self, func(m *nats.Msg) { go s.answerUnstored(ctx, m) })
 	_, errPulls := s.sys.Subscribe(subjectPulls+self, s.answerPulls)
 	return errors.Join(errEcho, errTerm, errUnstored, errPulls)
