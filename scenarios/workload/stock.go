@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
 // A stock client is nats.go with its defaults: their timeouts, retries, reconnects and heartbeats. The other
@@ -108,7 +109,11 @@ func (w *Files) putStock(ctx context.Context, c *Client, store jetstream.ObjectS
 		if _, err := store.Put(ctx, meta, strings.NewReader(string(payload(op.Value, w.Bytes)))); err != nil {
 			return err
 		}
-		if _, err := store.GetBytes(ctx, op.Key); err != nil {
+		err := pace.Until(ctx, stockTimeout, inspectEvery, func(ctx context.Context) error {
+			_, err := store.GetBytes(ctx, op.Key) // a replica that lags ends it early, with a wrong digest
+			return err
+		})
+		if err != nil {
 			return errors.New("read after the upload: " + err.Error()) // not wrapped: it says nothing of the write
 		}
 		return nil

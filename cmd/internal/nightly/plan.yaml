@@ -12,6 +12,7 @@
   gate: true
   beside: nats-server@v2.15.4
   trades: # five nodes have 42 clients
+    - {fault: pause-2s, figure: failed_calls, up_to: 12, why: API calls and acks at a replaced leader get no answer}
     - {fault: short-disk, figure: disconnects, up_to: 42, why: &out a node that steps out sends its clients to the others}
     - {fault: full-disk, figure: disconnects, up_to: 42, why: *out}
   skip_on:
