@@ -21,7 +21,7 @@ type cost struct {
 var costs = []cost{
 	{"failed_calls", "failed calls", 20},       // those in flight when a node goes
 	{"disconnects", "disconnects", 20},         // after a restart, one node may have many clients or none
-	{"longest_wait_s", "longest wait (s)", 30}, // Consume needs two heartbeats to miss a pull that was lost
+	{"longest_wait_s", "longest wait (s)", 20}, // a watcher whose consumer happened to be on the victim
 }
 
 func (c cost) limit(other float64) float64 { return 2*other + c.margin }

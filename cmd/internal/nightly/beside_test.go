@@ -27,10 +27,10 @@ func TestOnlyAClearlyWorseFigureIsRed(t *testing.T) {
 		own, other []reports.Proof
 		want       reports.Status
 	}{
-		"at each limit":    {costing("kill", 220, 40, 38), costing("kill", 100, 10, 4), green},
+		"at each limit":    {costing("kill", 220, 40, 28), costing("kill", 100, 10, 4), green},
 		"failed calls":     {costing("kill", 221, 0, 0), costing("kill", 100, 10, 4), red},
 		"disconnects":      {costing("kill", 0, 41, 0), costing("kill", 100, 10, 4), red},
-		"wait":             {costing("kill", 0, 0, 38.1), costing("kill", 100, 10, 4), red},
+		"wait":             {costing("kill", 0, 0, 28.1), costing("kill", 100, 10, 4), red},
 		"a trade":          {costing("pause", 90, 0, 2), costing("pause", 0, 0, 2), green},
 		"beyond the trade": {costing("pause", 91, 0, 2), costing("pause", 0, 0, 2), red},
 		"another figure":   {costing("pause", 0, 0, 60), costing("pause", 0, 0, 2), red},

@@ -14,6 +14,7 @@
   trades: # five nodes have 42 clients
     - {fault: pause-2s, figure: failed_calls, up_to: 12, why: API calls and acks at a replaced leader get no answer}
     - {fault: short-disk, figure: disconnects, up_to: 42, why: &out a node that steps out sends its clients to the others}
+    - {fault: short-disk, figure: longest_wait_s, up_to: 35, why: its watchers and workers must first miss heartbeats}
     - {fault: full-disk, figure: disconnects, up_to: 42, why: *out}
   skip_on:
     # Clock faults work on amd64 only.
