@@ -51,7 +51,12 @@ func TestStoredEvidenceKeepsItsClaims(t *testing.T) {
 }
 
 func keepsClaims(ev reports.Evidence) error {
-	today, err := scenarios.Expected(ev, &history.History{})
+	// A dry run has no history. That of a real run of the regressions lists the entries of its release.
+	entries := history.Event{Kind: "note", Name: "entries"}
+	for _, c := range ev.Claims {
+		entries.Detail += c.ID + " "
+	}
+	today, err := scenarios.Expected(ev, &history.History{Events: []history.Event{entries}})
 	if err != nil {
 		return err
 	}

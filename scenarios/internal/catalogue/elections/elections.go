@@ -37,6 +37,9 @@ const (
 	minGroups = 6 // the meta group, three streams, a bucket and a consumer
 )
 
+// cutEnds names the nodes of the cut link. The evidence of releases without handovers lacks them, and allows none.
+const cutEnds = "cut-ends"
+
 // phase is trouble in which every leader still reaches a quorum.
 type phase struct {
 	name, while    string
@@ -52,8 +55,8 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 			[]engine.Step{engine.Inject(name, fault, on), engine.Hold(while, troubleFor), engine.Heal(name)}, false}
 	}
 	flap := engine.Single("cut", faults.CutLinks(), engine.Chosen("link"), flapDown, flapUp)
-	cut := held("cut-link", "one link is cut", faults.CutLinks(), link)
-	cut.handsOver = true
+	cut := held("cut-link", "one link is cut", faults.CutLinks(), engine.Chosen(cutEnds))
+	cut.prepare, cut.handsOver = []engine.Step{engine.Choose(cutEnds, link)}, true
 	return []phase{
 		cut,
 		{"flapping-link", "one link flaps", []engine.Step{engine.Choose("link", link)},
@@ -114,7 +117,7 @@ func claims(r *engine.Run) (cs []reports.Claim) {
 	for _, p := range phases(r.Plan.Seed, nil) {
 		text := "No Raft group loses its leader while %s."
 		bounds := []check.Bound{check.AtMost("deposed", 0), check.AtMost("terms", 0)}
-		if p.handsOver {
+		if p.handsOver && len(r.Chosen[cutEnds]) > 0 {
 			text, bounds = "No Raft group has more than one election while %s.", []check.Bound{check.AtMost("most", 1)}
 		}
 		c := engine.Claim("no-election-"+p.name, fmt.Sprintf(text, p.while),
