@@ -20,6 +20,7 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -114,16 +115,16 @@ func (t *Tracker) Run(ctx context.Context, sys, bus *nats.Conn) error {
 	if err := s.listen(ctx); err != nil {
 		return fmt.Errorf("listen for former leaders: %w", err)
 	}
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	for n := 1; tick.Wait(ctx, interval); n++ {
-		var round sync.WaitGroup
-		s.begin(ctx, &round, n%ageEvery == 0)
-		round.Wait()
+		s.begin(ctx, &tasks, n%ageEvery == 0)
 	}
 	return nil
 }
 
 // begin starts to settle all that former leaders have left, and forgets the replicas that have ended.
-func (s settler) begin(ctx context.Context, round *sync.WaitGroup, age bool) {
+func (s settler) begin(ctx context.Context, tasks *sync.WaitGroup, age bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.streams, func(_ string, r *requests) bool { return r.replica.Closed() })
@@ -132,13 +133,23 @@ func (s settler) begin(ctx context.Context, round *sync.WaitGroup, age bool) {
 		if age {
 			r.age()
 		}
-		if node, left := r.orphans(); len(left) > 0 {
-			round.Go(func() { s.settle(ctx, name, r, node, left) })
+		if r.orphaned() {
+			goAlone(tasks, &r.settling, func() { s.settle(ctx, name, r) })
 		}
 	}
 	for _, p := range s.consumers {
 		if p.orphaned() {
-			round.Go(func() { s.settlePulls(ctx, p) })
+			goAlone(tasks, &p.settling, func() { s.settlePulls(ctx, p) })
 		}
+	}
+}
+
+// goAlone starts f, unless an earlier one is still busy. A group that waits for its disk holds up no other.
+func goAlone(tasks *sync.WaitGroup, busy *atomic.Bool, f func()) {
+	if was := busy.Swap(true); !was {
+		tasks.Go(func() {
+			defer busy.Store(false)
+			f()
+		})
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -33,6 +34,8 @@ type pullsResponse struct {
 // in no log, and nats.go misses it only after 30 s.
 type pulls struct {
 	seam.PullConsumer
+
+	settling atomic.Bool
 
 	mu     sync.Mutex
 	latest []pull

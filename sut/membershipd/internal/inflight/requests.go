@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -18,7 +19,8 @@ const (
 
 // requests are the publishes that one replica has not answered. A reply subject identifies a publish.
 type requests struct {
-	replica seam.Machine
+	replica  seam.Machine
+	settling atomic.Bool
 
 	mu         sync.Mutex
 	node       server.RaftNode
@@ -108,12 +110,15 @@ type orphan struct {
 	After uint64 `json:"after"` // no entry up to this index has it
 }
 
+func (r *requests) orphaned() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.open) > 0 && r.node.State() == server.Follower
+}
+
 func (r *requests) orphans() (node server.RaftNode, left []orphan) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.node.State() != server.Follower {
-		return nil, nil
-	}
 	for reply, open := range r.open {
 		if len(left) == orphansPerAsk {
 			break

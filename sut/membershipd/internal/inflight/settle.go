@@ -10,7 +10,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -60,7 +59,8 @@ type settler struct {
 }
 
 // settle answers those of a former leader's publishes that are not stored, and forgets the others.
-func (s settler) settle(ctx context.Context, stream string, r *requests, node server.RaftNode, left []orphan) {
+func (s settler) settle(ctx context.Context, stream string, r *requests) {
+	node, left := r.orphans()
 	if !r.replica.InboxEmpty() { // it would store those if it led again
 		return
 	}
