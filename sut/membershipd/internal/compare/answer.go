@@ -44,7 +44,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 		a.Evicts = c.evictionsOf(r, nil).Evicts
 		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
-		behind := slices.ContainsFunc(c.logs(r), q.After.isAhead)
+		behind := slices.ContainsFunc(c.logs(r), q.After.lacksAcks)
 		a, err = c.read(r, q)
 		a.AcksBehind = behind
 	case evictions:
@@ -128,6 +128,10 @@ func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 }
 
 func (m moment) isAhead(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
+
+// lacksAcks also covers a new consumer that waits for its first leader. Until that leader has chosen its start,
+// it seems to need every message, also those that other replicas have removed as acknowledged.
+func (m moment) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.isAhead(l) }
 
 func soon(ctx context.Context, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyLimit)
