@@ -2,10 +2,8 @@ package failover
 
 import (
 	"context"
-	"encoding/json"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
@@ -56,13 +54,5 @@ func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s seam
 		e.workarounds.Count(workaround.SlowCatchUp)
 		e.Log.Info("failover: uncommitted entries of an earlier leader are dropped", "group", node.Group(),
 			"entries", removed)
-	}
-}
-
-func (e *elector) answerBound(m *nats.Msg) {
-	var follower seam.Follower
-	if json.Unmarshal(m.Data, &follower) == nil {
-		body, _ := json.Marshal(e.raft.Bound(follower)) // numbers
-		_ = m.Respond(body)                             // the follower asks again
 	}
 }

@@ -28,6 +28,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -77,7 +78,9 @@ func Run(ctx context.Context, cfg Config) error {
 		conflicts: NewSignal(), workarounds: workaround.FromContext(ctx)}
 	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, passed: map[string]time.Time{}}
 	for subject, answer := range map[string]nats.MsgHandler{
-		subjectPrevote: e.answer, subjectBound: e.answerBound, subjectReach: h.answer,
+		subjectPrevote: sysreq.Handler(e.answer),
+		subjectBound:   sysreq.Handler(raft.Bound),
+		subjectReach:   sysreq.Handler(h.answer),
 	} {
 		sub, err := cfg.System.Subscribe(subject+e.self, answer)
 		if err != nil {

@@ -2,14 +2,12 @@ package failover
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
@@ -151,11 +149,7 @@ func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) 
 	return resp
 }
 
-func (h *handover) answer(m *nats.Msg) {
-	var req reachRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
+func (h *handover) answer(req reachRequest) reachResponse {
 	began, resp := time.Now(), reachResponse{Hears: h.detector.talking()}
 	for _, group := range req.Groups {
 		if time.Since(began) > tickInterval { // the other node asks again for the rest
@@ -165,8 +159,7 @@ func (h *handover) answer(m *nats.Msg) {
 			resp.Ready = append(resp.Ready, group)
 		}
 	}
-	body, _ := json.Marshal(resp) // strings
-	_ = m.Respond(body)           // the other node asks again
+	return resp
 }
 
 func (h *handover) couldLead(s seam.RaftStatus) bool {

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
@@ -35,11 +34,7 @@ type prevoteResponse struct {
 type ballots map[string]ballot
 
 // answer tells another node what this one knows of some groups. It changes nothing.
-func (e *elector) answer(m *nats.Msg) {
-	var req prevoteRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
+func (e *elector) answer(req prevoteRequest) prevoteResponse {
 	v, resp := e.detector.look(), prevoteResponse{ballots{}}
 	for _, name := range req.Groups {
 		node := seam.RaftNode(e.Server, name)
@@ -51,8 +46,7 @@ func (e *elector) answer(m *nats.Msg) {
 			resp.Ballots[name] = newBallot(e.self, s, v)
 		}
 	}
-	body, _ := json.Marshal(resp) // strings and numbers
-	_ = m.Respond(body)           // the other node asks again
+	return resp
 }
 
 // poll asks each node of the view about all groups that it may share with this one. It returns the

@@ -2,14 +2,12 @@ package inflight
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
@@ -93,15 +91,9 @@ func (s settler) settlePulls(ctx context.Context, p *pulls) {
 	p.clear()
 }
 
-func (s settler) answerPulls(m *nats.Msg) {
-	var req groupRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
-	var resp pullsResponse
+func (s settler) answerPulls(req groupRequest) pullsResponse {
 	if p := s.pullsOf(req.Group); p != nil && p.Serves() {
-		resp = pullsResponse{true, p.replies()}
+		return pullsResponse{true, p.replies()}
 	}
-	body, _ := json.Marshal(resp) // strings
-	_ = m.Respond(body)           // the other node asks again
+	return pullsResponse{}
 }

@@ -2,7 +2,6 @@ package inflight
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -83,17 +82,12 @@ func (s settler) settle(ctx context.Context, stream string, r *requests) {
 		"in_flight", len(left), "answered", len(unstored.Replies))
 }
 
-func (s settler) answerUnstored(ctx context.Context, m *nats.Msg) {
-	var req unstoredRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
+func (s settler) answerUnstored(ctx context.Context, req unstoredRequest) unstoredResponse {
 	replies, err := s.unstored(ctx, req)
 	if err != nil {
 		s.log.Debug("failover: cannot tell which publishes are stored", "stream", req.Stream, "error", err)
 	}
-	body, _ := json.Marshal(unstoredResponse{err == nil, replies}) // strings
-	_ = m.Respond(body)                                            // the publishes then stay without an answer
+	return unstoredResponse{err == nil, replies}
 }
 
 // unstored returns the publishes that the stream will never store.
@@ -151,25 +145,22 @@ func (s settler) flush(ctx context.Context, node, group string) (term uint64, _ 
 	return peer.Term, err
 }
 
-func (s settler) answerTerm(m *nats.Msg) {
-	var req groupRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
-	}
+func (s settler) answerTerm(req groupRequest) termResponse {
 	resp := termResponse{Echo: s.echo}
 	if node := seam.RaftNode(s.srv, req.Group); node != nil {
 		resp.Term = node.Term()
 	}
-	body, _ := json.Marshal(resp) // a number and a string
-	_ = m.Respond(body)           // the other node asks again
+	return resp
 }
 
 // listen answers the other nodes, for as long as the connections last.
 func (s settler) listen(ctx context.Context) error {
 	self := s.srv.NodeName()
+	term := sysreq.Handler(s.answerTerm)
+	unstored := sysreq.Handler(func(req unstoredRequest) unstoredResponse { return s.answerUnstored(ctx, req) })
 	_, errEcho := s.bus.Subscribe(s.echo, func(m *nats.Msg) { _ = m.Respond(nil) })
-	_, errTerm := s.sys.Subscribe(subjectTerm+self, func(m *nats.Msg) { go s.answerTerm(m) })
-	_, errUnstored := s.sys.Subscribe(subjectUnstored+self, func(m *nats.Msg) { go s.answerUnstored(ctx, m) })
-	_, errPulls := s.sys.Subscribe(subjectPulls+self, s.answerPulls)
+	_, errTerm := s.sys.Subscribe(subjectTerm+self, func(m *nats.Msg) { go term(m) })
+	_, errUnstored := s.sys.Subscribe(subjectUnstored+self, func(m *nats.Msg) { go unstored(m) })
+	_, errPulls := s.sys.Subscribe(subjectPulls+self, sysreq.Handler(s.answerPulls))
 	return errors.Join(errEcho, errTerm, errUnstored, errPulls)
 }

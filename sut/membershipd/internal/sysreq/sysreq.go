@@ -56,3 +56,16 @@ func JSON[Response, Request any](ctx context.Context, sys *nats.Conn, subject st
 	err = json.Unmarshal(m.Data, &resp)
 	return resp, err
 }
+
+// Handler answers the requests of [JSON]. A node that gets no answer asks again, or does without.
+func Handler[Request, Response any](answer func(Request) Response) nats.MsgHandler {
+	return func(m *nats.Msg) {
+		var req Request
+		if err := json.Unmarshal(m.Data, &req); err != nil {
+			return
+		}
+		if body, err := json.Marshal(answer(req)); err == nil {
+			_ = m.Respond(body)
+		}
+	}
+}
