@@ -122,10 +122,12 @@ test test-long: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call 
 test: ## the quick tests of every package, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
 	@echo "testing every package; the first results take a minute or two"
 	@$(TIER) -p 6 $(SLOWEST) ./...
+ifeq ($(filter test-all,$(MAKECMDGOALS)),)
 	@echo "left to 'make test-all': $(words $(LONG_TESTS)) long tests (simulated clusters, other programs, slow faults)"
+endif
 
-test-all: test ## the quick and the long tests
-	@$(MAKE) --no-print-directory test-long
+.NOTPARALLEL:
+test-all: test test-long ## the quick and the long tests
 
 test-long: ## only the long tests
 	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(SIMULATING),$(LONG_PACKAGES))
