@@ -1,7 +1,6 @@
 package store
 
 import (
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -141,45 +140,17 @@ func stays(key keyFile, file string) bool {
 	return err == nil && json.Unmarshal(b, &cfg) == nil && cfg.Durable != "" && cfg.Limit == 0
 }
 
-// decodeConsumer decodes the format of nats-server's encodeConsumerState.
 func decodeConsumer(name string, b []byte) (Consumer, error) {
-	if len(b) < consumerHeader || b[0] != consumerMagic || b[1] != consumerVersion {
-		return Consumer{}, fmt.Errorf("%w: unknown header", ErrConsumer)
+	state, err := decodeState(b)
+	if err != nil {
+		return Consumer{}, err
 	}
-	b = b[consumerHeader:]
-	short := false
-	next := func() uint64 {
-		v, n := binary.Uvarint(b)
-		if n <= 0 {
-			short = true
-			return 0
-		}
-		b = b[n:]
-		return v
+	c := Consumer{Name: name, AckFloor: state.floor.stream, Delivered: state.delivered.stream}
+	for _, d := range state.pending {
+		c.Pending = append(c.Pending, d.stream)
 	}
-	c := Consumer{Name: name}
-	_ = next() // the consumer's own sequence of the floor
-	c.AckFloor = next()
-	_ = next()
-	c.Delivered = next()
-	pending := next()
-	if short || pending > maxConsumerCount {
-		return Consumer{}, fmt.Errorf("%w: it is cut short", ErrConsumer)
-	}
-	if pending > 0 {
-		_ = next() // the time that the others are relative to
-	}
-	for range pending {
-		c.Pending = append(c.Pending, c.AckFloor+next())
-		_, _ = next(), next() // the consumer's own sequence, the time of delivery
-	}
-	if short {
-		return Consumer{}, fmt.Errorf("%w: it is cut short", ErrConsumer)
-	}
-	for n := next(); n > 0 && !short; n-- {
-		if seq, _ := c.AckFloor+next(), next(); !short {
-			c.Redelivered = append(c.Redelivered, seq)
-		}
+	for _, r := range state.redelivered {
+		c.Redelivered = append(c.Redelivered, r.stream)
 	}
 	slices.Sort(c.Pending)
 	slices.Sort(c.Redelivered)

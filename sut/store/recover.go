@@ -138,6 +138,7 @@ func (r *recovery) readBlock(f blockFile) error {
 		d := Damage{Block: f.index, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
 		d.zeros = bytes.HasPrefix(l.stored[g.off:], make([]byte, fixedLen))
 		d.unwritten = int64(len(l.buf)) == l.fileSize && lacksSectors(l, g)
+		d.inGroup = int64(len(l.buf)) == l.fileSize && tearsGroup(l, g)
 		if g.overrun && l.why == "" && !d.zeros {
 			d.Kind = Torn
 		}

@@ -1,6 +1,10 @@
 package store
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+)
 
 // sectorSize is the most that a disk writes as a whole.
 const sectorSize = 512
@@ -31,4 +35,26 @@ func lacksSectors(l loaded, g gap) bool {
 		from = to
 	}
 	return false
+}
+
+// tearsGroup reports whether a gap can be sectors of the last group commit that never reached the disk. Payloads
+// may be zeros. So it looks at the first record alone, where that cannot be: at its head and its checksum.
+func tearsGroup(l loaded, g gap) bool {
+	unwritten := func(at int) bool {
+		first := at - at%sectorSize
+		return at < len(l.stored) &&
+			len(bytes.TrimLeft(l.stored[max(first, g.off):min(first+sectorSize, len(l.stored))], "\x00")) == 0
+	}
+	size, _, _, framed := frame(l.buf, g.off)
+	switch {
+	case len(l.stored)-g.off > mark.MaxGroup:
+		return false
+	case unwritten(g.off), unwritten(g.off + fixedLen):
+		return true
+	case !framed, size > g.size:
+		return false
+	}
+	record := l
+	record.stored = l.stored[:g.off+size]
+	return unwritten(g.off+size-1) || lacksSectors(record, gap{off: g.off, size: size})
 }

@@ -38,7 +38,21 @@ func (g *Guard) afterCrash(set *workaround.Set) error {
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
-	return errors.Join(err, g.confirmConsumers(set, streams))
+	return errors.Join(err, g.confirmConsumers(set, streams), g.recoverGroups(streams))
+}
+
+// recoverGroups asks for no switch: group commit may have been on before this start.
+func (g *Guard) recoverGroups(streams []store.Stream) error {
+	for _, s := range streams {
+		cut, err := s.RecoverGroup()
+		if err != nil {
+			return err
+		}
+		if cut > 0 {
+			g.log.Warn("the unacknowledged rest of an interrupted write was cut off", "stream", s.Target(), "bytes", cut)
+		}
+	}
+	return nil
 }
 
 // confirmConsumers also follows a clean stop: an older server runs on with a wrong checksum.
