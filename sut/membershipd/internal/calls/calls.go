@@ -94,8 +94,8 @@ func (g *Guard) watch(name streamName) *stream {
 	return s
 }
 
-// Start guards a server that runs, until ctx ends. Its checks must come last, so call it before any other
-// use of seam.Intercept. sys is in the system account. whole reports whether the node is healthy.
+// Start guards a server that runs, until ctx ends. Its checks must come last, so call it before other checks
+// use seam.Intercept. sys is in the system account. whole reports whether the node is healthy.
 func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, whole func() bool) error {
 	assigner, raft := seam.OpenAssigner(g.srv), seam.OpenRaft(g.srv)
 	if assigner == nil || raft == nil {

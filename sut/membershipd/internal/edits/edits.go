@@ -43,6 +43,8 @@ type Config struct {
 	Log        *slog.Logger
 	Peers      func() map[string]bool // the other nodes, and whether each is up
 	Checkpoint func(seam.Machine) error
+	// Pause has a replica without a Raft log sync each write, until resume is called. It may be nil.
+	Pause func(seam.Machine) (resume func())
 	// Missed gets a replica whose limits change although it has taken no checkpoint for that. It may evict other
 	// messages than its peers.
 	Missed func(account string, m seam.Machine)

@@ -86,6 +86,8 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 			held := holdWrites(ctx, m, node)
 			index, drained := drain(limited, node)
 			resp.Index, resp.Unheld = index, !held || !drained
+		} else if b.Pause != nil {
+			context.AfterFunc(ctx, b.Pause(m))
 		}
 	case r.Step == stepConfirm:
 		reach(limited, seam.MetaNode(b.Server), r.Index)

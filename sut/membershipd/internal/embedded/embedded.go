@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/groupcommit"
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
@@ -52,7 +53,8 @@ type Server struct {
 	Probation *probation.Watch
 	InFlight  *inflight.Tracker
 
-	cfg Config
+	cfg    Config
+	groups *groupcommit.Streams
 }
 
 // MetaGroup returns nil while JetStream does not run.

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/groupcommit"
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
@@ -67,6 +68,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
+	s.groups = groupcommit.New(s.NATS, cfg.Events, set, func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
 	s.InFlight = inflight.New(s.NATS, cfg.Events, cfg.Log)
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
@@ -104,7 +106,7 @@ func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
 	set := workaround.FromContext(ctx)
 	opened, err := opening.Prepare(keys, s.cfg.DataDir, set)
 	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, Limits: opened.Limits,
-		Crashed: crashed, Workarounds: set})
+		Crashed: crashed, Workarounds: set, Tend: func(m seam.Machine) { s.groups.Tend(m) }})
 	s.cfg.Events.On(seam.StreamOpens, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
 		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream)) // limits come back when no removed message counts
@@ -118,6 +120,9 @@ func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
 // healthy tells of this node, and peersUp of the others.
 func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *nats.Conn, healthy func() bool,
 	peersUp func() map[string]bool) error {
+	if err := s.groups.Start(ctx, tasks.WaitGroup("group commit")); err != nil {
+		return err
+	}
 	if err := s.Calls.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {
 		return err
 	}
@@ -127,7 +132,7 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 	})
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
 		return edits.Run(ctx, edits.Config{Server: s.NATS, System: sys, Log: s.cfg.Log, Peers: peersUp,
-			Checkpoint: s.Keeper.Checkpoint, Missed: s.Probation.MissesEdit})
+			Checkpoint: s.Keeper.Checkpoint, Pause: s.groups.Pause, Missed: s.Probation.MissesEdit})
 	})
 	return nil
 }

@@ -25,6 +25,7 @@ var Lost atomic.Bool
 // The seeded bugs. Each has a file that describes it.
 const (
 	AcksBeforeMajority     Bug = "acks-before-majority"
+	AcksBeforeSync         Bug = "acks-before-sync"
 	AuditSkipped           Bug = "audit-skipped"
 	BootstrapGivesUp       Bug = "bootstrap-gives-up"
 	BootstrapRecreates     Bug = "bootstrap-recreates"

@@ -157,6 +157,9 @@ func (r *recorder) setMark(next mark.Mark, sync bool) error {
 	if next == r.mark && !sync {
 		return nil
 	}
+	if err := r.end.SyncDeferred(); err != nil { // an eviction must not outlast the message that caused it
+		return err
+	}
 	if err := next.Write(r.end.Dir(), sync || next.Block < r.mark.Block || next.First < r.mark.First); err != nil {
 		return err
 	}

@@ -38,6 +38,8 @@ type Config struct {
 	Crashed     bool // the node, before this start
 	// Limits adds those limits to the settings of a stream that are lifted while the server opens it. nil for none.
 	Limits func(account string, opened server.StreamConfig) server.StreamConfig
+	// Tend gets each stream when it is new, and once a second. It may be nil.
+	Tend func(seam.Machine)
 }
 
 // Keeper looks after all streams of a server.
@@ -62,6 +64,9 @@ func New(cfg Config) *Keeper {
 	k := &Keeper{Config: cfg, logs: map[string][]store.Stream{}, followed: map[seam.Machine]*followed{}}
 	if k.Limits == nil {
 		k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
+	}
+	if k.Tend == nil {
+		k.Tend = func(seam.Machine) {}
 	}
 	for _, l := range cfg.Logs {
 		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
@@ -152,6 +157,7 @@ func (k *Keeper) expect(ctx context.Context, account, stream string) {
 	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
 		if m, ok := seam.MachineOf(k.Server, account, stream); ok {
 			_, _ = k.follow(m, false) // the sweep reports it
+			k.Tend(m)
 			return
 		}
 	}
@@ -174,6 +180,7 @@ func (k *Keeper) sweep(accounts []string) error {
 			}
 			f.files.flushIfIdle()
 			k.ConfineLoss(m)
+			k.Tend(m)
 		}
 	}
 	k.mu.Lock()

@@ -64,10 +64,7 @@ func (d *ackDetour) pass(l Ledger) {
 	lock.Lock()
 	defer lock.Unlock()
 	ackQueue.add(d.queue, acks...)
-	select {
-	case *ackQueue.wake.of(d.queue) <- struct{}{}:
-	default:
-	}
+	ackQueue.signal(d.queue)
 }
 
 // vet keeps the consumer sequence of an ack below those of later messages, and tells the stores what it covers.

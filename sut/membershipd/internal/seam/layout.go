@@ -214,6 +214,7 @@ var (
 	streamCopies       = find[stream, atomic.Bool]("catchup")
 	streamChecking     = find[stream, atomic.Bool]("cisrun") // for acknowledged messages
 	streamRuns         = find[stream, bool]("inMonitor")
+	streamQuit         = find[stream, chan struct{}]("qch")
 	streamMonitorQuit  = find[stream, chan struct{}]("mqch")
 	streamConfigLock   = find[stream, sync.RWMutex]("cfgMu")
 	streamConfig       = find[stream, server.StreamConfig]("cfg")
@@ -237,6 +238,8 @@ var (
 		find[stream, *subscription]("mirrorDirectSub"), find[stream, *subscription]("mirrorLastBySub")}
 
 	inQueue        = findQueue[*inMsg]()
+	newInMsg       = maker[inMsg]()
+	inTrace        = find[inMsg, *msgTrace]("mt")
 	inSubject      = find[inMsg, string]("subj")
 	inReply        = find[inMsg, string]("rply")
 	inHeader       = find[inMsg, []byte]("hdr")
@@ -287,6 +290,7 @@ var (
 	consumerRedelivered   = find[consumer, map[uint64]uint64]("rdc")
 	consumerTimer         = find[consumer, *time.Timer]("ptmr")
 	consumerDue           = find[consumer, time.Time]("ptmrEnd")
+	consumerLastAck       = find[consumer, time.Time]("lat")
 	consumerSignals       = find[consumer, []string]("sigSubs")
 	consumerFilters       = find[consumer, []*subjectFilter]("subjf")
 	consumerSkipList      = find[consumer, *lastSeqSkipList]("lss")
@@ -305,6 +309,7 @@ var (
 	pullReply      = find[nextMsgReq, string]("reply")
 	ackQueue       = findQueue[*jsAckMsg]()
 	ackSubject     = find[jsAckMsg, string]("subject")
+	ackReply       = find[jsAckMsg, string]("reply")
 	ackHeader      = find[jsAckMsg, int]("hdr")
 	ackMsg         = find[jsAckMsg, []byte]("msg")
 )
@@ -321,6 +326,12 @@ var (
 	filesBlocks       = find[fileStore, []*msgBlock]("blks")
 	filesByNumber     = find[fileStore, map[uint32]*msgBlock]("bim")
 	filesClosed       = find[fileStore, atomic.Bool]("closed")
+	filesWriteErr     = find[fileStore, error]("werr")
+	filesChanges      = find[fileStore, int]("dirty") // since the last index
+	filesIndexLock    = find[fileStore, sync.Mutex]("wfsmu")
+	filesExpiring     = find[fileStore, bool]("ageChkRun")
+	filesSyncLock     = find[fileStore, sync.Mutex]("syncMu")
+	filesSyncAlways   = find[fileStore, atomic.Bool]("syncAlways")
 	filesSyncOnFlush  = find[fileStore, atomic.Bool]("syncOnFlush")
 	filesSyncTimer    = find[fileStore, *time.Timer]("syncTmr")
 	filesFlushInPlace = find[fileStore, bool]("fip")
@@ -335,6 +346,7 @@ var (
 	blockFirst       = find[msgBlock, uint64]("first.seq")
 	blockLast        = find[msgBlock, uint64]("last.seq")
 	blockLastTime    = find[msgBlock, int64]("last.ts")
+	blockMsgs        = find[msgBlock, uint64]("msgs")
 	blockBytes       = find[msgBlock, uint64]("bytes")
 	blockFileSize    = find[msgBlock, uint64]("rbytes")
 	blockCompacted   = find[msgBlock, uint64]("cbytes") // its bytes after the last compaction

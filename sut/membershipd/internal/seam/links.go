@@ -320,6 +320,9 @@ func memberStreamMigrates(stream *stream) bool
 //go:linkname lookupConsumer github.com/nats-io/nats-server/v2/server.(*stream).lookupConsumer
 func lookupConsumer(stream *stream, name string) *consumer
 
+//go:linkname noInterest github.com/nats-io/nats-server/v2/server.(*stream).noInterest
+func noInterest(stream *stream, seq uint64, except *consumer) bool
+
 //go:linkname cutStreamTo github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
 func cutStreamTo(stream *stream, state *server.StreamReplicatedState) error
 

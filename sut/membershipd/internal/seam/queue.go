@@ -21,6 +21,14 @@ func (l queueLayout[T]) add(queue *ipQueue[T], items ...T) {
 	*l.items.of(queue) = append(*l.items.of(queue), items...)
 }
 
+// signal wakes the reader of a queue.
+func (l queueLayout[T]) signal(queue *ipQueue[T]) {
+	select {
+	case *l.wake.of(queue) <- struct{}{}:
+	default:
+	}
+}
+
 // unfinished counts the items of a locked queue, and those that its reader may still be working on.
 func (l queueLayout[T]) unfinished(queue *ipQueue[T]) int {
 	return len(*l.items.of(queue)) - *l.taken.of(queue) + int(atomic.LoadInt64(l.inProgress.of(queue)))
@@ -45,8 +53,22 @@ func (l queueLayout[T]) onPush(queue *ipQueue[T], f func(item T, measure uint64)
 func (l queueLayout[T]) sieve(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	*l.limit.of(queue) = 1
-	*l.measure.of(queue) = func(item T) uint64 {
+	*l.limit.of(queue), *l.measure.of(queue) = 1, dropping(nil, drop)
+}
+
+// addSieve is like sieve, but keeps the queue's earlier hooks.
+func (l queueLayout[T]) addSieve(queue *ipQueue[T], drop func(item T) bool) {
+	l.lock.of(queue).Lock()
+	defer l.lock.of(queue).Unlock()
+	*l.limit.of(queue), *l.measure.of(queue) = 1, dropping(*l.measure.of(queue), drop)
+}
+
+// dropping returns the measure of a sieve. hook may be nil.
+func dropping[T any](hook func(T) uint64, drop func(T) bool) func(T) uint64 {
+	return func(item T) uint64 {
+		if hook != nil {
+			hook(item)
+		}
 		if drop(item) {
 			return 2
 		}

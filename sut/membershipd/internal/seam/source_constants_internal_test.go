@@ -21,7 +21,7 @@ func TestServerHasRestatedConstants(t *testing.T) {
 		"updateStreamOp": opUpdateStream,
 		"streamMsgOp":    opMessage, "purgeStreamOp": opPurge, "deleteMsgOp": opDelete, "updateAcksOp": opAck,
 		"compressedStreamMsgOp": opCompressedMessage, "deleteRangeOp": opSkip, "batchMsgOp": opBatch,
-		"batchCommitMsgOp": opBatchCommit,
+		"batchCommitMsgOp": opBatchCommit, "compactMinimum": compactMinimum, "emptyRecordLen": TombstoneSize,
 
 		"expectedNumReplyTokensV1": shortAckTokens,
 		"expectedNumReplyTokensV2": shortAckTokens + deliveryInLongAck - deliveryInShortAck,

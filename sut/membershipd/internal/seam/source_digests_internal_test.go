@@ -25,9 +25,14 @@ const getters = `(*Server).getJetStream (*Server).lookupRaftNode (*jetStream).st
 	(*stream).getConsumers (*stream).isCatchingUp (*stream).isMonitorRunning (*stream).raftNode (*stream).setCLFS
 	(*stream).stateSnapshot (*stream).stateWithDetail (*stream).streamAssignment`
 
+// foreseen are the steps of a write that a Deferral, an Intake or an Ack must know beforehand, or takes itself.
+const foreseen = `(*stream).internalLoop (*stream).processJetStreamMsgWithBatch (*consumer).processAck
+	(*consumer).processAckMsgLocked (*fileStore).storeRawMsg (*fileStore).removeMsgFromBlock (*fileStore).checkLastBlock
+	(*msgBlock).shouldCompactInline (*msgBlock).writeMsgRecordLocked (*msgBlock).flushPendingMsgsLocked`
+
 // reliedOn returns the digests of the functions that this package calls, stands in for, or interrupts at a log line.
 func reliedOn(t *testing.T) map[string]string {
-	src, names := readServer(t), strings.Fields(getters)
+	src, names := readServer(t), strings.Fields(getters+" "+foreseen)
 	links, err := os.ReadFile("links.go")
 	if err != nil {
 		t.Fatal(err)

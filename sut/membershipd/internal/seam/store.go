@@ -82,6 +82,7 @@ func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store
 
 // Hold stops it, as the server does during a restore.
 func (e *Expiry) Hold() {
+	defer betweenDeferrals(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()
 	*e.held = true
@@ -96,7 +97,9 @@ func (e *Expiry) Held() bool {
 
 // Resume undoes Hold. A store in files has removed its overdue messages when it returns.
 func (e *Expiry) Resume() {
+	done := betweenDeferrals(e.store)
 	e.store.Ready()
+	done()
 	if e.store.Type() == server.FileStorage {
 		expireStored(pointerIn[fileStore](e.store))
 	}

@@ -18,7 +18,11 @@ func (a *Appender) Dir() string { return filesConfig.of(a.store).StoreDir }
 
 // ReliesOnLog reports whether the store is synced only for Raft snapshots, while the log is synced always.
 // After a crash the server cuts such a store back to its snapshot.
-func (a *Appender) ReliesOnLog() bool { return filesSyncOnFlush.of(a.store).Load() }
+func (a *Appender) ReliesOnLog() bool {
+	filesLock.of(a.store).RLock() // see writeLast
+	defer filesLock.of(a.store).RUnlock()
+	return filesSyncOnFlush.of(a.store).Load()
+}
 
 // Extent is what a store has at one moment.
 type Extent struct {

@@ -32,6 +32,8 @@ func (a *Appender) BeforePeriodicSync(f func()) {
 // A sync compacts blocks, and keeps a tombstone only if its message lies between two live ones of a block. A
 // message before the first live one can still be in that file, and would return after a crash.
 func (a *Appender) CompactHeads() (compacted bool, err error) {
+	filesSyncLock.of(a.store).Lock() // not during a Deferral
+	defer filesSyncLock.of(a.store).Unlock()
 	filesLock.of(a.store).RLock()
 	blocks, first := slices.Clone(*filesBlocks.of(a.store)), filesState.of(a.store).FirstSeq
 	filesLock.of(a.store).RUnlock()

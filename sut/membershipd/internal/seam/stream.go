@@ -67,7 +67,7 @@ func streamState(s *stream) (state server.StreamState) {
 	return state
 }
 
-// Writes returns the lock that holds back all proposals.
+// Writes returns the lock that holds back all proposals, or all writes of a stream without a Raft log.
 func (m Machine) Writes() *sync.RWMutex { return streamWrites.of(m.stream) }
 
 // Isolation returns the lock that each publish, deletion and purge holds until the consumers have heard of it.
@@ -75,9 +75,17 @@ func (m Machine) Isolation() *sync.RWMutex { return streamIsolation.of(m.stream)
 
 // MonitorQuit returns a channel that closes when the server waits for the end of the goroutine that applies the log.
 func (m Machine) MonitorQuit() <-chan struct{} {
+	return orClosed(streamMonitorQuit.under(streamLock, m.stream))
+}
+
+// Ended returns a channel that closes when the server stops or removes this replica.
+func (m Machine) Ended() <-chan struct{} { return orClosed(streamQuit.under(streamLock, m.stream)) }
+
+// orClosed takes a channel that the server forgets once it has closed it.
+func orClosed(c chan struct{}) <-chan struct{} {
 	closed := make(chan struct{})
 	close(closed)
-	return cmp.Or(streamMonitorQuit.under(streamLock, m.stream), closed)
+	return cmp.Or(c, closed)
 }
 
 // Group is like Node, but also returns a Raft group that does not take the writes yet.

@@ -21,10 +21,7 @@ func (m Machine) sendStatus(reply, header string) {
 	outQueue.lock.of(queue).Lock()
 	defer outQueue.lock.of(queue).Unlock()
 	outQueue.add(queue, answer)
-	select {
-	case *outQueue.wake.of(queue) <- struct{}{}:
-	default:
-	}
+	outQueue.signal(queue)
 }
 
 // InboxEmpty reports whether the stream has proposed, refused or dropped every message that has arrived.
@@ -32,5 +29,5 @@ func (m Machine) InboxEmpty() bool {
 	queue := *streamIn.of(m.stream)
 	inQueue.lock.of(queue).Lock()
 	defer inQueue.lock.of(queue).Unlock()
-	return inQueue.unfinished(queue) == 0
+	return unfinishedIn(queue) == 0
 }

@@ -24,7 +24,7 @@ func (m Machine) OnArrivals(f func(Arrival)) {
 	q, store, answers := *streamIn.of(m.stream), m.Store(), *streamOut.of(m.stream)
 	inQueue.onPush(q, func(p *inMsg, adds uint64) {
 		if limit := *inQueue.limit.of(q); limit == 0 || *inQueue.size.of(q)+adds <= limit { // else the queue refuses it
-			f(Arrival{*inSubject.of(p), *inHeader.of(p), int64(adds), inQueue.unfinished(q), m, store, answers, p})
+			f(Arrival{*inSubject.of(p), *inHeader.of(p), int64(adds), unfinishedIn(q), m, store, answers, p})
 		}
 	})
 }
@@ -51,10 +51,13 @@ func (a Arrival) RefuseBatch(why *server.ApiError) {
 	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // no valid value begins so
 }
 
-// Refuse answers any message with an error. The stream then drops it, because it expects a name that none can have.
+// forNoStream is the header of a message that every stream drops: it expects a name that none can have.
+const forNoStream = "NATS/1.0\r\n" + server.JSExpectedStream + ": *\r\n\r\n"
+
+// Refuse answers any message with an error. The stream then drops it.
 func (a Arrival) Refuse(why *server.ApiError) {
 	a.answer(why)
-	*inHeader.of(a.msg) = []byte("NATS/1.0\r\n" + server.JSExpectedStream + ": *\r\n\r\n")
+	*inHeader.of(a.msg) = []byte(forNoStream)
 }
 
 // answer takes the place of the stream's own.

@@ -62,6 +62,7 @@ const (
 	DuplicateWindow
 	MirrorReads
 	RestoredConsumer
+	GroupCommit
 	AckWait
 	PendingCount
 	ListedRemoved
@@ -324,6 +325,10 @@ var table = [...]Workaround{
 	RestoredConsumer: {
 		Name: "restored-consumer", Harm: Wrong,
 		Bug: "A consumer that is deleted within five seconds of its restore comes back.",
+	},
+	GroupCommit: {
+		Name: "group-commit", Harm: Slow,
+		Bug: "With `--sync always`, a stream with one replica syncs once for each publish and each finished job.",
 	},
 	AckWait: {
 		Name: "ack-wait", Harm: Minor,

@@ -19,6 +19,7 @@ const (
 	Loss   Harm = "loss" // of an acknowledged message, or of its delivery
 	Outage Harm = "outage"
 	Wrong  Harm = "wrong result"
+	Slow   Harm = "slow"  // by a factor of ten or more
 	Minor  Harm = "minor" // a new bug of this kind gets no workaround
 )
 

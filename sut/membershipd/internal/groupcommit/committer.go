@@ -1,0 +1,196 @@
+package groupcommit
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// calmAfter is the time without a group after which a stream removes its mark.GroupingFile.
+const calmAfter = 2 * time.Second
+
+// A committer does the writes of one stream, in one goroutine.
+type committer struct {
+	stream seam.Machine
+	set    *workaround.Set
+	wake   chan struct{}
+	active atomic.Bool // otherwise the server does the writes
+	pauses atomic.Int64
+	failed bool // seam.Machine.Writes guards it
+
+	mu   sync.Mutex
+	acks []seam.Ack
+
+	// Only its goroutine uses these.
+	store     server.StreamStore
+	end       *seam.Appender
+	intake    seam.Intake
+	outbox    *seam.Outbox
+	announced bool // see announce
+	calm      *time.Timer
+}
+
+func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set) *committer {
+	c := &committer{stream: m, set: set, wake: make(chan struct{}, 1), store: store, end: seam.OpenAppender(store),
+		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter)}
+	c.intake.OnArrivals(func() {
+		if c.active.Load() {
+			c.signal()
+		}
+	})
+	c.takeOver()
+	c.signal()
+	return c
+}
+
+func (c *committer) signal() {
+	select {
+	case c.wake <- struct{}{}:
+	default:
+	}
+}
+
+func (c *committer) tend() {
+	if !c.active.Load() {
+		c.signal()
+	}
+	if c.isWorkQueue() {
+		c.stream.Ledgers().All(c.divertAcks)
+	}
+}
+
+// run returns when the stream or ctx ends, or with an error of the disk.
+func (c *committer) run(ctx context.Context) error {
+	for ended := c.stream.Ended(); ; {
+		select {
+		case <-c.wake:
+			if err := c.turn(); err != nil {
+				return fmt.Errorf("commit the writes to stream %s: %w", c.stream.Config().Name, err)
+			}
+		case <-c.calm.C:
+			c.retract()
+		case <-ended: // its folder may belong to another stream by now
+			return nil
+		case <-ctx.Done():
+			c.standDown()
+			c.retract()
+			return nil
+		}
+	}
+}
+
+// turn commits one group.
+func (c *committer) turn() error {
+	c.takeOver() // before the wait, or the server would take what arrives meanwhile
+	c.stream.Writes().Lock()
+	defer c.stream.Writes().Unlock()
+	if !suits(c.stream) {
+		c.standDown()
+		return nil
+	}
+	g := group{committer: c, config: c.stream.Config(), shared: c.waiting() > 1 && c.pauses.Load() == 0}
+	if err := g.run(); err != nil {
+		c.failed = true
+		return err
+	}
+	if c.waiting() > 0 {
+		c.signal()
+		if g.changes == 0 { // the server is about to store what it had taken before
+			runtime.Gosched()
+		}
+	}
+	return nil
+}
+
+func (c *committer) waiting() int {
+	publishes := c.intake.Claim()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return publishes + len(c.acks)
+}
+
+func (c *committer) takeOver() {
+	c.active.Store(true)
+	c.intake.Claim()
+}
+
+// standDown leaves the writes to the server.
+func (c *committer) standDown() {
+	c.active.Store(false)
+	c.intake.Release()
+	for ack, ok := c.nextAck(); ok; ack, ok = c.nextAck() {
+		ack.Pass()
+	}
+}
+
+func (c *committer) isWorkQueue() bool { return c.stream.Config().Retention == server.WorkQueuePolicy }
+
+func (c *committer) divertAcks(l seam.Ledger) {
+	l.DivertAcks(func(ack seam.Ack) bool {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.active.Load() {
+			return false
+		}
+		c.acks = append(c.acks, ack)
+		c.signal()
+		return true
+	})
+}
+
+func (c *committer) nextAck() (ack seam.Ack, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.acks) == 0 {
+		return ack, false
+	}
+	ack, c.acks[0], c.acks = c.acks[0], seam.Ack{}, c.acks[1:]
+	return ack, true
+}
+
+// announce tells the next start that a power failure may have torn a group, which would look like damage.
+func (c *committer) announce() bool {
+	c.calm.Reset(calmAfter)
+	if !c.announced {
+		err := os.WriteFile(mark.GroupingFile(c.end.Dir()), nil, 0o600)
+		c.announced = err == nil && durable.SyncDir(c.end.Dir()) == nil
+	}
+	return c.announced
+}
+
+func (c *committer) retract() {
+	if c.announced && !c.stream.Closed() {
+		_ = os.Remove(mark.GroupingFile(c.end.Dir())) // or the next start does it
+	}
+	c.announced = false
+}
+
+// read calls f while all that the store has is on disk.
+func (c *committer) read(f func()) {
+	if c.stream.Node() != nil { // it was scaled up, and an edit may hold its writes for seconds
+		f()
+		return
+	}
+	c.stream.Writes().RLock()
+	defer c.stream.Writes().RUnlock()
+	if !c.failed {
+		f()
+	}
+}
+
+func (c *committer) pause() (resume func()) {
+	c.pauses.Add(1)
+	c.read(func() {})
+	return func() { c.pauses.Add(-1) }
+}

@@ -1,0 +1,115 @@
+package groupcommit
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// maxChanges bounds how long the first client of a group waits for the others.
+const maxChanges = 1024
+
+// A group is the changes that share one sync. Its goroutine holds seam.Machine.Writes.
+type group struct {
+	*committer
+
+	config server.StreamConfig
+	shared bool // otherwise it has one change, which the server syncs
+
+	deferral *seam.Deferral
+	changes  int
+	bytes    uint64
+	closed   bool
+}
+
+// run takes publishes and acks in turn, so that neither kind waits for the other.
+func (g *group) run() error {
+	for before := -1; !g.closed && g.changes > before; {
+		before = g.changes
+		if err := g.publish(); err != nil {
+			return err
+		}
+		if err := g.ack(); err != nil {
+			return err
+		}
+	}
+	return g.commit()
+}
+
+func (g *group) publish() error {
+	p, ok := g.intake.Next()
+	if !ok {
+		return nil
+	}
+	return g.apply(p.Store, func() (seam.Change, bool) { return changeOfPublish(g.store, &g.config, p) })
+}
+
+func (g *group) ack() error {
+	ack, ok := g.nextAck()
+	for ; ok && ack.Job() == 0; ack, ok = g.nextAck() {
+		ack.Pass()
+	}
+	if !ok {
+		return nil
+	}
+	return g.apply(func() { ack.Finish(g.stream) }, func() (seam.Change, bool) { return changeOfAck(g.store, ack.Job()) })
+}
+
+// apply makes a change. One that cannot wait for the group's sync follows it, and gets its own from the server.
+func (g *group) apply(do func(), foresee func() (_ seam.Change, known bool)) error {
+	if joined := g.join(foresee); !joined {
+		if err := g.commit(); err != nil {
+			return err
+		}
+	}
+	do()
+	g.changes++
+	g.closed = g.deferral == nil || g.changes >= maxChanges
+	return nil
+}
+
+// join begins the deferral before it looks at the store, so that no expiry comes between the look and the change.
+func (g *group) join(foresee func() (seam.Change, bool)) bool {
+	if !g.shared {
+		return false
+	}
+	if g.deferral == nil {
+		g.begin()
+	}
+	if g.deferral == nil {
+		return false
+	}
+	change, known := foresee()
+	if !known || g.bytes+change.Appends > mark.MaxGroup || !g.end.OnlyAppends(change) {
+		return false
+	}
+	g.bytes += change.Appends
+	return true
+}
+
+func (g *group) begin() {
+	if announced := g.announce(); !announced {
+		return
+	}
+	g.deferral = g.end.Defer()
+	if g.deferral != nil && mutant.Planted != mutant.AcksBeforeSync {
+		g.outbox.Hold()
+	}
+}
+
+// commit sends nothing after an error, and the stream never does again.
+func (g *group) commit() error {
+	if g.deferral == nil {
+		return nil
+	}
+	if err := g.deferral.Commit(); err != nil {
+		return err
+	}
+	g.set.CountIf(g.bytes > 0, workaround.GroupCommit)
+	g.deferral, g.bytes = nil, 0
+	g.outbox.Release()
+	return nil
+}
