@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/disk"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/elections"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/everyday"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/groups"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/move"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/network"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
@@ -41,7 +42,7 @@ func All() []engine.Scenario {
 		list{nodeKill(), nodes.Starts(), nodes.Failover()},
 		list{r1SPOF(), r1ToR3(), move.Scenario()},
 		dataplaneFailovers(),
-		list{coldStart(), wipedMajority(), disk.RebuildInTurn()},
+		list{coldStart(), wipedMajority(), disk.RebuildInTurn(), groups.Scenario()},
 
 		list{selftest.NoopFaults(), selftest.AllFaults(), selftest.FaultVariants()},
 		clock.Scenarios(), nodes.Limits(),

@@ -29,6 +29,10 @@ func SeededBugs() []SeededBug {
 	notConverged := fails("converged", check.CodeNotConverged, check.CodeUnderRepl)
 	return []SeededBug{
 		{"acks-before-majority", "the settings API answers before a majority has the write", "node-kill", settings},
+		{"acks-before-sync", "a stream with one replica acknowledges a group before its sync", "power-failure-groups",
+			slices.Concat(fails("ring-intact", check.CodeOutOfBounds), fails("bucket-intact", check.CodeOutOfBounds),
+				fails("queue-intact", check.CodeOutOfBounds), fails("batches-intact", check.CodeOutOfBounds),
+				fails("scaled-intact", check.CodeOutOfBounds))},
 		{"audit-skipped", "a node starts on a damaged store, and reports that it has verified it", "damaged-flip",
 			slices.Concat(fails("stream-intact", check.CodeAckedMissing), fails("replicas-agree", check.CodeReplicasDiffer))},
 		{"bootstrap-gives-up", "a node tries only once to create the buckets", "node-kill", notConverged},

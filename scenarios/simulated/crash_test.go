@@ -3,6 +3,7 @@
 package simulated_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"flag"
@@ -12,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/groups"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
@@ -19,7 +22,7 @@ import (
 )
 
 var (
-	crashEvery = flag.Int("crash-every", 0, "crash at every `n`th write; 0 for one write in the middle")
+	crashEvery = flag.Int("crash-every", 0, "crash at every `n`th write; 0 for a few")
 	crashNode  = flag.String("crash-node", "n2", "the `node` that crashes")
 	crashSeed  = flag.Uint64("crash-seed", 1, "the `seed` of the runs with a crash")
 )
@@ -27,6 +30,30 @@ var (
 // TestCrashAtEveryWrite counts a node's changes to its disk, and repeats the run with a crash at each.
 // With -artifacts it keeps the bundles of runs that fail.
 func TestCrashAtEveryWrite(t *testing.T) {
+	cs := newCrashes(t)
+	for phase, recovery := range map[string]bool{"stories": false, "recovery": true} {
+		t.Run(phase, func(t *testing.T) {
+			t.Parallel()
+			cs.sweep(t, restart.Crash{Node: cluster.NodeID(*crashNode), Recovery: recovery})
+		})
+	}
+}
+
+// TestPowerFailsAtEveryWriteOfAGroup runs power-failure-groups with a round for each write.
+func TestPowerFailsAtEveryWriteOfAGroup(t *testing.T) {
+	cs := newCrashes(t)
+	for _, sweep := range groups.Sweeps(cmp.Or(*crashEvery, 15)) {
+		t.Run(sweep.Kind, func(t *testing.T) {
+			t.Parallel()
+			experiment, err := json.Marshal(map[string]groups.Sweep{"sweep": sweep})
+			must(t, err)
+			t.Logf("the power failed up to write %d", cs.prove(t, sweep.Scenario(), experiment, groups.Write))
+		})
+	}
+}
+
+func newCrashes(t *testing.T) crashes {
+	t.Helper()
 	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds both servers for the simulation")
@@ -38,12 +65,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 	must(t, err)
 	t.Cleanup(func() { must(t, r.Close(context.WithoutCancel(t.Context()))) })
 	must(t, r.Add(t.Context(), b))
-	for phase, recovery := range map[string]bool{"stories": false, "recovery": true} {
-		t.Run(phase, func(t *testing.T) {
-			t.Parallel()
-			crashes{r, b}.sweep(t, restart.Crash{Node: cluster.NodeID(*crashNode), Recovery: recovery})
-		})
-	}
+	return crashes{r, b}
 }
 
 type crashes struct {
@@ -77,17 +99,23 @@ func (cs crashes) run(t *testing.T, c restart.Crash) (writes int) {
 	t.Helper()
 	s, err := c.Scenario()
 	must(t, err)
-	job := simulated.Job{Scenario: s.Name, RunID: "test", Seed: *crashSeed, Build: cs.build,
-		Density: simulated.Density, PlainText: true}
-	job.Experiment, err = json.Marshal(map[string]restart.Crash{"crash": c})
+	experiment, err := json.Marshal(map[string]restart.Crash{"crash": c})
 	must(t, err)
+	return cs.prove(t, s, experiment, restart.Writes)
+}
+
+// prove runs a scenario that must pass, and returns the last count of writes that has this name.
+func (cs crashes) prove(t *testing.T, s engine.Scenario, experiment json.RawMessage, figure string) (writes int) {
+	t.Helper()
+	job := simulated.Job{Scenario: s.Name, RunID: "test", Seed: *crashSeed, Build: cs.build,
+		Density: simulated.Density, PlainText: true, Experiment: experiment}
 	proof, err := cs.runner.Run(t.Context(), s, job, t.ArtifactDir(), nil)
 	must(t, err)
 	dir := filepath.Join(t.ArtifactDir(), s.Name)
 	h, err := reports.ReadHistory(dir)
 	must(t, err)
 	for _, e := range h.Events {
-		if n, ok := e.Data[restart.Writes].(float64); ok && e.Name == restart.Writes {
+		if n, ok := e.Data[figure].(float64); ok {
 			writes = int(n)
 		}
 	}

@@ -22,12 +22,12 @@
     # Power and disk faults, limits, and hosts with systemd need chaos and the engine on one Linux kernel.
     "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
       restart-power, disk-full, disk-short, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
-      rebuild-in-turn, deploy-rehearsal, everyday-three, everyday-five]
+      rebuild-in-turn, deploy-rehearsal, everyday-three, everyday-five, power-failure-groups]
 
 # The server of go.mod, which 'go install' embeds.
 - build: membershipd+v2.15.3
   skip_on:
-    "darwin/*": [power-failure, power-failure-control, disk-full, rebuild-in-turn]
+    "darwin/*": [power-failure, power-failure-control, power-failure-groups, disk-full, rebuild-in-turn]
 
 - &release
   build: nats-server@v2.15.3

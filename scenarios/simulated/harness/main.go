@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/groups"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -83,9 +84,15 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 		s, err := find(job.Scenario)
 		return thinned(s, job, "the clients"), err
 	}
-	var point struct{ Crash *restart.Crash }
-	if json.Unmarshal(job.Experiment, &point) == nil && point.Crash != nil {
+	var point struct {
+		Crash *restart.Crash
+		Sweep *groups.Sweep
+	}
+	switch err := json.Unmarshal(job.Experiment, &point); {
+	case err == nil && point.Crash != nil:
 		return point.Crash.Scenario()
+	case err == nil && point.Sweep != nil:
+		return point.Sweep.Scenario(), nil
 	}
 	for name, content := range job.Files {
 		if err := errors.Join(os.MkdirAll(path.Dir(name), 0o755), os.WriteFile(name, content, 0o600)); err != nil {

@@ -1,0 +1,182 @@
+package crowd
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/await"
+)
+
+// Publishers is their number.
+const Publishers = 16
+
+const (
+	waves     = 3
+	perWave   = 3   // messages of each publisher
+	padding   = 600 // bytes, so that a group spans pages, and the waves fill blocks
+	batchSize = 3
+	readEvery = 2 * time.Millisecond
+)
+
+// Work returns when the publishers are done, or ctx ends. It ignores the errors of calls.
+func (s *Stream) Work(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	var readers sync.WaitGroup
+	defer readers.Wait()
+	defer cancel()
+	for _, read := range []call{s.getDirectly, s.getFromLeader, s.getInfo} {
+		readers.Go(func() {
+			for await.Sleep(ctx, readEvery) {
+				_ = s.record(ctx, "read", read)
+			}
+		})
+	}
+	s.consumeWhile(ctx, func() {
+		for wave := range waves {
+			var beside sync.WaitGroup
+			beside.Go(func() { s.besideWave(ctx, wave) })
+			_ = s.publishAll(ctx, perWave, padding)
+			beside.Wait()
+		}
+	})
+}
+
+func (s *Stream) besideWave(ctx context.Context, wave int) {
+	if s.batches {
+		s.publishBatch(ctx, wave)
+	}
+	if replicas := []int{3, 1}; s.scales && wave < len(replicas) {
+		_ = s.env.SetReplicas(ctx, s.Name, replicas[wave])
+	}
+}
+
+// publishAll has each publisher send so many messages, one after the other.
+func (s *Stream) publishAll(ctx context.Context, each, size int) error {
+	var all errgroup.Group
+	for publisher := range Publishers {
+		all.Go(func() error {
+			for range each {
+				if err := s.publish(ctx, s.newMessage(publisher, size)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+func (s *Stream) newMessage(publisher, size int) *nats.Msg {
+	return &nats.Msg{Subject: fmt.Sprintf("%s.%d", s.Name, publisher),
+		Data: strconv.AppendUint(bytes.Repeat([]byte("."), size), s.ledger.sent.Add(1), 10)}
+}
+
+func (s *Stream) publishBatch(ctx context.Context, id int) {
+	var batch []*nats.Msg
+	for i := range batchSize {
+		m := s.newMessage(Publishers, padding)
+		m.Header = nats.Header{"Nats-Batch-Id": {strconv.Itoa(id)}, "Nats-Batch-Sequence": {strconv.Itoa(i + 1)}}
+		batch = append(batch, m)
+	}
+	batch[batchSize-1].Header.Set("Nats-Batch-Commit", "1")
+	_ = s.publish(ctx, batch...)
+}
+
+// publish sends one message, or an atomic batch.
+func (s *Stream) publish(ctx context.Context, msgs ...*nats.Msg) error {
+	return s.record(ctx, "publish", func(ctx context.Context, op *history.Op) error {
+		for _, m := range msgs[:len(msgs)-1] {
+			_ = s.client.JS.Conn().PublishMsg(m) // the commit then fails
+		}
+		ack, err := s.client.JS.PublishMsg(ctx, msgs[len(msgs)-1])
+		if err != nil {
+			return err
+		}
+		for i, m := range msgs {
+			s.saw(op, ack.Sequence+1-uint64(len(msgs[i:])), m.Subject, m.Data)
+		}
+		return nil
+	})
+}
+
+func (s *Stream) saw(op *history.Op, seq uint64, subject string, body []byte) {
+	op.Seq, op.Value = seq, string(bytes.TrimLeft(body, "."))
+	s.ledger.saw(seq, subject, body)
+}
+
+// consumeWhile acknowledges all that the consumer delivers while f runs.
+func (s *Stream) consumeWhile(ctx context.Context, f func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var acks sync.WaitGroup
+	defer acks.Wait()
+	defer cancel()
+	worker, err := s.consumer.Consume(func(m jetstream.Msg) {
+		meta, err := m.Metadata()
+		if err != nil {
+			return
+		}
+		_ = s.env.Received(m) // it has its metadata
+		s.ledger.delivered(meta.Sequence.Stream, m.Subject(), m.Data())
+		acks.Go(func() {
+			err := s.record(ctx, "ack", func(ctx context.Context, op *history.Op) error {
+				op.Seq = meta.Sequence.Stream
+				return m.DoubleAck(ctx)
+			})
+			if err == nil {
+				s.ledger.finished(m.Data())
+			}
+		})
+	}, jetstream.PullExpiry(time.Second))
+	f()
+	if err == nil {
+		closed := worker.Closed()
+		worker.Stop()
+		<-closed
+	}
+}
+
+func (s *Stream) getDirectly(ctx context.Context, op *history.Op) error {
+	m, err := s.stream.GetLastMsgForSubject(ctx, s.Name+".0")
+	if err == nil {
+		s.saw(op, m.Sequence, m.Subject, m.Data)
+	}
+	return err
+}
+
+func (s *Stream) getFromLeader(ctx context.Context, op *history.Op) error {
+	var answer struct {
+		Message struct {
+			Subject string
+			Seq     uint64
+			Data    []byte
+		}
+	}
+	reply, err := s.client.JS.Conn().RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+s.Name,
+		fmt.Appendf(nil, `{"last_by_subj": %q}`, s.config.Subjects[0]))
+	if err == nil {
+		err = json.Unmarshal(reply.Data, &answer)
+	}
+	if m := answer.Message; err == nil && m.Seq > 0 {
+		s.saw(op, m.Seq, m.Subject, m.Data)
+	}
+	return err
+}
+
+func (s *Stream) getInfo(ctx context.Context, op *history.Op) error {
+	stream, err := s.client.JS.Stream(ctx, s.Name)
+	if err == nil {
+		op.Seq = stream.CachedInfo().State.LastSeq
+		s.ledger.reached(op.Seq)
+	}
+	return err
+}

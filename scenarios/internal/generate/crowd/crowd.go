@@ -1,0 +1,154 @@
+// Package crowd gives a stream with one replica many publishers at once, a worker and readers. It notes all that they
+// see, and compares that with what the stream has later.
+package crowd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	smallBlocks = 127_000 // a max_bytes that gives blocks of 32 KB; the clients stay below it
+	ackWait     = 500 * time.Millisecond
+	callWithin  = 2 * time.Second
+	patience    = 30 * time.Second
+	poll        = 20 * time.Millisecond
+)
+
+// A Kind is the settings of a stream, and what its clients do besides the usual.
+type Kind struct {
+	Name, What string
+
+	config  jetstream.StreamConfig
+	batches bool // one more publisher sends atomic batches
+	scales  bool // to three replicas and back
+}
+
+// Kinds returns all.
+func Kinds() []Kind {
+	return []Kind{
+		{Name: "ring", What: "a stream with max_msgs", config: jetstream.StreamConfig{MaxMsgs: 40}},
+		{Name: "bucket", What: "a bucket", config: jetstream.StreamConfig{MaxMsgsPerSubject: 1}},
+		{Name: "queue", What: "a work queue", config: jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}},
+		{Name: "batches", What: "a stream with atomic batches", config: jetstream.StreamConfig{AllowAtomicPublish: true},
+			batches: true},
+		{Name: "scaled", What: "a stream that is scaled to three replicas and back", scales: true},
+	}
+}
+
+// A Stream has a name of its own, which begins with that of its Kind.
+type Stream struct {
+	Kind
+
+	env      *workload.Env
+	client   *workload.Client
+	stream   jetstream.Stream
+	consumer jetstream.Consumer
+	ledger   *ledger
+}
+
+// Create also stores a message of each publisher, so that there is something to lose from the start.
+func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Client) (*Stream, error) {
+	s := &Stream{Kind: k, env: env, client: client, ledger: newLedger()}
+	s.Name = env.Label(k.Name)
+	c := &s.config
+	c.Name, c.Subjects, c.MaxBytes, c.AllowDirect = s.Name, []string{s.Name + ".*"}, smallBlocks, true
+	err := s.retry(ctx, "create", func(ctx context.Context, _ *history.Op) (err error) {
+		if s.stream, err = client.JS.CreateStream(ctx, *c); err == nil {
+			s.consumer, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker", AckWait: ackWait})
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s, s.publishOneEach(ctx)
+}
+
+// Node has the stream at first.
+func (s *Stream) Node() string { return s.stream.CachedInfo().Cluster.Leader }
+
+// A Result has sequences of a stream.
+type Result struct {
+	Seen     int      // messages that clients had seen
+	Lost     []uint64 // of those, without a reason in the settings
+	Returned []uint64 // jobs whose ack was confirmed
+	Skipped  []uint64 // by the consumer
+}
+
+// Judge reads the stream before anything else changes it. New messages then show whether the consumer is ahead.
+func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
+	after, err := s.contents(ctx)
+	if err != nil {
+		return r, err
+	}
+	r.Seen, r.Lost, r.Returned = s.ledger.compare(after, s.config)
+	if err := s.publishOneEach(ctx); err != nil {
+		return r, err
+	}
+	due, err := s.contents(ctx)
+	if err != nil {
+		return r, err
+	}
+	limited, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	s.consumeWhile(limited, func() {
+		await.Until(limited, poll, func() bool { return len(s.ledger.undelivered(due)) == 0 })
+	})
+	r.Skipped = s.ledger.undelivered(due)
+	return r, ctx.Err()
+}
+
+// Delete removes the stream.
+func (s *Stream) Delete(ctx context.Context) error {
+	return s.retry(ctx, "delete", func(ctx context.Context, _ *history.Op) error {
+		if err := s.client.JS.DeleteStream(ctx, s.Name); !errors.Is(err, jetstream.ErrStreamNotFound) {
+			return err
+		}
+		return nil
+	})
+}
+
+func (s *Stream) publishOneEach(ctx context.Context) error {
+	return pace.Until(ctx, patience, poll, func(ctx context.Context) error { return s.publishAll(ctx, 1, 0) })
+}
+
+func (s *Stream) contents(ctx context.Context) (c contents, _ error) {
+	err := s.retry(ctx, "info", func(ctx context.Context, op *history.Op) error {
+		err := s.getInfo(ctx, op)
+		c.last = op.Seq
+		return err
+	})
+	if err == nil {
+		c.messages, err = s.client.Remaining(ctx, s.Name)
+	}
+	return c, err
+}
+
+// A call notes in op what its answer has shown.
+type call func(ctx context.Context, op *history.Op) error
+
+func (s *Stream) record(ctx context.Context, what string, f call) (err error) {
+	op := history.Op{Kind: history.Request, Target: s.Name, Key: what}
+	s.client.Do(ctx, &op, callWithin, func(ctx context.Context) error {
+		err = f(ctx, &op)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("stream %s: %s: %w", s.Name, what, err)
+	}
+	return nil
+}
+
+func (s *Stream) retry(ctx context.Context, what string, f call) error {
+	return pace.Until(ctx, patience, poll, func(ctx context.Context) error { return s.record(ctx, what, f) })
+}
