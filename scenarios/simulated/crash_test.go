@@ -42,7 +42,7 @@ func TestCrashAtEveryWrite(t *testing.T) {
 // TestPowerFailsAtEveryWriteOfAGroup runs power-failure-groups with a round for each write.
 func TestPowerFailsAtEveryWriteOfAGroup(t *testing.T) {
 	cs := newCrashes(t)
-	for _, sweep := range groups.Sweeps(cmp.Or(*crashEvery, 15)) {
+	for _, sweep := range groups.Sweeps(cmp.Or(*crashEvery, 25)) {
 		t.Run(sweep.Kind, func(t *testing.T) {
 			t.Parallel()
 			experiment, err := json.Marshal(map[string]groups.Sweep{"sweep": sweep})

@@ -23,6 +23,7 @@ const (
 	lost     = "lost"
 	skipped  = "skipped"
 	returned = "returned"
+	reported = "reported_losses"
 )
 
 // latestCut is the last write that a sample draws.
@@ -58,7 +59,7 @@ func (s Sweep) Scenario() engine.Scenario {
 }
 
 func sample(ctx context.Context, r *engine.Run, k crowd.Kind) error {
-	left, latest := 2, latestCut
+	left, latest := 3, latestCut
 	if r.Plan.Full {
 		left = 10
 	}
@@ -78,7 +79,7 @@ func sample(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 
 func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crowd.Kind) error) engine.Scenario {
 	return engine.Scenario{
-		Name: "power-failure-groups", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45,
+		Name: "power-failure-groups", Family: "power-failure", Only: cluster.Membershipd, Seconds: 90,
 		Doc: "the power fails while streams with one replica sync many messages at once: none is lost that was " +
 			"acknowledged, delivered or read",
 		PowerFS: true, Sync: "always", Unsampled: true,
@@ -102,8 +103,9 @@ func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crow
 
 func intact(k crowd.Kind) reports.Claim {
 	text := fmt.Sprintf("After a power failure, %s has all that clients have seen, and no job that they have "+
-		"finished. Its consumer skips nothing.", k.What)
+		"finished. Its consumer skips nothing, and its node reports no loss.", k.What)
 	return engine.Claim(k.Name+"-intact", text, check.Measured{Names: []string{k.Name},
-		Needs:  []check.Bound{check.AtLeast(seen, crowd.Publishers)},
-		Bounds: []check.Bound{check.AtMost(lost, 0), check.AtMost(skipped, 0), check.AtMost(returned, 0)}})
+		Needs: []check.Bound{check.AtLeast(seen, crowd.Publishers)},
+		Bounds: []check.Bound{check.AtMost(lost, 0), check.AtMost(skipped, 0), check.AtMost(returned, 0),
+			check.AtMost(reported, 0)}})
 }
