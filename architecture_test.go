@@ -71,7 +71,8 @@ var onlyImporters = []struct {
 	{"github.com/nats-io/nats.go",
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
-			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script"},
+			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script",
+			"internal/rig"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection"},

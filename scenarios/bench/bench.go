@@ -8,20 +8,19 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/nats-io/nkeys"
 
+	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
-	startTimeout = 90 * time.Second       // for a cluster to converge
+	startTimeout = rig.StartTimeout
 	warmUp       = 300 * time.Millisecond // of each load, before it is measured
 )
 
@@ -103,43 +102,14 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 }
 
 // withCluster calls f with clients of a new cluster.
-func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *session) error) (err error) {
-	key, err := nkeys.CreateUser()
-	if err != nil {
-		return fmt.Errorf("create nkey: %w", err)
-	}
-	public, err := key.PublicKey()
-	if err != nil {
-		return fmt.Errorf("create nkey: %w", err)
-	}
-	spec.RunID, spec.Name, spec.AdminKey = o.RunID, "bench", public
-	c, err := o.Backend.NewCluster(ctx, spec)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, c.Close(context.WithoutCancel(ctx))) }()
-	for _, n := range c.Nodes() {
-		if err := n.Start(ctx); err != nil {
+func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *session) error) error {
+	spec.RunID, spec.Name = o.RunID, "bench"
+	return rig.WithCluster(ctx, o.Backend, spec, func(c cluster.Cluster, key nkeys.KeyPair) error {
+		s, err := connect(ctx, c, key, directly)
+		if err != nil {
 			return err
 		}
-	}
-	if err := converge(ctx, c); err != nil {
-		return err
-	}
-	s, err := connect(ctx, c, key, directly)
-	if err != nil {
-		return err
-	}
-	defer s.close()
-	return f(s)
-}
-
-func converge(ctx context.Context, c cluster.Cluster) error {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	want := observe.Want{Buckets: c.Spec().Build.Kind.Server().Buckets(), Replicas: 3}
-	if p := observe.WaitConverged(ctx, c, want); !p.OK {
-		return fmt.Errorf("the cluster did not converge within %v: %s", startTimeout, p.Why)
-	}
-	return nil
+		defer s.close()
+		return f(s)
+	})
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
-	"golang.org/x/sync/errgroup"
 
+	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	unibus "github.com/unibus/unibus/sut/client"
@@ -25,7 +25,7 @@ const (
 	ahead        = 4   // batches that a publisher may be ahead of its subscribers
 	clients      = 6   // requesters, and publishers that wait for each ack
 	unacked      = 256 // publishes in flight of one asynchronous publisher
-	answerIn     = 10 * time.Second
+	answerIn     = rig.AnswerIn
 	settleIn     = 20 * time.Second // for all nodes to know a subscription, for a stream to have a leader
 	settleEvery  = 20 * time.Millisecond
 )
@@ -100,16 +100,7 @@ func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair, via rout
 func (s *session) kind() cluster.Kind { return s.cluster.Spec().Build.Kind }
 
 func (s *session) create(ctx context.Context, config jetstream.StreamConfig) error {
-	err := pace.Until(ctx, startTimeout, settleEvery, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, answerIn)
-		defer cancel()
-		_, err := s.streams[0].CreateStream(ctx, config)
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("create the stream %s: %w", config.Name, err)
-	}
-	return nil
+	return rig.CreateStream(ctx, s.streams[0], config)
 }
 
 func (s *session) close() {
@@ -121,28 +112,11 @@ func (s *session) close() {
 // loop runs work in closed loops of several workers for d. It returns how often it ran a second.
 func (s *session) loop(ctx context.Context, workers int, d time.Duration,
 	work func(ctx context.Context, worker int) error) (float64, error) {
-	var done atomic.Int64
-	began := time.Now()
-	g, ctx := errgroup.WithContext(ctx)
-	for w := range workers {
-		g.Go(func() error {
-			for time.Since(began) < d {
-				limited, cancel := context.WithTimeout(ctx, answerIn)
-				err := work(limited, w)
-				cancel()
-				if err != nil {
-					return err
-				}
-				done.Add(1)
-			}
-			return nil
-		})
-	}
-	err := g.Wait()
+	done, took, err := rig.Loop(ctx, workers, d, work)
 	for _, c := range s.conns {
 		err = errors.Join(err, c.LastError()) // such as a refused message, which has no answer of its own
 	}
-	return float64(done.Load()) / time.Since(began).Seconds(), err
+	return float64(done) / took.Seconds(), err
 }
 
 // corePublish counts messages that the servers have received: they read a connection in order, so a

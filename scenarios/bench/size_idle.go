@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -115,5 +116,5 @@ func (s *session) addStreams(ctx context.Context, n int) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return converge(ctx, s.cluster)
+	return rig.Converge(ctx, s.cluster)
 }

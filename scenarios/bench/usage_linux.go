@@ -2,10 +2,11 @@ package bench
 
 import (
 	"errors"
-	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"github.com/unibus/unibus/internal/rig"
 )
 
 func usageOf(pid int) (usage, error) {
@@ -15,11 +16,8 @@ func usageOf(pid int) (usage, error) {
 	}
 	status, noStatus := p.NewStatus()
 	io, noIO := p.IO()
-	// This is clock_getcpuclockid(3). The ticks of /proc are too coarse for an idle process.
-	var processor unix.Timespec
-	err = unix.ClockGettime(int32(^pid<<3|2), &processor)
-	return usage{time.Duration(processor.Nano()), float64(status.VmHWM) / 1e6, float64(io.RChar) / 1e6},
-		errors.Join(noStatus, noIO, err)
+	processor, err := rig.ProcessorTime(pid)
+	return usage{processor, float64(status.VmHWM) / 1e6, float64(io.RChar) / 1e6}, errors.Join(noStatus, noIO, err)
 }
 
 func freeBytes(dir string) (uint64, error) {
