@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/unibus/unibus/cmd/internal/syncbench"
 	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -31,6 +32,8 @@ type benchFlags struct {
 	sizes      bench.Sizes
 	failover   bool
 	failovers  bench.Failovers
+	sync       bool
+	syncs      syncbench.Choice
 }
 
 func benchCmd() *cobra.Command {
@@ -54,10 +57,11 @@ minute. --explore measures only that, also as JSON.
 
 With --recording it compares the proxy that records applications with a direct connection.
 
-` + failoverHelp,
+` + syncHelp + syncbench.Help() + "\n\n" + failoverHelp,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n" +
 			"  chaos bench --at-size --rows start,idle --scale 0.1,1\n  chaos bench --simulation\n" +
-			"  chaos bench --failover --rows killed,frozen --rounds 100",
+			"  chaos bench --failover --rows killed,frozen --rounds 100\n" +
+			"  chaos bench --sync --rows publish,r1 --sync-delay 0",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
 			if err := f.check(cmd); err != nil {
@@ -99,6 +103,7 @@ With --recording it compares the proxy that records applications with a direct c
 	}
 	f.addSizeFlags(cmd)
 	f.addFailoverFlags(cmd)
+	f.addSyncFlags(cmd)
 	return cmd
 }
 
@@ -114,6 +119,9 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	defer done()
 	f.opts.Backend, f.opts.RunID, f.opts.Membershipd, f.opts.NATSServer = set.Backend, set.RunID, set.Build, set.NATSServer
 	f.opts.Note = f.run.Notes(out)
+	if f.sync {
+		return benchSync(ctx, f, out)
+	}
 	if f.failover {
 		return benchFailover(ctx, f, out)
 	}

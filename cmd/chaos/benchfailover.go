@@ -40,8 +40,12 @@ func (f *benchFlags) check(cmd *cobra.Command) error {
 	switch {
 	case !f.failover && given("groups"):
 		return errors.New("--groups needs --failover")
+	case f.sync:
+		return f.checkSync(cmd)
+	case given("sync-delay"):
+		return errors.New("--sync-delay needs --sync")
 	case !f.failover && !f.atSize && given("rows"):
-		return errors.New("--rows needs --at-size or --failover")
+		return errors.New("--rows needs --at-size, --failover or --sync")
 	case !f.failover:
 		return f.checkSizes(cmd)
 	}

@@ -21,7 +21,7 @@ func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
 	fl.StringSliceVar(&f.sizes.Rows, "rows", nil,
-		"of --failover, or of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
+		"of --sync, of --failover, or of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
 	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
 	fl.Lookup("scale").DefValue = "1,10"
 	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")

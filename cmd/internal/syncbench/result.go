@@ -1,0 +1,78 @@
+package syncbench
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/unibus/unibus/reports/stats"
+)
+
+// Result has the medians of all rounds on one disk.
+type Result struct {
+	DelayMS     float64 `json:"delay_ms"`          // added to each sync
+	SyncMS      float64 `json:"sync_ms,omitempty"` // of a small write and its sync, with the delay
+	Rows        []Row   `json:"rows"`
+	NotMeasured string  `json:"not_measured,omitempty"` // why there are no rows
+}
+
+// Row compares the servers under one load.
+type Row struct {
+	Load        string `json:"load"`
+	Clients     int    `json:"clients"`
+	Membershipd Cost   `json:"membershipd"`
+	NATSAlways  Cost   `json:"nats_server_always"`
+	NATSDefault Cost   `json:"nats_server_default"`
+	// DiskLimit is the rate if all clients shared each sync, and nothing else took time.
+	DiskLimit      float64     `json:"disk_limit"`
+	ProcessorRatio stats.Ratio `json:"processor_ratio"` // of Membershipd to NATSAlways, paired by round
+}
+
+// Cost is that of one server under one load.
+type Cost struct {
+	Rate        float64 `json:"rate"`         // operations a second
+	ProcessorUS float64 `json:"processor_us"` // of all nodes, for each operation
+}
+
+func rowOf(l load, samples []sample, syncMS float64) Row {
+	var rates, times [servers][]float64
+	for _, s := range samples {
+		for i, c := range s {
+			rates[i], times[i] = append(rates[i], c.Rate), append(times[i], c.ProcessorUS)
+		}
+	}
+	median := func(i int) Cost { return Cost{stats.SpreadOf(rates[i]).Median, stats.SpreadOf(times[i]).Median} }
+	return Row{Load: l.name, Clients: l.clients,
+		Membershipd: median(membershipd), NATSAlways: median(natsAlways), NATSDefault: median(natsDefault),
+		DiskLimit:      float64(l.clients) * 1000 / (float64(l.syncs) * syncMS),
+		ProcessorRatio: stats.Paired(times[membershipd], times[natsAlways], stats.Confidence)}
+}
+
+// Markdown returns a sentence about the disk, and a table whose columns also line up in a terminal.
+func (r Result) Markdown() string {
+	disk := "On the disk as it is"
+	if r.DelayMS > 0 {
+		disk = fmt.Sprintf("With %.4g ms added to each sync", r.DelayMS)
+	}
+	if r.NotMeasured != "" {
+		return fmt.Sprintf("%s: not measured: %s\n", disk, r.NotMeasured)
+	}
+	var text strings.Builder
+	t := tabwriter.NewWriter(&text, 0, 0, 1, ' ', 0)
+	line := func(cells ...string) { _, _ = fmt.Fprintf(t, "| %s\t|\n", strings.Join(cells, "\t| ")) }
+	line("row", "membershipd", "nats, always", "nats, 2m", "disk's limit", "CPU ratio")
+	line("---", "---", "---", "---", "---", "---")
+	for _, row := range r.Rows {
+		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), whole(row.DiskLimit),
+			fmt.Sprintf("%.2f", row.ProcessorRatio.Estimate))
+	}
+	_ = t.Flush() // a Builder cannot fail
+	return fmt.Sprintf("%s, a synced write takes %.2f ms:\n\n%s", disk, r.SyncMS, &text)
+}
+
+func (c Cost) cell() string { return fmt.Sprintf("%s (%s µs)", whole(c.Rate), whole(c.ProcessorUS)) }
+
+func whole(x float64) string { return humanize.Comma(int64(math.Round(x))) }
