@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -79,17 +80,44 @@ func subscriptionsOf(list *server.Sublist, subject string) map[*subscription]str
 	return *nodeSubs.of(found)
 }
 
+// An envelope is the part of a request that all its handlers share.
+type envelope struct {
+	client  *client // large; the worker uses its own again for the next request
+	sender  *server.ClientInfo
+	account *server.Account
+	header  []byte
+}
+
+// envelopes takes an envelope from one handler to the next, by its client. A miss only costs time.
+var envelopes sync.Map
+
+func envelopeOf(srv *server.Server, c *client, raw []byte) (*envelope, error) {
+	if e, passed := envelopes.Load(c); passed {
+		return e.(*envelope), nil
+	}
+	sender, account, header, _, err := getRequestInfo(srv, c, raw)
+	if err != nil {
+		return nil, err
+	}
+	e := &envelope{newClient(), sender, account, header}
+	copyRequest(e.client, c)
+	return e, nil
+}
+
 func (h apiHandler) after(handle func(*Call), srv *server.Server) apiHandler {
 	return func(sub *subscription, worker *client, system *server.Account, subject, reply string, raw []byte) {
-		sender, account, header, body, err := getRequestInfo(srv, worker, raw)
+		e, err := envelopeOf(srv, worker, raw)
 		if err != nil {
 			h(sub, worker, system, subject, reply, raw) // it reports the error
 			return
 		}
-		client := newClient() // the worker uses its own again for the next request
-		copyRequest(client, worker)
-		handle(&Call{Account: account, Subject: subject, Body: body, srv: srv, reply: reply, sender: sender,
-			next: func(body []byte) { h(sub, client, system, subject, reply, slices.Concat(header, body)) }})
+		next := func(body []byte) {
+			envelopes.Store(e.client, e)
+			defer envelopes.Delete(e.client)
+			h(sub, e.client, system, subject, reply, slices.Concat(e.header, body))
+		}
+		handle(&Call{Account: e.account, Subject: subject, Body: raw[len(e.header):], srv: srv, reply: reply,
+			sender: e.sender, next: next})
 	}
 }
 

@@ -48,3 +48,24 @@ func TestIntercept(t *testing.T) {
 		}
 	}
 }
+
+func TestHandlersDecodeARequestOnce(t *testing.T) {
+	srv, nc := standalone(t)
+	senders := make(chan *server.ClientInfo, 2)
+	for range cap(senders) {
+		if err := Intercept(srv, server.JSApiStreamInfo, func(c *Call) { senders <- c.sender; c.Proceed() }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var earlier *server.ClientInfo
+	for range 10 {
+		if _, err := nc.Request("$JS.API.STREAM.INFO.NONE", nil, servertest.Patience); err != nil {
+			t.Fatal(err)
+		}
+		first, second := <-senders, <-senders
+		if first != second || first == earlier {
+			t.Fatalf("the handlers got the senders %p and %p, after %p for the previous request", first, second, earlier)
+		}
+		earlier = first
+	}
+}
