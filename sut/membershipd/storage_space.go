@@ -29,8 +29,9 @@ func (s *storage) fullDiskCaused(err error) bool {
 
 func (s *storage) newBudget(r *running) *space.Budget {
 	return space.New(s.spaceConfig(), space.Server{
-		NoFiles: func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
-		Streams: r.server.Calls.Streams,
+		NoFiles:  func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
+		FewFiles: descriptors.Scarce,
+		Streams:  r.server.Calls.Streams,
 		Current: func() bool {
 			data := r.census.Facts()
 			return data.Examined && data.Behind.Count == 0

@@ -37,7 +37,7 @@ func (g *Guard) Spend(account string, budget *space.Budget) error {
 	a := &admission{Guard: g, js: js}
 	before := func(subject string, take func(c *seam.Call, stream string) error) error {
 		return seam.Intercept(g.srv, subject, func(c *seam.Call) {
-			budget.Kick() // a burst of new replicas can use up the descriptors between two reports
+			budget.CheckFiles() // a burst of new replicas can use up the descriptors between two reports
 			if c.Account.Name == account && g.srv.JetStreamIsLeader() {
 				stream, _, _ := strings.Cut(c.Subject[strings.Index(subject, "*"):], ".")
 				if err := take(c, stream); err != nil {

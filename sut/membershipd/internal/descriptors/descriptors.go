@@ -22,10 +22,13 @@ const (
 // Fits reports whether the use may take another descriptor.
 func (u Use) Fits() bool { return lowestFree() < proc.FileLimit()/16*int(u) }
 
+// Scarce reports whether ReplicaFits can be false.
+func Scarce() bool { return !manyReplicas.Fits() }
+
 // ReplicaFits reports whether the node can take a new stream or consumer. stores counts its streams and Raft logs.
 // Many of those stop before they lock out the client that could delete them. A few are not stopped by clients.
 func ReplicaFits(stores func() int) bool {
-	return manyReplicas.Fits() || replicas.Fits() && stores() < proc.FileLimit()/4
+	return !Scarce() || replicas.Fits() && stores() < proc.FileLimit()/4
 }
 
 // MaxClients is how many connections of clients a node takes at best.

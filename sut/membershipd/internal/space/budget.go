@@ -29,9 +29,10 @@ type Config struct {
 
 // Server is what a Budget asks the running node.
 type Server struct {
-	NoFiles func() bool     // it has no descriptors for another replica
-	Current func() bool     // it knows all streams, and none of its replicas is behind
-	Streams func() []Stream // of all nodes
+	NoFiles  func() bool     // it has no descriptors for another replica
+	FewFiles func() bool     // NoFiles may be true; it takes no lock of the server
+	Current  func() bool     // it knows all streams, and none of its replicas is behind
+	Streams  func() []Stream // of all nodes
 }
 
 // Budget decides on one node.
@@ -40,6 +41,7 @@ type Budget struct {
 	server    Server
 	kicks     chan struct{}
 	complaint atomic.Pointer[string]
+	noFiles   atomic.Bool // in the last report
 
 	mu         sync.Mutex
 	disks      []*disk // of the running nodes, and of this one

@@ -92,3 +92,16 @@ func TestUploadCountsOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestNewReplicaCausesAReportOnlyNearTheLimitOfFiles(t *testing.T) {
+	for _, c := range []struct{ hadNone, few, reports bool }{
+		{}, {few: true, reports: true}, {hadNone: true, reports: true},
+	} {
+		b := New(configOf(3), Server{FewFiles: func() bool { return c.few }})
+		b.account(&report{Node: "n1", NoFiles: c.hadNone}, time.Now())
+		b.CheckFiles()
+		if got := len(b.kicks) > 0; got != c.reports {
+			t.Errorf("%+v: got %t", c, got)
+		}
+	}
+}

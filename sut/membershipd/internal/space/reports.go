@@ -41,6 +41,13 @@ func (b *Budget) Kick() {
 	}
 }
 
+// CheckFiles has this node report now if it is short of descriptors, or was at its last report. It does not block.
+func (b *Budget) CheckFiles() {
+	if b.noFiles.Load() || b.server.FewFiles() {
+		b.Kick()
+	}
+}
+
 // Run exchanges reports until ctx ends. It returns ErrStepsOut when the node must stop, and wait for room.
 func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 	reports, err := nc.Subscribe(subject, func(m *nats.Msg) {
@@ -93,6 +100,7 @@ func (b *Budget) measure() report {
 func (b *Budget) account(r *report, now time.Time) (left int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.noFiles.Store(r.NoFiles)
 	b.accepted.add(b.unreported, now)
 	r.InFlight, r.Accepted, b.unreported = b.accepted.sum, map[string]int64{}, 0
 	for _, d := range b.disks {
