@@ -23,7 +23,7 @@ type Call struct {
 	next   func(body []byte)
 }
 
-// Proceed runs the next handler, at last the one of nats-server.
+// Proceed runs the next handler, at last the one of nats-server. Call it at most once.
 func (c *Call) Proceed() { c.next(c.Body) }
 
 // Refuse answers with an error. Only the node that would have answered may call it.
@@ -80,15 +80,14 @@ func subscriptionsOf(list *server.Sublist, subject string) map[*subscription]str
 	return *nodeSubs.of(found)
 }
 
-// An envelope is the part of a request that all its handlers share.
+// An envelope is the decoded header of a request.
 type envelope struct {
-	client  *client // large; the worker uses its own again for the next request
 	sender  *server.ClientInfo
 	account *server.Account
 	header  []byte
 }
 
-// envelopes takes an envelope from one handler to the next, by its client. A miss only costs time.
+// envelopes takes an envelope from one handler to the next, by the client that holds the request.
 var envelopes sync.Map
 
 func envelopeOf(srv *server.Server, c *client, raw []byte) (*envelope, error) {
@@ -96,12 +95,32 @@ func envelopeOf(srv *server.Server, c *client, raw []byte) (*envelope, error) {
 		return e.(*envelope), nil
 	}
 	sender, account, header, _, err := getRequestInfo(srv, c, raw)
-	if err != nil {
-		return nil, err
+	return &envelope{sender, account, header}, err
+}
+
+// A loan lets a call use the client of a worker, which needs it again for its next request. A client is large, so
+// only a call that proceeds later gets a copy.
+type loan struct {
+	mu     sync.Mutex
+	client *client
+	used   bool
+}
+
+func (l *loan) use(f func(*client)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.used = true
+	f(l.client)
+}
+
+// end waits for a use that has begun.
+func (l *loan) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if worker := l.client; !l.used {
+		l.client = newClient()
+		copyRequest(l.client, worker)
 	}
-	e := &envelope{newClient(), sender, account, header}
-	copyRequest(e.client, c)
-	return e, nil
 }
 
 func (h apiHandler) after(handle func(*Call), srv *server.Server) apiHandler {
@@ -111,10 +130,14 @@ func (h apiHandler) after(handle func(*Call), srv *server.Server) apiHandler {
 			h(sub, worker, system, subject, reply, raw) // it reports the error
 			return
 		}
+		lent := &loan{client: worker}
+		defer lent.end()
 		next := func(body []byte) {
-			envelopes.Store(e.client, e)
-			defer envelopes.Delete(e.client)
-			h(sub, e.client, system, subject, reply, slices.Concat(e.header, body))
+			lent.use(func(c *client) {
+				envelopes.Store(c, e)
+				defer envelopes.Delete(c)
+				h(sub, c, system, subject, reply, slices.Concat(e.header, body))
+			})
 		}
 		handle(&Call{Account: e.account, Subject: subject, Body: raw[len(e.header):], srv: srv, reply: reply,
 			sender: e.sender, next: next})

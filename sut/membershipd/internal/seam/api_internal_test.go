@@ -69,3 +69,21 @@ func TestHandlersDecodeARequestOnce(t *testing.T) {
 		earlier = first
 	}
 }
+
+func TestOnlyALateCallCopiesTheWorkersClient(t *testing.T) {
+	srv, worker := new(server.Server), newClient()
+	*clientServer.of(worker) = srv
+	prompt, late := loan{client: worker}, loan{client: worker}
+	prompt.use(func(*client) {})
+	prompt.end()
+	if prompt.client != worker {
+		t.Error("a call that has proceeded gets a copy")
+	}
+	late.end()
+	*clientServer.of(worker) = nil
+	late.use(func(c *client) {
+		if *clientServer.of(c) != srv {
+			t.Error("a late call sees the worker's next request")
+		}
+	})
+}
