@@ -69,23 +69,56 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 		return fmt.Errorf("listen for changes of streams: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	limit, missed := rate.NewLimiter(rate.Every(streamInterval), streamRecords), false
+	changes := make(chan streamChange, streamRecords)
+	var sifting sync.WaitGroup
+	defer sifting.Wait()
+	sifting.Go(func() { s.sift(ctx, reports, changes) })
+	s.write(ctx, changes)
+	return nil
+}
+
+type streamChange struct {
+	control.AuditRecord
+
+	id string
+}
+
+// sift passes on the reports that may need a record, until ctx ends. It runs ahead of write, whose pauses would keep
+// the other nodes from hearing of temporary consumers in time.
+func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, changes chan<- streamChange) {
+	defer close(changes)
 	for {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case m := <-reports:
 			r, id, ok := s.record(m.Data)
-			if !ok || r.What == deleteConsumer && !s.wasDurable(ctx, r) {
+			if !ok {
 				continue
 			}
-			if limit.Allow() {
-				missed = false
-				s.Trail.appendOnce(ctx, r, id)
-			} else if !missed {
-				missed = true
-				s.Trail.log.Warn("audit: too many changes of streams: most are not recorded", "by", r.Who)
+			if r.What == deleteConsumer {
+				if temporary := s.forget(r.Name); temporary {
+					continue
+				}
 			}
+			changes <- streamChange{r, id}
+		}
+	}
+}
+
+// write takes all changes, but records none after ctx has ended.
+func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
+	limit, missed := rate.NewLimiter(rate.Every(streamInterval), streamRecords), false
+	for c := range changes {
+		if ctx.Err() != nil || c.What == deleteConsumer && !s.wasDurable(ctx, c.AuditRecord) {
+			continue
+		}
+		if limit.Allow() {
+			missed = false
+			s.Trail.appendOnce(ctx, c.AuditRecord, c.id)
+		} else if !missed {
+			missed = true
+			s.Trail.log.Warn("audit: too many changes of streams: most are not recorded", "by", c.Who)
 		}
 	}
 }
@@ -93,13 +126,20 @@ func (s *StreamTrail) Run(ctx context.Context, bus *nats.Conn) error {
 // wasDurable first gives the other nodes time to tell.
 func (s *StreamTrail) wasDurable(ctx context.Context, r control.AuditRecord) bool {
 	await.Sleep(ctx, time.Until(r.When.Add(temporaryDelay)))
+	return !s.forget(r.Name)
+}
+
+// forget reports whether a consumer was known as temporary.
+func (s *StreamTrail) forget(consumer string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := slices.Index(s.temporary, r.Name)
-	if i >= 0 {
-		s.temporary = slices.Delete(s.temporary, i, i+1)
+	for i, name := range slices.Backward(s.temporary) { // most live for a moment
+		if name == consumer {
+			s.temporary = slices.Delete(s.temporary, i, i+1)
+			return true
+		}
 	}
-	return i < 0
+	return false
 }
 
 func (s *StreamTrail) remember(consumer string) {
