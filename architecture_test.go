@@ -72,7 +72,7 @@ var onlyImporters = []struct {
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
 			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script",
-			"internal/rig", "cmd/internal/syncbench"},
+			"scenarios/internal/rig", "scenarios/internal/syncbench"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection"},
@@ -163,6 +163,8 @@ func allowed(folder, dep string) bool {
 var floors = []string{
 	"scenarios/trackrecord",
 	"scenarios/bench",
+	"scenarios/internal/syncbench",
+	"scenarios/internal/rig",
 	"scenarios/bisect",
 	"scenarios/runner",
 	"scenarios/internal/executor",

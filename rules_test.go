@@ -12,7 +12,7 @@ import (
 )
 
 // harness lists the folders whose code must work for every topology and for both programs.
-var harness = []string{"cmd/chaos", "docker", "faults", "internal", "scenarios", "sut/cluster"}
+var harness = []string{"cmd/chaos", "docker", "faults", "scenarios", "sut/cluster"}
 
 // exception allows a file to break a rule so many times. Lists of exceptions may only shrink.
 type exception struct {

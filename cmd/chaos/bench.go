@@ -11,7 +11,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/cmd/internal/syncbench"
 	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -33,7 +32,7 @@ type benchFlags struct {
 	failover   bool
 	failovers  bench.Failovers
 	sync       bool
-	syncs      syncbench.Choice
+	syncs      bench.Syncs
 }
 
 func benchCmd() *cobra.Command {
@@ -57,7 +56,7 @@ minute. --explore measures only that, also as JSON.
 
 With --recording it compares the proxy that records applications with a direct connection.
 
-` + syncHelp + syncbench.Help() + "\n\n" + failoverHelp,
+` + syncHelp + bench.Syncs{}.Help() + "\n\n" + failoverHelp,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n" +
 			"  chaos bench --at-size --rows start,idle --scale 0.1,1\n  chaos bench --simulation\n" +
 			"  chaos bench --failover --rows killed,frozen --rounds 100\n" +
@@ -120,7 +119,7 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	f.opts.Backend, f.opts.RunID, f.opts.Membershipd, f.opts.NATSServer = set.Backend, set.RunID, set.Build, set.NATSServer
 	f.opts.Note = f.run.Notes(out)
 	if f.sync {
-		return benchSync(ctx, f, out)
+		return f.syncs.Run(ctx, f.opts, out, f.run.JSON)
 	}
 	if f.failover {
 		return benchFailover(ctx, f, out)

@@ -1,16 +1,10 @@
 package main
 
 import (
-	"context"
-	"encoding/json"
-	"errors"
-	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/cmd/internal/syncbench"
 	"github.com/unibus/unibus/sut/cluster/process"
 )
 
@@ -20,11 +14,6 @@ const syncHelp = `With --sync it compares membershipd with nats-server at sync a
 the limit of the disk in TMPDIR. It does so once for each --sync-delay; a delay needs strace. It makes
 three rounds unless --rounds is given, and prints Markdown. Linux only. Unless they say otherwise,
 the rows have 64 clients and three replicas:
-`
-
-const syncLegend = `
-Cells have operations a second, and the processor time of all nodes for each operation.
-The CPU ratio is membershipd to nats-server with sync always.
 `
 
 func (f *benchFlags) addSyncFlags(cmd *cobra.Command) {
@@ -45,21 +34,4 @@ func (f *benchFlags) checkSync(cmd *cobra.Command) error {
 	}
 	f.run.Backend, f.syncs.Rows = process.Name, f.sizes.Rows
 	return f.syncs.Check()
-}
-
-// benchSync prints what was measured, also after an error or Ctrl-C.
-func benchSync(ctx context.Context, f *benchFlags, out io.Writer) error {
-	results, err := syncbench.Run(ctx, f.opts, f.syncs)
-	if len(results) == 0 {
-		return err
-	}
-	if f.run.JSON {
-		return errors.Join(err, json.NewEncoder(out).Encode(results))
-	}
-	parts := []string{syncLegend}
-	for _, r := range results {
-		parts = append(parts, r.Markdown())
-	}
-	_, unwritten := io.WriteString(out, strings.Join(parts, "\n"))
-	return errors.Join(err, unwritten)
 }

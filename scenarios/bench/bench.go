@@ -14,8 +14,8 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/reports/stats"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

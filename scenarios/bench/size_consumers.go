@@ -9,8 +9,8 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/reports/stats"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"

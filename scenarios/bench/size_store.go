@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/time/rate"
 
-	"github.com/unibus/unibus/internal/rig"
 	"github.com/unibus/unibus/reports/stats"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 )
 
 func usageOf(pid int) (usage, error) {

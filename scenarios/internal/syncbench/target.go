@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 	"github.com/unibus/unibus/scenarios/workload"
 	unibus "github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"

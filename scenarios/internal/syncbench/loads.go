@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 	"github.com/unibus/unibus/sut/await"
 )
 

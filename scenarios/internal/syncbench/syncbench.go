@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -31,7 +30,17 @@ const (
 	servers
 )
 
-func specs(o bench.Options) []cluster.Spec {
+// Options are those of package bench.
+type Options struct {
+	Backend                 cluster.Backend
+	RunID                   string
+	Membershipd, NATSServer cluster.Build
+	Rounds                  int
+	Window                  time.Duration
+	Note                    func(format string, args ...any)
+}
+
+func specs(o Options) []cluster.Spec {
 	return []cluster.Spec{
 		membershipd: {RunID: o.RunID, Name: "membershipd", Build: o.Membershipd, Sync: "always"},
 		natsAlways:  {RunID: o.RunID, Name: "nats-always", Build: o.NATSServer, Sync: "always"},
@@ -75,7 +84,7 @@ func (c Choice) loads() []load {
 
 // Run measures each load on each disk. The backend must run child processes in TMPDIR. After an error Run also
 // returns what it has measured until then.
-func Run(ctx context.Context, o bench.Options, c Choice) (results []Result, err error) {
+func Run(ctx context.Context, o Options, c Choice) (results []Result, err error) {
 	dir, err := os.MkdirTemp("", "bench-")
 	if err != nil {
 		return nil, fmt.Errorf("create a temporary folder: %w", err)
@@ -102,7 +111,7 @@ func Run(ctx context.Context, o bench.Options, c Choice) (results []Result, err 
 
 // A trial is all rounds on one disk.
 type trial struct {
-	bench.Options
+	Options
 
 	disk    disk
 	loads   []load

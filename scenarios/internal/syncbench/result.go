@@ -51,6 +51,12 @@ func rowOf(l load, samples []sample, syncMS float64) Row {
 		ProcessorRatio: stats.Paired(times[membershipd], times[natsAlways], stats.Confidence)}
 }
 
+// Legend explains the tables.
+const Legend = `
+Cells have operations a second, and the processor time of all nodes for each operation.
+The CPU ratio is membershipd to nats-server with sync always.
+`
+
 // Markdown returns a sentence about the disk, and a table whose columns also line up in a terminal.
 func (r Result) Markdown() string {
 	disk := "On the disk as it is"

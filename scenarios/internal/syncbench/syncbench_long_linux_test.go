@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -20,7 +19,7 @@ func run(t *testing.T, delay time.Duration, rows ...string) []Row {
 		t.Fatal(err)
 	}
 	backend := process.New(process.Options{Dir: t.TempDir()})
-	results, err := Run(t.Context(), bench.Options{Backend: backend, RunID: "test", Membershipd: ours, NATSServer: plain,
+	results, err := Run(t.Context(), Options{Backend: backend, RunID: "test", Membershipd: ours, NATSServer: plain,
 		Rounds: 1, Window: 200 * time.Millisecond, Note: t.Logf}, Choice{rows, []time.Duration{delay}})
 	if err := errors.Join(err, backend.Close()); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/rig"
 )
 
 const probeFor = 200 * time.Millisecond

@@ -4,8 +4,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/unibus/unibus/scenarios/bench"
 )
 
 func TestTableHasTheMediansOfMeasuredLoads(t *testing.T) {
@@ -28,7 +26,7 @@ func TestTableHasTheMediansOfMeasuredLoads(t *testing.T) {
 
 func TestSlowDiskIsNotMeasuredWithoutStrace(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	results, err := Run(t.Context(), bench.Options{Rounds: 1}, Choice{Delays: []time.Duration{time.Millisecond}})
+	results, err := Run(t.Context(), Options{Rounds: 1}, Choice{Delays: []time.Duration{time.Millisecond}})
 	if err != nil || len(results) != 1 || !strings.Contains(results[0].Markdown(), `not measured: exec: "strace"`) {
 		t.Errorf("got %+v, %v", results, err)
 	}
