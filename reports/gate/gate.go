@@ -129,6 +129,7 @@ func (g Gate) Decide(dirs []string) Decision {
 		}
 		all = append(all, judged{Bundle{dir, manifest}, p})
 	}
+	var rejected []judged
 	for _, b := range all {
 		dir, p, replaced := b.Dir, b.proof, b.replaced(all)
 		name := p.Evidence.Scenario
@@ -140,8 +141,8 @@ func (g Gate) Decide(dirs []string) Decision {
 			d.add(dir, BadProof, "%s", why)
 			continue
 		}
-		if why := g.rejected(p.Evidence); why != "" {
-			d.add(dir, Inconclusive, "%s", why)
+		if g.rejected(p.Evidence) != "" {
+			rejected = append(rejected, b)
 			continue
 		}
 		if b.lacksFirst(all) {
@@ -158,6 +159,13 @@ func (g Gate) Decide(dirs []string) Decision {
 	d.Subject, d.SubjectKind = d.Build.Digest, d.Build.Kind
 	if !digestForm.MatchString(d.Build.Digest) {
 		d.add("build", Inconclusive, "No bundle names the binary under test (digest %q).", d.Build.Digest)
+	}
+	if why := g.rejectedRun(rejected, proofs); why != "" {
+		d.add("run", Inconclusive, "%s", why)
+		return d.conclude() // every other finding would follow from this one
+	}
+	for _, b := range rejected {
+		d.add(b.Dir, Inconclusive, "%s", g.rejected(b.proof.Evidence))
 	}
 	d.planned(g.Policy, run.Plan, proofs)
 	d.required(g.Policy, run.Plan, proofs)
@@ -202,6 +210,21 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	}
 	own.Evidence.Family = want.Family
 	return &own, v.Manifest, err
+}
+
+// rejectedRun returns why the policy accepts no bundle about the build, or "". Negative controls test other builds.
+func (g Gate) rejectedRun(rejected []judged, accepted map[string]*reports.Proof) string {
+	for _, p := range accepted {
+		if p.Evidence.Variant == "" {
+			return ""
+		}
+	}
+	for _, b := range rejected {
+		if b.proof.Evidence.Variant == "" {
+			return g.rejected(b.proof.Evidence)
+		}
+	}
+	return ""
 }
 
 // rejected returns why the policy does not accept a run, or "".

@@ -451,3 +451,23 @@ func TestPolicyTakesTheFormerIDOfAnApplicationsClaim(t *testing.T) {
 		}
 	}
 }
+
+func TestARejectedRunIsOneFinding(t *testing.T) {
+	const need = "require: [a, b]\nmin_self_tests: 1\n"
+	out, p := t.TempDir(), plan("a", "b", "control")
+	dirs := []string{
+		bundle(t, out, p, "control", 1, func(ev *reports.Evidence) { ev.Variant = "nats-server" }),
+		bundle(t, out, p, "a", 0, func(ev *reports.Evidence) { ev.Started = started.Add(-time.Hour) }),
+		bundle(t, out, p, "b", 1, nil),
+	}
+	for rule, says := range map[string]string{"build: " + other: "tested the binary", "max_age: 1m": "old",
+		"build_kind: nats-server": "tested membershipd", "allow_backends: [process]": "backend"} {
+		d := decide(t, need+rule, dirs)
+		if d.Outcome != gate.Inconclusive || len(d.Findings) != 1 || !strings.Contains(d.Findings[0].Reason, says) {
+			t.Errorf("%s: %s with %v", rule, d.Outcome, d.Findings)
+		}
+	}
+	if d := decide(t, need+"max_age: 90m", dirs); d.Outcome != gate.Failed || d.Findings[0].What != dirs[1] {
+		t.Errorf("with one old bundle and one that failed: %s with %v", d.Outcome, d.Findings)
+	}
+}
