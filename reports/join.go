@@ -126,6 +126,7 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 	properties := [][2]string{
 		{"run", ev.Plan.Run}, {"plan", strings.Join(ev.Plan.Scenarios, ",")}, {"seed", fmt.Sprint(ev.Seed)},
 		{"harness", ev.Harness.Digest}, {"list of regressions", strings.Join(ev.Plan.Regressions, ",")},
+		{"list of default scenarios", strings.Join(ev.Plan.Defaults, ",")},
 	}
 	if ev.Variant == "" {
 		if c.Build.Digest == "" {

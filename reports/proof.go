@@ -81,6 +81,10 @@ type Plan struct {
 	Scenarios []string `json:"scenarios"` // names, sorted
 	// Regressions are the scenarios of fixed bugs that the harness has for the build, planned or not.
 	Regressions []string `json:"regressions,omitempty"`
+	// Defaults are the other scenarios of a default run on the build, planned or not.
+	Defaults []string `json:"defaults,omitempty"`
+	// LeftOut has the reason for each scenario that the run could not plan for the build.
+	LeftOut map[string]string `json:"left_out,omitempty"`
 }
 
 // Evidence is everything that is known before judgement. It is on disk before the first checker

@@ -5,6 +5,9 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -93,14 +96,13 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	d := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
 		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName,
 		Progress: newVerifyProgress(cmp.Or(f.progress, io.Discard), len(dirs)).begin}.Decide(dirs)
-	if err := printDecision(w, d, f.asJSON); err != nil {
-		return err
+	if f.asJSON {
+		err = printJSON(w, d)
+	} else {
+		err = printDecision(w, d, in.policy)
 	}
-	if in.policy.Build == "" && !f.asJSON && d.Exit == exitOK {
-		_, err := fmt.Fprintln(w, "note: this is about the binary above; --build compares it with the one you deploy")
-		if err != nil {
-			return fmt.Errorf("print: %w", err)
-		}
+	if err != nil {
+		return err
 	}
 	switch d.Outcome {
 	case gate.Passed:
@@ -170,18 +172,21 @@ func (f gateFlags) loadPolicy() (gate.Policy, []byte, error) {
 	return p, text, nil
 }
 
-func printDecision(w io.Writer, d gate.Decision, asJSON bool) error {
-	if asJSON {
-		return printJSON(w, d)
-	}
+// printDecision ends with the verdict and what it does not cover. The deploy kit logs that line on each host.
+func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
+	var b strings.Builder
 	for _, x := range d.Findings {
-		if _, err := fmt.Fprintf(w, "%-13s %s: %s\n", x.Outcome, x.What, x.Reason); err != nil {
-			return fmt.Errorf("print: %w", err)
-		}
+		fmt.Fprintf(&b, "%-13s %s: %s\n", x.Outcome, x.What, x.Reason)
 	}
-	_, err := fmt.Fprintf(w, "\ngate %s: policy %q, run %s, %d bundles, %s %s %s\n",
+	if policy.Build == "" && d.Outcome == gate.Passed {
+		b.WriteString("\nnote: this is about the binary below; --build compares it with the one you deploy")
+	}
+	fmt.Fprintf(&b, "\ngate %s: policy %q, run %s, %d bundles, %s %s %s",
 		d.Outcome, d.Policy, d.Run, len(d.Bundles), d.Build.Kind, d.Build.Version, d.Build.Digest)
-	if err != nil {
+	for _, name := range slices.Sorted(maps.Keys(d.NotTested)) {
+		b.WriteString(reports.OneLine(fmt.Sprintf(" - not tested: %s (%s)", name, d.NotTested[name])))
+	}
+	if _, err := fmt.Fprintln(w, b.String()); err != nil {
 		return fmt.Errorf("print: %w", err)
 	}
 	return nil

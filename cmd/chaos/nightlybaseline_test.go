@@ -60,5 +60,9 @@ func TestANightMissesTheGoTestsOnlyOfABuildWithSource(t *testing.T) {
 		if cells := skippedCells(c, []reports.Proof{proof}); len(cells) != excused {
 			t.Errorf("a build with %v need not run %+v", has, cells)
 		}
+		proof.Evidence.Plan.LeftOut = map[string]string{"regressions-tests": "other source"}
+		if cells := skippedCells(c, []reports.Proof{proof}); len(cells) != 1 {
+			t.Errorf("a build of other source with %v need not run %+v", has, cells)
+		}
 	}
 }

@@ -73,7 +73,11 @@ func skippedCells(c nightly.Column, proofs []reports.Proof) (cells []reports.Pro
 	platform := platformOf(proofs)
 	due, skipped := c.On(platform)
 	withoutSource := slices.DeleteFunc(due, func(s engine.Scenario) bool {
-		return !s.NoCluster || len(proofs) == 0 || slices.Contains(proofs[0].Evidence.Plan.Regressions, s.Name)
+		if !s.NoCluster || len(proofs) == 0 {
+			return true
+		}
+		run := proofs[0].Evidence.Plan
+		return slices.Contains(slices.Concat(run.Regressions, run.Defaults), s.Name) && run.LeftOut[s.Name] == ""
 	})
 	for i, s := range append(skipped, withoutSource...) {
 		if slices.ContainsFunc(proofs, func(p reports.Proof) bool { return p.Evidence.Scenario == s.Name }) {

@@ -24,8 +24,12 @@ require:
   # A negative control: a fault that was not injected must be measured as absent.
   - noop-faults
 
-# The run must also include every scenario of fixed bugs that its chaos has for the build. To reject a run
-# that had no source to test, or none of your own files, add regressions-tests or own-regressions above.
+# The run must also include every scenario that its chaos runs by default. Runs up to 0.5.0 do not
+# record those, and need only the list above.
+require_defaults: true
+
+# And every scenario of fixed bugs that its chaos has for the build. To reject a run outside a clone,
+# which has no Go tests, or one without your own files, add regressions-tests or own-regressions above.
 require_regressions: true
 
 # Optional: rolling-upgrade must have begun with the last release or with --previous. Without git's
@@ -36,6 +40,7 @@ require_regressions: true
 # require_night_baseline: true
 
 # Planned scenarios that this machine may lack support for. Others that were not run stop the gate.
+# With regressions-tests here, a binary that the clone does not give needs no Go tests.
 allow_not_run: []
 
 # Corrupted copies of the recorded histories that the checkers must have detected, in all scenarios.

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -68,6 +69,8 @@ type Decision struct {
 	Build    reports.Build `json:"build"`             // under test
 	Bundles  []Bundle      `json:"bundles,omitempty"` // that were verified
 	Findings []Finding     `json:"findings"`
+	// NotTested has the reason for each scenario that could not run, even if the policy accepts that.
+	NotTested map[string]string `json:"not_tested,omitempty"`
 
 	// The former names of Build.Digest, Build.Kind and the folders of Bundles.
 	Subject     string   `json:"subject,omitempty"`
@@ -169,6 +172,10 @@ func (g Gate) Decide(dirs []string) Decision {
 	}
 	d.planned(g.Policy, run.Plan, proofs)
 	d.required(g.Policy, run.Plan, proofs)
+	if g.Policy.RequireDefaults {
+		d.defaults(run.Plan)
+	}
+	d.NotTested = notTested(run.Plan, proofs)
 	d.requirements(g.Policy, proofs)
 	if g.Policy.RequireRealUpgrade {
 		d.realUpgrade(proofs)
@@ -285,7 +292,8 @@ func matches(name string, p reports.Proof) bool {
 func (d *Decision) required(policy Policy, plan reports.Plan, proofs map[string]*reports.Proof) {
 	names := slices.Clone(policy.Require)
 	for _, name := range plan.Regressions {
-		if policy.RequireRegressions && !slices.Contains(names, name) {
+		waived := plan.LeftOut[name] != "" && slices.Contains(policy.AllowNotRun, name)
+		if policy.RequireRegressions && !waived && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -296,10 +304,37 @@ func (d *Decision) required(policy Policy, plan reports.Plan, proofs map[string]
 				passed++
 			}
 		}
-		if passed == 0 {
+		switch {
+		case passed > 0:
+		case plan.LeftOut[name] != "":
+			d.add("require "+name, Inconclusive, "The run left it out: %s.", plan.LeftOut[name])
+		default:
 			d.add("require "+name, Inconclusive, "No scenario of that name or family has passed in this run.")
 		}
 	}
+}
+
+// defaults demands that the run planned each default scenario of its harness. The runs of releases up to 0.5.0
+// list none.
+func (d *Decision) defaults(plan reports.Plan) {
+	missing := slices.DeleteFunc(slices.Clone(plan.Defaults), func(name string) bool {
+		return slices.Contains(plan.Scenarios, name)
+	})
+	if len(missing) > 0 {
+		d.add("require_defaults", Inconclusive, "The run lacks %s. A run that names no scenario has them all.",
+			strings.Join(missing, ", "))
+	}
+}
+
+func notTested(plan reports.Plan, proofs map[string]*reports.Proof) map[string]string {
+	reasons := map[string]string{}
+	maps.Copy(reasons, plan.LeftOut)
+	for name, p := range proofs {
+		if p.Status == reports.StatusNotRun {
+			reasons[name] = p.Evidence.NotRun
+		}
+	}
+	return reasons
 }
 
 // realUpgrade demands that the build under test has passed an upgrade from another one.

@@ -59,6 +59,8 @@ type Policy struct {
 	Bounds        []Bound       `yaml:"bounds"`
 	// RequireRegressions demands each scenario in [reports.Plan.Regressions].
 	RequireRegressions bool `yaml:"require_regressions"`
+	// RequireDefaults demands each scenario in [reports.Plan.Defaults].
+	RequireDefaults bool `yaml:"require_defaults"`
 	// RequireRealUpgrade demands an upgrade from another build, see [reports.Evidence.UpgradedFrom].
 	RequireRealUpgrade bool `yaml:"require_real_upgrade"`
 	// RequireNightBaseline demands that a night explores against an earlier build. No bundle shows that, so

@@ -1,6 +1,8 @@
 package gate_test
 
 import (
+	"maps"
+	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/reports/gate"
@@ -32,6 +34,57 @@ func TestRegressionsAreRequiredOfRunsThatHaveThem(t *testing.T) {
 		}
 	}
 	if p, err := gate.Default(); !p.RequireRegressions {
+		t.Errorf("the built-in policy does not require them (%v)", err)
+	}
+}
+
+func TestWhatARunLeftOut(t *testing.T) {
+	const strict = "require: [a]\nrequire_regressions: true\n"
+	const waiver = strict + "allow_not_run: [tests]\n"
+	tests, why := []string{"tests"}, map[string]string{"tests": "other source"}
+	for name, c := range map[string]struct {
+		policy  string
+		has     []string
+		leftOut map[string]string
+		want    gate.Outcome
+	}{
+		"in a clone":               {strict, tests, why, gate.Inconclusive},
+		"outside a clone":          {strict, nil, why, gate.Passed},
+		"waived":                   {waiver, tests, why, gate.Passed},
+		"waived, but not selected": {waiver, tests, nil, gate.Inconclusive},
+	} {
+		p := plan("a")
+		p.Regressions, p.LeftOut = c.has, c.leftOut
+		d := decide(t, c.policy, []string{bundle(t, t.TempDir(), p, "a", 0, nil)})
+		if d.Outcome != c.want || !maps.Equal(d.NotTested, c.leftOut) {
+			t.Errorf("%s: want %s, got %+v", name, c.want, d)
+		}
+	}
+}
+
+func TestDefaultScenariosAreRequiredOfRunsThatListThem(t *testing.T) {
+	const stored, strict = "require: [a]\n", "require: [a]\nrequire_defaults: true\n"
+	for name, c := range map[string]struct {
+		policy, has string
+		lost        int
+		want        gate.Outcome
+	}{
+		"all ran":                  {strict, "a b-1", 0, gate.Passed},
+		"one was not selected":     {strict, "a b-1 c", 0, gate.Inconclusive},
+		"only its family ran":      {strict, "a b b-1", 0, gate.Inconclusive},
+		"one could not run":        {strict, "a b-1", notRun, gate.Inconclusive},
+		"the policy does allow it": {strict + "allow_not_run: [b]", "a b-1", notRun, gate.Passed},
+		"a stored run":             {strict, "", 0, gate.Passed},
+		"a stored policy":          {stored, "a b-1 c", 0, gate.Passed},
+	} {
+		out, p := t.TempDir(), plan("a", "b-1")
+		p.Defaults = strings.Fields(c.has)
+		d := decide(t, c.policy, []string{bundle(t, out, p, "a", 0, nil), bundle(t, out, p, "b-1", c.lost, nil)})
+		if d.Outcome != c.want || (d.NotTested["b-1"] != "") != (c.lost == notRun) {
+			t.Errorf("%s: want %s, got %+v", name, c.want, d)
+		}
+	}
+	if p, err := gate.Default(); !p.RequireDefaults {
 		t.Errorf("the built-in policy does not require them (%v)", err)
 	}
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,36 +10,51 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// planRegressions returns the scenarios of fixed bugs that the build has, for the gate. It takes the Go tests out of
-// a run that lacks their source.
-func (s *session) planRegressions(ctx context.Context) ([]string, error) {
-	names := slices.Collect(maps.Keys(s.own))
-	for _, sc := range regressions.Scenarios() {
-		if scenarios.AppliesTo(s.kind, sc) {
-			names = append(names, sc.Name)
+// planForGate returns the scenarios of the run, and those that a policy can demand of it. It takes the Go tests out
+// of a run that lacks their source.
+func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
+	p := reports.Plan{Run: cmp.Or(s.opts.RunID, s.cfg.RunID), Scenarios: s.planned,
+		Regressions: slices.Collect(maps.Keys(s.own))}
+	for _, sc := range scenarios.All() {
+		switch {
+		case !scenarios.AppliesTo(s.kind, sc):
+		case sc.Family == regressions.Family:
+			p.Regressions = append(p.Regressions, sc.Name)
+		case !sc.Nightly:
+			p.Defaults = append(p.Defaults, sc.Name)
 		}
 	}
-	slices.Sort(names)
+	slices.Sort(p.Regressions)
+	slices.Sort(p.Defaults)
+	isTests := func(name string) bool { return name == regressions.Tests }
+	if !slices.ContainsFunc(p.Regressions, isTests) {
+		return p, nil
+	}
 	why := s.withoutSource(ctx)
 	if why == nil || ctx.Err() != nil {
-		return names, ctx.Err()
+		return p, ctx.Err()
 	}
-	isTests := func(name string) bool { return name == regressions.Tests }
 	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return isTests(sc.Name) })
 	if len(s.list) == 0 {
-		return nil, fmt.Errorf("cannot run %s: %w", regressions.Tests, why)
+		return p, fmt.Errorf("cannot run %s: %w", regressions.Tests, why)
+	}
+	effect := ", so the built-in gate will not pass"
+	if s.cfg.Source == "" || s.backend().Simulated { // no other build would get the tests here
+		p.Regressions, effect = slices.DeleteFunc(p.Regressions, isTests), ""
 	}
 	if slices.ContainsFunc(s.planned, isTests) {
-		s.note("%s is left out: %v", regressions.Tests, why)
+		s.note("%s is left out%s: %v", regressions.Tests, effect, why)
 	}
 	s.planned = slices.DeleteFunc(s.planned, isTests)
-	return slices.DeleteFunc(names, isTests), nil
+	p.Scenarios, p.LeftOut = s.planned, map[string]string{regressions.Tests: why.Error()}
+	return p, nil
 }
 
 // withoutSource returns why no Go test can say anything about the build, or nil.
@@ -47,19 +63,19 @@ func (s *session) withoutSource(ctx context.Context) error {
 		return errNoGoTests
 	}
 	if strings.HasPrefix(s.opts.SUT, string(s.kind)+"@") {
-		return errors.New("it needs a folder with the source of that version")
+		return errors.New("the Go tests need a folder with the source of that version")
 	}
 	if !program.IsFile(s.opts.SUT) && (s.cfg.Source != "" || exists(filepath.Join(s.opts.SUT, "go.mod"))) {
 		return nil // the run builds it from that source
 	}
 	if s.cfg.Source == "" {
-		return program.ErrNoSource
+		return fmt.Errorf("no Go test can run: %w", program.ErrNoSource)
 	}
 	if !slices.Contains(s.planned, regressions.Tests) {
 		return nil // not worth a build
 	}
 	if s.isOfOtherSource(ctx) {
-		return regressions.ErrOtherSource
+		return fmt.Errorf("%w; the Go tests count only for that of 'make build'", regressions.ErrOtherSource)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -38,6 +39,11 @@ func TestTheGateAsksForGoTestsWhereThereIsSource(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	other := filepath.Join(t.TempDir(), "membershipd")
+	content, err := os.ReadFile(built.Path)
+	if err := errors.Join(err, os.WriteFile(other, append(content, 0), 0o600)); err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		sut, backend, source, scenarios string
 		asked, planned                  bool
@@ -48,7 +54,10 @@ func TestTheGateAsksForGoTestsWhereThereIsSource(t *testing.T) {
 		{"../..", "process", "", "", true, true},
 		{"membershipd", "docker", "", "", false, false},
 		{"membershipd", "simulation", "../..", "", false, false},
-		{"membershipd@last-release", "docker", "../..", "", false, false},
+		{"membershipd@last-release", "docker", "../..", "", true, false},
+		{built.Path, "docker", "../..", "", true, true},
+		{other, "docker", "../..", "", true, false},
+		{other, "docker", "", "", false, false},
 		{"nats-server@v2.15.3", "docker", "../..", "", false, false},
 	} {
 		s, err := withRegressions(t, Options{SUT: c.sut, Backend: c.backend, Scenarios: c.scenarios}, nil)
@@ -56,10 +65,29 @@ func TestTheGateAsksForGoTestsWhereThereIsSource(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.cfg.Source = c.source
-		asked, err := s.planRegressions(t.Context())
-		if err != nil || slices.Contains(asked, regressions.Tests) != c.asked ||
+		asked, err := s.planForGate(t.Context())
+		if err != nil || slices.Contains(asked.Regressions, regressions.Tests) != c.asked ||
 			slices.Contains(s.planned, regressions.Tests) != c.planned || len(s.list) != len(s.planned) {
 			t.Errorf("%+v: the gate asks for %v, and the run has %v (%v)", c, asked, s.planned, err)
+		}
+		leftOut := s.kind == built.Kind && c.scenarios == "" && !c.planned
+		if (asked.LeftOut[regressions.Tests] != "") != leftOut || !slices.Equal(asked.Scenarios, s.planned) {
+			t.Errorf("%+v: the proofs have %v, and leave out %v", c, asked.Scenarios, asked.LeftOut)
+		}
+	}
+}
+
+func TestTheGateAsksForAllThatADefaultRunHas(t *testing.T) {
+	for _, sut := range []string{"../..", "nats-server@v2.15.3"} {
+		whole, err1 := withRegressions(t, Options{SUT: sut, Backend: "docker"}, nil)
+		part, err2 := withRegressions(t, Options{SUT: sut, Backend: "docker", Scenarios: "node-kill"}, nil)
+		if err := errors.Join(err1, err2); err != nil {
+			t.Fatal(err)
+		}
+		p, err := part.planForGate(t.Context())
+		asked := slices.Sorted(slices.Values(slices.Concat(p.Defaults, p.Regressions)))
+		if err != nil || !slices.Equal(asked, whole.planned) {
+			t.Errorf("%s: the gate asks for %v, and a default run has %v (%v)", sut, asked, whole.planned, err)
 		}
 	}
 }
@@ -74,8 +102,8 @@ func TestAUsersRegressions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	asked, err := s.planRegressions(t.Context())
-	if !slices.Equal(s.planned, []string{"node-kill", "own-B", "own-a"}) || !slices.Contains(asked, "own-a") {
+	asked, err := s.planForGate(t.Context())
+	if !slices.Equal(s.planned, []string{"node-kill", "own-B", "own-a"}) || !slices.Contains(asked.Regressions, "own-a") {
 		t.Errorf("the run has %v, and the gate asks for %v (%v)", s.planned, asked, err)
 	}
 	own := s.own["own-a"].Scenario
@@ -90,8 +118,8 @@ func TestAUsersRegressions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		asked, err := s.planRegressions(t.Context())
-		if !slices.Equal(s.planned, want) || !slices.Contains(asked, "own-a") {
+		asked, err := s.planForGate(t.Context())
+		if !slices.Equal(s.planned, want) || !slices.Contains(asked.Regressions, "own-a") {
 			t.Errorf("%s selects %v, and the gate asks for %v (%v)", words, s.planned, asked, err)
 		}
 	}

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -212,8 +211,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.chooseBackend(ctx, withoutContainers()); err != nil {
 		return err
 	}
-	fixedBugs, err := s.planRegressions(ctx)
-	if err != nil {
+	if s.cfg.Plan, err = s.planForGate(ctx); err != nil {
 		return err
 	}
 	s.note("seed %d, %s on %s, up to %d at once, proofs in %s", o.Seed, countScenarios(len(s.list)), o.SUT,
@@ -235,7 +233,6 @@ func (s *session) prepare(ctx context.Context) error {
 	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isOwn) {
 		s.cfg.Scenarios = append(s.cfg.Scenarios, sc.Name)
 	}
-	s.cfg.Plan = reports.Plan{Run: cmp.Or(o.RunID, s.cfg.RunID), Scenarios: s.planned, Regressions: fixedBugs}
 	return nil
 }
 

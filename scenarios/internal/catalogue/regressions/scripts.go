@@ -153,7 +153,7 @@ func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
 	if c.faults {
 		r.NotExamined(plan.Unprobed)
 	}
-	if !slices.Contains(r.Settings.Plan.Regressions, Tests) {
+	if run := r.Settings.Plan; !slices.Contains(run.Regressions, Tests) || run.LeftOut[Tests] != "" {
 		r.NotExamined("The fixed bugs that only a Go test shows: " + Tests + " needs a real binary and its source.")
 	}
 	model := check.JetStream{Unsynced: c.syncInterval > 0, SyncSeconds: c.syncInterval.Seconds()}
