@@ -212,8 +212,8 @@ fuzz: ## every fuzz target, FUZZTIME each (default 10s)
 verify: bin/chaos ## check every bundle in OUT, and every one that its index lists, again from its own evidence
 	@$(CHAOS) verify $(OUT)
 
-gate: bin/chaos $(if $(NATS),daemon) ## pass or stop a deploy on the bundles in OUT; with NATS they must be of that daemon
-	@$(CHAOS) gate $(POLICY_FLAG) $(if $(NATS),--build "$(DAEMON)") $(OUT)
+gate: bin/chaos $(if $(NATS),daemon) ## pass or stop a deploy on the bundles in OUT, which must be of today's source (SUT and NATS as for the run)
+	@$(CHAOS) gate $(POLICY_FLAG) $(if $(NATS),--build "$(DAEMON)",--build-of "$(SUT)") $(OUT)
 
 doctor: bin/chaos ## what this machine can do
 	@$(CHAOS) doctor

@@ -20,6 +20,7 @@ import (
 // gateFlags are the options of `chaos gate`.
 type gateFlags struct {
 	policy, build   string
+	buildOf         string   // a system under test, in place of build
 	baseline        string   // folder with earlier runs
 	keys            []string // public: one of them must have signed each bundle
 	sign, statement string   // secret key and file of the statement that the gate passed
@@ -58,12 +59,16 @@ judged.`,
 				return err
 			}
 			f.progress = cmd.ErrOrStderr()
+			if err := f.resolveBuild(cmd.Context(), args); err != nil {
+				return fmt.Errorf("gate: %w", err)
+			}
 			return runGate(printable(cmd.OutOrStdout()), f, claims, args)
 		},
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.policy, "policy", "", "policy file, YAML or JSON (default: the built-in one)")
 	fl.StringVar(&f.build, "build", "", "binary that must have been tested, or its sha256:<hex>")
+	fl.StringVar(&f.buildOf, "build-of", "", "like --build, but builds this `system` now, as 'chaos run --sut' would")
 	fl.StringVar(&f.baseline, "baseline", "", "folder with earlier runs: a build that is slower does not pass")
 	fl.StringArrayVar(&f.keys, "key", nil, "public key that must have signed each bundle; more than once: any of them")
 	fl.StringVar(&f.sign, "sign", "", "secret key that signs a statement when the gate passes; needs --statement and "+
@@ -71,6 +76,7 @@ judged.`,
 	fl.StringVar(&f.statement, "statement", "", "file for that statement")
 	fl.BoolVar(&f.asJSON, "json", false, "print one JSON document")
 	fl.BoolVar(&f.print, "print-policy", false, "print the built-in policy and exit")
+	cmd.MarkFlagsMutuallyExclusive("build", "build-of")
 	return cmd
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // gateOn applies a policy with these further rules to one good bundle.
@@ -26,5 +27,42 @@ func TestTheLastLineOfTheGateSaysWhatWasNotTested(t *testing.T) {
 	_, last, _ := strings.Cut(said, "\ngate pass")
 	if code != exitOK || strings.Count(last, "\n") != 1 || !strings.Contains(last, "not tested: tests (no clone)") {
 		t.Errorf("exit %d:\n%s", code, said)
+	}
+}
+
+func TestMakeGateRejectsTheProofsOfAnotherBinary(t *testing.T) {
+	out, err := makes(t, "-n", "gate", "GO=true").Output()
+	if err != nil || !strings.Contains(string(out), `--build-of "membershipd"`) {
+		t.Errorf("make would run %s (%v)", out, err)
+	}
+	today, err := program.Resolve(t.Context(), "membershipd", program.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	earlier := gate.Digest(nil)
+	for _, c := range []struct {
+		kind, digest, rules string
+		want                int
+	}{
+		{"membershipd", today.Digest, "", exitOK},
+		{"membershipd", earlier, "", exitInconclusive},
+		{"membershipd", earlier, "build_kind: nats-server", exitInconclusive},
+		{"nats-server", earlier, "", exitInconclusive},
+		{"nats-server", earlier, "build_kind: nats-server", exitOK},
+	} {
+		tested := func(ev *reports.Evidence) { ev.Build.Kind, ev.Build.Digest = c.kind, c.digest }
+		if code, said := gateOn(t, tested, c.rules, "--build-of", "membershipd"); code != c.want {
+			t.Errorf("%+v: exit %d:\n%s", c, code, said)
+		}
+	}
+}
+
+func TestTheGateBuildsForTheNodesOfTheRun(t *testing.T) {
+	for backend, want := range map[string]string{"docker": "linux", "process": "darwin", "simulation": program.Simulated} {
+		dir := filepath.Join(t.TempDir(), "good")
+		writeBundleOf(t, dir, false, func(ev *reports.Evidence) { ev.Env.Backend, ev.Env.OS = backend, "darwin" })
+		if got := targetOf([]string{dir}).GOOS; got != want {
+			t.Errorf("%s on macOS: it builds for %s, want %s", backend, got, want)
+		}
 	}
 }

@@ -27,6 +27,9 @@ var (
 // Backends lists the values of --backend besides "auto".
 func Backends() []string { return backend.Names() }
 
+// GOOS returns the system for which the programs of a backend are built, or "" for that of the host.
+func GOOS(name string) string { return backend.Named(name).GOOS }
+
 // Simulated reports whether a backend runs in virtual time, where one seed gives one run.
 func Simulated(name string) bool { return backend.Named(name).Simulated }
 
