@@ -34,6 +34,9 @@ $(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
 CHAOS = bin/chaos
 # What is switched on by any word but these.
 on = $(filter-out 0 no false,$(1))
+# Without these variables a target checks less. One that is given must have a value.
+guards = $(strip $(foreach v,$(1),$(if $(strip $($(v)))$(filter file undefined,$(origin $(v))),,\
+	$(error $(v) is empty: give it a value, or leave it out))))
 
 # NATS selects the nats-server that the daemon embeds, for every target: a version that sut/internal/pins has,
 # or 'newest'. The default is the server in go.mod. What ships, and the night that proves it, have the newest.
@@ -59,12 +62,13 @@ endif
 endif
 
 PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
-POLICY_FLAG = $(if $(POLICY),--policy "$(POLICY)")
+POLICY_FLAG = $(call guards,POLICY)$(if $(POLICY),--policy "$(POLICY)")
 RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
-	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)")
+	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \
+	$(call guards,REGRESSIONS PREVIOUS)
 
 .PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
@@ -93,7 +97,8 @@ simulate: bin/chaos ## the same scenarios on simulated machines, in a few minute
 	@$(CHAOS) run $(RUN_FLAGS)
 
 explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m AGAINST=../baseline)
-	@$(CHAOS) explore --sut $(SUT) $(if $(AGAINST),--against $(AGAINST)) $(if $(FOR),--for $(FOR)) $(if $(SEED),--seed $(SEED))
+	@$(CHAOS) explore --sut $(SUT) $(call guards,AGAINST)$(if $(AGAINST),--against $(AGAINST)) \
+		$(if $(FOR),--for $(FOR)) $(if $(SEED),--seed $(SEED))
 
 # The slowest packages come first, and most tests wait more than they compute. 'make lint' runs vet.
 # GOGC trades memory for about a tenth of the processor time.
@@ -159,7 +164,7 @@ matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
 	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
-		$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG)
+		$(call guards,EXPLORE)$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG)
 
 nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
 	@$(CHAOS) nightly --out $(OUT) --report $(POLICY_FLAG)

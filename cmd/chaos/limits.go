@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -24,6 +25,23 @@ var (
 	maxHours = map[string]time.Duration{"for": 7 * 24, "faults-for": 24, "window": 1}
 )
 
+// guards are the flags without which a command checks less. A variable that is not set must not pass for their
+// absence.
+var guards = []string{"against", "baseline", "binary", "build", "build-of", "explore", "max-age", "plan", "policy",
+	"previous", "regressions", "sign", "statement", "subject"}
+
+func checkGuards(flags *pflag.FlagSet) error {
+	for _, name := range guards {
+		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
+			return fmt.Errorf("--%s is empty: give it a value, or leave the flag out", name)
+		}
+		if d, err := flags.GetDuration(name); err == nil && d < 0 {
+			return fmt.Errorf("--%s is %v, and must not be negative", name, d)
+		}
+	}
+	return nil
+}
+
 func checkFlagLimits(cmd *cobra.Command, _ []string) error {
 	for name, limit := range maxCounts {
 		if n, err := cmd.Flags().GetInt(name); err == nil && n > limit {
@@ -35,7 +53,7 @@ func checkFlagLimits(cmd *cobra.Command, _ []string) error {
 			return fmt.Errorf("--%s is %v, and the limit is %dh", name, d, limit)
 		}
 	}
-	return nil
+	return checkGuards(cmd.Flags())
 }
 
 // readExactly returns a small file byte for byte, as its digest needs it.

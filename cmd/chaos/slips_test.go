@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/pflag"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -63,6 +65,49 @@ func TestTheGateBuildsForTheNodesOfTheRun(t *testing.T) {
 		writeBundleOf(t, dir, false, func(ev *reports.Evidence) { ev.Env.Backend, ev.Env.OS = backend, "darwin" })
 		if got := targetOf([]string{dir}).GOOS; got != want {
 			t.Errorf("%s on macOS: it builds for %s, want %s", backend, got, want)
+		}
+	}
+}
+
+func TestAnEmptyFlagSwitchesNoCheckOff(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "good")
+	writeBundle(t, dir, false)
+	refused := func(says string, args ...string) {
+		t.Helper()
+		if code, said := command(rootCmd(), args...); code != exitUsage || !strings.Contains(said, says) {
+			t.Errorf("%q: exit %d, want a refusal with %q:\n%s", args, code, says, said)
+		}
+	}
+	for _, name := range []string{"gate", "admit", "verify", "sign"} {
+		cmd, _, err := rootCmd().Find([]string{name})
+		if err != nil {
+			t.Fatal(err)
+		}
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			says := "--" + f.Name
+			if f.Name == "key" {
+				says = "key" // it cannot be read
+			}
+			refused(says, name, "--"+f.Name+"=", dir)
+		})
+	}
+	for _, line := range []string{"nightly --print-plan --policy=", "nightly --print-plan --plan=",
+		"run --dry-run --regressions=", "run --dry-run --previous=", "run --dry-run --binary=", "explore --against="} {
+		refused("is empty", strings.Fields(line)...)
+	}
+	refused("negative", "admit", "--max-age=-1h")
+	refused("negative", "nightly", "--print-plan", "--explore=-1h")
+}
+
+func TestAnEmptyMakeVariableSwitchesNoCheckOff(t *testing.T) {
+	for _, line := range []string{"gate POLICY", "nightly POLICY", "nightly-report POLICY", "nightly EXPLORE",
+		"chaos REGRESSIONS", "chaos PREVIOUS", "explore AGAINST"} {
+		target, name, _ := strings.Cut(line, " ")
+		for variable, refused := range map[string]bool{name + "=": true, name + "=x": false, "SEED=": false} {
+			out, err := makes(t, "-n", target, variable, "GO=true").CombinedOutput()
+			if (err != nil) != refused || strings.Contains(string(out), name+" is empty") != refused {
+				t.Errorf("make %s %s: %v: %s", target, variable, err, out)
+			}
 		}
 	}
 }

@@ -44,7 +44,7 @@ while (($#)); do
 			[[ -z $dir ]] || usage_error "name one folder only"
 			dir=$2 given=$1
 			;;
-		--node) one=$2 ;;
+		--node) not_empty "$1" "$2" && one=$2 ;;
 		--ssh-config) SSH_CONFIG=$2 ;;
 		--wait) WAIT_SECONDS=$2 ;;
 		esac

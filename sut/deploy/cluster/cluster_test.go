@@ -187,6 +187,15 @@ func TestScriptsHaveHelp(t *testing.T) {
 	}
 }
 
+func TestAnEmptyOptionSwitchesNoCheckOff(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, filled)
+	for _, option := range []string{"--binary", "--proof", "--proof-key", "--policy"} {
+		d.refused(option+" is empty", "deploy-cluster.sh", "upgrade", option, "")
+	}
+	d.refused("--node is empty", "backup-cluster.sh", "backup", "--node", "") // it would stop all nodes
+}
+
 func TestNodesFileAsPeopleSaveIt(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t, filled)

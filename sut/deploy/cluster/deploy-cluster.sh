@@ -58,6 +58,7 @@ while (($#)); do
 	--nodes | --secrets | --binary | --proof | --statement | --proof-key | --policy | --chaos | --without-proof | \
 		--nats | --ssh-config | --wait)
 		(($# > 1)) || usage_error "$1 needs a value"
+		case $1 in --binary | --proof | --proof-key | --policy) not_empty "$1" "$2" ;; esac
 		case $1 in
 		--nodes) nodes_file=$2 ;;
 		--secrets) secrets=$2 ;;
@@ -153,6 +154,7 @@ check_proof() {
 	if [[ -n $statement ]]; then
 		((${#proofs[@]} == 0)) || usage_error "use one of --proof, --statement and --without-proof"
 		((${#keys[@]})) || usage_error "--statement needs --proof-key: an unsigned statement proves nothing"
+		[[ -z $policy ]] || say "not examined: --policy; the statement has the policy of the gate that signed it"
 		ask=(admit "${keys[@]}" --build "$binary" "$statement")
 	else
 		((${#proofs[@]})) || die "no proof for sha256:$digest: use --proof, --statement or --without-proof REASON"

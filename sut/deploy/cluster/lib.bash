@@ -12,6 +12,9 @@ usage_error() {
 	exit 2
 }
 
+# not_empty OPTION VALUE: a variable that is not set must not pass for the absence of this option.
+not_empty() { [[ -n $2 ]] || usage_error "$1 is empty: give it a value, or leave it out"; }
+
 say() { printf '%s\n' "$*"; }
 
 # need PROGRAM...: exits unless all of them are installed on this machine.
