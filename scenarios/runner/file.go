@@ -51,7 +51,7 @@ func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
 		Format string          `json:"format"`
 		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
 	}
-	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") && len(content) > 0 {
+	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") {
 		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
 	}
 	switch {

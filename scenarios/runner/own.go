@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -91,7 +92,7 @@ func (s *session) addOwn(ctx context.Context, path string) error {
 	return nil
 }
 
-// readPlan reads any file that [RunFile] takes.
+// readPlan reads any file that [RunFile] takes, except a blank one.
 func readPlan(ctx context.Context, path, server string) (_ plan.Plan, notes []string, _ error) {
 	if explore.IsFinding(path) {
 		_, p, err := readFinding(path)
@@ -104,7 +105,19 @@ func readPlan(ctx context.Context, path, server string) (_ plan.Plan, notes []st
 	if err != nil {
 		return plan.Plan{}, nil, err
 	}
+	if isBlank(f) {
+		return plan.Plan{}, nil, fmt.Errorf("%s has no cluster, stream, load, application or fault, so it can show no bug",
+			path)
+	}
 	return f.Plan(), f.Notes(), nil
+}
+
+// isBlank reports whether an experiment runs as an empty file does. A part without a line is a default.
+func isBlank(f *experiment.File) bool {
+	hasFaults := len(f.Faults) > 0 || f.Random != nil
+	hasSetup := f.Cluster.Line > 0 || len(f.Objects) > 0
+	hasClients := f.Plan().App != nil || slices.ContainsFunc(f.Load, func(l experiment.Load) bool { return l.Line > 0 })
+	return !hasFaults && !hasSetup && !hasClients
 }
 
 // buildOwn builds the applications of the user's regressions.

@@ -133,3 +133,22 @@ func TestAUsersRegressions(t *testing.T) {
 		}
 	}
 }
+
+func TestABlankRegressionIsRefused(t *testing.T) {
+	o := Options{SUT: "membershipd", Backend: "simulation"}
+	for _, name := range []string{"lost.json", "lost.JSON", "lost.yaml"} {
+		for _, text := range []string{"", " \n", "\ufeff", "# to do\n", "---\n", "{}", "null", "[]", `{"name": "a"}`,
+			`{"faults": []}`, "faults:\n", "cluster:\n", `{"format": "unibus-finding/4"}`, `{"format": "unibus-plan/1"}`} {
+			_, err := withRegressions(t, o, map[string]string{name: text})
+			if err == nil || !strings.Contains(err.Error(), name) {
+				t.Errorf("%s with %q: %v", name, text, err)
+			}
+		}
+	}
+	for _, text := range []string{"faults: [{fault: kill}]", "random: {for: 30s}", "load: [{do: publish, to: A}]",
+		"streams: [{name: A, subjects: [a]}]", "cluster: {size: 5}"} {
+		if _, err := withRegressions(t, o, map[string]string{"a.yaml": text}); err != nil {
+			t.Errorf("%q: %v", text, err)
+		}
+	}
+}
