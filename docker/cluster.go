@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"sync"
 	"time"
 
@@ -97,8 +98,16 @@ func (b *Backend) make(ctx context.Context, spec cluster.Spec, images podImages)
 	return c, nil
 }
 
+var refusedInNames = regexp.MustCompile(`[^a-zA-Z0-9_.-]`)
+
+// engineName begins the names of a cluster's network and containers. A cluster may be called after a user's file.
+func engineName(spec cluster.Spec) string {
+	return refusedInNames.ReplaceAllStringFunc("unibus-"+spec.RunID+"-"+spec.Name,
+		func(s string) string { return fmt.Sprintf("_%x", s) })
+}
+
 func (c *dockerCluster) build(ctx context.Context, images podImages, publish bool) error {
-	name := fmt.Sprintf("unibus-%s-%s", c.spec.RunID, c.spec.Name)
+	name := engineName(c.spec)
 	if err := c.makeNetwork(ctx, name); err != nil {
 		return err
 	}
