@@ -203,6 +203,11 @@ func claimRow(c ClaimResult) row {
 		r.lines = append(r.lines, figureText(t.Figure)+" ("+t.Limit()+")")
 	}
 	if isMeasured(c) {
+		if len(limits) == 0 && !c.Satisfied { // no figure tells what failed
+			for _, w := range c.Result.Witnesses {
+				r.lines = append(r.lines, text.Ellipsis(OneLine(w.Text), maxQuoted))
+			}
+		}
 		if len(limits) == 0 || c.Result.Verdict == check.Fail {
 			r.extras = []string{c.Claim.Text}
 		}
@@ -233,7 +238,7 @@ func thresholds(c ClaimResult) []check.Threshold {
 	all = slices.DeleteFunc(all, check.Threshold.Holds)
 	// A rule without a parameter broke. Every checker counts how often, under the name of the code.
 	name := strings.ReplaceAll(c.Result.Code, "-", "_")
-	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 {
+	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 && !isMeasured(c) {
 		all = append(all, check.Threshold{Figure: check.Figure{Name: name, Value: n}, Bound: check.AtMost(name, 0)})
 	}
 	return all

@@ -149,6 +149,10 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 			t.Errorf("the claim %s is not %s: %s", claim, want, result.Why)
 		}
 	}
+	table := reports.Table([]reports.Proof{result.Proof}, reports.Brief)
+	if strings.Count(table, "TestBad") < 2 || strings.Contains(table, "out of bounds") {
+		t.Errorf("the table does not name the test for its entry and its package:\n%s", table)
+	}
 	log, err := os.ReadFile(filepath.Join(result.Dir, "logs", "cmd-membershipd.log"))
 	if result.Status != reports.StatusFail || !bytes.Contains(log, []byte("a message is gone")) {
 		t.Errorf("%s, with the log %q (%v)", result.Status, log, err)
