@@ -10,12 +10,23 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// A condition can skip a job or a step, or let a workflow go on after a failure.
+type condition struct {
+	If              string
+	ContinueOnError string `yaml:"continue-on-error"`
+}
+
 type workflow struct {
 	Permissions map[string]string
 	Jobs        map[string]struct {
+		condition `yaml:",inline"`
+
 		Uses        string
+		Needs       yaml.Node // a job, or a list
 		Permissions map[string]string
 		Steps       []struct {
+			condition `yaml:",inline"`
+
 			Uses, Run string
 			With      map[string]string
 		}
@@ -80,6 +91,26 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 					t.Errorf("%s: a second attempt of job %s would not replace its artifact", file, name)
 				}
 			}
+		}
+	}
+}
+
+func TestAReleaseIsProvedBeforeItIsPublished(t *testing.T) {
+	_, all := workflows(t)
+	jobs := all["./.github/workflows/release.yml"].Jobs
+	var script string
+	for _, name := range []string{jobs["release"].Needs.Value, "release"} {
+		for _, step := range jobs[name].Steps {
+			if jobs[name].condition == (condition{}) && step.condition == (condition{}) {
+				script += step.Run + "\n"
+			}
+		}
+	}
+	before, _, publishes := strings.Cut(script, "make release\n")
+	for _, command := range []string{"make test-all NATS=newest", "make chaos NATS=newest\n", "SCENARIO=deploy-rehearsal",
+		"chaos gate --build bin/package/usr/bin/membershipd"} {
+		if !publishes || !strings.Contains(before, command) {
+			t.Errorf("'make release' does not depend on %q", command)
 		}
 	}
 }

@@ -5,17 +5,38 @@ on:
 permissions:
   contents: read
 jobs:
-  release:
+  test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 75
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version: 1.26.x, check-latest: true }
+      - run: sudo -E env "PATH=$PATH" make test-all NATS=newest # some tests need root, and here none may skip
+  # One job proves and publishes. With the same source and Go, 'make release' builds the daemon of 'make packages'.
+  release:
+    needs: test
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
     permissions: { contents: write, packages: write }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0 }
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
-      - run: make release-tools
+      - name: Provide FUSE for containers, and the tools that build Debian hosts
+        run: |
+          sudo apt-get update && sudo apt-get install -y fuse3 mmdebstrap uidmap debian-archive-keyring
+          echo user_allow_other | sudo tee -a /etc/fuse.conf
+      - run: make release-tools packages
+      - run: dpkg-deb --extract dist/membershipd_*_amd64.deb bin/package
+      - run: make chaos NATS=newest
+      - run: bin/chaos gate --build bin/package/usr/bin/membershipd proofs
+      - run: make chaos NATS=newest SCENARIO=deploy-rehearsal OUT=proofs-rehearsal
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
         env: { GITHUB_TOKEN: "${{ github.token }}" }
       - run: make release
         env: { GITHUB_TOKEN: "${{ github.token }}" }
+      - if: always()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: { name: proofs, path: "proofs*", overwrite: true, retention-days: 90 }
