@@ -410,7 +410,9 @@ func (h *host) CopyStore(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return fmt.Errorf("copy store of %s: %w", h.id, err)
 	}
-	send, receive := h.command(ctx, "tar -C "+dataDir+" -cf - ."),
+	// A daemon that could never start has made no folder. That is a failure of the run, and not of this copy.
+	const pack = "if test -e " + dataDir + "; then tar -C " + dataDir + " -cf - .; else tar -cf - -T /dev/null; fi"
+	send, receive := h.command(ctx, pack),
 		exec.CommandContext(ctx, "tar", "--no-same-owner", "--no-same-permissions", "-xf", "-", "-C", dir)
 	pipe, err := send.StdoutPipe()
 	if err != nil {

@@ -63,6 +63,11 @@ func TestHostsAreMachinesWithSystemdAndSSH(t *testing.T) {
 	if _, err := f.Run(ctx, "n1", "exit 7"); err == nil {
 		t.Error("a script that fails is no error")
 	}
+	if storage, ok := c.Nodes()[0].(cluster.Storage); !ok {
+		t.Error("a host has no storage")
+	} else if err := storage.CopyStore(ctx, t.TempDir()); err != nil {
+		t.Errorf("a host whose daemon never ran: %v", err)
+	}
 	replaceHost(ctx, t, f)
 }
 
