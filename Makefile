@@ -190,9 +190,13 @@ mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness mus
 
 comma := ,
 bench_rows = $(subst $(comma), ,$(ROWS))
-size_rows = $(filter-out failover,$(bench_rows))
+size_rows = $(filter-out sync failover,$(bench_rows))
 rounds = $(if $(ROUNDS),--rounds $(ROUNDS))
-bench: bin/chaos ## speed, as ratios measured in one run (SCALE=1,10 needs 34 GB of disk; ROWS=failover,start,idle; ROUNDS=9)
+bench: bin/chaos ## speed, as ratios measured in one run (SCALE=1,10 needs 34 GB of disk; ROWS=sync,failover,start,idle; ROUNDS=9)
+ifneq ($(if $(ROWS),$(filter sync,$(bench_rows)),all),)
+	@if [ "$$(uname)" != Linux ]; then echo "not measured: the rows of sync need Linux"; else \
+		$(CHAOS) bench --sync $(rounds); fi
+endif
 ifneq ($(if $(ROWS),$(size_rows),all),)
 	@if [ "$$(uname)" != Linux ]; then echo "not measured: the rows at size need Linux"; else \
 		$(CHAOS) bench --at-size $(if $(SCALE),--scale $(SCALE)) $(addprefix --rows=,$(size_rows)) $(rounds); fi
