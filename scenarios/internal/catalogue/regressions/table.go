@@ -35,6 +35,8 @@ var tests = []tested{
 		test{repair, "TestFalseTombstoneOfAnOlderServer"}},
 	{Entry{"follower-acks", "A follower takes no job that it lacks for acknowledged."},
 		test{calls, "TestAFollowerAwaitsTheAckOfAJobThatItLacks"}},
+	{Entry{"group-commit", "A stream with one replica syncs once for all writes that wait."},
+		test{internal + "groupcommit", "TestWaitingWritesShareASync"}},
 	{Entry{"index-ahead", "A message that the index lists and no block has counts as lost, not deleted."},
 		test{repair, "TestIndexAhead"}},
 	{Entry{"interest-failed-jobs", "An interest stream keeps messages that have used up max_deliver."},

@@ -68,6 +68,18 @@ func TestOtherWritesKeepTheirOwnSync(t *testing.T) {
 	}
 }
 
+// A power failure can bring the file of an emptied block back.
+func TestOnlyJobOfABlockGetsATombstone(t *testing.T) {
+	t.Parallel()
+	n := newNode(t, config{MaxBytes: 100_000, Retention: jetstream.WorkQueuePolicy})
+	large := &nats.Msg{Subject: "s.0", Data: make([]byte, 20_000)}
+	n.ask([]*nats.Msg{large, large})
+	n.ask(n.fetchAcks(1))
+	if _, unwritten := n.files(); unwritten > 0 || !n.end.TombstonesSince(1).Has(1) {
+		t.Errorf("the tombstones are %v, and %d bytes are unwritten", n.end.TombstonesSince(1), unwritten)
+	}
+}
+
 func TestNothingLeavesOrExpiresDuringAGroup(t *testing.T) {
 	t.Parallel()
 	n := newNode(t, config{AllowMsgTTL: true, MaxAge: time.Hour, RePublish: &jetstream.RePublish{Destination: "copy.>"}})
