@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 )
 
-// consumerState is the content of consumerFile, as nats-server's encodeConsumerState writes it. Each number is a varint.
+// consumerState is the content of consumerFile, as the server's encodeConsumerState writes it: a row of varints.
 type consumerState struct {
 	floor, delivered position
 	since            uint64 // the time that those of the deliveries are relative to

@@ -17,7 +17,7 @@ import (
 func (s Stream) RecoverGroup() (cut int64, _ error) {
 	_, err := os.Stat(mark.GroupingFile(s.Dir))
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
-		return 0, nil
+		return 0, nil //nolint:nilerr // the audit reports damaged metadata
 	}
 	cut, err = s.cutTornGroup()
 	if err == nil {
