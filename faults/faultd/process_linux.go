@@ -43,7 +43,16 @@ var (
 
 func (p processes) handlers() []handler {
 	read := func(context.Context, agent.None) (agent.Process, error) { return p.find() }
-	return []handler{handle(agent.ReadProcess, concurrent, read), handle(agent.Signal, processOrder, p.signal)}
+	return []handler{handle(agent.ReadProcess, concurrent, read), handle(agent.Signal, processOrder, p.signal),
+		handle(agent.ReadCounters, concurrent, p.counters)}
+}
+
+func (p processes) counters(context.Context, agent.None) (agent.Counters, error) {
+	daemon, err := p.running()
+	if err != nil {
+		return agent.Counters{}, err
+	}
+	return agent.CountersOf(daemon.PID)
 }
 
 // running returns the daemon's process, or errNotRunning.

@@ -64,6 +64,9 @@ type PowerState struct {
 	PendingEntries int    `json:"pending_entries"` // directory operations
 	Syncs          uint64 `json:"syncs"`           // since the file system was made
 	Written        uint64 `json:"written"`         // bytes, since then
+
+	// Requests counts those of the kernel, such as to look up a name or to write. A simulated disk has none.
+	Requests uint64 `json:"requests,omitempty"`
 }
 
 // Dropped records what a power failure has dropped. Pages have 4 KiB.

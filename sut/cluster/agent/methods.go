@@ -15,6 +15,8 @@ const (
 	ReadProcess Method[None, Process]         = "read-process"
 	Signal      Method[SignalParams, Process] = "signal" // returns when the signal has taken effect
 
+	ReadCounters Method[None, Counters] = "read-counters"
+
 	ReadUsage Method[None, cluster.Usage]                = "read-usage" // size of the data directory
 	ListFiles Method[None, []cluster.FileInfo]           = "list-files"
 	ReadFile  Method[ReadFileParams, []byte]             = "read-file"
@@ -63,6 +65,13 @@ type Process struct {
 	PID       int    `json:"pid"`
 	StartTime uint64 `json:"start_time"` // clock ticks since boot: changes with every restart
 	Comm      string `json:"comm"`
+}
+
+// Counters are what the kernel has counted for a process since its start.
+type Counters struct {
+	Processor time.Duration `json:"processor_ns"`
+	Syscalls  uint64        `json:"syscalls"` // that read or write; 0 if the kernel does not count them
+	Written   uint64        `json:"written"`  // bytes, to files and sockets
 }
 
 // SignalParams names SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP or SIGUSR2. The agent waits for the

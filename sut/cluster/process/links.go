@@ -207,9 +207,6 @@ type linkAgent struct {
 
 var _ cluster.Agented = (*node)(nil)
 
-// Agent implements cluster.Agented.
-func (n *node) Agent() cluster.Agent { return linkAgent{n.cluster.links, n.id} }
-
 // PeerAddr implements cluster.Agented. The links know the nodes by name.
 func (n *node) PeerAddr() string { return string(n.id) }
 

@@ -69,7 +69,11 @@ func (m *Mount) PowerFail(loss cluster.PowerLoss) cluster.Dropped {
 func (m *Mount) Thaw() { m.raw.thaw() }
 
 // Usage returns the state of the file system.
-func (m *Mount) Usage() cluster.PowerState { return m.fs.Usage() }
+func (m *Mount) Usage() cluster.PowerState {
+	s := m.fs.Usage()
+	s.Requests = m.raw.requests.Load()
+	return s
+}
 
 // SetFault is powerfs.FS.SetFault.
 func (m *Mount) SetFault(f cluster.DiskFault) error { return m.fs.SetFault(f, cluster.DiskLease) }

@@ -3,6 +3,7 @@ package fusemount
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -18,7 +19,8 @@ type raw struct {
 	fuse.RawFileSystem // answers the other operations with ENOSYS
 	gate
 
-	fs *powerfs.FS
+	fs       *powerfs.FS
+	requests atomic.Uint64
 
 	mu    sync.Mutex
 	last  uint64
@@ -30,6 +32,7 @@ func (r *raw) String() string { return host.FSName }
 
 // pass waits while the gate is closed, or a trap has stalled the disk.
 func (r *raw) pass(cancel <-chan struct{}) fuse.Status {
+	r.requests.Add(1)
 	if ended := r.fs.Stalled(); ended != nil {
 		select {
 		case <-ended:
