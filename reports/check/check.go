@@ -38,7 +38,7 @@ func checkers() []Checker {
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		Disruption{}, NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
 		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
-		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{}, Application{},
+		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{}, Application{}, Cost{},
 	}
 }
 

@@ -46,6 +46,9 @@ func (s Spec) Thresholds(r Result) (all []Threshold) {
 		all = append(all, Threshold{count(name, h.Lost), AtMost(name, 0)})
 	}
 	c, _ := s.checker() // nil for an unknown one, which Run reports
+	if cost, ok := c.(Cost); ok {
+		return cost.exceeded(r)
+	}
 	limited, ok := c.(bounded)
 	if !ok {
 		return all

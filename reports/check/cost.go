@@ -1,0 +1,148 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+const (
+	codeCostsMore = "costs-more"
+	promiseCost   = "A build uses no more for the same work than the last release, and gives back what it took " +
+		"(scenarios/COST.md)."
+
+	costNow, costBefore = "now", "before"
+)
+
+// Cost compares what a build used for one kind of work with what an earlier build used. If a figure was measured
+// several times, the medians count.
+type Cost struct {
+	Work   string      `json:"work"`
+	Limits []CostLimit `json:"limits"`
+}
+
+// A CostLimit allows a figure to be Ratio times the earlier one, plus Margin.
+type CostLimit struct {
+	Figure string  `json:"figure"`
+	Ratio  float64 `json:"ratio"`
+	Margin float64 `json:"margin"`
+}
+
+// A CostRow is one figure of one kind of work.
+type CostRow struct {
+	Work   string  `json:"work"`
+	Figure string  `json:"figure"`
+	Before float64 `json:"before"`
+	Now    float64 `json:"now"`
+	Limit  float64 `json:"limit"`
+}
+
+// Name implements Checker.
+func (Cost) Name() string { return "cost" }
+
+// Event makes the record of one measurement.
+func (c Cost) Event(figure string, before, now float64) history.Event {
+	return history.Event{Kind: c.Name(), Name: c.Work, Detail: figure,
+		Data: map[string]any{costBefore: round(before), costNow: round(now)}}
+}
+
+func (c Cost) measures(e *history.Event, figure string) bool {
+	return e.Kind == c.Name() && e.Name == c.Work && e.Detail == figure
+}
+
+// Rows returns the table that a result of this checker has in its figures.
+func (c Cost) Rows(r Result) (rows []CostRow) {
+	for _, l := range c.Limits {
+		before, _ := r.Figure(l.Figure + "_before")
+		if now, ok := r.Figure(l.Figure); ok {
+			rows = append(rows, CostRow{c.Work, l.Figure, before, now, l.allows(before)})
+		}
+	}
+	return rows
+}
+
+// exceeded returns only the figures above their limits. All of them would fill a page.
+func (c Cost) exceeded(r Result) (all []Threshold) {
+	for _, row := range c.Rows(r) {
+		if row.Now > row.Limit {
+			all = append(all, Threshold{Figure{Name: row.Figure, Value: row.Now}, AtMost(row.Figure, row.Limit)})
+		}
+	}
+	return all
+}
+
+// allows rounds the product by itself: a fused operation would give another result on some processors.
+func (l CostLimit) allows(before float64) float64 {
+	return round(round(max(before, 0)*l.Ratio) + l.Margin)
+}
+
+// median returns that of one side of a figure's measurements, and the time of the last.
+func (c Cost) median(h *history.History, figure, side string) (_ float64, at int64, _ error) {
+	var values []float64
+	for i := range h.Events {
+		if e := &h.Events[i]; c.measures(e, figure) {
+			v, ok := number(e, side)
+			if !ok {
+				return 0, 0, inconclusive(CodeBadRecord, "A measurement of %s lacks %q.", figure, side)
+			}
+			values, at = append(values, v), e.At
+		}
+	}
+	slices.Sort(values)
+	return round(median(values)), at, tooFew(CodeTooFewEvents, len(values), 1, "measurements of %s are in the record",
+		figure)
+}
+
+func (c Cost) judge(h *history.History) (judgement, error) {
+	if len(c.Limits) == 0 {
+		return judgement{}, inconclusive(CodeBadParams, "The claim has no limit.")
+	}
+	more := newViolation(codeCostsMore, promiseCost, "figures are above their limits")
+	more.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
+	j := judgement{broken: []*violation{more}, pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
+	for _, l := range c.Limits {
+		now, at, noNow := c.median(h, l.Figure, costNow)
+		before, _, noBefore := c.median(h, l.Figure, costBefore)
+		if err := cmp.Or(noNow, noBefore); err != nil {
+			j.doubt = cmp.Or(j.doubt, err)
+			continue
+		}
+		j.figures = append(j.figures, Figure{Name: l.Figure, Value: now}, Figure{Name: l.Figure + "_before", Value: before})
+		if limit := l.allows(before); now > limit {
+			more.add(atTime(at), "%s is %.2f, was %.2f, and may be %.2f", l.Figure, now, before, limit)
+			more.reason = fmt.Sprintf("%s. Figures above their limits: %d.", more.seen[0].Text, more.count)
+		}
+	}
+	return j, nil
+}
+
+func (c Cost) corruptions() []Corruption {
+	if len(c.Limits) == 0 {
+		return nil
+	}
+	return []Corruption{{"raise-cost", Fail, codeCostsMore, "", c.raise},
+		{"drop-cost", Inconclusive, CodeTooFewEvents, "", c.drop}}
+}
+
+func (c Cost) raise(h *history.History, rng *rand.Rand) string {
+	l := c.Limits[rng.IntN(len(c.Limits))]
+	before, _, _ := c.median(h, l.Figure, costBefore) // the history has passed
+	h.Events = slices.Clone(h.Events)
+	for i := range h.Events {
+		if e := &h.Events[i]; c.measures(e, l.Figure) {
+			e.Data = maps.Clone(e.Data)
+			e.Data[costNow] = l.allows(before)*1.01 + 0.01
+		}
+	}
+	return "raised " + l.Figure + " just above its limit"
+}
+
+func (c Cost) drop(h *history.History, rng *rand.Rand) string {
+	figure := c.Limits[rng.IntN(len(c.Limits))].Figure
+	h.Events = without(h.Events, func(e history.Event) bool { return c.measures(&e, figure) })
+	return "removed the measurements of " + figure
+}
