@@ -92,6 +92,13 @@ type side struct {
 	samples reports.Samples
 }
 
+var sideFolders = [2]string{"before", "after"}
+
+// newSide makes the i-th side of a comparison that writes to out.
+func newSide(name, out string, i int) *side {
+	return &side{name: name, samples: reports.Samples{}, out: filepath.Join(out, sideFolders[i])}
+}
+
 func (c comparison) run(ctx context.Context, args []string) error {
 	temp, err := os.MkdirTemp("", "unibus-compare-")
 	if err != nil {
@@ -100,7 +107,7 @@ func (c comparison) run(ctx context.Context, args []string) error {
 	defer func() { _ = os.RemoveAll(temp) }() // not needed again
 	var sides, builds []*side
 	for i, name := range args {
-		s := &side{name: name, samples: reports.Samples{}, out: filepath.Join(c.flags.Out, []string{"before", "after"}[i])}
+		s := newSide(name, c.flags.Out, i)
 		if err := c.find(ctx, s, filepath.Join(temp, fmt.Sprint(i))); err != nil {
 			return err
 		}

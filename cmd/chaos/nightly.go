@@ -36,7 +36,7 @@ type night struct {
 	policy     gate.Policy
 
 	exploreFor     time.Duration
-	baseline       string // of the exploration
+	baseline       string // of the exploration, and of failover
 	baselineSource string // its folder, if it does not come from git
 }
 
@@ -49,6 +49,7 @@ func nightlyCmd() *cobra.Command {
 server and on releases of nats-server. Then it verifies all bundles, applies the deploy gate, and
 draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
 			nightly.NightsFile + ` from night to night: the page then shows what is new.
+The first shard also runs 'chaos compare': failover must not be slower than that of the baseline.
 
 With --explore it also searches for failures of membershipd that the baseline lacks. A green night then
 admits the build as the next baseline. The first baseline is the last release. Where git lacks
@@ -168,6 +169,9 @@ func (n *night) run(ctx context.Context) error {
 			troubles = append(troubles, fmt.Errorf("%s: %w", c.Build, err))
 		}
 		surprises = append(surprises, own...)
+	}
+	if shard.Index == 1 {
+		troubles = append(troubles, n.timeFailover(ctx, dir, runs[0].Seed)...)
 	}
 	if err := n.explore(ctx, dir, runs[0].Seed); ctx.Err() != nil {
 		return cmp.Or(err, ctx.Err())

@@ -42,7 +42,10 @@ func (n *night) checkHistory(ctx context.Context) error {
 // or the build under test. It may unpack a source into the empty folder scratch.
 func (n *night) chooseBaseline(ctx context.Context, scratch string) error {
 	if n.exploreFor == 0 {
-		return n.lackOfBaseline()
+		compares := slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.FailoverRounds > 0 })
+		if err := n.lackOfBaseline(); err != nil || !compares {
+			return err
+		}
 	}
 	missing := program.CheckHistory(ctx, n.baseline, program.Options{})
 	if missing == nil {
@@ -70,6 +73,9 @@ func (n *night) chooseBaseline(ctx context.Context, scratch string) error {
 		return err
 	}
 	n.baseline = string(engine.DefaultKind)
+	if n.exploreFor == 0 {
+		return nil
+	}
 	n.warn(withoutBaseline + " A green night makes it the baseline: keep " + nightly.NightsFile + " and " +
 		nightly.SourceFile + ".")
 	return nil

@@ -47,7 +47,7 @@ func (n *night) report(shards []string, problems []error) error {
 		problems = append(problems, fmt.Errorf("exploration: %w", err))
 	}
 	beside, worse := n.compareColumns(m)
-	problems = append(problems, worse...)
+	problems = slices.Concat(problems, worse, n.judgeFailover(shards))
 	m.Night = &reports.Night{Problems: []string{}, Beside: beside, Expected: func(o reports.Outcome) bool {
 		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.Build == o.Build && c.Judge(o) == nil })
 	}}

@@ -30,6 +30,9 @@ type Column struct {
 	Also  []string `yaml:"also"` // the same, in addition
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
+	// FailoverRounds is how often 'chaos compare' runs the build and the baseline; 0 for no comparison.
+	FailoverRounds uint16 `yaml:"failover_rounds"`
+
 	// Beside is another build of the plan. No fault may cost an application clearly more than there, but for Trades.
 	Beside string  `yaml:"beside"`
 	Trades []Trade `yaml:"trades"`
