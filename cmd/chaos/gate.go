@@ -35,7 +35,8 @@ func gateCmd(claims gate.Catalogue) *cobra.Command {
 		Short: "Decide from proof bundles whether a build may be deployed",
 		Long: `Verifies the bundles of one run and applies a policy. The gate passes when every scenario that
 the run planned has passed, and the run included what the policy requires. It judges the
-recorded evidence again, by the claims of this program, not by those in the bundles.
+recorded evidence again, by the claims of this program, not by those in the bundles. It also
+prints what the build costs, as the scenario cost has measured it.
 
 With --key only bundles that one of the keys signed ('chaos sign') are accepted. With --sign and
 --statement a gate that passes writes a signed statement about the build. Hosts check it with
@@ -181,6 +182,7 @@ func (f gateFlags) loadPolicy() (gate.Policy, []byte, error) {
 // printDecision ends with the verdict and what it does not cover. The deploy kit logs that line on each host.
 func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 	var b strings.Builder
+	b.WriteString(costTables(d.Costs))
 	for _, x := range d.Findings {
 		fmt.Fprintf(&b, "%-13s %s: %s\n", x.Outcome, x.What, x.Reason)
 	}

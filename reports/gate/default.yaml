@@ -62,3 +62,7 @@ allow_backends: [docker, process]
 # shared the machine.
 # bounds:
 #   - {scenario: quorum-loss, claim: writes-return, figure: first_ok_s, max: 20}
+
+# Optional: known increases in the scenario cost. A figure may be ratio times the earlier one, plus margin.
+# accept_costs:
+#   - {work: publish-r3, figure: allocations, ratio: 1.5, why: each message gets a checksum}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/attest"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
 
@@ -71,6 +72,8 @@ type Decision struct {
 	Findings []Finding     `json:"findings"`
 	// NotTested has the reason for each scenario that could not run, even if the policy accepts that.
 	NotTested map[string]string `json:"not_tested,omitempty"`
+	// Costs are what the build uses, with the limits that the policy gives.
+	Costs []check.CostRow `json:"costs,omitempty"`
 
 	// The former names of Build.Digest, Build.Kind and the folders of Bundles.
 	Subject     string   `json:"subject,omitempty"`
@@ -182,6 +185,7 @@ func (g Gate) Decide(dirs []string) Decision {
 	}
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
+	d.costs(g.Policy, proofs)
 	if g.Baseline != nil {
 		d.pace(g.Baseline, proofs)
 	}
@@ -210,6 +214,7 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	if err != nil {
 		return nil, "", fmt.Errorf("it cannot be judged: %w", err)
 	}
+	want.Claims = g.Policy.withAcceptedCosts(want.Claims)
 	// Verify has just judged the history by the bundle's claims. They are usually those of the catalogue.
 	own := *v.Proof
 	if v.Recorded || !reflect.DeepEqual(ev.Claims, want.Claims) {

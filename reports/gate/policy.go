@@ -4,6 +4,7 @@ package gate
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -57,6 +58,8 @@ type Policy struct {
 	MaxAge        time.Duration `yaml:"max_age"`        // 0 for any age
 	AllowBackends []string      `yaml:"allow_backends"` // empty for any
 	Bounds        []Bound       `yaml:"bounds"`
+	// AcceptCosts are known increases of what the build uses.
+	AcceptCosts []AcceptedCost `yaml:"accept_costs"`
 	// RequireRegressions demands each scenario in [reports.Plan.Regressions].
 	RequireRegressions bool `yaml:"require_regressions"`
 	// RequireDefaults demands each scenario in [reports.Plan.Defaults].
@@ -149,7 +152,7 @@ func (p Policy) check() error {
 			return fmt.Errorf("%s is required, and allow_not_run has it too", name)
 		}
 	}
-	return checkBounds(p.Bounds)
+	return cmp.Or(checkBounds(p.Bounds), checkAcceptedCosts(p.AcceptCosts))
 }
 
 func checkBounds(bs []Bound) error {

@@ -1,0 +1,81 @@
+package gate
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+)
+
+// An AcceptedCost raises the ratio or the margin of one [check.CostLimit].
+type AcceptedCost struct {
+	Work   string  `yaml:"work"`
+	Figure string  `yaml:"figure"`
+	Ratio  float64 `yaml:"ratio"`
+	Margin float64 `yaml:"margin"`
+	Why    string  `yaml:"why"`
+}
+
+func checkAcceptedCosts(all []AcceptedCost) error {
+	const most = 1e12
+	inRange := func(v float64) bool { return v >= 0 && v <= most }
+	for i, a := range all {
+		switch {
+		case a.Work == "" || a.Figure == "" || a.Why == "":
+			return fmt.Errorf("accept_costs entry %d must have work, figure and why", i+1)
+		case !inRange(a.Ratio) || !inRange(a.Margin) || a.Ratio+a.Margin == 0:
+			return fmt.Errorf("accept_costs entry %d (%s %s) needs a ratio or a margin above 0, up to %g", i+1, a.Work,
+				a.Figure, most)
+		}
+	}
+	return nil
+}
+
+func costOf(c reports.Claim) (cost check.Cost, ok bool) {
+	if c.Spec.Checker != cost.Name() {
+		return cost, false
+	}
+	err := json.Unmarshal(c.Spec.Params, &cost)
+	return cost, err == nil
+}
+
+// withAcceptedCosts returns the claims with the policy's limits.
+func (p Policy) withAcceptedCosts(claims []reports.Claim) []reports.Claim {
+	claims = slices.Clone(claims)
+	for _, a := range p.AcceptCosts {
+		for i := range claims {
+			cost, _ := costOf(claims[i])
+			k := slices.IndexFunc(cost.Limits, func(l check.CostLimit) bool { return l.Figure == a.Figure })
+			if cost.Work == a.Work && k >= 0 {
+				l := &cost.Limits[k]
+				l.Ratio, l.Margin = max(l.Ratio, a.Ratio), max(l.Margin, a.Margin)
+				claims[i].Spec = check.Of(cost)
+			}
+		}
+	}
+	return claims
+}
+
+// costs makes the table, and names what the policy has accepted. The scenario's own finding has the verdict.
+func (d *Decision) costs(policy Policy, proofs map[string]*reports.Proof) {
+	for _, name := range slices.Sorted(maps.Keys(proofs)) {
+		for _, c := range proofs[name].Claims {
+			if cost, ok := costOf(c.Claim); ok {
+				d.Costs = append(d.Costs, cost.Rows(c.Result)...)
+			}
+		}
+	}
+	for _, a := range policy.AcceptCosts {
+		what := "accept_costs " + a.Work + " " + a.Figure
+		i := slices.IndexFunc(d.Costs, func(r check.CostRow) bool { return r.Work == a.Work && r.Figure == a.Figure })
+		switch {
+		case i < 0:
+			d.add(what, Passed, "The run has no such figure, so this entry accepts nothing.")
+		case d.Costs[i].Now <= d.Costs[i].Limit:
+			d.add(what, Passed, "%.2f, at most %.2f: %s", d.Costs[i].Now, d.Costs[i].Limit, a.Why)
+		}
+	}
+}
