@@ -70,7 +70,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \
 	$(call guards,REGRESSIONS PREVIOUS)
 
-.PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report soak faults track-record benchmark mutants bench record-cost fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -95,6 +95,9 @@ simulate: BACKEND = simulation
 simulate: OUT = proofs-simulated
 simulate: bin/chaos ## the same scenarios on simulated machines, in a few minutes: before each commit
 	@$(CHAOS) run $(RUN_FLAGS)
+
+record-cost: ## record the counts that the scenario cost uses without a previous release
+	CGO_ENABLED=0 $(GO) test -trimpath -count=1 -timeout 30m ./scenarios/internal/catalogue/cost -run TestRecordHas -record
 
 explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m AGAINST=../baseline)
 	@$(CHAOS) explore --sut $(SUT) $(call guards,AGAINST)$(if $(AGAINST),--against $(AGAINST)) \

@@ -72,10 +72,12 @@ var onlyImporters = []struct {
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
 			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script",
-			"scenarios/internal/rig", "scenarios/internal/syncbench"},
+			"scenarios/internal/rig", "scenarios/internal/syncbench",
+			"scenarios/internal/catalogue/cost"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
-			"clusters that no scenario started, or a copy of one; a script has messages, but no connection"},
+			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
+			"of cost is what the nodes count"},
 	{"github.com/prometheus/prometheus/", []string{},
 		"its query engine tests the alert rules; nothing that ships evaluates metrics"},
 	{"github.com/google/nftables", []string{"faults/faultd/network"}, "only the agent touches the kernel's tables"},
@@ -193,6 +195,7 @@ var floors = []string{
 	"scenarios/certs",
 	"scenarios/secondsite",
 	"scenarios/internal/catalogue/move",
+	"scenarios/internal/catalogue/cost",
 	"scenarios/internal/catalogue/elections",
 	"scenarios/internal/catalogue/regressions",
 	"scenarios/internal/catalogue/restart",

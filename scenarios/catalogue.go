@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/features"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/clock"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/cost"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/daemon"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/disk"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/elections"
@@ -53,7 +54,7 @@ func All() []engine.Scenario {
 		list{daemon.AuthColdStart(), rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario()},
 		daemon.UserAdds(), disk.PowerFailures(), network.Partitions(), network.GrayFailures(), disk.Faults(),
 		nodes.FaultSequences(), disk.DamagedData(), operations.Plans(), operations.Topologies(), restart.Scenarios(),
-		everyday.Scenarios(), regressions.Scenarios(),
+		everyday.Scenarios(), regressions.Scenarios(), list{cost.Scenario()},
 	)
 }
 

@@ -58,6 +58,8 @@ type Scenario struct {
 	Hosts   bool // it needs hosts with systemd on which nothing is installed, see Settings.Hosts
 	// NoCluster says that the steps examine the build in another way. Run.Cluster and Run.Env are nil.
 	NoCluster bool
+	// Metered says that the steps compare what real processes use with Settings.Previous. A simulation has none.
+	Metered bool
 
 	Size        int                   // nodes; 0 means 3
 	Spare       int                   // further nodes that can join later, see [cluster.Resizable]

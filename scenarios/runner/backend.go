@@ -21,6 +21,7 @@ import (
 var (
 	errNotSimulated       = errors.New("the simulation cannot run programs for this system: add --backend process")
 	errNoGoTests          = errors.New("the simulation runs no Go tests")
+	errNotMetered         = errors.New("the simulation has no real processes to measure")
 	errRaceNeedsProcesses = errors.New("--race needs child processes: leave --backend out")
 )
 
@@ -131,6 +132,8 @@ func Cannot(name string, sc engine.Scenario) string {
 		return fmt.Sprintf("no backend is called %q", name)
 	case sc.NoCluster && b.Simulated:
 		return errNoGoTests.Error()
+	case sc.Metered && b.Simulated:
+		return errNotMetered.Error()
 	case sc.Hosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
 	case sc.Hosts && b.NoHosts() != "":

@@ -113,7 +113,7 @@ func (s *session) sayMissingHistory(ctx context.Context) {
 func (s *session) buildPrevious(ctx context.Context) error {
 	say := func(text string) { s.note("%s", text) }
 	toBuildUnderTest := func(sc engine.Scenario) bool {
-		return sc.Upgrade && (!sc.Control || s.cfg.NATSServer.Kind == s.cfg.Build.Kind)
+		return sc.Metered || sc.Upgrade && (!sc.Control || s.cfg.NATSServer.Kind == s.cfg.Build.Kind)
 	}
 	switch {
 	case s.opts.Previous != "" && slices.ContainsFunc(s.list, toBuildUnderTest):

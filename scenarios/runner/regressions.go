@@ -18,13 +18,17 @@ import (
 )
 
 // planForGate returns the scenarios of the run, and those that a policy can demand of it. It takes the Go tests out
-// of a run that lacks their source.
+// of a run that lacks their source, and measurements out of a simulated one.
 func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	p := reports.Plan{Run: cmp.Or(s.opts.RunID, s.cfg.RunID), Scenarios: s.planned,
-		Regressions: slices.Collect(maps.Keys(s.own))}
+		Regressions: slices.Collect(maps.Keys(s.own)), LeftOut: map[string]string{}}
 	for _, sc := range scenarios.All() {
 		switch {
 		case !scenarios.AppliesTo(s.kind, sc):
+		case sc.Metered && s.backend().Simulated:
+			if err := s.leaveOut(&p, sc.Name, "", errNotMetered); err != nil {
+				return p, err
+			}
 		case sc.Family == regressions.Family:
 			p.Regressions = append(p.Regressions, sc.Name)
 		case !sc.Nightly:
@@ -41,20 +45,26 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	if why == nil || ctx.Err() != nil {
 		return p, ctx.Err()
 	}
-	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return isTests(sc.Name) })
-	if len(s.list) == 0 {
-		return p, fmt.Errorf("cannot run %s: %w", regressions.Tests, why)
-	}
 	effect := ", so the built-in gate will not pass"
 	if s.cfg.Source == "" || s.backend().Simulated { // no other build would get the tests here
 		p.Regressions, effect = slices.DeleteFunc(p.Regressions, isTests), ""
 	}
-	if slices.ContainsFunc(s.planned, isTests) {
-		s.note("%s is left out%s: %v", regressions.Tests, effect, why)
+	err := s.leaveOut(&p, regressions.Tests, effect, why)
+	return p, err
+}
+
+// leaveOut takes a scenario out of the run, which must have another.
+func (s *session) leaveOut(p *reports.Plan, name, effect string, why error) error {
+	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return sc.Name == name })
+	if len(s.list) == 0 {
+		return fmt.Errorf("cannot run %s: %w", name, why)
 	}
-	s.planned = slices.DeleteFunc(s.planned, isTests)
-	p.Scenarios, p.LeftOut = s.planned, map[string]string{regressions.Tests: why.Error()}
-	return p, nil
+	if slices.Contains(s.planned, name) {
+		s.note("%s is left out%s: %v", name, effect, why)
+	}
+	s.planned = slices.DeleteFunc(s.planned, func(planned string) bool { return planned == name })
+	p.Scenarios, p.LeftOut[name] = s.planned, why.Error()
+	return nil
 }
 
 // withoutSource returns why no Go test can say anything about the build, or nil.

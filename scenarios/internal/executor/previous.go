@@ -21,7 +21,7 @@ func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say 
 		to = cfg.NATSServer
 	}
 	built := slices.ContainsFunc(cfg.Previous, func(p suite.Binary) bool { return p.Kind == to.Kind })
-	if !s.Upgrade || built {
+	if needed := s.Upgrade || s.Metered; !needed || built {
 		return ""
 	}
 	say("building the version that upgrades begin with")

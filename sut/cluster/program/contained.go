@@ -20,6 +20,9 @@ var contained fs.FS
 // before anything else of this package.
 func UseSource(tree fs.FS) { contained = tree }
 
+// Contained returns what [UseSource] was given, or nil.
+func Contained() fs.FS { return contained }
+
 // containedDigest changes with the name or the content of any contained file.
 func containedDigest() (string, error) {
 	h := sha256.New()
