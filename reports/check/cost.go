@@ -103,7 +103,8 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	}
 	more := newViolation(codeCostsMore, promiseCost, "figures are above their limits")
 	more.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
-	j := judgement{broken: []*violation{more}, pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
+	j := judgement{broken: []*violation{more},
+		pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
 	for _, l := range c.Limits {
 		now, at, noNow := c.median(h, l.Figure, costNow)
 		before, _, noBefore := c.median(h, l.Figure, costBefore)

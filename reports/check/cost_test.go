@@ -11,6 +11,7 @@ import (
 func syncsAfterTen(passes ...float64) (c check.Cost, h history.History) {
 	c = check.Cost{Work: "publish", Limits: []check.CostLimit{{Figure: "syncs", Ratio: 1.2, Margin: 1}}}
 	h.Events = []history.Event{c.Event("allocations", 1, 99), check.Cost{Work: "get"}.Event("syncs", 1, 99)}
+	h.Ops = []history.Op{{ID: 1, Kind: history.Publish, Invoke: 2, Complete: 3, Outcome: history.OK}}
 	for _, now := range passes {
 		h.Events = append(h.Events, c.Event("syncs", 10, now))
 	}

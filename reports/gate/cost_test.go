@@ -45,7 +45,8 @@ func TestPolicyAcceptsAKnownCost(t *testing.T) {
 }
 
 func TestAcceptedCostNeedsABoundAndAReason(t *testing.T) {
-	for _, rest := range []string{"ratio: 2", "why: x", "why: x, ratio: .inf", "why: x, ratio: .nan", "why: x, margin: -1"} {
+	for _, rest := range []string{"ratio: 2", "why: x", "why: x, ratio: .inf", "why: x, ratio: .nan",
+		"why: x, margin: -1"} {
 		_, err := gate.Parse([]byte(policyHead + "require: [a]\naccept_costs: [{work: a, figure: b, " + rest + "}]"))
 		if !errors.Is(err, gate.ErrPolicy) {
 			t.Errorf("%s: %v", rest, err)

@@ -123,9 +123,17 @@ func repeat(r *engine.Run, c check.Cost, least, most int, measure func() (before
 				r.Rec.Event(e)
 			}
 		}
-		if done++; done >= least && check.Judge(c, &own).Verdict == check.Pass {
+		if done++; done >= least && isDecided(c, &own, done) {
 			break
 		}
 	}
 	return nil
+}
+
+// isDecided ends the measurements early for a figure far above its limit: a very slow build takes long for each.
+func isDecided(c check.Cost, h *history.History, measurements int) bool {
+	const farAbove, enough = 5, 3
+	result := check.Judge(c, h)
+	isFar := slices.ContainsFunc(c.Rows(result), func(row check.CostRow) bool { return row.Now > farAbove*row.Limit })
+	return result.Verdict == check.Pass || isFar && measurements >= enough
 }

@@ -35,7 +35,8 @@ func TestRepeatOutlastsOnlyADisturbance(t *testing.T) {
 		want   check.Verdict
 	}{
 		"the same":       {[]float64{1, 1, 1}, check.Pass},
-		"a disturbance":  {[]float64{9, 9, 1, 1, 1}, check.Pass},
+		"a disturbance":  {[]float64{4, 4, 1, 1, 1}, check.Pass},
+		"far above":      {[]float64{9, 9, 9}, check.Fail},
 		"one lucky pass": {[]float64{2, 2, 2, 1, 2}, check.Fail},
 		"one error":      {[]float64{1, fails, 1, 1}, check.Pass},
 		"only errors":    {[]float64{fails, fails, fails}, check.Inconclusive},

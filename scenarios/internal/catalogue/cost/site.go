@@ -184,7 +184,8 @@ func (s *site) addStreams(ctx context.Context, r *engine.Run) error {
 
 func (s *site) openApp(ctx context.Context, r *engine.Run) (err error) {
 	for _, name := range []string{jobsR1, jobsR3} {
-		if s.workers[name], err = s.at[name].CreateConsumer(ctx, name, jetstream.ConsumerConfig{Durable: worker}); err != nil {
+		s.workers[name], err = s.at[name].CreateConsumer(ctx, name, jetstream.ConsumerConfig{Durable: worker})
+		if err != nil {
 			return fmt.Errorf("create the consumer of %s: %w", name, err)
 		}
 	}
