@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/scenarios/internal/rig"
+	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
 func usageOf(pid int) (usage, error) {
@@ -16,8 +16,8 @@ func usageOf(pid int) (usage, error) {
 	}
 	status, noStatus := p.NewStatus()
 	io, noIO := p.IO()
-	processor, err := rig.ProcessorTime(pid)
-	return usage{processor, float64(status.VmHWM) / 1e6, float64(io.RChar) / 1e6}, errors.Join(noStatus, noIO, err)
+	used, err := agent.CountersOf(pid)
+	return usage{used.Processor, float64(status.VmHWM) / 1e6, float64(io.RChar) / 1e6}, errors.Join(noStatus, noIO, err)
 }
 
 func freeBytes(dir string) (uint64, error) {

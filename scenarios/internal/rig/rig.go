@@ -1,4 +1,4 @@
-// Package rig has what the benchmarks share: a temporary cluster, clients in closed loops, and processor time.
+// Package rig has what the benchmarks share: a temporary cluster, and clients in closed loops.
 package rig
 
 import (

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 	unibus "github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
 // A target is the cluster of one server, with a connection to each node.
@@ -81,11 +82,11 @@ func (t *target) measure(ctx context.Context, clients int, window time.Duration,
 
 func (t *target) processorTime() (all time.Duration, _ error) {
 	for _, pid := range t.pids {
-		used, err := rig.ProcessorTime(pid)
+		used, err := agent.CountersOf(pid)
 		if err != nil {
 			return 0, fmt.Errorf("read the processor time of a node: %w", err)
 		}
-		all += used
+		all += used.Processor
 	}
 	return all, nil
 }
