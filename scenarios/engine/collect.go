@@ -83,7 +83,11 @@ func (r *Run) collect(ctx context.Context) {
 }
 
 // Cleanup has remove called when the cluster is removed, however the run ends. Only steps may call it.
-func (r *Run) Cleanup(remove func(context.Context) error) { r.cleanups = append(r.cleanups, remove) }
+func (r *Run) Cleanup(remove func(context.Context) error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cleanups = append(r.cleanups, remove)
+}
 
 // removeCluster removes the cluster, also after ctx was cancelled.
 func (r *Run) removeCluster(ctx context.Context) {

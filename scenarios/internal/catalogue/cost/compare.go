@@ -23,8 +23,11 @@ const (
 // limits are wider where batching or elections move the counts. The margins cover what a cluster does by itself
 // during a pass.
 func (w work) limits() check.Cost {
-	steady, loose, batches := 1.2, 1.5, 1.0
-	if w.varies {
+	steady, loose, timed, batches := 1.2, 1.5, 2.0, 1.0
+	switch {
+	case w.do == nil: // both clusters rest during the same seconds
+		steady, timed, batches = 1.3, 1.6, 2
+	case w.varies:
 		steady, loose, batches = 1.6, 2, 4
 	}
 	n := float64(w.count)
@@ -40,9 +43,9 @@ func (w work) limits() check.Cost {
 	if w.needsUsers { // nats-server has no time to compare with
 		return c
 	}
-	c.Limits = append(c.Limits, check.CostLimit{Figure: processor, Ratio: 2, Margin: 3e3 / n})
+	c.Limits = append(c.Limits, check.CostLimit{Figure: processor, Ratio: timed, Margin: 3e3 / n})
 	if w.do != nil {
-		c.Limits = append(c.Limits, check.CostLimit{Figure: latency, Ratio: 2, Margin: 100})
+		c.Limits = append(c.Limits, check.CostLimit{Figure: latency, Ratio: timed, Margin: 100})
 	}
 	return c
 }

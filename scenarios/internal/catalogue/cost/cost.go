@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -28,7 +29,7 @@ type trial struct {
 
 func scenario(recorded func() (record, error)) engine.Scenario {
 	return engine.Scenario{
-		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 50,
+		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 60,
 		Doc: "the build and the previous release do the same work in turn: the build uses no more, leaks nothing, and " +
 			"has the recorded defaults",
 		Needs:   []cluster.Capability{cluster.CapLifecycle},
@@ -38,14 +39,11 @@ func scenario(recorded func() (record, error)) engine.Scenario {
 			t, l := &trial{}, &leakSearch{}
 			steps := []engine.Step{
 				engine.StartAll(),
-				engine.Do("start a cluster for the rounds", l.start),
-				engine.Do("start the reference", func(ctx context.Context, r *engine.Run) error {
-					return t.startReference(ctx, r, recorded)
-				}),
+				together("start the reference, and a cluster for the rounds", l.start,
+					func(ctx context.Context, r *engine.Run) error { return t.startReference(ctx, r, recorded) }),
 				engine.Do("read the defaults of the flags", checkDefaults),
 				engine.Converge("first start"),
-				engine.Do("warm up for the rounds", l.warmUp),
-				engine.Do("create streams and a role", t.prepareBoth),
+				together("create streams and a role, and warm up", l.warmUp, t.prepareBoth),
 			}
 			// The other clusters work while what a round has removed still lingers.
 			for i, some := range slices.Collect(slices.Chunk(works, len(works)/(len(churns)+1))) {
@@ -62,6 +60,12 @@ func scenario(recorded func() (record, error)) engine.Scenario {
 		},
 		Claims: claims,
 	}
+}
+
+func together(name string, parts ...func(context.Context, *engine.Run) error) engine.Step {
+	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
+		return await.Each(len(parts), func(i int) error { return parts[i](ctx, r) })
+	})
 }
 
 func claims(r *engine.Run) []reports.Claim {

@@ -22,17 +22,18 @@ const (
 // A churn creates and removes one kind of object.
 type churn struct {
 	name, what string
-	count      int // objects in a round; a multiple of clients
-	clients    int // at once
-	do         operation
-	heap       float64 // bytes that the cluster may keep of each
+	count      int         // objects in a round; a multiple of clients
+	clients    int         // at once
+	do         []operation // in turn
+	heap       float64     // bytes that the cluster may keep of each
 }
 
 var churns = []churn{
-	{name: "leak-consumers", what: "consumers", count: 96, clients: 8, do: consumer, heap: 4500},
-	{name: "leak-streams", what: "streams", count: 96, clients: 8, do: stream, heap: 4500},
-	{name: "leak-users", what: "users", count: 128, clients: 2, do: user, heap: 4500},
-	{name: "leak-connections", what: "connections", count: 480, clients: 4, do: connection, heap: 1500},
+	{name: "leak-consumers", what: "consumers", count: 96, clients: 8, do: []operation{consumer, ephemeral}, heap: 4500},
+	{name: "leak-streams", what: "streams", count: 96, clients: 8, do: []operation{stream(replicated), stream(1)},
+		heap: 4500},
+	{name: "leak-users", what: "users", count: 128, clients: 2, do: []operation{user}, heap: 4500},
+	{name: "leak-connections", what: "connections", count: 480, clients: 4, do: []operation{connection}, heap: 1500},
 }
 
 // limits have no ratio: an earlier build's leak excuses none.
@@ -120,8 +121,8 @@ func (l *leakSearch) round(ctx context.Context, c churn) (before figures, err er
 func (l *leakSearch) churn(ctx context.Context, c churn, objects int) error {
 	defer func() { l.settled = time.Now().Add(lingers) }()
 	return await.Each(c.clients, func(int) error {
-		for range objects / c.clients {
-			if err := c.do.once(ctx, l.site); err != nil {
+		for i := range objects / c.clients {
+			if err := c.do[i%len(c.do)].once(ctx, l.site); err != nil {
 				return err
 			}
 		}

@@ -31,7 +31,7 @@ type work struct {
 
 // works begins with the idle cluster, whose use the others allow for. Reads follow the writes.
 var works = []work{
-	{name: "idle", unit: "a second without work", count: 1, varies: true},
+	{name: "idle", unit: "a second without work", count: 1},
 	{name: "publish-r1", unit: "a publish to one replica", count: 120, do: publish(ordersR1, 1)},
 	{name: "publish-r3", unit: "a publish to three replicas", count: 25, do: publish(ordersR3, 1)},
 	{name: "burst-r1", unit: "64 publishes at once to one replica", count: 2, do: publish(ordersR1, burst), varies: true},
@@ -148,20 +148,31 @@ func (s *site) visit(ctx context.Context, name string, key workload.Identity) er
 }
 
 func consumer(ctx context.Context, s *site) error {
-	name := s.newName()
-	if _, err := s.at[watched].CreateConsumer(ctx, watched, jetstream.ConsumerConfig{Durable: name}); err != nil {
-		return err
-	}
-	return s.at[watched].DeleteConsumer(ctx, watched, name)
+	return s.addAndDelete(ctx, jetstream.ConsumerConfig{Durable: s.newName()})
 }
 
-func stream(ctx context.Context, s *site) error {
-	name := s.newName()
-	if _, err := s.admin.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicated}); err != nil {
+// ephemeral is the consumer of a watcher.
+func ephemeral(ctx context.Context, s *site) error {
+	return s.addAndDelete(ctx, jetstream.ConsumerConfig{Name: s.newName(), Replicas: 1, MemoryStorage: true})
+}
+
+func (s *site) addAndDelete(ctx context.Context, config jetstream.ConsumerConfig) error {
+	c, err := s.at[watched].CreateConsumer(ctx, watched, config)
+	if err != nil {
 		return err
 	}
-	_, err := s.admin.Publish(ctx, name, payload)
-	return errors.Join(err, s.admin.DeleteStream(ctx, name))
+	return s.at[watched].DeleteConsumer(ctx, watched, c.CachedInfo().Name)
+}
+
+func stream(replicas int) operation {
+	return func(ctx context.Context, s *site) error {
+		name := s.newName()
+		if _, err := s.admin.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas}); err != nil {
+			return err
+		}
+		_, err := s.admin.Publish(ctx, name, payload)
+		return errors.Join(err, s.admin.DeleteStream(ctx, name))
+	}
 }
 
 func user(ctx context.Context, s *site) error {
