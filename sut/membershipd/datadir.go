@@ -51,7 +51,7 @@ func lockDataDir(dir string) (release func() error, err error) {
 		}
 		return nil, fmt.Errorf("lock the data directory: another daemon runs on %s", dir)
 	}
-	return lock.Close, nil
+	return func() error { return releaseLock(lock) }, nil
 }
 
 // storeIsNew reports whether the embedded server never started on this data directory.
