@@ -59,7 +59,7 @@ The CPU ratio is membershipd to nats-server with sync always.
 
 // Markdown returns a sentence about the disk, and a table whose columns also line up in a terminal.
 func (r Result) Markdown() string {
-	disk := "On the disk as it is"
+	disk := "With no delay added"
 	if r.DelayMS > 0 {
 		disk = fmt.Sprintf("With %.4g ms added to each sync", r.DelayMS)
 	}
