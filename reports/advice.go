@@ -3,6 +3,7 @@ package reports
 import (
 	"strings"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/advice"
 )
@@ -12,11 +13,11 @@ import (
 func (p *Proof) advise(h *history.History) {
 	for i, r := range p.Claims {
 		g := gravityOf(r)
-		if g >= gravityFault || r.Result.Fix != "" || r.Claim.aboutApp() {
+		if g >= check.HarmFault || r.Result.Fix != "" || r.Claim.aboutApp() {
 			continue
 		}
 		f := advice.Failure{Spec: r.Claim.Spec, Result: r.Result, At: Diagnosis{Evidence: r.Result.Witnesses}.at(),
-			Loss: g == gravityLoss, Outage: g == gravityOutage || g == gravitySlow, History: h,
+			Loss: g == check.HarmLost, Outage: g == check.HarmOutage || g == check.HarmSlow, History: h,
 			Sync: strings.ToLower(p.Evidence.Build.Sync)}
 		if b := p.Evidence.Build; b.Kind == "nats-server" {
 			f.Release = b.Version

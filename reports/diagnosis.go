@@ -38,7 +38,7 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
 	ahead := inFlight
 	switch {
-	case gravityOf(r) == gravityLoss:
+	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
 		ahead = time.Hour
 	case d.Code == check.CodeGapTooLong || d.Code == check.CodeStranded:
 		ahead = 2 * time.Second

@@ -7,18 +7,12 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// gravity orders the claims that are not satisfied. Reports lead with the lowest.
-type gravity int
+// gravity orders claims: first the failures by their harm, then these two. Reports lead with the lowest.
+type gravity = check.Harm
 
 const (
-	gravityCrash   gravity = iota // a server broke; the other failures may follow from that
-	gravityLoss                   // data is gone
-	gravityWrong                  // a wrong answer, or any failure that has no other gravity
-	gravityOutage                 // the cluster did not serve, or did not recover
-	gravitySlow                   // it did, but late
-	gravityFault                  // a fault did not act as planned
-	gravityOpen                   // the claim could not be judged, or a negative control did not fail
-	gravityNothing                // the claim is satisfied, or is no promise
+	gravityOpen    = check.HarmFault + 1 + iota // the claim could not be judged, or a negative control did not fail
+	gravityNothing                              // the claim is satisfied, or is no promise
 )
 
 func gravityOf(r ClaimResult) gravity {
@@ -28,28 +22,7 @@ func gravityOf(r ClaimResult) gravity {
 	case r.Result.Verdict != check.Fail || r.Claim.NegativeControl():
 		return gravityOpen
 	}
-	switch r.Result.Code {
-	case check.CodePanicked, check.CodeExited, check.CodeAssertion, check.CodeDataRace:
-		return gravityCrash
-	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeStreamGone,
-		check.CodeStreamReset, check.CodeStartLost, check.CodeSequenceGap, check.CodeExpiredEarly,
-		check.CodeNotDelivered, check.CodeConsumerGone:
-		return gravityLoss
-	case check.CodeUnavailable, check.CodeNotConverged, check.CodeUnderRepl, check.CodeNeverReady, check.CodeStranded,
-		check.CodeBehind, check.CodeSilent, check.CodeOpsFailed, check.CodeDisconnected, check.CodeDeafSubject:
-		return gravityOutage
-	case check.CodeGapTooLong, check.CodeLate, check.CodeTooSlow, check.CodeExpiredLate:
-		return gravitySlow
-	case check.CodeNotInForce, check.CodeNotHealed, check.CodeOthersAffected, check.CodeWasThere:
-		return gravityFault
-	}
-	if r.Result.Code == check.CodeSkipped && r.Claim.Spec.Checker == (check.CatchUp{}).Name() {
-		return gravityLoss
-	}
-	if h := r.Claim.Spec.Headline(r.Result); h.Lost > 0 { // under a code of the checker's own
-		return gravityLoss
-	}
-	return gravityWrong
+	return cmp.Or(r.Claim.Spec.Harm(r.Result), check.HarmWrong) // another release may have more codes
 }
 
 // gravestFirst returns the claims by gravity, then those about the application, and otherwise in the

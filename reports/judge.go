@@ -275,7 +275,7 @@ func whyNotPassed(p Proof, t tally) string {
 	failed := explain(t.failed, "failed")
 	if errs := p.Evidence.Errors; len(errs) > 0 {
 		harness := p.blame(errs[0])
-		if p.gravity() == gravityCrash {
+		if p.gravity() == check.HarmCrash {
 			return joinSome(" ", failed, p.Stopped, harness, foldedText(folded))
 		}
 		if failed != "" {
@@ -287,7 +287,7 @@ func whyNotPassed(p Proof, t tally) string {
 	case failed == "":
 		open := explain(slices.DeleteFunc(t.open, p.cutOff), "could not be judged")
 		return joinSome(" ", p.Stopped, foldedText(folded), open)
-	case p.gravity() < gravityOutage:
+	case p.gravity() < check.HarmOutage:
 		return joinSome(" ", failed, p.Stopped, foldedText(folded))
 	case p.Stopped != "":
 		failed = plural(len(t.failed), "claim") + " failed: " + claimIDs(t.failed) + "."

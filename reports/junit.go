@@ -92,7 +92,7 @@ func junitCases(p Proof) []junitCase {
 		case p.cutOff(r):
 			c.Error, c.Skipped = nil, &junitProblem{Message: "Not judged: the run stopped early."}
 			rest = append(rest, c)
-		case gravityOf(r) < gravityOutage:
+		case gravityOf(r) < check.HarmOutage:
 			grave = append(grave, c)
 		default:
 			rest = append(rest, c)

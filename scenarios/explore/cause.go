@@ -22,6 +22,8 @@ type symptom struct {
 	at      int64   // in the history; 0 for its end
 	ops     []int64 // that a violation names
 
+	harm check.Harm // 0 if the code of the failure tells it
+
 	// [Result.fail] adds these.
 	errors []string // see [Finding.Errors]
 	stream string   // the generated one that the detail names; "" for none

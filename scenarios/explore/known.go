@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
@@ -46,12 +47,21 @@ func (r Result) recognise(f Failure, s symptom) symptom {
 	marks.Stream, marks.Logs = s.stream, slices.Collect(maps.Values(r.logs.text))
 	if r.build == string(engine.DefaultKind) {
 		s.accepted = bugs.Accepted(marks, r.options[s.stream])
-		s.loss = bugs.IsLoss(f.Code) && !s.accepted
+		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
+		s.loss = harm.ToData() && !s.accepted
 	}
 	if !s.loss {
 		s.known = bugs.Recognise(r.build, marks)
 	}
 	return s
+}
+
+// withHarm gives symptoms the harm of the result that has them.
+func withHarm(harm check.Harm, all []symptom) []symptom {
+	for i := range all {
+		all[i].harm = harm
+	}
+	return all
 }
 
 // forgetKnown makes all failures of the run new.

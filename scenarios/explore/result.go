@@ -186,7 +186,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		case res.Verdict == check.Fail && isAppClaim(c.ID):
 			r.fail(c.ID, res.Code, appSymptom(c, res))
 		case res.Verdict == check.Fail:
-			r.fail(c.ID, res.Code, symptoms(res, logs)...)
+			r.fail(c.ID, res.Code, withHarm(c.Spec.Harm(res), symptoms(res, logs))...)
 		case res.Verdict == check.Inconclusive:
 			r.Open = append(r.Open, c.ID+": "+res.Code)
 		}

@@ -3,8 +3,6 @@ package bugs
 import (
 	"slices"
 	"strings"
-
-	"github.com/unibus/unibus/reports/check"
 )
 
 // An acceptance lets a build of membershipd pass with a failure whose cause is traced. It never covers a failure
@@ -23,20 +21,6 @@ var accepted = []acceptance{{
 	stream: []string{"R3", "memory", "restart"}, features: []string{"peer_remove"},
 	reason: "A client removed one of the two replicas that had the message in memory, and the other restarted.",
 }}
-
-// losses are the codes which say that something acknowledged is gone, was overwritten, or is never delivered.
-var losses = []string{
-	check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeWrongSequence, check.CodeWrongSubject,
-	check.CodeWrongValue, check.CodeExpiredEarly, check.CodeHistoryLost, check.CodeRevReused, check.CodeCASViolation,
-	check.CodeNotLinear, check.CodeHalfWritten, check.CodeStartLost, check.CodeStreamGone, check.CodeStreamReset,
-	check.CodeConsumerGone, check.CodeConfigChanged,
-	// Rules of the model, and of Raft.
-	"stream-lost", "sequence-reused", "content-changed", "wrong-duplicate", "config-lost", "consumer-lost",
-	"batch-not-atomic", "fast-batch-gap", "copy-skipped", "counter-wrong", "commit-lost", "consumer-skipped",
-}
-
-// IsLoss reports whether the code of a failure means a loss of acknowledged data.
-func IsLoss(code string) bool { return slices.Contains(losses, code) }
 
 // Accepted reports whether the reviewed list has a failure of membershipd. The model gives the options of its
 // stream: "R3, memory; after purge, restart".
