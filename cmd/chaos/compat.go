@@ -165,9 +165,10 @@ func binaryFlag(cmd *cobra.Command) {
 		}
 		tell(cmd, "--binary is now called --sut")
 		// The simulation cannot run a program of this machine.
-		if fl.Lookup("backend").Value.String() == "auto" && !program.IsModule(path) && !fl.Changed("dry-run") &&
-			docker.Available(cmd.Context()) != nil {
-			err = fl.Set("backend", process.Name)
+		if fl.Lookup("backend").Value.String() == "auto" && !program.IsModule(path) && !fl.Changed("dry-run") {
+			if noEngine := docker.Available(cmd.Context()); noEngine != nil {
+				err = fl.Set("backend", process.Name)
+			}
 		}
 		return args, errors.Join(err, fl.Set("sut", path))
 	})

@@ -18,13 +18,22 @@ func (r *Run) allSteps(ctx context.Context) bool {
 	})
 	ok := r.inOrder(ctx, r.Steps[:firstStart])
 	queue.EndTurn(ctx) // the one in which the cluster was created
-	return ok && r.inOrder(ctx, r.Steps[firstStart:])
+	if !ok {
+		return false
+	}
+	return r.inOrder(ctx, r.Steps[firstStart:])
 }
 
 func (r *Run) inOrder(ctx context.Context, rest []Step) bool {
 	for len(rest) > 0 {
 		timed := prefix(rest, func(s Step) bool { return s.Spec.At != nil })
-		if timed > 0 && !r.timeLine(ctx, rest[:timed]) || timed == 0 && !r.step(ctx, rest[0]) {
+		var ok bool
+		if timed > 0 {
+			ok = r.timeLine(ctx, rest[:timed])
+		} else {
+			ok = r.step(ctx, rest[0])
+		}
+		if !ok {
 			return false
 		}
 		rest = rest[max(1, timed):]
@@ -97,14 +106,11 @@ func (r *Run) timeLine(ctx context.Context, steps []Step) bool {
 			for _, done := range awaited(lanes, i) {
 				<-done
 			}
-			ok := pending.Err() == nil && r.step(ctx, l.steps[0])
-			if !ok {
-				abort()
+			if pending.Err() != nil {
+				close(l.hit)
+				return
 			}
-			close(l.hit)
-			if ok && slices.ContainsFunc(l.steps[1:], func(s Step) bool { return !r.step(ctx, s) }) {
-				abort()
-			}
+			r.runLane(ctx, l, abort)
 		})
 	}
 	wg.Wait()
@@ -112,4 +118,17 @@ func (r *Run) timeLine(ctx context.Context, steps []Step) bool {
 		r.fail("follow the time line", interrupted(ctx))
 	}
 	return pending.Err() == nil
+}
+
+// runLane runs the steps of a lane until one fails. It aborts before it lets the waiting lanes go on.
+func (r *Run) runLane(ctx context.Context, l lane, abort func()) {
+	hit := sync.OnceFunc(func() { close(l.hit) })
+	defer hit()
+	for _, s := range l.steps {
+		if !r.step(ctx, s) {
+			abort()
+			return
+		}
+		hit()
+	}
 }

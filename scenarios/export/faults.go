@@ -49,7 +49,10 @@ func (s *script) fault(st step) bool {
 		}
 		return true
 	}
-	if s.damage(st, e) || s.operate(st, e, end) {
+	if s.damage(st, e) {
+		return true
+	}
+	if s.operate(st, e, end) {
 		return true
 	}
 	what := st.String()

@@ -41,7 +41,10 @@ const (
 // the script can do it: reload and push-account need files that no bundle has.
 func (s *script) operate(st step, e history.Event, end int) bool {
 	args := argsOf[actionArgs](st)
-	ok := s.operateOnStream(st, args, s.changes(st, end)) || s.operateOnNodes(st, args, e.Nodes)
+	ok := s.operateOnStream(st, args, s.changes(st, end))
+	if !ok {
+		ok = s.operateOnNodes(st, args, e.Nodes)
+	}
 	s.operates = s.operates || ok
 	return ok
 }

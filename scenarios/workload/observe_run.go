@@ -44,7 +44,10 @@ func (o *observer) watch(ctx context.Context) {
 		trims := len(o.expiring) > 0 || o.expiresSoon() ||
 			max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0 && !o.Use.Shared
 		copies := len(o.Use.Origins) > 0
-		if changes == known && !trims && !copies && len(deaf) == 0 || o.connect(ctx) != nil {
+		if changes == known && !trims && !copies && len(deaf) == 0 {
+			continue
+		}
+		if err := o.connect(ctx); err != nil {
 			continue
 		}
 		if changes != known {

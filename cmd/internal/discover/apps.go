@@ -58,14 +58,22 @@ func (p *project) isApplication(s service) bool {
 		_, waits := s.spec.DependsOn[server.name]
 		return waits || s.hasHost(server)
 	})
-	return !s.isTool() && !s.isDatabase() && (p.isSurelyApplication(s) || likely && !explained)
+	if s.isTool() || s.isDatabase() {
+		return false
+	}
+	return p.isSurelyApplication(s) || likely && !explained
 }
 
 // isSurelyApplication reports whether a service has the project's own code, or the address of a server.
 func (p *project) isSurelyApplication(s service) bool {
-	return s.spec.Build != nil || slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source == p.WorkingDir }) ||
-		slices.Contains(s.protocols, overNATS) || s.protocols == nil &&
-		slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
+	mountsSource := slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source == p.WorkingDir })
+	if s.spec.Build != nil || mountsSource {
+		return true
+	}
+	if s.protocols != nil {
+		return slices.Contains(s.protocols, overNATS)
+	}
+	return slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
 }
 
 func (d *Draft) addApplications(p *project) {

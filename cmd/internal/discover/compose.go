@@ -80,8 +80,10 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 		if hasNATS {
 			others = append(others, doc.path)
 		}
-		if len(d.sites) > 0 || best.has() == hasApplication || best != nil && slices.Contains(best.ComposeFiles, doc.path) ||
-			!hasNATS && !slices.Contains(cli.DefaultFileNames, name) && len(docs) > 1 {
+		found := len(d.sites) > 0 || best.has() == hasApplication
+		partOfBest := best != nil && slices.Contains(best.ComposeFiles, doc.path)
+		promising := hasNATS || slices.Contains(cli.DefaultFileNames, name) || len(docs) == 1
+		if found || partOfBest || !promising {
 			continue
 		}
 		switch p, err := bestProject(ctx, doc, best); {

@@ -87,8 +87,13 @@ func siblings(a, b *server) bool {
 	clustered := a.parsed.Settings["cluster"] != nil && b.parsed.Settings["cluster"] != nil
 	identity := func(s *server) [3]string { return [3]string{s.word("server_name"), s.word("listen"), s.word("port")} }
 	distinct := identity(a) != identity(b) || !slices.Equal(a.routes, b.routes)
-	return a.cluster == b.cluster && a.leaf == b.leaf &&
-		(numbered && (clustered || !a.leaf) || near && clustered && distinct)
+	switch {
+	case a.cluster != b.cluster || a.leaf != b.leaf:
+		return false
+	case !clustered:
+		return numbered && !a.leaf
+	}
+	return numbered || near && distinct
 }
 
 // size is the number of nodes that the files stand for. Routes may leave out the node itself, and

@@ -182,12 +182,16 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 // lays out the container's files in the side folder, one by one as the parser misses them.
 func (d *Draft) readMounted(s *server, c container, config string) {
 	m, _ := c.file(config)
-	if s.config = m.source; m.source != "" && !errors.Is(s.parse(), fs.ErrNotExist) &&
-		!slices.ContainsFunc(s.parsed.Includes, func(file string) bool {
-			inside, ok := c.file(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
-			return ok && inside.source != file
-		}) {
-		return
+	mountedFromElsewhere := func(file string) bool {
+		inside, ok := c.file(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
+		return ok && inside.source != file
+	}
+	if m.source != "" {
+		s.config = m.source
+		err := s.parse()
+		if !errors.Is(err, fs.ErrNotExist) && !slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere) {
+			return
+		}
 	}
 	root := d.side.path(c.name)
 	s.config = filepath.Join(root, config)

@@ -80,7 +80,7 @@ const standardInput = "standard input"
 // addDocument reads a source that the user has named, which must be of use.
 func (d *Draft) addDocument(ctx context.Context, doc document) error {
 	var all inventory
-	if !all.sort(doc) && doc.path != standardInput {
+	if known := all.sort(doc); !known && doc.path != standardInput {
 		all.configs = []document{doc}
 	}
 	before := len(d.notes)
@@ -130,9 +130,11 @@ func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
 			d.note(LeftOut, "%v", err)
 		case isConfig:
 			all.configs = append(all.configs, document{path, text})
-		case !all.sort(document{path, text}) && valuesSign.Match(text):
-			d.note(LeftOut, "%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s | "+
-				"chaos init --from -'", path)
+		default:
+			if known := all.sort(document{path, text}); !known && valuesSign.Match(text) {
+				d.note(LeftOut, "%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s | "+
+					"chaos init --from -'", path)
+			}
 		}
 	}
 	return all

@@ -59,8 +59,11 @@ func (c clientCode) mayBeIn(spec types.ServiceConfig) bool {
 	s := service{container: container{image: spec.Image}, spec: spec}
 	image, _, _ := strings.Cut(path.Base(spec.Image), ":")
 	exposed := func(p types.ServicePortConfig) bool { return slices.Contains(c.ports, strconv.Itoa(int(p.Target))) }
-	return !s.isServer() && !s.isTool() && !s.isDatabase() &&
-		(slices.Contains(c.names, image) || slices.Contains(c.names, spec.Name) || slices.ContainsFunc(spec.Ports, exposed))
+	if s.isServer() || s.isTool() || s.isDatabase() {
+		return false
+	}
+	named := slices.Contains(c.names, image) || slices.Contains(c.names, spec.Name)
+	return named || slices.ContainsFunc(spec.Ports, exposed)
 }
 
 // withGuesses returns the project with those services as its application, and with their profiles.

@@ -122,7 +122,11 @@ func (all *manifests) read(doc document) error {
 func (all manifests) data(source string, configMap, secret dataRef) (data map[string]string) {
 	for _, r := range all {
 		isSecret := r.Kind == "Secret" && r.Metadata.Name == cmp.Or(secret.Name, secret.SecretName)
-		if !isSecret && (r.Kind != "ConfigMap" || r.Metadata.Name != configMap.Name) || data != nil && r.source != source {
+		isConfigMap := r.Kind == "ConfigMap" && r.Metadata.Name == configMap.Name
+		if !isSecret && !isConfigMap {
+			continue
+		}
+		if data != nil && r.source != source {
 			continue
 		}
 		data = map[string]string{}

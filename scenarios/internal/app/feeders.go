@@ -15,7 +15,14 @@ import (
 func (g *Guest) findFeeders(ctx context.Context) {
 	for _, in := range g.some((*instance).absent) {
 		p := in.running()
-		if p != nil && in.watch.last.Ended == "" && g.sent() > 0 && (g.answersDriver(in) || g.isMissed(ctx, in, p)) {
+		if p == nil || in.watch.last.Ended != "" || g.sent() == 0 {
+			continue
+		}
+		feeds := g.answersDriver(in)
+		if !feeds {
+			feeds = g.freezeAndCompare(ctx, in, p)
+		}
+		if feeds {
 			in.aside = true
 			notExamined(g.env.Recorder, in.name+" as a client of NATS: it dials no node, and answers a driver or gives "+
 				"the others their work.")
@@ -42,8 +49,9 @@ func (g *Guest) answersDriver(in *instance) bool {
 	})
 }
 
-// isMissed reports whether the traffic of the others, or the success of a driver, falls while an instance is frozen.
-func (g *Guest) isMissed(ctx context.Context, in *instance, p process) bool {
+// freezeAndCompare freezes an instance for a moment. It reports whether the traffic of the others, or the success of
+// a driver, fell meanwhile.
+func (g *Guest) freezeAndCompare(ctx context.Context, in *instance, p process) bool {
 	counters := []func() int{g.sent}
 	for _, d := range g.drivers.requests {
 		counters = append(counters, d.Accepted)

@@ -157,9 +157,8 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 		notExamined(rec, fmt.Sprintf("What the application would have printed at its end: it still ran %v after "+
 			"SIGTERM, and was killed.", in.guest.grace))
 	}
-	if failed && in.answersForExit(how) {
-		in.failures++
-		in.failure.At, in.failure.Detail = cmp.Or(in.failure.At, exit.At), cmp.Or(in.failure.Detail, in.about(how))
+	if failed {
+		in.countFailure(exit.At, how)
 	}
 	rec.Traffic(exit)
 	in.mu.Lock()
@@ -168,17 +167,17 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	return how, failed, nil
 }
 
-// answersForExit reports whether an exit with an error fails the application. A driver may crash whenever its
-// requests fail.
-func (in *instance) answersForExit(how string) bool {
+// countFailure holds an exit with an error against the application, unless it is a driver's. That may crash
+// whenever its requests fail.
+func (in *instance) countFailure(at int64, how string) {
 	switch {
 	case in.line != nil && in.hadItsChance():
-		return true
+		in.failures++
+		in.failure.At, in.failure.Detail = cmp.Or(in.failure.At, at), cmp.Or(in.failure.Detail, in.about(how))
 	case !in.excused:
 		in.excused = true
 		notExamined(in.out.rec, fmt.Sprintf("Why %s ended with an error, not as a client under faults: %s.", in.name, how))
 	}
-	return false
 }
 
 // hadItsChance is false while the instance may crash for lack of its database, or of a certificate that it trusts.

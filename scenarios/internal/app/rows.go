@@ -31,7 +31,9 @@ func countRows(output []byte, find func([]byte) []string,
 		for value, n := range times {
 			rows[value] += n / inRow
 		}
-		unclear = unclear || inRow > 1 && len(times) > 1 || before > 0 && inRow != before
+		allMayRepeat := inRow > 1 && len(times) > 1
+		linesDiffer := before > 0 && inRow != before
+		unclear = unclear || allMayRepeat || linesDiffer
 		before = inRow
 	}
 	return rows, unclear

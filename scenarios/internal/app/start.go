@@ -63,8 +63,9 @@ func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 
 // absent reports whether the instance should have connected, and has not.
 func (in *instance) absent() bool {
-	return !in.watch.connected && !in.aside && !in.spec.Optional && !in.guest.Checks.unjudged(in.spec) &&
-		(in.spec.Service == "" || !in.finished.Load())
+	needsNoNATS := in.aside || in.spec.Optional || in.guest.Checks.unjudged(in.spec)
+	jobIsDone := in.spec.Service != "" && in.finished.Load()
+	return !in.watch.connected && !needsNoNATS && !jobIsDone
 }
 
 // awaitConnection ends the run if an instance does not connect: faults would not test it.

@@ -44,9 +44,14 @@ type Verify struct {
 // requests returns the unique values that v is about, and whether each was accepted.
 func (v Verify) requests(h *history.History) map[string]bool {
 	accepted := map[string]bool{}
+	if v.Expect == ExitZero {
+		return accepted
+	}
 	for i := range h.Ops {
-		if op := &h.Ops[i]; (op.Target == history.TargetDriven || op.Target == appTarget) && op.Kind == history.Call &&
-			op.Value != "" && cmp.Or(v.Of, op.Client) == op.Client && v.Expect != ExitZero {
+		op := &h.Ops[i]
+		isRequest := op.Kind == history.Call && (op.Target == history.TargetDriven || op.Target == appTarget)
+		ofItsDriver := v.Of == "" || v.Of == op.Client
+		if isRequest && ofItsDriver && op.Value != "" {
 			accepted[op.Value] = accepted[op.Value] || op.Outcome == history.OK
 		}
 	}

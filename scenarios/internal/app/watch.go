@@ -61,8 +61,9 @@ func (w *watch) absent() string {
 
 // lacks tells what a connected application did before the faults, and does not do now.
 func (a activity) lacks(before activity) string {
+	onlySends := before.sent.seen() && !before.listens && !a.listens
 	switch {
-	case !a.sent.seen() && (before.sent.steady() || before.sent.seen() && !before.listens && !a.listens):
+	case !a.sent.seen() && (before.sent.steady() || onlySends):
 		return "it is connected, but no longer sends messages"
 	case !a.received.seen() && before.received.steady():
 		return "it is connected, but no longer receives messages"

@@ -52,9 +52,13 @@ func (s Signature) Matches(f Failure) bool {
 	for _, p := range s.Logs {
 		logs = append(logs, strings.ReplaceAll(p, "STREAM", cmp.Or(regexp.QuoteMeta(f.Stream), `[\w-]+`)))
 	}
-	return allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
-		allMatch(s.Errors, f.Errors...) && allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...) &&
-		allMatch(logs, f.Logs...) && (len(s.InTurn) == 0 || s.inTurn(f))
+	sameFailure := allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
+		allMatch(s.Errors, f.Errors...)
+	if !sameFailure {
+		return false
+	}
+	sameRun := allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...) && allMatch(logs, f.Logs...)
+	return sameRun && (len(s.InTurn) == 0 || s.inTurn(f))
 }
 
 var nodeName = regexp.MustCompile(`\bn\d+\b`)

@@ -69,8 +69,11 @@ func replaceBinds(m *types.Project, way *types.ServiceConfig) (copies []bindCopy
 func copiedFolders(m *types.Project) (folders []string) {
 	for _, name := range m.ServiceNames() {
 		for _, v := range m.Services[name].Volumes {
-			if isPlainBind(v) && (isMissing(v.Source) || !v.ReadOnly && !isFile(v.Source)) &&
-				!slices.Contains(folders, v.Source) {
+			if !isPlainBind(v) || slices.Contains(folders, v.Source) {
+				continue
+			}
+			writableFolder := !v.ReadOnly && !isFile(v.Source)
+			if writableFolder || isMissing(v.Source) {
 				folders = append(folders, v.Source)
 			}
 		}

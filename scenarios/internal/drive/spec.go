@@ -137,13 +137,14 @@ func (s Spec) Check() error {
 	one := s.sample()
 	_, target := one.methodAndURL()
 	u, err := url.Parse(target)
+	isWebAddress := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 	kinds := slices.DeleteFunc([]string{s.HTTP, s.Publish, s.Request, s.Run}, func(k string) bool { return k == "" })
 	switch to := one.Publish + one.Request; {
 	case len(kinds) != 1:
 		return errors.New("a driver or a step needs one of the keys http, publish, request and run")
 	case s.addressIsSaved():
 		return errors.New("a value of 'setup' cannot be in the host or the port: put it after a / or a ?")
-	case s.HTTP != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
+	case s.HTTP != "" && !isWebAddress:
 		return errors.New("http is not a request such as POST http://api:8080/orders")
 	case to != "" && !isSubject(to):
 		return fmt.Errorf("%q is not a subject such as orders.new", s.Publish+s.Request)

@@ -27,7 +27,11 @@ func backupOperations() []operation {
 			do: onStream(every, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
 		{name: "restore", feature: "restore", weight: 1,
 			do: onStream(stream.disposable, func(a *actor, ctx context.Context, s stream) {
-				if b, ok := a.snapshot(ctx, s); ok && a.deleteStream(ctx, s.Name) == nil {
+				b, ok := a.snapshot(ctx, s)
+				if !ok {
+					return
+				}
+				if err := a.deleteStream(ctx, s.Name); err == nil {
 					a.restore(ctx, s, b)
 				}
 			})},

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -19,7 +19,7 @@ import (
 func batchArea() area {
 	atomics := []string{"atomic"}
 	takesAtomic := func(s stream) bool { return s.plain() && s.AllowAtomicPublish }
-	var sentLarge atomic.Bool
+	var large sync.Once
 	return area{
 		features: []Feature{
 			{Name: "atomic", Doc: "clients publish batches that are stored whole or not at all", Since: v212, Weight: 3},
@@ -35,8 +35,8 @@ func batchArea() area {
 			{"atomic batch", "atomic", 12, onStream(takesAtomic, func(a *actor, ctx context.Context, s stream) {
 				const mostInBatch = 1000
 				size := among(a, 1, 2, 2, 3, 3, 5, 12)
-				if a.on("atomic_large") && a.oneIn(200) && !sentLarge.Swap(true) {
-					size = mostInBatch + a.rand.IntN(2)
+				if a.on("atomic_large") && a.oneIn(200) {
+					large.Do(func() { size = mostInBatch + a.rand.IntN(2) })
 				}
 				a.sendBatch(ctx, a.drawBatch(s, size))
 			})},

@@ -193,7 +193,10 @@ func (c *core) probeAll(ctx context.Context, subs []subscription) {
 	defer cancel()
 	for _, from := range c.clients {
 		for _, subject := range coreSubjects {
-			for !c.probe(ctx, from, subject, receivers(subs, from, subject)) && await.Sleep(patience, time.Second) {
+			for !c.probe(ctx, from, subject, receivers(subs, from, subject)) {
+				if !await.Sleep(patience, time.Second) {
+					break
+				}
 			}
 		}
 	}

@@ -40,7 +40,8 @@ func peerOperations() []operation {
 // connectOperator connects to the system account, if the run has a user there and a use for it.
 func (a *actor) connectOperator(ctx context.Context) (err error) {
 	_, possible := a.env.Users[workload.SystemAccount]
-	if possible && (a.on("monitoring") || a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move"))) {
+	steersCluster := a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move"))
+	if possible && (a.on("monitoring") || steersCluster) {
 		scope := a.env.Scope()
 		scope.Account = workload.SystemAccount
 		a.operator, err = a.connect(ctx, scope, 1)

@@ -201,8 +201,9 @@ func home(top cluster.Topology, place string) (domain string, size int) {
 // matching lists those of the objects that a target may mean.
 func matching(t faults.Target, objects []planner.Object) []planner.Object {
 	return slices.DeleteFunc(slices.Clone(objects), func(o planner.Object) bool {
-		return o.Stream != t.Stream || o.Consumer != "" || t.Account != "" && o.Account != t.Account ||
-			(t.Domain != "" || t.Cluster != "") && o.Domain != t.Domain
+		otherAccount := t.Account != "" && o.Account != t.Account
+		otherDomain := (t.Domain != "" || t.Cluster != "") && o.Domain != t.Domain
+		return o.Stream != t.Stream || o.Consumer != "" || otherAccount || otherDomain
 	})
 }
 

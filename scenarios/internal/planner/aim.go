@@ -196,8 +196,8 @@ func (s Space) after(step engine.StepSpec) Space {
 	switch step.Verb {
 	case "delete-stream", "delete-consumer":
 		s.Objects = slices.DeleteFunc(slices.Clone(s.Objects), func(o Object) bool {
-			return o.Account == t.Account && o.Domain == t.Domain && o.Stream == t.Stream &&
-				(t.Consumer == "" || o.Consumer == t.Consumer)
+			sameStream := o.Account == t.Account && o.Domain == t.Domain && o.Stream == t.Stream
+			return sameStream && (t.Consumer == "" || o.Consumer == t.Consumer)
 		})
 	case "add-node":
 		s.Verbs = slices.DeleteFunc(slices.Clone(s.Verbs), func(verb string) bool { return verb == step.Verb })

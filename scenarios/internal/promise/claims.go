@@ -194,13 +194,15 @@ func (c *claims) ofReplicas(encrypted bool) {
 	})
 	var files, reported []string
 	for _, s := range c.all {
-		switch d := c.described(s); {
+		d := c.described(s)
+		filesMayLag := d.consumes() || d.TTL || d.Age > 0 || d.Mirror != nil
+		switch {
 		case d.gone:
 		case !allFiles && c.expiredDuringRead(s, d):
 			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
 		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h):
 			reported = append(reported, d.group)
-		case allFiles && (d.consumes() || d.TTL || d.Age > 0 || d.Mirror != nil):
+		case allFiles && filesMayLag:
 			files, reported = append(files, d.group), append(reported, d.group)
 		default:
 			files = append(files, d.group)

@@ -90,7 +90,8 @@ func (p Promises) streams() (all streams) {
 	}
 	for _, o := range p.objects() {
 		s := add(o.Stream, o.Account, o.Cluster)
-		if s.DescribeOnly = false; o.StreamConfig != nil {
+		s.DescribeOnly = false
+		if o.StreamConfig != nil {
 			s.object, s.origins = &o, o.Origins()
 		} else {
 			s.consumers = append(s.consumers, load.ConsumerName(o))
@@ -103,9 +104,10 @@ func (p Promises) streams() (all streams) {
 			s := add(mirror, w.Account, home) // the workload's own claim knows no operator actions
 			s.origins, s.plain, s.DescribeOnly = []workload.Origin{{Name: w.Stream()}}, true, false
 		}
-		if all.find(p.place(w.Stream(), w.Account, home)) != nil || slices.Contains(steadyWriters, d.Name) ||
-			all.copies(w.Stream()) ||
-			p.isTarget(w.Stream()) && (slices.Contains(plainWriters, d.Name) || d.To == load.ToStore || d.To == load.ToBucket) {
+		listed := all.find(p.place(w.Stream(), w.Account, home)) != nil
+		onlyWrites := slices.Contains(plainWriters, d.Name) || d.To == load.ToStore || d.To == load.ToBucket
+		writesToTarget := onlyWrites && p.isTarget(w.Stream())
+		if listed || slices.Contains(steadyWriters, d.Name) || all.copies(w.Stream()) || writesToTarget {
 			add(w.Stream(), w.Account, home).usedBy(d, w)
 		}
 	}

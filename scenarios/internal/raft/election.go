@@ -54,7 +54,11 @@ func (g *group) campaigned(candidate int, v voteRequest, at stamp) {
 
 func (g *group) voted(voter, candidate int, v vote, at stamp) receipt {
 	g.claimTerm(voter, v.term, v.granted, at)
-	if v.granted && g.cast(voter, candidate, v.term) {
+	sent := receipt{kind: forVotes, group: g.name, from: voter, to: candidate, vote: v}
+	if !v.granted {
+		return sent
+	}
+	if g.cast(voter, candidate, v.term) {
 		b, known := g.ballots[inTerm{v.term, candidate}]
 		if r := g.replicas[voter]; known && v.term > r.held.Term && !b.last.Covers(r.safe) {
 			g.blame(voter, StaleVote, "had acknowledged the committed %s, and voted for %s, whose log ends with %s",
@@ -62,7 +66,7 @@ func (g *group) voted(voter, candidate int, v vote, at stamp) receipt {
 		}
 		g.tell(Vote, voter, candidate)
 	}
-	return receipt{kind: forVotes, group: g.name, from: voter, to: candidate, vote: v}
+	return sent
 }
 
 // count adds a vote that has arrived to its ballot.

@@ -16,7 +16,10 @@ func (g *group) appended(leader int, a appendEntry, at stamp) {
 		g.violate(TwoLeaders, "both %s and %s were the leader of term %d", g.node(r.leader), g.node(leader), a.term)
 		return
 	}
-	fresh := len(a.parts) > 0 && g.record(leader, a)
+	fresh := false
+	if len(a.parts) > 0 {
+		fresh = g.record(leader, a)
+	}
 	if !reigns {
 		r = g.elected(leader, a)
 	}
@@ -98,7 +101,8 @@ func (g *group) hadQuorum(term uint64, p position) bool {
 	for last := g.reigns[term].last; last.Index >= p.Index; last.Index-- {
 		e := g.entries[last]
 		old := config{members: e.config.before, size: e.config.before.size()}
-		if !e.config.known() || e.config.quorum(holders) || g.m.lax && old.known() && old.quorum(holders) {
+		byOldMembers := g.m.lax && old.known() && old.quorum(holders)
+		if !e.config.known() || e.config.quorum(holders) || byOldMembers {
 			return true
 		}
 		last.Term = e.previousTerm

@@ -106,7 +106,10 @@ func (c *conn) strikePublish(fault string, x *history.Traffic, stream string) bo
 		delete(c.struck, l)
 		return false
 	}
-	if stream == "" || !c.strike(fault, l, x) {
+	if stream == "" {
+		return false
+	}
+	if !c.strike(fault, l, x) {
 		return false
 	}
 	c.struck[l] = x

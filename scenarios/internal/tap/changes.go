@@ -52,7 +52,11 @@ func (t *Tap) see(o object, now sighting) {
 }
 
 func (t *Tap) recordChange(c history.Change) {
-	if c.Consumer == "" || t.reserve() { // a full record must still explain what streams lack
+	fits := c.Consumer == "" // a full record must still explain what streams lack
+	if !fits {
+		fits = t.reserve()
+	}
+	if fits {
 		t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppChange, Stream: c.Stream, Change: &c})
 	}
 }

@@ -212,7 +212,10 @@ func (c *conn) pump(from io.Reader, to io.Writer, look func(*frame)) {
 func (c *conn) end(by string) bool {
 	c.tap.mu.Lock()
 	defer c.tap.mu.Unlock()
-	return c.tap.ctx.Err() == nil && c.ended(by)
+	if c.tap.ctx.Err() != nil {
+		return false
+	}
+	return c.ended(by)
 }
 
 func (c *conn) ended(by string) bool {

@@ -33,8 +33,12 @@ func (t *Tap) contents(all map[string]*stream, suffix string) *history.History {
 	var traffic []*history.Traffic
 	t.opts.Recorder.Last(func(h *history.History) { traffic = h.Traffic })
 	for _, x := range traffic { // only its deliveries show what a copy had before consumers removed it
-		if s := all[x.Stream]; s != nil && x.Kind == history.AppDeliver && s.Config.Retention != jetstream.LimitsPolicy &&
-			(s.Config.Mirror != nil || len(s.Config.Sources) > 0) {
+		s := all[x.Stream]
+		if s == nil || x.Kind != history.AppDeliver {
+			continue
+		}
+		isCopy := s.Config.Mirror != nil || len(s.Config.Sources) > 0
+		if isCopy && s.Config.Retention != jetstream.LimitsPolicy {
 			h.Deliveries = append(h.Deliveries, history.Delivery{Client: x.Instance, Target: s.drain.Target, Key: x.Subject,
 				Value: t.valueOf(x, all), Seq: x.Seq, At: x.At})
 		}

@@ -102,8 +102,9 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, 
 		err = t.readMessages(ctx, r, s)
 	}
 	if err == nil && doubt {
-		state.Whole = t.recordStored(s) && s.Config.SubjectTransform == nil &&
-			uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
+		recorded := t.recordStored(s)
+		noneRemoved := uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
+		state.Whole = recorded && noneRemoved && s.Config.SubjectTransform == nil
 	}
 	t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppStream, Stream: name, State: state})
 	return err

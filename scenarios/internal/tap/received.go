@@ -40,7 +40,8 @@ func (c *conn) received(f *frame) {
 func (c *conn) deliver(f *frame) {
 	x := c.traffic(history.AppDeliver)
 	ofConsumer := readAckSubject(f.reply, &x)
-	if c.endedBy != "" || !ofConsumer && (isInbox(f.subject) || f.status() != "") || c.tap.room < 0 {
+	isAnswer := !ofConsumer && (isInbox(f.subject) || f.status() != "")
+	if c.endedBy != "" || isAnswer || c.tap.room < 0 {
 		return
 	}
 	c.tap.describe(&x, f)
@@ -76,7 +77,10 @@ func (c *conn) answer(x *history.Traffic, f *frame) {
 	case ack.Stream != "" && ack.Sequence > 0:
 		x.Stream, x.Seq, x.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
 		c.tap.streams[x.Family()], c.used[lane{stream: x.Stream}] = x.Stream, x.Done
-		if c.endedBy == "" && !x.Duplicate && c.strikePublish(DropPublishAck, x, x.Stream) {
+		if c.endedBy != "" || x.Duplicate {
+			break
+		}
+		if c.strikePublish(DropPublishAck, x, x.Stream) {
 			f.drop()
 		}
 	}

@@ -80,19 +80,31 @@ func (c *conn) publish(f *frame) {
 		delete(c.owed, f.subject)
 		x.Kind, x.Subject, x.Since = history.AppRespond, request.Subject, request.At
 		c.record(x)
-	case strings.HasPrefix(f.subject, "$JS.FC.") || !c.tap.reserve():
+	case strings.HasPrefix(f.subject, "$JS.FC."): // flow control is no message of the application
 	default:
-		c.tap.describe(&x, f)
-		describeLife(&x, f)
-		if x.Reply && c.strikePublish(DropPublish, &x, c.tap.streams[x.Family()]) {
-			x.Outcome, x.Done, x.Text = history.Failed, x.At, "it reached no server"
-			f.drop()
-		}
-		if x.Reply && x.Fault == "" {
-			c.awaited[f.reply] = append(c.awaited[f.reply], &x)
-		} else {
-			c.tap.complete(&x)
-		}
+		c.publishMessage(&x, f)
+	}
+}
+
+// publishMessage records a message of the application, and waits for its answer if it asks for one.
+func (c *conn) publishMessage(x *history.Traffic, f *frame) {
+	if !c.tap.reserve() {
+		return
+	}
+	c.tap.describe(x, f)
+	describeLife(x, f)
+	if !x.Reply {
+		c.tap.complete(x)
+		return
+	}
+	if c.strikePublish(DropPublish, x, c.tap.streams[x.Family()]) {
+		x.Outcome, x.Done, x.Text = history.Failed, x.At, "it reached no server"
+		f.drop()
+	}
+	if x.Fault == "" {
+		c.awaited[f.reply] = append(c.awaited[f.reply], x)
+	} else {
+		c.tap.complete(x)
 	}
 }
 

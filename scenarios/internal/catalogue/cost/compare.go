@@ -25,7 +25,7 @@ const (
 func (w work) limits() check.Cost {
 	steady, loose, timed, batches := 1.2, 1.5, 2.0, 1.0
 	switch {
-	case w.do == nil: // both clusters rest during the same seconds
+	case w.idle(): // both clusters rest during the same seconds
 		steady, timed, batches = 1.3, 1.6, 2
 	case w.varies:
 		steady, loose, batches = 1.6, 2, 4
@@ -44,7 +44,7 @@ func (w work) limits() check.Cost {
 		return c
 	}
 	c.Limits = append(c.Limits, check.CostLimit{Figure: processor, Ratio: timed, Margin: 3e3 / n})
-	if w.do != nil {
+	if !w.idle() {
 		c.Limits = append(c.Limits, check.CostLimit{Figure: latency, Ratio: timed, Margin: 100})
 	}
 	return c
@@ -74,7 +74,7 @@ func (t *trial) compare(w work) engine.Step {
 			}
 		}
 		least, most := leastPasses, mostPasses
-		if w.do == nil {
+		if w.idle() {
 			least, most = 1, mostIdlePasses
 		}
 		return repeat(r, w.limits(), least, most, func() (before, now figures, _ error) {
@@ -115,7 +115,7 @@ func (w work) pass(ctx context.Context, sites []*site) (each []figures, err erro
 	seconds := time.Since(began).Seconds()
 	for i, s := range sites {
 		last[i].add(first[i], -1)
-		if w.do == nil {
+		if w.idle() {
 			s.idle = figures{}
 			s.idle.add(last[i], 1/seconds)
 			each = append(each, s.idle)
@@ -136,7 +136,7 @@ func usedBy(ctx context.Context, sites []*site) ([]figures, error) {
 
 // inTurn changes the site after every operation, so that a busy machine slows all alike.
 func (w work) inTurn(ctx context.Context, sites []*site) ([][]time.Duration, error) {
-	if w.do == nil {
+	if w.idle() {
 		await.Sleep(ctx, idleFor)
 		return nil, ctx.Err()
 	}

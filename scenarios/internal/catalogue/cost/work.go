@@ -29,6 +29,9 @@ type work struct {
 	needsUsers bool
 }
 
+// idle reports whether the work is to do nothing. Its figures are by the second, not by the operation.
+func (w work) idle() bool { return w.do == nil }
+
 // works begins with the idle cluster, whose use the others allow for. Reads follow the writes.
 var works = []work{
 	{name: "idle", unit: "a second without work", count: 1},

@@ -25,7 +25,11 @@ func leaderTerms(ctx context.Context, r *engine.Run) (t terms, err error) {
 	err = r.Until(ctx, leadersTimeout, "leader of every Raft group", func(ctx context.Context) bool {
 		t = terms{}
 		for _, n := range r.Cluster.Nodes() {
-			if s, err := n.State(ctx); err != nil || s.Running && t.add(ctx, n.Endpoints().Monitor) != nil {
+			s, err := n.State(ctx)
+			if err == nil && s.Running {
+				err = t.add(ctx, n.Endpoints().Monitor)
+			}
+			if err != nil {
 				return false
 			}
 		}
