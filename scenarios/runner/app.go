@@ -4,26 +4,28 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/compose"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// buildApps builds the Go applications of the experiment for the backend, and puts them into its plan.
-func (s *session) buildApps(ctx context.Context, opts program.Options) (err error) {
-	x := &s.experiment
+// buildApps builds the applications of an experiment for the backend. It puts them into the experiment, and into
+// the scenario that runs it.
+func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scenario) (err error) {
 	if x.plan == nil || x.plan.App == nil {
 		return nil
 	}
-	if err := s.buildProject(ctx, opts); err != nil {
+	if err := s.buildProject(ctx, x); err != nil {
 		return err
 	}
 	p := *x.plan
-	if p.App, x.machines, err = p.App.Build(ctx, opts); err != nil {
+	if p.App, x.machines, err = p.App.Build(ctx, s.buildOptions()); err != nil {
 		return err
 	}
-	if s.list[0] = p.Scenario(); s.backend().Simulated {
+	*sc = p.Scenario()
+	if s.backend().Simulated {
 		s.note("%s", app.OwnEnvironment)
 		x.File, x.Files, err = p.Packed()
 	}
@@ -51,15 +53,16 @@ func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project
 	return p, project, p.Check()
 }
 
-func (s *session) buildProject(ctx context.Context, opts program.Options) error {
-	if s.experiment.project == nil {
+func (s *session) buildProject(ctx context.Context, x *Experiment) error {
+	if x.project == nil {
 		return nil
 	}
+	opts := s.buildOptions()
 	opts.Race = false // it needs a C library
 	pause, err := program.Pause(ctx, opts)
 	if err != nil {
 		return err
 	}
 	s.note("building the images of your Compose project")
-	return s.experiment.project.Build(ctx, pause)
+	return x.project.Build(ctx, pause)
 }

@@ -111,7 +111,7 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 // buildExperiment makes the server, and the harness's helpers that the backend needs.
 func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	opts := s.buildOptions()
-	if err := s.buildApps(ctx, opts); err != nil {
+	if err := s.buildApps(ctx, &s.experiment, &s.list[0]); err != nil {
 		return err
 	}
 	var b cluster.Build

@@ -3,97 +3,46 @@ package runner
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
 // server unless it is "". Mistakes in an experiment are an [*experiment.Problems].
 func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
-	run := runJSON
-	if explore.IsFinding(path) {
-		run = runFinding
-	} else if _, isPlan, err := readJSON(path); err == nil && !isPlan {
-		run = runYAML
-	}
 	o.file = fileArguments(path, o.SUT)
 	defer func() { o.file = "" }()
-	err := run(ctx, o, out, path)
+	f, err := readPlanFile(ctx, path, o.SUT)
+	if err == nil {
+		err = f.run(ctx, o, out)
+	}
 	if errors.As(err, new(plan.Mistakes)) {
 		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
 	}
 	return err
 }
 
-// readJSON reads a plan, unless the file is an experiment.
-func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
-	content, err := spelling.ReadFile(path, plan.MaxBytes)
-	if err != nil && strings.HasSuffix(path, ".json") { // else experiment.Read reports it
-		return p, true, err
+// run runs the plan. Of a finding it also says whether it fails as the explored run did.
+func (f planFile) run(ctx context.Context, o *Options, out io.Writer) error {
+	proofs, err := runPlan(ctx, o, out, f.plan, f.notes)
+	if f.finding != nil && len(proofs) > 0 && !o.JSON {
+		bundle := os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario))
+		say(out, "", verdictOn(*f.finding, proofs[0], bundle, f.path))
 	}
-	var head struct {
-		Format string          `json:"format"`
-		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
-	}
-	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") {
-		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
-	}
-	switch {
-	case head.Format != "":
-	case head.Plan != nil:
-		content = head.Plan
-	default:
-		return p, false, nil
-	}
-	if p, err = plan.Parse(content); err != nil {
-		return p, true, fmt.Errorf("%s: %w", path, err)
-	}
-	p.Command = plan.RunCommand(path)
-	return p, true, nil
-}
-
-func runJSON(ctx context.Context, o *Options, out io.Writer, path string) error {
-	p, _, err := readJSON(path)
-	if err == nil {
-		_, err = RunPlan(ctx, o, out, p)
-	}
-	return err
-}
-
-func readYAML(ctx context.Context, path, server string) (*experiment.File, error) {
-	f, err := experiment.Read(path)
-	if err != nil {
-		return nil, err
-	}
-	return f, f.AskServers(ctx, server, os.Stderr)
-}
-
-func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error {
-	f, err := readYAML(ctx, path, o.SUT)
-	if err != nil {
-		return err
-	}
-	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())
-	if errors.Is(err, app.ErrNotSimulated) && f.App != nil {
-		return &experiment.Problems{File: path, List: []experiment.Problem{{Line: f.App.Line, Text: err.Error()}}}
-	}
-	return f.Locate(err)
+	return f.locate(err)
 }
 
 // RunPlan is [RunFile] for a plan, and also returns its proof.

@@ -1,31 +1,14 @@
 package runner
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
-
-// runFinding runs the plan of a finding, and says whether it fails as the explored run did.
-func runFinding(ctx context.Context, o *Options, out io.Writer, path string) error {
-	f, p, err := readFinding(path)
-	if err != nil {
-		return err
-	}
-	proofs, err := RunPlan(ctx, o, out, p)
-	if len(proofs) > 0 && !o.JSON {
-		say(out, "", verdictOn(f, proofs[0], os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario)), path))
-	}
-	return err
-}
 
 func readFinding(path string) (explore.Finding, plan.Plan, error) {
 	f, err := explore.ReadFinding(path)

@@ -14,7 +14,6 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
@@ -75,41 +74,25 @@ func (s *session) readOwn(ctx context.Context) error {
 }
 
 func (s *session) addOwn(ctx context.Context, path string) error {
-	p, notes, err := readPlan(ctx, path, s.opts.SUT)
+	f, err := readPlanFile(ctx, path, s.opts.SUT)
 	if err != nil {
 		return err
 	}
+	if f.experiment != nil && isBlank(f.experiment) {
+		return fmt.Errorf("%s has no cluster, stream, load, application or fault, so it can show no bug", path)
+	}
+	p := f.plan
 	p.Name, p.Mutant = "own-"+strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), ""
 	p.Family = regressions.OwnFamily
 	if _, taken := s.own[p.Name]; taken {
 		return fmt.Errorf("%s: another file has that name before its extension; rename one", path)
 	}
-	x, err := newExperiment(ctx, s.opts, p, notes)
+	x, err := newExperiment(ctx, s.opts, p, f.notes)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	s.own[p.Name] = x
 	return nil
-}
-
-// readPlan reads any file that [RunFile] takes, except a blank one.
-func readPlan(ctx context.Context, path, server string) (_ plan.Plan, notes []string, _ error) {
-	if explore.IsFinding(path) {
-		_, p, err := readFinding(path)
-		return p, p.LeftOut, err
-	}
-	if p, isPlan, err := readJSON(path); err != nil || isPlan {
-		return p, p.LeftOut, err
-	}
-	f, err := readYAML(ctx, path, server)
-	if err != nil {
-		return plan.Plan{}, nil, err
-	}
-	if isBlank(f) {
-		return plan.Plan{}, nil, fmt.Errorf("%s has no cluster, stream, load, application or fault, so it can show no bug",
-			path)
-	}
-	return f.Plan(), f.Notes(), nil
 }
 
 // isBlank reports whether an experiment runs as an empty file does. A part without a line is a default.
@@ -126,18 +109,17 @@ func (s *session) buildOwn(ctx context.Context) error {
 		if !isOwn(sc) {
 			continue
 		}
-		one := *s
-		one.experiment, one.list = s.own[sc.Name], s.list[i:i+1] // buildApps replaces the scenario
-		for _, note := range one.experiment.Notes {
+		x := s.own[sc.Name]
+		for _, note := range x.Notes {
 			s.note("%s: %s", sc.Name, note)
 		}
-		if err := one.experiment.playable(s.cfg.Backend); err != nil && !slices.Contains(s.cfg.OnProcesses, sc.Name) {
+		if err := x.playable(s.cfg.Backend); err != nil && !slices.Contains(s.cfg.OnProcesses, sc.Name) {
 			return fmt.Errorf("%s: %w", sc.Name, err)
 		}
-		if err := one.buildApps(ctx, s.buildOptions()); err != nil {
+		if err := s.buildApps(ctx, &x, &s.list[i]); err != nil {
 			return fmt.Errorf("%s: %w", sc.Name, err)
 		}
-		s.own[sc.Name] = one.experiment
+		s.own[sc.Name] = x
 	}
 	return nil
 }
