@@ -10,8 +10,10 @@ import (
 // judgeAdministration judges the answers to requests that change a stream or describe it.
 func (s *stream) judgeAdministration() {
 	for _, c := range s.calls {
-		if c.code == errNoStream && c.calm && c.config == nil && c.consumer == "" && !s.judgeExistence(c) {
-			return
+		if c.code == errNoStream && c.calm && c.config == nil && c.consumer == "" {
+			if !s.judgeExistence(c) {
+				return
+			}
 		}
 		switch c.api {
 		case apiInfo:
@@ -58,7 +60,10 @@ func (c *call) invalid() bool {
 }
 
 func (s *stream) judgeEdit(c *call) {
-	if c.effect != yes || !s.demand(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
+	if c.effect != yes {
+		return
+	}
+	if !s.demand(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
 		return
 	}
 	s.demand(wronglyAccepted, c.config.Invalid() == "", ops(c), "%v accepted %s.", s, c.config.Invalid())
@@ -151,8 +156,9 @@ func (s *stream) judgeLiveness() {
 	}
 	if c := last[apiInfo]; c != nil {
 		info, _ := answer[streamInfo](c)
-		if !s.demand(streamStalled, info.led() || c.code == errNoStream,
-			ops(c), "%v has no leader that answers after the faults: %s.", s, c.failure()) || !info.led() {
+		s.demand(streamStalled, info.led() || c.code == errNoStream, ops(c),
+			"%v has no leader that answers after the faults: %s.", s, c.failure())
+		if !info.led() {
 			return
 		}
 	}

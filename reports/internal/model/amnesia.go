@@ -201,7 +201,8 @@ func (s *stream) inherited() (all []*entry) {
 	}
 	restored := s.restoredUpTo()
 	for _, e := range s.before.entries {
-		if (e.was != nil || e.by != nil && e.by.effect == yes) && (e.seq <= restored || s.spares(s.past, e.stored.To)) {
+		acknowledged := e.was != nil || e.by != nil && e.by.effect == yes
+		if acknowledged && (e.seq <= restored || s.spares(s.past, e.stored.To)) {
 			all = append(all, e)
 		}
 	}

@@ -76,11 +76,14 @@ func (m *model) settleAtomic(b *batch) {
 	if b.commit != nil && (b.whole() || b.commit.effect == yes) {
 		outcome = *b.commit
 	}
-	if ack := outcome.ack; outcome.effect == yes &&
-		!m.demand(batchVoid, b.whole() && ack.Count == uint64(len(stores)) && ack.Seq >= ack.Count, ops(b.commit),
+	if outcome.effect == yes {
+		ack := outcome.ack
+		acksWholeBatch := b.whole() && ack.Count == uint64(len(stores)) && ack.Seq >= ack.Count
+		if !m.demand(batchVoid, acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stores)) {
-		outcome.effect, outcome.To, outcome.ack = maybe, forever, pubAck{}
+			outcome.effect, outcome.To, outcome.ack = maybe, forever, pubAck{}
+		}
 	}
 	for i, c := range b.sent {
 		c.interpreted, c.ack = true, pubAck{}
@@ -129,7 +132,10 @@ func (s *stream) seeBatches() {
 	begins := map[*batch]uint64{}
 	for _, x := range slices.Clone(s.sightings) {
 		m, ok := members[x.Data]
-		if !ok || !s.demand(batchVoid, m.sent[m.index].effect != no, append(ops(m.sent...), x.op),
+		if !ok {
+			continue
+		}
+		if !s.demand(batchVoid, m.sent[m.index].effect != no, append(ops(m.sent...), x.op),
 			"%v has a message of the batch %s at sequence %d, although that was not committed.", s, m.id, x.seq) {
 			continue
 		}
@@ -166,13 +172,18 @@ func (s *stream) judgeFastBatches() {
 		missing := b.sent[:len(b.sent)-1]
 		for seq := b.commit.ack.Seq - 1; len(missing) > 0; seq-- {
 			e, next := s.entry(seq), missing[len(missing)-1]
-			if e == nil || e.Subject == "" || e.Data == "" || !s.demand(batchGap, e.Data == next.Wire.Data ||
-				e.stored.To >= next.Invoke && !slices.Contains(missing, e.by), ops(next, b.commit),
-				"%v acknowledged the fast batch %s, and lacks message %d in its place.", s, b.id, len(missing)) {
+			if e == nil || e.Subject == "" || e.Data == "" {
 				break
 			}
 			if e.Data == next.Wire.Data {
+				s.examine(batchGap)
 				missing = missing[:len(missing)-1]
+				continue
+			}
+			interleaved := e.stored.To >= next.Invoke && !slices.Contains(missing, e.by) // by another publish
+			if !s.demand(batchGap, interleaved, ops(next, b.commit),
+				"%v acknowledged the fast batch %s, and lacks message %d in its place.", s, b.id, len(missing)) {
+				break
 			}
 		}
 	}

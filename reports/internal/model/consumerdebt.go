@@ -238,9 +238,11 @@ func (s *stream) drained(e *entry, queue bool) int64 {
 			continue
 		}
 		last, ok := c.lastInfo()
-		if !ok || !last.idle() || !c.owes(e, last.answered) ||
-			c.ever((*consumerConfig).GivesUp) && c.confirmed(e.seq, last.Span) == nil {
+		if !ok || !last.idle() || !c.owes(e, last.answered) {
 			return forever
+		}
+		if c.ever((*consumerConfig).GivesUp) && c.confirmed(e.seq, last.Span) == nil {
+			return forever // a message that has used up its deliveries stays
 		}
 		t, taken = max(t, last.answered), true
 	}

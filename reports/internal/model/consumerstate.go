@@ -149,8 +149,12 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 		if e.seq <= i.Floor.Seq && e.removed.From <= i.To {
 			hint = " A later message may have been removed."
 		}
-		if (e.seq <= i.Floor.Seq || done && e.stored.To < c.audit) && e.stored.To != forever && i.To < e.removed.From &&
-			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To || c.mayGiveUp(e, i), ops(e.by, i.call),
+		passed := e.seq <= i.Floor.Seq || done && e.stored.To < c.audit
+		inStream := e.stored.To != forever && i.To < e.removed.From
+		if !passed || !inStream || !c.owes(e, i.To) {
+			continue
+		}
+		if !c.demand(consumerSkipped, c.released(e, i.To) <= i.To || c.mayGiveUp(e, i), ops(e.by, i.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
 			len(c.bySeq[e.seq]), hint+c.stream.overdue(e, i.To)) {
 			return

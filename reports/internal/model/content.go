@@ -48,8 +48,9 @@ func (s *stream) compareWithSightings(e *entry, x sighting) {
 	}
 	was := e.seen[len(e.seen)-1]
 	both := []*history.Op{was.op, x.op}
-	same := (x.Subject == was.Subject || x.Subject == "" || was.Subject == "") &&
-		(x.partial || was.partial || x.Data == was.Data && x.Padding == was.Padding)
+	sameSubject := x.Subject == was.Subject || x.Subject == "" || was.Subject == ""
+	samePayload := x.partial || was.partial || x.Data == was.Data && x.Padding == was.Padding
+	same := sameSubject && samePayload
 	compared := e.by != nil && !e.by.interpreted // with the publish
 	if s.demand(sequenceReused, same || compared, both, "%v gave two different messages for sequence %d.", s, e.seq) {
 		s.demand(contentChanged, x.time == 0 || e.time == 0 || x.time == e.time || s.inherits, both,
@@ -80,14 +81,19 @@ func (s *stream) findPublishers() {
 		}
 		sent := s.published[e.seen[i].Data]
 		k := slices.IndexFunc(sent, func(c *call) bool {
-			return mine[c.Op] != nil && mine[c.Op].effect == maybe && placed[c.Op] == nil && c.Invoke <= e.stored.To &&
-				(!s.generates() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject)
+			undecided := mine[c.Op] != nil && mine[c.Op].effect == maybe && placed[c.Op] == nil
+			if !undecided || c.Invoke > e.stored.To {
+				return false
+			}
+			// A message that the server has made may have the same payload, under another subject.
+			return !s.generates() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject
 		})
 		if k < 0 {
 			s.judgeStranger(e, e.seen[i], placed)
 			continue
 		}
-		if e.by, placed[sent[k].Op] = mine[sent[k].Op], e; !e.by.interpreted && len(sent) == 1 {
+		e.by, placed[sent[k].Op] = mine[sent[k].Op], e
+		if !e.by.interpreted && len(sent) == 1 {
 			s.compareWithPublish(e, e.seen[i])
 		}
 	}

@@ -66,7 +66,9 @@ func (s *stream) mayBeCopied() {
 	consumed, copiers, expiring := s.configs.ever(always, (*streamConfig).Consumes), s.copiers(), s.imports(headerTTL)
 	for _, e := range s.entries {
 		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
-		if consumed && slices.ContainsFunc(copiers, selects) || expiring && (e.Get(headerTTL) != "" || !e.hasHeaders()) {
+		mayBeAcked := consumed && slices.ContainsFunc(copiers, selects)
+		mayExpire := expiring && (e.Get(headerTTL) != "" || !e.hasHeaders())
+		if mayBeAcked || mayExpire {
 			e.remove(since(e.stored.From), "copying")
 		}
 	}
@@ -102,7 +104,8 @@ func (s *stream) thins() bool {
 // refuses reports whether the stream may turn away a message that the server has for it.
 func (s *stream) refuses() bool {
 	return s.Quotas || s.configs.ever(always, func(c *streamConfig) bool {
-		return c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject) || c.MaxMsgSize > 0 || c.Sealed
+		refusesWhenFull := c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject)
+		return refusesWhenFull || c.MaxMsgSize > 0 || c.Sealed
 	})
 }
 
@@ -208,8 +211,13 @@ func seenBy(e *entry) []*history.Op {
 // owes reports whether the copy had to get an entry of its origin, if it was ready by a time.
 func (l *link) owes(origin *stream, o *entry, by int64) bool {
 	_, selected := l.Selects(o.Subject)
-	return selected && o.Subject != "" && o.seq >= l.StartSeq && o.stored.To < origin.audit &&
-		!l.mayDeduplicate(origin, o) && (o.removed.From > by || l.drains(origin))
+	if !selected || o.Subject == "" || o.seq < l.StartSeq {
+		return false
+	}
+	if o.stored.To >= origin.audit || l.mayDeduplicate(origin, o) {
+		return false
+	}
+	return o.removed.From > by || l.drains(origin)
 }
 
 // mayDeduplicate reports whether the copy may get the id of an entry twice: from another publish, or by another way.
@@ -260,16 +268,30 @@ func (l *link) judgeMirror() {
 	if from.origin == nil || has.by == nil {
 		return
 	}
-	if !s.thins() && !s.refuses() && !s.configs.ever(always, (*streamConfig).Consumes) {
-		for _, o := range from.origin.entries {
-			if from.seq < o.seq && o.seq <= has.Last && (o.seq > has.First || !s.trims()) &&
-				l.owes(from.origin, o, has.by.answered) && !s.demand(copySkipped, has.has(o.seq), ops(o.by, has.by),
-				"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
-				break
-			}
+	l.judgeMirrorGaps(from, has)
+	l.judgeEnd(position{from.origin, max(from.seq, has.Last)}, has)
+}
+
+// judgeMirrorGaps demands that a mirror has the messages of its origin, from a position up to its own
+// last sequence.
+func (l *link) judgeMirrorGaps(from position, has inventory) {
+	s := l.copy
+	if s.thins() || s.refuses() || s.configs.ever(always, (*streamConfig).Consumes) {
+		return // the mirror may have made a gap itself
+	}
+	for _, o := range from.origin.entries {
+		if o.seq <= from.seq || o.seq > has.Last {
+			continue
+		}
+		mayBeTrimmed := o.seq <= has.First && s.trims()
+		if mayBeTrimmed || !l.owes(from.origin, o, has.by.answered) {
+			continue
+		}
+		if !s.demand(copySkipped, has.has(o.seq), ops(o.by, has.by),
+			"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
+			return
 		}
 	}
-	l.judgeEnd(position{from.origin, max(from.seq, has.Last)}, has)
 }
 
 // judgeSource follows the entries of one source. Behind an entry that no client saw, it no longer
@@ -297,8 +319,11 @@ func (l *link) judgeSource() {
 		}
 		last, lastEntry, exact = at, e, true
 	}
-	if exact && last.origin != nil && has.by != nil && l.remembers(lastEntry, has.by.answered) &&
-		(has.Last == 0 || s.entry(has.Last) != nil) {
+	if !exact || last.origin == nil || has.by == nil {
+		return
+	}
+	endIsKnown := has.Last == 0 || s.entry(has.Last) != nil
+	if l.remembers(lastEntry, has.by.answered) && endIsKnown {
 		l.judgeEnd(last, has)
 	}
 }
@@ -338,8 +363,9 @@ func (m *model) crashes(during Span) bool {
 
 func (l *link) judgeStep(last, at position, e *entry, exact bool) {
 	s := l.copy
-	if s.demand(copyOrder, at.seq > last.seq, seenBy(e), "%v stored sequence %d of %s at %d, after sequence %d.", s,
-		at.seq, l.Name, e.seq, last.seq) && exact && !s.refuses() {
+	inOrder := s.demand(copyOrder, at.seq > last.seq, seenBy(e),
+		"%v stored sequence %d of %s at %d, after sequence %d.", s, at.seq, l.Name, e.seq, last.seq)
+	if inOrder && exact && !s.refuses() {
 		o := l.firstOwed(last, at.seq, s.storedBy(e))
 		s.demand(copySkipped, o == nil, seenBy(e), "%v skipped sequence %d of a source. %v had it.", s,
 			cmp.Or(o, e).seq, at.origin)

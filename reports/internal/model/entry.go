@@ -297,9 +297,12 @@ func (s *stream) orderEntries() {
 		if e.by != nil && (latest == nil || e.by.Invoke > latest.by.Invoke) {
 			latest, e.stored.From = e, max(e.stored.From, e.by.Invoke)
 		}
-		if latest != nil && !s.demand(sequenceOrder, latest.by.Invoke <= e.stored.To, ops(latest.by, e.by),
-			"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq) {
-			latest = nil
+		if latest != nil {
+			inOrder := s.demand(sequenceOrder, latest.by.Invoke <= e.stored.To, ops(latest.by, e.by),
+				"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq)
+			if !inOrder {
+				latest = nil
+			}
 		}
 		if i > 0 {
 			e.stored.From = max(e.stored.From, s.entries[i-1].stored.From)
@@ -316,7 +319,8 @@ func (s *stream) findUnplaced() {
 	placed, end, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
 	var holes []*entry
 	for _, e := range s.entries {
-		if end, last = e.stored.From, e.seq; e.by != nil {
+		end, last = e.stored.From, e.seq
+		if e.by != nil {
 			placed[e.by.Op] = true
 		} else {
 			holes = append(holes, e)
@@ -327,13 +331,15 @@ func (s *stream) findUnplaced() {
 			end = max(end, r.From)
 		}
 	}
-	if s.open = forever; s.generates() {
+	s.open = forever
+	if s.generates() {
 		s.open = end
 	}
 	// TCP delivers what a client wrote before an outage up to as long after it, also on a closed connection.
 	// The replicas tell how many publishes came after the last read.
 	candidates := slices.DeleteFunc(s.all(), func(c *call) bool {
-		return c.api != apiPublish || placed[c.Op] || c.effect == no || c.effect == yes && c.ack.Seq != 0
+		hasSequence := placed[c.Op] || c.effect == yes && c.ack.Seq != 0
+		return c.api != apiPublish || c.effect == no || hasSequence
 	})
 	late := s.reportedBeyond(last)
 	for _, c := range candidates {

@@ -83,40 +83,64 @@ func (s *stream) tally(during Span) tally {
 // judgeStates demands that the counters in each info fit the messages.
 func (s *stream) judgeStates() {
 	for _, r := range s.reads {
-		if r.state != nil && r.fresh && (!s.judgeState(r) || !s.judgeSubjects(r)) {
+		if r.state == nil || !r.fresh {
+			continue
+		}
+		if !s.judgeState(r) {
 			return // a wrong counter stays wrong
+		}
+		if !s.judgeSubjects(r) {
+			return
 		}
 	}
 }
 
+// judgeState reports whether the state in an info is right. It stops at the first violation.
 func (s *stream) judgeState(r *read) bool {
 	t, model, evidence := r.state, s.tally(r.during), ops(r.call)
 	next := s.entry(t.Last + 1)
 	if extra := t.Msgs - model.msgs.Most; extra > 0 && extra <= int64(len(s.returnable(r.Invoke))) {
 		return s.demand(cameBack, false, evidence, "%v counts a message that was gone.%s", s, forgotten)
 	}
-	return s.demand(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
-		"%v went back to the last sequence %d.", s, t.Last) &&
-		s.demand(wrongState, len(slices.Compact(slices.Clone(t.Deleted))) == len(t.Deleted), evidence,
-			"%v lists a deleted sequence twice.", s) &&
-		s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
-			"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) &&
-		s.demand(wrongState, model.msgs.Has(t.Msgs), evidence, "%v counts %d messages, and holds from %d to %d.", s,
-			t.Msgs, model.msgs.Least, model.msgs.Most) &&
-		s.demand(wrongState, model.bytes.Has(t.Bytes), evidence, "%v counts %d bytes, and holds from %d to %d.", s,
-			t.Bytes, model.bytes.Least, model.bytes.Most) &&
-		s.withinLimit(r, semantics.MaxMsgs, t.Msgs) && s.withinLimit(r, semantics.MaxBytes, t.Bytes)
+	if !s.demand(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
+		"%v went back to the last sequence %d.", s, t.Last) {
+		return false
+	}
+	if !s.demand(wrongState, len(slices.Compact(slices.Clone(t.Deleted))) == len(t.Deleted), evidence,
+		"%v lists a deleted sequence twice.", s) {
+		return false
+	}
+	if !s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
+		"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) {
+		return false
+	}
+	if !s.demand(wrongState, model.msgs.Has(t.Msgs), evidence,
+		"%v counts %d messages, and holds from %d to %d.", s, t.Msgs, model.msgs.Least, model.msgs.Most) {
+		return false
+	}
+	if !s.demand(wrongState, model.bytes.Has(t.Bytes), evidence,
+		"%v counts %d bytes, and holds from %d to %d.", s, t.Bytes, model.bytes.Least, model.bytes.Most) {
+		return false
+	}
+	if !s.judgeLimit(r, semantics.MaxMsgs, t.Msgs) {
+		return false
+	}
+	return s.judgeLimit(r, semantics.MaxBytes, t.Bytes)
 }
 
-func (s *stream) withinLimit(r *read, l limit, n int64) bool {
+// judgeLimit demands that a count is within a limit of the stream. It returns false after a violation.
+func (s *stream) judgeLimit(r *read, l limit, n int64) bool {
 	most := s.loosest(l, r.during)
 	if s.configs.ever(r.during, l.Refuses) { // it may keep what a higher limit let in
-		if most = s.loosest(l, span(0, r.during.To)); s.inherits {
+		if s.inherits {
 			return true
 		}
+		most = s.loosest(l, span(0, r.during.To))
 	}
-	return most == forever || s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name,
-		most)
+	if most == forever {
+		return true
+	}
+	return s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name, most)
 }
 
 // judgeSubjects judges the counts of subjects. The server takes them after the rest of the state.
@@ -125,10 +149,11 @@ func (s *stream) judgeSubjects(r *read) bool {
 		Filter string `json:"subjects_filter"`
 		Offset int
 	}](r.call)
-	next := s.entry(r.state.Last + 1)
-	if !understood || q.Filter == "" || !semantics.WellFormed(q.Filter) || q.Offset != 0 ||
-		next == nil && s.open <= r.during.To {
+	if !understood || q.Filter == "" || !semantics.WellFormed(q.Filter) || q.Offset != 0 {
 		return true
+	}
+	if s.entry(r.state.Last+1) == nil && s.open <= r.during.To {
+		return true // the counts may include later messages that no client saw
 	}
 	model := s.tally(r.during).subjects
 	subjects := slices.AppendSeq(slices.Collect(maps.Keys(model)), maps.Keys(r.state.Subjects))
@@ -139,8 +164,10 @@ func (s *stream) judgeSubjects(r *read) bool {
 			continue
 		}
 		if !s.demand(wrongState, holds.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
-			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.Least, holds.Most) ||
-			!s.withinLimit(r, semantics.MaxPerSubject, n) {
+			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.Least, holds.Most) {
+			return false
+		}
+		if !s.judgeLimit(r, semantics.MaxPerSubject, n) {
 			return false
 		}
 	}

@@ -107,10 +107,9 @@ func (s *stream) judgeConditions(e *entry, c *call) {
 		return
 	}
 	named := s.entry(last)
-	s.demand(conditionIgnored, last == 0 || named != nil && last < e.seq && named.mayMatch(filter) &&
-		named.may(c.window()),
-		ops(c), "%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq,
-		last)
+	mayHaveHad := named != nil && last < e.seq && named.mayMatch(filter) && named.may(c.window())
+	s.demand(conditionIgnored, last == 0 || mayHaveHad, ops(c),
+		"%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq, last)
 	for _, newer := range slices.Backward(s.between(last+1, e.seq-1)) {
 		if newer.precedes(e) && newer.matches(filter) {
 			what := "subject"
@@ -230,8 +229,14 @@ func (s *stream) mayMiss(c *call) bool {
 	}
 	want, ok := c.expects(headerSubjectSeq)
 	filter, named := s.expectedSubject(c), s.entry(want)
-	return !ok || filter == "" || want > 0 && (named == nil || !named.matches(filter) || !named.must(c.window())) ||
-		slices.ContainsFunc(s.between(want+1, has), func(e *entry) bool { return e.may(c.window()) && e.mayMatch(filter) })
+	if !ok || filter == "" {
+		return true
+	}
+	if want > 0 && (named == nil || !named.matches(filter) || !named.must(c.window())) {
+		return true // the subject may lack the expected message
+	}
+	mayBeInSubject := func(e *entry) bool { return e.may(c.window()) && e.mayMatch(filter) }
+	return slices.ContainsFunc(s.between(want+1, has), mayBeInSubject)
 }
 
 // mayBeFull reports whether a limit with the policy to discard new messages may have left no room.
@@ -241,7 +246,10 @@ func (s *stream) mayBeFull(c *call) bool {
 	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + record)
 	return s.configs.ever(c.window(), func(x *streamConfig) bool {
 		ofSubject := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most
-		return x.DiscardsNew() && (crowded || x.MaxMsgs > 0 && t.msgs.Most >= x.MaxMsgs ||
-			x.MaxBytes > 0 && t.bytes.Most+size > x.MaxBytes || x.NewPerSubject && ofSubject >= x.MaxPerSubject)
+		atMaxMsgs := x.MaxMsgs > 0 && t.msgs.Most >= x.MaxMsgs
+		atMaxBytes := x.MaxBytes > 0 && t.bytes.Most+size > x.MaxBytes
+		atMaxPerSubject := x.NewPerSubject && ofSubject >= x.MaxPerSubject
+		atLimit := atMaxMsgs || atMaxBytes || atMaxPerSubject
+		return x.DiscardsNew() && (crowded || atLimit)
 	})
 }

@@ -115,8 +115,9 @@ func (s *stream) readDirect(r *read) {
 			return values[len(values)-1]
 		}
 		if m.Get("Status") != "" {
-			complete = complete || m.Get("Status") == endOfBatch && len(got) > 0 && q.MaxBytes == 0 &&
-				(len(got) < q.Batch || q.Batch == 0)
+			ended := m.Get("Status") == endOfBatch && len(got) > 0
+			belowLimits := q.MaxBytes == 0 && (len(got) < q.Batch || q.Batch == 0)
+			complete = complete || ended && belowLimits
 			continue
 		}
 		stamp, err := time.Parse(time.RFC3339Nano, last("Nats-Time-Stamp"))
@@ -141,19 +142,27 @@ func (s *stream) mirroredDirectly() bool {
 // addRead adds the messages of an answer, and the absences that follow from it. The answer is
 // complete if no limit of the request has cut it short.
 func (s *stream) addRead(r *read, q get, complete bool, got ...sighting) {
-	odd := !semantics.WellFormed(append([]string{q.LastFor, q.NextFor}, q.MultiLast...)...) || q.Batch < 0 ||
-		q.MaxBytes < 0 || slices.Contains(q.MultiLast, "") ||
-		q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
+	malformed := q.malformed()
 	for i, x := range got {
 		x.op, x.during, x.fresh = r.Op, r.during, r.fresh
-		s.demand(wrongMessage, odd || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
+		s.demand(wrongMessage, malformed || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
 			"%v answered a get with sequence %d, which the request does not select.", s, x.seq)
 		s.see(x)
 		r.reached = max(r.reached, x.seq)
 	}
-	if s.reads = append(s.reads, r); !odd {
+	s.reads = append(s.reads, r)
+	if !malformed {
 		r.lacks = q.absences(got, complete)
 	}
+}
+
+// malformed reports whether the request has a value for which NATS promises no particular answer.
+func (q get) malformed() bool {
+	badFilter := !semantics.WellFormed(q.LastFor, q.NextFor) || !semantics.WellFormed(q.MultiLast...) ||
+		slices.Contains(q.MultiLast, "")
+	negativeLimit := q.Batch < 0 || q.MaxBytes < 0
+	startOverflows := q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
+	return badFilter || negativeLimit || startOverflows
 }
 
 func (q get) selects(x sighting) bool {
@@ -223,8 +232,9 @@ func (s *stream) lacking(r *read, f func(*entry)) {
 	recent := !s.troubled(stored) || r.Invoke >= s.audit && r.calm
 	for _, a := range r.lacks {
 		for _, e := range s.between(a.first, a.last) {
-			if (a.passed || recent && e.stored.Before(stored)) && e.matches(a.filter) &&
-				(a.from == 0 || e.time >= a.from && s.clocks == never) {
+			reachedNode := a.passed || recent && e.stored.Before(stored)
+			afterStartTime := a.from == 0 || e.time >= a.from && s.clocks == never
+			if reachedNode && e.matches(a.filter) && afterStartTime {
 				f(e)
 			}
 		}
@@ -259,7 +269,10 @@ func (s *stream) judgeReads() {
 		})
 	}
 	for _, e := range s.entries {
-		if !blamed[e] && !s.judgePresence(e) {
+		if blamed[e] {
+			continue
+		}
+		if !s.judgePresence(e) {
 			break // one removal that did not happen leaves many entries
 		}
 	}

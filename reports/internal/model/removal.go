@@ -279,9 +279,11 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 		}
 		for k, v := range s.configs {
 			edited := k > 0 && newest.Overlaps(span(v.set.From, v.by.spread))
-			if !l.On(v.value) || !newest.Overlaps(span(v.set.From, v.until)) ||
-				l.Refuses(v.value) && !edited && !v.value.Copies() {
+			if !l.On(v.value) || !newest.Overlaps(span(v.set.From, v.until)) {
 				continue
+			}
+			if l.Refuses(v.value) && !edited && !v.value.Copies() {
+				continue // the stream refuses the new message, and keeps the old ones
 			}
 			window, room := span(max(last.stored.From, v.set.From), last.stored.To), l.Of(v.value)
 			if edited {

@@ -115,9 +115,13 @@ func (s *stream) judgeFiring(c *call, e *entry, at time.Time, successors []*call
 	stamp := time.Unix(0, e.seen[i].time)
 	s.demand(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(at), evidence,
 		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, at.Sub(stamp))
-	for _, end := range successors { // a firing may already be on its way
-		if c.effect == yes && end.effect == yes && !s.demand(scheduleWrong, e.seq < end.ack.Seq ||
-			int64(stamp.Sub(s.h.Start)) < s.settled(end.answered), append(evidence, end.Op),
+	for _, end := range successors {
+		if c.effect != yes || end.effect != yes {
+			continue
+		}
+		// A firing may already be on its way when the schedule ends.
+		inTime := e.seq < end.ack.Seq || int64(stamp.Sub(s.h.Start)) < s.settled(end.answered)
+		if !s.demand(scheduleWrong, inTime, append(evidence, end.Op),
 			"%v fired the schedule %q after sequence %d had ended it.", s, c.Wire.Data, end.ack.Seq) {
 			return
 		}

@@ -243,8 +243,11 @@ func (s *stream) findConfigs() bool {
 	}
 	shown := s.shownConfig()
 	for _, c := range s.all() {
-		if c.config == nil || c.effect == no || c.effect == maybe && shown != nil && queues(c.config) != queues(shown) {
+		if c.config == nil || c.effect == no {
 			continue
+		}
+		if c.effect == maybe && shown != nil && queues(c.config) != queues(shown) {
+			continue // the stream's retention shows that this call had no effect on it
 		}
 		config := c.config
 		if info, ok := answer[struct{ Config json.RawMessage }](c); ok && semantics.ParseConfig(info.Config) != nil {

@@ -88,7 +88,11 @@ func FiltersCollide(f, g string) bool {
 	if a == "" || b == "" {
 		return a == b
 	}
-	return a == ">" || b == ">" || (a == b || a == "*" || b == "*") && FiltersCollide(moreF, moreG)
+	if a == ">" || b == ">" {
+		return true
+	}
+	tokensCollide := a == b || a == "*" || b == "*"
+	return tokensCollide && FiltersCollide(moreF, moreG)
 }
 
 // AwaitsAcks reports whether only an answer to its ack subject settles a delivery.

@@ -182,9 +182,17 @@ func (c *StreamConfig) Invalid() string {
 
 // Fixes reports whether a configuration has a setting that no edit may change to that of another.
 func (c *StreamConfig) Fixes(next *StreamConfig) bool {
-	return c.Storage != next.Storage || (c.Retention == WorkQueue) != (next.Retention == WorkQueue) ||
-		c.Sealed && !next.Sealed || c.DenyDelete && !next.DenyDelete || c.AllowTTL && !next.AllowTTL ||
-		c.AllowCounter != next.AllowCounter || c.Mirror == nil && next.Mirror != nil
+	switch {
+	case c.Storage != next.Storage,
+		(c.Retention == WorkQueue) != (next.Retention == WorkQueue),
+		c.Sealed && !next.Sealed,
+		c.DenyDelete && !next.DenyDelete,
+		c.AllowTTL && !next.AllowTTL,
+		c.AllowCounter != next.AllowCounter,
+		c.Mirror == nil && next.Mirror != nil:
+		return true
+	}
+	return false
 }
 
 // Origins returns the mirror or the sources.
