@@ -84,13 +84,13 @@ func amnesiaExamples() []example {
 		})),
 		told("an ack after a deletion without an answer", streamLost, "", func(s story, broken bool) {
 			s.request("$JS.API."+apiDelete+".S", history.Message{})
-			s.wait(either(broken, 0, time.Minute))
+			s.wait(ifElse(broken, time.Minute, 0))
 			s.fill("a")
 			s.audits()
 			s.vanishes()
 		}),
 		told("a cluster keeps a stream in memory", streamLost, inMemory+threeReplicas, func(s story, broken bool) {
-			s.suffers(either(broken, "wipe", "kill"), "n1", "n2", "n3")
+			s.suffers(ifElse(broken, "kill", "wipe"), "n1", "n2", "n3")
 			s.audits()
 			s.vanishes()
 		}),
@@ -102,16 +102,16 @@ func amnesiaExamples() []example {
 			s.api(apiRestore+".S", `{"state":{"last_seq":1},"config":`+configOfS("")+`}`, `{}`)
 			s.request("$JS."+apiRestored+".S.id", history.Message{}, answerf(`{}`))
 			s.audits()
-			s.finds(either(broken, 2, 1), "")
+			s.finds(ifElse(broken, 1, 2), "")
 		}),
 		told("an unfinished restore", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a")
 			s.api(apiSnapshot+".S", "", `{}`)
 			s.api(apiDelete+".S", "", `{}`)
 			s.api(apiRestore+".S", `{"state":{"last_seq":1},"config":`+configOfS("")+`}`, `{}`)
-			s.request("$JS."+apiRestored+".S.id", history.Message{}, either(broken, nil, []history.Message{{Data: `{}`}})...)
+			s.request("$JS."+apiRestored+".S.id", history.Message{}, ifElse(broken, []history.Message{{Data: `{}`}}, nil)...)
 			s.audits()
-			s.describes("", 0, 0, 0)
+			s.describes("", contents{})
 		}),
 		told("a synced sequence", sequenceReused, `"persist_mode":"async",`, func(s story, broken bool) {
 			s.fill("a")
@@ -119,7 +119,7 @@ func amnesiaExamples() []example {
 			s.send("b", acked(2))
 			s.suffers("power-failure", "n1")
 			s.audits()
-			s.send("c", acked(either(broken, 2, 1)))
+			s.send("c", acked(ifElse(broken, 1, 2)))
 		}),
 	}
 }
@@ -132,17 +132,17 @@ func excuseExamples() []example {
 			func(s story, broken bool) {
 				s.fill("a")
 				s.send("b", acked(2), headerTTL, "1s")
-				s.wait(either(broken, time.Second, 4*time.Second))
+				s.wait(ifElse(broken, 4*time.Second, time.Second))
 				s.send("c", acked(3))
 				s.finds(1, "")
 			}),
 		told("a publish without an answer displaces one", ackedMissing, `"max_msgs":2,`, func(s story, broken bool) {
 			s.fill("a", "b")
 			s.send("c", "")
-			s.finds(either(broken, 1, 2), "")
+			s.finds(ifElse(broken, 2, 1), "")
 		}),
 		told("delete markers", ackedMissing, markers, func(s story, broken bool) {
-			s.send(either(broken, "a", "other:a"), acked(1), headerTTL, "1s")
+			s.send(ifElse(broken, "other:a", "a"), acked(1), headerTTL, "1s")
 			s.wait(time.Second)
 			s.send("b", acked(2))
 			s.finds(2, "")
@@ -151,14 +151,14 @@ func excuseExamples() []example {
 			s.send("a", acked(1), headerTTL, "1s")
 			s.wait(time.Minute)
 			s.audits()
-			s.inventory("S", either(broken, 3, 2), either(broken, 2, 1))
+			s.inventory("S", ifElse(broken, 2, 3), ifElse(broken, 1, 2))
 		}),
 		told("a follower", ackedMissing, threeReplicas, func(s story, broken bool) {
 			s.fill("a", "b")
 			s.audits()
 			s.finds(1, "a")
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
-				First: either[uint64](broken, 1, 2), Last: 2, Msgs: 2}}
+				First: ifElse[uint64](broken, 2, 1), Last: 2, Msgs: 2}}
 		}),
 		told("a publish that lands after the audit", ackedMissing, `"max_msgs":2,`, func(s story, broken bool) {
 			s.send("late", "")
@@ -168,7 +168,7 @@ func excuseExamples() []example {
 			s.audits()
 			s.finds(1, "a")
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
-				First: either[uint64](broken, 2, 3), Last: 3, Msgs: either[uint64](broken, 2, 1)}}
+				First: ifElse[uint64](broken, 3, 2), Last: 3, Msgs: ifElse[uint64](broken, 1, 2)}}
 		}),
 		told("one late publish of two", ackedMissing, `"max_msgs":2,`, func(s story, broken bool) {
 			s.send("long ago", "")
@@ -178,26 +178,26 @@ func excuseExamples() []example {
 			s.finds(1, "a")
 			s.send("late", "")
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
-				First: either[uint64](broken, 2, 3), Last: 3, Msgs: either[uint64](broken, 2, 1)}}
+				First: ifElse[uint64](broken, 3, 2), Last: 3, Msgs: ifElse[uint64](broken, 1, 2)}}
 		}),
 		told("the count of a follower", ackedMissing, threeReplicas, func(s story, broken bool) {
 			s.fill("a", "b", "c")
 			s.audits()
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
-				First: 1, Last: 3, Msgs: either[uint64](broken, 3, 2)}}
+				First: 1, Last: 3, Msgs: ifElse[uint64](broken, 2, 3)}}
 		}),
 		told("back for a moment", cameBack, `"max_msgs":1,`, func(s story, broken bool) {
 			s.fill("a", "b")
-			s.finds(1, either(broken, "", "a"))
+			s.finds(1, ifElse(broken, "a", ""))
 			s.finds(1, "")
 		}),
 		consumed("max_deliver", consumerSkipped, "", `,"max_deliver":2`, func(s story, broken bool) {
-			s.pulls(1, 1, 1)
+			s.pulls(1)
 			s.wait(time.Minute)
-			s.reports(`,"max_deliver":2`, either(broken, 2, 1), 1, 0, 2)
+			s.reports(`,"max_deliver":2`, progress{delivered: ifElse(broken, 1, 2), ackFloor: 1, pending: 2})
 		}),
 		told("a job that no copy selects", ackedMissing, `"retention":"workqueue",`, func(s story, broken bool) {
-			s.createWith("C", `"mirror":{"name":"S","filter_subject":"`+either(broken, "s.a", "s.b")+`"}`)
+			s.createWith("C", `"mirror":{"name":"S","filter_subject":"`+ifElse(broken, "s.b", "s.a")+`"}`)
 			s.fill("a")
 			s.finds(1, "")
 		}),
@@ -208,7 +208,7 @@ func excuseExamples() []example {
 				s.acked("O.a", i+1, withHeaders(data, headerID+": "+data))
 			}
 			s.beginAudit()
-			s.inventory("C", 1, 3, either(broken, nil, []int{2})...)
+			s.inventory("C", 1, 3, ifElse(broken, []int{2}, nil)...)
 		}},
 		{"a message id, and an origin that allows roll-ups", copySkipped, func(s *script, broken bool) {
 			s.createWith("O", `"subjects":["O.>"],"allow_rollup_hdrs":true`)
@@ -217,7 +217,7 @@ func excuseExamples() []example {
 				s.acked("O.a", i+1, withHeaders(data, headerID+": "+data))
 			}
 			s.beginAudit()
-			s.inventory("C", 1, 3, either(broken, nil, []int{2})...)
+			s.inventory("C", 1, 3, ifElse(broken, []int{2}, nil)...)
 		}},
 	}
 }

@@ -23,7 +23,7 @@ func batchExamples() []example {
 			s.openBatch()
 			s.commit(2, "1")
 			s.found("S", 1, "S.a", "a")
-			s.found("S", either(broken, 2, 3), "S.a", "b")
+			s.found("S", ifElse(broken, 3, 2), "S.a", "b")
 		}},
 		{"abandoned", batchVoid, func(s *script, broken bool) {
 			if s.openBatch(); !broken {
@@ -33,14 +33,14 @@ func batchExamples() []example {
 		}},
 		{"acknowledged with a gap", batchVoid, func(s *script, broken bool) {
 			s.openBatch()
-			s.commit(either(broken, 2, 3), "1", answerf(`{"stream":"S","seq":2,"batch":"B","count":2}`))
+			s.commit(ifElse(broken, 3, 2), "1", answerf(`{"stream":"S","seq":2,"batch":"B","count":2}`))
 		}},
 		{"its first message is missing", batchGap, func(s *script, broken bool) {
 			s.createWith("S", `"subjects":["S.>"],"allow_batched":true`)
 			s.acked("S.a", 1, history.Message{Data: "before"})
 			s.request("S.a", history.Message{Data: "a", Reply: ".B.10.fail.1.0.$FI"})
 			s.request("S.a", history.Message{Data: "b", Reply: ".B.10.fail.2.2.$FI"},
-				answerf(`{"stream":"S","seq":%d,"batch":"B","count":2}`, either(broken, 3, 2)))
+				answerf(`{"stream":"S","seq":%d,"batch":"B","count":2}`, ifElse(broken, 2, 3)))
 			if !broken {
 				s.found("S", 2, "S.a", "a")
 			}

@@ -19,10 +19,16 @@ func consumerJSON(options string) string {
 	return `{"durable_name":"C","deliver_policy":"all","ack_policy":"explicit","ack_wait":1000000000` + options + `}`
 }
 
-// pulls gets a message of C, and returns its ack subject. The payload of sequence 1 is "a".
-func (s story) pulls(count, seq, number int) string {
-	m := history.Message{Subject: "s.a", Data: string(rune('a' + seq - 1)),
-		Reply: fmt.Sprintf("$JS.ACK.S.C.%d.%d.%d.1767225600000000000.0", count, seq, number)}
+// metadata has the numbers in the ack subject of a delivery.
+type metadata struct{ streamSeq, consumerSeq, redeliveries int }
+
+// pulls is [story.pullsWith] for a first delivery whose stream and consumer sequences are equal.
+func (s story) pulls(seq int) string { return s.pullsWith(metadata{streamSeq: seq, consumerSeq: seq}) }
+
+// pullsWith gets a message of C, and returns its ack subject. The payload of stream sequence 1 is "a".
+func (s story) pullsWith(d metadata) string {
+	m := history.Message{Subject: "s.a", Data: string(rune('a' + d.streamSeq - 1)),
+		Reply: fmt.Sprintf("$JS.ACK.S.C.%d.%d.%d.1767225600000000000.0", 1+d.redeliveries, d.streamSeq, d.consumerSeq)}
 	s.request("$JS.API."+apiPull+".S.C", history.Message{}, m)
 	return m.Reply
 }
@@ -31,16 +37,19 @@ func (s story) answers(subject, with string) {
 	s.request(subject, history.Message{Data: with}, history.Message{})
 }
 
+// progress has the numbers in the info of a consumer.
+type progress struct{ delivered, ackFloor, ackPending, pending int }
+
 // reports gets the info of C, whose two kinds of sequences are equal.
-func (s story) reports(options string, delivered, floor, ackPending, pending int) {
+func (s story) reports(options string, p progress) {
 	s.api(apiConsumerInfo+".S.C", "", fmt.Sprintf(`{"config":%s,"delivered":{"consumer_seq":%d,"stream_seq":%[2]d},`+
 		`"ack_floor":{"stream_seq":%d},"num_ack_pending":%d,"num_pending":%d}`,
-		consumerJSON(options), delivered, floor, ackPending, pending))
+		consumerJSON(options), p.delivered, p.ackFloor, p.ackPending, p.pending))
 }
 
 func (s story) lacks(lacks bool) {
 	found := `{"config":` + consumerJSON("") + `}`
-	s.api(apiConsumerInfo+".S.C", "", either(lacks, found, refused(errNoConsumer, "not found")))
+	s.api(apiConsumerInfo+".S.C", "", ifElse(lacks, refused(errNoConsumer, "not found"), found))
 }
 
 func (s story) audits() {
@@ -65,7 +74,7 @@ func consumerExamples() []example {
 		consumed("info", consumerLost, "", "", func(s story, broken bool) { s.lacks(broken) }),
 		consumed("names", consumerLost, "", "", func(s story, broken bool) {
 			s.api(apiConsumerNames+".S", `{"offset":1}`, `{}`)
-			s.api(apiConsumerNames+".S", "", either(broken, `{"consumers":["C"]}`, `{}`))
+			s.api(apiConsumerNames+".S", "", ifElse(broken, `{}`, `{"consumers":["C"]}`))
 		}),
 		consumed("info", consumerReturned, "", "", func(s story, broken bool) {
 			s.api(apiConsumerDelete+".S.C", "", `{}`)
@@ -76,59 +85,60 @@ func consumerExamples() []example {
 			const edit = `,"description":"new"`
 			s.api(apiConsumerCreate+".S.C", `{"action":"update","config":`+consumerJSON(edit)+`}`, `{}`)
 			s.audits()
-			s.reports(either(broken, edit, ""), 0, 0, 0, 3)
+			s.reports(ifElse(broken, "", edit), progress{pending: 3})
 		}),
 		consumed("ack floor", consumerSkipped, "", "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), "")
-			s.pulls(1, 2, 2)
-			s.reports("", 2, either(broken, 1, 2), 1, 1)
+			s.answers(s.pulls(1), "")
+			s.pulls(2)
+			s.reports("", progress{delivered: 2, ackFloor: ifElse(broken, 2, 1), ackPending: 1, pending: 1})
 		}),
 		told("unacknowledged, from a start that is open", consumerSkipped, "", func(s story, broken bool) {
 			const last = `,"deliver_policy":"last_per_subject"`
 			s.fill("a")
 			s.makes("C", last)
 			s.api(apiConsumerCreate+".S.C", `{"action":"update","config":`+consumerJSON(last+`,"description":"new"`)+`}`, `{}`)
-			if ack := s.pulls(1, 1, 1); !broken {
+			if ack := s.pulls(1); !broken {
 				s.answers(ack, "")
 			}
 			s.audits()
-			s.reports(last+`,"description":"new"`, 1, either(broken, 1, 0), 0, 0)
+			s.reports(last+`,"description":"new"`, progress{delivered: 1, ackFloor: ifElse(broken, 0, 1)})
 		}),
 		consumed("forgotten delivery", consumerRewound, "", "", func(s story, broken bool) {
-			s.pulls(1, 1, 1)
+			s.pulls(1)
 			s.audits()
-			s.reports("", either(broken, 1, 0), 0, 1, 2)
+			s.reports("", progress{delivered: ifElse(broken, 0, 1), ackPending: 1, pending: 2})
 		}),
 		told("the last message is gone", consumerMiscounted, "", func(s story, broken bool) {
 			const last = `,"deliver_policy":"last"`
-			if s.fill("a"); !broken {
+			s.fill("a")
+			if !broken {
 				s.send("b", acked(2))
 				s.api(apiMsgDelete+".S", `{"seq":2}`, `{}`)
 			}
 			s.audits()
 			s.makes("C", last)
-			s.reports(last, 0, 0, 0, 0)
+			s.reports(last, progress{})
 		}),
 		consumed("one is held back", consumerMiscounted, "", `,"replay_policy":"original"`, func(s story, broken bool) {
 			s.audits()
-			s.reports(`,"replay_policy":"original"`, 0, 0, 0, either(broken, 2, 1))
+			s.reports(`,"replay_policy":"original"`, progress{pending: ifElse(broken, 1, 2)})
 		}),
 		told("cancelled scaling", configLost, "", func(s story, broken bool) {
 			s.configure(apiUpdate, `"num_replicas":3,`)
-			s.api("ACCOUNT.STREAM.CANCEL_MOVE.A."+either(broken, "S", "T"), "", `{}`)
+			s.api("ACCOUNT.STREAM.CANCEL_MOVE.A."+ifElse(broken, "T", "S"), "", `{}`)
 			s.audits()
-			s.describes("", 0, 0, 0)
+			s.describes("", contents{})
 		}),
 		told("an id as a sequence", wrongRefusal, "", func(s story, broken bool) {
 			s.send("a", acked(1), headerID, "one")
-			s.send("b", refused(errWrongLastSeq, ""), headerLastID, either(broken, "other", "one"))
+			s.send("b", refused(errWrongLastSeq, ""), headerLastID, ifElse(broken, "one", "other"))
 		}),
 		consumed("a lost delivery of a deleted message", consumerDiverged, "", "", func(s story, broken bool) {
 			if !broken {
 				s.api(apiMsgDelete+".S", `{"seq":1}`, `{}`)
 			}
 			s.audits()
-			s.reports("", 1, 0, 0, 2)
+			s.reports("", progress{delivered: 1, pending: 2})
 			for i, node := range []string{"n1", "n2"} {
 				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
 					Source: history.SourceConsumers, Digest: fmt.Sprintf("%d unacknowledged", i), Replicas: 2})
@@ -136,61 +146,61 @@ func consumerExamples() []example {
 		}),
 		consumed("num_pending", consumerMiscounted, "", "", func(s story, broken bool) {
 			s.audits()
-			s.reports("", 0, 0, 0, either(broken, 3, 4))
+			s.reports("", progress{pending: ifElse(broken, 4, 3)})
 		}),
 		consumed("num_ack_pending", consumerMiscounted, "", "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), "+TERM")
+			s.answers(s.pulls(1), "+TERM")
 			s.audits()
-			s.reports("", 1, 1, either(broken, 0, 1), 2)
+			s.reports("", progress{delivered: 1, ackFloor: 1, ackPending: ifElse(broken, 1, 0), pending: 2})
 		}),
 		consumed("no delivery", consumerStalled, "", "", func(s story, broken bool) {
 			s.audits()
-			s.reports("", 0, 0, 0, 3)
-			s.wait(either(broken, time.Second, time.Minute))
-			s.reports("", 0, 0, 0, 3)
+			s.reports("", progress{pending: 3})
+			s.wait(ifElse(broken, time.Minute, time.Second))
+			s.reports("", progress{pending: 3})
 		}),
 		consumed("no redelivery", consumerStalled, "", longWait, func(s story, broken bool) {
 			for seq := 1; seq <= 3; seq++ {
-				s.pulls(1, seq, seq)
+				s.pulls(seq)
 			}
 			s.audits()
-			s.reports(longWait, 3, 0, 3, 0)
-			s.wait(either(broken, 20*time.Second, time.Minute))
-			s.reports(longWait, 3, 0, 3, 0)
+			s.reports(longWait, progress{delivered: 3, ackPending: 3})
+			s.wait(ifElse(broken, time.Minute, 20*time.Second))
+			s.reports(longWait, progress{delivered: 3, ackPending: 3})
 		}),
 		consumed("replicas", consumerDiverged, "", "", func(s story, broken bool) {
 			s.audits()
-			for node, seq := range map[string]int{"n1": 3, "n2": either(broken, 9, 2)} { // nothing follows 3
+			for node, seq := range map[string]int{"n1": 3, "n2": ifElse(broken, 2, 9)} { // nothing follows 3
 				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
 					Source: history.SourceConsumers, Digest: fmt.Sprintf("delivered up to %d/3", seq), Replicas: 2})
 			}
 		}),
 		told("wildcard", queueShared, `"retention":"workqueue",`, func(s story, broken bool) {
-			one, other := `,"filter_subject":"s.a"`, either(broken, `,"filter_subject":"s.b"`, `,"filter_subject":"s.*"`)
+			one, other := `,"filter_subject":"s.a"`, ifElse(broken, `,"filter_subject":"s.*"`, `,"filter_subject":"s.b"`)
 			s.makes("C", one)
 			s.makes("D", other)
 			s.audits()
-			s.reports(one, 0, 0, 0, 0)
+			s.reports(one, progress{})
 			s.api(apiConsumerInfo+".S.D", "", `{"config":`+consumerJSON(other)+`}`)
 		}),
 		consumed("work queue", ackedMissing, `"retention":"workqueue",`, "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), either(broken, "+ACK", "-NAK"))
+			s.answers(s.pulls(1), ifElse(broken, "-NAK", "+ACK"))
 			s.finds(1, "")
 			s.finds(2, "b")
 		}),
 		consumed("interest", ackedMissing, `"retention":"interest",`, "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), "")
+			s.answers(s.pulls(1), "")
 			s.finds(1, "")
-			s.finds(2, either(broken, "b", ""))
+			s.finds(2, ifElse(broken, "", "b"))
 		}),
 		consumed("interest", cameBack, `"retention":"interest",`, "", func(s story, broken bool) {
 			for seq := 1; seq <= 3; seq++ {
-				s.answers(s.pulls(1, seq, seq), "")
+				s.answers(s.pulls(seq), "")
 			}
 			s.audits()
-			s.reports("", 3, 3, 0, 0)
+			s.reports("", progress{delivered: 3, ackFloor: 3})
 			s.wait(time.Minute)
-			s.finds(2, either(broken, "", "b"))
+			s.finds(2, ifElse(broken, "b", ""))
 		}),
 	)
 }
@@ -199,51 +209,53 @@ func deliveryExamples() []example {
 	const fromSecond, noAcks = `,"deliver_policy":"by_start_sequence","opt_start_seq":2`, `,"ack_policy":"none"`
 	return []example{
 		consumed("without acks", consumerSkipped, "", noAcks, func(s story, broken bool) {
-			s.pulls(1, 1, 1)
-			s.pulls(1, 3, either(broken, 3, 2)) // one delivery was lost, or none
+			s.pulls(1)
+			s.pullsWith(metadata{streamSeq: 3, consumerSeq: ifElse(broken, 2, 3)}) // 3 says that a delivery was lost
 			s.audits()
 			s.api(apiConsumerInfo+".S.C", "", fmt.Sprintf(`{"config":%s,"delivered":{"consumer_seq":%d,"stream_seq":3}}`,
-				consumerJSON(noAcks), either(broken, 3, 2)))
+				consumerJSON(noAcks), ifElse(broken, 2, 3)))
 		}),
 		consumed("explicit", ackedRedelivered, "", "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), either(broken, "-NAK", "+ACK"))
-			s.pulls(2, 1, 2)
+			s.answers(s.pulls(1), ifElse(broken, "+ACK", "-NAK"))
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 2, redeliveries: 1})
 		}),
 		consumed("all only later", ackedRedelivered, "", "", func(s story, broken bool) {
-			first, second := s.pulls(1, 1, 1), s.pulls(1, 2, 2)
-			s.answers(either(broken, second, first), "")
+			first, second := s.pulls(1), s.pulls(2)
+			s.answers(ifElse(broken, first, second), "")
 			s.wait(2 * time.Second)
-			s.pulls(2, 1, 3)
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 3, redeliveries: 1})
 			s.api(apiConsumerDelete+".S.C", "", `{}`)
 			s.makes("C", `,"ack_policy":"all"`)
 		}),
 		consumed("all", ackedRedelivered, "", `,"ack_policy":"all"`, func(s story, broken bool) {
-			s.pulls(1, 1, 1)
-			s.answers(s.pulls(1, 2, 2), "")
+			s.pulls(1)
+			s.answers(s.pulls(2), "")
 			if !broken {
 				s.api(apiReset+".S.C", `{"seq":1}`, `{}`)
 			}
-			s.pulls(1, 1, 1)
+			s.pulls(1)
 		}),
 		consumed("sequence used twice", consumerRewound, "", "", func(s story, broken bool) {
-			s.pulls(1, 1, 1)
-			s.pulls(1, either(broken, 1, 2), 1)
+			s.pulls(1)
+			s.pullsWith(metadata{streamSeq: ifElse(broken, 2, 1), consumerSeq: 1})
 		}),
-		consumed("start", notSelected, "", fromSecond, func(s story, broken bool) { s.pulls(1, either(broken, 2, 1), 1) }),
+		consumed("start", notSelected, "", fromSecond, func(s story, broken bool) {
+			s.pullsWith(metadata{streamSeq: ifElse(broken, 1, 2), consumerSeq: 1})
+		}),
 		told("last", notSelected, "", func(s story, broken bool) {
 			s.fill("a", "b")
 			s.audits()
 			s.makes("C", `,"deliver_policy":"last"`)
-			s.pulls(1, either(broken, 2, 1), 1)
+			s.pullsWith(metadata{streamSeq: ifElse(broken, 1, 2), consumerSeq: 1})
 		}),
 		told("filter", notSelected, "", func(s story, broken bool) {
 			s.fill("a")
-			s.makes("C", either(broken, `,"filter_subjects":["s.b","*.a"]`, `,"filter_subject":"s.b"`))
-			s.pulls(1, 1, 1)
+			s.makes("C", ifElse(broken, `,"filter_subject":"s.b"`, `,"filter_subjects":["s.b","*.a"]`))
+			s.pulls(1)
 		}),
 		consumed("max_deliver", deliveredTooOften, "", `,"max_deliver":1`, func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), "-NAK")
-			s.pulls(1, either(broken, 2, 1), 2)
+			s.answers(s.pulls(1), "-NAK")
+			s.pullsWith(metadata{streamSeq: ifElse(broken, 1, 2), consumerSeq: 2})
 		}),
 		consumed("an unanswered creation", deliveredTooOften, "", `,"max_deliver":5`, func(s story, broken bool) {
 			s.request("$JS.API."+apiDelete+".S", history.Message{})
@@ -256,21 +268,21 @@ func deliveryExamples() []example {
 				s.request("$JS.API."+apiConsumerCreate+".S.C", create)
 			}
 			s.wait(time.Minute)
-			s.pulls(2, 1, 2)
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 2, redeliveries: 1})
 		}),
 		consumed("delayed nak", deliveredTooSoon, "", "", func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), `-NAK {"delay":500000000}`)
-			s.wait(either(broken, 500*time.Millisecond, 0))
-			s.pulls(2, 1, 2)
+			s.answers(s.pulls(1), `-NAK {"delay":500000000}`)
+			s.wait(ifElse(broken, 0, 500*time.Millisecond))
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 2, redeliveries: 1})
 		}),
 		consumed("max_ack_pending", deliveredTooSoon, "", `,"max_ack_pending":1`, func(s story, broken bool) {
-			s.answers(s.pulls(1, 1, 1), either(broken, "+ACK", "+WPI"))
-			s.pulls(1, 2, 2)
+			s.answers(s.pulls(1), ifElse(broken, "+WPI", "+ACK"))
+			s.pulls(2)
 		}),
 		consumed("pause", deliveredTooSoon, "", "", func(s story, broken bool) {
 			s.api(apiPause+".S.C", "", `{"pause_remaining":5000000000}`)
-			s.wait(either(broken, 5*time.Second, 2*time.Second))
-			s.pulls(1, 1, 1)
+			s.wait(ifElse(broken, 2*time.Second, 5*time.Second))
+			s.pulls(1)
 		}),
 	}
 }
@@ -297,8 +309,8 @@ func TestAConsumerMayBeAheadOfTheLeaderOfItsStream(t *testing.T) {
 	slow := &s.Ops[len(s.Ops)-1]
 	slow.Complete += int64(time.Second)
 	slow.Wire.Answers[0].At = slow.Complete
-	s.pulls(1, 1, 1)
-	s.describes(options, 0, 0, 0)
+	s.pulls(1)
+	s.describes(options, contents{})
 	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
 		t.Errorf("violations: %+v", r.Violations)
 	}

@@ -9,13 +9,6 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-func either[T any](broken bool, sound, otherwise T) T {
-	if broken {
-		return otherwise
-	}
-	return sound
-}
-
 func (s *script) beginAudit() {
 	s.now += int64(time.Second)
 	s.Events = append(s.Events, history.Event{At: s.now, Kind: "mark", Name: Audit})
@@ -90,7 +83,7 @@ func copyExamples() []example {
 	sources := func(origin string, wrong ...int) func(*script, bool) {
 		return func(s *script, broken bool) {
 			s.copyOfThree(origin, source)
-			s.sourced(">", either(broken, []int{1, 2, 3}, wrong)...)
+			s.sourced(">", ifElse(broken, wrong, []int{1, 2, 3})...)
 		}
 	}
 	return []example{
@@ -115,7 +108,7 @@ func copyExamples() []example {
 		{"a source", copyStalled, sources("", 1, 2)},
 		{"against the filter", copyForeign, func(s *script, broken bool) {
 			s.copyOfThree("", `"sources":[{"name":"O","filter_subject":"O.a"}]`)
-			s.sourced("O.a", either(broken, []int{1, 3}, []int{1, 2, 3})...)
+			s.sourced("O.a", ifElse(broken, []int{1, 2, 3}, []int{1, 3})...)
 		}},
 		{"a life within a slow deletion", copyForeign, func(s *script, broken bool) {
 			const remove, deleted = "$JS.API.STREAM.DELETE.O", `{"success":true}`
@@ -133,24 +126,24 @@ func copyExamples() []example {
 			s.now += int64(time.Minute)
 			life("last")
 			s.beginAudit()
-			s.found("C", 1, "O.a", either(broken, "brief", "other"), "Nats-Stream-Source: O 1 > >")
+			s.found("C", 1, "O.a", ifElse(broken, "other", "brief"), "Nats-Stream-Source: O 1 > >")
 		}},
 		{"another sequence in a mirror", copyForeign, func(s *script, broken bool) {
 			s.copyOfThree("", mirror)
-			s.found("C", either(broken, 3, 1), "O.a", "c")
+			s.found("C", ifElse(broken, 1, 3), "O.a", "c")
 		}},
 		{"a hole in a mirror", copySkipped, func(s *script, broken bool) {
-			s.copyOfThree("", either(broken, `"mirror":{"name":"O","filter_subject":"O.a"}`, mirror))
+			s.copyOfThree("", ifElse(broken, mirror, `"mirror":{"name":"O","filter_subject":"O.a"}`))
 			s.inventory("C", 1, 3, 2)
 		}},
 		{"a mirror", copyStalled, func(s *script, broken bool) {
 			s.copyOfThree("", mirror)
-			s.inventory("C", 1, either(broken, 3, 2))
+			s.inventory("C", 1, ifElse(broken, 2, 3))
 		}},
 		{"twice", republished, func(s *script, broken bool) {
 			s.createWith("S", `"subjects":["S.>"],"republish":{"src":">","dest":"re.>"}`)
 			s.acked("S.a", 1, history.Message{Data: "a"})
-			for range either(broken, 1, 2) {
+			for range ifElse(broken, 2, 1) {
 				s.request("re.S.a", withHeaders("a", "Nats-Stream: S", "Nats-Subject: S.a", "Nats-Sequence: 1",
 					"Nats-Last-Sequence: 0")).Kind = history.Received
 			}

@@ -20,7 +20,7 @@ func coreExamples() []example {
 		{"a subject that is not exported", coreMisrouted, func(s *script, broken bool) {
 			sub := s.core(history.Subscribe, "peer.core.>", "", 0)
 			s.Ops[sub-1].Wire.Account = peerAccount
-			subject := either(broken, "core.a.x", "core.b.x")
+			subject := ifElse(broken, "core.b.x", "core.a.x")
 			s.core(history.Sent, subject, "m", 0)
 			s.core(history.Received, peerPrefix+subject, "m", sub)
 		}},
@@ -29,29 +29,29 @@ func coreExamples() []example {
 			plain := s.core(history.Subscribe, "core.>", "", 0)
 			s.core(history.Sent, "core.a", "m", 0)
 			s.core(history.Received, "core.a", "m", first)
-			s.core(history.Received, "core.a", "m", either(broken, plain, second))
+			s.core(history.Received, "core.a", "m", ifElse(broken, second, plain))
 		}},
 		{"one publisher", coreReordered, func(s *script, broken bool) {
 			sub := s.core(history.Subscribe, "core.>", "", 0)
 			s.core(history.Sent, "core.a", "1", 0)
 			s.core(history.Sent, "core.a", "2", 0)
-			s.core(history.Received, "core.a", either(broken, "1", "2"), sub)
-			s.core(history.Received, "core.a", either(broken, "2", "1"), sub)
+			s.core(history.Received, "core.a", ifElse(broken, "2", "1"), sub)
+			s.core(history.Received, "core.a", ifElse(broken, "1", "2"), sub)
 		}},
 		{"an echo", coreReply, func(s *script, broken bool) {
-			s.request("core.a", history.Message{Data: "1"}, history.Message{Data: either(broken, "1", "2")})
+			s.request("core.a", history.Message{Data: "1"}, history.Message{Data: ifElse(broken, "2", "1")})
 		}},
 		{"only the last probe counts", coreLost, func(s *script, broken bool) {
 			sub := s.core(history.Subscribe, "core.>", "", 0)
 			s.beginAudit()
 			s.core(history.Sent, "core.a", "1", 0)
 			s.core(history.Sent, "core.a", "2", 0)
-			s.core(history.Received, "core.a", either(broken, "2", "1"), sub)
+			s.core(history.Received, "core.a", ifElse(broken, "1", "2"), sub)
 		}},
 		{"after the last subscription", coreStale, func(s *script, broken bool) {
 			s.core(history.Unsubscribe, "core.>", "", s.core(history.Subscribe, "core.>", "", 0))
 			s.beginAudit()
-			s.request("core.a", history.Message{Data: "1"}).Err = either(broken, "no-responders", "timeout")
+			s.request("core.a", history.Message{Data: "1"}).Err = ifElse(broken, "timeout", "no-responders")
 		}},
 	}
 }

@@ -12,7 +12,7 @@ func counterExamples() []example {
 			s.createWith("K", counter)
 			s.add("K", "+1", 1, 1)
 			s.request("K.a", withHeaders("", "Nats-Incr: +10"))
-			s.add("K", "+100", 3, either(broken, 111, 121))
+			s.add("K", "+100", 3, ifElse(broken, 121, 111))
 		}},
 		{"a late increment counts only if the source has it", counterSum, func(s *script, broken bool) {
 			s.createWith("K", counter)
@@ -33,7 +33,7 @@ func counterExamples() []example {
 			s.beginAudit()
 			s.add("K", "+0", 2, 7)
 			s.inventory("T", 1, 2)
-			s.found("T", 2, "K.a", either(broken, `{"val":"7"}`, `{"val":"14"}`))
+			s.found("T", 2, "K.a", ifElse(broken, `{"val":"14"}`, `{"val":"7"}`))
 		}},
 	}
 }

@@ -18,13 +18,13 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			s.configure(apiCreate, "")
 			s.fill("a", "b", "c", "d")
 			s.api(apiInfo+".S", "", `{"config":`+configOfS("")+`,"state":{"messages":3,"first_seq":1,"last_seq":4,`+
-				`"num_deleted":2,"deleted":`+either(marked, "[2,3]", "[2,2]")+`}}`)
+				`"num_deleted":2,"deleted":`+ifElse(marked, "[2,2]", "[2,3]")+`}}`)
 		},
 		"[the message; after deletion ahead]": func(s story, marked bool) {
 			s.configure(apiCreate, "")
 			s.api(apiMsgDelete+".S", `{"seq":2}`, refused(errMsgDelete, "EOF"))
 			s.fill("a", "b")
-			s.describes("", either(marked, 1, 0), either(marked, 2, 3), 2)
+			s.describes("", contents{msgs: ifElse(marked, 0, 1), first: ifElse(marked, 3, 2), last: 2})
 		},
 		"holding the message back": func(s story, marked bool) {
 			s.configure(apiCreate, "")
@@ -35,21 +35,21 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 				s.request("$JS.API."+apiPull+".S.C", history.Message{}, history.Message{Subject: "s.a", Data: "b", Reply: reply})
 				return reply
 			}
-			s.pulls(1, 1, 1)
+			s.pulls(1)
 			reply := second(1, 2)
 			s.wait(time.Minute)
-			s.pulls(2, 1, 3)
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 3, redeliveries: 1})
 			s.answers(reply, "+ACK")
-			s.wait(either(marked, 4*time.Second, 2*time.Second))
+			s.wait(ifElse(marked, 2*time.Second, 4*time.Second))
 			second(2, 4)
 		},
 		"has outlived its expiry": func(s story, marked bool) {
-			s.configure(apiCreate, `"max_age":`+either(marked, "60000000000,", "1000000000,"))
+			s.configure(apiCreate, `"max_age":`+ifElse(marked, "1000000000,", "60000000000,"))
 			s.makes("C", "")
 			s.fill("a")
-			s.pulls(1, 1, 1)
+			s.pulls(1)
 			s.wait(2 * time.Second)
-			s.reports("", 1, 1, 0, 0)
+			s.reports("", progress{delivered: 1, ackFloor: 1})
 			s.wait(2 * time.Second)
 			s.finds(1, "a")
 		},

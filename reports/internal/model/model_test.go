@@ -14,6 +14,13 @@ type example struct {
 	write func(s *script, broken bool)
 }
 
+func ifElse[T any](condition bool, then, otherwise T) T {
+	if condition {
+		return then
+	}
+	return otherwise
+}
+
 func examples() []example {
 	return slices.Concat(streamExamples(), consumerExamples(), amnesiaExamples(), excuseExamples(),
 		copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())

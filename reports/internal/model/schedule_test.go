@@ -15,13 +15,13 @@ func (s *script) fired(seq int) {
 func scheduleExamples() []example {
 	return []example{
 		{"early", scheduleWrong, func(s *script, broken bool) {
-			s.scheduleIn(either(broken, 0, time.Minute))
+			s.scheduleIn(ifElse(broken, time.Minute, 0))
 			s.fired(2)
 		}},
 		{"after it was cancelled", scheduleWrong, func(s *script, broken bool) {
 			s.scheduleIn(0)
 			s.acked("T.cancel", 2, withHeaders("c", "Nats-Scheduler: T.at", "Nats-Schedule-Next: purge"))
-			s.now += either(broken, 0, int64(time.Minute))
+			s.now += ifElse(broken, int64(time.Minute), 0)
 			s.fired(3)
 		}},
 		{"again", scheduleTwice, func(s *script, broken bool) {
@@ -33,12 +33,12 @@ func scheduleExamples() []example {
 		{"gone", scheduleLost, func(s *script, broken bool) {
 			s.scheduleIn(0)
 			s.beginAudit()
-			if s.inventory("T", 2, either(broken, 2, 1)); !broken {
+			if s.inventory("T", 2, ifElse(broken, 1, 2)); !broken {
 				s.fired(2)
 			}
 		}},
 		{"overdue", scheduleLost, func(s *script, broken bool) {
-			s.scheduleIn(either(broken, time.Hour, 0))
+			s.scheduleIn(ifElse(broken, 0, time.Hour))
 			s.beginAudit()
 			s.now += int64(time.Minute)
 			s.inventory("T", 1, 1)

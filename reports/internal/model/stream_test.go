@@ -58,13 +58,16 @@ func (s story) finds(seq int, data string) { s.gets(fmt.Sprintf(`{"seq":%d}`, se
 func (s story) gets(request string, seq int, data string) {
 	found := fmt.Sprintf(`{"message":{"subject":"s.a","seq":%d,"data":%q,"time":"2026-01-01T00:00:00Z"}}`, seq,
 		base64.StdEncoding.EncodeToString([]byte(data)))
-	s.api(apiMsgGet+".S", request, either(data == "", found, refused(errNoMessage, "no message found")))
+	s.api(apiMsgGet+".S", request, ifElse(data == "", refused(errNoMessage, "no message found"), found))
 }
 
+// contents has the numbers in the info of a stream.
+type contents struct{ msgs, first, last int }
+
 // describes gets the info of a stream whose messages have no header and a payload of one byte.
-func (s story) describes(options string, msgs, first, last int) {
+func (s story) describes(options string, c contents) {
 	s.api(apiInfo+".S", "", fmt.Sprintf(`{"config":%s,"state":{"messages":%d,"bytes":%d,"first_seq":%d,"last_seq":%d}}`,
-		configOfS(options), msgs, 34*msgs, first, last))
+		configOfS(options), c.msgs, 34*c.msgs, c.first, c.last))
 }
 
 func (s story) wait(d time.Duration) { s.now += int64(d) }
@@ -88,8 +91,8 @@ func removes(name, options string, tell func(s story)) []example {
 		return func(s story, broken bool) {
 			s.fill("a", "b")
 			tell(s)
-			s.finds(1, either(broken, "", first))
-			s.finds(2, either(broken, "b", second))
+			s.finds(1, ifElse(broken, first, ""))
+			s.finds(2, ifElse(broken, second, "b"))
 		}
 	}
 	return []example{told(name, cameBack, options, write("a", "b")), told(name, ackedMissing, options, write("", ""))}
@@ -110,41 +113,41 @@ func removalExamples() (all []example) {
 		told("max_age", cameBack, `"max_age":1000000000,`, func(s story, broken bool) {
 			s.fill("a")
 			s.wait(time.Minute)
-			s.finds(1, either(broken, "", "a"))
+			s.finds(1, ifElse(broken, "a", ""))
 		}),
 		told("TTL", ackedMissing, `"allow_msg_ttl":true,`, func(s story, broken bool) {
-			s.send("a", acked(1), headerTTL, either(broken, "1s", "1h"))
+			s.send("a", acked(1), headerTTL, ifElse(broken, "1h", "1s"))
 			s.wait(time.Minute)
 			s.finds(1, "")
 		}),
 		told("roll-up", cameBack, `"allow_rollup_hdrs":true,`, func(s story, broken bool) {
 			s.fill("a")
 			s.send("b", acked(2), headerRollup, "sub")
-			s.finds(1, either(broken, "", "a"))
+			s.finds(1, ifElse(broken, "a", ""))
 		}),
 		told("a purge without an answer", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a")
-			s.request("$JS.API."+apiPurge+".S", history.Message{Data: either(broken, "", `{"filter":"s.b"}`)})
+			s.request("$JS.API."+apiPurge+".S", history.Message{Data: ifElse(broken, `{"filter":"s.b"}`, "")})
 			s.finds(1, "")
 		}),
 		told("a publish without an answer", ackedMissing, `"max_msgs":1,`, func(s story, broken bool) {
 			s.fill("a")
-			s.send("b", either(broken, "", refused(errTooLarge, "")))
+			s.send("b", ifElse(broken, refused(errTooLarge, ""), ""))
 			s.finds(1, "")
 		}),
 		told("a lower limit", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a", "b")
-			s.configure(apiUpdate, either(broken, `"max_msgs":1,`, `"max_msgs":2,`))
+			s.configure(apiUpdate, ifElse(broken, `"max_msgs":2,`, `"max_msgs":1,`))
 			s.finds(1, "")
 		}),
 		example{"a restart", ackedMissing, func(w *script, broken bool) {
 			s := story{w}
-			s.configure(apiCreate, either(broken, `"storage":"memory",`, ""))
+			s.configure(apiCreate, ifElse(broken, "", `"storage":"memory",`))
 			s.fill("a")
 			s.wait(time.Minute)
 			s.event("node", "started")
 			s.event("mark", Audit)
-			s.describes(either(broken, `"storage":"memory",`, ""), 0, 0, 0)
+			s.describes(ifElse(broken, "", `"storage":"memory",`), contents{})
 		}})
 }
 
@@ -154,20 +157,20 @@ func publishExamples() []example {
 		return told(header, conditionIgnored, `"max_msgs_per_subject":1,`, func(s story, broken bool) {
 			s.send("a", acked(1))
 			s.send("b", acked(2), headerID, "second")
-			s.send("c", acked(3), header, either(broken, sound, wrong))
+			s.send("c", acked(3), header, ifElse(broken, wrong, sound))
 		})
 	}
 	return []example{
 		told("two acks", sequenceReused, "", func(s story, broken bool) {
 			s.fill("a")
-			s.send("b", acked(either(broken, 2, 1)))
+			s.send("b", acked(ifElse(broken, 1, 2)))
 		}),
 		told("order", sequenceOrder, "", func(s story, broken bool) {
-			s.send("a", acked(either(broken, 1, 2)))
-			s.send("b", acked(either(broken, 2, 1)))
+			s.send("a", acked(ifElse(broken, 2, 1)))
+			s.send("b", acked(ifElse(broken, 1, 2)))
 		}),
 		told("gap", sequenceGap, "", func(s story, broken bool) {
-			s.send("a", either(broken, "", refused(errTooLarge, "")))
+			s.send("a", ifElse(broken, refused(errTooLarge, ""), ""))
 			s.send("b", acked(2))
 		}),
 		told("a limit after a purge", ackedMissing, "", func(s story, broken bool) {
@@ -179,45 +182,45 @@ func publishExamples() []example {
 			s.finds(1, "")
 		}),
 		told("first_seq", sequenceGap, `"first_seq":4000000000,`, func(s story, broken bool) {
-			s.describes(`"first_seq":4000000000,`, 0, 4000000000, 3999999999)
-			s.send("a", acked(either(broken, 4000000000, 8000000000)))
+			s.describes(`"first_seq":4000000000,`, contents{first: 4000000000, last: 3999999999})
+			s.send("a", acked(ifElse(broken, 8000000000, 4000000000)))
 			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS("")})
 		}),
 		told("payload", contentChanged, "", func(s story, broken bool) {
 			s.fill("a")
-			s.finds(1, either(broken, "a", "x"))
+			s.finds(1, ifElse(broken, "x", "a"))
 		}),
 		told("window", storedTwice, window, func(s story, broken bool) {
 			s.send("a", acked(1), headerID, "x")
-			s.wait(either(broken, time.Second, 0))
+			s.wait(ifElse(broken, 0, time.Second))
 			s.send("b", acked(2), headerID, "x")
 		}),
 		told("another id", wrongDuplicate, window, func(s story, broken bool) {
 			s.send("a", acked(1), headerID, "x")
-			s.send("b", `{"stream":"S","seq":1,"duplicate":true}`, headerID, either(broken, "x", "y"))
+			s.send("b", `{"stream":"S","seq":1,"duplicate":true}`, headerID, ifElse(broken, "y", "x"))
 		}),
 		expects(headerLastSeq, "2", "1"), expects(headerSubjectSeq, "2", "0"), expects(headerLastID, "second", "first"),
 		told("refused", refusedStored, "", func(s story, broken bool) {
-			s.send("a", either(broken, "", refused(errWrongStream, "")), headerStream, either(broken, "S", "T"))
+			s.send("a", ifElse(broken, refused(errWrongStream, ""), ""), headerStream, ifElse(broken, "T", "S"))
 			s.finds(1, "a")
 		}),
 		told("stranger", neverSent, "", func(s story, broken bool) {
 			s.send("a", "")
-			s.finds(1, either(broken, "a", "x"))
+			s.finds(1, ifElse(broken, "x", "a"))
 		}),
 		told("too large", wronglyAccepted, `"max_msg_size":2,`, func(s story, broken bool) {
-			s.fill(either(broken, "ab", "abc"))
+			s.fill(ifElse(broken, "abc", "ab"))
 		}),
 		told("a TTL that overflows", wronglyAccepted, `"allow_msg_ttl":true,`, func(s story, broken bool) {
-			s.send("a", acked(1), headerTTL, either(broken, "99999999999999999999", "-1"))
+			s.send("a", acked(1), headerTTL, ifElse(broken, "-1", "99999999999999999999"))
 			s.finds(1, "")
 		}),
 		told("condition", wrongRefusal, "", func(s story, broken bool) {
 			s.fill("a")
-			s.send("b", refused(errWrongLastSeq, ""), headerSubjectSeq, either(broken, "0", "1"))
+			s.send("b", refused(errWrongLastSeq, ""), headerSubjectSeq, ifElse(broken, "1", "0"))
 		}),
 		told("full", wrongRefusal, `"discard":"new","max_msgs":2,`, func(s story, broken bool) {
-			s.fill(either(broken, []string{"a", "b"}, []string{"a"})...)
+			s.fill(ifElse(broken, []string{"a"}, []string{"a", "b"})...)
 			s.send("c", refused(errStore, "maximum messages exceeded"))
 		}),
 	}
@@ -227,57 +230,57 @@ func streamExamples() []example {
 	return append(append(removalExamples(), publishExamples()...),
 		told("filter", wrongMessage, "", func(s story, broken bool) {
 			s.fill("a")
-			s.gets(either(broken, `{"last_by_subj":"s.*"}`, `{"last_by_subj":"s.b"}`), 1, "a")
+			s.gets(ifElse(broken, `{"last_by_subj":"s.b"}`, `{"last_by_subj":"s.*"}`), 1, "a")
 		}),
 		told("a field of direct gets", wrongMessage, "", func(s story, broken bool) {
 			s.fill("a", "b")
-			s.gets(`{"seq":1,"multi_last":["odd"]}`, either(broken, 1, 2), either(broken, "a", "b"))
+			s.gets(`{"seq":1,"multi_last":["odd"]}`, ifElse(broken, 2, 1), ifElse(broken, "b", "a"))
 		}),
 		told("an invalid edit without an answer", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a", "b")
 			s.request("$JS.API."+apiUpdate+".S",
-				history.Message{Data: configOfS(`"max_msgs":1,` + either(broken, "", `"num_replicas":-1,`))})
+				history.Message{Data: configOfS(`"max_msgs":1,` + ifElse(broken, `"num_replicas":-1,`, ""))})
 			s.finds(1, "")
 		}),
 		told("a work queue that was not created", ackedMissing, "", func(s story, broken bool) {
-			retention := either(broken, `"retention":"interest",`, "")
+			retention := ifElse(broken, "", `"retention":"interest",`)
 			s.api(apiDelete+".S", "", `{}`)
 			s.wait(time.Minute)
 			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS(`"retention":"workqueue",`)})
 			s.configure(apiCreate, retention)
-			s.describes(retention, 0, 0, 0)
+			s.describes(retention, contents{})
 			s.fill("a")
 			s.finds(1, "")
 		}),
 		told("last of a subject", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a", "b")
-			s.gets(`{"last_by_subj":"s.a"}`, either(broken, 2, 1), either(broken, "b", "a"))
+			s.gets(`{"last_by_subj":"s.a"}`, ifElse(broken, 1, 2), ifElse(broken, "a", "b"))
 		}),
 		told("count", wrongState, "", func(s story, broken bool) {
 			s.fill("a", "b")
-			s.describes("", either(broken, 2, 3), 1, 2)
+			s.describes("", contents{msgs: ifElse(broken, 3, 2), first: 1, last: 2})
 		}),
 		told("lowered", overLimit, "", func(s story, broken bool) {
 			s.fill("a", "b")
 			s.configure(apiUpdate, `"max_msgs":1,`)
 			s.wait(time.Minute)
-			s.describes(`"max_msgs":1,`, either(broken, 1, 2), either(broken, 2, 1), 2)
+			s.describes(`"max_msgs":1,`, contents{msgs: ifElse(broken, 2, 1), first: ifElse(broken, 1, 2), last: 2})
 		}),
 		told("edit", configLost, "", func(s story, broken bool) {
 			s.configure(apiUpdate, `"max_msgs":1,`)
 			s.wait(time.Minute)
-			s.describes(either(broken, `"max_msgs":1,`, ""), 0, 0, 0)
+			s.describes(ifElse(broken, "", `"max_msgs":1,`), contents{})
 		}),
 		told("storage", wronglyAccepted, "", func(s story, broken bool) {
-			s.configure(apiUpdate, either(broken, "", `"storage":"memory",`))
+			s.configure(apiUpdate, ifElse(broken, `"storage":"memory",`, ""))
 		}),
 		told("names", streamLost, "", func(s story, broken bool) {
 			s.wait(time.Minute)
-			s.request("$JS.API."+apiDelete+either(broken, ".S", ".T"), history.Message{})
+			s.request("$JS.API."+apiDelete+ifElse(broken, ".T", ".S"), history.Message{})
 			s.api(apiNames, "", `{}`)
 		}),
 		told("names", streamCameBack, "", func(s story, broken bool) {
-			s.api(apiDelete+either(broken, ".T", ".S"), "", `{}`)
+			s.api(apiDelete+ifElse(broken, ".S", ".T"), "", `{}`)
 			s.wait(time.Minute)
 			s.api(apiNames, "", `{"streams":["S"]}`)
 		}),
@@ -287,13 +290,13 @@ func streamExamples() []example {
 			s.wait(time.Minute)
 			s.configure(apiCreate, "")
 			s.send("b", "")
-			s.finds(1, either(broken, "b", "a"))
+			s.finds(1, ifElse(broken, "a", "b"))
 		}),
 		told("audit", streamStalled, "", func(s story, broken bool) {
 			s.event("mark", Audit)
-			s.describes("", 0, 0, 0)
+			s.describes("", contents{})
 			s.send("a", "")
-			s.send("b", either(broken, acked(1), refused(errUnavailable, "temporarily unavailable")))
+			s.send("b", ifElse(broken, refused(errUnavailable, "temporarily unavailable"), acked(1)))
 		}))
 }
 
