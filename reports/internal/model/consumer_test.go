@@ -139,10 +139,9 @@ func consumerExamples() []example {
 			}
 			s.audits()
 			s.reports("", progress{delivered: 1, pending: 2})
-			for i, node := range []string{"n1", "n2"} {
-				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
-					Source: history.SourceConsumers, Digest: fmt.Sprintf("%d unacknowledged", i), Replicas: 2})
-			}
+			s.replicasSay(
+				"delivered up to 1/1, acknowledged up to 0/0, 0 unacknowledged, 0 redelivered",
+				"delivered up to 1/1, acknowledged up to 0/0, 1 unacknowledged, 0 redelivered")
 		}),
 		consumed("num_pending", consumerMiscounted, "", "", func(s story, broken bool) {
 			s.audits()
@@ -170,10 +169,9 @@ func consumerExamples() []example {
 		}),
 		consumed("replicas", consumerDiverged, "", "", func(s story, broken bool) {
 			s.audits()
-			for node, seq := range map[string]int{"n1": 3, "n2": ifElse(broken, 2, 9)} { // nothing follows 3
-				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
-					Source: history.SourceConsumers, Digest: fmt.Sprintf("delivered up to %d/3", seq), Replicas: 2})
-			}
+			const deliveredUpTo = "delivered up to %d/3, acknowledged up to 0/0, 3 unacknowledged, 0 redelivered"
+			other := ifElse(broken, 2, 9) // no message follows 3
+			s.replicasSay(fmt.Sprintf(deliveredUpTo, 3), fmt.Sprintf(deliveredUpTo, other))
 		}),
 		told("wildcard", queueShared, `"retention":"workqueue",`, func(s story, broken bool) {
 			one, other := `,"filter_subject":"s.a"`, ifElse(broken, `,"filter_subject":"s.*"`, `,"filter_subject":"s.b"`)

@@ -2,27 +2,17 @@ package model
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 )
 
-// replicaParts are those of the state of a consumer's replica: "delivered up to 17/3, ...".
-var replicaParts = []struct {
-	name string
-	text *regexp.Regexp
-	lazy bool // only a leader corrects it after a delivery was abandoned
-}{
-	{"configuration", regexp.MustCompile(`(paused until|described as).*`), false},
-	{"last delivery", regexp.MustCompile(`delivered up to \d+/\d+`), false},
-	{"unacknowledged messages", regexp.MustCompile(`\d+ unacknowledged`), true},
-	{"ack floor", regexp.MustCompile(`acknowledged up to \d+/`), true}, // replicas number redeliveries differently
-	{"redelivered messages", regexp.MustCompile(`\d+ redelivered`), true},
+// consumerReplica is a replica whose state is readable.
+type consumerReplica struct {
+	history.Replica
+	consumerState
 }
-
-var streamSequence = regexp.MustCompile(`\d+/`)
 
 // judgeReplicas looks at what each node says about its own replica at the end. Nodes report only
 // durable consumers.
@@ -44,21 +34,50 @@ func (c *consumer) judgeReplicas() {
 	}
 }
 
+// compareReplicas compares each replica with the first readable one, up to the first violation.
 func (c *consumer) compareReplicas(all []history.Replica) {
+	var readable []consumerReplica
 	for _, r := range all {
 		if !c.demand(consumerDiverged, r.Replicas == len(all), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
 			len(all), r.Node, r.Replicas) {
 			return
 		}
-		for _, part := range replicaParts {
-			one, other := part.text.FindString(all[0].Digest), part.text.FindString(r.Digest)
-			same := c.comparable(one, r.At) == c.comparable(other, r.At) || part.lazy && c.abandons(r.At)
-			if !c.demand(consumerDiverged, same, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
-				part.name, all[0].Node, all[0].Digest, r.Node, r.Digest) {
-				return
-			}
+		state, ok := parseConsumerState(r.Digest)
+		if !ok {
+			c.report.NotExamined = append(c.report.NotExamined,
+				fmt.Sprintf("The replica of the consumer %s/%s on %s: its state is unreadable.", c.stream.name, c.name, r.Node))
+			continue
+		}
+		replica := consumerReplica{r, state}
+		readable = append(readable, replica)
+		if !c.judgeAgreement(readable[0], replica) {
+			return
 		}
 	}
+}
+
+// judgeAgreement demands that two replicas have the same state, and reports whether they do.
+func (c *consumer) judgeAgreement(a, b consumerReplica) bool {
+	sameMessage := func(x, y sequencePair) bool { return c.lastOwed(x.stream, b.At) == c.lastOwed(y.stream, b.At) }
+	for _, part := range []struct {
+		name string
+		same bool
+		lazy bool // only a leader corrects it after a delivery was abandoned
+	}{
+		{name: "configuration", same: a.pausedUntil == b.pausedUntil && a.description == b.description},
+		{name: "last delivery", same: sameMessage(a.delivered, b.delivered) && a.delivered.consumer == b.delivered.consumer},
+		{name: "unacknowledged messages", same: a.ackPending == b.ackPending, lazy: true},
+		// The floor's consumer sequence does not count: replicas number redeliveries differently.
+		{name: "ack floor", same: sameMessage(a.ackFloor, b.ackFloor), lazy: true},
+		{name: "redelivered messages", same: a.redelivered == b.redelivered, lazy: true},
+	} {
+		agree := part.same || part.lazy && c.abandons(b.At)
+		if !c.demand(consumerDiverged, agree, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
+			part.name, a.Node, a.Digest, b.Node, b.Digest) {
+			return false
+		}
+	}
+	return true
 }
 
 // abandons reports whether a delivery may have ended without an ack: by max_deliver, or because the
@@ -78,15 +97,13 @@ func (c *consumer) abandons(at int64) bool {
 		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 
-// comparable moves each sequence of the stream in a text back to the last message that matters to
-// the consumer. Each replica passes over gaps and over other subjects at its own pace.
-func (c *consumer) comparable(text string, at int64) string {
-	return streamSequence.ReplaceAllStringFunc(text, func(seq string) string {
-		for _, e := range slices.Backward(c.stream.between(0, number(strings.TrimSuffix(seq, "/")))) {
-			if e.must(span(at, at)) && c.owes(e, at) {
-				return fmt.Sprint(e.seq, "/")
-			}
+// lastOwed moves a sequence of the stream back to the last message that matters to the consumer, or to 0.
+// Each replica passes over gaps and over other subjects at its own pace.
+func (c *consumer) lastOwed(seq uint64, at int64) uint64 {
+	for _, e := range slices.Backward(c.stream.between(0, seq)) {
+		if e.must(span(at, at)) && c.owes(e, at) {
+			return e.seq
 		}
-		return "0/"
-	})
+	}
+	return 0
 }

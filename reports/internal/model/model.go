@@ -141,6 +141,7 @@ func (m *model) nameGaps() {
 			func(s *stream) bool { return s.inherits }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
+		"The replicas in the JetStream domain of a leaf.": slices.ContainsFunc(m.streams, (*stream).reportedInLeaf),
 	} {
 		if applies {
 			m.report.NotExamined = append(m.report.NotExamined, text)

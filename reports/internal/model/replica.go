@@ -53,6 +53,16 @@ func (s *stream) replicas() (all []history.Replica) {
 	return all
 }
 
+// reportedInLeaf reports whether a node in the domain of a leaf has a stream of this name, or a consumer of it.
+// Their targets are "ACCOUNT/STREAM[/CONSUMER] in DOMAIN". The model knows no domains, and judges none of them.
+func (s *stream) reportedInLeaf() bool {
+	return slices.ContainsFunc(s.h.Replicas, func(r history.Replica) bool {
+		group, _, inLeaf := strings.Cut(r.Target, " in ")
+		names := strings.Split(group, "/")
+		return inLeaf && len(names) > 1 && names[1] == s.name
+	})
+}
+
 // reportedBeyond counts the sequences after one that a replica has at the end.
 func (s *stream) reportedBeyond(seq uint64) (n uint64) {
 	for _, r := range s.replicas() {
