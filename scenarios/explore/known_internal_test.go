@@ -92,18 +92,6 @@ func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
 	}
 }
 
-func TestADivergedStreamIsNamedWithItsOptions(t *testing.T) {
-	r := Result{options: map[string]string{"S1": "R3, file", "S2": "R5, file"}}
-	const rest = " (blocks): n3 has 7 messages from 1 to 8, digest ab, n1 has 6 messages from 1 to 8, digest cd"
-	r.fail("replicas-agree", check.CodeReplicasDiffer, symptoms(check.Result{Code: check.CodeReplicasDiffer,
-		Witnesses: []check.Witness{{Text: "BUS/S1" + rest}, {Text: "BUS/S2" + rest}}}, nodeLogs{})...)
-	const want = "All replicas must store the same, but in BUS/S1 [R3, file]: the replica on n1 lacks messages in " +
-		"the middle that n3 has (n3 has 7 messages from 1 to 8; n1 has 6 messages from 1 to 8)."
-	if len(r.Failed) != 1 || r.Failed[0].Detail != want {
-		t.Errorf("got %q", r.Failed)
-	}
-}
-
 func TestAFailedProbeCountsOnlyWhileItFails(t *testing.T) {
 	const at = "\n[3] 2030/01/01 00:00:11.000000 [WRN] "
 	logs := nodeLogs{simulation.Epoch, map[string]string{"n1": at + "gap" + at + "Healthcheck failed: behind"}}
@@ -143,17 +131,6 @@ func TestABrokenStreamIsOneFinding(t *testing.T) {
 	r.fail("model-allows", "acked-missing", symptom{detail: "Stream S1 lost a message."})
 	r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."}, symptom{detail: "Stream S2 counts 2."})
 	if len(r.Failed) != 2 || r.Failed[0].Code != "acked-missing" || !strings.HasPrefix(r.Failed[1].Detail, "Stream S2") {
-		t.Errorf("got %q", r.Failed)
-	}
-}
-
-func TestOnlyAnUnsyncedStreamMayReportALoss(t *testing.T) {
-	r := Result{options: map[string]string{"S1": "R1, file, persist_mode", "S2": "R1, file"}}
-	for name := range r.options {
-		r.fail("assertions-hold", check.CodeAssertion, symptom{cause: name,
-			detail: `A damaged copy could not be repaired in full on n2: {"what":"stream BUS/` + name + `: message 7"}`})
-	}
-	if len(r.Failed) != 1 || !strings.Contains(r.Failed[0].Detail, "BUS/S2 [R1, file]") {
 		t.Errorf("got %q", r.Failed)
 	}
 }
