@@ -96,8 +96,8 @@ func (p Pages) CheckCommands(root *cobra.Command) error {
 	root.InitDefaultVersionFlag()
 	return p.calls(root.Name(), func(args []string) error {
 		cmd, rest, err := root.Find(args)
-		if len(rest) > 0 && word.MatchString(rest[0]) && cmd.HasSubCommands() &&
-			(err != nil || cmd.ValidateArgs(rest[:1]) != nil) {
+		namesSubcommand := len(rest) > 0 && word.MatchString(rest[0]) && cmd.HasSubCommands()
+		if namesSubcommand && (err != nil || cmd.ValidateArgs(rest[:1]) != nil) {
 			return fmt.Errorf("%w command %s", errUnknown, rest[0])
 		}
 		cmd.InitDefaultHelpFlag() // also adds the inherited flags
