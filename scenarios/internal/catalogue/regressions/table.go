@@ -144,7 +144,7 @@ var needLinux = []string{"bad-record"}
 var leftOut = []string{
 	"TestReleaseHasNone", // builds the daemon twice
 	"TestManual",         // is about a page
-	// These need a quiet machine. The scenarios connection-flood and user-add ask the same of the binary.
+	// These need a quiet machine. The scenarios flood and user-add ask the same of the binary.
 	"TestFlood", "TestUsersRace",
 }
 
