@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/coverage"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/regress"
@@ -108,12 +109,10 @@ func TestReadmeIsComplete(t *testing.T) {
 }
 
 // In each table of GUARANTEES.md that ends with the column "scenario", a row names scenarios or families
-// that exist, or says that it has none.
+// that exist, or says that it has none. It marks those that plain 'make chaos' does not run.
 func TestGuaranteesNameScenarios(t *testing.T) {
-	exists := map[string]bool{}
-	for _, s := range scenarios.All() {
-		exists[s.Name], exists[s.Family] = true, true
-	}
+	all := scenarios.All()
+	byDefault := func(s engine.Scenario) bool { return !s.Nightly }
 	tables := regexp.MustCompile(`\| scenario \|\n.*\n((?:\|.*\n)+)`).
 		FindAllStringSubmatch(read(t, "../GUARANTEES.md"), -1)
 	if len(tables) == 0 {
@@ -125,9 +124,13 @@ func TestGuaranteesNameScenarios(t *testing.T) {
 			if strings.HasPrefix(cell, "none") {
 				continue
 			}
-			for name := range strings.SplitSeq(cell, ", ") {
-				if !exists[strings.Trim(name, "`")] {
-					t.Errorf("GUARANTEES.md names %q, which is no scenario", name)
+			for entry := range strings.SplitSeq(cell, ", ") {
+				name, marked := strings.CutSuffix(entry, " (nightly)")
+				named, err := scenarios.Select(all, strings.Trim(name, "`"), true)
+				if err != nil {
+					t.Errorf("GUARANTEES.md: %v", err)
+				} else if nightly := !slices.ContainsFunc(named, byDefault); marked != nightly {
+					t.Errorf("GUARANTEES.md: %s has the mark (nightly): %t, want %t", name, marked, nightly)
 				}
 			}
 		}

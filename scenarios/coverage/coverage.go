@@ -29,7 +29,7 @@ type Row struct {
 
 // unlisted are the features that no workload has, in the order of their worth to users.
 var unlisted = []string{
-	"atomic batch publish and counters",
+	"counters, and the atomicity of replicated batches under faults",
 	"moves of streams on request",
 	"JWT accounts and auth callout",
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-var update = flag.Bool("update", false, "rewrite FINDINGS.md, and with the tag long the findings in testdata")
+var update = flag.Bool("update", false, "rewrite the pages, and with the tag long the findings in testdata")
 
 // inherited are the bugs with a script that membershipd has too.
 var inherited = []string{"batch-at-limit", "expected-wildcard", "filter-ignored", "mirror-shifted",

@@ -24,10 +24,9 @@ func TestManual(t *testing.T) {
 	if err := errors.Join(checkLinks(repo, pages), checkMake(repo, pages)); err != nil {
 		t.Error(err)
 	}
-	_, index, _ := strings.Cut(pages["README.md"], "\n## Documentation\n")
 	for page := range pages {
-		if page != "README.md" && !strings.Contains(index, "]("+page+")") {
-			t.Errorf("the table in README.md lacks %s", page)
+		if page != "MANUAL.md" && !strings.Contains(pages["MANUAL.md"], "]("+page+")") {
+			t.Errorf("MANUAL.md has no link to %s", page)
 		}
 	}
 }

@@ -1,0 +1,279 @@
+package regress_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/regress"
+	"github.com/unibus/unibus/sut/knownbugs"
+	"github.com/unibus/unibus/sut/membershipd"
+)
+
+const (
+	root     = "../../"
+	lossPage = root + "DATA-LOSS.md"
+)
+
+// A remainingLoss is a bug of nats-server or nats.go that the daemon does not prevent in every case.
+type remainingLoss struct {
+	name       string // of a known bug or an open finding
+	workaround string // that prevents the other cases
+	when, what string
+}
+
+var remaining = []remainingLoss{{
+	name: "chunks-reordered",
+	when: "The stream's leader changes while nats.go puts a large object.",
+	what: "`Put` can succeed with the chunks out of order. Reads then fail with `digests do not match`.",
+}, {
+	name: "paced-skip", workaround: "paced-skip",
+	when: "A consumer is delaying a message, for its rate limit or the replay policy `original`.",
+	what: "The ack floor may already cover the message. A restart skips it if a purge or expiry came within a " +
+		"second of the restart, or of the previous delivery.",
+}, {
+	name: "start-time-filters", workaround: "consumer-start",
+	when: "You create an ephemeral consumer with one replica, a start time and several filters, while its node " +
+		"starts or catches up.",
+	what: "It can skip its first messages. Make it durable, or give it a start sequence.",
+}, {
+	name: "mirror-shifted",
+	when: "A mirror with one replica and `discard: new` is full.",
+	what: "It skips messages, and stores later ones at lower sequences than its origin.",
+}, {
+	name: "expected-wildcard",
+	when: "A publish to a replicated stream has a wildcard in `Nats-Expected-Last-Subject-Sequence-Subject`.",
+	what: "The check ignores publishes in flight, so two conflicting ones can both succeed.",
+}, {
+	name: "batch-at-limit",
+	when: "A stream with one replica reaches `--max-store` within an atomic batch.",
+	what: "The batch is not acknowledged, but a part of it stays.",
+}, {
+	name: "batch-evicts", workaround: "batch-evicts",
+	when: "A stream has `discard_new_per_subject`, and `max_msgs` or `max_bytes`. During an atomic batch, a source " +
+		"or a schedule writes to the same subject, or an edit lowers the limit.",
+	what: "The batch can evict stored messages.",
+}, {
+	name: "never-expires", workaround: "open-limits",
+	when: "You use `nats stream restore` on a snapshot from before nats-server 2.15.",
+	what: "`max_age` removes messages with `Nats-TTL: never`. Restore without `max_age` and set it afterwards, or " +
+		"use `membershipd move`.",
+}}
+
+func remains(name string) bool {
+	return slices.ContainsFunc(remaining, func(r remainingLoss) bool { return r.name == name })
+}
+
+// losesData reports whether the code of a failure means lost or altered data.
+func losesData(code string) bool { return check.Spec{}.Harm(check.Result{Code: code}).ToData() }
+
+func TestPageListsTheLosses(t *testing.T) {
+	var unfixed, fixed []knownbugs.Bug
+	for _, b := range serverLosses(t) {
+		if slices.Contains(inherited, b.ID) && !remains(b.ID) {
+			t.Errorf("membershipd has the bug %s too: add it to the table remaining", b.ID)
+		}
+		if lastFix(b) == "" {
+			unfixed = append(unfixed, b)
+		} else {
+			fixed = append(fixed, b)
+		}
+	}
+	slices.SortStableFunc(fixed, func(a, b knownbugs.Bug) int { return semver.Compare(lastFix(b), lastFix(a)) })
+
+	page := readPage(t, lossPage)
+	want := page
+	for name, table := range map[string]string{
+		"remaining": remainingTable(), "open": openTable(t), "workarounds": workaroundTable(t),
+		"unfixed": serverTable(unfixed), "fixed": serverTable(fixed),
+	} {
+		begin, end := "<!-- generated: "+name+" -->\n", "<!-- end -->"
+		part := regexp.MustCompile("(?s)" + begin + ".*?" + end)
+		if !part.MatchString(want) {
+			t.Fatalf("DATA-LOSS.md lacks the part %s", begin)
+		}
+		want = part.ReplaceAllLiteralString(want, begin+"\n"+table+"\n"+end)
+	}
+	if *update {
+		if err := os.WriteFile(lossPage, []byte(want), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	} else if page != want {
+		t.Error("DATA-LOSS.md is outdated: go test ./scenarios/regress -run Page -update")
+	}
+}
+
+func remainingTable() string {
+	table := tableHead("situation", "what goes wrong", "name")
+	for _, r := range remaining {
+		target := cmp.Or(knownbugs.Find(r.name).Link, openFile(r.name)) // TestManual checks that it exists
+		table += tableRow(r.when, r.what, link(r.name, target))
+	}
+	return table
+}
+
+func openFile(name string) string { return "scenarios/regress/testdata/open/" + name + ".json" }
+
+// openTable selects open findings by their codes, and describes them as OPEN.md does.
+func openTable(t *testing.T) string {
+	files, err := filepath.Glob(root + openFile("*"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, table := readPage(t, "OPEN.md"), tableHead("finding", "what happens")
+	for _, file := range files {
+		name := strings.TrimSuffix(filepath.Base(file), ".json")
+		if remains(name) || !losesData(codeOf(t, file)) {
+			continue
+		}
+		row := regexp.MustCompile(`\| \[` + name + `\]\S+ \| ([^|]+) \|`).FindStringSubmatch(page)
+		if row == nil {
+			t.Fatalf("OPEN.md has no row for %s", name)
+		}
+		table += tableRow(link(name, openFile(name)), row[1])
+	}
+	return table
+}
+
+func workaroundTable(t *testing.T) string {
+	server, err := membershipd.DescribeServer(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	partial := map[string]bool{}
+	for _, r := range remaining {
+		if r.workaround != "" {
+			partial[r.workaround] = true
+		}
+	}
+	table := tableHead("workaround", "without it", "nats-server fixes it in")
+	for _, w := range server.Workarounds {
+		if w.Harm != "loss" {
+			continue
+		}
+		name := "`" + w.Name + "`"
+		if partial[w.Name] {
+			name += ", [in part](#open-on-membershipd)"
+			delete(partial, w.Name)
+		}
+		table += tableRow(name, w.Bug, w.FixedIn)
+	}
+	for name := range partial {
+		t.Errorf("the table remaining names %s, which is no workaround against a loss", name)
+	}
+	return table
+}
+
+// serverLosses returns the known bugs of nats-server that lose or alter data.
+func serverLosses(t *testing.T) (losses []knownbugs.Bug) {
+	source, err := knownbugs.Source.ReadFile("bugs.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var table struct{ Bugs []knownbugs.Bug }
+	if err := yaml.Unmarshal(source, &table); err != nil {
+		t.Fatal(err)
+	}
+	codes := codesByBug(t, table.Bugs)
+	for _, b := range table.Bugs {
+		// A critical bug either loses data in ordinary use, or has a security advisory.
+		inOrdinaryUse := b.Severity == "critical" && !strings.HasPrefix(b.Link, "https://advisories.nats.io/")
+		if inOrdinaryUse || remains(b.ID) || slices.ContainsFunc(codes[b.ID], losesData) {
+			losses = append(losses, b)
+		}
+	}
+	return losses
+}
+
+// codesByBug collects how each bug fails a run: from its symptoms, its finding, and the track record.
+func codesByBug(t *testing.T, known []knownbugs.Bug) map[string][]string {
+	codes := map[string][]string{}
+	for _, s := range knownbugs.Symptoms() {
+		for id := range s.Bugs {
+			codes[id] = append(codes[id], s.Codes...)
+		}
+	}
+	for _, b := range known {
+		if path.Ext(b.Link) == ".json" {
+			codes[b.ID] = append(codes[b.ID], codeOf(t, root+b.Link))
+		}
+	}
+	err := regress.WithAll(func(published []regress.PublishedBug) error {
+		for _, b := range published {
+			for _, s := range b.Signatures {
+				codes[b.ID] = append(codes[b.ID], s.Codes...)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return codes
+}
+
+func serverTable(all []knownbugs.Bug) string {
+	table := tableHead("bug", "what happens", "releases")
+	for _, b := range all {
+		table += tableRow(link(b.ID, b.Link), b.What, strings.ReplaceAll(releasesOf(b), "v2.", "2."))
+	}
+	return table
+}
+
+func releasesOf(b knownbugs.Bug) string {
+	if len(b.Releases) == 0 {
+		return "seen on " + strings.Join(b.Shown, ", ")
+	}
+	var spans []string
+	for _, s := range b.Releases {
+		if s.Until == "" {
+			spans = append(spans, "from "+s.From)
+		} else {
+			spans = append(spans, "from "+s.From+", fixed in "+s.Until)
+		}
+	}
+	return strings.Join(spans, "; ")
+}
+
+// lastFix returns the release from which on no line has the bug, or "".
+func lastFix(b knownbugs.Bug) string {
+	if len(b.Releases) == 0 {
+		return ""
+	}
+	return b.Releases[len(b.Releases)-1].Until
+}
+
+func codeOf(t *testing.T, finding string) string {
+	f, err := explore.ReadFinding(finding)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f.Code
+}
+
+func readPage(t *testing.T, name string) string {
+	page, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(page)
+}
+
+func tableHead(titles ...string) string {
+	return tableRow(titles...) + strings.Repeat("|---", len(titles)) + "|\n"
+}
+
+func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+func link(text, target string) string { return fmt.Sprintf("[%s](%s)", text, target) }
