@@ -30,19 +30,19 @@ func holdRule(t *testing.T, rule string, breaks func(ast.Node) bool, exceptions 
 func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Node) bool,
 	exceptions map[string]exception) {
 	t.Helper()
-	found := map[string]int{}
+	found, files := breaches{}, token.NewFileSet()
 	for _, folder := range folders {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
 			if err != nil {
 				return err
 			}
 			for n := range ast.Preorder(file) {
 				if breaks(n) {
-					found[filepath.ToSlash(path)]++
+					found.add(path, files.Position(n.Pos()).Line)
 				}
 			}
 			return nil
@@ -51,14 +51,27 @@ func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Nod
 			t.Fatal(err)
 		}
 	}
-	for path, n := range found {
-		if allowed := exceptions[path].times; n > allowed {
-			t.Errorf("%s breaks a rule %d times, and %d are allowed: %s", path, n, allowed, rule)
+	found.hold(t, rule, exceptions)
+}
+
+// breaches has, for each file, the lines that break a rule.
+type breaches map[string][]int
+
+func (b breaches) add(path string, line int) {
+	path = filepath.ToSlash(path)
+	b[path] = append(b[path], line)
+}
+
+func (b breaches) hold(t *testing.T, rule string, exceptions map[string]exception) {
+	t.Helper()
+	for path, lines := range b {
+		if allowed := exceptions[path].times; len(lines) > allowed {
+			t.Errorf("%s breaks a rule in the lines %v, and %d are allowed: %s", path, lines, allowed, rule)
 		}
 	}
 	for path, e := range exceptions {
-		if found[path] < e.times {
-			t.Errorf("%s needs %d of its %d exceptions (%s): shrink the list", path, found[path], e.times, e.why)
+		if len(b[path]) < e.times {
+			t.Errorf("%s needs %d of its %d exceptions (%s): shrink the list", path, len(b[path]), e.times, e.why)
 		}
 	}
 }
