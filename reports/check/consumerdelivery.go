@@ -205,10 +205,7 @@ func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) strin
 		return ""
 	}
 	i := pick(rng, m.Deliveries, func(d *ledger.Delivered) bool {
-		e := d.Entry
-		known := e != nil && !ledger.Foreign(e.Value) && (e.Present || e.Link == nil && e.Op != nil && e.Op.Seq == e.Seq)
-		return known && e.Kept > m.End && e.Seq <= m.Stream.Last.Last && m.Wants(e, m.End) &&
-			(m.Repeats(e) || !m.Stream.Troubled(semantics.Since(e.From-2*ledger.InTransit)))
+		return knownWithoutDelivery(d.Entry) && owedDespiteFaults(m, d.Entry)
 	})
 	if i < 0 {
 		return ""
@@ -218,6 +215,25 @@ func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) strin
 		return d.Target == c.Target && d.Consumer == c.Consumer && d.Value == gone.Value
 	})
 	return fmt.Sprintf("removed every delivery of sequence %d", gone.Seq)
+}
+
+// knownWithoutDelivery reports whether the read-back or the publisher's ack has the sequence of a test
+// client's message.
+func knownWithoutDelivery(e *ledger.Entry) bool {
+	if e == nil || ledger.Foreign(e.Value) {
+		return false
+	}
+	ackedHere := e.Link == nil && e.Op != nil && e.Op.Seq == e.Seq
+	return e.Present || ackedHere
+}
+
+// owedDespiteFaults reports whether nothing would excuse a consumer that did not deliver an entry.
+func owedDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
+	heldAtEnd := e.Kept > c.End && e.Seq <= c.Stream.Last.Last
+	if !heldAtEnd || !c.Wants(e, c.End) {
+		return false
+	}
+	return c.Repeats(e) || !c.Stream.Troubled(semantics.Since(e.From-2*ledger.InTransit))
 }
 
 // changeOne repeats a delivery with a change, if every configuration of the consumer fits.

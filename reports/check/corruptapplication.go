@@ -141,8 +141,9 @@ func (c Application) failCommand(h *history.History, _ *rand.Rand) string {
 
 func (c Application) removeEffect(h *history.History, rng *rand.Rand) string {
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
-		return (op.Target == history.TargetDriven || op.Target == history.TargetReported) && op.Outcome == history.OK &&
-			op.Value != "" && (c.Driver == "" || c.Driver == op.Client)
+		toApplication := op.Target == history.TargetDriven || op.Target == history.TargetReported
+		ofDriver := c.Driver == "" || c.Driver == op.Client
+		return toApplication && ofDriver && op.Outcome == history.OK && op.Value != ""
 	})
 	if i < 0 {
 		return ""

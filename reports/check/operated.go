@@ -29,7 +29,11 @@ func operated(h *history.History, first *observation, o observation) (op operati
 		ours = ledger.New(h).Streams[o.Target].IsTargetOf
 	}
 	for _, c := range history.Changes(h) {
-		if !ours(c) || c.Consumer != "" || c.From > o.event.At || c.Seen && c.To < first.event.At {
+		if !ours(c) || c.Consumer != "" {
+			continue
+		}
+		endedBefore, beganAfter := c.Seen && c.To < first.event.At, c.From > o.event.At
+		if endedBefore || beganAfter {
 			continue
 		}
 		op.changes++

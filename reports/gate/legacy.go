@@ -48,13 +48,9 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 	}
 	var open []string
 	for _, r := range today.Claims {
-		i := claimIndex(&own, r.Claim.ID)
-		sameChecker := i >= 0 && own.Claims[i].Claim.Spec.Checker == r.Claim.Spec.Checker &&
-			own.Claims[i].Claim.Expect == r.Claim.Expect
 		switch {
 		case r.Satisfied || r.Claim.Information:
-		case r.Result.Verdict == check.Fail && !r.Claim.NegativeControl() &&
-			(r.Result.Code == check.CodeAckedMissing || !signed && (aboutData(r.Claim.Spec) || i >= 0 && !sameChecker)):
+		case failsLegacy(r, &own, signed):
 			doubt("This version's claim %s fails (%s): %s", r.Claim.ID, r.Result.Code, r.Result.Reason)
 		default:
 			open = append(open, fmt.Sprintf("%s (%s: %s)", r.Claim.ID, r.Result.Verdict, r.Result.Code))
@@ -68,6 +64,30 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 		p.Why += " No signature was checked, so nothing shows that an earlier version wrote it."
 	}
 	return &p, nil
+}
+
+// failsLegacy reports whether the result of one of today's claims counts against a bundle of an earlier
+// format. own has the results of the bundle's own claims.
+func failsLegacy(today reports.ClaimResult, own *reports.Proof, signed bool) bool {
+	switch {
+	case today.Result.Verdict != check.Fail || today.Claim.NegativeControl():
+		return false
+	case today.Result.Code == check.CodeAckedMissing:
+		return true
+	case signed:
+		return false
+	}
+	return aboutData(today.Claim.Spec) || redefines(own, today.Claim)
+}
+
+// redefines reports whether a proof has a claim of that id with another checker or expected verdict.
+func redefines(p *reports.Proof, c reports.Claim) bool {
+	i := claimIndex(p, c.ID)
+	if i < 0 {
+		return false
+	}
+	own := p.Claims[i].Claim
+	return own.Spec.Checker != c.Spec.Checker || own.Expect != c.Expect
 }
 
 // aboutData reports whether a checker looks for lost or wrong data, which no version has allowed.
@@ -139,8 +159,9 @@ const exitsClaim = "no-unplanned-exit"
 // unwatched is the caveat of a proof that says nothing about exits, as those of earlier versions. Regressions
 // without operations are Go tests, which have no server to watch.
 func unwatched(p *reports.Proof) string {
-	if p.Evidence.NotRun != "" || claimIndex(p, exitsClaim) >= 0 || strings.Contains(p.Why, "panicked or exited") ||
-		p.Ops == 0 && slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario) {
+	mentionsExits := claimIndex(p, exitsClaim) >= 0 || strings.Contains(p.Why, "panicked or exited")
+	goTest := p.Ops == 0 && slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario)
+	if p.Evidence.NotRun != "" || mentionsExits || goTest {
 		return ""
 	}
 	return " Not examined: whether a server panicked or exited by itself; the run has no claim " + exitsClaim + "."

@@ -58,8 +58,14 @@ type Change struct {
 // Removes reports whether the change is a purge that may have removed a message, given its
 // sequence and subject. "" stands for one that the caller does not know.
 func (c Change) Removes(seq uint64, subject string) bool {
-	return c.Kind == ChangePurged && seq >= c.FirstSeq && (seq <= c.LastSeq || c.LastSeq == 0 && !c.Seen) &&
-		(c.Subject == "" || subject == "" || Matches(c.Subject, subject))
+	if c.Kind != ChangePurged || seq < c.FirstSeq {
+		return false
+	}
+	endUnknown := c.LastSeq == 0 && !c.Seen
+	if seq > c.LastSeq && !endUnknown {
+		return false
+	}
+	return c.Subject == "" || subject == "" || Matches(c.Subject, subject)
 }
 
 // Matches reports whether a filter with wildcards matches a subject.

@@ -65,7 +65,9 @@ func (f Failure) stream(target string, p parameters, described []history.Metadat
 	group := ""
 	for _, m := range described {
 		use := cmp.Or(m.Use, &history.Use{Name: m.Target})
-		if m.Target != target && m.Target != "KV_"+target && use.Group != target && (m.Use != nil || m.Target != s.name) {
+		ofTarget := m.Target == target || m.Target == "KV_"+target || use.Group == target
+		byNameAlone := m.Use == nil && m.Target == s.name
+		if !ofTarget && !byNameAlone {
 			continue
 		}
 		s.name, group = use.Name, cmp.Or(use.Group, group)
@@ -150,8 +152,10 @@ func (s *stream) spans(sort func(history.FaultRun) bool, replicas int) (all []sp
 		for _, node := range once(s.nodes) {
 			end := int64(0)
 			for _, x := range s.faults {
-				// An operator takes one node after the other.
-				if sort(x) && x.Decided <= last.Decided && slices.Contains(x.Nodes, node) && (!x.Action || replicas == 1) {
+				if x.Action && replicas != 1 { // an operator takes one node after the other
+					continue
+				}
+				if sort(x) && x.Decided <= last.Decided && slices.Contains(x.Nodes, node) {
 					end = max(end, endOf(x))
 				}
 			}

@@ -190,13 +190,22 @@ func monotonous(messages []*message) map[string]bool {
 
 func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	sameLife := d.lifeOf(first) == d.lifeOf(second)
-	unsure := !confirmed(first) || min(first.Done, second.At)-first.At >= slowAck ||
-		d.late[first.Instance].Overlap(between(first.At, first.Done)) ||
-		d.cutOff[first.Instance].Have(first.Done) && second.Conn != first.Conn
-	if sameLife && first.Reply && unsure {
+	if sameLife && first.Reply && d.mayHaveMissedAck(first, second) {
 		return retry, nil
 	}
 	return d.explainKnown(first, second)
+}
+
+// mayHaveMissedAck reports whether the application may not have had the ack of one publish when it made
+// another one.
+func (d duplicates) mayHaveMissedAck(first, second *traffic) bool {
+	if !confirmed(first) {
+		return true
+	}
+	timedOut := min(first.Done, second.At)-first.At >= slowAck
+	heldUp := d.late[first.Instance].Overlap(between(first.At, first.Done))
+	lostWithConnection := d.cutOff[first.Instance].Have(first.Done) && second.Conn != first.Conn
+	return timedOut || heldUp || lostWithConnection
 }
 
 // explainKnown is for a repeat that is no retry.

@@ -22,8 +22,7 @@ func (d duplicates) discarded(rep *Report, messages []*message) {
 			if !x.Duplicate || !differs(m.traffic, x) || m.attempts[i].Duplicate && !differs(m.attempts[i], x) {
 				continue
 			}
-			why, _ := d.explain(m.attempts[i], x)
-			if same, known := sameCause(m.traffic, x); known && !same || !known && (why == meant || why == anotherLife) {
+			if d.isNewMessage(m.traffic, m.attempts[i], x) {
 				all := byLife.at(d.lifeOf(x))
 				*all = append(*all, collision{m.traffic, x})
 			}
@@ -42,6 +41,15 @@ func (d duplicates) discarded(rep *Report, messages []*message) {
 				c.later.Instance, named(c.later), seconds(c.later.At), c.later.Stream, c.later.Seq, c.later.MsgID)
 		}
 	}
+}
+
+// isNewMessage reports whether x only shares its id with the first and the previous publish of that id.
+func (d duplicates) isNewMessage(first, previous, x *traffic) bool {
+	why, _ := d.explain(previous, x)
+	if same, known := sameCause(first, x); known {
+		return !same
+	}
+	return why == meant || why == anotherLife
 }
 
 func differs(a, b *traffic) bool { return a.Subject != b.Subject || payloadOf(a) != payloadOf(b) }

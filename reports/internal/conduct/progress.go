@@ -58,7 +58,9 @@ func (r *Run) unfinished(rep *Report, own func(*traffic) bool) {
 			}
 		}
 		refused := slices.DeleteFunc(slices.Clone(*works), func(w *work) bool {
-			return w.At <= acked || w.answer == nil && w.next == nil || !own(w.traffic) || acked > 0 && w.prev != nil
+			stillOpen := w.answer == nil && w.next == nil
+			leftOver := acked > 0 && w.prev != nil // a redelivery, to a consumer that has finished others
+			return w.At <= acked || stillOpen || !own(w.traffic) || leftOver
 		})
 		if len(refused) >= several && r.hadTime(refused[0].At, r.end) {
 			f.add(refused[0].At, "The consumer %s of %s acknowledged nothing from %s on. It refused %d deliveries, or let "+

@@ -158,9 +158,7 @@ func (r *Run) Readers() (rep Report) {
 	for _, rd := range r.readers().all {
 		rep.Examined++
 		first, c := rd.missed.first, consumerOf(rd.last)
-		if first == nil || r.lifeOf(rd.last).endedBy == history.ByApplication && len(r.lives[rd.last.Instance]) == 1 ||
-			!r.hadTime(max(first.At, rd.last.At, holding[c]), r.end) ||
-			c.stream == "" && r.disturbed.Have(rd.missed.last.At) { // core NATS loses those
+		if first == nil || r.excusesSilence(rd, holding[c]) {
 			continue
 		}
 		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
@@ -176,4 +174,16 @@ func (r *Run) Readers() (rep Report) {
 	}
 	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
 	return rep
+}
+
+// excusesSilence reports whether a reader is not to blame for the messages that it missed. Earlier ones
+// kept it busy until a time.
+func (r *Run) excusesSilence(rd *reader, busyUntil int64) bool {
+	if r.lifeOf(rd.last).endedBy == history.ByApplication && len(r.lives[rd.last.Instance]) == 1 {
+		return true // its program has ended by itself, for good
+	}
+	if !r.hadTime(max(rd.missed.first.At, rd.last.At, busyUntil), r.end) {
+		return true
+	}
+	return rd.last.Stream == "" && r.disturbed.Have(rd.missed.last.At) // core NATS loses those
 }

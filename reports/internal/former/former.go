@@ -57,5 +57,11 @@ func ClaimID(scenario, id string) string {
 
 // SameClaim reports whether two ids name one claim, in the same or in different releases.
 func SameClaim(scenario, a, b string) bool {
-	return a == b || a != "" && b != "" && (ClaimID(scenario, a) == b || ClaimID(scenario, b) == a)
+	if a == b {
+		return true
+	}
+	if a == "" || b == "" {
+		return false
+	}
+	return ClaimID(scenario, a) == b || ClaimID(scenario, b) == a
 }

@@ -93,7 +93,9 @@ func (c *Consumer) settle(e *Entry, seq uint64, acked int64) {
 
 // watched reports whether the record has all that the consumer's readers did.
 func (c *Consumer) watched() bool {
-	return c.Read || c.State != nil && c.State.Idle || (c.asked || len(c.arrivals) > 0) && !c.Stream.full
+	idle := c.State != nil && c.State.Idle
+	used := c.asked || len(c.arrivals) > 0
+	return c.Read || idle || used && !c.Stream.full
 }
 
 // mayBeDone reports whether the consumer may be done with an entry.
@@ -142,13 +144,33 @@ func (c *Consumer) Skipped(e *Entry) bool {
 	if c.State == nil || !c.watched() || e.Seq > c.State.AckFloor || e.Kept <= c.End || c.mayBeDone(e) {
 		return false
 	}
+	if !c.Wants(e, c.End) && !c.startedWith(e) {
+		return false
+	}
+	// The ack floor counts the sequences of the last stream of that name.
+	if !c.Stream.ordered(e) || e.Epoch != len(c.Stream.resets()) {
+		return false
+	}
 	cfg := c.Configs.Latest()
-	// A consumer that was created once and never edited also owes what the stream had before.
-	owed := c.Wants(e, c.End) || len(c.Configs) == 2 && c.Configs[0].config == nil && cfg.Selects(e.Subject) &&
-		cfg.DeliverPolicy != semantics.DeliverLastPerSubject && (e.Seq > c.lowest && c.lowest > 0 ||
-		cfg.DeliverPolicy == semantics.DeliverAll) && e.Present
-	return owed && e.Seq != 0 && c.Stream.ordered(e) && e.Epoch == len(c.Stream.resets()) && c.repeats(cfg, e) &&
-		(!cfg.GivesUp() || c.answers[e].arrived == 0)
+	mayHaveGivenUp := cfg.GivesUp() && c.answers[e].arrived != 0
+	return c.repeats(cfg, e) && !mayHaveGivenUp
+}
+
+// startedWith reports whether the consumer owes an entry even if the stream had it before the consumer
+// existed. That is known only of a consumer that was created once and never edited.
+func (c *Consumer) startedWith(e *Entry) bool {
+	cfg := c.Configs.Latest()
+	createdOnce := len(c.Configs) == 2 && c.Configs[0].config == nil
+	if !createdOnce || !cfg.Selects(e.Subject) || !e.Present {
+		return false
+	}
+	switch cfg.DeliverPolicy {
+	case semantics.DeliverAll:
+		return true
+	case semantics.DeliverLastPerSubject:
+		return false
+	}
+	return c.lowest > 0 && e.Seq > c.lowest // it has delivered an older one
 }
 
 // LongestGap returns the longest time in which messages waited for their first delivery, and the

@@ -181,8 +181,10 @@ func (c *Consumer) MayWant(subject string, during Span) bool {
 // time.
 func (c *Consumer) Wants(e *Entry, until int64) bool {
 	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
-	if policy := c.Configs.Latest().DeliverPolicy; e.From <= created && created < until &&
-		(policy == "all" || policy == "by_start_sequence") && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
+	policy := c.Configs.Latest().DeliverPolicy
+	createdMeanwhile := e.From <= created && created < until
+	readsBacklog := policy == "all" || policy == "by_start_sequence"
+	if createdMeanwhile && readsBacklog && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
 		from = created + 1 // a new consumer begins with what the stream has
 	}
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
@@ -195,15 +197,18 @@ func (c *Consumer) Wants(e *Entry, until int64) bool {
 func (c *Consumer) Owes(e *Entry) bool {
 	s, passed := c.Stream, c.passed[e]
 	late := e.To > c.End && e.Seq > s.Last.Last // it was stored after the last look at the consumer
-	if !e.Sure || late || Foreign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present {
+	// A delivery without its payload is recognised only by the read-back.
+	unrecognisable := Foreign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present
+	if !e.Sure || late || unrecognisable {
 		return false
 	}
-	unfinished := c.Unfinished() != ""
-	if (!unfinished || c.State != nil && 0 < e.Seq && e.Seq <= c.State.AckFloor) &&
-		e.Kept > c.End && c.Wants(e, c.End) && c.Repeats(e) {
+	finished := c.Unfinished() == ""
+	belowAckFloor := c.State != nil && 0 < e.Seq && e.Seq <= c.State.AckFloor
+	due := finished || belowAckFloor
+	if due && e.Kept > c.End && c.Wants(e, c.End) && c.Repeats(e) {
 		return true
 	}
-	return c.leftBehind(e) || !unfinished && c.offered(e, passed)
+	return c.leftBehind(e) || finished && c.offered(e, passed)
 }
 
 // offered reports whether an entry was there for the consumer during a span without trouble.

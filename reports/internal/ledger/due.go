@@ -29,9 +29,12 @@ func (s *Stream) Deleted(e *Entry) bool {
 // Purged reports whether a purge of the last stream of its name has removed an entry.
 func (s *Stream) Purged(e *Entry) bool {
 	resets := s.resets()
+	if e.Subject == "" || e.Epoch != len(resets) {
+		return false
+	}
 	for c := range s.purged.of(e) {
-		if c.Seen && e.Seq <= c.SureSeq && e.Subject != "" && c.Removes(e.Seq, e.Subject) && e.Epoch == len(resets) &&
-			(len(resets) == 0 || resets[len(resets)-1].To < c.To) {
+		ofLastStream := len(resets) == 0 || resets[len(resets)-1].To < c.To
+		if ofLastStream && c.Seen && e.Seq <= c.SureSeq && c.Removes(e.Seq, e.Subject) {
 			return true
 		}
 	}

@@ -153,7 +153,10 @@ func (s *Stream) Stores(published string, within Span) string {
 // addSeen gives sequences to the entries that were delivered or read back.
 func (s *Stream) addSeen() {
 	for _, d := range s.History.Deliveries {
-		if c := s.Consumers[d.Consumer]; d.Target == s.Target && (s.App || c != nil && c.Read) && d.Value != "" {
+		if d.Target != s.Target || d.Value == "" {
+			continue
+		}
+		if c := s.Consumers[d.Consumer]; s.App || c != nil && c.Read {
 			s.place(d.Value, d.Key, d.Seq, d.At)
 		}
 	}

@@ -214,7 +214,7 @@ func (s *Stream) Removes() bool {
 // writes the gaps of its origin as it would a removal.
 func (s *Stream) RemovesUnasked(by int64) bool {
 	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
-		return c.Consumes() || c.AllowTTL || c.Mirror != nil ||
-			c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < by
+		reachesMaxAge := c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < by
+		return c.Consumes() || c.AllowTTL || c.Mirror != nil || reachesMaxAge
 	})
 }

@@ -217,7 +217,8 @@ func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
 		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link keeps the order
 			continue
 		}
-		if o != e && o.From < before && (o.Link != nil || o.Op == nil || o.Op.Complete+lateArrival > e.From) {
+		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+lateArrival <= e.From
+		if o != e && o.From < before && !arrivedEarlier {
 			n++
 		}
 	}

@@ -137,8 +137,7 @@ func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 		return false
 	}
 	refuses := func(c *streamConfig) bool {
-		return !slices.ContainsFunc(c.Origins(), l.same) ||
-			c.MaxMsgSize > 0 && (o.Op == nil || o.Op.Bytes == 0 || int64(o.Op.Bytes+copyHeader) > c.MaxMsgSize)
+		return !slices.ContainsFunc(c.Origins(), l.same) || copyMayBeTooLarge(o, c)
 	}
 	if s.Configs.Ever(since(s.owedFrom(l, o)), refuses) || l.circle && o.Origin != nil {
 		return false
@@ -147,6 +146,15 @@ func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 		return o.Present && l.lapses == forever // the new stream begins with what the origin has then
 	}
 	return true
+}
+
+// copyMayBeTooLarge reports whether the copy of an entry may exceed max_msg_size.
+func copyMayBeTooLarge(o *Entry, c *streamConfig) bool {
+	if c.MaxMsgSize <= 0 {
+		return false
+	}
+	sizeUnknown := o.Op == nil || o.Op.Bytes == 0
+	return sizeUnknown || int64(o.Op.Bytes+copyHeader) > c.MaxMsgSize
 }
 
 // CopiedAway reports whether another stream may copy a subject from this one.
@@ -169,13 +177,17 @@ func (s *Stream) Lacks(e *Entry) bool {
 	return e.Link != nil && !s.holds(e.Value) && s.Lost(e)
 }
 
-// ProvablyCopied reports whether the model would demand an entry and its subject, had no client
+// ProvablyCopied reports whether the ledger would demand an entry and its subject, had no client
 // seen it.
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
+	subjectKnown := copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != ""
+	if !subjectKnown || !e.owed || !s.MustHold(e) {
+		return false
+	}
 	limited := func(c *streamConfig) bool { return c.Consumes() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
-	return copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != "" && e.owed &&
-		s.MustHold(e) && !s.Configs.Ever(since(0), limited) && len(s.purged) == 0 && (e.Op == nil || e.Op.Rollup == "")
+	rollsUp := e.Op != nil && e.Op.Rollup != ""
+	return !s.Configs.Ever(since(0), limited) && len(s.purged) == 0 && !rollsUp
 }
 
 // waitsForCopy reports whether only a copy can have taken an entry out of a work queue.

@@ -56,8 +56,10 @@ func (s *Stream) findSurvivors() {
 	epoch, older := len(s.resets()), false
 	for _, e := range s.Entries {
 		e.outlasted = older && e.Epoch == epoch
-		// The stream may have removed it while later ones were read.
-		older = older || e.Present && e.Epoch == epoch && e.Seq >= s.Drain.First && e.ttl != forever
+		stayed := e.Present && e.Seq >= s.Drain.First // the stream may have removed it while later ones were read
+		if stayed && e.Epoch == epoch && e.ttl != forever {
+			older = true
+		}
 	}
 	next, unseen := s.Drain.Last+1, int64(0)
 	for _, e := range slices.Backward(s.Entries) {
@@ -212,10 +214,11 @@ func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.gone, by
 // out its sequences itself and removes only its oldest messages.
 func (s *Stream) Holes(yield func(uint64) bool) {
 	ageless := slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.ttl == forever })
-	if len(s.purged)+len(s.resets()) > 0 || s.Configs.Ever(since(0), func(c *streamConfig) bool {
-		return c.Mirror != nil || c.Consumes() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 ||
-			ageless && c.MaxAge > 0
-	}) {
+	leavesHoles := func(c *streamConfig) bool {
+		expiresAroundOne := ageless && c.MaxAge > 0
+		return c.Mirror != nil || c.Consumes() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 || expiresAroundOne
+	}
+	if len(s.purged)+len(s.resets()) > 0 || s.Configs.Ever(since(0), leavesHoles) {
 		return
 	}
 	for i := 1; i < len(s.Items); i++ {

@@ -39,14 +39,22 @@ type timeline[C any] []version[C]
 // replace adds a version that takes effect within a span. A span without an end may never take
 // effect.
 func (t *timeline[C]) replace(within Span, config *C) {
-	if n := len(*t); n > 0 && config != nil && reflect.DeepEqual((*t)[n-1].config, config) &&
-		(n == 1 || (*t)[n-2].To <= within.To) {
-		return // it is known to have that one
+	if config != nil && t.knownToHave(config, within.To) {
+		return
 	}
 	for i := range *t {
 		(*t)[i].To = min((*t)[i].To, within.To)
 	}
 	*t = append(*t, version[C]{span(within.From, forever), config})
+}
+
+// knownToHave reports whether the last version has a configuration, and has replaced the others by a time.
+func (t timeline[C]) knownToHave(config *C, by int64) bool {
+	n := len(t)
+	if n == 0 || !reflect.DeepEqual(t[n-1].config, config) {
+		return false
+	}
+	return n == 1 || t[n-2].To <= by
 }
 
 // Always reports whether the stream or consumer certainly existed during a span, and f is true of

@@ -135,8 +135,10 @@ func (r record) store(target string) Object {
 		return o
 	}
 	seen := r.seen(target, name)
-	o.Emptied = len(o.Losses) == 0 && (len(seen) == 0 || config.Retention != semantics.WorkQueue ||
-		r.expires(target) || r.copiesOnlyWhatIsGone(target))
+	if len(o.Losses) == 0 {
+		hadJobs := len(seen) > 0 && config.Retention == semantics.WorkQueue
+		o.Emptied = !hadJobs || r.expires(target) || r.copiesOnlyWhatIsGone(target)
+	}
 	if s := r.streams[target]; s != nil && s.CopiedAway("") { // the copy is an object too
 		o.Emptied = true
 	}
