@@ -233,7 +233,7 @@ func owedDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
 	if !heldAtEnd || !c.Wants(e, c.End) {
 		return false
 	}
-	return c.Repeats(e) || !c.Stream.Troubled(semantics.Since(e.From-2*ledger.InTransit))
+	return c.Repeats(e) || !c.Stream.Troubled(semantics.Since(e.From-2*semantics.InTransit))
 }
 
 // changeOne repeats a delivery with a change, if every configuration of the consumer fits.

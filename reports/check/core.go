@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // CoreDelivered demands that core messages reach their subscribers. NATS delivers them at most
@@ -28,9 +28,6 @@ type CoreDelivered struct {
 	// message comes before the PONG, on the same connection.
 	Echo bool `json:"echo,omitempty"`
 }
-
-// settleTime is how long subscriptions take to spread, and messages to arrive.
-const settleTime = int64(time.Second)
 
 // subscriber is a client with the times in which it stayed connected to one node.
 type subscriber struct {
@@ -80,7 +77,7 @@ func (c CoreDelivered) mustReceive(s *subscriber, op *history.Op) bool {
 		return s.client == op.Client
 	}
 	return slices.ContainsFunc(s.spans, func(on Span) bool {
-		return on.From <= op.Invoke-settleTime && op.Complete+settleTime <= on.To
+		return on.From <= op.Invoke-semantics.CoreSettles && op.Complete+semantics.CoreSettles <= on.To
 	})
 }
 

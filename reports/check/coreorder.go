@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // coreArrival is a message that reached a subscriber over one of its connections.
@@ -37,7 +38,7 @@ func (c CoreDelivered) steady(h *history.History, w Span, subscribers []*subscri
 		for _, s := range subscribers {
 			for _, d := range s.arrivals {
 				i := slices.IndexFunc(s.spans, func(on Span) bool {
-					return on.From <= d.At-settleTime && d.At+settleTime <= on.To
+					return on.From <= d.At-semantics.CoreSettles && d.At+semantics.CoreSettles <= on.To
 				})
 				if op := sent[d.Value]; op != nil && i >= 0 && w.Has(d.At) && !yield(coreArrival{d, op, s.spans[i]}) {
 					return

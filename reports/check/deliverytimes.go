@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // DeliveryTimes judges when the durable consumers of a stream deliver. A message without an answer
@@ -21,10 +22,6 @@ type DeliveryTimes struct {
 	// fewer pauses are Inconclusive; 0 means any number
 	MinPauses int `json:"min_pauses,omitempty"`
 }
-
-// pauseGrace is how long after its confirmation a pause may come into force, in ns: the consumer
-// may get a leader that hears of it later.
-const pauseGrace = 2e9
 
 // Name implements Checker.
 func (DeliveryTimes) Name() string { return "delivery-times" }
@@ -90,7 +87,7 @@ func (c DeliveryTimes) pauses(h *history.History) (all []pause, err error) {
 		if err != nil {
 			return nil, inconclusive(CodeBadRecord, "Pause %d has no duration: %q.", op.ID, op.Value)
 		}
-		p := pause{Span{op.Complete + pauseGrace, op.Invoke + int64(d) - nanos(expirySlack)}, op.Key}
+		p := pause{Span{op.Complete + semantics.PauseSpreads, op.Invoke + int64(d) - semantics.ClockSlack}, op.Key}
 		if op.Outcome == history.OK && p.From < p.To {
 			all = append(all, p)
 		}

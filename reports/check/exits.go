@@ -10,10 +10,11 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // StopLimit is how long a server may take to exit after SIGTERM.
-const StopLimit = 30 * time.Second
+const StopLimit = time.Duration(semantics.StopLimit)
 
 // Exit codes.
 const (

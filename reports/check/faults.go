@@ -7,9 +7,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Faults demands that every fault was measured absent, in force and gone again, and left other
@@ -22,9 +22,6 @@ type Faults struct {
 	// Names are prefixes of the names of the faults that are judged; empty means all.
 	Names []string `json:"names,omitempty"`
 }
-
-// recoveryAfterFault is how long after a fault the cluster may fail to carry out an operator action.
-const recoveryAfterFault = int64(30 * time.Second)
 
 // Keys of a fault event's Data.
 const (
@@ -137,7 +134,7 @@ func (f *faultRun) excuse(all []*faultRun) string {
 	}
 	for _, other := range all {
 		if !other.action && other.inForce != nil && other.inForce.At < missed.At &&
-			(other.healing == nil || other.healing.At+recoveryAfterFault > missed.At) {
+			(other.healing == nil || other.healing.At+semantics.ActionRecovery > missed.At) {
 			return fmt.Sprintf(" during %s, or soon after it: %s", other.name, missed.Detail)
 		}
 	}

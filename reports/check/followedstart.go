@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -63,9 +62,9 @@ func (s *selection) placeStartTime(h *history.History, target string) {
 	for op := range operations(h, target, writes...) {
 		switch {
 		case op.Outcome != history.OK:
-		case op.Complete+int64(time.Second) < at:
+		case op.Complete+semantics.StartTimeSlack < at:
 			s.early = max(s.early, op.Seq)
-		case op.Invoke-int64(time.Second) > at:
+		case op.Invoke-semantics.StartTimeSlack > at:
 			s.late = min(s.late, op.Seq)
 		}
 	}

@@ -25,7 +25,7 @@ type ClientGaps struct {
 	Classes map[string][]string `json:"classes,omitempty"`
 }
 
-const defaultEnd = 5.0
+func (c ClientGaps) endSeconds() float64 { return cmp.Or(c.EndSeconds, seconds(semantics.LastSuccess)) }
 
 // ClientActivity is what one client did in a window.
 type ClientActivity struct {
@@ -46,7 +46,7 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	end := nanos(cmp.Or(c.EndSeconds, defaultEnd))
+	end := nanos(c.endSeconds())
 	stranded := newViolation(CodeStranded, promiseMoved,
 		"clients were stranded: they had no success in the last %g s, or their connection closed", seconds(end))
 	long := newViolation(CodeGapTooLong, promiseMoved, "clients were without success for longer than %g s",
@@ -158,7 +158,7 @@ func (c ClientGaps) strandClient(h *history.History, rng *rand.Rand) string {
 	if len(clients) == 0 {
 		return ""
 	}
-	name, from := clients[rng.IntN(len(clients))].Client, w.To-nanos(cmp.Or(c.EndSeconds, defaultEnd))-1
+	name, from := clients[rng.IntN(len(clients))].Client, w.To-nanos(c.endSeconds())-1
 	late := func(op *history.Op) bool { return op.Client == name && acked(op, "") && op.Complete > from }
 	changeAll(&h.Ops, late, timeOut)
 	h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Client == name && d.At > from })

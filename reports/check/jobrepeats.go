@@ -6,10 +6,8 @@ import (
 	"math/rand/v2"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
-
-// missedJobs is how long a node that returned may still lack the jobs that were stored meanwhile.
-const missedJobs = int64(15e9)
 
 // repeated judges publishers that publish an acked job again: its stream must still know the id,
 // also when a worker has done the job, and when another node leads. It counts them.
@@ -55,12 +53,12 @@ func returns(h *history.History, first int64) []Span {
 	var spans []Span
 	for _, f := range history.Faults(h) {
 		if f.Healing > first {
-			spans = append(spans, Span{f.Healing, f.Until() + missedJobs})
+			spans = append(spans, Span{f.Healing, f.Until() + semantics.MissedJobs})
 		}
 	}
 	for i := range h.Events {
 		if e := &h.Events[i]; e.Kind == "node" && e.Name == "started" && e.At > first {
-			spans = append(spans, Span{e.At, e.At + missedJobs})
+			spans = append(spans, Span{e.At, e.At + semantics.MissedJobs})
 		}
 	}
 	return spans

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // PriorityGroup judges which client of a consumer gets the messages. With the policy pinned_client
@@ -19,9 +20,6 @@ type PriorityGroup struct {
 	// messages; fewer are Inconclusive, and so is a consumer that served one client only
 	MinDeliveries int `json:"min_deliveries,omitempty" sparse:"true"`
 }
-
-// pinGrace is how long messages that were sent under an earlier pin may be under way, in ns.
-const pinGrace = 1e9
 
 // Name implements Checker.
 func (PriorityGroup) Name() string { return "priority-group" }
@@ -79,7 +77,7 @@ func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
 			now = p
 		case p.Client != d.Client:
 			wrong.add(atTime(d.At), "%s got %q with the pin of %s", d.Client, d.Value, p.Client)
-		case p.replaced != 0 && d.At > p.replaced+pinGrace:
+		case p.replaced != 0 && d.At > p.replaced+semantics.PinInTransit:
 			wrong.add(atTime(d.At), "%s got %q %.3f s after %s had been pinned instead", d.Client, d.Value,
 				seconds(d.At-p.replaced), now.Client)
 		}
@@ -155,7 +153,7 @@ func (c PriorityGroup) keepPin(h *history.History, _ *rand.Rand) string {
 		return ""
 	}
 	late := *first
-	late.At = last + 2*pinGrace
+	late.At = last + 2*semantics.PinInTransit
 	h.Deliveries = append(slices.Clone(h.Deliveries), late)
 	return fmt.Sprintf("gave %q to %s again, which was pinned first", late.Value, late.Client)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // HealthTruth demands that no node reports ready while clients cannot write. An outage is a time
@@ -33,8 +34,7 @@ type HealthTruth struct {
 }
 
 const (
-	defaultTruthGrace = 5.0
-	outageWrites      = 3 // attempts that show an outage
+	outageWrites = 3 // attempts that show an outage
 	// idleTries is the time without attempts that ends an outage. Clients wait at most a second
 	// between attempts.
 	idleTries = int64(time.Second)
@@ -164,7 +164,9 @@ func (c HealthTruth) outages(h *history.History, w Span) ([]outage, int) {
 	return out, tried
 }
 
-func (c HealthTruth) grace() int64 { return nanos(cmp.Or(c.GraceSeconds, defaultTruthGrace)) }
+func (c HealthTruth) grace() int64 {
+	return nanos(cmp.Or(c.GraceSeconds, seconds(semantics.ReadyGrace)))
+}
 
 // outageAt returns the outage in which x must not report ready, or nil.
 func (c HealthTruth) outageAt(outages []outage, x history.Health) *outage {

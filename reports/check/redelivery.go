@@ -11,9 +11,6 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// redeliveryGrace is how long a work queue has to deliver a job again: twice the workers' AckWait.
-const redeliveryGrace = int64(10 * time.Second)
-
 func notRedelivered(target string) *violation {
 	return newViolation(CodeNotRedelivered, promiseBackOff,
 		"messages of %s were certainly not acknowledged, and were never delivered again", target)
@@ -73,7 +70,7 @@ func (c WorkQueue) abandoned(h *history.History, rb readback) *violation {
 // pacing returns how long the consumer of a job has to deliver it again, and when its last pause ended,
 // after the edits of operators.
 func pacing(h *history.History, changes []history.Change, d *history.Delivery) (grace, resumed int64) {
-	grace = redeliveryGrace
+	grace = semantics.JobRedelivery
 	for _, c := range changes {
 		var after struct {
 			semantics.ConsumerConfig

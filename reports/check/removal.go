@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // KeyRemoval judges keys that are created once, read, and then deleted, purged or left to expire. A
@@ -23,11 +24,7 @@ type KeyRemoval struct {
 	MinEach int `json:"min_each,omitempty" sparse:"true"`
 }
 
-const (
-	expiryGrace   = 10.0
-	expirySlack   = 0.1 // seconds by which the clocks of the harness and of a node may differ
-	notYetExpired = math.MaxInt64
-)
+const notYetExpired = math.MaxInt64
 
 // removableKey is the record of one key.
 type removableKey struct {
@@ -131,7 +128,7 @@ func (c KeyRemoval) grace() int64 {
 	if c.GraceSeconds > 0 {
 		return nanos(c.GraceSeconds)
 	}
-	return nanos(expiryGrace)
+	return semantics.KeyExpiry
 }
 
 func (c KeyRemoval) expires(key string) bool {
@@ -160,7 +157,7 @@ func (k *removals) read(key, value string, op *history.Op) {
 		m.absent = true
 	case !k.expires(key):
 		k.missing.add(at, "key %q was not there, %.3f s old, and no client had removed it", key, age)
-	case age < k.TTLSeconds-expirySlack:
+	case age < k.TTLSeconds-seconds(semantics.ClockSlack):
 		k.early.add(at, "key %q had expired when it was %.3f s old", key, age)
 	default:
 		m.absent = true
@@ -179,7 +176,7 @@ func (c KeyRemoval) corruptions() []Corruption {
 	if c.Expiring != "" {
 		all = append(all, Corruption{"expire-early", Fail, CodeExpiredEarly, "a read of a key before it expires",
 			c.changeRead(false, func(m *removableKey, op *history.Op) bool {
-				return c.expires(op.Key) && seconds(op.Complete-m.created.Invoke) < c.TTLSeconds-expirySlack
+				return c.expires(op.Key) && seconds(op.Complete-m.created.Invoke) < c.TTLSeconds-seconds(semantics.ClockSlack)
 			})})
 	}
 	return all

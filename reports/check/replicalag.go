@@ -11,9 +11,6 @@ import (
 
 // This file has what [ReplicaAgreement.Running] changes.
 
-// readingTime is more than a node's answer is older than its record, in ns.
-const readingTime = 2e9
-
 // lag explains why the replicas of running nodes differ. Its zero value explains nothing.
 type lag struct {
 	stream   *ledger.Stream
@@ -44,7 +41,7 @@ func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
 	if lacks.Msgs == 0 {
 		lacks.First = lacks.Last + 1
 	}
-	during := semantics.Between(min(has.At, lacks.At)-readingTime, max(has.At, lacks.At))
+	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
 	return l.stream.Expiring(during, has.First, lacks.First)
 }
 

@@ -8,14 +8,11 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // defaultNodes is the size of the clusters that scenarios run.
 const defaultNodes = 3
-
-// staleReplica is how long a node may not mention a stream, while it reports on others, before it
-// counts as having no replica of it.
-const staleReplica = 10e9
 
 // ReplicaAgreement compares the replicas of each stream, as the record last has them. Each replica
 // comes from its own node: a request through the cluster would reach whichever node answers.
@@ -152,7 +149,7 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 	var readable []history.Replica
 	for _, node := range sortedKeys(set.last[target]) {
 		r := set.last[target][node]
-		if set.source == history.SourceJsz && set.newest[node]-r.At > staleReplica {
+		if set.source == history.SourceJsz && set.newest[node]-r.At > semantics.ReplicaUnreported {
 			continue // the node reports other streams, but no longer this one
 		}
 		present++

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Replies demands that every request gets its own answer, once. Core NATS delivers at most once, so a
@@ -30,13 +31,9 @@ const (
 const promiseRequest = "NATS (core documentation, request-reply): a request reaches the subscribers of its subject, " +
 	"and their answer those of its reply subject, across routes, gateways, leaf nodes and service imports."
 
-const (
 	// Reconnection is how long clients may need, once the cluster has converged, to connect and to
 	// subscribe again.
-	Reconnection = 5 * time.Second
-	// unconverged is how long a disturbance counts if no convergence was measured after it.
-	unconverged = int64(time.Minute)
-)
+const Reconnection = time.Duration(semantics.Reconnection)
 
 // Name implements Checker.
 func (Replies) Name() string { return "replies" }
@@ -95,7 +92,7 @@ func whole(h *history.History) func(op *history.Op) bool {
 	}
 	var spans []Span
 	for _, s := range disturbances(h) {
-		end := s.To + unconverged
+		end := s.To + semantics.AssumedConvergence
 		for i := range h.Events {
 			if c, ok := h.Events[i].Convergence(); ok && c.OK && h.Events[i].At >= s.To {
 				end = h.Events[i].At

@@ -15,10 +15,11 @@ import (
 const CodeExpiredLate = "expired-late"
 
 // ExpiryGrace is how long clients must look for an expired message to show that it stays too long.
-const ExpiryGrace = 10 * time.Second
+// That is twice the time that it may stay.
+const ExpiryGrace = 2 * time.Duration(semantics.ExpiryGrace)
 
 // RemovalGrace is how long a message may stay in its stream after its last ack.
-const RemovalGrace = ledger.RemovalGrace
+const RemovalGrace = time.Duration(semantics.RemovalGrace)
 
 const (
 	promiseAge = "NATS (JetStream documentation, streams): a message is removed when max_age or its own TTL is over, " +
@@ -52,7 +53,7 @@ func removalsOf(s *ledger.Stream) []removal {
 		{newViolation(CodeNotRemoved, promiseConsumed, "messages are in %s although its consumers are done with them",
 			s.Target), s.Consumed},
 		{newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired", s.Target,
-			semantics.ExpiryGrace), func(e *ledger.Entry) bool { return s.Overdue(e, s.Last.At) }},
+			time.Duration(semantics.ExpiryGrace)), func(e *ledger.Entry) bool { return s.Overdue(e, s.Last.At) }},
 	}
 }
 

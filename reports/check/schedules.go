@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Schedules demands that every acked schedule fires once, to its subject, and not before its time. A
@@ -32,12 +33,8 @@ const (
 const promiseSchedule = "NATS (ADR-51, message scheduler): a schedule with '@at' publishes its message to the target " +
 	"subject once, at that time or later. The server then removes the schedule."
 
-const (
 	// ScheduleGrace is how late a schedule may fire. Only a leader fires, and elections repeat.
-	ScheduleGrace = 30 * time.Second
-	// firingSlack is how much the clocks of two nodes may differ: a copy stamps a message again.
-	firingSlack = int64(100 * time.Millisecond)
-)
+const ScheduleGrace = time.Duration(semantics.ScheduleGrace)
 
 // SchedulesIn is the target under which a stream is read back for [Schedules].
 func SchedulesIn(stream string) string { return "schedules in " + stream }
@@ -133,7 +130,7 @@ func (t *timetable) enter(stream string, rb readback) {
 			continue
 		case at[it.Value] != 0:
 			t.twice.add(atOps(s.op), "%q is in %s at sequences %d and %d", it.Value, stream, at[it.Value], it.Seq)
-		case it.Fired < s.op.Due-firingSlack:
+		case it.Fired < s.op.Due-semantics.ClockSlack:
 			t.early.add(atOps(s.op), "%q was stored in %s %.3f s before its time", it.Value, stream,
 				seconds(s.op.Due-it.Fired))
 		case stream == t.Target && it.Key != s.op.Key:
@@ -158,7 +155,7 @@ func (t *timetable) enterDeliveries(h *history.History) {
 		case cmp.Or(at[d.Value], d.Seq) != d.Seq:
 			t.twice.add(atTime(d.At), "%q was delivered with the sequences %d and %d", d.Value, at[d.Value], d.Seq)
 		default:
-			if !s.fired && d.At < s.op.Due-firingSlack {
+			if !s.fired && d.At < s.op.Due-semantics.ClockSlack {
 				t.early.add(atTime(d.At), "%q came to %s %.3f s before its time", d.Value, d.Client, seconds(s.op.Due-d.At))
 			}
 			s.fired, at[d.Value] = true, d.Seq
@@ -196,7 +193,7 @@ func (c Schedules) fireTwice(h *history.History, rng *rand.Rand) string {
 func (c Schedules) fireEarly(h *history.History, rng *rand.Rand) string {
 	byID := c.timetable(h).byID
 	return change(rng, &h.Items, c.firing(h), func(it *history.Item) string {
-		it.Fired = cmp.Or(byID[it.Value].op.Due-2*firingSlack, -1)
+		it.Fired = cmp.Or(byID[it.Value].op.Due-2*semantics.ClockSlack, -1)
 		return fmt.Sprintf("moved the message of %q before its time", it.Value)
 	})
 }

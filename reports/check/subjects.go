@@ -15,7 +15,7 @@ import (
 const CodeDeafSubject = "subject-not-served"
 
 // ProbePatience is how long probes of a subject must fail, without a fault, until that counts.
-const ProbePatience = 10 * time.Second
+const ProbePatience = time.Duration(semantics.ProbePatience)
 
 const promiseSubjects = "NATS (JetStream documentation, streams): a stream takes the messages of all its subjects."
 

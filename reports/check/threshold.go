@@ -1,7 +1,6 @@
 package check
 
 import (
-	"cmp"
 	"math"
 	"strings"
 )
@@ -84,7 +83,7 @@ func (c Recreation) bounds() []Bound       { return upTo("slowest_creation_s", c
 func (c StreamAccounting) bounds() []Bound { return upTo("lost_s", c.MaxLostSeconds) }
 
 func (c ClientGaps) bounds() []Bound {
-	return append(upTo("longest_gap_s", c.MaxGapSeconds), AtMost("stranded_for_s", cmp.Or(c.EndSeconds, defaultEnd)))
+	return append(upTo("longest_gap_s", c.MaxGapSeconds), AtMost("stranded_for_s", c.endSeconds()))
 }
 
 func (c Availability) bounds() []Bound {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // WorkQueue accounts for the jobs of a stream with the work-queue or the interest policy. Each job
@@ -36,14 +37,7 @@ type WorkQueue struct {
 	AfterRestarts bool `json:"after_restarts,omitempty"`
 }
 
-// The leader of a stream removes the jobs that are done. If it fails at that moment, they stay until
-// nats-server looks for them, every two and a half minutes. Workers do not receive them again.
-const (
-	removalGrace = 15e9         // ns from the last confirmed ack of a job until it must have left the stream
-	removalCheck = 150e9        // ns until nats-server looks for jobs that were not removed
-	removalTime  = 2e9          // ns that a leader may need, before a fault, to remove a job
-	streamFull   = "nats:10077" // Op.Err of a publish that a full stream refused
-)
+const streamFull = "nats:10077" // Op.Err of a publish that a full stream refused
 
 // Answers of workers other than an ack, see [history.Delivery].
 const (
@@ -290,16 +284,16 @@ func (q *queue) account(c WorkQueue, end int64, faults []history.FaultRun) (exha
 }
 
 // LateRemoval is how long a job may stay in its stream if it is acknowledged during a fault.
-const LateRemoval = time.Duration(removalCheck + removalGrace)
+const LateRemoval = time.Duration(semantics.JobRemovalNearFault)
 
 // removedBy returns when a job must have left the stream whose last ack was confirmed at done.
 func removedBy(done int64, faults []history.FaultRun) int64 {
 	for _, f := range faults {
-		if done > f.Decided-removalTime && done < f.Until()+removalGrace {
+		if done > f.Decided-semantics.AckBeforeFault && done < f.Until()+semantics.JobRemoval {
 			return done + int64(LateRemoval)
 		}
 	}
-	return done + removalGrace
+	return done + semantics.JobRemoval
 }
 
 func toConsumer(name string) string {

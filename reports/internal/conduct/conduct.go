@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Report is the result of one check.
@@ -61,12 +62,7 @@ func (f *Finding) add(at int64, format string, args ...any) {
 }
 
 // Times in a record are in ns.
-const (
-	second = int64(time.Second)
-
-	// aftermath is how long elections and reconnects may go on after a fault.
-	aftermath = 15 * second
-)
+const second = int64(time.Second)
 
 func seconds(t int64) string { return fmt.Sprintf("%.2f s", float64(t)/float64(second)) }
 
@@ -125,7 +121,7 @@ func New(h *history.History, patience time.Duration) *Run {
 	}
 	for _, f := range history.Faults(h) {
 		r.faults = append(r.faults, between(f.Decided, f.Until()))
-		r.disturbed = append(r.disturbed, between(f.Decided, f.Until()+aftermath))
+		r.disturbed = append(r.disturbed, between(f.Decided, f.Until()+semantics.AppAftermath))
 		if f.InForce == f.Decided {
 			r.aimed = append(r.aimed, f)
 		}

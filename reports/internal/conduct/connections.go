@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // stubborn is how often a client must have dialled one dead server to show that it knows no other.
@@ -99,7 +100,7 @@ func (r *Run) Pace() (rep Report) {
 	const fix = "Move slow work out of the message handler, add instances to a queue group, or use a pull consumer."
 	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow", fix)
 	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fix)
-	paused := r.paused(aftermath)
+	paused := r.paused(semantics.AppAftermath)
 	for _, x := range r.of(history.AppError, history.AppLog) {
 		switch {
 		case paused[x.Instance].Have(x.At):

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Publishes finds messages for streams that got no ack, and that the application did not repeat.
@@ -111,7 +112,7 @@ func (r *Run) handovers(messages []*message) handovers {
 	}
 	for i := range r.history.Ops {
 		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
-			h.reported.add(op.Client, between(op.Invoke-aftermath, op.Invoke))
+			h.reported.add(op.Client, between(op.Invoke-semantics.AppAftermath, op.Invoke))
 		}
 	}
 	for _, x := range r.of(history.AppRespond) {

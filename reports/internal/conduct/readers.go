@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // readerID is the same across reconnects, and for the consumers that a watcher replaces one by one.
@@ -115,7 +116,9 @@ func (r *Run) writes() []*traffic {
 		}
 	}
 	slices.SortStableFunc(all, byTime)
-	return slices.DeleteFunc(all, func(x *traffic) bool { return x.At > r.end-second || x.Duplicate || x.Fault != "" })
+	return slices.DeleteFunc(all, func(x *traffic) bool {
+		return x.At > r.end-semantics.AppLastMessages || x.Duplicate || x.Fault != ""
+	})
 }
 
 func (rd *reader) findMissed(writes []*traffic) {

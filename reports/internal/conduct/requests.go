@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // request is the attempts of drivers with one unique value.
@@ -31,7 +32,7 @@ func (r *Run) requests() (all requests) {
 		op := &r.history.Ops[i]
 		during := between(op.Invoke, op.Complete)
 		if op.Target == history.TargetReported && !connects[op.Client] {
-			during.From -= aftermath
+			during.From -= semantics.AppAftermath
 		} else if op.Target != history.TargetDriven {
 			continue
 		}

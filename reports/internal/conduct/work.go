@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // usualAckWait is the server's default.
@@ -132,7 +133,7 @@ func (r *Run) unserved() spansBy {
 	times, streamOf := spansBy{}, r.streamFinder()
 	for _, x := range r.of(history.AppPublish) {
 		answered := confirmed(x) || x.Conditional && x.Stream != ""
-		if x.Reply && (!answered || x.Done-x.At > second) && streamOf(x) != "" {
+		if x.Reply && (!answered || x.Done-x.At > semantics.AppKeptWaiting) && streamOf(x) != "" {
 			times.add(x.Instance, between(x.At, max(x.At, x.Done)))
 		}
 	}
@@ -146,7 +147,7 @@ func nearlyAll(some, all int) bool { return 10*some >= 9*all }
 func (r *Run) Redeliveries() (due int) {
 	for _, w := range r.work {
 		if w.next == nil && w.answer != nil && w.answer.Fault != "" &&
-			r.end < w.At+max(r.ackWait(consumerOf(w.traffic)), usualAckWait)+aftermath {
+			r.end < w.At+max(r.ackWait(consumerOf(w.traffic)), usualAckWait)+semantics.AppAftermath {
 			due++
 		}
 	}

@@ -11,14 +11,6 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// InTransit is how long a delivery may take, and how much deliveries to different clients may
-// overtake each other.
-const InTransit = int64(3 * time.Second)
-
-// stalled is how long a consumer with a backlog must deliver nothing to count as stuck. Clients
-// wait longer than that.
-const stalled = int64(20 * time.Second)
-
 // deleteRetry is how long a node may wait before it asks again for the deletion of an inactive consumer.
 // It doubles that time with each failure (consumer.go, deleteNotActive).
 const deleteRetry = int64(time.Minute)
@@ -157,7 +149,7 @@ func (c *Consumer) findPassed() {
 	var from int64
 	pass := func(to int64) {
 		for _, e := range waiting {
-			c.passed[e] = span(min(max(cmp.Or(from, to), e.From), to)-InTransit, max(from, to))
+			c.passed[e] = span(min(max(cmp.Or(from, to), e.From), to)-semantics.InTransit, max(from, to))
 		}
 		waiting, from = nil, to
 	}
@@ -232,11 +224,11 @@ func (c *Consumer) leftBehind(e *Entry) bool {
 		_, most := v.config.Waits()
 		wait = max(wait, most)
 	}
-	calm := c.Stream.trouble.FirstGap(passed.To, later(wait, InTransit))
+	calm := c.Stream.trouble.FirstGap(passed.To, later(wait, semantics.InTransit))
 	i := sort.Search(len(c.Deliveries), func(i int) bool { return c.Deliveries[i].At > calm.To })
 	for _, d := range c.Deliveries[i:] {
 		if d.Count == 1 && c.sentAfter(d) > calm.To {
-			return c.Repeats(e) && c.offered(e, span(calm.From, d.At+InTransit))
+			return c.Repeats(e) && c.offered(e, span(calm.From, d.At+semantics.InTransit))
 		}
 	}
 	return false
@@ -297,9 +289,9 @@ func (c *Consumer) Unfinished() string {
 	case c.State == nil:
 	case c.State.Paused:
 		return "it was paused at the end"
-	case c.State.Pending > 0 && n > 0 && c.End-c.Deliveries[n-1].At < stalled:
+	case c.State.Pending > 0 && n > 0 && c.End-c.Deliveries[n-1].At < semantics.ConsumerStall:
 		return "it was still delivering when the time was up"
-	case c.State.AckPending > 0 && c.refusedSince(c.End-wait-stalled),
+	case c.State.AckPending > 0 && c.refusedSince(c.End-wait-semantics.ConsumerStall),
 		c.State.AckPending > 0 && len(trouble) > 0 && trouble[len(trouble)-1].To < forever &&
 			later(trouble[len(trouble)-1].To, wait) > c.End:
 		return "its ack_wait was not over when the time was up"

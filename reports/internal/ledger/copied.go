@@ -12,12 +12,9 @@ import (
 
 // This file says which messages a copy had the time to get, and when it was seen without them.
 
-const (
-	// copyLag is how long an undisturbed mirror or source may take to copy a message.
-	copyLag = int64(5 * time.Second)
-	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that long.
-	copyRetry = int64(2 * time.Minute)
-)
+// copyRetry is how long a mirror or source may take to connect again after a fault.
+// nats-server backs off that long.
+const copyRetry = int64(2 * time.Minute)
 
 // findOwed marks the entries that the stream had to store. Those of each link must be in their origin's order.
 func (s *Stream) findOwed() {
@@ -41,10 +38,10 @@ func (s *Stream) findOwed() {
 	// It must also copy promptly, unless a fault came after the last sign that it was connected.
 	connected := map[*Link]int64{}
 	for _, e := range s.Entries {
-		if o := e.Origin; e.selected && o.Kept-o.To > copyLag {
-			e.owed = e.owed || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+copyLag))
+		if o := e.Origin; e.selected && o.Kept-o.To > semantics.CopyLag {
+			e.owed = e.owed || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+semantics.CopyLag))
 		}
-		if at := seen[e]; at > 0 && at-e.From < copyLag {
+		if at := seen[e]; at > 0 && at-e.From < semantics.CopyLag {
 			connected[e.Link] = e.From
 		}
 		e.Sure = e.Sure || e.owed
@@ -98,7 +95,7 @@ func (s *Stream) findMissedCopies() {
 		for op := range s.Lookups {
 			first, end := s.passedOver(op, open)
 			mayCome := without(open[first:end], func(e *Entry) bool {
-				if op.Seq != 0 || cmp.Or(e.Origin.missed, forever) < op.Invoke-copyLag {
+				if op.Seq != 0 || cmp.Or(e.Origin.missed, forever) < op.Invoke-semantics.CopyLag {
 					e.missed = min(op.Complete, s.Drain.At)
 				}
 				return e.missed > 0

@@ -32,10 +32,10 @@ func (c *Consumer) sentAfter(d Delivered) int64 {
 	if d.Kind != kindPush {
 		return d.Asked
 	}
-	t := d.Asked - InTransit
+	t := d.Asked - semantics.InTransit
 	for _, trouble := range slices.Backward(c.Stream.trouble.Spans) {
 		if trouble.Overlaps(span(t, d.At)) { // it may have held the message up
-			t = min(t, trouble.From-InTransit)
+			t = min(t, trouble.From-semantics.InTransit)
 		}
 	}
 	return max(t, 0)
@@ -55,7 +55,8 @@ func (c *Consumer) ArrivedTooOften(d Delivered) bool {
 	}
 	n, during := uint64(0), span(d.At, d.At)
 	for _, o := range all {
-		if o.At <= d.At && (d.Kind != kindPush || o.Client == d.Client) && !c.Stream.Troubled(span(o.At-InTransit, d.At)) {
+		toOtherSubscriber := d.Kind == kindPush && o.Client != d.Client
+		if o.At <= d.At && !toOtherSubscriber && !c.Stream.Troubled(span(o.At-semantics.InTransit, d.At)) {
 			n, during.From = n+1, min(during.From, o.At)
 		}
 	}

@@ -3,16 +3,12 @@ package ledger
 import (
 	"cmp"
 	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // This file says when a message must be gone.
-
-// RemovalGrace is how long a message may stay in its stream after its last ack.
-const RemovalGrace = 2 * time.Second
 
 // Deleted reports whether an entry was in the stream when that was deleted, and no backup brought
 // it back.
@@ -44,7 +40,7 @@ func (s *Stream) Purged(e *Entry) bool {
 // Consumed reports whether every consumer that may hold an entry was done with it well before the
 // stream was read back.
 func (s *Stream) Consumed(e *Entry) bool {
-	during, by := since(e.From), s.Drain.At-int64(RemovalGrace)
+	during, by := since(e.From), s.Drain.At-semantics.RemovalGrace
 	retention := s.Configs.Latest().Retention
 	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.Consumes() && c.Retention == retention }) {
 		return false
@@ -61,7 +57,7 @@ func (s *Stream) Consumed(e *Entry) bool {
 
 // Overdue reports whether an entry must have expired by a time.
 func (s *Stream) Overdue(e *Entry, at int64) bool {
-	grace, clocks := span(at-int64(semantics.ExpiryGrace), at), s.trouble.Clocks
+	grace, clocks := span(at-semantics.ExpiryGrace, at), s.trouble.Clocks
 	if clocks.To > 0 && at >= clocks.From || s.Troubled(grace) { // a wrong timestamp holds up later messages too
 		return false
 	}
@@ -74,7 +70,7 @@ func (s *Stream) Overdue(e *Entry, at int64) bool {
 // expired returns a time by which an entry has certainly expired, or forever.
 func (s *Stream) expired(e *Entry) int64 {
 	due := later(e.To, s.Configs.Latest().Life(e.ttl).Most)
-	if at := s.trouble.FirstGap(later(due, 1), int64(semantics.ExpiryGrace)).To; at < forever && s.Overdue(e, at) {
+	if at := s.trouble.FirstGap(later(due, 1), semantics.ExpiryGrace).To; at < forever && s.Overdue(e, at) {
 		return at
 	}
 	return forever
@@ -93,7 +89,7 @@ func (s *Stream) released(e *Entry) int64 {
 			taken, done = true, max(done, cmp.Or(c.answers[e].acked, forever))
 		}
 	}
-	by := later(done, int64(RemovalGrace))
+	by := later(done, semantics.RemovalGrace)
 	if !taken || s.Troubled(span(e.From, by)) {
 		return forever
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Entry is one message that a stream stored, or may have stored.
@@ -263,7 +264,7 @@ func (s *Stream) MayRepeat(it history.Item) bool {
 			return !s.At(it.Value, it.Seq).Unasked
 		}
 		if op.Outcome == history.Unknown {
-			attempts.To = max(attempts.To, op.Invoke+lateArrival)
+			attempts.To = max(attempts.To, op.Invoke+semantics.LateArrival)
 		}
 	}
 	return n > 1 && (attempts.Overlaps(s.trouble.Clocks) ||

@@ -21,9 +21,6 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// changeSpreads is how long a change may take to reach all nodes, after a probe has seen it.
-const changeSpreads = int64(500 * time.Millisecond)
-
 // Ledger is the streams of one record.
 type Ledger struct {
 	History *history.History
@@ -156,7 +153,7 @@ func (l *Ledger) effect(c history.Change) Span {
 	if l.answered[c] {
 		return span(c.From, c.To)
 	}
-	to := c.To + changeSpreads
+	to := c.To + semantics.ChangeSpreads
 	for _, f := range l.faults {
 		if f.Healing > 0 && f.Decided <= c.To && c.From <= f.Until() {
 			to = max(to, semantics.Recovered(l.History, f.Until()))
@@ -166,19 +163,20 @@ func (l *Ledger) effect(c history.Change) Span {
 }
 
 // prompt reports whether a change took effect, and no fault can have held it up.
-func (l *Ledger) prompt(c history.Change) bool { return l.effect(c).To <= c.To+changeSpreads }
+func (l *Ledger) prompt(c history.Change) bool { return l.effect(c).To <= c.To+semantics.ChangeSpreads }
 
 // Troubled reports whether a fault, an operator action or their aftermath overlaps a span.
 func (l *Ledger) Troubled(during Span) bool { return l.trouble.Overlap(during) }
 
 // after reports whether a moment of the record is certainly after a time of day, for the nodes too.
 func (l *Ledger) after(t int64, wall time.Time) bool {
-	return wall.IsZero() || l.History.Start.Add(time.Duration(t)-time.Second).After(wall)
+	return wall.IsZero() || l.History.Start.Add(time.Duration(t-semantics.StartTimeSlack)).After(wall)
 }
 
 // before reports whether a moment of the record is certainly before a time of day, for the nodes too.
 func (l *Ledger) before(t int64, wall time.Time) bool {
-	return !wall.IsZero() && l.trouble.Clocks.To == 0 && l.History.Start.Add(time.Duration(t)+time.Second).Before(wall)
+	return !wall.IsZero() && l.trouble.Clocks.To == 0 &&
+		l.History.Start.Add(time.Duration(t+semantics.StartTimeSlack)).Before(wall)
 }
 
 // resets are the deletions of the stream. Its sequences begin again after each.

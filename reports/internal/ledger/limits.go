@@ -3,16 +3,12 @@ package ledger
 import (
 	"cmp"
 	"iter"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 const (
-	// lateArrival is how long after its timeout a publish is taken to arrive at the latest, where the
-	// record shows nothing else of it.
-	lateArrival = int64(30 * time.Second)
 	// sourceBytes is more than a source or a transform adds to a message.
 	sourceBytes = 160
 	// anyBytes stands for the size of a message that the record lacks. It is the usual max_payload.
@@ -217,7 +213,7 @@ func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
 		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link keeps the order
 			continue
 		}
-		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+lateArrival <= e.From
+		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+semantics.LateArrival <= e.From
 		if o != e && o.From < before && !arrivedEarlier {
 			n++
 		}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
@@ -45,7 +44,7 @@ func (r record) mayBeLostOnItsWay(d *history.Delivery) bool {
 	}
 	cfg := s.Consumers[d.Consumer].Configs.Latest()
 	return (cfg.AckPolicy != semantics.AckExplicit || cfg.GivesUp()) &&
-		r.trouble.Overlap(semantics.Between(d.At-2*ledger.InTransit, d.At+ledger.InTransit))
+		r.trouble.Overlap(semantics.Between(d.At-2*semantics.InTransit, d.At+semantics.InTransit))
 }
 
 // appConsumers are those of the application that last, and want an ack for each message. NATS promises

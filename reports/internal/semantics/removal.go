@@ -2,7 +2,6 @@ package semantics
 
 import (
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -56,9 +55,6 @@ func RollUpFilter(header, subject string) (filter string, rolls bool) {
 	}
 	return "", strings.EqualFold(header, "all")
 }
-
-// ExpiryGrace is how long an expired message may stay in its stream, without a fault.
-const ExpiryGrace = 5 * time.Second
 
 // Settles reports whether a consumer is done with a message after an answer, see [history.Said]. It is
 // not done with one that has only reached max_deliver.

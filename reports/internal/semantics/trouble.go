@@ -7,13 +7,6 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-const (
-	// Aftermath is how long a fault may disturb clients once the cluster has converged.
-	Aftermath = int64(5 * time.Second)
-	// ClockSlack is how much the clocks of clients and nodes may differ without a fault.
-	ClockSlack = int64(100 * time.Millisecond)
-)
-
 // Trouble is the times in which deposed leaders and lagging replicas may answer.
 type Trouble struct {
 	Spans        // of faults, operator actions and restarts, with their aftermath
@@ -47,7 +40,7 @@ func TroubleOf(h *history.History) (t Trouble) {
 			t.Spans = append(t.Spans, s)
 		}
 		if e.Name == history.NodeExited || e.Name == NodeStarted || e.Name == NodeKilled {
-			s.From = e.At - int64(time.Second)
+			s.From = e.At - AbruptNodeEvent
 		}
 		t.Each = append(t.Each, s)
 	}
