@@ -84,7 +84,11 @@ func (c Exits) unplanned(plan *exitPlan, x history.Exit) (code, sentence string)
 		return CodePanicked, sentence + "."
 	case killed && x.Stops > 0 && x.At-plan.freeToStop(x) >= int64(StopLimit):
 		return CodeHung, "A server hung at its stop, and had to be killed."
-	case killed || c.stoppedCleanly(x) || plan.asked(x) || plan.announced(x) || plan.caused(x, c.Membershipd):
+	case killed || c.stoppedCleanly(x) || plan.asked(x):
+		return "", ""
+	case plan.announced(x): // it uses up the announcement
+		return "", ""
+	case plan.caused(x, c.Membershipd): // it may use up the excuse that a damaged file gives
 		return "", ""
 	case x.Code > exitBySignal && x.Code != 255:
 		return CodeExited, fmt.Sprintf("A server was ended by signal %d, which no fault sent.", x.Code-exitBySignal)

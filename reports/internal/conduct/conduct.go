@@ -150,17 +150,27 @@ func (r *Run) findLives() {
 	for _, x := range r.of(history.AppStart, history.AppExit) {
 		if x.Kind == history.AppStart {
 			r.lives[x.Instance] = append(r.lives[x.Instance], &life{start: x.At, end: r.end})
-		} else if l := r.lifeOf(x); x.At < r.end {
+			continue
+		}
+		r.ensureLife(x.Instance)
+		if l := r.lifeOf(x); x.At < r.end {
 			l.end, l.endedBy = x.At, x.By
 		}
 	}
+	for _, x := range r.history.Traffic {
+		r.ensureLife(x.Instance)
+	}
 }
 
-// lifeOf returns the life in which x happened. A program that the harness did not start has one.
-func (r *Run) lifeOf(x *traffic) *life {
-	if len(r.lives[x.Instance]) == 0 {
-		r.lives[x.Instance] = []*life{{end: r.end}}
+// ensureLife gives one life to a program that the harness did not start.
+func (r *Run) ensureLife(instance string) {
+	if len(r.lives[instance]) == 0 {
+		r.lives[instance] = []*life{{end: r.end}}
 	}
+}
+
+// lifeOf returns the life in which x happened. Its instance must have traffic in the record.
+func (r *Run) lifeOf(x *traffic) *life {
 	lives := r.lives[x.Instance]
 	next, _ := slices.BinarySearchFunc(lives, x.At+1, func(l *life, t int64) int { return cmp.Compare(l.start, t) })
 	return lives[max(next-1, 0)]

@@ -47,8 +47,12 @@ func (s *Stream) Consumed(e *Entry) bool {
 	}
 	acked, held := false, s.Shared || e.To > by || s.CopiedAway(e.Subject)
 	for _, c := range s.Consumers {
-		done := c.Read && c.done(e) <= by
-		acked = acked || done && c.Wants(e, c.done(e))
+		doneAt := int64(forever)
+		if c.Read {
+			doneAt = c.done(e)
+		}
+		done := doneAt <= by
+		acked = acked || done && c.Wants(e, doneAt)
 		// The deletion of a consumer releases its messages. An edit of its filters need not.
 		held = held || !done && c.State != nil && c.MayWant(e.Subject, during)
 	}
