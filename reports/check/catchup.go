@@ -29,7 +29,7 @@ type CatchUp struct {
 func (CatchUp) Name() string { return "catch-up" }
 
 func (c CatchUp) judge(h *history.History) (judgement, error) {
-	s, err := modelOf(h, c.Target)
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -157,7 +157,7 @@ func (c CatchUp) corruptions() []Corruption {
 // copy must have and which is not the last of its link.
 func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Item) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
-		s, err := modelOf(h, c.Target)
+		s, err := ledgerOf(h, c.Target)
 		if err != nil {
 			return ""
 		}

@@ -11,8 +11,9 @@ import (
 // happened in the run.
 const CodeNotPromised = "not-promised"
 
-// modelOf returns a stream with its entries, or why the record does not have enough about it.
-func modelOf(h *history.History, target string) (*ledger.Stream, error) {
+// ledgerOf returns a stream with its entries, or why the record does not have enough about it. The
+// stream is nil only if the record does not describe it.
+func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 	s := ledger.New(h).Streams[target]
 	if s == nil {
 		return nil, inconclusive(CodeNoOps, "The record has no description of %s.", target)

@@ -35,8 +35,8 @@ type ConsumerDelivery struct {
 // Name implements Checker.
 func (ConsumerDelivery) Name() string { return "consumer-delivery" }
 
-func (c ConsumerDelivery) model(h *history.History) (*ledger.Consumer, error) {
-	s, err := modelOf(h, c.Target)
+func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error) {
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (c ConsumerDelivery) model(h *history.History) (*ledger.Consumer, error) {
 }
 
 func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
-	m, err := c.model(h)
+	m, err := c.consumer(h)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -200,7 +200,7 @@ func (c ConsumerDelivery) corruptions() []Corruption {
 // dropDelivery removes every delivery of a message that the consumer owes, whatever faults there
 // were.
 func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) string {
-	m, err := c.model(h)
+	m, err := c.consumer(h)
 	if err != nil || c.Partly || m.Stream.App {
 		return ""
 	}
@@ -239,7 +239,7 @@ func owedDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
 // changeOne repeats a delivery with a change, if every configuration of the consumer fits.
 func (c ConsumerDelivery) changeOne(fits func(*semantics.ConsumerConfig) bool, f func(*history.Delivery)) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
-		m, err := c.model(h)
+		m, err := c.consumer(h)
 		if err != nil || m.Stream.App ||
 			m.Configs.Ever(semantics.Since(0), func(cfg *semantics.ConsumerConfig) bool { return !fits(cfg) }) {
 			return ""

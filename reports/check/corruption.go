@@ -55,7 +55,7 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 		return nil // Run has reported it
 	}
 	if outer, ok := c.(Trimmed); ok {
-		stream, err := outer.model(h)
+		stream, err := ledgerOf(h, outer.Stream)
 		if err != nil {
 			return nil
 		}

@@ -34,7 +34,7 @@ func (c DeliveryGap) judge(h *history.History) (judgement, error) {
 		"consumers delivered nothing for more than %g s while messages waited", c.MaxSeconds)
 	j, longest := judgement{broken: []*violation{long}, pass: "No message waited for a consumer."}, int64(0)
 	for _, target := range sortedKeys(c.Consumers) {
-		s, err := modelOf(h, target)
+		s, err := ledgerOf(h, target)
 		if err != nil {
 			return judgement{}, err
 		}

@@ -58,7 +58,7 @@ func removalsOf(s *ledger.Stream) []removal {
 }
 
 func (c Retention) judge(h *history.History) (judgement, error) {
-	s, err := modelOf(h, c.Target)
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -163,7 +163,7 @@ func (c Retention) corruptions() []Corruption {
 // keep puts a message back that had to go for one of the reasons of [removalsOf].
 func (c Retention) keep(reason int) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
-		s, err := modelOf(h, c.Target)
+		s, err := ledgerOf(h, c.Target)
 		if err != nil {
 			return ""
 		}
@@ -175,7 +175,7 @@ func (c Retention) keep(reason int) corruptFunc {
 }
 
 func (c Retention) exceedLimit(h *history.History, rng *rand.Rand) string {
-	s, err := modelOf(h, c.Target)
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return ""
 	}
@@ -218,7 +218,7 @@ func (rb readback) replace(h *history.History, items []history.Item) {
 // about an entry, and reports whether that result is wrong.
 func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.Op) bool) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
-		s, err := modelOf(h, c.Target)
+		s, err := ledgerOf(h, c.Target)
 		if err != nil {
 			return ""
 		}

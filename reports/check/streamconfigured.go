@@ -17,7 +17,7 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 		rb, err := drainedStream(h, c.Target)
 		return rb, nil, err
 	}
-	s, err := modelOf(h, c.Target)
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return readback{}, nil, err
 	}
@@ -123,7 +123,7 @@ func (c StreamAccounting) keptCorrupter() func(itemsEdit) corruptFunc {
 // keptItems returns what was read back, and the indexes of the acked messages that must be there.
 func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	kept := []int{}
-	s, err := modelOf(h, c.Target)
+	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return readback{}, kept
 	}

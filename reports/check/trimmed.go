@@ -24,7 +24,10 @@ func (Trimmed) Name() string { return "trimmed" }
 func (c Trimmed) headline(r Result) Headline { return c.Check.Headline(r) }
 
 func (c Trimmed) judge(h *history.History) (judgement, error) {
-	s, err := c.model(h)
+	s, err := ledgerOf(h, c.Stream)
+	if s == nil {
+		return judgement{}, inconclusive(CodeNotPromised, "The record has no configuration of %s.", c.Stream)
+	}
 	if err != nil {
 		return judgement{}, err
 	}
@@ -84,14 +87,6 @@ func (c Trimmed) corruptions() []Corruption {
 		return nil
 	}
 	return inner.corruptions()
-}
-
-func (c Trimmed) model(h *history.History) (*ledger.Stream, error) {
-	s := ledger.New(h).Streams[c.Stream]
-	if s == nil {
-		return nil, inconclusive(CodeNotPromised, "The record has no configuration of %s.", c.Stream)
-	}
-	return s, loadReadBacks(h, s)
 }
 
 // view returns the inner checker, and the history as it must see it.
