@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // legacyFormats maps the formats of evidence.json that earlier versions wrote to those of their
@@ -83,43 +82,6 @@ func confirm(said Proof, s *Sealed) (*judgement, error) {
 			"could not confirm")
 	}
 	return j, errors.Join(c.errs...)
-}
-
-// rulesRevision is today's [Evidence.Rules].
-const rulesRevision = 3
-
-// onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
-func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
-	for i := range min(len(said.Claims), len(now.Claims)) {
-		if verdictOf(said.Claims[i]) == verdictOf(now.Claims[i]) {
-			continue
-		}
-		if !revised(now.Claims[i].Claim, s) {
-			return false
-		}
-		explained = true
-	}
-	return explained
-}
-
-// revised reports whether the rules of a claim have changed since its bundle was written. Those for a
-// stream that removes nothing have not.
-func revised(c Claim, s *Sealed) bool {
-	var intact check.StreamAccounting
-	switch rules := s.Evidence.Rules; c.Spec.Checker {
-	case check.JetStream{}.Name():
-		return rules < 1
-	case check.Application{}.Name():
-		return rules < 2
-	case check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name(),
-		check.Trimmed{}.Name():
-		return rules < 3
-	case intact.Name():
-		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them
-		stream := ledger.New(s.History).Streams[intact.Target]
-		return rules < 3 && intact.AsConfigured && stream != nil && stream.Removes()
-	}
-	return false
 }
 
 // caveat adds to what is shown beside the verdict.

@@ -19,6 +19,8 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		"the model":              {check.JetStream{}, `{}`, 0, true},
 		"a stream without one":   {intact, `{}`, 0, false},
 		"a checker that is left": {check.KVDurable{Target: "S"}, `{"max_bytes":100}`, 0, false},
+		"an application":         {check.Application{}, `{}`, 1, true},
+		"a rule revised twice":   {check.Retention{}, `{}`, 2, true},
 		"today's rules":          {intact, `{"max_bytes":100}`, rulesRevision, false},
 	} {
 		s := &Sealed{Evidence: Evidence{Rules: c.rules}, History: &history.History{Events: []history.Event{
@@ -28,6 +30,14 @@ func TestOnlyRevisedRulesKeepARecordedVerdict(t *testing.T) {
 		}
 		if got := onlyRulesDiffer(proof(check.Pass), proof(check.Fail), s); got != c.kept {
 			t.Errorf("%s: a recorded pass is kept: %t", name, got)
+		}
+	}
+}
+
+func TestRevisionsAreNumberedAndExplained(t *testing.T) {
+	for i, r := range revisions {
+		if r.number != i+1 || len(r.checkers) == 0 || r.changed == "" {
+			t.Errorf("row %d needs that number, its checkers and what changed: %+v", i+1, r)
 		}
 	}
 }

@@ -1,0 +1,77 @@
+package reports
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/ledger"
+)
+
+// A revision is a change of the rules by which some checkers may arrive at another verdict. For their
+// claims, a bundle from before the revision keeps its recorded verdicts.
+type revision struct {
+	number   int // as in [Evidence.Rules]
+	checkers []check.Checker
+	changed  string
+	// concerns narrows the revision to some claims of its checkers; nil means all.
+	concerns func(Claim, *Sealed) bool
+}
+
+// revisions is in ascending order. To correct a rule or a tolerance, add a row with the next number.
+var revisions = []revision{{
+	number: 1,
+	checkers: []check.Checker{check.JetStream{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
+		check.StreamAccounting{}},
+	changed:  "A missing message is excused only with evidence about that message.",
+	concerns: mayExcuseRemovals,
+}, {
+	number:   2,
+	checkers: []check.Checker{check.Application{}},
+	changed:  "An application's work, its message ids and its answers to drivers are judged too.",
+}, {
+	number: 3,
+	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
+		check.StreamAccounting{}},
+	changed:  "An absence is judged at the time at which a client saw it.",
+	concerns: mayExcuseRemovals,
+}}
+
+// rulesRevision is today's [Evidence.Rules].
+var rulesRevision = revisions[len(revisions)-1].number
+
+// mayExcuseRemovals is false for the accounting of a stream that must keep every message.
+func mayExcuseRemovals(c Claim, s *Sealed) bool {
+	var accounting check.StreamAccounting
+	if c.Spec.Checker != accounting.Name() {
+		return true
+	}
+	_ = json.Unmarshal(c.Spec.Params, &accounting) // its checker has read them
+	stream := ledger.New(s.History).Streams[accounting.Target]
+	return accounting.AsConfigured && stream != nil && stream.Removes()
+}
+
+// revised reports whether the rules of a claim have changed since its bundle was written.
+func revised(c Claim, s *Sealed) bool {
+	judgesClaim := func(checker check.Checker) bool { return checker.Name() == c.Spec.Checker }
+	return slices.ContainsFunc(revisions, func(r revision) bool {
+		if r.number <= s.Evidence.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {
+			return false
+		}
+		return r.concerns == nil || r.concerns(c, s)
+	})
+}
+
+// onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
+func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
+	for i := range min(len(said.Claims), len(now.Claims)) {
+		if verdictOf(said.Claims[i]) == verdictOf(now.Claims[i]) {
+			continue
+		}
+		if !revised(now.Claims[i].Claim, s) {
+			return false
+		}
+		explained = true
+	}
+	return explained
+}
