@@ -130,7 +130,7 @@ func (t *timetable) enter(stream string, rb readback) {
 			continue
 		case at[it.Value] != 0:
 			t.twice.add(atOps(s.op), "%q is in %s at sequences %d and %d", it.Value, stream, at[it.Value], it.Seq)
-		case it.Fired < s.op.Due-semantics.ClockSlack:
+		case it.Fired < s.op.Due-semantics.ClockSlack: // a copy stamps a message again, by its own clock
 			t.early.add(atOps(s.op), "%q was stored in %s %.3f s before its time", it.Value, stream,
 				seconds(s.op.Due-it.Fired))
 		case stream == t.Target && it.Key != s.op.Key:
