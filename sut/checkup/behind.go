@@ -52,7 +52,7 @@ func (s *snapshot) silentPeers(now, was *group, idle bool) (out []violation) {
 			why = "is offline"
 		case p.Active > maxSilent:
 			why = "was last heard of " + ago(p.Active)
-		case !p.Current && old.Lag > 0 && (idle && p.Lag == old.Lag || min(p.Lag, old.Lag) > maxLag):
+		case !p.Current && lagPersists(old.Lag, p.Lag, idle):
 			why = fmt.Sprintf("is %d operations behind", p.Lag)
 		default:
 			continue
@@ -60,4 +60,10 @@ func (s *snapshot) silentPeers(now, was *group, idle bool) (out []violation) {
 		out = append(out, onServer(p.Name, violated(fixBehind, "%s %s", p.Name, why))...)
 	}
 	return out
+}
+
+// lagPersists reports whether a peer was far behind at both looks, or has made no progress in an idle group.
+func lagPersists(was, now uint64, idle bool) bool {
+	stuck := idle && was > 0 && now == was
+	return stuck || min(was, now) > maxLag
 }

@@ -136,7 +136,9 @@ func ackWindowFull(c consumerView) []violation {
 	}
 	idle, wait := c.age(c.AckFloor.Active), c.Config.ackWait()
 	working := c.Redelivered == 0 && c.age(c.Delivered.Active) < wait
-	if working && c.AckFloor.Active > 0 && (idle < maxStall || c.Config.MaxAckPending == 1 && idle < maxSilent) {
+	oneAtATime := c.Config.MaxAckPending == 1
+	ackedLately := c.AckFloor.Active > 0 && (idle < maxStall || oneAtATime && idle < maxSilent)
+	if working && ackedLately {
 		return nil
 	}
 	inUse := c.attended() || c.Delivered.Consumer > c.was.Delivered.Consumer

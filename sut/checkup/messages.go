@@ -187,9 +187,12 @@ func (c *streamConfig) timer(m storedMessage) (what string, due instant) {
 
 // idleFilter reports whether only a read can tell that a consumer has nothing to deliver.
 func idleFilter(c consumerView) bool {
-	return c.Pending == 0 && c.Config.Durable != "" && !c.of.Config.selectedBy(c.Config.filters()) && !c.paced() &&
-		c.of.State.Msgs > 0 && c.Delivered.Stream < c.of.State.Last && c.Config.DeliverPolicy != "last_per_subject" &&
-		(c.Delivered.Consumer > 0 || c.Config.DeliverPolicy == "all")
+	if c.Pending != 0 || c.Config.Durable == "" || c.of.Config.selectedBy(c.Config.filters()) || c.paced() {
+		return false
+	}
+	beforeEnd := c.of.State.Msgs > 0 && c.Delivered.Stream < c.of.State.Last
+	startKnown := c.Delivered.Consumer > 0 || c.Config.DeliverPolicy == "all"
+	return beforeEnd && c.Config.DeliverPolicy != "last_per_subject" && startKnown
 }
 
 func hasIdleFilters(v streamView) bool { return slices.ContainsFunc(v.consumers(), idleFilter) }
@@ -217,7 +220,11 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 // mixed reports whether a filter or other sources keep the counters from telling what was copied.
 func mixed(c copyView) bool {
 	renames := slices.ContainsFunc(c.Transforms, func(t transform) bool { return t.To != "" && t.To != t.From })
-	return c.seen && c.from.api != nil && (!c.sole() || !c.whole()) && c.Lag == 0 && !c.resuming() && !renames
+	if !c.seen || c.from.api == nil {
+		return false
+	}
+	oneToOne := c.sole() && c.whole()
+	return !oneToOne && c.Lag == 0 && !c.resuming() && !renames
 }
 
 func hasMixedOrigins(v streamView) bool {

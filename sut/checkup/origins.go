@@ -171,8 +171,12 @@ func (c copyView) standing() bool {
 // outlived reports whether the copy has messages from before its origin began. A restored origin is
 // younger than its own messages.
 func (c copyView) outlived() bool {
-	return c.seen && c.sole() && c.to.State.Msgs > 0 && c.to.State.FirstTime < c.from.Created &&
-		c.to.Created < c.from.Created && (c.from.State.Msgs == 0 || c.from.State.FirstTime >= c.from.Created)
+	if !c.seen || !c.sole() {
+		return false
+	}
+	copyIsOlder := c.to.State.Msgs > 0 && c.to.State.FirstTime < c.from.Created && c.to.Created < c.from.Created
+	originRestored := c.from.State.Msgs > 0 && c.from.State.FirstTime < c.from.Created
+	return copyIsOlder && !originRestored
 }
 
 const fixRecreated = "keep this stream, which may have the only copy of older messages " +
@@ -233,8 +237,9 @@ func originRecreated(c copyView) []violation {
 	if !c.outlived() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.to.State.Last {
 		return nil
 	}
-	proven := c.to.Mirror != nil && c.from.State.First <= c.to.State.First ||
-		c.whole() && c.Lag == 0 && c.to.was.State.Last <= c.from.State.Last && c.to.State.Last >= c.from.was.State.Last
+	mirrorOverlaps := c.to.Mirror != nil && c.from.State.First <= c.to.State.First
+	sameEnd := c.to.was.State.Last <= c.from.State.Last && c.to.State.Last >= c.from.was.State.Last
+	proven := mirrorOverlaps || c.whole() && c.Lag == 0 && sameEnd
 	return doubtful(!proven, violated(fixRecreated, "the origin was created again at %v; the copy has older messages, "+
 		"and skips new ones up to its old sequence", c.from.Created))
 }
@@ -264,7 +269,7 @@ func sourceBehind(c copyView) []violation {
 	switch {
 	case c.Error != nil:
 		return violated(fix, "%s", c.Error.Description)
-	case c.from.stream == nil && c.api() == "" && (c.Active < 0 || c.Active > secondLook || c.to.s.provisional()):
+	case c.originMissing():
 		return violated(fix, "no server that answered has this stream")
 	case c.Active < 0 && c.was.Active < 0:
 		return violated(fix, "no contact yet")
@@ -279,4 +284,12 @@ func sourceBehind(c copyView) []violation {
 			list(c.from.Config.unmatched(c.filters())))
 	}
 	return nil
+}
+
+// originMissing reports whether no server has listed the origin, and no recent contact shows that it exists.
+func (c copyView) originMissing() bool {
+	if c.from.stream != nil || c.api() != "" {
+		return false
+	}
+	return c.Active < 0 || c.Active > secondLook || c.to.s.provisional()
 }

@@ -47,8 +47,16 @@ func (a state) holds(b state) bool {
 
 // equals also compares what tells of the content. The time of a deleted message is not reliable.
 func (a state) equals(b state) bool {
-	return a.holds(b) && (a.Msgs == 0 || a.Bytes == b.Bytes && a.Subjects == b.Subjects &&
-		(a.holes() > 0 || a.LastTime == b.LastTime || a.LastTime == 0 || b.LastTime == 0))
+	switch {
+	case !a.holds(b):
+		return false
+	case a.Msgs == 0:
+		return true
+	case a.Bytes != b.Bytes || a.Subjects != b.Subjects:
+		return false
+	}
+	timeUnreliable := a.holes() > 0 || a.LastTime == 0 || b.LastTime == 0
+	return timeUnreliable || a.LastTime == b.LastTime
 }
 
 // excess is a-b, or 0 if b is greater.
@@ -171,8 +179,11 @@ func (v streamView) agree(a, b track) bool {
 		return true
 	}
 	bucket := v.Config.MaxMsgsPer > 0 && a.now.Msgs == b.now.Msgs && a.now.Subjects == b.now.Subjects
-	return bucket || a.now.holes() == b.now.holes() && (a.now.holes() == 0 || !v.Config.makesHoles()) &&
-		a.now.oldest() >= b.was.oldest() && b.now.oldest() >= a.was.oldest()
+	if bucket {
+		return true
+	}
+	sameHoles := a.now.holes() == b.now.holes() && (a.now.holes() == 0 || !v.Config.makesHoles())
+	return sameHoles && a.now.oldest() >= b.was.oldest() && b.now.oldest() >= a.was.oldest()
 }
 
 func replicasDiffer(v streamView) []violation {
@@ -256,7 +267,9 @@ func consumerReplicasDiffer(c consumerView) (out []violation) {
 		place := still && whole && len(c.Config.filters()) == 0 && c.Delivered.Consumer > 0 &&
 			now.Delivered.Stream != c.Delivered.Stream
 		if stuck || ahead || acks || place {
-			doubt := c.Group.catchingUp(r.Node) || stuck && c.age(now.lastUsed()) < maxStall || !stuck && !ahead && !whole
+			stuckBriefly := stuck && c.age(now.lastUsed()) < maxStall
+			leaderMayHaveDropped := !stuck && !ahead && !whole
+			doubt := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
 			out = append(out, doubtful(doubt, onServer(r.Node, violated(fix, "%s has %s, the leader %s has %s",
 				r.Node, now.progress(), c.Group.Leader, c.progress())))...)
 		}

@@ -46,7 +46,10 @@ func (p sampler) take(ctx context.Context, s *snapshot) {
 	var due []streamView
 	for i := range s.Streams {
 		v, ok := s.view(&s.Streams[i])
-		if !ok || v.api == nil || !v.reliable() || !p.applies(v) || p.direct && !v.Config.AllowDirect {
+		if !ok || v.api == nil || !v.reliable() || !p.applies(v) {
+			continue
+		}
+		if p.direct && !v.Config.AllowDirect {
 			continue
 		}
 		if first, ok := v.was.samples[p.id]; s.before == nil || len(first.violations) > 0 {

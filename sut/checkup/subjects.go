@@ -85,7 +85,11 @@ func includes(filter, subject string) bool {
 	}
 	f, filter, _ := strings.Cut(filter, ".")
 	s, subject, _ := strings.Cut(subject, ".")
-	return f == ">" || (f == s || f == "*" && s != ">") && includes(filter, subject)
+	if f == ">" {
+		return true
+	}
+	tokenIncluded := f == s || f == "*" && s != ">"
+	return tokenIncluded && includes(filter, subject)
 }
 
 // stored lists the subjects that new messages of the stream can have.

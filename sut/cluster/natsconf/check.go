@@ -57,8 +57,10 @@ func (r *reader) check() error {
 // decides reports whether a refusal by [Release] holds for the server under test. An earlier release
 // knows no more keys, but may check less.
 func (r *reader) decides(unknownKey bool) bool {
-	return r.Server == "" || r.Server == Release ||
-		unknownKey && semver.IsValid(r.Server) && release.Before(r.Server, Release)
+	if r.Server == "" || r.Server == Release {
+		return true
+	}
+	return unknownKey && semver.IsValid(r.Server) && release.Before(r.Server, Release)
 }
 
 var passwordInURL = regexp.MustCompile(`(://[^:/@\s]*:)[^@\s]*@`)

@@ -66,8 +66,10 @@ func (r *reader) unwrapBlock(tokens map[string]any, s *schema, path string) clus
 		name, f, inner := s.lookUp(key)
 		t, ok := tokens[key].(token)
 		needsLowerCase := s == topLevel && name == "system_account" || path == "resolver"
-		switch ignored := needsLowerCase && key != strings.ToLower(key); {
-		case ok && t.IsUsedVariable() && (f == unknown || ignored || path == "accounts"):
+		ignored := needsLowerCase && key != strings.ToLower(key)
+		noSetting := f == unknown || ignored || path == "accounts"
+		switch {
+		case ok && t.IsUsedVariable() && noSetting:
 		case ignored:
 			r.note("%s is left out: nats-server ignores this key unless it is in lower case", join(path, key))
 		default:

@@ -60,7 +60,9 @@ func (e entry) ttl() time.Duration {
 // expired reports whether the message has outlived its TTL or the stream's maximum age.
 func (e entry) expired(now time.Time, c config) bool {
 	age, ttl := time.Duration(now.UnixNano()-e.Timestamp), e.ttl()
-	return c.AllowTTL && ttl > 0 && age > ttl || ttl >= 0 && c.MaxAge > 0 && age > c.MaxAge
+	pastTTL := c.AllowTTL && ttl > 0 && age > ttl
+	pastMaxAge := ttl >= 0 && c.MaxAge > 0 && age > c.MaxAge
+	return pastTTL || pastMaxAge
 }
 
 // entryReader reads a snapshot.

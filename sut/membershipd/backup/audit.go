@@ -89,7 +89,14 @@ func (a *audit) mayEnd(c *reader) bool {
 	if c.config.Durable == "" {
 		idle = cmp.Or(idle, server.JsDeleteWaitTimeDefault)
 	}
-	return !c.moves() || idle > 0 && time.Since(a.packed) > idle && (!c.fenced() || !a.to.runs(sincePause))
+	if !c.moves() {
+		return true
+	}
+	if idle <= 0 || time.Since(a.packed) <= idle {
+		return false
+	}
+	keptByPause := c.fenced() && a.to.runs(sincePause)
+	return !keptByPause
 }
 
 func (a *audit) compareMessages(ctx context.Context, tell func(int64)) error {
@@ -194,8 +201,8 @@ func (a *audit) fateOf(ctx context.Context, e entry, now state) (fate, error) {
 		return consumed, nil
 	}
 	if now.Last > a.state.Last && c.evicts() {
-		if e.Sequence < now.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup) ||
-			e.hasHeader(server.JSSchedulePattern) {
+		evictedAsOldest := e.Sequence < now.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup)
+		if evictedAsOldest || e.hasHeader(server.JSSchedulePattern) {
 			return replaced, nil
 		}
 		newer, err := getMessage(ctx, a.to.Client, c.Name, fields{"last_by_subj": e.Name})

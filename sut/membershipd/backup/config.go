@@ -113,7 +113,9 @@ func (c config) removesMessages() bool {
 
 // evicts reports whether a new message can remove others.
 func (c config) evicts() bool {
-	return c.Discard != "new" && (c.MaxBytes > 0 || c.MaxMsgs > 0) || c.MaxMsgsPer > 0 && !c.DiscardPer || c.AllowRollup
+	inStream := c.Discard != "new" && (c.MaxBytes > 0 || c.MaxMsgs > 0)
+	inSubject := c.MaxMsgsPer > 0 && !c.DiscardPer
+	return inStream || inSubject || c.AllowRollup
 }
 
 func (c config) inMemory() bool { return c.Storage == "memory" }

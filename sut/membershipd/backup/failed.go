@@ -66,7 +66,8 @@ func (c *reader) suspects(e entry) bool {
 	if c.listed != nil {
 		return has(c.listed, e) && c.passed(e)
 	}
-	return c.canFail() && c.config.MaxDeliver > 0 && (c.Redelivered != 0 || c.config.MaxDeliver == 1) && c.passed(e)
+	mayHaveGivenUp := c.config.MaxDeliver > 0 && (c.Redelivered != 0 || c.config.MaxDeliver == 1)
+	return c.canFail() && mayHaveGivenUp && c.passed(e)
 }
 
 // lowerFloor puts the ack floor below the failed jobs. They are not delivered again.

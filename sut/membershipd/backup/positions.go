@@ -69,15 +69,20 @@ func (o origin) find(ctx context.Context, c *control.Client) (*site, error) {
 // follows reports whether the stream has heard from the origin within that time, and has no lag.
 func (s *site) follows(o origin, within time.Duration) bool {
 	return len(s.Sources) > 0 && !slices.ContainsFunc(s.Sources, func(i server.StreamSourceInfo) bool {
-		return i.Name == o.Name && (i.Error != nil || i.Lag > 0 || i.Active < 0 || i.Active >= within)
+		silent := i.Active < 0 || i.Active >= within
+		return i.Name == o.Name && (i.Error != nil || i.Lag > 0 || silent)
 	})
 }
 
 // full reports whether the stream may be refusing the next message of an origin.
 func (s *site) full() bool {
 	c, n := s.config, int64(s.State.Messages)
-	return c.Discard == "new" && n > 0 && (c.DiscardPer || c.MaxMsgs > 0 && n >= c.MaxMsgs ||
-		c.MaxBytes > 0 && s.State.Bytes+2*s.State.Bytes/n > c.MaxBytes)
+	if c.Discard != "new" || n <= 0 {
+		return false
+	}
+	atMaxMsgs := c.MaxMsgs > 0 && n >= c.MaxMsgs
+	nearMaxBytes := c.MaxBytes > 0 && s.State.Bytes+2*s.State.Bytes/n > c.MaxBytes // within two average messages
+	return c.DiscardPer || atMaxMsgs || nearMaxBytes
 }
 
 // resumption is what a move or a restore knows about the origins of a stream.

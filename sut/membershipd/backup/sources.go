@@ -100,8 +100,12 @@ func (c *cargo) sourceOf(e entry) (*source, uint64) {
 	}
 	parts := e.sourceFields()
 	for i, s := range c.sources {
-		if (len(parts) == fieldsOfV29 || len(parts) >= 4 && slices.Equal(parts[2:4], s.selection())) &&
-			s.isNamedBy(parts[0]) && (parts[0] == s.Name) == (s.External == nil && s.Consumer == nil) {
+		selectionFits := len(parts) == fieldsOfV29 || len(parts) >= 4 && slices.Equal(parts[2:4], s.selection())
+		if !selectionFits || !s.isNamedBy(parts[0]) {
+			continue
+		}
+		hasSuffix, needsSuffix := parts[0] != s.Name, s.External != nil || s.Consumer != nil
+		if hasSuffix == needsSuffix {
 			position, _ := strconv.ParseUint(parts[1], 10, 64) // a client can write anything
 			return &c.sources[i], position
 		}

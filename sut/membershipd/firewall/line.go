@@ -64,7 +64,7 @@ func split(args []byte, field *[4][]byte) (n int) {
 		for len(args)-i >= 8 && aboveSpace(binary.LittleEndian.Uint64(args[i:])) {
 			i += 8
 		}
-		for i < len(args) && (args[i] > ' ' || args[i] != ' ' && args[i] != '\t' && args[i] != '\r') {
+		for i < len(args) && inArgument(args[i]) {
 			i++
 		}
 		if i < len(args) && args[i] == '\r' || i > start && n == len(field) {
@@ -76,6 +76,9 @@ func split(args []byte, field *[4][]byte) (n int) {
 	}
 	return n
 }
+
+// inArgument reports whether a byte continues an argument. The first comparison settles nearly all.
+func inArgument(b byte) bool { return b > ' ' || b != ' ' && b != '\t' && b != '\r' }
 
 // aboveSpace reports whether all eight bytes are: only a lower one gains its top bit by the subtraction.
 func aboveSpace(bytes uint64) bool {

@@ -93,8 +93,14 @@ func (l *listener) allowsOrigin(r *http.Request) bool {
 		own = "https://" + r.Host
 	}
 	is := func(other string) bool { return canonicalOrigin(origin) == canonicalOrigin(other) }
+	if origin == "" {
+		return true
+	}
+	if l.Websocket.SameOrigin && !is(own) {
+		return false
+	}
 	allowed := l.Websocket.AllowedOrigins
-	return origin == "" || (!l.Websocket.SameOrigin || is(own)) && (len(allowed) == 0 || slices.ContainsFunc(allowed, is))
+	return len(allowed) == 0 || slices.ContainsFunc(allowed, is)
 }
 
 func canonicalOrigin(origin string) string {

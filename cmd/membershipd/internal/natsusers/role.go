@@ -63,8 +63,9 @@ func (k *knowledge) translate(name string, p *server.Permissions) role {
 	slices.Sort(r.Deny)
 	r.Deny = slices.Compact(r.Deny)
 	for _, d := range r.Deny {
-		if overlaps(r.Publish, d) && !covers(publish.deny, d) ||
-			(overlaps(r.Subscribe, d) || len(r.Streams) > 0) && !covers(subscribe.deny, d) {
+		narrowsPublishing := overlaps(r.Publish, d) && !covers(publish.deny, d)
+		narrowsReading := (overlaps(r.Subscribe, d) || len(r.Streams) > 0) && !covers(subscribe.deny, d)
+		if narrowsPublishing || narrowsReading {
 			r.lost.add("deny %q now holds for publishing and for reading", d)
 		}
 	}

@@ -34,9 +34,7 @@ func (r *Record) changed(msgs int64, seq uint64, subject string) {
 func (r *Record) removedOne(seq uint64, subject string) {
 	explained := r.applies()
 	if !explained {
-		cfg := r.config()
-		explained = ExpiresUnlogged(cfg) || TrimsFront(cfg) && seq < r.state().FirstSeq ||
-			cfg.MaxMsgsPer > 0 && r.superseded(seq, subject)
+		explained = r.limitsExplain(seq, subject)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -45,6 +43,18 @@ func (r *Record) removedOne(seq uint64, subject string) {
 	} else if r.gaps.Unseen.Has(seq) { // spans have merged across it
 		r.gaps.Unseen = r.gaps.Unseen.Without(seqset.Range(seq, seq))
 	}
+}
+
+// limitsExplain reports whether expiry or a limit of the stream may have removed a message.
+func (r *Record) limitsExplain(seq uint64, subject string) bool {
+	cfg := r.config()
+	if ExpiresUnlogged(cfg) {
+		return true
+	}
+	if TrimsFront(cfg) && seq < r.state().FirstSeq {
+		return true
+	}
+	return cfg.MaxMsgsPer > 0 && r.superseded(seq, subject)
 }
 
 // superseded reports whether a subject has a later message.

@@ -110,8 +110,8 @@ func (a *admission) checkCopies(account string, origin *server.StreamConfig) err
 	}
 	copies := func(s *server.StreamSource) bool { return s != nil && s.External == nil && s.Name == origin.Name }
 	for _, c := range a.js.Streams(account) {
-		if c.Name != origin.Name && c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize &&
-			(copies(c.Mirror) || slices.ContainsFunc(c.Sources, copies)) {
+		takesLess := c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize
+		if c.Name != origin.Name && takesLess && (copies(c.Mirror) || slices.ContainsFunc(c.Sources, copies)) {
 			return fmt.Errorf("the stream %s copies this one and would not start again; first raise its max_msg_size "+
 				"from %d to %d", c.Name, c.MaxMsgSize, origin.MaxMsgSize)
 		}

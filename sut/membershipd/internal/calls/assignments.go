@@ -46,7 +46,7 @@ func (m *mender) look(ctx context.Context) {
 		name, member := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
 		s := m.watch(name)
 		here[name] = here[name] || member
-		if mends && a.Consumer == nil && (!member || s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")) {
+		if mends && a.Consumer == nil && (!member || runsUnreplicated(s)) {
 			m.js.With(a.Account, a.Stream, func(now seam.Assignment) {
 				if now.Group == a.Group {
 					now.ForgetRestore()
@@ -60,7 +60,10 @@ func (m *mender) look(ctx context.Context) {
 			m.admit(ctx, a)
 			m.startAfresh(ctx, a)
 		}
-		if !mends || !member || !m.hasFailed(a, s) {
+		if !mends || !member {
+			continue
+		}
+		if !m.hasFailed(a, s) {
 			continue
 		}
 		n := before[a.Group] + 1
@@ -83,17 +86,40 @@ func (m *mender) look(ctx context.Context) {
 	})
 }
 
-// hasFailed takes nil for a stream that this node does not run.
+// runsUnreplicated reports whether a stream has accepted its assignment, and has no Raft group. It takes nil.
+func runsUnreplicated(s *stream) bool {
+	return s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")
+}
+
+// hasFailed takes nil for a stream that this node does not run. Once a replica runs, missedRestore, idle and
+// restoreFailed also drop the notes about its restore.
 func (m *mender) hasFailed(a seam.Asset, s *stream) bool {
 	switch {
-	case m.missedRestore(a), m.idle(a), len(m.strayVoters(a)) > 0:
+	case m.missedRestore(a):
+		return true
+	case m.idle(a):
+		return true
+	case len(m.strayVoters(a)) > 0:
 		return true
 	case a.Consumer == nil:
-		return a.Err != nil || m.restoreFailed(a) || m.awaitsRestoreAgain(a) || s != nil && m.missedStart(a, s)
+		return m.streamFailed(a, s)
 	case s == nil, a.Err != nil && !server.IsNatsErr(a.Err, server.JSStreamNotFoundErr):
 		return false
 	}
 	return s.replica.Unassigned(a.ConsumerName) || !m.js.Replica(a).Exists
+}
+
+// streamFailed has the reasons that do not apply to a consumer.
+func (m *mender) streamFailed(a seam.Asset, s *stream) bool {
+	switch {
+	case a.Err != nil:
+		return true
+	case m.restoreFailed(a):
+		return true
+	case m.awaitsRestoreAgain(a):
+		return true
+	}
+	return s != nil && m.missedStart(a, s)
 }
 
 // idle reports whether a replica has a Raft log that the server does not apply, and no error that explains it.
@@ -123,6 +149,12 @@ func byRestore(a seam.Assignment) bool {
 	return a.Subject == fmt.Sprintf(server.JSApiStreamRestoreT, a.Stream)
 }
 
+// owesRestore reports whether this node was to receive the restore of a stream, and has no assigned replica of it.
+func (m *mender) owesRestore(a seam.Assignment, s *stream) bool {
+	receives := byRestore(a) && a.Preferred == m.self
+	return receives && (s == nil || s.replica.Unassigned(""))
+}
+
 // missedStart reports whether a mirror has stopped at a gap from a leader of an earlier release.
 func (m *mender) missedStart(a seam.Asset, s *stream) bool {
 	return s.replica.Config().Mirror != nil && errors.Is(m.js.Replica(a).Err, server.ErrSequenceMismatch) &&
@@ -150,8 +182,9 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
 		if s != nil && s.replica.Unassigned(a.ConsumerName) {
 			err = m.js.DiscardPredecessor(s.replica, a)
 		}
-	case m.restoreFailed(a),
-		a.Err != nil && byRestore(assigned) && assigned.Preferred == m.self && (s == nil || s.replica.Unassigned("")):
+	case m.restoreFailed(a):
+		change.To, err = m.afterRestore(ctx, assigned, s)
+	case a.Err != nil && m.owesRestore(assigned, s):
 		change.To, err = m.afterRestore(ctx, assigned, s)
 	case m.awaitsRestoreAgain(a): // the next assignment has none
 	case a.Err == nil:

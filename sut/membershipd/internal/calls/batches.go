@@ -19,7 +19,9 @@ const (
 // miscountsBatches reports settings with which the server counts a batch's messages for the wrong subject. It then
 // accepts too many for a subject, and these evict stored ones.
 func miscountsBatches(c *server.StreamConfig) bool {
-	return c.AllowAtomicPublish && c.DiscardNewPer && c.MaxMsgsPer > 0 && (c.MaxMsgs > 0 || c.MaxBytes > 0)
+	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
+	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
+	return c.AllowAtomicPublish && limitsSubjects && limitsStream
 }
 
 // batches refuses the atomic batches of such a stream that a subject has no room for.

@@ -102,11 +102,32 @@ func (m *mender) propose(change amendment) (proposed bool) {
 		return false
 	}
 	m.js.With(change.Account, change.Stream, func(a seam.Assignment) {
-		proposed = a.Group == change.Group && sameSettings(a.Config, change.From) && (change.To != nil || byRestore(a)) &&
-			(change.Consumer != "" || a.Propose(meta, change.To) == nil) &&
-			(change.To == nil || a.ProposeConsumers(meta, change.Consumer) == nil)
+		if change.appliesTo(a) {
+			proposed = change.propose(meta, a) == nil
+		}
 	})
 	return proposed
+}
+
+// appliesTo is false if the assignment has changed since. Only a restore may be withdrawn.
+func (c amendment) appliesTo(a seam.Assignment) bool {
+	if a.Group != c.Group || !sameSettings(a.Config, c.From) {
+		return false
+	}
+	return c.To != nil || byRestore(a)
+}
+
+// propose proposes the stream's assignment, and then those of its consumers.
+func (c amendment) propose(meta server.RaftNode, a seam.Assignment) error {
+	if c.Consumer == "" {
+		if err := a.Propose(meta, c.To); err != nil {
+			return err
+		}
+	}
+	if c.To == nil {
+		return nil // the consumers go with their stream
+	}
+	return a.ProposeConsumers(meta, c.Consumer)
 }
 
 func sameSettings(a, b *server.StreamConfig) bool { return bytes.Equal(encode(a), encode(b)) }

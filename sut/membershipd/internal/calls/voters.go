@@ -27,8 +27,11 @@ const (
 // elect it only if all members that it knows have voted.
 func (m *mender) strayVoters(a seam.Asset) []string {
 	node := m.js.Replica(a).Node
-	if node == nil || node.Group() != a.Group || len(a.Peers) > 1 && !node.Leaderless() ||
-		!m.set.On(workaround.StrayVoters) {
+	if node == nil || node.Group() != a.Group {
+		return nil
+	}
+	leaderRemovesThem := len(a.Peers) > 1 && !node.Leaderless()
+	if leaderRemovesThem || !m.set.On(workaround.StrayVoters) {
 		return nil
 	}
 	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return slices.Contains(a.Peers, id) })

@@ -58,7 +58,10 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, o *round) (jobs seq
 	var abandons bool
 	c.update(func() { abandons = r.abandons })
 	age := r.StreamConfig().MaxAge
-	if o.voters == o.size || abandons || !c.Probation.Holds(r.Machine()) || age > 0 && time.Since(c.since) > age {
+	if o.voters == o.size || abandons || !c.Probation.Holds(r.Machine()) {
+		return nil, nil
+	}
+	if age > 0 && time.Since(c.since) > age { // the jobs have expired
 		return nil, nil
 	}
 	var at seqset.Set

@@ -100,7 +100,11 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 func (p prevote) precedes(id string, b ballot, self string) bool {
 	own := p.ballots[self]
 	newer := b.Holds && compareLogs(b, own) > 0
-	return newer && b.Leader == id || (newer || b.Busy) && (own.LastIndex == 0 || len(p.ballots) == p.size)
+	if newer && b.Leader == id {
+		return true
+	}
+	mayWait := own.LastIndex == 0 || len(p.ballots) == p.size
+	return (newer || b.Busy) && mayWait
 }
 
 // term returns the highest term.
@@ -154,7 +158,9 @@ func (p prevote) turn(self string, voters []string) (turn int) {
 	for _, id := range voters {
 		b := p.ballots[id]
 		order := compareLogs(b, p.ballots[self])
-		if order > 0 && !b.passive || order == 0 && b.Eligible && bytes.Compare(p.lot(id), p.lot(self)) > 0 {
+		winsByLog := order > 0 && !b.passive
+		winsByLot := order == 0 && b.Eligible && bytes.Compare(p.lot(id), p.lot(self)) > 0
+		if winsByLog || winsByLot {
 			turn++
 		}
 	}

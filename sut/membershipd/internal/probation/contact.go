@@ -130,7 +130,13 @@ func (w *Watch) follows(node server.RaftNode) bool {
 		return true
 	}
 	s, known := w.raft.Status(node)
-	return !known || node.Leader() && node.Quorum() || s.State == server.Follower && time.Since(s.Heard) < silence
+	if !known {
+		return true
+	}
+	if node.Leader() && node.Quorum() {
+		return true
+	}
+	return s.State == server.Follower && time.Since(s.Heard) < silence
 }
 
 // exposed yields the replicas that a missed edit can harm, each with its max_age. That includes those without

@@ -153,7 +153,13 @@ func (w *Watch) observe(v *view) {
 // hears reports whether a member leads, or has lately heard its leader. It is false while the member is locked.
 func (w *Watch) hears(node server.RaftNode) bool {
 	s, _ := w.raft.Status(node)
-	return node.Leader() || s.State == server.Follower && (time.Since(s.Heard) < silence || s.Catching && !stalled(s))
+	if node.Leader() {
+		return true
+	}
+	if s.State != server.Follower {
+		return false
+	}
+	return time.Since(s.Heard) < silence || s.Catching && !stalled(s)
 }
 
 func stalled(s seam.RaftStatus) bool { return s.CatchupStalled > silence }

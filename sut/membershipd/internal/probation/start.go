@@ -70,8 +70,11 @@ func (w *Watch) awaitSettings(r *replica) {
 // editsMatter reports whether a replica that has missed an edit can remove or rename what the others keep. The
 // limits of the control plane never change.
 func editsMatter(account string, c server.StreamConfig) bool {
-	return account != streams.AccountControl && (c.MaxAge > 0 || c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxMsgsPer > 0 ||
-		c.Retention == server.InterestPolicy || c.SubjectTransform != nil)
+	if account == streams.AccountControl {
+		return false
+	}
+	hasLimits := c.MaxAge > 0 || c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxMsgsPer > 0
+	return hasLimits || c.Retention == server.InterestPolicy || c.SubjectTransform != nil
 }
 
 // holdGets delays the gets that a stream's leader answers. It drops one that has waited for longer than clients do.

@@ -81,8 +81,7 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 		room, err = r.removed(seq)
 	}
 	r.seen, r.active = r.end.Extent(), true
-	stale := r.seen.Last != before.Last || r.seen.Blocks != before.Blocks || room && r.unmarked ||
-		r.vouches() && r.seen.Last != r.mark.Block
+	stale := r.markIsStale(before, room)
 	// The server removes or rewrites an old block at once. That can outlast the unsynced messages before it,
 	// whose replay would then find room, and evict less. It also drops the tombstones of evictions with a block.
 	ahead := room && r.evicted && (seq == 0 || seq > r.seen.FirstSeq)
@@ -90,6 +89,17 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 		return err
 	}
 	return r.moveMark(ahead)
+}
+
+// markIsStale reports whether the mark must move after a change. room is the result of [recorder.removed].
+func (r *recorder) markIsStale(before seam.Extent, room bool) bool {
+	switch {
+	case r.seen.Last != before.Last, r.seen.Blocks != before.Blocks: // a block has come or gone
+		return true
+	case room && r.unmarked: // messages without tombstones could return
+		return true
+	}
+	return r.vouches() && r.seen.Last != r.mark.Block
 }
 
 // removed reports whether a deletion or purge has made room, into which evicted messages could return.

@@ -43,8 +43,10 @@ func (m Machine) SelectStart(consumer string) (selected bool) {
 	defer consumerLock.of(c).Unlock()
 	own, store, config := *consumerFilters.of(c), *consumerStore.of(c), consumerConfig.of(c)
 	byTime := len(own) > 1 && config.OptStartTime != nil
-	if !byTime && config.DeliverPolicy != server.DeliverLastPerSubject || *consumerNextDelivery.of(c) != 0 ||
-		store == nil || store.HasState() {
+	if !byTime && config.DeliverPolicy != server.DeliverLastPerSubject {
+		return false
+	}
+	if isNew := *consumerNextDelivery.of(c) == 0 && store != nil && !store.HasState(); !isNew {
 		return false
 	}
 	if byTime {

@@ -37,7 +37,9 @@ func (m *Message) TTL() time.Duration {
 // Lifetime is not positive for a message that never expires.
 func (m *Message) Lifetime(cfg *server.StreamConfig) time.Duration {
 	ttl := m.TTL()
-	if ttl == 0 || ttl > 0 && !cfg.AllowMsgTTL || cfg.MaxAge > 0 && cfg.MaxAge < ttl {
+	ttlIgnored := ttl > 0 && !cfg.AllowMsgTTL
+	maxAgeFirst := cfg.MaxAge > 0 && cfg.MaxAge < ttl
+	if ttl == 0 || ttlIgnored || maxAgeFirst {
 		return cfg.MaxAge
 	}
 	return ttl

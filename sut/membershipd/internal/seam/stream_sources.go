@@ -133,6 +133,9 @@ func SkipBefore(node server.RaftNode, last func() uint64) {
 }
 
 func takesSequences(e *server.Entry) bool {
-	return e.Type == server.EntryNormal && len(e.Data) > 0 &&
-		(e.Data[0] == opMessage || e.Data[0] == opCompressedMessage || e.Data[0] == opSkip)
+	if e.Type != server.EntryNormal || len(e.Data) == 0 {
+		return false
+	}
+	op := e.Data[0]
+	return op == opMessage || op == opCompressedMessage || op == opSkip
 }

@@ -68,7 +68,8 @@ func describeGroups(p sso.Person, claim string) string {
 // alice-example-com. If that is no valid name, as for a long address, it ends with a hash.
 func userName(at string) string {
 	name := strings.Trim(strings.Map(func(r rune) rune {
-		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' {
+		letter, digit := r >= 'a' && r <= 'z', r >= '0' && r <= '9'
+		if letter || digit || r == '_' {
 			return r
 		}
 		return '-'
