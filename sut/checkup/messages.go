@@ -170,9 +170,10 @@ func (c *streamConfig) timer(m storedMessage) (what string, due instant) {
 	if len(m.Header) > 0 {
 		header, _ = nats.DecodeHeadersMsg(m.Header) // a malformed header sets no timer
 	}
-	if at, ok := strings.CutPrefix(header.Get("Nats-Schedule"), "@at "); ok && c.AllowSchedules &&
-		due.UnmarshalText([]byte(at)) == nil {
-		return "fired", max(due, m.Time)
+	if at, ok := strings.CutPrefix(header.Get("Nats-Schedule"), "@at "); ok && c.AllowSchedules {
+		if err := due.UnmarshalText([]byte(at)); err == nil {
+			return "fired", max(due, m.Time)
+		}
 	}
 	text := cmp.Or(header.Get("Nats-TTL"), c.MaxAge.String())
 	ttl, err := time.ParseDuration(text)

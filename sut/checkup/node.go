@@ -87,7 +87,8 @@ func meet(ctx context.Context, ask asker) (node, error) {
 		read("gatewayz", &n.Gateways)
 	}
 	n.Routes, n.Leaves = links.Routes, links.Leaves
-	if js := new(jsz); read("jsz", js) && !js.Disabled {
+	js := new(jsz)
+	if told := read("jsz", js); told && !js.Disabled {
 		n.JS = js
 	}
 	return n, nil

@@ -64,8 +64,13 @@ func (p sampler) take(ctx context.Context, s *snapshot) {
 	began := time.Now()
 	each(ctx, due, func(v *streamView) {
 		bytes := min(v.State.Bytes, samplesEach*blockSize)
-		if s.before == nil && (time.Since(began) > maxSampleTime || cost.Add(bytes) > maxSampleBytes) {
-			return
+		if s.before == nil { // only the first look has a budget
+			if time.Since(began) > maxSampleTime {
+				return
+			}
+			if spent := cost.Add(bytes); spent > maxSampleBytes {
+				return
+			}
 		}
 		found, err := p.read(ctx, *v)
 		if s.before != nil {

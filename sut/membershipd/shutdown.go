@@ -48,7 +48,10 @@ func (n *node) stop(cause error) (storeFree bool, err error) {
 		n.eval.announceStop()
 		cause = errors.Join(cause, n.plane.stop())
 	}
-	inOrder := n.server != nil && n.stopServer(cause)
+	inOrder := false
+	if n.server != nil {
+		inOrder = n.stopServer(cause)
+	}
 	for _, cleanup := range slices.Backward(n.cleanups) {
 		cleanup()
 	}
@@ -96,5 +99,8 @@ func (n *node) stepOut() (inOrder bool) {
 		n.store.noteFailure()
 		n.sup.Abandon("embedded server")
 	}
-	return inOrder && n.sup.Poll() == nil
+	if !inOrder {
+		return false
+	}
+	return n.sup.Poll() == nil
 }

@@ -39,7 +39,10 @@ func (s *storage) noteFailure() {
 func (s *storage) rewriteAfterFailure(ctx context.Context) error {
 	note := filepath.Join(s.cfg.DataDir, failedFile)
 	failed, err := os.Stat(note)
-	if errors.Is(err, fs.ErrNotExist) || !workaround.FromContext(ctx).Use(workaround.KillUnsynced) {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if !workaround.FromContext(ctx).Use(workaround.KillUnsynced) {
 		return nil // a note stays for a start with the workaround
 	}
 	if err == nil {

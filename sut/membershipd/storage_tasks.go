@@ -46,7 +46,13 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 
 // scrub returns errTurn when the store is damaged and the cluster can do without this node.
 func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
-	if await.Until(ctx, time.Second, s.eval.serves) && s.guard.Scrub(ctx) && s.guard.WaitForTurn(ctx, nc) {
+	if !await.Until(ctx, time.Second, s.eval.serves) {
+		return nil
+	}
+	if damaged := s.guard.Scrub(ctx); !damaged {
+		return nil
+	}
+	if s.guard.WaitForTurn(ctx, nc) {
 		return errTurn
 	}
 	return nil

@@ -53,8 +53,11 @@ func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
 	if err := errors.Join(errFiles, err); err != nil {
 		return nil, err
 	}
-	if r.addStubs(files); index != nil && r.current(index) { // the server then applies no tombstone
-		return nil, nil
+	r.addStubs(files)
+	if index != nil {
+		if r.current(index) { // the server then applies no tombstone
+			return nil, nil
+		}
 	}
 	r.blocks = nil
 	var spoiled []blockFile

@@ -80,7 +80,10 @@ var windows = sync.Pool{New: func() any { return new([windowSize]byte) }}
 func (s Stream) plainAndWhole(b Block) bool {
 	var e encoder
 	file := blockFile{b.Number, b.Path}
-	if key, err := s.blockKey(file).read(); key != nil || err != nil || e.block(s.Name, b.Number) != nil {
+	if key, err := s.blockKey(file).read(); key != nil || err != nil {
+		return false
+	}
+	if err := e.block(s.Name, b.Number); err != nil {
 		return false
 	}
 	f, err := s.openBlock(file)
@@ -124,7 +127,10 @@ func (s Stream) whole(b Block) bool {
 	defer loaders.Put(load)
 	var e encoder
 	l, err := load.load(s, blockFile{b.Number, b.Path})
-	if err != nil || l.why != "" || e.block(s.Name, b.Number) != nil {
+	if err != nil || l.why != "" {
+		return false
+	}
+	if err := e.block(s.Name, b.Number); err != nil {
 		return false
 	}
 	valid, messages := validPrefix(l.buf, e.hash)

@@ -36,9 +36,13 @@ func (r *reader) check() error {
 			place, reason = r.place(path), m[2]
 		}
 		isUnknown := strings.HasPrefix(strings.ToLower(reason), "unknown field")
-		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() && remove(r.settings, "", path) {
-			again = true // it defined a variable, in a block that has no schema
-		} else if r.decides(isUnknown) {
+		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() {
+			if removed := remove(r.settings, "", path); removed {
+				again = true // it defined a variable, in a block that has no schema
+				continue
+			}
+		}
+		if r.decides(isUnknown) {
 			reasons = append(reasons, place+": "+explained(reason, path))
 		}
 	}
@@ -79,7 +83,11 @@ func remove(v any, at, path string) bool {
 		if join(at, key) == path {
 			delete(block(v), key)
 			return true
-		} else if strings.HasPrefix(path, join(at, key)) && remove(inner, join(at, key), path) {
+		}
+		if !strings.HasPrefix(path, join(at, key)) {
+			continue
+		}
+		if remove(inner, join(at, key), path) {
 			return true
 		}
 	}

@@ -71,7 +71,10 @@ func (b *builder) buildOwn(ctx context.Context, tree, out, pkg string, v variant
 // server then has the daemon's checksums, Go and compiled packages. Otherwise it returns "".
 func (b *builder) treeWith(ctx context.Context, version string) string {
 	tree, err := b.source(ctx)
-	if err != nil || b.choose(tree, version) != nil {
+	if err != nil {
+		return ""
+	}
+	if err := b.choose(tree, version); err != nil {
 		return ""
 	}
 	return tree

@@ -77,6 +77,8 @@ func fits(v any, depth int, values, bytes *int) bool {
 		inner = v
 	}
 	*values--
-	return *values >= 0 && *bytes >= 0 && depth <= maxDepth &&
-		!slices.ContainsFunc(inner, func(v any) bool { return !fits(v, depth+1, values, bytes) })
+	if *values < 0 || *bytes < 0 || depth > maxDepth {
+		return false
+	}
+	return !slices.ContainsFunc(inner, func(v any) bool { return !fits(v, depth+1, values, bytes) })
 }

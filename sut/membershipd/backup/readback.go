@@ -51,7 +51,10 @@ func (t *tail) Write(p []byte) (int, error) {
 	case t.grown <- struct{}{}:
 	default:
 	}
-	if t.unsynced += n; t.unsynced >= syncEvery && t.syncs.TryGo(t.sync) {
+	if t.unsynced += n; t.unsynced < syncEvery {
+		return n, err
+	}
+	if started := t.syncs.TryGo(t.sync); started {
 		t.unsynced = 0
 	}
 	return n, err

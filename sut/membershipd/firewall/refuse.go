@@ -47,7 +47,10 @@ func (c *Conn) tooLong() error {
 // refuse tells the client why its connection ends, and returns why. A client that has logged in may
 // be in the middle of a message, so its -ERR goes through nats-server's queue.
 func (c *Conn) refuse(why error) error {
-	if c.log == nil || c.refused.Swap(true) {
+	if c.log == nil {
+		return why
+	}
+	if already := c.refused.Swap(true); already {
 		return why
 	}
 	c.log.Warn("close a client's connection", "address", c.Client().String(), "reason", why)

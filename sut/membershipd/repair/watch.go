@@ -145,7 +145,10 @@ func (w *watch) pin(b *watched) {
 
 // lacksGate is false for a block that still has the lease of a fast start, or finds no file descriptor.
 func (w *watch) lacksGate(b *watched) bool {
-	return !b.gated.Load() && !w.held.Holds(b.path) && w.canWatch(w.held.Room(w.gates.Len()))
+	if b.gated.Load() || w.held.Holds(b.path) {
+		return false
+	}
+	return w.canWatch(w.held.Room(w.gates.Len()))
 }
 
 func (w *watch) canWatch(err error) bool {
@@ -178,7 +181,10 @@ func (w *watch) protect(ctx context.Context, b *watched) {
 
 func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 	file, err := b.Open(last)
-	return w.canWatch(err) && file != nil && w.canWatch(w.gates.Shut(ctx, file, gate.Keeper{
+	if ok := w.canWatch(err); !ok || file == nil {
+		return false
+	}
+	return w.canWatch(w.gates.Shut(ctx, file, gate.Keeper{
 		Busy:  b.Locked,
 		Check: func() bool { return w.check(b, last) },
 		Opened: func() {

@@ -144,8 +144,12 @@ func (r *role) grantStreams(k *knowledge, publish, subscribe rule) {
 	hears := slices.ContainsFunc(subscribe.allow, func(s string) bool { return !covers(subscribe.deny, s) })
 	for _, s := range k.streams {
 		i := slices.IndexFunc(s.levels, func(l level) bool { return len(l.beyond(publish)) == 0 })
+		grants := i >= 0 && hears
+		if grants {
+			grants = r.denyWithin(subscribe.deny, s.held(subscribe.deny)...)
+		}
 		switch least := s.levels[len(s.levels)-1]; {
-		case i >= 0 && hears && r.denyWithin(subscribe.deny, s.held(subscribe.deny)...):
+		case grants:
 			s.grant(&r.FileRole, s.levels[i].name)
 			given = append(given, s.levels[i].gives...)
 			if more := slices.DeleteFunc(slices.Clone(s.levels[i].gives), publish.permits); len(more) > 0 {

@@ -76,7 +76,11 @@ func Follow(m seam.Machine, dir string, opened bool) *Record {
 		r.path = filepath.Join(dir, fileName)
 	}
 	r.stored, r.evicted.limits = r.state().LastSeq, limitsOf(m.Config())
-	if !opened || r.load() != nil {
+	loaded := false
+	if opened {
+		loaded = r.load() == nil
+	}
+	if !loaded {
 		r.addUnseen(r.absent())
 	}
 	seam.AfterUpdates(r.store, r.changed)

@@ -66,7 +66,10 @@ func (r *Record) Opened(cfg server.StreamConfig) {
 // noteEviction takes each removal; seq is 0 for several. It leaves out what a replica evicts while its expiry is held:
 // that replica may be full of overdue messages, or may have missed an edit.
 func (r *Record) noteEviction(seq uint64) {
-	if !r.applies() || !evictsUnevenly(r.config()) || r.expiry.Held() {
+	if !r.applies() {
+		return
+	}
+	if !evictsUnevenly(r.config()) || r.expiry.Held() {
 		return
 	}
 	state := r.state()

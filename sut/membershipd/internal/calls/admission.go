@@ -67,14 +67,17 @@ func (a *admission) stream(c *seam.Call, name string) *server.ApiError {
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
 		return nil //nolint:nilerr // the server answers it
 	}
-	if err := checkSources(&config); err != nil && a.set.Use(workaround.SourceFilter) {
+	if err := checkSources(&config); err != nil && a.set.On(workaround.SourceFilter) {
+		a.set.Count(workaround.SourceFilter)
 		return server.NewJSStreamInvalidConfigError(err)
 	}
 	err := cmp.Or(checkSeal(&config), a.checkCopies(c.Account.Name, &config))
-	if err != nil && a.set.Use(workaround.SealedInvalid) {
+	if err != nil && a.set.On(workaround.SealedInvalid) {
+		a.set.Count(workaround.SealedInvalid)
 		return server.NewJSStreamInvalidConfigError(err)
 	}
-	if sealsMarkers(&config) && a.set.Use(workaround.SealedInvalid) {
+	if sealsMarkers(&config) && a.set.On(workaround.SealedInvalid) {
+		a.set.Count(workaround.SealedInvalid)
 		a.log.Info("a seal ends subject_delete_marker_ttl, as it ends max_age", "account", c.Account.Name, "stream", name)
 		delete(fields, "subject_delete_marker_ttl")
 		fields["allow_msg_ttl"] = json.RawMessage("true") // the markers implied it

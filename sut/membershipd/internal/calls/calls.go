@@ -106,7 +106,8 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {
-			if g.hurry.Add(-1) >= 0 || n%idleTicks == 0 || !whole() {
+			hurried := g.hurry.Add(-1) >= 0
+			if hurried || n%idleTicks == 0 || !whole() {
 				m.endPreferences()
 				m.look(ctx)
 			}

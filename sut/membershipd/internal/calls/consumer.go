@@ -166,8 +166,11 @@ func mayHaveParked(c seam.Ledger) bool {
 // awaitsScan scans a leader that has read its store. It is false for a consumer that has closed.
 func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
 	c.Locked(func(c seam.Ledger) {
-		l := s.leaderOf(c)
-		waits = (l == nil || !l.scan(s)) && mayHaveParked(c)
+		scanned := false
+		if l := s.leaderOf(c); l != nil {
+			scanned = l.scan(s)
+		}
+		waits = !scanned && mayHaveParked(c)
 	})
 	return waits
 }

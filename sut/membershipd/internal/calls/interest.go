@@ -21,7 +21,8 @@ func (s *stream) keepFailedJobs() {
 		s.ledgers.Each("", s.forgetRedeliveries)
 	}
 	switch {
-	case !s.checksInterest && s.givesUp() && s.set.Use(workaround.InterestFailedJobs):
+	case !s.checksInterest && s.givesUp() && s.set.On(workaround.InterestFailedJobs):
+		s.set.Count(workaround.InterestFailedJobs)
 		s.checksInterest = s.replica.EndInterestChecks()
 	case s.checksInterest && s.interestChecked.IsZero() && !s.givesUp():
 		s.checksInterest = false

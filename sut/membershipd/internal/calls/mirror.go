@@ -33,11 +33,15 @@ func (s *stream) leadMirror() {
 	m := &mirror{node: node}
 	s.mirror.Store(m)
 	seam.SkipBefore(node, func() uint64 {
-		if state := s.state(); state.Msgs == 0 && m.shared.Swap(state.LastSeq) != state.LastSeq {
-			s.set.CountIf(state.LastSeq > 0, workaround.MirrorStart)
-			return state.LastSeq
+		state := s.state()
+		if state.Msgs > 0 {
+			return 0
 		}
-		return 0
+		if before := m.shared.Swap(state.LastSeq); before == state.LastSeq {
+			return 0
+		}
+		s.set.CountIf(state.LastSeq > 0, workaround.MirrorStart)
+		return state.LastSeq
 	})
 }
 

@@ -89,12 +89,17 @@ func (g *Guard) endStaleRetry(e seam.Event) {
 // endRestore removes the mark of a stream that is complete, or that a client has created in its place.
 func (g *Guard) endRestore(name streamName) {
 	mark, marked := g.marks.Load(name)
-	if s := g.watch(name); marked && s != nil && s.opened.Load() && s.store.FlushAllPending() == nil {
-		if err := os.Remove(mark.(string)); !errors.Is(err, fs.ErrNotExist) {
-			g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(mark.(string)))))
-		}
-		g.marks.Delete(name)
+	s := g.watch(name)
+	if !marked || s == nil || !s.opened.Load() {
+		return
 	}
+	if err := s.store.FlushAllPending(); err != nil {
+		return // the mark stays until the stream is on disk
+	}
+	if err := os.Remove(mark.(string)); !errors.Is(err, fs.ErrNotExist) {
+		g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(mark.(string)))))
+	}
+	g.marks.Delete(name)
 }
 
 // DropUnfinished deletes what interrupted restores have written. Call it before anything reads the store.

@@ -214,7 +214,7 @@ func (r restored) whileProgressing(look func() (progress uint64, err error)) err
 	for moved := time.Now(); ; await.Sleep(context.Background(), restorePoll) {
 		progress, err := look()
 		// Check this second: a stream that stops has no consumer left to wait for.
-		if r.watch(r.name) != r.stream || !r.srv.Running() {
+		if now := r.watch(r.name); now != r.stream || !r.srv.Running() {
 			return errStopped
 		}
 		if progress != before {

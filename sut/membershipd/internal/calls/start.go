@@ -47,7 +47,8 @@ func (s *stream) prepareStart(c *seam.Call) {
 		s.replica.Config().Retention != server.LimitsPolicy { // other streams make it durable
 		return
 	}
-	if first := s.firstAt(*config.OptStartTime); first > 0 && s.set.Use(workaround.ConsumerStart) {
+	if first := s.firstAt(*config.OptStartTime); first > 0 && s.set.On(workaround.ConsumerStart) {
+		s.set.Count(workaround.ConsumerStart)
 		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = server.DeliverByStartSequence, first, nil
 		c.Body = encode(request)
 	}

@@ -40,9 +40,10 @@ func (s *stream) listen(consumer string) {
 			deaf = &c
 		}
 	})
-	if deaf == nil || !s.set.Use(workaround.PendingRefiltered) {
+	if deaf == nil || !s.set.On(workaround.PendingRefiltered) {
 		return
 	}
+	s.set.Count(workaround.PendingRefiltered)
 	deaf.Hear(filters)
 	deaf.Locked(func(c seam.Ledger) {
 		if c.Term() != 0 {

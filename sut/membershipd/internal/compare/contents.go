@@ -44,7 +44,11 @@ func (c *Comparer) walk(ctx context.Context) {
 			if r.stream == nil {
 				c.planRecent(r)
 				c.planPass(r)
-				worked = c.advance(ctx, r, &r.recent) || c.advance(ctx, r, &r.pass) || worked
+				advanced := c.advance(ctx, r, &r.recent)
+				if !advanced { // recent messages come first
+					advanced = c.advance(ctx, r, &r.pass)
+				}
+				worked = worked || advanced
 				left += max(r.recent.left(), r.pass.left())
 			}
 		}

@@ -51,7 +51,10 @@ func (c *Comparer) trace(ctx context.Context, node server.RaftNode, l *lineage) 
 func (c *Comparer) traceMeta(ctx context.Context) {
 	for tick.Wait(ctx, lookInterval) {
 		was, meta := c.meta.forked.Load(), seam.MetaNode(c.Server)
-		if meta != nil && c.trace(ctx, meta, &c.meta) != was {
+		if meta == nil {
+			continue
+		}
+		if forked := c.trace(ctx, meta, &c.meta); forked != was {
 			c.Changed()
 		}
 	}

@@ -29,7 +29,10 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 		return
 	}
 	for _, r := range c.all() {
-		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream || r.Node.PauseApply() != nil {
+		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream {
+			continue
+		}
+		if err := r.Node.PauseApply(); err != nil {
 			continue
 		}
 		set.Count(workaround.LeaderlessCatchUp)

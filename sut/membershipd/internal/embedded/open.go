@@ -53,7 +53,10 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	}
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) {
-		if set.On(workaround.BadRecord) && !cfg.Guard.MayRebuild(bad.Path) {
+		if !set.On(workaround.BadRecord) {
+			return
+		}
+		if !cfg.Guard.MayRebuild(bad.Path) {
 			set.Count(workaround.BadRecord)
 			bad.Block() // the process ends before the server can cut the block off
 		}

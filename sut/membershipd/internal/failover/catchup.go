@@ -15,7 +15,10 @@ func (e *elector) hastenCatchup(node server.RaftNode, s seam.RaftStatus, v view)
 	if mayConflict(s) {
 		e.conflicts.Send()
 	}
-	if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
+	if !e.catchups.due(node.Group(), e.self, s, v) {
+		return
+	}
+	if expired := e.raft.ExpireCatchup(node, s); expired {
 		e.workarounds.Count(workaround.SlowCatchUp)
 		e.catchups[node.Group()] = s.LastIndex
 	}

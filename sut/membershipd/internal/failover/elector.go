@@ -72,7 +72,10 @@ func (e *elector) round(ctx context.Context, v view) {
 		p, complete := e.tally(el, v, answers)
 		switch el.next(now, e.self, p, turn) {
 		case campaign:
-			if started < room && e.raft.Campaign(el.node, el.status) {
+			if started >= room {
+				continue
+			}
+			if e.raft.Campaign(el.node, el.status) {
 				el.campaigned(now)
 				e.Campaigned()
 				started++
@@ -161,7 +164,10 @@ func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) (
 			e.raft.ForgetProgress(node, s, id)
 		}
 	}
-	if !outvoted(s, len(lost)) || !e.raft.StepDown(node, s) {
+	if !outvoted(s, len(lost)) {
+		return false
+	}
+	if !e.raft.StepDown(node, s) {
 		return false
 	}
 	e.SteppedDown()

@@ -162,10 +162,13 @@ func (c *committer) nextAck() (ack seam.Ack, ok bool) {
 // announce tells the next start that a power failure may have torn a group, which would look like damage.
 func (c *committer) announce() bool {
 	c.calm.Reset(calmAfter)
-	if !c.announced {
-		err := os.WriteFile(mark.GroupingFile(c.end.Dir()), nil, 0o600)
-		c.announced = err == nil && durable.SyncDir(c.end.Dir()) == nil
+	if c.announced {
+		return true
 	}
+	if err := os.WriteFile(mark.GroupingFile(c.end.Dir()), nil, 0o600); err != nil {
+		return false
+	}
+	c.announced = durable.SyncDir(c.end.Dir()) == nil
 	return c.announced
 }
 

@@ -68,7 +68,12 @@ func (p *pulls) replies() (all []string) {
 	return slices.Compact(all)
 }
 
-func (p *pulls) orphaned() bool { return p.Node.State() == server.Follower && len(p.replies()) > 0 }
+func (p *pulls) orphaned() bool {
+	if p.Node.State() != server.Follower {
+		return false
+	}
+	return len(p.replies()) > 0
+}
 
 // settlePulls tells the clients of a former leader to pull again, unless they have reached its successor. A needless
 // pull would double what waits for a worker.

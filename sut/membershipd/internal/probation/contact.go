@@ -65,7 +65,7 @@ func (w *Watch) checkContact() {
 	}
 	frozen := !w.contact.looked.IsZero() && gap > silence
 	defer func() { w.contact.looked = time.Now() }()
-	if !w.metaSilent() && !frozen {
+	if silent := w.metaSilent(); !silent && !frozen {
 		return
 	}
 	for m := range w.exposed {

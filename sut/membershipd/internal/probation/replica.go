@@ -94,7 +94,10 @@ func (r *replica) endIf(over func(since time.Time) bool) bool {
 // mute stops reads and expiry for the rest of the probation.
 func (r *replica) mute() {
 	r.whileHeld(func() {
-		if !r.ending && !r.muted.Swap(true) {
+		if r.ending {
+			return
+		}
+		if already := r.muted.Swap(true); !already {
 			r.expiry.Hold()
 			r.reads.StopDirectGets()
 		}
@@ -146,7 +149,9 @@ func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 		fallthrough
 	default:
 		uninformed := min(time.Since(r.current), time.Since(v.led))
-		return (v.informed || uninformed > settingsLimit) && w.compared(r, node.Group())
+		if v.informed || uninformed > settingsLimit {
+			return w.compared(r, node.Group())
+		}
 	}
 	return false
 }

@@ -239,7 +239,10 @@ func (r *recorder) compactHeads() error {
 
 // flushIfIdle writes the tombstones that no message has followed. They keep a block's cache in memory.
 func (r *recorder) flushIfIdle() {
-	if r == nil || !r.mu.TryLock() {
+	if r == nil {
+		return
+	}
+	if free := r.mu.TryLock(); !free {
 		return
 	}
 	defer r.mu.Unlock()

@@ -31,9 +31,10 @@ var (
 // new replicas cannot cross, or cut the store back to the snapshot.
 func (t *tail) coverLocalWrites(files *recorder) error {
 	if !t.alone || t.last > t.snapshot.LastSeq || files.end.Extent().LastSeq <= t.last ||
-		!files.set.Use(workaround.SentSnapshot) {
+		!files.set.On(workaround.SentSnapshot) {
 		return nil
 	}
+	files.set.Count(workaround.SentSnapshot)
 	encoded, err := files.store.EncodedStreamState(t.snapshot.Failed, true)
 	if err := errors.Join(err, files.sync(files.store), store.Stream{Dir: files.end.Dir()}.SyncEnd()); err != nil {
 		return err
@@ -144,9 +145,10 @@ func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []ste
 			due = append(due, s.removals...)
 		}
 	}
-	if !slices.ContainsFunc(due, removal.keeps) || !set.Use(workaround.ReplayApplied) {
+	if !slices.ContainsFunc(due, removal.keeps) || !set.On(workaround.ReplayApplied) {
 		return
 	}
+	set.Count(workaround.ReplayApplied)
 	// What a purge keeps depends on the removals before it.
 	due = slices.Insert(due, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
 	messages := m.Store()

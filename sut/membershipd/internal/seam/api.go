@@ -165,8 +165,10 @@ func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool
 	prefix := fmt.Sprintf(`{"type":%q`, kind)
 	sendQueue.sieve(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
 		text, _ := (*sendBody.of(m)).(string)
-		return strings.HasPrefix(text, prefix) && *sendClient.of(m) != nil &&
-			withhold(Answer{*clientAccount.of(*sendClient.of(m)), *sendSubject.of(m), text})
+		if !strings.HasPrefix(text, prefix) || *sendClient.of(m) == nil {
+			return false
+		}
+		return withhold(Answer{*clientAccount.of(*sendClient.of(m)), *sendSubject.of(m), text})
 	})
 }
 

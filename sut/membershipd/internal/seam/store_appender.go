@@ -107,7 +107,7 @@ func (a *Appender) KeepSubjectsCurrent(store server.StreamStore, updated func())
 			return
 		}
 		updated()
-		if recalculateSubject(block, subject, state) != nil || state.Last == seq {
+		if err := recalculateSubject(block, subject, state); err != nil || state.Last == seq {
 			*blockSubjects.of(block) = nil
 			_ = indexSubjects(block) // else the next read of the block does it
 		}

@@ -103,7 +103,10 @@ func (b *Blocks) dateErasedEnds(store server.StreamStore) (changed bool) {
 	filesLock.of(b.store).RUnlock()
 	for _, block := range all {
 		first := max(atomic.LoadUint64(blockFirst.of(block)), 1)
-		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first && b.raiseTime(block, 0) == 0; seq-- {
+		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first; seq-- {
+			if dated := b.raiseTime(block, 0) != 0; dated {
+				break
+			}
 			if m, err := Read(store.LoadMsg(seq, nil)); err == nil {
 				changed = b.raiseTime(block, m.Time) != 0
 			}

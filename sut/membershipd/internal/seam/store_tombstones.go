@@ -41,7 +41,11 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 		var due []uint64
 		a.withBlock(blocks[i], func(block *msgBlock) {
 			idle := *blockNoCompact.of(block) && !*filesFirstMoved.of(a.store)
-			if !idle && sizeBlock(block) == nil && *blockBytes.of(block)*2 < *blockFileSize.of(block) {
+			if idle {
+				return
+			}
+			sized := sizeBlock(block) == nil
+			if sized && *blockBytes.of(block)*2 < *blockFileSize.of(block) {
 				for _, t := range tombstones(block) {
 					due = append(due, t.seq)
 				}
@@ -54,7 +58,8 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 			}
 			a.withBlock(blocks[next], func(block *msgBlock) {
 				live := *blockBytes.of(block)
-				if sizeBlock(block) == nil && live < *blockFileSize.of(block) && live != *blockCompacted.of(block) {
+				sized := sizeBlock(block) == nil
+				if sized && live < *blockFileSize.of(block) && live != *blockCompacted.of(block) {
 					compacted, err = true, errors.Join(err, compactBlock(block))
 				}
 			})

@@ -34,7 +34,10 @@ func (m Machine) SourceDelay() SourceDelay {
 func (d SourceDelay) End() bool {
 	d.lock.RLock()
 	defer d.lock.RUnlock()
-	runs := *d.timer != nil && (*d.timer).Stop()
+	if *d.timer == nil {
+		return false
+	}
+	runs := (*d.timer).Stop()
 	if runs {
 		(*d.timer).Reset(0)
 	}
@@ -88,7 +91,10 @@ func (m Machine) AmendSourceRequests(
 			return
 		}
 		state := (*streamSources.of(m.stream))[*sourceKey.of(source)]
-		if state != nil && amend(&request.Config, source, *sourceSeq.of(state)) {
+		if state == nil {
+			return
+		}
+		if amend(&request.Config, source, *sourceSeq.of(state)) {
 			msg.Body, _ = json.Marshal(request) // cannot fail
 			msg.whole = slices.Concat(msg.Header, msg.Body)
 		}

@@ -15,11 +15,8 @@ func matchLine(level logLevel, format string, v []any) Event {
 		if source, _, rest := splitLabel(format); source != t.source || rest != t.format {
 			continue
 		}
-		e, fits := Event{Kind: t.kind}, true
-		for i, a := range t.args {
-			fits = fits && e.take(a, v[i])
-		}
-		if fits {
+		e := Event{Kind: t.kind}
+		if e.takeAll(t.args, v) {
 			return e
 		}
 	}
@@ -43,6 +40,16 @@ const (
 	argFirst    // the number of a first attempt
 	argClosed   // the error of a port or a connection that the other side has closed
 )
+
+// takeAll stops at the first value that does not fit its argument, and then returns false.
+func (e *Event) takeAll(args []arg, values []any) bool {
+	for i, a := range args {
+		if !e.take(a, values[i]) {
+			return false
+		}
+	}
+	return true
+}
 
 // take reports whether the value is such an argument.
 func (e *Event) take(a arg, value any) (ok bool) {
@@ -70,11 +77,13 @@ func (e *Event) take(a arg, value any) (ok bool) {
 		return errors.Is(e.Err, syscall.ECONNREFUSED) || errors.Is(e.Err, syscall.ECONNRESET) ||
 			errors.Is(e.Err, syscall.EPIPE)
 	case argNoLeader:
-		return e.take(argCause, value) && errors.Unwrap(e.Err) != nil && errors.Unwrap(e.Err).Error() == noLeaderText
+		e.Err, ok = value.(error)
+		return ok && errors.Unwrap(e.Err) != nil && errors.Unwrap(e.Err).Error() == noLeaderText
 	case argNoSpace:
 		// This must be the server's own test, since the event says what the server does next. Names of streams have
 		// no spaces. Only the error for Nats-Expected-Last-Msg-Id quotes a header, and the firewall removes that.
-		return e.take(argCause, value) && strings.Contains(e.Err.Error(), noSpaceText)
+		e.Err, ok = value.(error)
+		return ok && strings.Contains(e.Err.Error(), noSpaceText)
 	}
 	return ok
 }

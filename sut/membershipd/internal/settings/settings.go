@@ -211,7 +211,11 @@ func Value[T string | bool](f *File, name string) (value T) {
 func (f *File) Changed() bool {
 	var now source
 	then := f.source.lines
-	return len(then) > 0 && (now.add(then[0].file, nil) != nil || !slices.Equal(now.lines, then))
+	if len(then) == 0 {
+		return false
+	}
+	err := now.add(then[0].file, nil)
+	return err != nil || !slices.Equal(now.lines, then)
 }
 
 // Refuse adds to [File.Err], if the file mentions that setting or block.
