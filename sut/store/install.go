@@ -47,7 +47,7 @@ func finishInstall(key, suffix string) error {
 func (k Keys) finishInstalls(dir string) error {
 	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, _ fs.DirEntry, _ error) error {
 		switch name, suffix := filepath.Base(path), filepath.Ext(path); {
-		case name == metaFile+ownSuffix, name == metaSumFile+ownSuffix:
+		case name == metaFile+originalSuffix, name == metaSumFile+originalSuffix:
 			return Stream{Dir: filepath.Dir(path)}.RestoreLimits()
 		case (suffix == newSuffix || suffix == stagedSuffix) && slices.Contains(metaNames, strings.TrimSuffix(name, suffix)):
 			return k.stagingIn(filepath.Dir(path), suffix).finish()

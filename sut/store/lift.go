@@ -10,21 +10,19 @@ import (
 	"time"
 )
 
-// ownSuffix ends the names of a stream's own metadata while its limits are lifted.
-const ownSuffix = ".own"
+// originalSuffix ends the names of a stream's original metadata files while its limits are lifted.
+const originalSuffix = ".own"
 
-// LiftLimits takes those limits out of a stopped stream's metadata by which nats-server would remove live
-// messages when it opens the store. It returns false if there are none. [Stream.RestoreLimits] undoes it,
-// and after a crash [FinishRepairs].
+// LiftLimits keeps nats-server from removing live messages when it opens a stopped stream. It takes the limits
+// that would do so out of the stream's metadata, and returns false if there are none.
+// [Stream.RestoreLimits] undoes it. After a crash, [FinishRepairs] does.
 func (s Stream) LiftLimits() (bool, error) {
-	c := s.Config
-	// The server applies max_age to messages with the TTL never, too, and to whole blocks by their last record.
-	// A replica may also have missed an edit that has raised it.
-	age := c.MaxAge > 0 && c.MarkerTTL == 0 && (c.AllowMsgTTL || c.Replicas > 1 && s.mayExpire() || s.oldBlockEndsErased())
-	// Without an index it counts replaced messages, which are still in the blocks.
-	size := c.MaxMsgsPer > 0 && c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
-	if s.Err != nil || !age && (!size || s.indexIsCurrent()) {
+	if s.Err != nil {
 		return false, nil //nolint:nilerr // the server does not open it by these metadata
+	}
+	liftAge := s.mayExpireLiveMessages()
+	if !liftAge && !s.mayEvictLiveMessages() {
+		return false, nil
 	}
 	var fields map[string]json.RawMessage
 	key, errKey := s.metaKey().read()
@@ -34,34 +32,60 @@ func (s Stream) LiftLimits() (bool, error) {
 	}
 	delete(fields, "max_msgs")
 	delete(fields, "max_bytes")
-	if age {
+	if liftAge {
 		delete(fields, "max_age")
 	}
 	plain, _ = json.Marshal(fields) // they were just decoded
 	return true, s.shadowMeta(key.seal(plain))
 }
 
-// shadowMeta does not sync the new files: after a crash the own ones replace them.
+// mayExpireLiveMessages reports whether max_age can remove too much while the server opens the stream.
+func (s Stream) mayExpireLiveMessages() bool {
+	switch c := s.Config; {
+	case c.MaxAge <= 0:
+		return false
+	case c.MarkerTTL != 0: // with delete markers, the server expires nothing at that time
+		return false
+	case c.AllowMsgTTL: // the server also expires messages with the TTL "never"
+		return true
+	case c.Replicas > 1 && s.mayReachMaxAge(): // this replica may have missed an edit that raised max_age
+		return true
+	}
+	return s.oldBlockEndsErased()
+}
+
+// mayEvictLiveMessages reports whether max_msgs or max_bytes can remove too much while the server opens the stream.
+// Without a current index, the server also counts the messages that max_msgs_per_subject has replaced.
+func (s Stream) mayEvictLiveMessages() bool {
+	c := s.Config
+	evictsOldest := c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
+	return c.MaxMsgsPer > 0 && evictsOldest && !s.indexIsCurrent()
+}
+
+// shadowMeta moves the original metadata files aside, and writes content in their place. The new files need no
+// sync, because the originals replace them after a crash.
 func (s Stream) shadowMeta(content []byte) error {
 	meta, sum := filepath.Join(s.Dir, metaFile), filepath.Join(s.Dir, metaSumFile)
-	if err := errors.Join(os.Rename(meta, meta+ownSuffix), os.Rename(sum, sum+ownSuffix), syncDir(s.Dir)); err != nil {
+	err := errors.Join(os.Rename(meta, meta+originalSuffix), os.Rename(sum, sum+originalSuffix), syncDir(s.Dir))
+	if err != nil {
 		return err
 	}
 	return errors.Join(os.WriteFile(meta, content, 0o600),
 		os.WriteFile(sum, hex.AppendEncode(nil, checksum(s.Name, content)), 0o600))
 }
 
-// RestoreLimits puts the stream's own metadata back. The server must not have written any since.
+// RestoreLimits puts the stream's original metadata back. The server must not have written any since.
 func (s Stream) RestoreLimits() error {
 	for _, name := range []string{metaFile, metaSumFile} {
 		path := filepath.Join(s.Dir, name)
-		if err := os.Rename(path+ownSuffix, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(path+originalSuffix, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return syncDir(s.Dir)
 }
 
+// metaContent returns the metadata file as it is stored, and decrypted.
 func (s Stream) metaContent() (stored, plain []byte, err error) {
 	if stored, err = readFile(filepath.Join(s.Dir, metaFile), maxMetaFile); err == nil {
 		plain, err = s.metaKey().open(stored)
@@ -69,11 +93,11 @@ func (s Stream) metaContent() (stored, plain []byte, err error) {
 	return stored, plain, err
 }
 
-// longestStart is the time until the server has opened all streams.
+// longestStart is how long the server may need to open all streams.
 const longestStart = 10 * time.Minute
 
-// mayExpire reports whether a message can reach max_age during a start. An outdated index errs towards yes.
-func (s Stream) mayExpire() bool {
+// mayReachMaxAge reports whether a message can reach max_age during a start. An outdated index errs towards yes.
+func (s Stream) mayReachMaxAge() bool {
 	oldest := s.Config.Created
 	if x, err := s.readIndex(blockDir(s.Dir)); err == nil && x.msgs > 0 {
 		oldest = time.Unix(0, x.firstTime)
@@ -81,8 +105,8 @@ func (s Stream) mayExpire() bool {
 	return time.Since(oldest) > s.Config.MaxAge-longestStart
 }
 
-// oldBlockEndsErased reports whether the server would date an expiring block by an erased record, which has
-// no time.
+// oldBlockEndsErased reports whether expiry would reach a block that ends with an erased record. Without a current
+// index, the server dates a block by its last record. An erased one has no time, so the whole block would expire.
 func (s Stream) oldBlockEndsErased() bool {
 	if s.indexIsCurrent() {
 		return false
@@ -90,27 +114,37 @@ func (s Stream) oldBlockEndsErased() bool {
 	files, _ := newRecovery(s, time.Time{}).files() // none after an error
 	due := time.Now().Add(longestStart - s.Config.MaxAge).UnixNano()
 	for _, f := range files {
-		var last raw
-		r := newRecovery(s, time.Time{})
-		r.visit = func(x raw) {
-			if x.seq&tombstoneBit == 0 {
-				last = x
-			}
-		}
-		if r.readBlock(f) != nil || last.ts > due {
+		last, err := s.lastMessageRecord(f)
+		if err != nil || last.ts > due { // expiry stops at this block
 			return false
 		}
-		if last.seq != 0 && last.ts == 0 {
+		if erased := last.seq != 0 && last.ts == 0; erased {
 			return true
 		}
 	}
 	return false
 }
 
+// lastMessageRecord returns the last record of a block that is no tombstone, or the zero value.
+func (s Stream) lastMessageRecord(f blockFile) (last raw, err error) {
+	r := newRecovery(s, time.Time{})
+	r.visit = func(x raw) {
+		if x.seq&tombstoneBit == 0 {
+			last = x
+		}
+	}
+	err = r.readBlock(f)
+	return last, err
+}
+
+// indexIsCurrent reports whether the server would trust index.db, and so need not read the blocks.
 func (s Stream) indexIsCurrent() bool {
 	r := newRecovery(s, time.Time{})
-	files, _ := r.files() // none after an error
-	x, _ := r.readIndex() // likewise
+	files, _ := r.files()     // none after an error
+	index, _ := r.readIndex() // likewise
+	if index == nil {
+		return false
+	}
 	r.addStubs(files)
-	return x != nil && r.current(x)
+	return r.current(index)
 }

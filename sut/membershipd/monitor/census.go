@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -37,6 +36,9 @@ const (
 
 // Census looks at every stream and consumer that the meta group has assigned. It runs apart from
 // the Evaluator, so that this never waits for the locks of thousands of streams.
+//
+// It changes one thing: it has the meta leader delete the assignment of a new consumer that its
+// work queue has refused.
 type Census struct {
 	srv     *server.Server
 	log     *slog.Logger
@@ -47,12 +49,14 @@ type Census struct {
 	latest  atomic.Pointer[look]
 	asked   chan struct{} // see Fresh
 
+	// Only Run uses these.
 	meta     track
-	looks    uint64
+	looks    uint64 // how many there have been
 	replicas map[replicaKey]*listed
 	refused  map[replicaKey]bool // see withdrawRefused
 }
 
+// A look is the result of one pass over all assets.
 type look struct {
 	began time.Time
 	data  health.Data
@@ -106,19 +110,21 @@ func (c *Census) Run(ctx context.Context) error {
 		return fmt.Errorf("examine the streams: %w", err)
 	}
 	var js *seam.JetStream // it remembers the list of assets
-	for wasWhole := false; ; {
+	wasWhole := false
+	for {
 		l := &look{began: time.Now()}
 		if running := seam.OpenJetStream(c.srv); running != nil {
 			js = cmp.Or(js, running)
 			l.data = c.take(js, l.began)
 		}
 		c.latest.Store(l)
-		if whole := l.data.Examined && l.data.Behind.Count+l.data.Leaderless.Count == 0; whole != wasWhole {
-			wasWhole = whole
+		isWhole := l.data.Examined && l.data.Behind.Count+l.data.Leaderless.Count == 0
+		if isWhole != wasWhole {
+			wasWhole = isWhole
 			c.changed()
 		}
 		interval := censusInterval
-		if !wasWhole && time.Since(c.started) < hurryFor {
+		if !isWhole && time.Since(c.started) < hurryFor {
 			interval = censusHurry
 		}
 		// However often callers ask, the looks take at most half of the time.
@@ -142,17 +148,25 @@ type source interface {
 	Withdraw(seam.Asset)
 }
 
+// take withdraws refused consumers, and then surveys all assets.
 func (c *Census) take(js source, now time.Time) health.Data {
 	// The meta group comes first: only if it is current are the assignments after it complete.
-	d := health.Data{Examined: c.meta.judge(js.Meta(), true, now) == whole}
-	up := c.up()
+	metaCurrent := c.meta.judge(js.Meta(), true, now) == whole
+	up, assets := c.up(), js.Assets()
+	c.withdrawRefused(js, assets, now)
+	d := c.survey(js, assets, up, now)
+	d.Examined = metaCurrent
+	return d
+}
+
+// survey counts the assets, and lists those that are at risk. It changes nothing in the server.
+func (c *Census) survey(js source, assets []seam.Asset, up map[string]bool, now time.Time) (d health.Data) {
 	c.looks++
 	var onlyHere health.List
 	var p placement
-	assets := js.Assets()
-	c.withdrawRefused(js, assets, now)
 	for _, a := range assets {
-		if !count(&d, a) {
+		count(&d, a)
+		if isEphemeral(a) {
 			continue
 		}
 		p.set(js, a.Peers, c.self, up)
@@ -202,10 +216,12 @@ func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica,
 	wasWhole := t.verdict == whole
 	v := t.judge(r, len(a.Peers) > 1, now)
 	young := a.Created.After(c.started) && now.Sub(a.Created).Abs() < startGrace
+	lostOnlyPeer := len(a.Peers) == 2 && p.noQuorum()
 	switch {
-	case v == whole, young && !r.Exists && wasRefused(a):
-	case young && v != failed && v != copying && !r.Catching:
-	case wasWhole && len(a.Peers) == 2 && p.noQuorum() && (v == leaderless || v == behind):
+	case v == whole: // nothing to report
+	case young && !r.Exists && wasRefused(a): // its client has got the error, and it has no data
+	case young && v != failed && v != copying && !r.Catching: // it is still starting, or electing its first leader
+	case wasWhole && lostOnlyPeer && (v == leaderless || v == behind):
 		t.verdict = whole // the other replica is down, and has committed nothing without this one
 	case v == leaderless && !p.noQuorum():
 		d.Leaderless.Add(func() string { return assetName(a) + ": no leader" })
@@ -218,20 +234,25 @@ func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica,
 	return len(a.Peers)
 }
 
-// count adds an asset to the totals. It returns false for an ephemeral consumer.
-func count(d *health.Data, a seam.Asset) bool {
-	switch c := a.Consumer; {
-	case c == nil:
+// count adds an asset to the totals. It leaves out the daemon's own ephemeral consumers.
+func count(d *health.Data, a seam.Asset) {
+	switch {
+	case a.Consumer == nil:
 		d.Streams++
-	case len(a.Peers) > 1 || c.Durable != "" || c.AckPolicy != server.AckNone && c.InactiveThreshold > ephemeralLife:
+	case !isEphemeral(a):
 		d.Consumers++
-	default:
-		if a.Account != streams.AccountControl {
-			d.Ephemeral++
-		}
+	case a.Account != streams.AccountControl:
+		d.Ephemeral++
+	}
+}
+
+// isEphemeral reports whether an asset is a consumer that is not meant to outlive its node.
+func isEphemeral(a seam.Asset) bool {
+	c := a.Consumer
+	if c == nil || len(a.Peers) > 1 || c.Durable != "" {
 		return false
 	}
-	return true
+	return c.AckPolicy == server.AckNone || c.InactiveThreshold <= ephemeralLife
 }
 
 // assetName escapes the names, which users chose, so that they cannot control a terminal.
@@ -247,35 +268,3 @@ func escape(s string) string {
 	q := strconv.Quote(s)
 	return q[1 : len(q)-1]
 }
-
-// placement names the nodes of an asset, and those of them that are down.
-type placement struct{ nodes, down []string }
-
-func (p *placement) set(js source, peers []string, self string, up map[string]bool) {
-	p.nodes, p.down = p.nodes[:0], p.down[:0]
-	for _, id := range peers {
-		name := js.NodeName(id)
-		p.nodes = append(p.nodes, name)
-		if id != self && !up[name] {
-			p.down = append(p.down, name)
-		}
-	}
-}
-
-func (p *placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
-
-func (p *placement) outage() string {
-	if len(p.nodes) == 1 {
-		return "its only node " + p.nodes[0] + " is down"
-	}
-	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), sorted(p.down))
-}
-
-func (p *placement) replication(voters int) string {
-	if voters < len(p.nodes) {
-		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))
-	}
-	return fmt.Sprintf("R%d on %s", voters, sorted(p.nodes))
-}
-
-func sorted(names []string) string { return strings.Join(slices.Sorted(slices.Values(names)), ", ") }

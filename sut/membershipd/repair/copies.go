@@ -113,7 +113,9 @@ func (g *Guard) testify(q question) answer {
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
 	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.vouches(s, q)
-	a.Replays = !a.Whole && !certain && !q.Log && a.Size == 0 && g.replays(ctx, s, q)
+	if !a.Whole && !certain && !q.Log && a.Size == 0 && g.logMayHold(ctx, s, q) {
+		a.Replays = !g.flushReplayed(s) // the next question is answered from the files
+	}
 	return a
 }
 

@@ -11,25 +11,27 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Files do not show that one of them is gone, or ends between two records. The running server knows
-// what they should have.
+// The files of a stream do not show that a block is gone, or was cut off between two records. The running
+// server knows what each block should hold, so the functions here ask it.
 
 // Use gives the guard the embedded server, before that starts.
 func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 
-// inUse returns nil for a Raft log, and while the server does not have the stream.
+// inUse returns the server's view of a stream's blocks. It is nil for a Raft log, and while the server does not
+// have the stream open.
 func (g *Guard) inUse(s store.Stream) *seam.Blocks {
 	return seam.OpenBlocks(g.server.Load(), s.Account, s.Name)
 }
 
-// Recovered must be called as soon as the starting server has a stream.
+// Recovered notes which messages the server has dropped while it opened a stream; these are no new loss. Call it
+// as soon as the starting server has the stream.
 func (g *Guard) Recovered(account, stream string) {
 	s := store.Stream{Account: account, Name: stream}
 	used := g.inUse(s)
 	if used == nil {
 		return
 	}
-	if g.held.Bytes() > 0 {
+	if g.held.Bytes() > 0 { // the server must not open a held block just to learn its size
 		used.TellSizes()
 	}
 	dropped := used.Dropped() // after a crash, an outdated index counts messages that were deleted
@@ -50,8 +52,8 @@ func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
 	})
 }
 
-// reportDropped tells a person, also after a restart. The server takes such messages for deleted from
-// then on, so no audit finds them missing.
+// reportDropped reports dropped messages as lost, and writes a note that outlasts a restart. The server takes
+// them for deleted from then on, so no audit finds them missing.
 func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
 	seqs := slices.DeleteFunc(g.dropped(s, used), func(seq uint64) bool {
 		return g.lacks(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
@@ -68,20 +70,23 @@ func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
 	return g.note(k)
 }
 
-// vouches reports whether the files have all that the server has stored between two sequences. Without
-// a server, the audit has told.
+// vouches reports whether the files have every message that the server has stored in the range of a question.
 func (g *Guard) vouches(s store.Stream, q question) bool {
 	if g.frozen.Load() { // the stream may be locked
 		return false
 	}
 	used := g.inUse(s)
 	if used == nil {
+		// The stream is not open, so the audit at the start still holds. But with an unknown release of the server,
+		// inUse is nil for open streams too.
 		return seam.Resolved() == nil
 	}
 	for _, number := range used.Between(q.After, q.Before) {
 		b := s.Block(number)
 		b.Last = true // the caller has looked for bad records
-		if found, err := verifyInUse(s, &b, used); err != nil || found != nil && found.Kind == store.Miscount {
+		found, err := verifyInUse(s, &b, used)
+		tooShort := found != nil && found.Kind == store.Miscount
+		if err != nil || tooShort {
 			return false
 		}
 	}
@@ -91,33 +96,45 @@ func (g *Guard) vouches(s store.Stream, q question) bool {
 // electionWithin is how long a replica that has started may wait for a leader, before others stop waiting for it.
 const electionWithin = time.Minute
 
-// replays reports whether this node has yet to apply entries of its Raft log that may hold the messages asked for.
-// After a power failure, the log can be all that has them.
-func (g *Guard) replays(ctx context.Context, s store.Stream, q question) bool {
-	if logged, err := g.ownLog(ctx, s); err == nil && (logged == nil || *logged >= q.Before-1) {
-		return false
-	}
-	srv := g.server.Load()
-	if srv == nil || g.frozen.Load() {
+// logMayHold reports whether this node's Raft log may hold messages in the range of a question. After a power
+// failure, the log can be their only copy.
+func (g *Guard) logMayHold(ctx context.Context, s store.Stream, q question) bool {
+	beginsAfter, err := g.ownLog(ctx, s)
+	if err != nil {
 		return true
 	}
-	replica, runs := seam.MachineOf(srv, s.Account, s.Name)
-	if !runs {
-		return true
-	}
-	node := replica.Group()
-	if node == nil {
-		return true
-	}
-	index, commit, applied := node.Progress()
-	needsUs := node.Leaderless() && time.Since(node.Created()) > electionWithin
-	if applied < commit || applied < index && !needsUs {
-		return true
-	}
-	return replica.Store().FlushAllPending() != nil // who asks reads the files next
+	return beginsAfter != nil && *beginsAfter < q.Before-1
 }
 
-// verifyInUse sets what a block must have, unless used is nil, and verifies it.
+// flushReplayed writes a stream's cache to its files, if this node has replayed the stream's Raft log. It returns
+// false while the files may lack messages of that log.
+func (g *Guard) flushReplayed(s store.Stream) (flushed bool) {
+	srv := g.server.Load()
+	if srv == nil || g.frozen.Load() {
+		return false
+	}
+	replica, runs := seam.MachineOf(srv, s.Account, s.Name)
+	if !runs || !hasReplayed(replica.Group()) {
+		return false
+	}
+	return replica.Store().FlushAllPending() == nil
+}
+
+// hasReplayed reports whether a member has applied as much of its log as it can. It is false for nil.
+func hasReplayed(node server.RaftNode) bool {
+	if node == nil {
+		return false
+	}
+	last, commit, applied := node.Progress()
+	if applied < commit {
+		return false
+	}
+	// Only a leader can commit the rest, and its election may need the node that waits for this one.
+	electionOverdue := node.Leaderless() && time.Since(node.Created()) > electionWithin
+	return applied >= last || electionOverdue
+}
+
+// verifyInUse verifies a block. Unless used is nil, it first sets b.Written to what the server has written there.
 func verifyInUse(s store.Stream, b *store.Block, used *seam.Blocks) (*store.Damage, error) {
 	if used == nil {
 		return s.Verify(*b)

@@ -39,27 +39,37 @@ func (g *Assigner) Consumers(account, stream string) map[string]server.ConsumerC
 	return all
 }
 
-// Assignment is that of a stream.
+// An Assignment is the meta group's record of a stream: its settings, its Raft group and its nodes.
+// Its methods need the lock that [Assigner.With] holds. Its fields may be read later too.
 type Assignment struct {
 	Asset
 
 	Config    *server.StreamConfig // do not change it
-	Subject   string               // of the call that made it
+	Subject   string               // of the API request that made it
 	Preferred string               // id of the first leader, which receives a restore; "" after a restart
 
 	g  *Assigner
 	sa *streamAssignment
 }
 
-// With calls f under the lock of all assignments, if the stream has one. Only f may call its methods.
+// With calls f with a stream's assignment, if there is one. All assignments are locked meanwhile.
 func (g *Assigner) With(account, stream string, f func(Assignment)) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
 	if sa := proposedStream(g.js, account, stream); sa != nil {
-		f(Assignment{sa.view(account, stream).detached(), *saConfig.of(sa),
-			*saSubject.of(sa), *groupPreferred.of(*saGroup.of(sa)), g, sa})
+		f(Assignment{
+			Asset:     sa.view(account, stream).detached(),
+			Config:    *saConfig.of(sa),
+			Subject:   *saSubject.of(sa),
+			Preferred: *groupPreferred.of(*saGroup.of(sa)),
+			g:         g,
+			sa:        sa,
+		})
 	}
 }
+
+// Restores reports whether this server has yet to finish the restore of the stream, or to leave it to another.
+func (a Assignment) Restores() bool { return *saRestore.of(a.sa) != nil }
 
 // ForgetRestore keeps this server from asking other nodes to receive the restore again.
 func (a Assignment) ForgetRestore() { *saRestore.of(a.sa) = nil }
@@ -80,6 +90,47 @@ func (a Assignment) ForgetStoppedGroup() {
 	}
 }
 
+// Propose assigns the stream again with these settings, or deletes it if they are nil. Nodes that lack
+// their replica create it. No client gets an answer.
+func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) error {
+	deletes := config == nil
+	encode := encodeUpdateStreamAssignment
+	if deletes {
+		encode = encodeDeleteStreamAssignment
+	}
+	sa := copyStreamAssignment(a.sa)
+	*saConfig.of(sa) = cmp.Or(config, a.Config)
+	*saRestore.of(sa) = nil                  // no node waits for a restore
+	*saReply.of(sa) = ""                     // no client gets an answer
+	*groupPreferred.of(*saGroup.of(sa)) = "" // any replica may lead
+	cluster := *jsCluster.of(a.g.js)
+	if err := meta.Propose(*clusterTerm.of(cluster), encode(sa)); err != nil {
+		return err
+	}
+	trackStreamProposal(cluster, a.Account, sa, deletes)
+	return nil
+}
+
+// ProposeConsumers assigns the named consumer again, or all of the stream's if name is "".
+func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
+	cluster := *jsCluster.of(a.g.js)
+	var copies []*consumerAssignment
+	for ca := range proposedConsumers(a.g.js, a.Account, a.Stream) {
+		if name == "" || name == *caName.of(ca) {
+			copies = append(copies, copyConsumerAssignment(ca))
+		}
+	}
+	for _, ca := range copies {
+		*caReply.of(ca) = ""                     // no client gets an answer
+		*groupPreferred.of(*caGroup.of(ca)) = "" // any replica may lead
+		if err := meta.Propose(*clusterTerm.of(cluster), encodeAddConsumerAssignment(ca)); err != nil {
+			return err
+		}
+		trackConsumerProposal(cluster, a.Account, a.Stream, ca, false)
+	}
+	return nil
+}
+
 // Detach takes the Raft group out of the applied assignment, and returns it or nil. Only then does the next
 // assignment make the server apply the group's entries.
 func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
@@ -98,42 +149,6 @@ func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
 	return node
 }
 
-// Propose assigns the stream again with these settings, or deletes it if they are nil. Nodes that lack
-// their replica create it. No client gets an answer.
-func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) error {
-	g, encode := a.g, encodeUpdateStreamAssignment
-	if config == nil {
-		encode = encodeDeleteStreamAssignment
-	}
-	cluster, sa := *jsCluster.of(g.js), copyStreamAssignment(a.sa)
-	*saConfig.of(sa), *saRestore.of(sa), *saReply.of(sa) = cmp.Or(config, a.Config), nil, ""
-	*groupPreferred.of(*saGroup.of(sa)) = ""
-	if err := meta.Propose(*clusterTerm.of(cluster), encode(sa)); err != nil {
-		return err
-	}
-	trackStreamProposal(cluster, a.Account, sa, config == nil)
-	return nil
-}
-
-// ProposeConsumers assigns a consumer again, or all for "".
-func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
-	g, cluster := a.g, *jsCluster.of(a.g.js)
-	var copies []*consumerAssignment
-	for ca := range proposedConsumers(g.js, a.Account, a.Stream) {
-		if name == "" || name == *caName.of(ca) {
-			copies = append(copies, copyConsumerAssignment(ca))
-		}
-	}
-	for _, ca := range copies {
-		*caReply.of(ca), *groupPreferred.of(*caGroup.of(ca)) = "", ""
-		if err := meta.Propose(*clusterTerm.of(cluster), encodeAddConsumerAssignment(ca)); err != nil {
-			return err
-		}
-		trackConsumerProposal(cluster, a.Account, a.Stream, ca, false)
-	}
-	return nil
-}
-
 // DiscardPredecessor deletes this server's replica of a consumer, if no edit can lead from its settings
 // to the assigned ones. An interest stream keeps its messages.
 func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
@@ -142,16 +157,14 @@ func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
 	if err != nil || c == nil {
 		return err
 	}
-	if err := checkConsumerEdit(account, new(consumerConfig.under(consumerLock, c)), a.Consumer); err != nil &&
-		!server.IsNatsErr(err, server.JSConsumerNameExistErr) {
-		g.Detach(a)
-		return errors.Join(consumerStore.under(consumerLock, c).Delete(), haltConsumer(c))
+	running := consumerConfig.under(consumerLock, c)
+	refusal := checkConsumerEdit(account, &running, a.Consumer)
+	if editable := refusal == nil || server.IsNatsErr(refusal, server.JSConsumerNameExistErr); editable {
+		return nil
 	}
-	return nil
+	g.Detach(a)
+	return errors.Join(consumerStore.under(consumerLock, c).Delete(), haltConsumer(c))
 }
-
-// Restores reports whether this server has yet to finish the restore of the stream, or to leave it to another.
-func (a Assignment) Restores() bool { return *saRestore.of(a.sa) != nil }
 
 // StartWithStreamReplicas applies a copy of a consumer's assignment as if it had no num_replicas. Call it only
 // from the goroutine that applies assignments, while the meta group replays its log.
@@ -166,12 +179,12 @@ func (g *Assigner) StartWithStreamReplicas(a Asset) {
 	if ca == nil {
 		return
 	}
-	config := caConfig.of(ca)
-	assigned, inheriting := *config, **config
+	assigned := *caConfig.of(ca)
+	inheriting := *assigned
 	inheriting.Replicas = 0
-	*config = &inheriting
+	*caConfig.of(ca) = &inheriting
 	applyConsumerAssignment(g.js, ca)
 	lock.Lock()
 	defer lock.Unlock()
-	*config = assigned
+	*caConfig.of(ca) = assigned // the server keeps the copy as its assignment
 }

@@ -13,36 +13,48 @@ import (
 func metaPair(t *testing.T) (leader, follower *server.Server) {
 	t.Helper()
 	options := servertest.Cluster(t, 2, "")
-	leader, follower = servertest.Start(t, options[0]), servertest.Start(t, options[1])
+	a, b := servertest.Start(t, options[0]), servertest.Start(t, options[1])
 	servertest.Until(t, "there is a meta leader", func() bool {
-		leader, follower = follower, leader
+		leader, follower = a, b
+		if b.JetStreamIsLeader() {
+			leader, follower = b, a
+		}
 		return leader.JetStreamIsLeader() && follower.JetStreamIsCurrent()
 	})
 	return leader, follower
 }
 
-func TestCoalescer(t *testing.T) {
+func TestCoalescerLeavesOtherGroupsAlone(t *testing.T) {
 	t.Parallel()
 	leader, follower := metaPair(t)
-	beats := func(c *Coalescer, now time.Time) bool {
-		groups := c.Beat(t.Context(), now)
-		return groups > 0
+	now := time.Now()
+	inAnHour := now.Add(time.Hour)
+	for _, skipped := range []struct {
+		who           string
+		srv           *server.Server
+		lastRound, at time.Time
+	}{
+		{who: "a leader that has written since the last round", srv: leader, lastRound: now.Add(-time.Hour), at: now},
+		{who: "a follower", srv: follower, lastRound: now, at: now},
+		{who: "a leader that has read no answer for an hour", srv: leader, lastRound: inAnHour, at: inAnHour},
+	} {
+		c := &Coalescer{Server: skipped.srv, last: skipped.lastRound}
+		if groups := c.Beat(t.Context(), skipped.at); groups > 0 {
+			t.Errorf("sent a heartbeat for %s", skipped.who)
+		}
 	}
+}
+
+func TestCoalescerBeatsForAnIdleLeader(t *testing.T) {
+	t.Parallel()
+	leader, _ := metaPair(t)
 	c := &Coalescer{Server: leader}
-	if beats(c, time.Now()) {
-		t.Error("sent a heartbeat for a leader that has written since the last round")
-	}
-	servertest.Until(t, "an idle leader gets a heartbeat", func() bool { return beats(c, time.Now()) })
-	meta, marked := RaftNode(leader, metaGroup), c.last
-	if beats(&Coalescer{Server: follower, last: time.Now()}, time.Now()) {
-		t.Error("sent a heartbeat for a follower")
-	}
-	if beats(c, time.Now().Add(time.Hour)) {
-		t.Error("sent a heartbeat for a leader that has read no answer for an hour")
-	}
-	leader.Shutdown()
+	servertest.Until(t, "an idle leader gets a heartbeat", func() bool { return c.Beat(t.Context(), time.Now()) > 0 })
+
+	meta := RaftNode(leader, metaGroup)
+	leader.Shutdown() // so that the test can read the group's fields without its lock
 	leader.WaitForShutdown()
-	if raftActive.of(raftOf(meta)).Before(marked) {
+	if raftActive.of(raftOf(meta)).Before(c.last) {
 		t.Error("the leader is not marked as active, and sends its own heartbeat too")
 	}
 }

@@ -1,0 +1,40 @@
+package monitor
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// placement names the nodes of an asset, and those of them that are down.
+type placement struct{ nodes, down []string }
+
+// set reuses the lists. peers and self are ids; up has names.
+func (p *placement) set(js source, peers []string, self string, up map[string]bool) {
+	p.nodes, p.down = p.nodes[:0], p.down[:0]
+	for _, id := range peers {
+		name := js.NodeName(id)
+		p.nodes = append(p.nodes, name)
+		if id != self && !up[name] {
+			p.down = append(p.down, name)
+		}
+	}
+}
+
+func (p *placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
+
+func (p *placement) outage() string {
+	if len(p.nodes) == 1 {
+		return "its only node " + p.nodes[0] + " is down"
+	}
+	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), sorted(p.down))
+}
+
+func (p *placement) replication(voters int) string {
+	if voters < len(p.nodes) {
+		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))
+	}
+	return fmt.Sprintf("R%d on %s", voters, sorted(p.nodes))
+}
+
+func sorted(names []string) string { return strings.Join(slices.Sorted(slices.Values(names)), ", ") }
