@@ -19,21 +19,33 @@ func (s Stream) RecoverGroup() (cut int64, _ error) {
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata
 	}
-	cut, err = s.cutTornGroup()
-	if err == nil {
-		err = s.rewindConsumers()
-	}
+	cut, err = s.undoGroup()
 	if err != nil {
 		return 0, fmt.Errorf("recover the last group commit of %s: %w", s.Target(), err)
 	}
 	return cut, os.Remove(mark.GroupingFile(s.Dir))
 }
 
-// cutTornGroup also drops the intact records behind the gap. They may evict a message for one that is missing.
-func (s Stream) cutTornGroup() (cut int64, _ error) {
+func (s Stream) undoGroup() (cut int64, _ error) {
 	end, err := s.readEnd()
-	if err != nil || len(end.blocks) == 0 {
+	if err != nil {
 		return 0, err
+	}
+	if cut, err = cutTornGroup(end); err != nil {
+		return 0, err
+	}
+	if cut > 0 {
+		if end, err = s.readEnd(); err != nil {
+			return 0, err
+		}
+	}
+	return cut, s.rewindConsumers(end)
+}
+
+// cutTornGroup also drops the intact records behind the gap. They may evict a message for one that is missing.
+func cutTornGroup(end *recovery) (cut int64, _ error) {
+	if len(end.blocks) == 0 {
+		return 0, nil
 	}
 	b := end.blocks[0]
 	if len(b.damage) == 0 || !b.damage[0].inGroup {
@@ -70,11 +82,7 @@ func (s Stream) readEnd() (*recovery, error) {
 
 // rewindConsumers comes before the server, which would go back to the last pending message of such a consumer, and
 // so forget all later acks.
-func (s Stream) rewindConsumers() error {
-	end, err := s.readEnd()
-	if err != nil {
-		return err
-	}
+func (s Stream) rewindConsumers(end *recovery) error {
 	last := end.newest()
 	for _, b := range end.blocks {
 		last = max(last, b.maxTomb)

@@ -99,12 +99,15 @@ func (c *committer) turn() error {
 		c.standDown()
 		return nil
 	}
-	g := group{committer: c, config: c.stream.Config(), shared: c.waiting() > 1 && c.pauses.Load() == 0}
+	g := group{committer: c, config: c.stream.Config()}
+	publishes := c.intake.Claim()
+	g.shared = publishes+c.waitingAcks() > 1 && c.pauses.Load() == 0
 	if err := g.run(); err != nil {
 		c.failed = true
 		return err
 	}
-	if c.waiting() > 0 {
+	publishes = c.intake.Claim() // if a batch is next, this hands the queue to the server
+	if publishes+c.waitingAcks() > 0 {
 		c.signal()
 		if g.changes == 0 { // the server is about to store what it had taken before
 			runtime.Gosched()
@@ -113,11 +116,10 @@ func (c *committer) turn() error {
 	return nil
 }
 
-func (c *committer) waiting() int {
-	publishes := c.intake.Claim()
+func (c *committer) waitingAcks() int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return publishes + len(c.acks)
+	return len(c.acks)
 }
 
 func (c *committer) takeOver() {

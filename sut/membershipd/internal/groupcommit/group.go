@@ -47,15 +47,23 @@ func (g *group) publish() error {
 	return g.apply(p.Store, func() (seam.Change, bool) { return changeOfPublish(g.store, &g.config, p) })
 }
 
+// ack finishes the next job that a worker has acknowledged. It leaves naks and the like to the server.
 func (g *group) ack() error {
-	ack, ok := g.nextAck()
-	for ; ok && ack.Job() == 0; ack, ok = g.nextAck() {
+	for ack, ok := g.nextAck(); ok; ack, ok = g.nextAck() {
+		if job := ack.Job(); job != 0 {
+			return g.finish(ack, job)
+		}
 		ack.Pass()
 	}
-	if !ok {
-		return nil
+	return nil
+}
+
+func (g *group) finish(ack seam.Ack, job uint64) error {
+	do := func() {
+		onlyAppends := g.deferral != nil // or apply would have ended the deferral
+		ack.Finish(g.stream, job, onlyAppends)
 	}
-	return g.apply(func() { ack.Finish(g.stream) }, func() (seam.Change, bool) { return changeOfAck(g.store, ack.Job()) })
+	return g.apply(do, func() (seam.Change, bool) { return changeOfAck(g.store, job) })
 }
 
 // apply makes a change. One that cannot wait for the group's sync follows it, and gets its own from the server.

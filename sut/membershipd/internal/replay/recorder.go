@@ -99,7 +99,7 @@ func (r *recorder) markIsStale(before seam.Extent, room bool) bool {
 	case room && r.unmarked: // messages without tombstones could return
 		return true
 	}
-	return r.vouches() && r.seen.Last != r.mark.Block
+	return r.seen.Last != r.mark.Block && r.vouches() // in this order, few messages take the store's lock
 }
 
 // removed reports whether a deletion or purge has made room, into which evicted messages could return.

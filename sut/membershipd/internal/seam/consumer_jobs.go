@@ -42,10 +42,11 @@ func (a Ack) Pass() {
 }
 
 // Finish notes the ack and removes its job from a work queue without a Raft log, while the caller holds
-// [Machine.Writes]. The server then only confirms it.
-func (a Ack) Finish(m Machine) {
+// [Machine.Writes]. The server then only confirms it. seq is the result of [Ack.Job]. onlyAppends says that
+// [Appender.OnlyAppends] has allowed this removal, within the present [Deferral].
+func (a Ack) Finish(m Machine, seq uint64, onlyAppends bool) {
 	defer a.Pass()
-	seq, noted := a.Job(), false
+	noted := false
 	Ledger{a.to}.Locked(func(l Ledger) { noted = l.noteAck(seq) })
 	if !noted {
 		return
@@ -54,7 +55,7 @@ func (a Ack) Finish(m Machine) {
 	unwanted := noInterest(m.stream, seq, nil)
 	streamLock.of(m.stream).Unlock()
 	if unwanted {
-		if err := removeJob(m.Store(), seq); err != nil { // the store keeps an error of its disk
+		if err := removeJob(m.Store(), seq, onlyAppends); err != nil { // the store keeps an error of its disk
 			*ackReply.of(a.msg) = ""
 		}
 	}
@@ -63,9 +64,9 @@ func (a Ack) Finish(m Machine) {
 
 // removeJob leaves a tombstone in any case. For the only message of a block the server just unlinks the file, which
 // a power failure can undo. It writes one only for the stream's last sequence.
-func removeJob(store server.StreamStore, seq uint64) error {
+func removeJob(store server.StreamStore, seq uint64, onlyAppends bool) error {
 	end := OpenAppender(store)
-	recorded := seq == end.Extent().LastSeq || end.OnlyAppends(Change{Removes: []Removal{{Seq: seq}}})
+	recorded := onlyAppends || seq == end.Extent().LastSeq || end.OnlyAppends(Change{Removes: []Removal{{Seq: seq}}})
 	switch _, err := store.RemoveMsg(seq); {
 	case IsAbsent(err):
 		return nil

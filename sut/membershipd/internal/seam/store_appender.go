@@ -19,7 +19,10 @@ func (a *Appender) Dir() string { return filesConfig.of(a.store).StoreDir }
 // ReliesOnLog reports whether the store is synced only for Raft snapshots, while the log is synced always.
 // After a crash the server cuts such a store back to its snapshot.
 func (a *Appender) ReliesOnLog() bool {
-	filesLock.of(a.store).RLock() // see writeLast
+	if !filesSyncOnFlush.of(a.store).Load() {
+		return false
+	}
+	filesLock.of(a.store).RLock() // writeLast sets the flag for a moment, under this lock
 	defer filesLock.of(a.store).RUnlock()
 	return filesSyncOnFlush.of(a.store).Load()
 }
