@@ -8,14 +8,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 // A nats-server with other log lines would delay every failover until the detector's next tick.
 func TestRoutesWakeTheFailureDetector(t *testing.T) {
-	wake := failover.NewSignal()
+	wake := tick.NewSignal()
 	events := seam.NewEvents(slog.New(slog.DiscardHandler))
 	events.On(seam.RouteChanges, func(seam.Event) { wake.Send() })
 	options := &server.Options{Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: server.RANDOM_PORT}}

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/rendezvous"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -37,7 +38,7 @@ type membership struct {
 	beats         *monitor.Heartbeats
 	founder       *founding.Founder
 	vacancies     founding.Vacancies // only the evaluator uses it
-	routesChanged failover.Signal
+	routesChanged tick.Signal
 
 	size         atomic.Int64                       // as far as this node knows
 	joined       atomic.Bool                        // the node was ready once, with all others up
@@ -47,7 +48,7 @@ type membership struct {
 
 func newMembership(cfg Config, log *slog.Logger, eval *verdict, counters *metrics.Counters) *membership {
 	return &membership{
-		cfg: cfg, log: log, eval: eval, metrics: counters, routesChanged: failover.NewSignal(),
+		cfg: cfg, log: log, eval: eval, metrics: counters, routesChanged: tick.NewSignal(),
 		target: streams.NewReplicaTarget(cfg.Replicas), beats: monitor.NewHeartbeats(cfg.Name),
 		founder: &founding.Founder{Name: cfg.Name, Routes: cfg.Routes, Advertise: cfg.ClusterAdvertise,
 			NewCluster: cfg.NewCluster, Log: log},

@@ -47,7 +47,7 @@ type Census struct {
 	changed func()
 	started time.Time
 	latest  atomic.Pointer[look]
-	asked   chan struct{} // see Fresh
+	asked   tick.Signal // see Fresh
 
 	// Only Run uses these.
 	meta     track
@@ -73,7 +73,7 @@ func keyOf(a seam.Asset) replicaKey {
 // when its verdict on this node changes.
 func NewCensus(srv *server.Server, log *slog.Logger, up func() map[string]bool, changed func()) *Census {
 	return &Census{srv: srv, log: log, self: srv.NodeName(), up: up, changed: changed, started: time.Now(),
-		asked: make(chan struct{}, 1), replicas: map[replicaKey]*listed{}}
+		asked: tick.NewSignal(), replicas: map[replicaKey]*listed{}}
 }
 
 // Facts returns the last look at once.
@@ -89,10 +89,7 @@ func (c *Census) Facts() *health.DataFacts {
 // created. If that takes too long, it returns the last look as not examined.
 func (c *Census) Fresh() health.Data {
 	since := time.Now()
-	select {
-	case c.asked <- struct{}{}:
-	default:
-	}
+	c.asked.Send()
 	ctx, cancel := context.WithTimeout(context.Background(), freshWait)
 	defer cancel()
 	fresh := await.Until(ctx, freshPoll, func() bool {

@@ -166,6 +166,7 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
 	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { assigned = now })
 	change := amendment{streamName: streamName{a.Account, a.Stream}, Group: assigned.Group, From: assigned.Config,
 		To: assigned.Config, Consumer: a.ConsumerName}
+	strays := m.strayVoters(a)
 	var err error
 	switch {
 	case assigned.Config == nil, a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err)):
@@ -176,8 +177,8 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
 		change.To, err = m.afterRestore(ctx, assigned, nil)
 	case m.idle(a):
 		m.js.Detach(a)
-	case len(m.strayVoters(a)) > 0:
-		return m.evict(ctx, a, m.strayVoters(a))
+	case len(strays) > 0:
+		return m.evict(ctx, a, strays)
 	case a.Consumer != nil:
 		if s != nil && s.replica.Unassigned(a.ConsumerName) {
 			err = m.js.DiscardPredecessor(s.replica, a)

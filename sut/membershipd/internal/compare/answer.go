@@ -58,7 +58,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 				r.notBefore = time.Time{}
 			}
 		})
-		c.wakeUp()
+		c.wake.Send()
 	case snapshot:
 		if !r.Node.Leader() || r.Node.IsObserver() {
 			return a, errors.New("the replica does not lead")

@@ -35,7 +35,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}
-	defer c.wakeUp()
+	defer c.wake.Send()
 	c.update(func() {
 		r.busy, r.checked = false, r.checked || err == nil && o.decided() || errors.Is(err, errAlone)
 		c.checks--
@@ -51,7 +51,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		r.retry = min(max(2*r.retry, hurry), limit)
 		r.due, r.notBefore = true, time.Now().Add(r.retry)
 		if !r.checked || r.finding != nil {
-			time.AfterFunc(r.retry, c.wakeUp)
+			time.AfterFunc(r.retry, c.wake.Send)
 		}
 	})
 }

@@ -72,7 +72,7 @@ type Comparer struct {
 	since time.Time
 	js    *seam.JetStream
 	raft  *seam.Raft
-	wake  chan struct{}
+	wake  tick.Signal
 
 	currentAt  atomic.Pointer[time.Time] // when the node was first current
 	runs       atomic.Bool
@@ -96,7 +96,7 @@ type Comparer struct {
 
 // New starts nothing.
 func New(cfg Config) *Comparer {
-	return &Comparer{Config: cfg, self: cfg.Server.NodeName(), since: time.Now(), wake: make(chan struct{}, 1),
+	return &Comparer{Config: cfg, self: cfg.Server.NodeName(), since: time.Now(), wake: tick.NewSignal(),
 		fences: map[*replica]*fence{}}
 }
 
@@ -154,13 +154,6 @@ func (c *Comparer) endStart() {
 	}
 }
 
-func (c *Comparer) wakeUp() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
-}
-
 func (c *Comparer) update(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -181,7 +174,7 @@ func (c *Comparer) Amend(d *health.Data) {
 					r.retry, r.notBefore = 0, time.Time{}
 				}
 			})
-			c.wakeUp()
+			c.wake.Send()
 		}
 	}
 	c.describe(&d.Behind, false)

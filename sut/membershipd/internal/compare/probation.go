@@ -21,7 +21,7 @@ func (c *Comparer) hurry(group string) bool {
 				r.due, r.notBefore = true, time.Time{}
 			}
 		})
-		c.wakeUp()
+		c.wake.Send()
 	}
 	return r != nil
 }

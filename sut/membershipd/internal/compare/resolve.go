@@ -84,7 +84,7 @@ func (c *Comparer) askForDoubts(ctx context.Context, node, group string, needed 
 // choose takes the operator's choice, or "" to learn whether one is needed. The chosen replica says so in its
 // surveys, until the others agree with it.
 func (c *Comparer) choose(r *replica, node string) (a answer) {
-	defer c.wakeUp()
+	defer c.wake.Send()
 	c.update(func() {
 		a.Forked, a.Doubts = r.lineage.forked.Load(), r.finding != nil && r.finding.doubt != certain
 		if node != "" {

@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 //go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
@@ -105,7 +106,7 @@ func (c *cluster) activate(node int) {
 	ctx, stop := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: failover.NewSignal(),
+		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: tick.NewSignal(),
 			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
 			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }, Campaigned: func() {}, SteppedDown: func() {}})
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -29,12 +30,12 @@ type elector struct {
 
 	elections map[server.RaftNode]*election
 	catchups  catchups
-	conflicts Signal    // a follower's log may conflict with that of its leader
-	event     time.Time // the latest reason to hurry
+	conflicts tick.Signal // a follower's log may conflict with that of its leader
+	event     time.Time   // the latest reason to hurry
 }
 
 // run makes a round at each tick. After an event it makes more of them, at growing intervals.
-func (e *elector) run(ctx context.Context, ticks Signal) {
+func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 	for v := e.detector.look(); ; {
 		e.round(ctx, v)
 		var soon <-chan time.Time

@@ -43,23 +43,9 @@ type Config struct {
 	// Beat sends a message to all other nodes. With ask, they answer it.
 	Beat func(ask bool)
 	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
-	Wake Signal
+	Wake tick.Signal
 	// Campaigned and SteppedDown are called once for each group.
 	Campaigned, SteppedDown func()
-}
-
-// Signal wakes a goroutine.
-type Signal chan struct{}
-
-// NewSignal returns a Signal that keeps one wake-up for a goroutine that is busy.
-func NewSignal() Signal { return make(Signal, 1) }
-
-// Send never blocks.
-func (s Signal) Send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
 }
 
 // Run watches the other nodes and all Raft groups of the server, until ctx ends.
@@ -75,7 +61,7 @@ func Run(ctx context.Context, cfg Config) error {
 	routes := seam.OpenRoutes(cfg.Server)
 	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
-		conflicts: NewSignal(), workarounds: workaround.FromContext(ctx)}
+		conflicts: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
 	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, passed: map[string]time.Time{}}
 	for subject, answer := range map[string]nats.MsgHandler{
 		subjectPrevote: sysreq.Handler(e.answer),
@@ -93,7 +79,7 @@ func Run(ctx context.Context, cfg Config) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
-	ticks := NewSignal()
+	ticks := tick.NewSignal()
 	tasks.Go(func() { e.dropConflicts(ctx) })
 	tasks.Go(func() { h.run(ctx) })
 	tasks.Go(func() { // on its own, because a pre-vote waits for answers

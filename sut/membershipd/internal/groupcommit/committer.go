@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -24,7 +25,7 @@ const calmAfter = 2 * time.Second
 type committer struct {
 	stream seam.Machine
 	set    *workaround.Set
-	wake   chan struct{}
+	wake   tick.Signal
 	active atomic.Bool // otherwise the server does the writes
 	pauses atomic.Int64
 	failed bool // seam.Machine.Writes guards it
@@ -42,28 +43,21 @@ type committer struct {
 }
 
 func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set) *committer {
-	c := &committer{stream: m, set: set, wake: make(chan struct{}, 1), store: store, end: seam.OpenAppender(store),
+	c := &committer{stream: m, set: set, wake: tick.NewSignal(), store: store, end: seam.OpenAppender(store),
 		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter)}
 	c.intake.OnArrivals(func() {
 		if c.active.Load() {
-			c.signal()
+			c.wake.Send()
 		}
 	})
 	c.takeOver()
-	c.signal()
+	c.wake.Send()
 	return c
-}
-
-func (c *committer) signal() {
-	select {
-	case c.wake <- struct{}{}:
-	default:
-	}
 }
 
 func (c *committer) tend() {
 	if !c.active.Load() {
-		c.signal()
+		c.wake.Send()
 	}
 	if c.isWorkQueue() {
 		c.stream.Ledgers().All(c.divertAcks)
@@ -108,7 +102,7 @@ func (c *committer) turn() error {
 	}
 	publishes = c.intake.Claim() // if a batch is next, this hands the queue to the server
 	if publishes+c.waitingAcks() > 0 {
-		c.signal()
+		c.wake.Send()
 		if g.changes == 0 { // the server is about to store what it had taken before
 			runtime.Gosched()
 		}
@@ -146,7 +140,7 @@ func (c *committer) divertAcks(l seam.Ledger) {
 			return false
 		}
 		c.acks = append(c.acks, ack)
-		c.signal()
+		c.wake.Send()
 		return true
 	})
 }

@@ -1,7 +1,6 @@
 package inflight
 
 import (
-	"bytes"
 	"maps"
 	"strings"
 	"sync"
@@ -73,8 +72,7 @@ func (r *requests) repeatable(m seam.Arrival) bool {
 	if m.Reply() == "" || strings.HasPrefix(m.Subject, objectSubjects) {
 		return false
 	}
-	inBatch := bytes.Contains(m.Header, []byte(server.JSBatchId)) || strings.HasSuffix(m.Reply(), server.FastBatchSuffix)
-	return !inBatch && !r.replica.Config().NoAck
+	return !m.InBatch() && !r.replica.Config().NoAck
 }
 
 func (r *requests) arrive(m seam.Arrival) {

@@ -24,6 +24,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -59,7 +60,7 @@ type Watch struct {
 	Config
 	js   *seam.JetStream
 	raft *seam.Raft
-	wake chan struct{}
+	wake tick.Signal
 
 	returned atomic.Bool // the node has had the current settings since its start
 	compare  atomic.Pointer[func(group string) bool]
@@ -71,7 +72,7 @@ type Watch struct {
 
 // New starts nothing.
 func New(cfg Config) *Watch {
-	w := &Watch{Config: cfg, wake: make(chan struct{}, 1), held: map[seam.Machine]*replica{}}
+	w := &Watch{Config: cfg, wake: tick.NewSignal(), held: map[seam.Machine]*replica{}}
 	w.contact.standIns.of = map[seam.Machine]seam.StandIn{}
 	w.returned.Store(cfg.Alone)
 	return w
@@ -182,13 +183,6 @@ func (w *Watch) find(m seam.Machine) *replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.held[m]
-}
-
-func (w *Watch) wakeUp() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
 }
 
 // Holds reports whether a replica is on probation.

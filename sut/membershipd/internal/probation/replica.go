@@ -61,7 +61,7 @@ func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	first := cmp.Or(w.held[m], r)
 	w.held[m] = first
 	w.mu.Unlock()
-	w.wakeUp()
+	w.wake.Send()
 	w.Workarounds.CountIf(first == r, workaround.Probation)
 	return first, first == r
 }
@@ -227,7 +227,7 @@ func (w *Watch) CompareWith(ask func(group string) bool) {
 func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
 	if r := w.find(m); r != nil {
 		r.record(began, result)
-		w.wakeUp()
+		w.wake.Send()
 	}
 }
 

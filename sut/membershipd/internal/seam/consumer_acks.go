@@ -61,10 +61,7 @@ func (d *ackDetour) pass(l Ledger) {
 		}
 	}
 	d.endFailedJobs(l, highest) // last: the server confirms an ack once a replica has applied one of its sequence
-	lock.Lock()
-	defer lock.Unlock()
-	ackQueue.add(d.queue, acks...)
-	ackQueue.signal(d.queue)
+	ackQueue.deliver(d.queue, acks...)
 }
 
 // vet keeps the consumer sequence of an ack below those of later messages, and tells the stores what it covers.

@@ -33,13 +33,7 @@ func (a Ack) Job() uint64 {
 }
 
 // Pass leaves it to the server.
-func (a Ack) Pass() {
-	queue := *consumerAcks.of(a.to)
-	ackQueue.lock.of(queue).Lock()
-	defer ackQueue.lock.of(queue).Unlock()
-	ackQueue.add(queue, a.msg)
-	ackQueue.signal(queue)
-}
+func (a Ack) Pass() { ackQueue.deliver(*consumerAcks.of(a.to), a.msg) }
 
 // Finish notes the ack and removes its job from a work queue without a Raft log, while the caller holds
 // [Machine.Writes]. The server then only confirms it. seq is the result of [Ack.Job]. onlyAppends says that

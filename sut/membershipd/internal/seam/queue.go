@@ -21,6 +21,14 @@ func (l queueLayout[T]) add(queue *ipQueue[T], items ...T) {
 	*l.items.of(queue) = append(*l.items.of(queue), items...)
 }
 
+// deliver puts items into a queue, past its hooks and its limit, and wakes its reader. It takes the queue's lock.
+func (l queueLayout[T]) deliver(queue *ipQueue[T], items ...T) {
+	l.lock.of(queue).Lock()
+	defer l.lock.of(queue).Unlock()
+	l.add(queue, items...)
+	l.signal(queue)
+}
+
 // signal wakes the reader of a queue.
 func (l queueLayout[T]) signal(queue *ipQueue[T]) {
 	select {

@@ -18,10 +18,7 @@ func (m Machine) AnswerNoResponders(reply string) { m.sendStatus(reply, noRespon
 func (m Machine) sendStatus(reply, header string) {
 	answer, queue := newOutMsg(), *outItems.of(*streamOut.of(m.stream))
 	*outSubject.of(answer), *outHeader.of(answer) = reply, []byte(header)
-	outQueue.lock.of(queue).Lock()
-	defer outQueue.lock.of(queue).Unlock()
-	outQueue.add(queue, answer)
-	outQueue.signal(queue)
+	outQueue.deliver(queue, answer)
 }
 
 // InboxEmpty reports whether the stream has proposed, refused or dropped every message that has arrived.

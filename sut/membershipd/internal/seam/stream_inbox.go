@@ -1,7 +1,9 @@
 package seam
 
 import (
+	"bytes"
 	"encoding/json"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -43,6 +45,13 @@ func (m Machine) proposed(subject string) uint64 {
 func (a Arrival) Count(subject string) uint64 {
 	proposed := a.replica.proposed(subject) // first, because messages go from there to the store
 	return proposed + a.store.SubjectsTotals(subject)[subject]
+}
+
+// InBatch reports whether the message is part of an atomic batch, or of a fast batch from the stream's own account.
+func (a Arrival) InBatch() bool { return inBatch(a.Header, a.Reply()) }
+
+func inBatch(header []byte, reply string) bool {
+	return bytes.Contains(header, []byte(server.JSBatchId)) || strings.HasSuffix(reply, server.FastBatchSuffix)
 }
 
 // RefuseBatch answers the commit of an atomic batch with an error. The stream then drops the batch.

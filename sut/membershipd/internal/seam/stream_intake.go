@@ -3,7 +3,6 @@ package seam
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -33,19 +32,20 @@ func waitingIn(queue *ipQueue[*inMsg]) (waiting []*inMsg, plugged bool) {
 	return all, false
 }
 
-// unfinishedIn counts those, and the messages that the stream may still be working on.
+// unfinishedIn counts the unfinished messages of a locked queue, without its plug.
 func unfinishedIn(queue *ipQueue[*inMsg]) int {
-	waiting, _ := waitingIn(queue)
-	return len(waiting) + int(atomic.LoadInt64(inQueue.inProgress.of(queue)))
+	n := inQueue.unfinished(queue)
+	if _, plugged := waitingIn(queue); plugged {
+		n--
+	}
+	return n
 }
 
 // plain reports whether the server would do no more with a message than [Taken.Store] does.
 func plain(m *inMsg) bool {
 	header := *inHeader.of(m)
-	atomicBatch := bytes.Contains(header, []byte(server.JSBatchId))
-	fastBatch := strings.HasSuffix(*inReply.of(m), server.FastBatchSuffix) ||
-		bytes.Contains(header, []byte(server.FastBatchSuffix)) // across accounts, a header has the reply subject
-	return !atomicBatch && !fastBatch && *inTrace.of(m) == nil
+	importedFastBatch := bytes.Contains(header, []byte(server.FastBatchSuffix)) // a header has its reply subject
+	return !inBatch(header, *inReply.of(m)) && !importedFastBatch && *inTrace.of(m) == nil
 }
 
 // Claim takes the queue over, and returns how many messages wait. If the first one is part of a batch or is traced,

@@ -17,6 +17,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 // Config describes this node.
@@ -39,7 +41,7 @@ type Server struct {
 type Budget struct {
 	cfg       Config
 	server    Server
-	kicks     chan struct{}
+	kicks     tick.Signal
 	complaint atomic.Pointer[string]
 	noFiles   atomic.Bool // in the last report
 
@@ -51,7 +53,7 @@ type Budget struct {
 
 // New returns a budget that refuses nothing until it runs.
 func New(cfg Config, server Server) *Budget {
-	return &Budget{cfg: cfg, server: server, kicks: make(chan struct{}, 1)}
+	return &Budget{cfg: cfg, server: server, kicks: tick.NewSignal()}
 }
 
 // Nodes names those with a replica of a stream. Where they are not known, nil stands for all.

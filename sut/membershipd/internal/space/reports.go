@@ -34,12 +34,7 @@ type report struct {
 }
 
 // Kick has this node measure and report now.
-func (b *Budget) Kick() {
-	select {
-	case b.kicks <- struct{}{}:
-	default:
-	}
-}
+func (b *Budget) Kick() { b.kicks.Send() }
 
 // CheckFiles has this node report now if it is short of descriptors, or was at its last report. It does not block.
 func (b *Budget) CheckFiles() {

@@ -30,13 +30,10 @@ func WaitBetween(ctx context.Context, interval time.Duration) bool {
 
 // Every ticks until ctx ends. Like [time.Ticker] it keeps one tick for a receiver that is busy.
 func Every(ctx context.Context, interval time.Duration) <-chan struct{} {
-	ticks := make(chan struct{}, 1)
+	ticks := NewSignal()
 	go func() {
 		for Wait(ctx, interval) {
-			select {
-			case ticks <- struct{}{}:
-			default:
-			}
+			ticks.Send()
 		}
 	}()
 	return ticks
