@@ -80,7 +80,10 @@ func (m *mender) countEmptyVotes(a seam.Asset, node server.RaftNode, quorum int)
 }
 
 func (m *mender) hasLeft(group string) bool {
-	return m.current() && slices.ContainsFunc(m.js.Assets(), func(a seam.Asset) bool {
+	if !m.current() {
+		return false
+	}
+	return slices.ContainsFunc(m.js.Assets(), func(a seam.Asset) bool {
 		return a.Group == group && !slices.Contains(a.Peers, m.self) && m.js.Replica(a).Node == nil
 	})
 }
