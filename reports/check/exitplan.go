@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/impact"
 )
 
 const (
@@ -20,10 +21,11 @@ const (
 	never = math.MaxInt64 - exitGrace
 )
 
-// An exitReason is a kind of faults, with what a server says that exits because of them.
+// An exitReason is a trait or an impact of faults, with what a server says that exits because of it.
 type exitReason struct {
-	kinds []string
-	says  *regexp.Regexp
+	trait  history.FaultTraits
+	impact impact.Set
+	says   *regexp.Regexp
 }
 
 // lostStore matches the errors about files that do not give the system's reason.
@@ -31,23 +33,21 @@ const lostStore = `critical write error|JetStream was disabled|can't start JetSt
 
 // The texts of errors are those of Linux and of WASI.
 var (
-	wrongClock = exitReason{[]string{"clock", "clock-forward", "clock-back", "clock-strobe", "clock-drift"},
-		regexp.MustCompile(`the clock is wrong`)}
-	badDisk = exitReason{[]string{"disk-full", "fsync-error", "sync-error", "write-error", "read-error"},
-		regexp.MustCompile(`(?i)no space left|input/output error|I/O error|` + lostStore)}
-	slowDisk      = exitReason{[]string{"slow-fsync", "slow-sync"}, regexp.MustCompile(`it hangs, nothing was synced`)}
-	noDescriptors = exitReason{[]string{"out-of-descriptors"},
-		regexp.MustCompile(`(?i)too many open files|file descriptor value too large|` + lostStore)}
-	wrongDisk = exitReason{[]string{"wrong-disk"}, regexp.MustCompile(`belongs to node`)}
+	wrongClock = exitReason{trait: history.FaultMovesClock, says: regexp.MustCompile(`the clock is wrong`)}
+	badDisk    = exitReason{trait: history.FaultFailsDisk,
+		says: regexp.MustCompile(`(?i)no space left|input/output error|I/O error|` + lostStore)}
+	slowDisk      = exitReason{impact: impact.SlowsSync, says: regexp.MustCompile(`it hangs, nothing was synced`)}
+	noDescriptors = exitReason{impact: impact.TakesDescriptors,
+		says: regexp.MustCompile(`(?i)too many open files|file descriptor value too large|` + lostStore)}
+	wrongDisk = exitReason{impact: impact.SwapsDisk, says: regexp.MustCompile(`belongs to node`)}
 	// Damage can hit any file, and make any error.
-	damagedFile = exitReason{[]string{"damage", "bit-flip", "truncate", "torn-write", "lying-fsync"},
-		regexp.MustCompile(`.`)}
+	damagedFile = exitReason{impact: impact.DamagesFiles, says: regexp.MustCompile(`.`)}
 
 	// starvations are fatal errors of Go's runtime, which no program can handle. They are no panics.
 	starvations = []exitReason{
-		{[]string{"out-of-threads", "oom-kill"}, regexp.MustCompile(`^fatal error: newosproc|pthread_create failed`)},
-		{[]string{"oom-kill"}, regexp.MustCompile(`^fatal error: .*(out of memory|cannot allocate memory)`)},
-		{[]string{"out-of-descriptors"}, regexp.MustCompile(`^fatal error: runtime: (netpollinit|eventfd) failed`)},
+		{impact: impact.TakesThreads, says: regexp.MustCompile(`^fatal error: newosproc|pthread_create failed`)},
+		{impact: impact.TakesMemory, says: regexp.MustCompile(`^fatal error: .*(out of memory|cannot allocate memory)`)},
+		{impact: impact.TakesDescriptors, says: regexp.MustCompile(`^fatal error: runtime: (netpollinit|eventfd) failed`)},
 	}
 )
 
@@ -63,14 +63,16 @@ type exitPlan struct {
 // faultSpan is one injection, from the decision until it was healed, or an operator action until its end.
 type faultSpan struct {
 	Span
-	kind  string
-	nodes []string
+	traits  history.FaultTraits
+	impacts impact.Set
+	nodes   []string
 }
 
 // holds reports whether the fault can keep a server from stopping.
-func (f faultSpan) holds() bool {
-	return slices.Contains([]string{"pause", "limit-cpu", "slow-fsync", "slow-sync", "slow-read"}, f.kind)
-}
+func (f faultSpan) holds() bool { return f.impacts.Has(impact.DelaysStop) }
+
+// gives reports whether the fault gives its victims a reason to exit.
+func (f faultSpan) gives(r exitReason) bool { return f.traits.Has(r.trait) || f.impacts.Has(r.impact) }
 
 func readExitPlan(h *history.History) *exitPlan {
 	p := &exitPlan{mayExit: nodeExits(h, history.NodeMayExit), nodes: len(nodesWith(h, history.NodeWatched)),
@@ -89,8 +91,9 @@ func readExitPlan(h *history.History) *exitPlan {
 		if e.Kind != "fault" || e.Stage != history.StageDecided || e.Noop {
 			continue
 		}
-		if kind, _ := e.Fault(); kind != "" {
-			p.faults = append(p.faults, faultSpan{Span{e.At, firstFrom(healed[e.Name], e.At)}, kind, e.Nodes})
+		if kind, traits := e.Fault(); kind != "" {
+			during := Span{e.At, firstFrom(healed[e.Name], e.At)}
+			p.faults = append(p.faults, faultSpan{during, traits, impact.Of(kind), e.Nodes})
 		}
 	}
 	return p
@@ -103,7 +106,7 @@ func endsAction(e *history.Event) bool {
 // asked reports whether an operator made the server leave by other means than SIGTERM, and it did so cleanly.
 func (p *exitPlan) asked(x history.Exit) bool {
 	return x.Code == 0 && slices.ContainsFunc(p.faults, func(f faultSpan) bool {
-		return slices.Contains([]string{"lame-duck", "upgrade", "rollout", "peer-remove"}, f.kind) &&
+		return f.impacts.Has(impact.AsksToLeave) &&
 			slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+exitNotice
 	})
 }
@@ -134,7 +137,7 @@ func (p *exitPlan) announced(x history.Exit) bool {
 // reason.
 func (p *exitPlan) victims(r exitReason, x history.Exit) (nodes []string) {
 	for _, f := range p.faults {
-		if slices.Contains(r.kinds, f.kind) && f.From <= x.At && x.At <= p.feltUntil(f) && r.says.MatchString(x.Said) {
+		if f.gives(r) && f.From <= x.At && x.At <= p.feltUntil(f) && r.says.MatchString(x.Said) {
 			nodes = append(nodes, f.nodes...)
 		}
 	}
@@ -145,7 +148,7 @@ func (p *exitPlan) victims(r exitReason, x history.Exit) (nodes []string) {
 // feltUntil is when a server has noticed a fault at the latest. Other faults that outlast it can delay
 // that. Damage stays until the cluster has converged.
 func (p *exitPlan) feltUntil(f faultSpan) int64 {
-	if slices.Contains(damagedFile.kinds, f.kind) {
+	if f.gives(damagedFile) {
 		return firstFrom(p.converged, f.To)
 	}
 	end := f.To
@@ -181,7 +184,7 @@ func (p *exitPlan) foundLate(x history.Exit) bool {
 	}
 	damages := 0
 	for _, f := range p.faults {
-		if slices.Contains(damagedFile.kinds, f.kind) && slices.Contains(f.nodes, x.Node) && f.From <= x.At {
+		if f.gives(damagedFile) && slices.Contains(f.nodes, x.Node) && f.From <= x.At {
 			damages++
 		}
 	}
@@ -194,7 +197,7 @@ func (p *exitPlan) foundLate(x history.Exit) bool {
 func (p *exitPlan) tied(x history.Exit) bool {
 	return strings.Contains(x.Said, "ahead of the others until now") &&
 		slices.ContainsFunc(p.faults, func(clock faultSpan) bool {
-			return slices.Contains(wrongClock.kinds, clock.kind) && clock.From <= x.At && x.At <= p.feltUntil(clock) &&
+			return clock.gives(wrongClock) && clock.From <= x.At && x.At <= p.feltUntil(clock) &&
 				slices.ContainsFunc(p.faults, func(f faultSpan) bool {
 					return !slices.Equal(f.nodes, clock.nodes) && f.From < clock.To && clock.From < f.To+exitGrace
 				})

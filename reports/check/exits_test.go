@@ -140,3 +140,25 @@ func TestCausesOfExitsAreStable(t *testing.T) {
 		t.Errorf("the reason does not quote the panic: %s", r.Reason)
 	}
 }
+
+func TestExitsGoByTraits(t *testing.T) {
+	const diskError, clockError = "write 1.blk: input/output error", "the clock is wrong"
+	for _, c := range []struct {
+		traits history.FaultTraits
+		said   string
+		want   check.Verdict
+	}{
+		{history.FaultFailsDisk, diskError, check.Pass},
+		{history.FaultMovesClock, clockError, check.Pass},
+		{history.FaultFailsDisk, clockError, check.Fail},
+		{history.FaultMovesClock, diskError, check.Fail},
+		{0, diskError, check.Fail},
+	} {
+		begins := history.Event{At: sec, Stage: history.StageDecided, Name: "x new[n1]", Nodes: []string{"n1"}}
+		exit := history.Exit{Node: "n1", At: 2 * sec, Code: 1, Said: c.said}
+		h := watchedRun([]history.Event{begins.OfFault("new", c.traits), exit.Event()})
+		if r := check.Judge(check.Exits{Membershipd: true}, h); r.Verdict != c.want {
+			t.Errorf("%q with the traits %b: %s, want %s: %s", c.said, c.traits, r.Verdict, c.want, r.Reason)
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/impact"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
 
@@ -142,7 +143,7 @@ func with(trait history.FaultTraits) func(history.FaultRun) bool {
 }
 
 func takesDown(x history.FaultRun) bool {
-	return x.Traits.Has(history.FaultEndsProcess) || x.Kind == "pause" || x.Kind == "isolate"
+	return x.Traits.Has(history.FaultEndsProcess) || impact.Of(x.Kind).Has(impact.Freezes|impact.Isolates)
 }
 
 // spans returns the times in which faults of a sort held that many replicas at once.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/impact"
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
@@ -36,7 +37,7 @@ func (m *model) findOutages() {
 		if f.InForce != 0 && f.Healed == 0 && !f.Action {
 			during.To = semantics.Converged(m.h, during.To)
 		}
-		if f.Kind == "lying-fsync" {
+		if impact.Of(f.Kind).Has(impact.FakesSync) {
 			m.lies = min(m.lies, f.Decided)
 		}
 		busy = append(busy, during)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/impact"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -21,7 +22,7 @@ func ClassOf(f history.FaultRun) Class {
 	switch {
 	case f.Traits.Has(history.FaultKills) || f.Kind == "kill-app":
 		return Kill
-	case f.Kind == "pause" || f.Kind == "pause-app":
+	case impact.Of(f.Kind).Has(impact.Freezes) || f.Kind == "pause-app":
 		return Freeze
 	}
 	return Fault
