@@ -57,10 +57,10 @@ const (
 	MovesClock
 	Instant // it is done once and stays done: it has no duration, and nothing heals it
 
-	wholeCluster // a step without a target aims at all nodes
-	kills        // the daemon gets no time to save its state
-	cutsPower
-	failsDisk
+	wholeCluster  // a step without a target aims at all nodes
+	kills         // the daemon gets no time to save its state
+	cutsPower     // what the node had not synced may be lost
+	failsDisk     // reads, writes or syncs fail, and the daemon may give up
 	dropsReplicas // the cluster goes on without the node's own data, although that is sound
 )
 
