@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -30,11 +31,11 @@ func variantTopology() cluster.Topology {
 	}}
 }
 
-// variants lists each mechanism that only a parameter reaches, and then every fault that
-// every-fault does not have.
-func variants() []variant {
+// firstVariants are those that every stored run has, so the list does not change. They are the mechanisms
+// that only a parameter reaches, and then faults that every-fault does not have.
+func firstVariants() []variant {
 	n2, west, leaf := []cluster.NodeID{"n2"}, []cluster.NodeID{"n4", "n5"}, []cluster.NodeID{"leaf1"}
-	all := []variant{
+	return []variant{
 		{"partition-a-cluster", "partition", west, ""},
 		{"isolate-from-clients-too", "isolate", n2, `{"link": "all"}`},
 		{"drop-to-clients", "drop-outbound", n2, `{"link": "client"}`},
@@ -46,12 +47,53 @@ func variants() []variant {
 		{"narrow-leaf", "limit-bandwidth", leaf, `{"link": "leaf", "bandwidth": "500kbit"}`},
 		{"some-slow-fsyncs", "slow-fsync", n2, `{"delay": "50ms", "percent": 20, "under": "jetstream"}`},
 		{"crash-with-power", "crash", n2, `{"file": "/_js_/*.blk", "write": 3, "power_failure": true, "keep": 50}`},
+		{"cut-gateways", "cut-gateways", n2, ""},
+		{"cut-leafs", "cut-leafs", n2, ""},
+		{"damage", "damage", n2, ""},
+		{"crash", "crash", n2, ""},
+		{"torn-write", "torn-write", n2, ""},
+		{"wrong-disk", "wrong-disk", n2, ""},
+	}
+}
+
+// laterVariants has each fault on nodes that neither every-fault nor [firstVariants] has.
+func laterVariants() (all []variant) {
+	covered := map[string]bool{}
+	for _, d := range faults.Catalogue() {
+		covered[d.Name] = true
+	}
+	for _, v := range firstVariants() {
+		covered[v.fault] = true
 	}
 	for _, d := range faults.Definitions() {
-		if d.New == nil && d.Group != faults.GroupOperator && d.On != faults.OnApp {
+		if !covered[d.Name] && d.Group != faults.GroupOperator && d.On != faults.OnApp {
 			all = append(all, variant{d.Name, d.Name, []cluster.NodeID{"n2", "n3", "n1"}[:d.MinVictims], ""})
 		}
 	}
+	return all
+}
+
+const plannedNote = "planned variant"
+
+// note records that a run has a later variant. The next release may have more, and must not miss them in a
+// stored bundle.
+func (v variant) note() engine.Step {
+	return engine.Do("note the variant "+v.label, func(_ context.Context, r *engine.Run) error {
+		r.Note(plannedNote, v.label)
+		return nil
+	})
+}
+
+// noted returns those of the later variants that a run has.
+func noted(r *engine.Run, later []variant) (all []variant) {
+	r.Rec.Last(func(h *history.History) {
+		for _, v := range later {
+			isNote := func(e history.Event) bool { return e.Name == plannedNote && e.Detail == v.label }
+			if slices.ContainsFunc(h.Events, isNote) {
+				all = append(all, v)
+			}
+		}
+	})
 	return all
 }
 
@@ -72,25 +114,34 @@ func (v variant) definition(seed uint64) (faults.Definition, error) {
 // FaultVariants takes each variant through its stages twice: not injected, and then injected. Faults
 // that edit files come after the clients have read everything back: nats-server does not promise to
 // survive them.
-func FaultVariants() engine.Scenario {
+func FaultVariants() engine.Scenario { return faultVariants(laterVariants()) }
+
+func faultVariants(later []variant) engine.Scenario {
 	return engine.Scenario{
 		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true, Control: true, PowerFS: true,
 		Doc: "faults on gateways, leaf links, clients and files are measured in force and gone, and as not in force " +
 			"if they are not injected",
 		Topology: variantTopology(), Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
-			var underLoad, afterwards []engine.Step
-			for _, v := range variants() {
-				if steps, editsFiles := v.steps(p.Rand.Uint64()); editsFiles {
+			var notes, underLoad, afterwards []engine.Step
+			add := func(v variant, seed uint64) {
+				if steps, editsFiles := v.steps(seed); editsFiles {
 					afterwards = append(afterwards, steps...)
 				} else {
 					underLoad = append(underLoad, steps...)
 				}
 			}
-			return append(traffic.UnderLoad(traffic.Writers(p), underLoad...), afterwards...)
+			for _, v := range firstVariants() {
+				add(v, p.Rand.Uint64())
+			}
+			for _, v := range later {
+				notes = append(notes, v.note())
+				add(v, p.Seed) // a draw would shift those that follow
+			}
+			return slices.Concat(notes, traffic.UnderLoad(traffic.Writers(p), underLoad...), afterwards)
 		},
 		Claims: func(r *engine.Run) (cs []reports.Claim) {
-			for _, v := range variants() {
+			for _, v := range slices.Concat(firstVariants(), noted(r, later)) {
 				if d, err := v.definition(0); err == nil && possible(r, d) {
 					cs = append(cs, measuredClaim(d), noopClaim(d))
 				}
