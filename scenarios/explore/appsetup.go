@@ -58,7 +58,11 @@ func (s Setup) usualVerbs() []string {
 	if !s.hasApp() {
 		return usual
 	}
-	return append(without(usual, survivable...), AppVerbs()...)
+	usual = slices.DeleteFunc(usual, func(verb string) bool {
+		d, _ := faults.Lookup(verb)
+		return d.Group == "disk" || d.Group == "clock" || d.Group == "resources"
+	})
+	return append(usual, AppVerbs()...)
 }
 
 // AppVerbs names the faults that exploration draws on the applications of an experiment.

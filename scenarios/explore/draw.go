@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -12,46 +11,12 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-var (
-	// harmless are the operator actions that the checkers of all workloads cope with.
-	harmless = []string{"step-down", "lame-duck", "reload", "peer-remove", "add-node", "move-stream"}
-	// survivable are the faults of disks, clocks and resources that the servers promise to survive.
-	survivable = []string{"power-failure", "torn-write", "crash", "damage", "wipe", "wrong-disk", "disk-full",
-		"write-error", "fsync-error", "slow-fsync", "clock-forward", "clock-back", "oom-kill"}
-
-	// threats are the faults for workloads with a claim that few faults can break.
-	threats = map[string][]string{
-		"expiry": {"clock-forward", "isolate"}, "placement": {"reset-connections"}, "settings": {"kill", "pause"},
-		load.WorkQueue: {"clock-forward", "kill"},
-	}
-)
-
-// Verbs names the faults and operator actions that exploration can draw. It draws the optional ones
-// only when they are named.
-func Verbs() (usual, optional []string) {
-	for _, verb := range planner.Drawable() {
-		switch d, _ := faults.Lookup(verb); {
-		case simulable(d) != nil, d.On == faults.OnApp:
-		case d.Group == "process", d.Group == "network", slices.Contains(survivable, verb), slices.Contains(harmless, verb):
-			usual = append(usual, verb)
-		default:
-			optional = append(optional, verb)
-		}
-	}
-	return usual, optional
-}
-
-// simulable returns why the simulation cannot play a definition.
-func simulable(d faults.Definition) error {
-	for _, c := range d.Needs() {
-		if why := inside.Missing().Missing(c); why != "" {
-			return fmt.Errorf("the simulation cannot play %s: %s", d.Name, why)
-		}
-	}
-	return nil
+// threats are the faults for workloads with a claim that few faults can break.
+var threats = map[string][]string{
+	"expiry": {"clock-forward", "isolate"}, "placement": {"reset-connections"}, "settings": {"kill", "pause"},
+	load.WorkQueue: {"clock-forward", "kill"},
 }
 
 // space is what runs from a start can be drawn from.
@@ -90,7 +55,7 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 // draw makes the steps of a new run that continues from a moment.
 func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	rng, until := rand.New(rand.NewPCG(seed, 0)), time.Duration(m.run.FaultsFor)
-	if known := among(reactedTo, sp.Verbs); len(known) > 0 && m.at == 0 &&
+	if known := among(verbsWith(hasReactions), sp.Verbs); len(known) > 0 && m.at == 0 &&
 		slices.Contains(m.run.Workloads, load.Health) && rng.IntN(2) == 0 {
 		sp.Verbs, sp.QuorumLoss = known, false
 		return sp.Alone(rng, until)

@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
@@ -87,20 +86,6 @@ type fault struct {
 	nodes  []int // the machines that it hits; several only for a cut between nodes
 }
 
-// traitsOf returns those that the engine would record for a step.
-func traitsOf(step engine.StepSpec) (traits history.FaultTraits) {
-	d, known := faults.Lookup(step.Verb)
-	if !known {
-		return 0
-	}
-	for _, args := range []json.RawMessage{nil, step.Args} { // the injector takes some that the catalogue refuses
-		if f, err := d.Make(faults.Call{Target: step.Target, Args: args}); err == nil {
-			_, traits = faults.Recorded(f)
-		}
-	}
-	return traits
-}
-
 // A change is the beginning or the end of a fault.
 type change struct {
 	at    Offset
@@ -119,7 +104,7 @@ func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
 // whenever they were added: a replay depends on it.
 func (in *injector) add(steps []engine.StepSpec) {
 	for _, step := range oneByOne(steps) {
-		f := &fault{StepSpec: step, args: planner.ArgsOf(step), traits: traitsOf(step), direct: isDirect(step)}
+		f := &fault{StepSpec: step, args: planner.ArgsOf(step), traits: planner.Traits(step), direct: isDirect(step)}
 		for _, id := range step.Target.Nodes {
 			f.nodes = append(f.nodes, slices.Index(in.ids, id))
 		}

@@ -42,11 +42,12 @@ func (s Setup) syncs(start Start) bool {
 // tellRaft tells the monitor that a fault has begun or ended.
 func (in *injector) tellRaft(f *fault) {
 	in.raft.ExpectLeaders(!slices.ContainsFunc(in.active, func(o *fault) bool {
-		return !in.keepsDown(o) && o.Verb != "isolate" && o.Verb != "partition" && o.Verb != "pause"
+		return !in.keepsDown(o) && !treats(o.Verb, expectsLeaders)
 	}))
 	d, _ := faults.Lookup(f.Verb)
-	if !d.Has(faults.LosesData) && !slices.Contains([]string{"wrong-disk", "lying-fsync", "read-error"}, f.Verb) &&
-		(in.synced || !f.traits.Has(history.FaultLosesUnsynced)) {
+	losesAcked := !in.synced && f.traits.Has(history.FaultLosesUnsynced)
+	mayForget := d.Has(faults.LosesData) || treats(f.Verb, distrustsDisk) || losesAcked
+	if !mayForget {
 		return
 	}
 	for n := range in.ids {

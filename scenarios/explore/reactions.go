@@ -18,10 +18,6 @@ const (
 	wrongClock = time.Minute
 )
 
-// reactedTo are the faults for which [Run.reactions] knows the answers.
-var reactedTo = []string{"partition", "kill", "pause", "clock-forward", "clock-back", "disk-full", "write-error",
-	"fsync-error"}
-
 // reactions says what the health endpoints must answer during the first fault, until it ends or the next
 // one begins. Only then is the state of the cluster known.
 func (r Run) reactions(t cluster.Topology) (all []guest.Reaction) {
@@ -33,7 +29,7 @@ func (r Run) reactions(t cluster.Topology) (all []guest.Reaction) {
 	for _, next := range r.Steps[1:] {
 		to = min(to, time.Duration(begin(next)))
 	}
-	known := slices.Contains(reactedTo, f.Verb) || f.Verb == "isolate" && args.Link == ""
+	known := treats(f.Verb, hasReactions) || f.Verb == "isolate" && args.Link == ""
 	to -= slice
 	if f.Verb == "pause" {
 		to -= probeWaits // the node answers these probes after its pause

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
@@ -308,7 +309,7 @@ func (s Setup) survives(start Start, verb string) bool {
 		return outvoted && server.Promises(cluster.RepairsStore) && !start.OneDown
 	case d.Has(faults.MovesClock):
 		return outvoted
-	case verb == "power-failure", verb == "torn-write", verb == "fsync-error": // they lose what was not synced
+	case treats(verb, needsSync), planner.Traits(engine.StepSpec{Verb: verb}).Has(history.FaultLosesUnsynced):
 		return !variant.HasGroup(start.Variant, variant.PeriodicSync)
 	case slices.Contains(membership, verb):
 		return !start.OneDown // a group that is changing may need all its peers

@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
@@ -62,10 +64,15 @@ func Usual(verb string) Args {
 		return Args{Link: AllLinks, Direction: "both", Delay: 60 * ms, Jitter: 20 * ms, Loss: 3}
 	case "slow-fsync":
 		return Args{Delay: 500 * ms, Jitter: 500 * ms}
-	case "disk-full", "write-error", "fsync-error", "read-error":
-		return Args{Restart: true} // as an operator would
 	}
-	return Args{}
+	return Args{Restart: needsRestart(verb)}
+}
+
+// needsRestart reports whether a fault fails a disk, and can restart the server afterwards, as an operator would.
+func needsRestart(verb string) bool {
+	d, _ := faults.Lookup(verb)
+	return slices.ContainsFunc(d.Parameters(), func(p faults.Parameter) bool { return p.Name == "restart" }) &&
+		Traits(engine.StepSpec{Verb: verb}).Has(history.FaultFailsDisk)
 }
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash

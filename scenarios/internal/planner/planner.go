@@ -10,12 +10,14 @@ package planner
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -131,6 +133,20 @@ func (s Space) definitions() (all []faults.Definition) {
 		}
 	}
 	return all
+}
+
+// Traits returns those that the engine would record for a step.
+func Traits(step engine.StepSpec) (traits history.FaultTraits) {
+	d, known := faults.Lookup(step.Verb)
+	if !known {
+		return 0
+	}
+	for _, args := range []json.RawMessage{nil, step.Args} { // exploration takes some that the catalogue refuses
+		if f, err := d.Make(faults.Call{Target: step.Target, Args: args}); err == nil {
+			_, traits = faults.Recorded(f)
+		}
+	}
+	return traits
 }
 
 // has reports whether the definition of a step has a trait.
