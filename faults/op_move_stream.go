@@ -95,8 +95,8 @@ func (m *move) probe(ctx context.Context) (Observation, error) {
 	}
 	g, peers := now.Cluster, now.Cluster.peers()
 	m.change.After = now.Config.String()
-	there := g != nil && (m.Cluster == "" || g.Name == m.Cluster) && !slices.Contains(peers, m.from) &&
-		len(peers) == len(m.before.Cluster.peers())
+	inCluster := g != nil && (m.Cluster == "" || g.Name == m.Cluster)
+	there := inCluster && !slices.Contains(peers, m.from) && len(peers) == len(m.before.Cluster.peers())
 	if there && m.from == "" && len(m.Tags) > 0 { // with from, only the new replica needs them
 		if there, err = m.tagged(ctx, peers); err != nil {
 			return Observation{}, err

@@ -173,7 +173,13 @@ func (p *exitPlan) caused(x history.Exit, membershipd bool) bool {
 	if wrongClock.says.MatchString(x.Said) { // a majority of wrong clocks outvotes a right one
 		return membershipd && (p.hit(x, wrongClock) || len(p.victims(wrongClock, x)) > p.nodes/2 || p.tied(x))
 	}
-	return p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile) || membershipd && p.foundLate(x)
+	if p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile) {
+		return true
+	}
+	if !membershipd {
+		return false
+	}
+	return p.foundLate(x)
 }
 
 // foundLate reports whether membershipd stopped to repair earlier damage. After a fast start it may find

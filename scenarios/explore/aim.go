@@ -67,7 +67,11 @@ func (t *tactic) due() bool { return t != nil && t.sighted != nil }
 
 // see takes a moment of a run.
 func (t *tactic) see(m raft.Moment, now Offset) {
-	if t.sighted != nil || t.isRoutine(m) || now < t.from {
+	if t.sighted != nil {
+		return
+	}
+	routine := t.remember(m)
+	if routine || now < t.from {
 		return
 	}
 	if t.next != nil && (len(t.aims) == 0 && now > end(t.last) || now > t.from+longestWait) {
@@ -87,9 +91,9 @@ func (t *tactic) see(m raft.Moment, now Offset) {
 	}
 }
 
-// isRoutine reports whether the run has had such a log line or file change before. So an aim hits a rare
-// kind as often as a frequent one.
-func (t *tactic) isRoutine(m raft.Moment) bool {
+// remember notes a log line or a file change, and reports whether the run has had such a one before. So an
+// aim hits a rare kind as often as a frequent one.
+func (t *tactic) remember(m raft.Moment) (routine bool) {
 	if m.Detail == "" {
 		return false
 	}
@@ -104,9 +108,15 @@ func (t *tactic) isRoutine(m raft.Moment) bool {
 }
 
 func (t *tactic) suits(a aim, m raft.Moment, now Offset) bool {
+	if !slices.Contains(a.at, m.Kind) {
+		return false
+	}
 	anyGroup := a.roams || t.last.At == nil && now > t.from+patience
-	return slices.Contains(a.at, m.Kind) && (anyGroup || strings.HasPrefix(m.Group, t.group)) &&
-		(!a.relieves || !t.hit(m.Node))
+	if !anyGroup && !strings.HasPrefix(m.Group, t.group) {
+		return false
+	}
+	spared := a.relieves && t.hit(m.Node)
+	return !spared
 }
 
 func (t *tactic) id(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }

@@ -75,7 +75,11 @@ func AppVerbs() []string {
 
 // disturbsApp reports whether two faults on one instance would undo each other.
 func disturbsApp(a, b engine.StepSpec) bool {
-	return a.Target.App == b.Target.App && planner.Overlap(a, b) && (a.Verb == b.Verb || a.For > 0 && b.For > 0)
+	if a.Target.App != b.Target.App || !planner.Overlap(a, b) {
+		return false
+	}
+	bothLast := a.For > 0 && b.For > 0
+	return a.Verb == b.Verb || bothLast
 }
 
 func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }

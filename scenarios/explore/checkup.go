@@ -101,8 +101,13 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 // divergedOrStuck reports whether a failure is about the state in which a run has ended. Most others
 // are about its past, which only the clients know.
 func (f Failure) divergedOrStuck() bool {
-	return f.Claim == "converged" || f.Claim == "replicas-agree" || strings.HasSuffix(f.Claim, "-recovers") ||
-		f.Claim != raftClaim && (strings.HasSuffix(f.Code, "-stalled") || strings.HasSuffix(f.Code, "-diverged"))
+	if f.Claim == raftClaim {
+		return false
+	}
+	if f.Claim == "converged" || f.Claim == "replicas-agree" || strings.HasSuffix(f.Claim, "-recovers") {
+		return true
+	}
+	return strings.HasSuffix(f.Code, "-stalled") || strings.HasSuffix(f.Code, "-diverged")
 }
 
 // judgeCheckup compares a report with the claims, which must have been judged.

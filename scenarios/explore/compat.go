@@ -207,8 +207,12 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 		step.Verb = "isolate"
 	}
 	for _, f.Kind = range Kinds() {
-		if same := f.step(ids); same.Verb == step.Verb && slices.Equal(same.Target.Nodes, step.Target.Nodes) &&
-			bytes.Equal(same.Args, a.JSON()) && (f.Kind == step.Verb || f.Kind != ClockJump && f.Kind != ClockBack) {
+		movesClock := f.Kind == ClockJump || f.Kind == ClockBack
+		if movesClock && f.Kind != step.Verb { // either kind can make the step, by the sign of Ahead
+			continue
+		}
+		same := f.step(ids)
+		if same.Verb == step.Verb && slices.Equal(same.Target.Nodes, step.Target.Nodes) && bytes.Equal(same.Args, a.JSON()) {
 			return f, true
 		}
 	}

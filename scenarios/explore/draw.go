@@ -104,12 +104,19 @@ func disturbs(a, b engine.StepSpec) bool {
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
 	}
-	ends := func(step engine.StepSpec) bool {
-		d, _ := faults.Lookup(step.Verb)
-		return d.Has(faults.EndsProcess) || planner.Usual(step.Verb).Restart
+	if a.Verb == b.Verb {
+		return true
 	}
-	return a.Verb == b.Verb || ends(a) && (ends(b) || b.Verb == "pause") &&
-		slices.ContainsFunc(a.Target.Nodes, func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) })
+	hitByB := func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) }
+	if !slices.ContainsFunc(a.Target.Nodes, hitByB) {
+		return false
+	}
+	return endsDaemon(a) && (endsDaemon(b) || b.Verb == "pause")
+}
+
+// endsDaemon reports whether a step ends the daemon, at its beginning or when it is healed.
+func endsDaemon(step engine.StepSpec) bool {
+	return faults.EndsDaemon(step.Verb) || planner.Usual(step.Verb).Restart
 }
 
 // among returns those of the names that are allowed, in their order.

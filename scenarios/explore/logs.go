@@ -95,8 +95,11 @@ func (l nodeLogs) complaints(node string, at int64) iter.Seq[string] {
 				continue
 			}
 			t, err := time.Parse(time.DateTime, strings.Join(m[1:4], "-")+" "+m[4])
-			if err != nil || at != 0 && t.After(until) ||
-				unhealthy.MatchString(m[5]) && (at == 0 || until.Sub(t) > stillUnhealthy) {
+			if err != nil || at != 0 && t.After(until) {
+				continue
+			}
+			recent := at != 0 && until.Sub(t) <= stillUnhealthy
+			if unhealthy.MatchString(m[5]) && !recent {
 				continue
 			}
 			if !yield(m[5]) {

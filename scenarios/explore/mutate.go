@@ -19,8 +19,12 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 	if !draws(rng, mutatedPercent) {
 		return sample{recipe: fresh}
 	}
-	// The generator keeps its share of the clusters.
-	old, ok := c.take(rng, func(o sample) bool { return o.generated() == fresh.generated() && s.admits(o.Start) })
+	old, ok := c.take(rng, func(o sample) bool {
+		if o.generated() != fresh.generated() { // the generator keeps its share of the clusters
+			return false
+		}
+		return s.admits(o.Start)
+	})
 	if !ok {
 		return sample{recipe: fresh}
 	}
@@ -71,13 +75,25 @@ func (s *swarm) admits(start Start) bool {
 	if s.drawable == nil {
 		s.drawable = slices.Concat(s.variety(o), o.Workloads, o.Stages)
 	}
-	return len(without(slices.Concat(names, start.Workloads, []string{start.Stage}), s.drawable...)) == 0 &&
-		(len(start.Workloads) == 0) == (s.Experiment != "") && (o.FaultsFor == 0 || Offset(o.FaultsFor) == start.FaultsFor) &&
-		len(without(o.Features, start.Features...)) == 0 &&
-		len(without(without(o.Settings, NoSettings), start.Settings...)) == 0 && start.FaultsFor > 0 &&
-		(!start.Corrupts || s.corruptible() && slices.Contains(o.Verbs, "damage")) &&
-		start.check() == nil
+	if !containsAll(s.drawable, slices.Concat(names, start.Workloads, []string{start.Stage})) {
+		return false
+	}
+	if ofExperiment := len(start.Workloads) == 0; ofExperiment != (s.Experiment != "") {
+		return false
+	}
+	if start.FaultsFor <= 0 || o.FaultsFor != 0 && Offset(o.FaultsFor) != start.FaultsFor {
+		return false
+	}
+	if !containsAll(start.Features, o.Features) || !containsAll(start.Settings, without(o.Settings, NoSettings)) {
+		return false
+	}
+	if start.Corrupts && !s.mayCorrupt() {
+		return false
+	}
+	return start.check() == nil
 }
+
+func containsAll(names, wanted []string) bool { return len(without(wanted, names...)) == 0 }
 
 // admitsRun reports whether the swarm could have drawn the steps of a sample.
 func (s *swarm) admitsRun(old sample) bool {

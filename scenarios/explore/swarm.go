@@ -143,9 +143,10 @@ func (s Setup) settings(opts Options) []variant.Setting {
 		return nil
 	}
 	return slices.DeleteFunc(variant.Settings(), func(x variant.Setting) bool {
-		return !generate.Feature{Since: x.Since}.In(s.release()) ||
-			x.Group == variant.PeriodicSync && s.Sync != "" ||
-			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.Name)
+		inRelease := generate.Feature{Since: x.Since}.In(s.release())
+		overridesSync := x.Group == variant.PeriodicSync && s.Sync != ""
+		allowed := len(opts.Settings) == 0 || slices.Contains(opts.Settings, x.Name)
+		return !inRelease || overridesSync || !allowed
 	})
 }
 
@@ -239,11 +240,14 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 	r.Verbs, r.Gap, r.Corrupts = nil, 0, false
-	if r.Calm = r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart && draws(rng, calmPercent); r.Calm {
+	mayBeCalm := r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart
+	if r.Calm = mayBeCalm && draws(rng, calmPercent); r.Calm {
 		return
 	}
-	r.Corrupts = s.corruptible() && slices.Contains(s.opts.Verbs, "damage") &&
-		(draws(rng, corruptsPercent) && r.Stage != FirstStart || !s.hasFaults(r.Start))
+	if s.mayCorrupt() {
+		drawn := draws(rng, corruptsPercent)
+		r.Corrupts = drawn && r.Stage != FirstStart || !s.hasFaults(r.Start)
+	}
 	if r.Corrupts {
 		r.Verbs, r.Gap = []string{"damage"}, Offset(time.Second)
 		return
@@ -321,6 +325,9 @@ func (s Setup) survives(start Start, verb string) bool {
 func (s Setup) corruptible() bool {
 	return s.Experiment == "" && !s.job.Build.Kind.Server().Promises(cluster.RepairsStore)
 }
+
+// mayCorrupt reports whether the target and the options allow [Start.Corrupts].
+func (s *swarm) mayCorrupt() bool { return s.corruptible() && slices.Contains(s.opts.Verbs, "damage") }
 
 // keepPanicsAndHangs leaves those failures that count in a run with [Start.Corrupts].
 func (r *Result) keepPanicsAndHangs() {

@@ -38,8 +38,9 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
 			r := s.draw(seed)
 			run := Run{Start: r.Start, Reseeds: []Reseed{{}}}
-			if run.Steps = draw(s.spaceOf(r), moment{run: run}, seed); len(run.Steps) == 0 != r.Calm {
-				t.Errorf("%+v has the steps %v", r, run.Steps)
+			run.Steps = draw(s.spaceOf(r), moment{run: run}, seed)
+			if calm := len(run.Steps) == 0; calm != r.Calm {
+				t.Errorf("seed %d: Calm is %t, but the run has the faults %v", seed, r.Calm, run.Steps)
 			}
 			left = without(left, slices.Concat(varietyOf(r.Variant), r.Workloads, []string{r.Stage})...)
 			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"},
@@ -51,9 +52,14 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 				t.Fatalf("got %+v, want %+v (%v)", got, f, err)
 			}
 			p := must(f.Plan())(t)
-			if err := p.Check(); err != nil || len(p.Settings) == 0 != (len(r.Settings) == 0) ||
-				!reflect.DeepEqual(p.Topology, s.layout(r.Start)) {
-				t.Fatalf("%+v has the plan %+v (%v)", f.Run, p, err)
+			if err := p.Check(); err != nil {
+				t.Fatalf("seed %d: the plan of %+v cannot run: %v", seed, f.Run, err)
+			}
+			if planned, drawn := len(p.Settings) > 0, len(r.Settings) > 0; planned != drawn {
+				t.Fatalf("seed %d: the plan has the settings %v, but the cluster drew %v", seed, p.Settings, r.Settings)
+			}
+			if want := s.layout(r.Start); !reflect.DeepEqual(p.Topology, want) {
+				t.Fatalf("seed %d: the plan has the topology %+v, want %+v", seed, p.Topology, want)
 			}
 		}
 		if len(left) > 0 {
