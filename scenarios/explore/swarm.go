@@ -239,9 +239,11 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 }
 
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
-	r.Verbs, r.Gap, r.Corrupts = nil, 0, false
-	mayBeCalm := r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart
-	if r.Calm = mayBeCalm && draws(rng, calmPercent); r.Calm {
+	r.Verbs, r.Gap, r.Calm, r.Corrupts = nil, 0, false, false
+	if r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart {
+		r.Calm = draws(rng, calmPercent)
+	}
+	if r.Calm {
 		return
 	}
 	if s.mayCorrupt() {
