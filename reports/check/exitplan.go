@@ -5,21 +5,14 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/impact"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-const (
-	// exitGrace is how long after the end of a fault a server may exit because of it. It has to notice
-	// the fault, and to shut down.
-	exitGrace = int64(30 * time.Second)
-	// exitNotice is how much later than a step a backend may notice an exit.
-	exitNotice = int64(2 * time.Second)
-	// never is the end of a fault that was not healed.
-	never = math.MaxInt64 - exitGrace
-)
+// never is the end of a fault that was not healed.
+const never = math.MaxInt64 - semantics.ExitGrace
 
 // An exitReason is a trait or an impact of faults, with what a server says that exits because of it.
 type exitReason struct {
@@ -107,7 +100,7 @@ func endsAction(e *history.Event) bool {
 func (p *exitPlan) asked(x history.Exit) bool {
 	return x.Code == 0 && slices.ContainsFunc(p.faults, func(f faultSpan) bool {
 		return f.impacts.Has(impact.AsksToLeave) &&
-			slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+exitNotice
+			slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+semantics.ExitNotice
 	})
 }
 
@@ -157,7 +150,7 @@ func (p *exitPlan) feltUntil(f faultSpan) int64 {
 			end = max(end, other.To)
 		}
 	}
-	return end + exitGrace
+	return end + semantics.ExitGrace
 }
 
 func (p *exitPlan) hit(x history.Exit, reasons ...exitReason) bool {
@@ -205,7 +198,7 @@ func (p *exitPlan) tied(x history.Exit) bool {
 		slices.ContainsFunc(p.faults, func(clock faultSpan) bool {
 			return clock.gives(wrongClock) && clock.From <= x.At && x.At <= p.feltUntil(clock) &&
 				slices.ContainsFunc(p.faults, func(f faultSpan) bool {
-					return !slices.Equal(f.nodes, clock.nodes) && f.From < clock.To && clock.From < f.To+exitGrace
+					return !slices.Equal(f.nodes, clock.nodes) && f.From < clock.To && clock.From < f.To+semantics.ExitGrace
 				})
 		})
 }

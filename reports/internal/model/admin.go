@@ -31,7 +31,8 @@ func (s *stream) judgeAdministration() {
 
 // judgeExistence judges an answer that does not know the stream.
 func (s *stream) judgeExistence(c *call) bool {
-	known := s.exists(span(c.Invoke-spreads, c.answered)) || c.Invoke >= s.audit && s.exists(span(s.audit, c.answered))
+	known := s.exists(span(c.Invoke-semantics.WireSpreads, c.answered)) ||
+		c.Invoke >= s.audit && s.exists(span(s.audit, c.answered))
 	return s.demand(streamLost, !known, ops(c), "%v is gone, and nothing deleted it.", s)
 }
 

@@ -65,7 +65,7 @@ func (m *model) findOutages() {
 	}
 	busy = busy.Merged()
 	for i, o := range m.outages {
-		m.outages[i].caughtUp = min(semantics.Converged(m.h, o.To), busy.FirstGap(o.To, election).To)
+		m.outages[i].caughtUp = min(semantics.Converged(m.h, o.To), busy.FirstGap(o.To, semantics.Election).To)
 	}
 }
 
@@ -119,7 +119,7 @@ func (m *model) forgettings(calls []*call) (all []rupture) {
 			add(losesMemory, forever, !clustered) // the meta group creates it again
 		}
 		if async {
-			add(losesBuffers, spreads, false)
+			add(losesBuffers, semantics.WireSpreads, false)
 		}
 		if async || m.Unsynced || m.lastOutage(since(m.lies), losesCache) >= 0 {
 			add(losesCache|losesDisk, m.syncedWithin(), true)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 var (
@@ -106,7 +107,7 @@ func (m *model) settleFast(b *batch) {
 	for _, c := range b.sent {
 		if c.interpreted = true; c.Outcome != history.Failed && (!acked || c != b.commit) {
 			c.effect, c.Span, c.ack, c.code, c.stream = maybe, since(c.Invoke), pubAck{}, 0, ""
-			c.latest = m.settled(max(c.Complete, c.Invoke) + election)
+			c.latest = m.settled(max(c.Complete, c.Invoke) + semantics.Election)
 			c.spread = c.latest
 		}
 		if acked && c != b.commit {

@@ -171,12 +171,12 @@ func (m *model) findEffect(c *call) {
 		c.effect, c.Span, c.latest = no, never, end
 	case c.ack.Duplicate: // another leader may have stored it
 	case c.api == apiRestore: // the snapshot follows
-		c.latest = m.settled(end + election)
+		c.latest = m.settled(end + semantics.Election)
 		c.spread = c.latest
 	case c.answered != forever && c.code == 0 && (c.api != apiPublish || c.ack.Seq != 0):
 		c.effect, c.To, c.latest = yes, c.answered, c.answered
 	case c.calm && c.answered == forever && c.Outcome != history.OK && c.Invoke < m.audit:
-		c.latest = m.settled(end + election) // something is slow that no event tells of
+		c.latest = m.settled(end + semantics.Election) // something is slow that no event tells of
 		c.spread = c.latest
 	}
 }

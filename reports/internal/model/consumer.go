@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Names of the calls about consumers.
@@ -230,9 +232,9 @@ func (c *consumer) deleter(during Span) *call {
 // lately widens a calm span by what a replica may lag. Nothing lags when the audit begins.
 func (m *model) lately(s Span) Span {
 	if s.From >= m.audit {
-		return span(max(s.From-spreads, m.audit), s.To)
+		return span(max(s.From-semantics.WireSpreads, m.audit), s.To)
 	}
-	return span(s.From-spreads, s.To)
+	return span(s.From-semantics.WireSpreads, s.To)
 }
 
 // consumerRequest creates or updates a consumer.

@@ -155,14 +155,11 @@ func (s *stream) consume() {
 			when.From = max(when.From, s.configs[i].set.From, s.held(e))
 		}
 		if always && !hidden && !copied && e.stored.To < s.audit && when.From != forever {
-			when.To = later(max(when.From, s.drained(e, queue)), removalWithin)
+			when.To = later(max(when.From, s.drained(e, queue)), semantics.WireRemoval)
 		}
 		e.remove(when, "the acks of its consumers")
 	}
 }
-
-// removalWithin is how long a calm stream may keep a message that no consumer needs.
-const removalWithin = 5 * spreads / 2
 
 // hasHiddenConsumers reports whether the stream may have consumers that the record does not
 // explain. For those of its copies see [stream.mayBeCopied].

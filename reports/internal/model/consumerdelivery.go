@@ -79,7 +79,7 @@ func (m *model) findPushes() {
 		}
 		d := &delivery{op.Wire.Message, r, op, span(subscribed[op.Prev], op.Invoke)}
 		if d.Subject = op.Key; !m.troubled(m.lately(span(op.Invoke, op.Invoke))) {
-			d.sent.From = max(d.sent.From, op.Invoke-spreads)
+			d.sent.From = max(d.sent.From, op.Invoke-semantics.WireSpreads)
 		}
 		lives := m.lives(op.Wire.Account, stream, d.sent)
 		for _, s := range lives {
@@ -103,7 +103,7 @@ func (c *consumer) findDeliveries() {
 	c.bySeq = map[uint64][]*delivery{}
 	for _, d := range c.deliveries {
 		if c.bySeq[d.seq] = append(c.bySeq[d.seq], d); !c.vague {
-			during := span(d.sent.From-spreads, d.sent.To)
+			during := span(d.sent.From-semantics.WireSpreads, d.sent.To)
 			c.stream.see(sighting{Message: d.Message, seq: d.seq, op: d.op, during: during, time: d.time,
 				fresh: !c.troubled(during), partial: d.Get("Nats-Msg-Size") != ""})
 		}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -37,9 +36,6 @@ func consumerRules() []*Rule {
 		consumerReturned, consumerChanged, queueShared, notSelected, deliveredTooOften, deliveredTooSoon,
 		consumerMiscounted}
 }
-
-// stall is how long a consumer with pending messages may deliver nothing to a client that asks.
-const stall = int64(10 * time.Second)
 
 // consumerInfo is a consumer's description of itself.
 type consumerInfo struct {
@@ -244,7 +240,7 @@ func (c *consumer) judgeProgress() {
 	x := asked[len(asked)-1]
 	last, answered := c.lastInfo()
 	if by := c.creator(span(x.Invoke, x.Complete)); by != nil && x.code != errNoConsumer && x.code != errNoStream {
-		c.demand(consumerStalled, answered && last.To > x.Invoke-stall, ops(by, x),
+		c.demand(consumerStalled, answered && last.To > x.Invoke-semantics.WireStall, ops(by, x),
 			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.reason, x.Err))
 	}
 	if !answered || last.Config.Paced() {
@@ -254,12 +250,12 @@ func (c *consumer) judgeProgress() {
 	if n := len(c.deliveries); n > 0 {
 		quiet = max(quiet, c.deliveries[n-1].sent.To)
 	}
-	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < stall, ops(last.call),
+	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < semantics.WireStall, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// Flow control leaves redelivery to the client. A stream that began anew lacks the messages.
 	overdue := last.Config.AwaitsAcks() && !c.stream.inherits && last.AckPending > 0 && last.Pending == 0 &&
-		last.Invoke-quiet >= stall
-	if _, wait := last.Config.Waits(); overdue && last.Invoke-quiet < wait+stall/2 {
+		last.Invoke-quiet >= semantics.WireStall
+	if _, wait := last.Config.Waits(); overdue && last.Invoke-quiet < wait+semantics.WireStall/2 {
 		c.report.NotExamined = append(c.report.NotExamined,
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
 		return

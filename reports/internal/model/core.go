@@ -6,9 +6,9 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 var (
@@ -36,9 +36,6 @@ const (
 	peerAccount     = "PEER"
 	peerPrefix      = "peer."
 )
-
-// reconnectLag is how much later than a change of its connection a client may record it.
-const reconnectLag = int64(time.Second)
 
 // coreSubscription is one with all that it received.
 type coreSubscription struct {
@@ -152,7 +149,7 @@ func byID(a, b *history.Op) int { return cmp.Compare(a.ID, b.ID) }
 func (c *coreTraffic) steady(client string, from, to int64) bool {
 	connected := true
 	for _, x := range c.changes[client] {
-		if x.At >= from && x.At <= to+reconnectLag {
+		if x.At >= from && x.At <= to+semantics.ReconnectLag {
 			return false
 		}
 		if x.At < from {

@@ -157,7 +157,7 @@ func (s *stream) judgeDuplicate(c *call) {
 	}
 	age := span(e.stored.To, c.Invoke)
 	s.demand(wrongDuplicate, s.troubled(age) || !age.Before(s.clocks) || len(s.configs) > 1 ||
-		age.To-age.From <= s.configs[0].value.Duplicates+int64(semantics.ExpiryGrace) ||
+		age.To-age.From <= s.configs[0].value.Duplicates+semantics.ExpiryGrace ||
 		s.configs[0].by.effect != yes, ops(e.by, c),
 		"%v dropped a message as a duplicate of sequence %d, long after its duplicate window.", s, e.seq)
 }

@@ -227,7 +227,7 @@ func (q get) absencesOfMany(got []sighting, complete bool) (all []absence) {
 func (s *stream) lacking(r *read, f func(*entry)) {
 	stored := r.during
 	if !r.fresh {
-		stored.From -= spreads
+		stored.From -= semantics.WireSpreads
 	}
 	recent := !s.troubled(stored) || r.Invoke >= s.audit && r.calm
 	for _, a := range r.lacks {
@@ -322,7 +322,7 @@ func (s *stream) judgePresence(e *entry) bool {
 		if x.fresh || !strings.Contains(x.op.Key, apiDirectGet) || s.troubled(x.during) {
 			continue
 		}
-		if x.during.From > s.trouble.FirstGap(e.removed.To, int64(semantics.ExpiryGrace)).To {
+		if x.during.From > s.trouble.FirstGap(e.removed.To, semantics.ExpiryGrace).To {
 			return s.demand(cameBack, false, append(ops(e.by), x.op),
 				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.returned(e, x.during.From))
 		}

@@ -125,9 +125,6 @@ func (s *stream) overdue(e *entry, at int64) string {
 	return ""
 }
 
-// expiresWithin is how long an expired message may still displace another one. Its timer ticks each second.
-const expiresWithin = 2 * spreads
-
 func (s *stream) expire() {
 	for _, e := range s.entries {
 		ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
@@ -146,11 +143,12 @@ func (s *stream) expire() {
 				e.mayRemove(span(max(from, v.set.From), v.until))
 			}
 			due := max(later(e.stored.To, life.Most), v.set.To)
-			grace := s.trouble.FirstGap(due, int64(semantics.ExpiryGrace)) // timers begin anew with a restart or a new leader
+			grace := s.trouble.FirstGap(due, semantics.ExpiryGrace) // timers begin anew with a restart or a new leader
 			if grace.Before(s.clocks) &&
 				s.configs.always(grace, func(c *streamConfig) bool { return c.Life(ttl).Most <= life.Most }) {
 				e.gone(grace.To, "its expiry")
-				e.expires = span(min(e.expires.From, due), min(e.expires.To, s.trouble.FirstGap(due, expiresWithin).To))
+				freesRoom := s.trouble.FirstGap(due, semantics.ExpiredTakesRoom).To
+				e.expires = span(min(e.expires.From, due), min(e.expires.To, freesRoom))
 			}
 		}
 	}

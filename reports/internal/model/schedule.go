@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 var (
@@ -20,8 +21,6 @@ func scheduleRules() []*Rule { return []*Rule{scheduleLost, scheduleTwice, sched
 const (
 	scheduleHeader  = "Nats-Schedule"
 	schedulerHeader = "Nats-Scheduler" // the subject of the schedule that a message comes from, or cancels
-	// firesWithin is how late a schedule may fire without a fault.
-	firesWithin = int64(10 * time.Second)
 )
 
 // markInterpreted keeps the rules for plain messages away from increments and schedules.
@@ -74,7 +73,7 @@ func (s *stream) judgeSchedules() {
 			continue
 		}
 		if has.has(c.ack.Seq) {
-			s.demand(scheduleLost, has.by.Invoke < max(int64(at.Sub(s.h.Start)), s.audit)+firesWithin, ops(c, has.by),
+			s.demand(scheduleLost, has.by.Invoke < max(int64(at.Sub(s.h.Start)), s.audit)+semantics.WireSchedule, ops(c, has.by),
 				"%v still has the schedule at sequence %d, long after its time and the faults.", s, c.ack.Seq)
 		} else if complete && len(successors) == 0 {
 			s.demand(scheduleLost, len(firings) > 0, ops(c, has.by),
@@ -86,7 +85,7 @@ func (s *stream) judgeSchedules() {
 // interrupted is a sentence if a node crashed just as a message was stored, or else "".
 func (s *stream) interrupted(e *entry) string {
 	at := e.time - s.h.Start.UnixNano()
-	if e.time == 0 || s.lastOutage(span(at, at+spreads), history.FaultKills) < 0 {
+	if e.time == 0 || s.lastOutage(span(at, at+semantics.WireSpreads), history.FaultKills) < 0 {
 		return ""
 	}
 	return " A node crashed right after the first."

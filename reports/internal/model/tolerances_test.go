@@ -69,7 +69,7 @@ func tolerancePairs() []tolerancePair {
 		tell: func(s story, afterIdle time.Duration) {
 			s.makes("C", "")
 			s.fill("a")
-			s.answers(s.pulls(1, 1, 1), "")
+			s.answers(s.pulls(1), "")
 			s.audits()
 			consumerHas(s, `"delivered":{"consumer_seq":1,"stream_seq":1},"ack_floor":{"stream_seq":1}`)
 			s.wait(afterIdle)

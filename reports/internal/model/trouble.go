@@ -3,7 +3,6 @@ package model
 import (
 	"regexp"
 	"strconv"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -12,13 +11,7 @@ import (
 // Audit is the name of the mark at which the clients begin to read everything back.
 const Audit = "audit"
 
-const (
-	// spreads is how long a change takes to reach all replicas, without a fault.
-	spreads = int64(time.Second)
-	// election is how long a group may be in disorder after a request has changed its leader or peers.
-	election   = int64(15 * time.Second)
-	clockSlack = semantics.ClockSlack
-)
+const clockSlack = semantics.ClockSlack
 
 // changesPeers matches the subjects of requests that change the leader or the peers of a group.
 var changesPeers = regexp.MustCompile(`STEPDOWN|MOVE|EVACUATE`)
@@ -36,7 +29,7 @@ func (m *model) findTrouble() {
 	all := semantics.Spans(append(m.faults.Each, m.rescalings()...))
 	for _, c := range m.calls {
 		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(c.Key) {
-			all = append(all, span(c.Invoke, c.Invoke+election))
+			all = append(all, span(c.Invoke, c.Invoke+semantics.Election))
 		}
 	}
 	for i, s := range all {
@@ -59,7 +52,7 @@ func (m *model) rescalings() (all []Span) {
 			peers[key] = now
 		} else if was != now {
 			peers[key] = "" // several
-			all = append(all, span(c.Invoke, c.Invoke+election))
+			all = append(all, span(c.Invoke, c.Invoke+semantics.Election))
 		}
 	}
 	return all
@@ -83,7 +76,7 @@ func (m *model) troubled(s Span) bool { return m.trouble.Overlap(s) }
 
 // settled returns when all nodes know what one of them knew at t.
 func (m *model) settled(t int64) int64 {
-	end := later(t, spreads)
+	end := later(t, semantics.WireSpreads)
 	for _, s := range m.trouble {
 		if s.Overlaps(span(t, end)) {
 			end = max(end, s.To)

@@ -10,8 +10,8 @@ import "time"
 //	model    every request and answer on the wire, and an audit after the faults
 //	conduct  an application's traffic; it judges the application
 //
-// NATS documents none of these bounds. A value is a chosen margin, unless its comment derives it. Defaults
-// and retry timers of nats-server, and the pace of workloads, stand with the rules that use them.
+// A value is a chosen margin, unless its comment derives it. Defaults and retry timers of nats-server, and
+// the pace of workloads, stand with the rules that use them.
 //
 // Each has a history on either side, in tolerances_test.go of package check or model. A new value changes
 // the verdicts of stored bundles, so it needs a row in reports/revisions.go.
