@@ -93,7 +93,7 @@ func (c StreamAccounting) configuredCorruptions() []Corruption {
 			return append(items, again)
 		})},
 		{"damage-one", Fail, CodeNeverSent, needs, corruptKept(func(items []history.Item, _ int) []history.Item {
-			return append(items, history.Item{Target: c.Target, Seq: items[len(items)-1].Seq + 1, Value: "damaged:"})
+			return append(items, history.Item{Target: c.Target, Seq: items[len(items)-1].Seq + 1, Value: history.Damaged})
 		})},
 	}
 }

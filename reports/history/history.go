@@ -125,6 +125,9 @@ type Op struct {
 // Foreign begins the Value of a message that no test client sent. A hash of its payload follows.
 const Foreign = "foreign:"
 
+// Damaged begins the Value of a test client's message that was changed on its way.
+const Damaged = "damaged:"
+
 // Item is one message read back at the end, in stream order.
 type Item struct {
 	Target string `json:"target"`

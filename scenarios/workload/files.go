@@ -217,7 +217,7 @@ func (w *Files) item(m *message) history.Item {
 	}
 	var info jetstream.ObjectInfo
 	if err := json.Unmarshal(m.Data, &info); err != nil {
-		return history.Item{Key: m.Subject, Value: "damaged:" + Shorten(err.Error())}
+		return history.Item{Key: m.Subject, Value: history.Damaged + Shorten(err.Error())}
 	}
 	return history.Item{Key: info.Name, Value: info.Description, Del: info.Deleted}
 }

@@ -391,7 +391,7 @@ func (c *Client) valueOf(header nats.Header, data []byte) string {
 	id, _, _ := strings.Cut(string(data[:min(len(data), maxErrText)]), " ")
 	switch h := headerID(header); {
 	case c.sent(h) && h != id && header.Get(nats.MsgSize) == "":
-		return Shorten(fmt.Sprintf("damaged:header %q, payload %q", h, id))
+		return Shorten(history.Damaged + fmt.Sprintf("header %q, payload %q", h, id))
 	case c.sent(id):
 		return idOf(data)
 	}

@@ -274,7 +274,7 @@ func (g *Group) drain(ctx context.Context, stream string) error {
 // item is [streamItem], but keeps nothing of the payload of another application's message.
 func (c *Client) item(m *message) history.Item {
 	it := streamItem(m)
-	if strings.HasPrefix(it.Value, "damaged:") {
+	if strings.HasPrefix(it.Value, history.Damaged) {
 		if value := c.valueOf(m.header(), m.Data); strings.HasPrefix(value, history.Foreign) {
 			it.Value = value
 		}
@@ -287,7 +287,7 @@ func (c *Client) item(m *message) history.Item {
 func streamItem(m *message) history.Item {
 	id := idOf(m.Data)
 	if h := headerID(m.header()); h != id {
-		id = Shorten(fmt.Sprintf("damaged:header %q, payload %q", h, id))
+		id = Shorten(history.Damaged + fmt.Sprintf("header %q, payload %q", h, id))
 	}
 	return history.Item{Key: m.Subject, Value: id}
 }

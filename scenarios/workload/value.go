@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"hash/fnv"
 	"strings"
+
+	"github.com/unibus/unibus/reports/history"
 )
 
 // filler pads payloads.
@@ -42,7 +44,7 @@ func payload(id string, size int) []byte {
 func idOf(data []byte) string {
 	id, _, _ := strings.Cut(string(data), " ")
 	if string(payload(id, len(data))) != string(data) {
-		return "damaged:" + string(data[:min(len(data), 64)])
+		return history.Damaged + string(data[:min(len(data), 64)])
 	}
 	return id
 }

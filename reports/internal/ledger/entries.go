@@ -242,7 +242,7 @@ func (s *Stream) holds(value string) bool {
 // MayHold reports whether the stream may have a message that neither a publish nor an origin
 // explains.
 func (s *Stream) MayHold(value string) bool {
-	return !strings.HasPrefix(value, "damaged:") && (s.HasOtherWriters() || slices.ContainsFunc(s.Links,
+	return !strings.HasPrefix(value, history.Damaged) && (s.HasOtherWriters() || slices.ContainsFunc(s.Links,
 		func(l *Link) bool { return l.Origin == nil || l.circle || l.Origin.MayHold(value) }))
 }
 
