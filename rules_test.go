@@ -1,10 +1,12 @@
 package unibus_test
 
 import (
+	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -18,6 +20,27 @@ var harness = []string{"cmd/chaos", "docker", "faults", "scenarios", "sut/cluste
 type exception struct {
 	times int
 	why   string
+}
+
+// exceptionsIn reads a file with the lines "TIMES PATH", and comments.
+func exceptionsIn(t *testing.T, file string) map[string]exception {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := map[string]exception{}
+	for line := range strings.Lines(string(text)) {
+		if strings.HasPrefix(line, "#") {
+			continue
+		}
+		path, e := "", exception{why: "see " + file}
+		if _, err := fmt.Sscan(line, &e.times, &path); err != nil {
+			t.Fatalf("%s: %q: %v", file, line, err)
+		}
+		all[path] = e
+	}
+	return all
 }
 
 // holdRule counts the nodes that break a rule in each file of the harness. A new one fails, and so
