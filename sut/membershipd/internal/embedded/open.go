@@ -32,6 +32,7 @@ import (
 // It returns nil if ctx ends during a repair. life must last as long as the server.
 func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	_, errStop := os.Stat(filepath.Join(cfg.DataDir, mark.CleanStopFile)) // the repair removes it
+	crashed := errStop != nil
 	if ready, err := cfg.prepareFiles(ctx); !ready {
 		return nil, err
 	}
@@ -52,22 +53,14 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		seam.AllowAlone(s.NATS)
 	}
 	cfg.Guard.Use(s.NATS)
-	cfg.Events.On(seam.BadRecord, func(bad seam.Event) {
-		if !set.On(workaround.BadRecord) {
-			return
-		}
-		if !cfg.Guard.MayRebuild(bad.Path) {
-			set.Count(workaround.BadRecord)
-			bad.Block() // the process ends before the server can cut the block off
-		}
-	})
+	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.keepBadRecord(set, bad) })
 	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
 	s.Calls = calls.New(s.NATS, set, s.Diverged, cfg.Log, cfg.Fail)
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log,
 		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
 		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
 	s.Probation.Attach(cfg.Events)
-	if err := s.guardOpening(life, errStop != nil); err != nil {
+	if err := s.guardOpening(life, crashed); err != nil {
 		return nil, err
 	}
 	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
@@ -77,6 +70,18 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	return s, nil
+}
+
+// keepBadRecord stops the server from cutting a damaged block off, which would hide the damage. The process then
+// ends, and its next start repairs the block.
+func (cfg Config) keepBadRecord(set *workaround.Set, bad seam.Event) {
+	if !set.On(workaround.BadRecord) {
+		return
+	}
+	if !cfg.Guard.MayRebuild(bad.Path) {
+		set.Count(workaround.BadRecord)
+		bad.Block()
+	}
 }
 
 // prepareFiles reports whether the server may start.

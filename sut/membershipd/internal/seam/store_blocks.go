@@ -103,16 +103,20 @@ func (b *Blocks) dateErasedEnds(store server.StreamStore) (changed bool) {
 	filesLock.of(b.store).RUnlock()
 	for _, block := range all {
 		first := max(atomic.LoadUint64(blockFirst.of(block)), 1)
-		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first; seq-- {
-			if dated := b.raiseTime(block, 0) != 0; dated {
-				break
-			}
+		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first && endTime(block) == 0; seq-- {
 			if m, err := Read(store.LoadMsg(seq, nil)); err == nil {
 				changed = b.raiseTime(block, m.Time) != 0
 			}
 		}
 	}
 	return changed
+}
+
+// endTime is the time of a block's last record.
+func endTime(block *msgBlock) int64 {
+	blockLock.of(block).RLock()
+	defer blockLock.of(block).RUnlock()
+	return *blockLastTime.of(block)
 }
 
 // raiseTime returns the time of a block's end, which it makes at least t.
@@ -131,7 +135,7 @@ func (b *Blocks) OrderTimes() (changed bool) {
 	all := *filesBlocks.of(b.store)
 	for i, block := range all {
 		if i > 0 && atomic.LoadUint64(blockFirst.of(block)) > atomic.LoadUint64(blockLast.of(block)) {
-			before := b.raiseTime(all[i-1], 0)
+			before := endTime(all[i-1])
 			blockLock.of(block).Lock()
 			if *blockLastTime.of(block) < before && (i == len(all)-1 || !b.vanishes(block)) {
 				*blockLastTime.of(block), changed = before, true
