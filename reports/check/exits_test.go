@@ -157,7 +157,7 @@ func TestExitsGoByTraits(t *testing.T) {
 		begins := history.Event{At: sec, Stage: history.StageDecided, Name: "x new[n1]", Nodes: []string{"n1"}}
 		exit := history.Exit{Node: "n1", At: 2 * sec, Code: 1, Said: c.said}
 		h := watchedRun([]history.Event{begins.OfFault("new", c.traits), exit.Event()})
-		if r := check.Judge(check.Exits{Membershipd: true}, h); r.Verdict != c.want {
+		if r := check.Judge(check.Exits{Membershipd: true}, &h); r.Verdict != c.want {
 			t.Errorf("%q with the traits %b: %s, want %s: %s", c.said, c.traits, r.Verdict, c.want, r.Reason)
 		}
 	}
