@@ -73,7 +73,7 @@ var onlyImporters = []struct {
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
 			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script",
 			"scenarios/internal/rig", "scenarios/internal/syncbench",
-			"scenarios/internal/catalogue/cost"},
+			"scenarios/internal/catalogue/cost", "scenarios/internal/inventory"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
@@ -232,6 +232,7 @@ var floors = []string{
 	"scenarios/workload/wire",
 	"scenarios/workload",
 	"scenarios/workload/pace",
+	"scenarios/internal/inventory",
 	"scenarios/room",
 	"scenarios/admission",
 	"scenarios/internal/queue",

@@ -37,6 +37,8 @@ const (
 	tConn     = "conn"
 	tEvent    = "event"
 	tTraffic  = "traffic"
+
+	tInventory = "inventory"
 )
 
 // maxLine bounds the memory that reading a damaged record takes.
@@ -366,6 +368,8 @@ func (h *History) decode(d *decoder, line []byte, reasons map[string]string) err
 		return push(d, &h.Events, body)
 	case tTraffic:
 		return push(d, &h.Traffic, body)
+	case tInventory:
+		return push(d, &h.Inventories, body)
 	}
 	return fmt.Errorf("unknown record type %q", t)
 }

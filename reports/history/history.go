@@ -139,6 +139,8 @@ type Item struct {
 	Rollup string `json:"rollup,omitempty"` // its header Nats-Rollup, where the bytes were counted
 	// when the stream stored a message that a schedule fired, by its leader's clock; 0 for other messages
 	Fired int64 `json:"fired,omitempty"`
+	// when its own TTL ends, by its leader's clock; 0 for none. Only streams with an [Inventory] have it.
+	Expires int64 `json:"expires,omitempty"`
 }
 
 // Drain is the end of reading one target back. A drain that is not Complete proves nothing about
@@ -300,12 +302,14 @@ type History struct {
 	Conns      []Conn
 	Events     []Event
 	Traffic    []*Traffic `json:",omitempty"`
+
+	Inventories []Inventory `json:",omitempty"` // records up to 0.5.0 have none
 }
 
 // Empty reports whether nothing was recorded.
 func (h *History) Empty() bool {
 	return len(h.Ops)+len(h.Items)+len(h.Drains)+len(h.Deliveries)+
-		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events)+len(h.Traffic) == 0
+		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events)+len(h.Traffic)+len(h.Inventories) == 0
 }
 
 // Mark returns the time of the mark with that name.

@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/inventory"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -127,12 +129,9 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 	return m, nil
 }
 
-// led returns an error for a stream without a leader. Any replica describes it then, even an empty one.
+// led returns an error for a stream without a leader.
 func led(info *jetstream.StreamInfo) error {
-	if info.Cluster != nil && info.Cluster.Leader == "" && info.Config.Replicas > 1 {
-		return fmt.Errorf("%s has no leader", info.Config.Name)
-	}
-	return nil
+	return inventory.Led(info)
 }
 
 // LeadFrom makes a node the leader of a stream. The leader steps down, in favour of that node where

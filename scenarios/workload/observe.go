@@ -24,6 +24,8 @@ type Observed struct {
 	Use    history.Use
 	// DescribeOnly is for a stream whose workload reads it back and judges its messages.
 	DescribeOnly bool
+	// Operated says that a step of the plan acts on the stream, and so may remove its messages.
+	Operated bool
 }
 
 // Observe returns the clients that record what checkers need to judge streams by their
@@ -31,7 +33,8 @@ type Observed struct {
 // one workload:
 //
 //	start  describe streams and consumers
-//	run    look up messages that expire, and the last one of each copy; probe the subjects after each edit
+//	run    take inventories; look up messages that expire, and the last one of each copy;
+//	       probe the subjects after each edit
 //	end    read the consumers, and wait for copies ─> wait for removals ─> describe, read back
 //	       ─> probe the subjects, and see the last messages expire
 func Observe(streams []Observed) []Workload {
@@ -64,9 +67,10 @@ type observer struct {
 	c         *Client // see connect
 	config    jetstream.StreamConfig
 	readers   []*Consume
-	expiring  []expiry // acked messages with a TTL
-	seenOps   int      // how many operations of the record expiring covers
-	restarted bool     // a fault has ended a node
+	expiring  []expiry  // acked messages with a TTL
+	seenOps   int       // how many operations of the record expiring covers
+	restarted bool      // a fault has ended a node
+	counted   time.Time // when the last inventory was taken
 }
 
 // Name implements Workload.
@@ -80,6 +84,7 @@ func (w *observers) Setup(ctx context.Context, e *Env) error {
 		o.Use.Group, o.Use.AllFiles = o.c.env.Group(o.Use.Name), true
 		o.awaitLinks(ctx)
 		o.describe(ctx, DescribedFirst)
+		o.takeInventory(ctx)
 		return ctx.Err()
 	})
 }
@@ -242,8 +247,18 @@ func (o *observer) readBack(ctx context.Context) error {
 	}
 	return o.c.recordDrain(o.Target, got, st, err, func(m *message) history.Item {
 		return history.Item{Key: m.Subject, Value: o.c.valueOf(m.header(), m.Data),
-			Bytes: len(m.Subject) + len(m.Hdrs) + len(m.Data), Rollup: m.header().Get(jetstream.MsgRollup)}
+			Bytes: len(m.Subject) + len(m.Hdrs) + len(m.Data), Rollup: m.header().Get(jetstream.MsgRollup),
+			Expires: o.endOfTTL(m)}
 	})
+}
+
+// endOfTTL is [history.Item.Expires].
+func (o *observer) endOfTTL(m *message) int64 {
+	ttl := time.Duration(history.ParseTTL(m.header().Get(jetstream.MsgTTLHeader)))
+	if ttl <= 0 {
+		return 0
+	}
+	return max(1, int64(m.Time.Add(ttl.Truncate(time.Second)).Sub(o.c.env.Recorder.Start())))
 }
 
 // isRecorded reports whether the last drain of the stream found it in this state, with test

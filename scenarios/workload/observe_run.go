@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/inventory"
 	"github.com/unibus/unibus/scenarios/internal/subject"
 	"github.com/unibus/unibus/sut/await"
 )
@@ -22,8 +23,6 @@ const (
 	observeEvery = 500 * time.Millisecond
 	// watchedLife is the longest max_age or TTL whose end the observers wait for.
 	watchedLife = time.Minute
-	// listedGaps is the most deleted sequences that an observer lets a leader list.
-	listedGaps = 10_000
 	// probeToken fills the wildcards of a subject, and names the stream that a probe expects.
 	probeToken = "chaos-probe"
 )
@@ -34,8 +33,8 @@ type expiry struct {
 	at  int64 // in the record
 }
 
-// watch looks up the messages that are next to go, and probes the subjects after each change of the
-// stream. It sends no probe while other clients may subscribe to them.
+// watch takes inventories, looks up the messages that are next to go, and probes the subjects after each change of
+// the stream. It sends no probe while other clients may subscribe to them.
 func (o *observer) watch(ctx context.Context) {
 	var deaf []string
 	rng := o.c.RandFor("lookups of " + o.Target)
@@ -44,12 +43,13 @@ func (o *observer) watch(ctx context.Context) {
 		trims := len(o.expiring) > 0 || o.expiresSoon() ||
 			max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0 && !o.Use.Shared
 		copies := len(o.Use.Origins) > 0
-		if changes == known && !trims && !copies && len(deaf) == 0 {
+		if changes == known && !o.mayHideLoss() && !copies && len(deaf) == 0 {
 			continue
 		}
 		if err := o.connect(ctx); err != nil {
 			continue
 		}
+		o.takeInventory(ctx)
 		if changes != known {
 			info, err := o.info(ctx)
 			if err != nil {
@@ -66,7 +66,7 @@ func (o *observer) watch(ctx context.Context) {
 		if trims {
 			o.lookup(ctx, 1)
 		}
-		if trims && o.restarted {
+		if copies && trims && o.restarted {
 			o.lookIntoGap(ctx, rng)
 		}
 		if copies {
@@ -75,18 +75,35 @@ func (o *observer) watch(ctx context.Context) {
 	}
 }
 
+// mayHideLoss reports whether a message may leave the stream before the end. Of any other stream, the read-back
+// shows each loss.
+func (o *observer) mayHideLoss() bool {
+	c := o.config
+	limited := max(c.MaxMsgs, c.MaxBytes, c.MaxMsgsPerSubject, int64(c.MaxAge)) > 0
+	consumed := c.Retention != jetstream.LimitsPolicy
+	return limited || consumed || c.AllowMsgTTL || c.AllowRollup || o.Operated || o.Use.Shared
+}
+
+// takeInventory takes one if it is due.
+func (o *observer) takeInventory(ctx context.Context) {
+	if !o.DescribeOnly && time.Since(o.counted) >= inventory.Every {
+		o.counted = time.Now()
+		inventory.Take(ctx, o.c.JS, o.c.env.Recorder, o.Use.Name, o.Target)
+	}
+}
+
 // expiresSoon reports whether the first messages reach max_age within a minute, or have done so.
 func (o *observer) expiresSoon() bool {
 	return o.config.MaxAge > 0 && o.config.MaxAge <= time.Duration(o.c.env.Recorder.Now())+watchedLife
 }
 
-// lookIntoGap looks up one of the sequences that the leader lacks between its messages. A lost message shows there
-// before a limit or its age would excuse it.
+// lookIntoGap reads the messages around one of the gaps of a copy. No ack tells its sequences, so only these show
+// what is missing there.
 func (o *observer) lookIntoGap(ctx context.Context, rng *rand.Rand) {
 	asking, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	s, err := o.c.JS.Stream(asking, o.Use.Name)
-	if err != nil || s.CachedInfo().State.NumDeleted == 0 || s.CachedInfo().State.NumDeleted > listedGaps {
+	if err != nil || s.CachedInfo().State.NumDeleted == 0 || s.CachedInfo().State.NumDeleted > inventory.MaxDeleted {
 		return
 	}
 	info, err := s.Info(asking, jetstream.WithDeletedDetails(true))

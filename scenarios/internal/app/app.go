@@ -50,6 +50,7 @@ type Guest struct {
 	roots     []byte // the authorities of TLS, as PEM; nil for plain text
 	instances []*instance
 	drivers   drivers
+	stock     stocktaker
 	secrets   []redact.Secret
 	started   atomic.Bool // the faults have begun
 
@@ -164,10 +165,12 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 	defer g.tap.Flush()
 	defer end()
 	context.AfterFunc(ctx, end)
-	return await.Each(len(g.instances)+1, func(i int) error {
+	return await.Each(len(g.instances)+2, func(i int) error {
 		switch {
 		case i == len(g.instances):
 			return g.drive(life)
+		case i > len(g.instances):
+			return g.takeInventories(life, e)
 		case g.instances[i].spec.Service != "" || awaitClosed(life, g.up):
 			return g.instances[i].run(life)
 		}

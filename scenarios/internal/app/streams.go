@@ -27,22 +27,27 @@ const (
 // Drain implements workload.Workload.
 func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
 	var errs []error
-	read := map[string]bool{}
+	for _, place := range g.places() {
+		errs = append(errs, e.In(place).With(ctx, "app-reader", func(c *workload.Client) error {
+			return g.readBack(ctx, e.Recorder, tap.Reader{JS: c.JS, Messages: c.Remaining, Suffix: targetSuffix})
+		}))
+	}
+	if err := errors.Join(errs...); err != nil {
+		notExamined(e.Recorder, "What became of the application's publishes: "+shorten(err.Error())+".")
+		return err
+	}
+	g.recordVanished(e)
+	return nil
+}
+
+// places lists where the instances connect.
+func (g *Guest) places() (all []workload.Scope) {
 	for _, s := range g.Specs {
-		if !read[s.From] {
-			read[s.From] = true
-			errs = append(errs, e.In(workload.Scope{At: s.From}).With(ctx, "app-reader", func(c *workload.Client) error {
-				return g.readBack(ctx, e.Recorder, tap.Reader{JS: c.JS, Messages: c.Remaining, Suffix: targetSuffix})
-			}))
+		if place := (workload.Scope{At: s.From}); !slices.Contains(all, place) {
+			all = append(all, place)
 		}
 	}
-	err := errors.Join(errs...)
-	if err != nil {
-		notExamined(e.Recorder, "What became of the application's publishes: "+shorten(err.Error())+".")
-	} else if spec := e.Cluster.Spec(); spec.Config == nil && len(spec.Layout().Clusters) == 1 {
-		recordVanished(e.Recorder) // no other account or domain can have them
-	}
-	return err
+	return all
 }
 
 // readBack records the application's streams, once its copies have caught up.
@@ -73,12 +78,16 @@ func lags(h *history.History) bool {
 	})
 }
 
-// recordVanished describes the streams that have acknowledged publishes, and were not found.
-func recordVanished(rec *history.Recorder) {
-	for _, s := range Streams(snapshot(rec)) {
-		if s.Status == "" {
-			rec.Event(history.MetadataEvent("the application has ended", history.Metadata{
-				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: "{}",
+// recordVanished describes the streams that have acknowledged publishes, and were not found at the end. One that was
+// never found may be in another account or domain.
+func (g *Guest) recordVanished(e *workload.Env) {
+	spec := e.Cluster.Spec()
+	onlyPlace := spec.Config == nil && len(spec.Layout().Clusters) == 1
+	for _, s := range Streams(snapshot(e.Recorder)) {
+		config := g.stock.lastConfig(s.Name)
+		if s.Status == "" && (onlyPlace || config != "") {
+			e.Recorder.Event(history.MetadataEvent("the application has ended", history.Metadata{
+				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: cmp.Or(config, "{}"),
 				Use: &history.Use{Name: s.Name, Usual: true, Shared: true, App: true}}))
 		}
 	}

@@ -27,6 +27,7 @@ type stream struct {
 	written   bool // by test clients
 	published bool // by those of publish or fill
 	plainly   bool // by a workload with claims of its own, whose publishes the ledger can account for
+	ownTTLs   bool // a workload gives its keys TTLs that the record lacks
 	claimed   bool // one of these claims stands as it is
 }
 
@@ -113,7 +114,8 @@ func (p Promises) streams() (all streams) {
 	}
 	for _, s := range all {
 		s.follow(p.Steps, all)
-		s.DescribeOnly = s.DescribeOnly && !p.isTarget(s.Use.Name)
+		s.Operated = p.isTarget(s.Use.Name)
+		s.DescribeOnly = s.DescribeOnly && !s.Operated
 		s.Use.Shared = s.Use.Shared || p.feeds(s, all)
 		if !p.App {
 			s.Use.Read = slices.Clone(s.consumers)
@@ -159,6 +161,7 @@ func (s *stream) usedBy(d load.Definition, w load.Spec) {
 		if d.To == load.ToBucket || d.To == load.ToStore {
 			s.Use.Bucket = cmp.Or(w.To, d.Default)
 		}
+		s.ownTTLs = s.ownTTLs || d.Name == load.KeyRemoval
 		s.plainly = slices.Contains(plainWriters, d.Name)
 		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // it only counts its messages
 		if d.Name == load.WorkQueue {

@@ -28,7 +28,7 @@ type object struct{ stream, consumer string }
 // seeStream and seeConsumer record a change if the configuration is another than the application saw
 // last. The lock is held.
 func (t *Tap) seeStream(info *jetstream.StreamInfo) {
-	t.see(object{stream: info.Config.Name}, sighting{config: streamConfig(info)})
+	t.see(object{stream: info.Config.Name}, sighting{config: StreamConfig(info)})
 }
 
 func (t *Tap) seeConsumer(info *jetstream.ConsumerInfo) {
@@ -61,7 +61,8 @@ func (t *Tap) recordChange(c history.Change) {
 	}
 }
 
-func streamConfig(info *jetstream.StreamInfo) string {
+// StreamConfig is the configuration of a stream as the record has it.
+func StreamConfig(info *jetstream.StreamInfo) string {
 	c := info.Config
 	c.Metadata, c.Description = nil, ""
 	text, _ := json.Marshal(c) // it was decoded from JSON

@@ -20,7 +20,7 @@ func (t *Tap) contents(all map[string]*stream, suffix string) *history.History {
 		s := all[name]
 		s.drain.Target = name + suffix
 		described := history.MetadataEvent("the application has ended", history.Metadata{Target: s.drain.Target,
-			Status: history.StreamFound, Config: streamConfig(s.StreamInfo), Replicas: s.Config.Replicas,
+			Status: history.StreamFound, Config: StreamConfig(s.StreamInfo), Replicas: s.Config.Replicas,
 			First: s.State.FirstSeq, Last: s.State.LastSeq, Msgs: s.State.Msgs, Bytes: s.State.Bytes, Consumers: s.consumers,
 			Use: &history.Use{Name: name, Usual: true, Shared: true, App: true, Origins: origins}})
 		described.At = s.describedAt
