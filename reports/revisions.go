@@ -35,6 +35,12 @@ var revisions = []revision{{
 		check.StreamAccounting{}},
 	changed:  "An absence is judged at the time at which a client saw it.",
 	concerns: mayExcuseRemovals,
+}, {
+	number: 4,
+	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
+		check.StreamAccounting{}, check.DeliveryGap{}, check.ReplicaAgreement{}},
+	changed:  "A later removal excuses no earlier read or wait. A stream that began again has lost only what it held.",
+	concerns: mayExcuseRemovals,
 }}
 
 // rulesRevision is today's [Evidence.Rules].

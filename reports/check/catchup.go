@@ -49,8 +49,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	}
 	skipped, behind := judgeMissing(s, origins, copied)
 	holes := newViolation(CodeSequenceGap, promiseLog, "gaps are among the sequences of %s", c.Target)
-	for seq := range s.Holes {
-		holes.add(atTime(s.Drain.At), "sequence %d is missing", seq)
+	for seq, at := range s.Holes {
+		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
 	excused, rest := s.Excused(func(e *ledger.Entry) bool { return e.Link != nil }), "none is missing"
 	if reasons := excused.String(); reasons != "" {

@@ -114,7 +114,8 @@ func encodeHistory(t *testing.T, h history.History) string {
 		encodeRecords(t, "item", h.Items) + encodeRecords(t, "drain", h.Drains) +
 		encodeRecords(t, "delivery", h.Deliveries) + encodeRecords(t, "health", h.Health) +
 		encodeRecords(t, "replica", h.Replicas) + encodeRecords(t, "conn", h.Conns) +
-		encodeRecords(t, "event", h.Events) + encodeRecords(t, "traffic", h.Traffic)
+		encodeRecords(t, "event", h.Events) + encodeRecords(t, "traffic", h.Traffic) +
+		encodeRecords(t, "inventory", h.Inventories)
 }
 
 func encodeRecords[T any](t *testing.T, kind string, records []T) string {

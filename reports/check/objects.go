@@ -44,6 +44,7 @@ func testObject(o planted.Object, claims []Spec, h *history.History) ObjectTest 
 	if len(judges) == 0 {
 		return t
 	}
+	t.Note = "no client saw one of its messages while that had to be there"
 	for _, loss := range o.Losses {
 		damaged := *h
 		loss.Plant(&damaged)

@@ -42,7 +42,11 @@ func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
 		lacks.First = lacks.Last + 1
 	}
 	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
-	return l.stream.Expiring(during, has.First, lacks.First)
+	due := l.stream.Expiring(during, has.First, lacks.First)
+	if end := l.stream.Drain.Last; has.Last > end && l.stream.Configs.Latest().AllowTTL {
+		due[ledger.TTL] += int(has.Last - end) // markers and firings after the read-back have TTLs too
+	}
+	return due
 }
 
 // missing gives reasons to the messages that one record of a replica has and another one lacks. Those without one
@@ -87,8 +91,8 @@ func (l lag) current(all []history.Replica, a *agreement) []history.Replica {
 		has, ok := l.reported[r.Node]
 		if r.Source == history.SourceJsz {
 			has = fullest
-			if r.Last != has.Last { // only the marker of an expired message explains that
-				return l.stream.Configs.Latest().MarkerTTL > 0 && len(l.expiring(has, r))+len(l.expiring(r, has)) > 0
+			if r.Last != has.Last && !l.markersExplain(has, r) {
+				return false
 			}
 		}
 		if !ok || sameSize(r, has) {
@@ -105,6 +109,22 @@ func (l lag) current(all []history.Replica, a *agreement) []history.Replica {
 		a.lagging++
 		return true
 	})
+}
+
+// markersExplain reports whether two reports end at other sequences because messages expired between them. Each of
+// those leaves one delete marker at most.
+func (l lag) markersExplain(a, b history.Replica) bool {
+	if l.stream.Configs.Latest().MarkerTTL <= 0 {
+		return false
+	}
+	if a.Last > b.Last {
+		a, b = b, a
+	}
+	expired := 0
+	for _, n := range l.expiring(a, b) {
+		expired += n
+	}
+	return b.Last-a.Last <= uint64(expired)
 }
 
 func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == b.Last }

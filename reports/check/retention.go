@@ -64,11 +64,15 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	}
 	var j judgement
 	removals, removed := removalsOf(s), 0
+	late := removals[len(removals)-1].violation
 	for _, e := range s.Entries {
 		i := slices.IndexFunc(removals, func(r removal) bool { return e.Seq != 0 && r.due(e) })
+		seen, outlived := s.Outlived(e)
 		switch {
 		case i >= 0 && e.Present:
 			removals[i].add(atEntry(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
+		case outlived:
+			late.add(atTime(seen.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(seen.Asked-e.To))
 		case e.Sure && !e.Present && (i >= 0 || e.Kept <= s.Drain.At):
 			removed++
 		}
@@ -78,7 +82,7 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 			j.broken = append(j.broken, r.violation)
 		}
 	}
-	early, timed := judgeLookups(s, removals[len(removals)-1].violation)
+	early, timed := judgeLookups(s, late)
 	j.broken = append(j.broken, early, judgeLimits(s))
 	j.figures = []Figure{count("removed", removed), count("items", len(s.Items)), count("lookups", timed)}
 	j.pass = fmt.Sprintf("%s has removed %d messages and holds %d: none that a limit, an ack or an operator action "+
@@ -102,6 +106,9 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 		judged++
 		if e := s.At(op.Value, op.Seq); e != nil && !blamed[e] && s.Overdue(e, op.Invoke) {
 			blamed[e] = true
+			if _, counted := s.Outlived(e); counted {
+				continue
+			}
 			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
 		}
 	}

@@ -68,6 +68,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	j := l.judgement(lost)
 	excused := s.Excused(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
+	j = withLifeOf(s, j)
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
 	if removed := l.missing.of - kept; removed > 0 {
 		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Each of the other %d had a "+

@@ -36,8 +36,12 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	j, err := inner.judge(view)
-	if err != nil || view == h {
+	if err != nil {
 		return j, err
+	}
+	j = withEarlierLosses(s, inner, j)
+	if view == h {
+		return j, nil
 	}
 	j.figures = withExcused(j.figures, s, view)
 	if shortage(j.doubt) == "" {
@@ -50,6 +54,31 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		j.doubt = whole.doubt
 	}
 	return j, err
+}
+
+// withEarlierLosses adds the writes that went missing during the run, for the checkers that look only at the end.
+// By then a write may have expired, or was replaced.
+func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
+	switch inner.(type) {
+	case KVDurable, WorkQueue, Deduplication:
+	default:
+		return j
+	}
+	if len(s.Inventories) == 0 {
+		return j
+	}
+	if !slices.ContainsFunc(j.broken, func(v *violation) bool { return v.count > 0 }) {
+		missing := newViolation(CodeAckedMissing, promiseAck, "acked writes went missing from %s", cmp.Or(s.Bucket, s.Target))
+		for _, e := range s.Entries {
+			if e.Link == nil && e.Op != nil && s.Lost(e) {
+				missing.add(atEntry(e), "%q was acked at sequence %d, and was not there at %.1f s", e.Value, e.Seq,
+					seconds(s.Absence(e).At))
+			}
+		}
+		j.broken = append([]*violation{missing}, j.broken...)
+	}
+	j.figures = append(j.figures, firstMissed(s)...)
+	return withLifeOf(s, j)
 }
 
 // withExcused completes the figures of a checker from which a view has hidden some acks.
@@ -130,6 +159,7 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 			return d.Target == s.Target && slices.ContainsFunc(s.ByValue[d.Value], gone)
 		})
 	case KeyRemoval:
+		view.Ops = withRemovalsByLimits(s, rb.drain.At)
 	case DeliveryTimes, StaleReads, Consumers: // they demand no message that is gone
 		view.Ops = h.Ops
 	default:
@@ -152,6 +182,37 @@ func withRemoved(s *ledger.Stream) (items []history.Item) {
 		}
 	}
 	return slices.CompactFunc(items, func(a, b history.Item) bool { return a.Seq == b.Seq })
+}
+
+// withRemovalsByLimits returns the operations on keys that are written once. It leaves out the reads that missed a
+// key when a limit may have removed it. For the read-back, such a key gets a deletion with an unknown outcome.
+func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
+	keptUntil := map[string]int64{}
+	var removals []history.Op
+	for op := range operations(s.History, s.Bucket, history.Create) {
+		keptUntil[op.Key] = semantics.Forever
+		for _, e := range s.ByValue[op.Value] {
+			keptUntil[op.Key] = min(keptUntil[op.Key], e.Trimmed)
+		}
+		if keptUntil[op.Key] <= readBack {
+			removal := *op
+			removal.Kind = history.Delete
+			timeOut(&removal)
+			removals = append(removals, removal)
+		}
+	}
+	var lastID int64
+	for _, op := range s.History.Ops {
+		lastID = max(lastID, op.ID)
+		if acked(&op, s.Bucket, history.Get) && op.Value == "" && op.Complete >= keptUntil[op.Key] {
+			continue
+		}
+		ops = append(ops, op)
+	}
+	for i := range removals {
+		removals[i].ID, removals[i].Invoke, removals[i].Complete = lastID+1+int64(i), readBack, readBack
+	}
+	return append(ops, removals...)
 }
 
 // withoutAbsences returns the operations without those that found a key absent while it may have been.

@@ -2,8 +2,8 @@ package ledger
 
 import (
 	"cmp"
+	"math"
 	"slices"
-	"sort"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -77,29 +77,20 @@ func (s *Stream) Misses(yield func(*Entry, *history.Op) bool) {
 	if len(lookups) == 0 {
 		return
 	}
-	open := without(s.Entries, func(e *Entry) bool { return e.Seq == 0 || e.Op == nil })
-	slices.SortStableFunc(open, func(a, b *Entry) int { return cmp.Compare(a.Seq, b.Seq) })
-	from := func(seq uint64) int { return sort.Search(len(open), func(i int) bool { return open[i].Seq >= seq }) }
+	open := sortedBySequence(s.Entries)
 	for _, op := range lookups {
-		first, end := from(op.Prev), len(open)
-		if op.Seq != 0 {
-			end = max(first, from(op.Seq))
-		}
-		var unborn []*Entry
-		for _, e := range open[first:end] {
-			if !s.storedBefore(e, op.Invoke) {
-				unborn = append(unborn, e)
-			} else if !yield(e, op) {
+		wasDue := func(e *Entry) bool { return s.storedBefore(e, op.Invoke) }
+		for _, e := range open.take(op.Prev, cmp.Or(op.Seq, math.MaxUint64), wasDue) {
+			if !yield(e, op) {
 				return
 			}
 		}
-		open = slices.Replace(open, first, end, unborn...)
 	}
 }
 
 // MustFind reports whether a lookup had to find an entry.
 func (s *Stream) MustFind(e *Entry, op *history.Op) bool {
-	return s.storedBefore(e, op.Invoke) && s.Excuse(e, op.Complete) == NoReason
+	return !e.rolledBack && s.storedBefore(e, op.Invoke) && s.Excuse(e, op.Complete) == NoReason
 }
 
 // storedBefore reports whether a client's message had its sequence at a time. A copy that is created again gives
@@ -108,12 +99,22 @@ func (s *Stream) storedBefore(e *Entry, at int64) bool {
 	return e.To < at && e.Op != nil && (e.Link == nil || e.Epoch == len(s.resets()))
 }
 
-// findAbsences notes when a lookup or the writers' own read-back first missed each entry. The last read-back may
-// follow minutes later, when the entry has expired anyway.
+// miss notes that an entry was missing at a time.
+func (e *Entry) miss(at int64) { e.missed = min(cmp.Or(e.missed, at), at) }
+
+// findAbsences notes when the record first shows that each entry is missing. The last read-back may follow minutes
+// later, when the entry has expired anyway.
 func (s *Stream) findAbsences() {
+	s.findRolledBack()
+	s.findMissedInInventories()
+	if gone, ok := s.Vanished(); ok {
+		for _, e := range s.Entries {
+			e.miss(gone.To)
+		}
+	}
 	for e, op := range s.Misses {
 		if e.Link == nil { // a copy may get it again
-			e.missed = min(op.Complete, s.Drain.At)
+			e.miss(min(op.Complete, s.Drain.At))
 		}
 	}
 	s.findMissedCopies()
@@ -130,7 +131,7 @@ func (s *Stream) findAbsences() {
 	}
 	for _, e := range s.Entries {
 		if e.Link == nil && !had[e.Seq] && s.storedBefore(e, first.At) {
-			e.missed = min(cmp.Or(e.missed, first.At), first.At)
+			e.miss(first.At)
 		}
 	}
 }
@@ -142,11 +143,23 @@ func (s *Stream) Expiring(during Span, from, to uint64) Excuses {
 	for _, e := range s.Entries {
 		switch {
 		case !e.Present || e.Seq < from:
-		case e.Op == nil && s.Configs.Latest().AllowTTL: // the record lacks the headers of other writers
+		case e.Op == nil && s.mayReachOwnTTL(e, during):
 			due[TTL]++
 		case s.expires(e) <= during.To && (e.Seq < to || e.life() == TTL && e.gone > during.From):
 			due[e.life()]++
 		}
 	}
 	return due
+}
+
+// mayReachOwnTTL reports whether the TTL of another writer's message may have ended within a span.
+func (s *Stream) mayReachOwnTTL(e *Entry, during Span) bool {
+	if !s.Configs.Latest().AllowTTL {
+		return false
+	}
+	if len(s.Inventories) == 0 {
+		return true // such a record lacks the headers of other writers
+	}
+	ends := s.item(e.Seq).Expires
+	return ends != 0 && s.trouble.Expires(0, ends) <= during.To
 }

@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -171,50 +170,4 @@ func (c *Consumer) startedWith(e *Entry) bool {
 		return false
 	}
 	return c.lowest > 0 && e.Seq > c.lowest // it has delivered an older one
-}
-
-// LongestGap returns the longest time in which messages waited for their first delivery, and the
-// consumer delivered nothing. Its length is without the pauses of the clients.
-func (c *Consumer) LongestGap() (longest Span, length int64) {
-	pauses := semantics.Pauses(c.Stream.History)
-	var waited semantics.Spans
-	for _, e := range c.Stream.Entries {
-		wait := span(max(e.To, c.began()), c.answers[e].arrived)
-		if wait.To == 0 && e.Seq > c.highest && c.Wants(e, e.To) {
-			wait.To = min(e.Kept, c.readUntil(), c.Configs.lastExisted())
-		}
-		if e.Link != nil && e.Origin.To < wait.From { // no client sees when a copy is stored
-			wait.From = max(e.Origin.To, c.began())
-		}
-		if wait.From < wait.To {
-			waited = append(waited, wait)
-		}
-	}
-	arrivals := append(slices.Sorted(slices.Values(c.arrivals)), forever)
-	for _, w := range waited.Merged() {
-		for i, _ := slices.BinarySearch(arrivals, w.From); w.From < w.To; i++ {
-			gap := span(w.From, min(w.To, arrivals[i]))
-			if n := pauses.Outside(gap.From, gap.To); n > length {
-				longest, length = gap, n
-			}
-			w.From = gap.To
-		}
-	}
-	return longest, length
-}
-
-// began returns from when on the consumer certainly existed.
-func (c *Consumer) began() int64 {
-	if first := c.Configs[0]; first.config == nil && first.To < forever {
-		return max(first.To, c.created)
-	}
-	return c.created
-}
-
-// readUntil returns when the consumer's readers stopped.
-func (c *Consumer) readUntil() int64 {
-	if c.Read {
-		return c.End
-	}
-	return cmp.Or(c.Stream.appEnd, c.End)
 }

@@ -48,19 +48,65 @@ func (s *Stream) findOwed() {
 	}
 }
 
-// sightings returns when a client first found an entry at the end of the copy.
+// sightings returns when the record first shows that the copy has got an entry.
 func (s *Stream) sightings() map[*Entry]int64 {
-	seen := map[*Entry]int64{}
+	seen, ends := map[*Entry]int64{}, []copyEnd{}
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
 		if op.Kind != history.Get || op.Target != s.Target || op.Outcome != history.OK {
 			continue
 		}
 		if e := s.copyOf(op.Value); e != nil {
-			seen[e] = cmp.Or(seen[e], op.Complete)
+			seen[e], ends = cmp.Or(seen[e], op.Complete), append(ends, copyEnd{e, op})
 		}
 	}
+	if len(s.Links) == 1 && len(s.Inventories) > 0 {
+		s.sightBetween(ends, seen)
+	}
 	return seen
+}
+
+// copyEnd is an entry that a read found at the end of a copy.
+type copyEnd struct {
+	*Entry
+	read *history.Op
+}
+
+// sightBetween adds the entries that a copy with one link got between two reads of its end.
+func (s *Stream) sightBetween(ends []copyEnd, seen map[*Entry]int64) {
+	next := 1
+	for _, e := range s.inOriginOrder()[s.Links[0]] {
+		for next < len(ends) && ends[next].Rank <= e.Rank {
+			next++
+		}
+		if next >= len(ends) {
+			return
+		}
+		if e.selected && seen[e] == 0 {
+			seen[e] = s.gotBetween(e, ends[next-1], ends[next])
+		}
+	}
+}
+
+// gotBetween returns a time by which the copy had got an entry that lies between two of its ends; 0 if the record
+// does not show that.
+func (s *Stream) gotBetween(e *Entry, a, b copyEnd) int64 {
+	if a.Rank < 0 || a.Rank > e.Rank || a.Origin.Epoch != b.Origin.Epoch {
+		return 0
+	}
+	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) { // it keeps the sequences
+		i := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked > b.read.Complete })
+		if i < len(s.Inventories) && e.Origin.Epoch == 0 && s.Inventories[i].Holds(e.Origin.Seq) {
+			return b.read.Complete
+		}
+		return 0
+	}
+	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
+		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
+	if onlyCopies && b.read.Seq-a.read.Seq == b.Origin.Seq-a.Origin.Seq { // it has skipped none
+		return b.read.Complete
+	}
+	return 0
 }
 
 // copyOf returns the entry of a copied message. It is nil for one that can have come in several ways.

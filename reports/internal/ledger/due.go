@@ -66,8 +66,8 @@ func (s *Stream) Overdue(e *Entry, at int64) bool {
 		return false
 	}
 	return s.Configs.Always(grace, func(c *streamConfig) bool {
-		ownTTL := e.Op == nil && c.AllowTTL // the record does not have it
-		return !ownTTL && later(e.To, c.Life(e.ttl).Most) < grace.From
+		mayStay := c.AllowTTL && !e.knowsTTL()
+		return !mayStay && later(e.To, c.Life(e.ttl).Most) < grace.From
 	})
 }
 

@@ -29,14 +29,17 @@ type Entry struct {
 	Unasked bool // neither a publish nor an origin explains it
 	Present bool // it was read back
 
-	Kept      int64  // until then nothing but its consumers can have removed it
-	removedBy Reason // what can from then on
-	missed    int64  // when a client first missed it; 0 for no earlier than the last read-back
-	Trimmed   int64  // as Kept, if the stream's first max_msgs_per_subject did not count either
-	gone      int64  // by then it has certainly been removed
-	unseen    int64  // how many later sequences no client saw
-	outlasted bool   // an older message was read back
-	successor *Entry // that got the same sequence later
+	Kept       int64  // until then nothing but its consumers can have removed it
+	removedBy  Reason // what can from then on
+	missed     int64  // when a client first missed it; 0 for no earlier than the last read-back
+	Trimmed    int64  // as Kept, if the stream's first max_msgs_per_subject did not count either
+	gone       int64  // by then it has certainly been removed
+	unseen     int64  // how many later sequences no client saw
+	unseenFrom int64  // the earliest time at which one of those was stored
+	replaced   int64  // by then max_msgs_per_subject newer messages were stored; 0 for never
+	rolledBack bool   // see [Rollback.Took]
+	outlasted  bool   // an older message was read back
+	successor  *Entry // that got the same sequence later
 
 	Link     *Link  // over which it was copied; nil for none
 	Origin   *Entry // that it is a copy of
@@ -71,6 +74,7 @@ func (s *Stream) Load(read Reader) error {
 	s.ByValue, s.bySeq = make(map[string][]*Entry, n), make(map[placement]*Entry, n)
 	s.Entries = make([]*Entry, 0, n)
 	s.findWrites()
+	s.findRollbacks()
 	s.addPublished()
 	if s.err = s.addCopied(read); s.err != nil {
 		return s.err
@@ -109,13 +113,8 @@ func (s *Stream) addPublished() {
 	}
 	for _, id := range ids {
 		first := slices.MinFunc(attempts[id], func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
-		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: first.TTL, Op: first, Once: len(attempts[id]) == 1,
+		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: ttlOf(first), Op: first, Once: len(attempts[id]) == 1,
 			Subject: s.Stores(first.Key, since(first.Invoke))}
-		if first.TTL < 0 {
-			unknown.ttl = forever
-		} else if first.TTL > int64(time.Second) {
-			unknown.ttl -= first.TTL % int64(time.Second) // the server counts whole seconds
-		}
 		unknown.bytes = s.grown(first.Bytes, false)
 		for _, op := range attempts[id] {
 			if op.NoID && op.Outcome == history.Unknown {
@@ -131,10 +130,34 @@ func (s *Stream) addPublished() {
 			}
 		}
 		if s.ByValue[id] == nil {
-			e := unknown // only this copy goes to the heap
+			e := unknown                               // only this copy goes to the heap
+			if first.Outcome == history.OK && e.Once { // the ack of an object has no sequence
+				e.To = first.Complete
+			}
 			s.add(&e)
 		}
 	}
+}
+
+// ttlOf returns the TTL of a publish as the server counts it, in whole seconds.
+func ttlOf(op *history.Op) int64 {
+	switch {
+	case op.TTL < 0:
+		return forever
+	case op.TTL > int64(time.Second):
+		return op.TTL - op.TTL%int64(time.Second)
+	}
+	return op.TTL
+}
+
+// knowsTTL reports whether the record has the entry's own TTL, or shows that it has none.
+func (e *Entry) knowsTTL() bool {
+	if e.Op == nil {
+		return false
+	}
+	ackedAsDuplicate := e.Op.Invoke == 0                  // to the application
+	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // it may go at once, or stay
+	return !ackedAsDuplicate && !isSchedule
 }
 
 // Stores returns the subject of a message that arrived within a span; "" if that is unknown.
@@ -229,9 +252,7 @@ func (s *Stream) sortEntries() {
 
 // ordered reports whether the record shows the place of an entry among those of all epochs.
 func (s *Stream) ordered(e *Entry) bool {
-	return e.Seq != 0 && !slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		return c.Kind == history.ChangeDeleted && s.effect(c).Overlaps(e.Span)
-	})
+	return e.Seq != 0 && !s.mayBeReplaced(e.Span)
 }
 
 // holds reports whether a message was read back, at any sequence.

@@ -45,6 +45,7 @@ type Stream struct {
 	ofConsumers map[string][]history.Change
 	Configs     timeline[streamConfig]
 	Consumers   map[string]*Consumer
+	Inventories []history.Inventory
 
 	loaded  bool
 	err     error // why there are no entries
@@ -56,6 +57,8 @@ type Stream struct {
 	atSeq   map[uint64][]*Entry // see storedAt
 	Writes  []*history.Op       // the attempts to store a message
 	Links   []*Link
+
+	Rollbacks []Rollback
 }
 
 // Description is that of a stream at one time.
@@ -77,6 +80,11 @@ func New(h *history.History) *Ledger {
 			l.Streams[d.Target] = &Stream{Ledger: l, Use: *d.Use, Target: d.Target, First: o}
 		}
 		l.Streams[d.Target].Last = o
+	}
+	for _, v := range h.Inventories {
+		if s := l.Streams[v.Target]; s != nil {
+			s.Inventories = append(s.Inventories, v)
+		}
 	}
 	l.answered = map[history.Change]bool{}
 	var byApp []history.Change
@@ -179,9 +187,13 @@ func (l *Ledger) before(t int64, wall time.Time) bool {
 		l.History.Start.Add(time.Duration(t+semantics.StartTimeSlack)).Before(wall)
 }
 
-// resets are the deletions of the stream. Its sequences begin again after each.
+// resets are the deletions and the rollbacks of the stream. It gives out sequences again after each.
 func (s *Stream) resets() []history.Change {
-	return without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
+	all := without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
+	for _, r := range s.Rollbacks {
+		all = inOrder(all, []history.Change{{From: r.To, To: r.To, Seen: true}})
+	}
+	return all
 }
 
 // restoredAfter returns the first restore of the stream after a time.

@@ -163,13 +163,16 @@ func (s *Stream) superseded(entries, nameless []*Entry, c *streamConfig) iter.Se
 			if steady && e.Seq != 0 && e.Subject != "" && n <= int64(len(newer)) {
 				e.gone = min(e.gone, newer[n-1].To)
 			}
+			if e.Seq != 0 && n <= int64(len(newer)) {
+				e.replaced = newer[n-1].To
+			}
 			t := nth(newer, n)
 			hidden := mayFollow(e, unplaced, t, min(n, e.unseen)) + mayFollow(e, nameless, t, n)
 			switch {
 			case e.Subject == "":
 				t = e.From
 			case traceless && e.unseen > 0:
-				t = nth(newer, n-hidden-e.unseen)
+				t = min(nth(newer, n-hidden), max(nth(newer, n-hidden-e.unseen), e.unseenFrom))
 			case e.Seq == 0:
 				t = nth(newer, n-hidden)
 			default:

@@ -61,13 +61,16 @@ func (s *Stream) findSurvivors() {
 			older = true
 		}
 	}
-	next, unseen := s.Drain.Last+1, int64(0)
+	next, unseen, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
 	for _, e := range slices.Backward(s.Entries) {
 		if e.Epoch < epoch { // that stream's end was not read
-			epoch, next, unseen = e.Epoch, 0, unseen+s.strays()
+			epoch, next, unseen, unseenFrom = e.Epoch, 0, unseen+s.strays(), 0
 		}
 		if e.Seq != 0 {
-			next, unseen = e.Seq, unseen+between(e.Seq, next)
+			if between(e.Seq, next) > 0 {
+				unseenFrom = e.From
+			}
+			next, unseen, e.unseenFrom = e.Seq, unseen+between(e.Seq, next), unseenFrom
 		}
 		e.unseen = unseen + between(e.floor, next)
 	}
@@ -209,21 +212,3 @@ func (s *Stream) KeepsAll() bool {
 // MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of
 // its subject replaced it or a consumer took it.
 func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.gone, by) }
-
-// Holes yields the first sequence of each gap between the messages that were read back, if the stream gives
-// out its sequences itself and removes only its oldest messages.
-func (s *Stream) Holes(yield func(uint64) bool) {
-	ageless := slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.ttl == forever })
-	leavesHoles := func(c *streamConfig) bool {
-		expiresAroundOne := ageless && c.MaxAge > 0
-		return c.Mirror != nil || c.Consumes() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 || expiresAroundOne
-	}
-	if len(s.purged)+len(s.resets()) > 0 || s.Configs.Ever(since(0), leavesHoles) {
-		return
-	}
-	for i := 1; i < len(s.Items); i++ {
-		if before := s.Items[i-1].Seq; before >= s.Drain.First && before+1 < s.Items[i].Seq && !yield(before+1) {
-			return
-		}
-	}
-}

@@ -95,7 +95,7 @@ func (s *Stream) dateTestMessages() {
 			continue
 		}
 		if e := s.At(s.item(op.Seq).Value, op.Seq); e != nil && e.Unasked {
-			e.Span, e.Op = span(op.Invoke, op.Complete), op
+			e.Span, e.Op, e.ttl = span(op.Invoke, op.Complete), op, ttlOf(op)
 		}
 	}
 }

@@ -67,7 +67,10 @@ func Objects(h *history.History) (all []Object) {
 		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(written)) {
-		all = append(all, r.store(target))
+		o := r.store(target)
+		o.Losses = append(o.Losses, r.earlierLosses(target, o.Name)...)
+		o.Emptied = o.Emptied && !r.mustShowEarlier(target)
+		all = append(all, o)
 	}
 	return slices.Concat(all, r.consumers(), r.appConsumers())
 }
@@ -90,10 +93,8 @@ func (r record) config(target string) (*semantics.StreamConfig, string) {
 	if s := r.streams[target]; s != nil && s.App {
 		return s.Configs.Latest(), s.Name
 	}
-	for _, s := range r.streams {
-		if s.Target == target || s.Bucket == target {
-			return s.Configs.Latest(), target
-		}
+	if s := r.streamOf(target); s != nil {
+		return s.Configs.Latest(), target
 	}
 	return &semantics.StreamConfig{}, target
 }

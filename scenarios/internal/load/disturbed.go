@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/inventory"
 )
 
 // harmless are the settings of streams and consumers that no checker depends on.
@@ -36,7 +37,7 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 	beside := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
 	for _, c := range l.claims(r) {
 		others, _ := disturbance(r, beside, followed[c.Spec.Checker]...)
-		why := cmp.Or(l.unjudged, others, changed, l.removes)
+		why := cmp.Or(l.unjudged, others, changed, l.removes, l.replaces(r, c))
 		if why == "" || l.survives != nil && l.survives(c) {
 			kept = append(kept, c)
 			continue
@@ -52,6 +53,16 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 		}
 	}
 	return kept
+}
+
+// replaces returns why the end of a bucket does not show each loss, or "". The inventories of a user's bucket do.
+func (l Load) replaces(r *engine.Run, c reports.Claim) (why string) {
+	r.Rec.Last(func(h *history.History) {
+		if c.Spec.Checker == (check.KVDurable{}).Name() && inventory.Taken(h, l.Stream()) {
+			why = "new revisions replace old ones"
+		}
+	})
+	return why
 }
 
 // disturbance describes an operator action that removed or redirected messages of these streams, or of

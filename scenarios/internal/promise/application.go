@@ -5,8 +5,10 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/inventory"
 )
 
 // appStream returns what the application did with a stream of the plan.
@@ -28,6 +30,9 @@ func (c *claims) ofApplication() {
 			c.made = append(c.made, engine.Claim(id("stored", s.Name), s.Name+" keeps every message that it acknowledged to "+
 				"the application, until its configuration or a client removes it.",
 				check.StreamAccounting{Target: s.Target, AsConfigured: true}))
+		}
+		if expires(s.Config) && s.Status == history.StreamFound && inventory.Taken(c.h, s.Target) {
+			c.ofRetention(s.Target, s.Name)
 		}
 		if s.Copies && (published || c.all.first(func(own *stream) bool { return own.Target == s.Name }) == nil) {
 			c.ofCopy(s.Target, "")

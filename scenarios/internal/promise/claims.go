@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/inventory"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -145,10 +146,19 @@ func (c *claims) ofMessages(s *stream) {
 	if copies {
 		c.ofCopy(s.Target, s.Use.Name)
 	}
-	if (s.published || copies) && (c.wasEmptied(s) || c.described(s).removes()) {
-		c.ifPromised(id("retention", s.Target), s.Target+" removes what its limits, its consumers and operators tell it "+
-			"to remove. Its messages expire on time.", check.Retention{Target: s.Target})
+	switch d := c.described(s); {
+	case s.published || copies:
+		if c.wasEmptied(s) || d.removes() {
+			c.ofRetention(s.Target, s.Target)
+		}
+	case s.Use.Bucket != "" && d.Age > 0 && !s.ownTTLs && !c.AllowLoss && inventory.Taken(c.h, s.Target):
+		c.ofRetention(s.Target, s.Target)
 	}
+}
+
+func (c *claims) ofRetention(target, name string) {
+	c.ifPromised(id("retention", name), name+" removes what its limits, its consumers and operators tell it "+
+		"to remove. Its messages expire on time.", check.Retention{Target: target})
 }
 
 func (c *claims) ofConsumers(s *stream) {
@@ -245,6 +255,10 @@ func (c *claims) ofGaps() {
 	}
 	for _, s := range c.ofApp {
 		gap.Consumers[s.Target] = s.Readers
+		own := c.all.first(func(own *stream) bool { return own.Target == s.Name })
+		if own != nil && s.Status != "" && inventory.Taken(c.h, s.Target) { // test clients wait for its messages too
+			gap.Consumers[s.Target] = slices.Concat(s.Readers, own.consumed)
+		}
 	}
 	maps.DeleteFunc(gap.Consumers, func(_ string, names []string) bool { return len(names) == 0 })
 	claim := engine.Claim("delivery-gap",

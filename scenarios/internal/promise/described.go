@@ -51,3 +51,10 @@ func (d description) removes() bool {
 }
 
 func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }
+
+// expires reports whether a configuration, as JSON, lets messages expire.
+func expires(config string) bool {
+	var d description
+	_ = json.Unmarshal([]byte(config), &d) // without one nothing expires
+	return d.Age > 0 || d.TTL
+}
