@@ -70,7 +70,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \
 	$(call guards,REGRESSIONS PREVIOUS)
 
-.PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report soak faults track-record benchmark mutants bench record-cost fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report pairs soak faults track-record benchmark mutants bench record-cost fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -168,6 +168,12 @@ nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
 	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
 		$(call guards,EXPLORE)$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG)
+	@$(if $(filter-out 1/%,$(SHARD)),,GOFLAGS= $(PAIRS))
+
+PAIRS = CGO_ENABLED=0 $(GO_TEST) -trimpath -count=1 -timeout 60m -tags long ./scenarios/simulated \
+	-run NoSettingHidesALoss -all-pairs
+pairs: ## each pair of a stream's settings, simulated: no false alarm, and no missed loss or stall
+	@$(PAIRS)
 
 nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
 	@$(CHAOS) nightly --out $(OUT) --report $(POLICY_FLAG)

@@ -31,8 +31,6 @@ jobs:
       - run: make nightly PROCS=2 EXPLORE=40m SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
       - if: always() && matrix.shard == 1
         run: go test -tags long -timeout 40m ./scenarios/regress -older
-      - if: always() && matrix.shard == 2
-        run: go test -tags long -timeout 40m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
       - if: always() && matrix.shard == 3
         run: go test -tags long -timeout 40m ./sut/membershipd -run NoHealingWithoutAFault -all-pairs
       - if: always()

@@ -48,9 +48,15 @@ func (p player) play(t *testing.T, file string, seed uint64) (reports.Proof, str
 	must(t, err)
 	job := simulated.Job{Scenario: f.Name, RunID: "test", Seed: seed, Build: p.build, Density: simulated.Density,
 		PlainText: true}
-	job.Experiment, job.Files, err = f.Plan().Packed()
+	plan := f.Plan()
+	if plan.App != nil {
+		plan.App, job.Apps, err = plan.App.Build(t.Context(), program.Options{GOOS: program.Simulated})
+		must(t, err)
+		must(t, p.runner.AddOthers(t.Context(), job))
+	}
+	job.Experiment, job.Files, err = plan.Packed()
 	must(t, err)
-	proof, err := p.runner.Run(t.Context(), f.Plan().Scenario(), job, t.ArtifactDir(), nil)
+	proof, err := p.runner.Run(t.Context(), plan.Scenario(), job, t.ArtifactDir(), nil)
 	must(t, err)
 	return proof, filepath.Join(t.ArtifactDir(), f.Name)
 }
