@@ -165,7 +165,7 @@ func hiddenEffects(functions []function) (calls []token.Pos) {
 }
 
 // hiddenEffectsIn searches the packages of a pattern.
-func hiddenEffectsIn(t *testing.T, pattern string) breaches {
+func hiddenEffectsIn(t *testing.T, pattern string) offences {
 	t.Helper()
 	// With the flags of 'make test', all of it is in the build cache.
 	config := &packages.Config{Mode: packages.LoadSyntax, Fset: token.NewFileSet(), BuildFlags: []string{"-trimpath"},
@@ -191,7 +191,7 @@ func hiddenEffectsIn(t *testing.T, pattern string) breaches {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := breaches{}
+	found := offences{}
 	for _, call := range hiddenEffects(functions) {
 		at := config.Fset.Position(call)
 		path, err := filepath.Rel(top, at.Filename)

@@ -53,7 +53,7 @@ func holdRule(t *testing.T, rule string, breaks func(ast.Node) bool, exceptions 
 func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Node) bool,
 	exceptions map[string]exception) {
 	t.Helper()
-	found, files := breaches{}, token.NewFileSet()
+	found, files := offences{}, token.NewFileSet()
 	for _, folder := range folders {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
@@ -77,15 +77,15 @@ func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Nod
 	found.hold(t, rule, exceptions)
 }
 
-// breaches has, for each file, the lines that break a rule.
-type breaches map[string][]int
+// offences has, for each file, the lines that break a rule.
+type offences map[string][]int
 
-func (b breaches) add(path string, line int) {
+func (b offences) add(path string, line int) {
 	path = filepath.ToSlash(path)
 	b[path] = append(b[path], line)
 }
 
-func (b breaches) hold(t *testing.T, rule string, exceptions map[string]exception) {
+func (b offences) hold(t *testing.T, rule string, exceptions map[string]exception) {
 	t.Helper()
 	for path, lines := range b {
 		if allowed := exceptions[path].times; len(lines) > allowed {
