@@ -141,7 +141,10 @@ func TestAReadOfAnObjectIsJudgedByItsAgeThen(t *testing.T) {
 	// The objects m1 to m10 expire after 40 s, and m1 is deleted at 11 s.
 	reads := func(name string, at int64, found string) history.History {
 		s := bucketStory(maxAge40s)
-		s.streams[0].Config = object(`"subjects":["$O.b.>"],` + maxAge40s)
+		s.streams[0].Config = object(`"subjects":["$O.b.>"],"allow_rollup_hdrs":true,` + maxAge40s)
+		s.readBack("S", []int{99}, func(_, n int) history.Item { // the description of a later object
+			return history.Item{Seq: uint64(n), Key: "$O.b.M.x", Rollup: "sub"}
+		})
 		for i := range s.h.Ops {
 			op := &s.h.Ops[i]
 			op.Kind, op.Key, op.Seq = history.Create, op.Value, 0

@@ -192,7 +192,7 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 	for op := range operations(s.History, s.Bucket, history.Create) {
 		keptUntil[op.Key] = semantics.Forever
 		for _, e := range s.ByValue[op.Value] {
-			keptUntil[op.Key] = min(keptUntil[op.Key], e.Trimmed)
+			keptUntil[op.Key] = min(keptUntil[op.Key], e.Limited) // only its own deletion rolls a key up
 		}
 		if keptUntil[op.Key] <= readBack {
 			removal := *op

@@ -66,7 +66,7 @@ func (f Failure) stream(target string, p parameters, described []history.Metadat
 	group := ""
 	for _, m := range described {
 		use := cmp.Or(m.Use, &history.Use{Name: m.Target})
-		ofTarget := m.Target == target || m.Target == "KV_"+target || use.Group == target
+		ofTarget := m.Target == target || m.Target == "KV_"+target || use.Group == target || use.Bucket == target
 		byNameAlone := m.Use == nil && m.Target == s.name
 		if !ofTarget && !byNameAlone {
 			continue

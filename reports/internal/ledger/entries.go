@@ -33,6 +33,7 @@ type Entry struct {
 	removedBy  Reason // what can from then on
 	missed     int64  // when a client first missed it; 0 for no earlier than the last read-back
 	Trimmed    int64  // as Kept, if the stream's first max_msgs_per_subject did not count either
+	Limited    int64  // as Trimmed, without roll-ups
 	gone       int64  // by then it has certainly been removed
 	unseen     int64  // how many later sequences no client saw
 	unseenFrom int64  // the earliest time at which one of those was stored

@@ -18,7 +18,8 @@ import (
 func (s *Stream) findRemovals() {
 	s.findSurvivors()
 	for _, e := range s.Entries {
-		e.Kept, e.Trimmed, e.gone = forever, forever, min(s.expired(e), s.released(e))
+		e.Kept, e.Trimmed, e.Limited = forever, forever, forever
+		e.gone = min(s.expired(e), s.released(e))
 		e.trim(s.deletes(e), Deleted)
 		e.trim(s.purges(e), Purged)
 		e.trim(s.expires(e), e.life())
@@ -32,6 +33,9 @@ func (s *Stream) findRemovals() {
 // trim notes that an entry may be removed from a time on.
 func (e *Entry) trim(t int64, why Reason) {
 	e.Trimmed = min(e.Trimmed, max(t, e.From))
+	if why != RolledUp {
+		e.Limited = min(e.Limited, max(t, e.From))
+	}
 	e.keepUntil(t, why)
 }
 
