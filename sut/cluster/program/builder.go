@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/sut/flock"
@@ -324,14 +325,20 @@ func (b *builder) prune(prefix string) {
 	}
 }
 
-// build builds one static program. Builds for the same system wait for each other: the go command
-// would compile the packages that they share once for each of them.
+// turns has a channel of capacity 1 for each target system.
+var turns sync.Map
+
+// build builds one static program. The builds of one process for the same system wait for each other: the go
+// command would compile the packages that they share once for each of them. Other processes do not wait.
 func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, flags ...string) error {
-	lock, err := b.lock(ctx, "go-"+b.goos())
-	if err != nil {
-		return err
+	stored, _ := turns.LoadOrStore(b.goos(), make(chan struct{}, 1))
+	turn := stored.(chan struct{})
+	select {
+	case turn <- struct{}{}:
+		defer func() { <-turn }()
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	defer func() { _ = lock.Close() }() // nothing was written
 	args := []string{"build"}
 	if v.test {
 		args = []string{"test", "-c", "-vet=off"}
@@ -352,7 +359,7 @@ func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, fl
 		if v.added != nil { // this overlay is pruned with its program
 			cache = filepath.Dir(out)
 		}
-		file, err := b.toolchain.writeOverlay(cache, v.added)
+		file, err := b.writeOverlay(ctx, cache, v.added)
 		if err != nil {
 			return err
 		}
@@ -363,8 +370,18 @@ func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, fl
 	if len(tags) > 0 {
 		args = append(args, "-tags="+strings.Join(tags, ","))
 	}
-	_, err = b.run(ctx, dir, append(args, pkg)...)
+	_, err := b.run(ctx, dir, append(args, pkg)...)
 	return err
+}
+
+// writeOverlay keeps other processes from reading half of an overlay.
+func (b *builder) writeOverlay(ctx context.Context, cache string, added map[string]string) (string, error) {
+	lock, err := b.lock(ctx, "overlay")
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = lock.Close() }() // nothing was written
+	return b.toolchain.writeOverlay(cache, added)
 }
 
 // unavailable are the go command's messages for a version that does not exist or cannot be fetched.
