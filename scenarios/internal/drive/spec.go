@@ -135,6 +135,11 @@ func (s Spec) Check() error {
 		}
 	}
 	one := s.sample()
+	for _, name := range slices.Sorted(maps.Keys(one.Headers)) {
+		if strings.ContainsAny(one.Headers[name], "\r\n") {
+			return fmt.Errorf("the header %s cannot carry a value with a line break", name)
+		}
+	}
 	_, target := one.methodAndURL()
 	u, err := url.Parse(target)
 	isWebAddress := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
