@@ -82,8 +82,9 @@ func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
 		defer cancel()
 		return program.Versions(ctx, "v2.0.0", "v3.0.0", false, program.Options{})
 	})
-	d.Check = func(path string) error {
-		return runner.RunFile(cmd.Context(), &runner.Options{Backend: "auto", DryRun: true}, io.Discard, path)
+	d.Check = func(f *experiment.File) error {
+		_, err := runner.RunPlan(cmd.Context(), &runner.Options{Backend: "auto", DryRun: true}, io.Discard, f.Plan())
+		return err
 	}
 	if server, err := exec.LookPath(string(cluster.NATSServer)); err == nil {
 		d.Server = server

@@ -2,6 +2,8 @@ package experiment
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"maps"
 	"reflect"
 	"regexp"
@@ -41,7 +43,9 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	all := map[string]string{}
 	for _, name := range files {
 		text, err := spelling.ReadEnvFile(relative(p.dir, name), nil)
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			p.add(list, "env_file: %s is missing: create it", name)
+		} else if err != nil {
 			p.add(list, "env_file: %v", err)
 		}
 		variables, err := godotenv.UnmarshalBytes(text)

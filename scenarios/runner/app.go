@@ -32,9 +32,9 @@ func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scena
 	return err
 }
 
-// ReadCompose reads a Compose project for this module's 'chaos init', as a run does.
+// ReadCompose reads a Compose project for this module's 'chaos init', even if it lacks its .env.
 func ReadCompose(ctx context.Context, paths, profiles []string, text []byte) (*compose.Source, error) {
-	return compose.Read(ctx, paths, profiles, text)
+	return compose.Preview(ctx, paths, profiles, text)
 }
 
 // withServices adds the services of a plan's Compose project to its applications.

@@ -54,7 +54,7 @@ func (s service) texts() []string {
 // server.
 func (s service) addressesIn(texts ...string) (found []protocol) {
 	for _, host := range s.hosts {
-		if host == "" {
+		if host == "" || !slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, host) }) {
 			continue
 		}
 		address := regexp.MustCompile(`(?:(\w+)://(?:[^\s/@]*@)?|^|[^\w./-])` + regexp.QuoteMeta(host) +
@@ -64,7 +64,9 @@ func (s service) addressesIn(texts ...string) (found []protocol) {
 				continue
 			}
 			for _, m := range address.FindAllStringSubmatch(strings.ReplaceAll(text, " ", "  "), -1) { // one for each side
-				if scheme, port := m[1], m[2]; scheme+port != "" {
+				if scheme, port := m[1], m[2]; scheme == "http" && protocols[port] == overNATS {
+					found = append(found, overNATS) // clients ignore that scheme
+				} else if scheme+port != "" {
 					found = append(found, cmp.Or(protocols[scheme], protocols[port], overNATS))
 				}
 			}
@@ -115,7 +117,7 @@ func (d *Draft) noteProtocols(p *project) {
 	for _, s := range p.others {
 		for _, used := range []protocol{overMQTT, overWebSocket} {
 			if slices.Contains(s.protocols, used) {
-				d.note(LeftOut, "%s uses %s, which the test does not carry", s.name, used)
+				d.note(LeftOut, "a connection: %s uses %s, which the test does not carry", s.name, used)
 			}
 		}
 	}

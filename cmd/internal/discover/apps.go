@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,59 +30,12 @@ type app struct {
 	Go   string `yaml:"go"`
 }
 
-var (
-	// monitorImage matches what only watches, and toolImage what may also set NATS up.
-	monitorImage = regexp.MustCompile(`nats-?(surveyor|top|ui|webui|dashboard|board|exporter)|/nui\b|` +
-		`(^|/)(prom|prometheus|grafana)/|/(cadvisor|node-exporter)\b`)
-	toolImage = regexp.MustCompile(`nats-?(box|cli|streaming)|curl`)
-
-	databaseImage = regexp.MustCompile(`(^|/)(postgres(ql)?|postgis|mysql|mariadb|mongo(db)?|redis|valkey)([:@]|$)`)
-)
-
-func (s service) isMonitor() bool { return monitorImage.MatchString(s.image) }
-func (s service) isTool() bool    { return s.isMonitor() || toolImage.MatchString(s.image) }
-
-// isDatabase reports whether a service runs the image of one. It may share an env_file with the application.
-func (s service) isDatabase() bool { return s.spec.Build == nil && databaseImage.MatchString(s.image) }
-
-// applications lists the services that seem to be clients of NATS. A run sees which ones are.
-func (p *project) applications() []service {
-	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool { return !p.isApplication(s) })
-}
-
-func (p *project) isApplication(s service) bool {
-	// An address for another protocol explains why a service waits for a server.
-	explained := slices.Contains(s.protocols, overMQTT) || slices.Contains(s.protocols, overWebSocket)
-	likely := slices.Contains(p.guessed, s.name) || slices.ContainsFunc(p.servers, func(server service) bool {
-		_, waits := s.spec.DependsOn[server.name]
-		return waits || s.hasHost(server)
-	})
-	if s.isTool() || s.isDatabase() {
-		return false
-	}
-	return p.isSurelyApplication(s) || likely && !explained
-}
-
-// isSurelyApplication reports whether a service has the project's own code, or the address of a server.
-func (p *project) isSurelyApplication(s service) bool {
-	mountsSource := slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source == p.WorkingDir })
-	if s.spec.Build != nil || mountsSource {
-		return true
-	}
-	if s.protocols != nil {
-		return slices.Contains(s.protocols, overNATS)
-	}
-	return slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
-}
-
 func (d *Draft) addApplications(p *project) {
 	var all []source
 	var names, guessed []string
 	services := p.applications()
 	for _, s := range services {
-		found := sourceOf(s)
-		found.sure = p.isSurelyApplication(s)
-		all = append(all, found)
+		all = append(all, p.sourceOf(s))
 		if slices.Contains(p.guessed, s.name) {
 			guessed = append(guessed, s.name)
 		}
@@ -97,7 +49,8 @@ func (d *Draft) addApplications(p *project) {
 		return
 	}
 	var programs []source
-	if guessed == nil && !slices.ContainsFunc(services, p.isSurelyApplication) {
+	isOwn := func(s service) bool { return s.isSurelyClient() || s.spec.Build != nil || p.codeOf(s).usesNATS }
+	if guessed == nil && !slices.ContainsFunc(services, isOwn) {
 		programs = d.addPrograms(p)
 	}
 	switch {
@@ -118,8 +71,9 @@ func (d *Draft) addApplications(p *project) {
 	d.application.drafts = d.draftDrive(all) + draftVerify(p.others)
 }
 
-func (d *Draft) composeKeys(p *project) *composeKeys {
-	keys := &composeKeys{Profiles: p.profiles, Without: d.leaveOut(p)}
+// projectKeys names the files, the profiles and the servers.
+func (d *Draft) projectKeys(p *project) *composeKeys {
+	keys := &composeKeys{Profiles: p.profiles}
 	for _, path := range p.paths {
 		keys.Files = append(keys.Files, d.rel(path))
 	}
@@ -127,13 +81,37 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 		address := fmt.Sprintf("%s:%s:%s", s.name, cmp.Or(s.port, "4222"), cmp.Or(s.monitor, "8222"))
 		keys.NATS = slices.Compact(append(keys.NATS, strings.TrimSuffix(strings.TrimSuffix(address, ":8222"), ":4222")))
 	}
-	for _, s := range p.others {
-		// A tool or a database may have the address of a server and no work for it.
-		idle := toolImage.MatchString(s.image) || (s.isMonitor() || s.isDatabase()) && slices.Contains(s.protocols, overNATS)
-		if idle && !slices.Contains(keys.Without, s.name) {
-			d.application.idle = append(d.application.idle, strconv.Quote(s.name))
+	return keys
+}
+
+// composeKeys also chooses the services, and reports that choice.
+func (d *Draft) composeKeys(p *project) *composeKeys {
+	keys := d.projectKeys(p)
+	keys.Without = d.leaveOut(p)
+	var idle []string
+	for _, s := range p.started(keys) {
+		// Infrastructure may have the address of a server and no work for it.
+		expected := slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
+		if toolImage.MatchString(s.image) || s.role == noClient && expected {
+			idle, d.application.idle = append(idle, s.name), append(d.application.idle, strconv.Quote(s.name))
+		} else if expected && !s.isClient() {
+			d.note(Guessed, "%s does not use NATS, but a run waits for it to connect; if so, add it to 'checks.unjudged'",
+				s.name)
 		}
+	}
+	if len(idle) > 0 {
+		d.note(Guessed, "services that run and are not judged: %s", some(idle))
+	}
+	if len(keys.Profiles) > 0 {
+		d.note(Found, "the profiles to start: %s", some(keys.Profiles))
 	}
 	d.override(p, keys)
 	return keys
+}
+
+// started lists the services that a run starts, without the servers. keys may be nil.
+func (p *project) started(keys *composeKeys) []service {
+	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool {
+		return keys == nil || slices.Contains(keys.Without, s.name)
+	})
 }

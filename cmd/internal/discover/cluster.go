@@ -3,6 +3,7 @@ package discover
 import (
 	"cmp"
 	"maps"
+	"path/filepath"
 	"reflect"
 	"slices"
 
@@ -56,6 +57,9 @@ func (d *Draft) clusterSection() clusterSection {
 		c.Volatile = c.Volatile || s.volatile
 		if own := s.certificate; d.hasApps() && own.Cert != "" && own.Key != "" && !slices.Contains(c.Certificates, own) {
 			c.Certificates = append(c.Certificates, own)
+			for _, file := range []string{own.Cert, own.Key, cmp.Or(own.CA, own.Cert)} {
+				d.awaitFile(filepath.Join(filepath.Dir(d.path), file))
+			}
 		}
 	}
 	for i, n := range nodes {

@@ -1,26 +1,17 @@
 package discover
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/compose-spec/compose-go/v2/cli"
-	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
-	"go.yaml.in/yaml/v3"
 
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/spelling"
 )
-
-// maxProfiles are tried for each file.
-const maxProfiles = 20
 
 // service is a service of Compose, as its container would run.
 type service struct {
@@ -29,11 +20,18 @@ type service struct {
 	hosts []string
 
 	protocols []protocol // for which it has the address of a server
+	role      role
+	inputs
 }
 
 // composeSource is the code with which a run judges the files.
 type composeSource interface {
 	Uses(service, server string) bool
+	OwnEnvironment(service string) types.Mapping
+	WithReferences(context.Context) (*types.Project, error)
+	Assumed(name string) (value string, ok bool)
+	Sample(file string) string
+	Advice(file string, names []string) string
 	HostRisk(service string) string
 	Override(services, servers []string) (file string, open, settled []string)
 }
@@ -47,94 +45,15 @@ type project struct {
 	servers, others   []service
 	guessed           []string // ready images that may be the application
 	source            composeSource
+	code              codeIndex
+	files             []string // with those of 'include' and 'extends'
+
+	dotEnv         string
+	unset, stoodIn []string // variables without a value; those that Compose insists on, and no sample has
+	needsValues    bool     // Compose cannot read the project yet
 }
 
-// What a project has, from the least to the most.
-const (
-	hasNothing = iota
-	hasServer
-	hasLikelyApplication
-	hasApplication
-)
-
-func (p *project) has() int {
-	switch {
-	case p == nil || len(p.servers) == 0:
-		return hasNothing
-	case len(p.applications()) == 0:
-		return hasServer
-	case !slices.ContainsFunc(p.applications(), p.isSurelyApplication):
-		return hasLikelyApplication
-	}
-	return hasApplication
-}
-
-// addComposeFiles takes the first of the files and profiles that have the most.
-func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
-	var best *project
-	var others []string
-	for _, doc := range docs {
-		name := filepath.Base(doc.path)
-		hasNATS := bytes.Contains(bytes.ToLower(doc.text), []byte("nats")) &&
-			(strings.Contains(name, "compose") || bytes.Contains(doc.text, []byte("image:")))
-		if hasNATS {
-			others = append(others, doc.path)
-		}
-		found := len(d.sites) > 0 || best.has() == hasApplication
-		partOfBest := best != nil && slices.Contains(best.ComposeFiles, doc.path)
-		promising := hasNATS || slices.Contains(cli.DefaultFileNames, name) || len(docs) == 1
-		if found || partOfBest || !promising {
-			continue
-		}
-		switch p, err := bestProject(ctx, doc, best); {
-		case err != nil && best == nil && hasNATS && strings.Contains(name, "compose"):
-			return fmt.Errorf("read %s: %w; correct it, or name another source with --from", doc.path, err)
-		case err != nil:
-			d.note(LeftOut, "%s: %v", doc.path, err)
-		case p.has() > best.has():
-			best = p
-		case p.has() == hasNothing:
-			d.note(NotFound, "a service with nats-server in %s", doc.path)
-			others = slices.DeleteFunc(others, func(path string) bool { return path == doc.path })
-		}
-	}
-	if best != nil {
-		d.addProject(best)
-		others = slices.DeleteFunc(others, func(path string) bool { return slices.Contains(best.ComposeFiles, path) })
-	}
-	d.passOver(others...)
-	return nil
-}
-
-// bestProject tries a file alone, then on top of a project beside it, and then with its profiles.
-func bestProject(ctx context.Context, doc document, base *project) (*project, error) {
-	paths := []string{doc.path}
-	if slices.Contains(cli.DefaultFileNames, filepath.Base(doc.path)) {
-		paths = []string{filepath.Dir(doc.path)} // with its override, or COMPOSE_FILE
-	}
-	best, err := readProject(ctx, doc, paths, nil)
-	if best.has() == hasNothing && base != nil && base.WorkingDir == filepath.Dir(doc.path) {
-		best, err = readProject(ctx, doc, append(slices.Clip(base.ComposeFiles), doc.path), nil)
-	}
-	if err != nil {
-		return nil, err
-	}
-	active, profiles := best.profiles, slices.Sorted(slices.Values(best.DisabledServices.GetProfiles()))
-	for _, profile := range append(profiles[:min(len(profiles), maxProfiles)], "*") {
-		if len(profiles) == 0 || best.has() == hasApplication {
-			break
-		}
-		if p, _ := readProject(ctx, doc, best.paths, append(slices.Clip(active), profile)); p.has() > best.has() {
-			best = p
-		}
-	}
-	if has := best.has(); has == hasNothing || has == hasApplication {
-		return best, nil
-	}
-	return best.withGuesses(ctx)
-}
-
-func readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
+func (x codeIndex) readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
 	var text []byte
 	if doc.path == standardInput {
 		text = doc.text
@@ -144,7 +63,8 @@ func readProject(ctx context.Context, doc document, paths, profiles []string) (*
 		return nil, err
 	}
 	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles, missing: source.Missing,
-		source: source}
+		source: source, code: x, files: source.Files, dotEnv: source.DotEnv, unset: source.Unset,
+		stoodIn: source.StoodIn, needsValues: source.NeedsValues}
 	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
 		image, err := imageOf(p.Services[name])
@@ -162,31 +82,33 @@ func readProject(ctx context.Context, doc document, paths, profiles []string) (*
 	for i, s := range p.others {
 		p.others[i].protocols = p.protocolsOf(s)
 	}
+	for i, s := range p.others {
+		p.others[i].role = p.roleOf(s)
+	}
 	return p, nil
 }
 
-func (d *Draft) addProject(p *project) {
+func (d *Draft) addProject(ctx context.Context, p *project) error {
+	written, err := p.source.WithReferences(ctx)
+	if err != nil {
+		return err
+	}
 	for _, file := range p.envFiles {
 		text, _ := spelling.ReadFile(file, maxFileBytes) // it was read before
 		d.secrets.offer(file, text)
 	}
-	d.noteUnset(p.doc, p.Environment)
 	d.noteProtocols(p)
-	if len(p.missing) > 0 {
-		d.note(NotFound, "files that services name: %s", some(p.missing))
-	}
 	if len(p.DisabledServices) > 0 {
 		d.note(LeftOut, "%s: their profiles are not active", some(p.DisabledServiceNames()))
 	}
-	for _, s := range p.others {
-		if strings.Contains(s.image, "nats-streaming") {
-			d.note(LeftOut, "%s: NATS Streaming is another server than nats-server", s.name)
-		}
-	}
 	var servers []*server
 	for _, s := range p.servers {
+		if err := p.awaitValues(&s, written.Services[s.name]); err != nil {
+			return err
+		}
 		for range min(s.spec.GetScale(), maxReplicas) {
 			found := d.serverIn(s.container, s.hosts...)
+			d.referToAwaited(p, found, s)
 			d.checkStore(p.Project, s, found)
 			servers = append(servers, found)
 		}
@@ -195,20 +117,8 @@ func (d *Draft) addProject(p *project) {
 	if d.App == "" {
 		d.addApplications(p)
 	}
-}
-
-// noteUnset names the variables that Compose replaces by nothing.
-func (d *Draft) noteUnset(doc document, env types.Mapping) {
-	var model map[string]any
-	_ = yaml.Unmarshal(doc.text, &model) // the loader reports it
-	variables := template.ExtractVariables(model, template.DefaultPattern)
-	maps.DeleteFunc(variables, func(name string, v template.Variable) bool {
-		_, set := env[name]
-		return set || v.DefaultValue != ""
-	})
-	if len(variables) > 0 {
-		d.note(NotFound, "values for %s in %s: they are empty", some(slices.Sorted(maps.Keys(variables))), doc.path)
-	}
+	d.awaitVariables(p)
+	return nil
 }
 
 func newService(p *types.Project, spec types.ServiceConfig, image stage) service {
@@ -219,7 +129,7 @@ func newService(p *types.Project, spec types.ServiceConfig, image stage) service
 		image.command = spec.Command
 	}
 	s := service{container: image.container, spec: spec, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
-	s.name, s.workdir = spec.Name, cmp.Or(spec.WorkingDir, s.workdir)
+	s.name, s.inputs, s.workdir = spec.Name, image.inputs, cmp.Or(spec.WorkingDir, s.workdir)
 	s.command, s.mounts = slices.Concat(image.entrypoint, image.command), append(s.mounts, mountsOf(p, spec)...)
 	maps.Copy(s.env, spec.Environment.ToMapping())
 	for _, network := range spec.Networks {

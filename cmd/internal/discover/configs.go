@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -85,7 +86,10 @@ func siblings(a, b *server) bool {
 	near := dirA == dirB || filepath.Dir(dirA) == filepath.Dir(dirB) && filepath.Base(a.config) == filepath.Base(b.config)
 	numbered := digits.ReplaceAllString(a.config, "") == digits.ReplaceAllString(b.config, "")
 	clustered := a.parsed.Settings["cluster"] != nil && b.parsed.Settings["cluster"] != nil
-	identity := func(s *server) [3]string { return [3]string{s.word("server_name"), s.word("listen"), s.word("port")} }
+	identity := func(s *server) [3]string {
+		return [3]string{
+			cmp.Or(s.setting("server_name")...), cmp.Or(s.setting("listen")...), cmp.Or(s.setting("port")...)}
+	}
 	distinct := identity(a) != identity(b) || !slices.Equal(a.routes, b.routes)
 	switch {
 	case a.cluster != b.cluster || a.leaf != b.leaf:

@@ -22,6 +22,7 @@ const (
 	maxReplicas = 100 // that are read of one service; a test has fewer
 	// oldestRelease is the first that has what the harness asks of a server.
 	oldestRelease = "v2.9.0"
+	extraArgs     = "NATS_EXTRA_ARGS" // of Bitnami's image
 )
 
 var (
@@ -41,6 +42,7 @@ type container struct {
 	command              []string // with the entry point, if that is known
 	env                  map[string]string
 	mounts               []mount // later ones cover earlier ones
+	awaited              awaited
 }
 
 // mount is a file or folder in a container. It has a source on this machine, or else a content.
@@ -69,6 +71,19 @@ func (c container) file(name string) (mount, bool) {
 	return mount{}, false
 }
 
+// expected is [container.file], but also finds where a file will be that the user has still to create.
+func (c container) expected(name string) (mount, bool) {
+	if m, ok := c.file(name); ok || name == "" {
+		return m, ok
+	}
+	for _, m := range slices.Backward(c.mounts) {
+		if m.source != "" && !isFile(m.source) && isBelow(m.target, c.abs(name)) {
+			return mount{source: filepath.Join(m.source, relativeTo(m.target, c.abs(name)))}, true
+		}
+	}
+	return mount{}, false
+}
+
 func (c container) isServer() bool {
 	return serverImage.MatchString(c.image) || len(c.command) > 0 && path.Base(c.command[0]) == "nats-server"
 }
@@ -85,9 +100,9 @@ var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?
 
 // serverArgs returns the arguments that nats-server gets.
 func (d *Draft) serverArgs(c container) []string {
-	parser := shellwords.Parser{ParseEnv: true, Getenv: func(name string) string { return c.env[name] }}
-	words, line := c.command, c.env["NATS_EXTRA_ARGS"] // of Bitnami's image
-	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(script(words), "\\\n", " ")); call != nil {
+	parser := shellwords.Parser{ParseEnv: true, Getenv: c.variable}
+	words, line := c.assume(c.command), cmp.Or(c.awaited.env[extraArgs], c.env[extraArgs])
+	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(script(c.command), "\\\n", " ")); call != nil {
 		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
 		words, line = nil, call[1]
 	}
@@ -103,7 +118,7 @@ func (d *Draft) serverArgs(c container) []string {
 	if err != nil {
 		d.note(ToDo, "put the flags of %s into 'args': %v", c.name, err)
 	}
-	return slices.Concat(words, more)
+	return slices.Concat(words, c.assume(more))
 }
 
 // serverIn reads the nats-server of a container.
@@ -131,6 +146,7 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	if s.cutFlag(placeFlags...); len(s.args) < given {
 		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
 	}
+	s.args = withoutEmpty(s.args)
 	if config != "" {
 		d.findConfig(s, c, c.abs(config))
 	}
@@ -139,7 +155,7 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s.monitor = cmp.Or(s.monitor, s.word("http_port"), s.word("monitor_port"), portOf(s.word("http")))
 	flags := *s
 	file := func(flag, key string) string {
-		if m, _ := c.file(cmp.Or(flags.cutFlag(flag), s.word("tls", key))); m.source != "" {
+		if m, _ := c.expected(cmp.Or(flags.cutFlag(flag), s.word("tls", key))); m.source != "" {
 			return d.rel(m.source)
 		}
 		return ""
@@ -163,33 +179,38 @@ func (c container) readsConfig(name string) bool {
 
 // findConfig names a missing file too, so that the experiment does not run without it.
 func (d *Draft) findConfig(s *server, c container, config string) {
-	at := slices.IndexFunc(c.mounts, func(m mount) bool { return m.target == config })
-	switch _, ok := c.file(config); {
+	switch _, ok := c.expected(config); {
 	case ok:
 		d.readMounted(s, c, config)
-	case at >= 0:
-		s.config = c.mounts[at].source
 	case !slices.Contains(imageConfigs, config):
-		s.config = d.side.path(path.Base(config))
-		d.note(NotFound, "%s of the container: copy it to %s", config, s.config)
+		s.config = strings.TrimSuffix(d.path, filepath.Ext(d.path)) + "." + path.Base(c.name) + ".conf"
+		if err := s.parse(); err != nil && !isFile(s.config) {
+			d.await("%s is only in the container of %s: copy it to %s", config, c.name, s.config)
+			d.blocked = true
+		}
 	}
 	if s.unread = s.config != "" && s.parsed.Settings == nil; s.unread {
-		d.note(Guessed, "one cluster for servers whose configuration cannot be read; run init again once it can")
+		d.note(Guessed, "one cluster and the usual ports for servers whose configuration cannot be read")
+		d.provisional = true
 	}
 }
 
 // readMounted names the user's own file if that reads as it does in the container. Otherwise it
 // lays out the container's files in the side folder, one by one as the parser misses them.
 func (d *Draft) readMounted(s *server, c container, config string) {
-	m, _ := c.file(config)
+	m, _ := c.expected(config)
 	mountedFromElsewhere := func(file string) bool {
-		inside, ok := c.file(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
+		inside, ok := c.expected(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
 		return ok && inside.source != file
 	}
 	if m.source != "" {
 		s.config = m.source
-		err := s.parse()
-		if !errors.Is(err, fs.ErrNotExist) && !slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere) {
+		missing, lacks := errors.AsType[*fs.PathError](s.parse())
+		if lacks && (missing.Path == m.source || !mountedFromElsewhere(missing.Path)) {
+			d.awaitFile(missing.Path)
+			return
+		}
+		if !lacks && !slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere) {
 			return
 		}
 	}
@@ -202,10 +223,11 @@ func (d *Draft) readMounted(s *server, c container, config string) {
 		}
 		tried[missing.Path] = true
 		name := strings.TrimPrefix(missing.Path, root)
-		switch m, ok := c.file(name); {
+		switch m, ok := c.expected(name); {
 		case !ok:
 		case m.source != "":
 			d.side.link(c.name+name, m.source)
+			d.awaitFile(m.source)
 		case secretWord.MatchString(m.content) || urlSecret.MatchString(m.content):
 			d.side.writeSecret(c.name+name, m.content)
 		default:
@@ -229,7 +251,7 @@ func (d *Draft) dropUnusedVariables(s *server) {
 			unused = append(unused, name)
 		}
 	}
-	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == "NATS_EXTRA_ARGS" })
+	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == extraArgs })
 	if len(unused) > 0 {
 		d.note(LeftOut, "variables that no configuration uses: %s", some(unused))
 	}

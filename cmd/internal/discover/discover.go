@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/scenarios/experiment"
 )
 
 // Outcome is what became of something that was looked for.
@@ -62,8 +63,8 @@ type Draft struct {
 	Server string // for sources that name no release; "" for the latest one
 	// Releases lists those of nats-server, oldest first. It is asked about tags such as 2.10.
 	Releases func() ([]string, error)
-	// Check tries the experiment at a path as a run would, and starts nothing. It may be nil.
-	Check func(path string) error
+	// Check tries the experiment as a run would, and builds and starts nothing. It may be nil.
+	Check func(*experiment.File) error
 
 	path        string // of the experiment
 	written     bool   // this draft has created that file
@@ -74,15 +75,24 @@ type Draft struct {
 	application applicationSection
 	credentials []string // files
 	notes       []Note
+	code        codeIndex
+
+	provisional bool   // the sources lack something, so the next draft may replace this one
+	awaited     []Note // what the user must add to them
+	blocked     bool   // no run can read the experiment before the user has followed the report
 }
 
-// New begins the experiment at a path. End it with [Draft.Write] or [Draft.Discard].
+// New begins the experiment at a path, and removes a provisional one there that has no edits. End it with
+// [Draft.Write] or [Draft.Discard].
 func New(path string) (*Draft, error) {
-	if _, err := os.Lstat(path); err == nil {
-		return nil, fmt.Errorf("%s exists already: edit it, or name another file", path)
+	if exists(path) {
+		if err := removeProvisional(path); err != nil {
+			return nil, err
+		}
 	}
 	path, err := filepath.Abs(path)
-	return &Draft{path: path, side: newSideFolder(path), secrets: secrets{values: map[string]string{}}}, err
+	return &Draft{path: path, side: newSideFolder(path), code: codeIndex{filepath.Dir(path), map[string]code{}},
+		secrets: secrets{values: map[string]string{}, awaited: map[string][]string{}}}, err
 }
 
 // Discard removes what the draft has written.
@@ -94,13 +104,17 @@ func (d *Draft) Discard() {
 }
 
 func (d *Draft) note(o Outcome, format string, args ...any) {
-	text := fmt.Sprintf(format, args...)
+	d.notes = withNote(d.notes, o, fmt.Sprintf(format, args...))
+}
+
+func withNote(notes []Note, o Outcome, text string) []Note {
 	if wd, err := os.Getwd(); err == nil && wd != "/" {
 		text = strings.ReplaceAll(text, wd+"/", "")
 	}
-	if n := (Note{o, text}); !slices.Contains(d.notes, n) {
-		d.notes = append(d.notes, n)
+	if n := (Note{o, text}); !slices.Contains(notes, n) {
+		return append(notes, n)
 	}
+	return notes
 }
 
 // rel returns a path as the experiment names it.
@@ -111,6 +125,13 @@ func relativeTo(dir, path string) string {
 		return rel
 	}
 	return path
+}
+
+func isBelow(dir, path string) bool { return filepath.IsLocal(relativeTo(dir, path)) }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return err == nil
 }
 
 func isFile(path string) bool {

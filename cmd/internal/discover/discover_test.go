@@ -33,6 +33,7 @@ func must[T any](value T, err error) T {
 // expected is the head of an archive in testdata.
 type expected struct {
 	Says   []string       // parts of the report
+	Omits  []string       // what the report must not have
 	Writes map[string]any // keys of the experiment
 	Copies []string       // the new files that have a secret
 	Todo   bool
@@ -90,6 +91,11 @@ func compare(t *testing.T, d *discover.Draft, expectation string) {
 	for _, part := range want.Says {
 		if !strings.Contains(strings.Join(strings.Fields(text), " "), part) {
 			t.Errorf("the report lacks %q:\n%s", part, text)
+		}
+	}
+	for _, part := range want.Omits {
+		if strings.Contains(strings.Join(strings.Fields(text), " "), part) {
+			t.Errorf("the report has %q:\n%s", part, text)
 		}
 	}
 	for key, value := range want.Writes {

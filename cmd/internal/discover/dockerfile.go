@@ -6,6 +6,7 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -20,6 +21,13 @@ import (
 type stage struct {
 	container
 	entrypoint []string
+	inputs
+}
+
+// inputs are what a stage takes from the context of its build, also through other stages.
+type inputs struct {
+	copied        []string
+	copiesUnbuilt bool // it copies what is not there, such as a compiled program
 }
 
 func dockerfileOf(b *types.BuildConfig) string {
@@ -73,7 +81,11 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			s.command = execForm(rest)
 		case verb == "ENTRYPOINT":
 			s.entrypoint = execForm(rest)
-		case len(operands) == 0 || strings.Contains(rest, "--from="):
+		case len(operands) == 0:
+		case fromStage.MatchString(rest):
+			from := earlier[fromStage.FindStringSubmatch(rest)[1]]
+			s.copied = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copied, from.copied))))
+			s.copiesUnbuilt = s.copiesUnbuilt || from.copiesUnbuilt || from.copied == nil
 		case verb == "ARG":
 			args.Merge(types.NewMapping(operands))
 		case verb == "FROM" && b.Target != "" && name == b.Target:
@@ -87,6 +99,8 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 	}
 	return s, nil
 }
+
+var fromStage = regexp.MustCompile(`--from=(\S*)`)
 
 // maxLine bounds what is split into words, which takes quadratic time.
 const maxLine = 1 << 16
@@ -112,6 +126,7 @@ func (s *stage) apply(verb string, operands []string, context string) {
 	case verb == "COPY" || verb == "ADD":
 		for _, pattern := range operands[:last] {
 			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // none for a wrong pattern
+			s.copied, s.copiesUnbuilt = slices.Concat(s.copied, sources), s.copiesUnbuilt || sources == nil
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
 				if isFile(source) { // the target may be a folder

@@ -23,7 +23,7 @@ type source struct {
 }
 
 var (
-	sourceFile = regexp.MustCompile(`\.(go|py|[cm]?[jt]s|rb|rs|java|kt|cs|php|exs?)$`)
+	sourceFile = regexp.MustCompile(`\.(go|py|[cm]?[jt]s|rb|rs|java|kt|scala|[cf]s|php|exs?|c|cpp|zig|swift|dart)$`)
 	testFile   = regexp.MustCompile(`[._](test|spec)\.\w+$`)
 	postRoute  = regexp.MustCompile(`(?:"POST |(?i:post(?:mapping)?)\(["'])(/[\w/-]*)["']`)
 	subscribes = regexp.MustCompile(`(?i)(?:subscribe\w*\(|filter_?subject\W+)["']([\w.-]+)["']`)
@@ -31,9 +31,15 @@ var (
 	repeats    = regexp.MustCompile(`(?i)\.tick\(|ticker|interval\(|periodictimer|@scheduled`)
 )
 
-func sourceFiles(dir string) iter.Seq2[string, []byte] {
+func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
-		files, _ := filesBelow(dir)
+		var files []string
+		for _, path := range paths {
+			below, _ := filesBelow(path, codeDepth)
+			if files = append(files, below...); isFile(path) {
+				files = append(files, path)
+			}
+		}
 		for _, file := range files {
 			if !sourceFile.MatchString(file) || testFile.MatchString(file) {
 				continue
@@ -45,20 +51,23 @@ func sourceFiles(dir string) iter.Seq2[string, []byte] {
 	}
 }
 
-func sourceOf(s service) source {
-	found := source{host: s.name}
-	if s.spec.Build != nil {
-		found = readSource(s.name, s.spec.Build.Context)
-	}
-	if len(s.spec.Ports) > 0 {
-		found.port = fmt.Sprint(s.spec.Ports[0].Target)
+// notHTTP are the usual ports of TLS, gRPC and debuggers.
+var notHTTP = []uint32{443, 8443, 50051, 2345, 5005, 9229}
+
+func (p *project) sourceOf(s service) source {
+	found := readSource(s.name, p.codePaths(s)...)
+	found.sure = s.isSurelyClient()
+	for _, port := range s.spec.Ports {
+		if port.Protocol != "udp" && !slices.Contains(notHTTP, port.Target) {
+			found.port = cmp.Or(found.port, fmt.Sprint(port.Target))
+		}
 	}
 	return found
 }
 
-func readSource(host, dir string) source {
+func readSource(host string, paths ...string) source {
 	s := source{host: host}
-	for _, text := range sourceFiles(dir) {
+	for _, text := range sourceFiles(paths...) {
 		first := func(pattern *regexp.Regexp) string { return string(append(pattern.FindSubmatch(text), nil, nil)[1]) }
 		s.route, s.subject = cmp.Or(s.route, first(postRoute)), cmp.Or(s.subject, first(subscribes))
 		s.ticks = s.ticks || publishes.Match(text) && repeats.Match(text)

@@ -83,8 +83,8 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 	if known := all.sort(doc); !known && doc.path != standardInput {
 		all.configs = []document{doc}
 	}
-	before := len(d.notes)
-	if err := d.addInventory(ctx, all); err != nil {
+	before, objects := len(d.notes), len(d.objects)
+	if err := d.addInventory(ctx, all); err != nil || len(d.objects) > objects {
 		return err
 	}
 	err := fmt.Errorf("%s has no servers or streams to add", doc.path)
@@ -112,7 +112,7 @@ func (all *inventory) sort(doc document) (known bool) {
 }
 
 func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
-	paths, complete := filesBelow(dir)
+	paths, complete := filesBelow(dir, maxDepth)
 	if !complete {
 		d.note(LeftOut, "all but the first %d files: name others with --from", maxFiles)
 	}
@@ -142,9 +142,9 @@ func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
 
 // filesBelow lists the regular files of a tree, level by level. The usual names of Compose files
 // come first in their folder.
-func filesBelow(root string) (paths []string, complete bool) {
+func filesBelow(root string, depth int) (paths []string, complete bool) {
 	level, seen := []string{root}, 0
-	for range maxDepth + 1 {
+	for range depth + 1 {
 		var next []string
 		for _, dir := range level {
 			entries, _ := os.ReadDir(dir) // such as the volume of a container

@@ -59,7 +59,7 @@ func (c clientCode) mayBeIn(spec types.ServiceConfig) bool {
 	s := service{container: container{image: spec.Image}, spec: spec}
 	image, _, _ := strings.Cut(path.Base(spec.Image), ":")
 	exposed := func(p types.ServicePortConfig) bool { return slices.Contains(c.ports, strconv.Itoa(int(p.Target))) }
-	if s.isServer() || s.isTool() || s.isDatabase() {
+	if spec.Build != nil || s.isServer() || s.isTool() || s.isDatabase() {
 		return false
 	}
 	named := slices.Contains(c.names, image) || slices.Contains(c.names, spec.Name)
@@ -67,29 +67,24 @@ func (c clientCode) mayBeIn(spec types.ServiceConfig) bool {
 }
 
 // withGuesses returns the project with those services as its application, and with their profiles.
-func (p *project) withGuesses(ctx context.Context) (*project, error) {
+func (p *project) withGuesses(ctx context.Context) *project {
+	if p.has() == hasApplication {
+		return p
+	}
 	code := p.readClientCode()
 	if code.inGo && !code.inNetwork { // a test builds that, and runs it on this machine
-		return p, nil
+		return p
 	}
-	var guessed []string
-	profiles := slices.Clone(p.profiles)
-	for name, spec := range p.AllServices() {
-		if !code.mayBeIn(spec) {
-			continue
-		}
-		guessed = append(guessed, name)
-		if !spec.HasProfile(p.profiles) {
-			profiles = append(profiles, spec.Profiles[0])
+	all := p.AllServices()
+	for _, name := range p.DisabledServiceNames() {
+		if spec := all[name]; code.mayBeIn(spec) && !spec.HasProfile(p.profiles) {
+			p = p.withProfile(ctx, spec.Profiles[0])
 		}
 	}
-	if len(profiles) > len(p.profiles) {
-		slices.Sort(profiles)
-		var err error
-		if p, err = readProject(ctx, p.doc, p.paths, slices.Compact(profiles)); err != nil {
-			return nil, err
+	for i, s := range p.others {
+		if code.mayBeIn(s.spec) {
+			p.guessed, p.others[i].role = append(p.guessed, s.name), max(s.role, likelyClient)
 		}
 	}
-	p.guessed = guessed
-	return p, nil
+	return p
 }

@@ -20,6 +20,7 @@ type objectFile struct {
 	Replicas int    `yaml:"replicas,omitempty"`
 
 	objects []workload.Object
+	source  string // for the report; "" if that names the objects already
 }
 
 // MarshalYAML writes a file without other keys as its name.
@@ -47,27 +48,35 @@ func (d *Draft) addObjectFile(doc document) {
 		d.note(LeftOut, "%s: an earlier source has some of its %s", doc.path, describe(objects))
 		return
 	}
-	d.note(Found, "%s: %s", doc.path, describe(objects))
+	source := doc.path
 	if doc.path == standardInput { // its other documents may be secret
 		docs := slices.DeleteFunc(documentStart.Split(string(doc.text), -1), func(text string) bool {
 			return !nackSign.MatchString(text) && !exportSign.MatchString(text)
 		})
 		doc.path = d.side.write("streams.yaml", strings.Join(docs, "---\n"))
 	}
-	d.objects = append(d.objects, objectFile{File: d.rel(doc.path), objects: objects})
+	d.objects = append(d.objects, objectFile{File: d.rel(doc.path), objects: objects, source: source})
 }
 
 // has reports whether the draft has a stream or consumer of a file already.
 func (d *Draft) has(file objectFile) bool {
-	names := map[string]bool{}
+	names := map[objectKey]bool{}
 	for _, o := range file.objects {
-		names[nameOf(o)] = true
+		names[keyOf(o)] = true
 	}
 	return slices.ContainsFunc(d.objects, func(f objectFile) bool {
 		return (f.Account == file.Account || f.Account == "" || file.Account == "") &&
-			slices.ContainsFunc(f.objects, func(o workload.Object) bool { return names[nameOf(o)] })
+			slices.ContainsFunc(f.objects, func(o workload.Object) bool { return names[keyOf(o)] })
 	})
 }
+
+// objectKey tells a stream from a consumer of the same name.
+type objectKey struct {
+	isConsumer bool
+	name       string
+}
+
+func keyOf(o workload.Object) objectKey { return objectKey{o.ConsumerConfig != nil, nameOf(o)} }
 
 func nameOf(o workload.Object) string {
 	if o.ConsumerConfig != nil {
@@ -131,6 +140,11 @@ func (d *Draft) objectsSection() (section objectsSection) {
 			continue
 		}
 		section.Consumers = append(section.Consumers, f)
+	}
+	for _, f := range slices.Concat(section.Streams, section.Consumers) {
+		if f.source != "" {
+			d.note(Found, "%s: %s", f.source, describe(f.objects))
+		}
 	}
 	return section
 }

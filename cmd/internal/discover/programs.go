@@ -56,8 +56,17 @@ func (d *Draft) noteClients(p *project) {
 		}
 	}
 	if len(files) > 0 {
-		d.note(ToDo, "name the command that starts your application (%s) in 'app', and add 'compose: %s' for its "+
-			"database and ports", some(files), d.rel(p.WorkingDir))
+		d.note(ToDo, "name the command that starts your application (%s) in 'app', and add '%s' for its "+
+			"database and ports", some(files), d.composeLine(p))
+	}
+	var built []string
+	for _, s := range p.others {
+		if s.spec.Build != nil && s.role == noSign {
+			built = append(built, s.name)
+		}
+	}
+	if len(built) > 0 {
+		d.note(NotFound, "a sign of NATS in %s; to start them all the same, add '%s'", some(built), d.composeLine(p))
 	}
 	inactive := slices.DeleteFunc(p.DisabledServiceNames(), func(name string) bool {
 		s := service{container: container{image: p.DisabledServices[name].Image}}
@@ -67,6 +76,18 @@ func (d *Draft) noteClients(p *project) {
 		d.note(ToDo, "if your application is among the inactive services (%s), add 'compose' with its profile in "+
 			"'compose.profiles'", some(inactive))
 	}
+}
+
+// composeLine is the key that the user can add to start the project.
+func (d *Draft) composeLine(p *project) string {
+	keys := d.projectKeys(p)
+	usual := len(p.servers) == 1 && serverImage.MatchString(p.servers[0].spec.Image) && keys.NATS[0] == p.servers[0].name
+	if usual && len(keys.Files) == 1 && len(keys.Profiles) == 0 {
+		return section("compose", keys.Files[0])
+	}
+	return encode(struct {
+		Compose *composeKeys `yaml:"compose,flow"`
+	}{keys})
 }
 
 // goClients lists the folders of main packages that import nats.go, also through other packages below root.

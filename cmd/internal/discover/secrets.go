@@ -23,9 +23,10 @@ var (
 // copies only those that no such file has.
 type secrets struct {
 	offered []envFile
-	used    []string          // of offered; earlier ones win
-	values  map[string]string // of all variables that the experiment can refer to
-	copies  string            // the content of a new .env file
+	used    []string            // of offered; earlier ones win
+	values  map[string]string   // of all variables that the experiment can refer to
+	awaited map[string][]string // the variables that have no value yet, by the files that will have them
+	copies  string              // the content of a new .env file
 }
 
 type envFile struct {
@@ -40,17 +41,36 @@ func (s *secrets) offer(path string, text []byte) {
 	}
 }
 
+// await lets the experiment refer to a variable that a file does not have yet.
+func (s *secrets) await(name, path string) {
+	s.awaited[path] = append(s.awaited[path], name)
+	file := envFile{path: path, values: map[string]string{}}
+	if at := slices.IndexFunc(s.offered, func(f envFile) bool { return f.path == path }); at >= 0 {
+		file = s.offered[at]
+	}
+	s.use(file)
+}
+
+func (s *secrets) awaits(value string) bool {
+	names := slices.Concat(slices.Collect(maps.Values(s.awaited))...)
+	return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(value, "${"+name+"}") })
+}
+
 // hide returns the value of a variable or a flag, with references in place of its secrets.
 func (s *secrets) hide(name, value string) string {
 	switch {
 	case value == "" || value == "true" || value == "false":
 		return value
+	case s.awaits(value):
 	case secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "="),
 		slices.ContainsFunc(s.offered, func(f envFile) bool { return f.values[name] == value }):
 		return s.refer(name, value)
 	}
 	return urlSecret.ReplaceAllStringFunc(value, func(login string) string {
 		m := urlSecret.FindStringSubmatch(login)
+		if s.awaits(m[2]) {
+			return login
+		}
 		return m[1] + s.refer("password", m[2]) + "@"
 	})
 }

@@ -53,7 +53,14 @@ func (s *server) parse() (err error) {
 // setting returns all values at a path of keys, through lists.
 func (s *server) setting(path ...string) []string { return valuesAt(s.parsed.Settings, path) }
 
-func (s *server) word(path ...string) string { return cmp.Or(s.setting(path...)...) }
+// word returns the first of them, or "" if that is a variable without a value.
+func (s *server) word(path ...string) string {
+	word := cmp.Or(s.setting(path...)...)
+	if natsconf.CheckVariables(cluster.Settings{"word": word}) != nil {
+		return ""
+	}
+	return word
+}
 
 func valuesAt(value any, path []string) (found []string) {
 	switch v := value.(type) {

@@ -17,12 +17,18 @@ type sideFolder struct {
 	err     error
 }
 
-// newSideFolder chooses a name that is free: chaos.d, chaos-2.d, ...
+// newSideFolder chooses a name that is free.
 func newSideFolder(experiment string) sideFolder {
+	names := sideNames(experiment)
+	return sideFolder{dir: names[len(names)-1]}
+}
+
+// sideNames lists chaos.d, chaos-2.d, ... up to the first that is free.
+func sideNames(experiment string) (names []string) {
 	stem := strings.TrimSuffix(experiment, filepath.Ext(experiment))
 	for i, dir := 2, stem+".d"; ; i, dir = i+1, fmt.Sprintf("%s-%d.d", stem, i) {
-		if _, err := os.Lstat(dir); err != nil && dir != experiment {
-			return sideFolder{dir: dir}
+		if names = append(names, dir); !exists(dir) && dir != experiment {
+			return names
 		}
 	}
 }

@@ -7,11 +7,12 @@ import (
 
 // This file chooses the services of a test, so that a run refuses none. It never writes 'compose.allow'.
 
-// leaveOut names the services that only watch or that reach the host, unless a service that stays needs them.
+// leaveOut names the services that only watch, belong to NATS Streaming or reach the host, unless a service that
+// stays needs them.
 func (d *Draft) leaveOut(p *project) (without []string) {
 	var kept, spare []service
 	for _, s := range p.others {
-		if s.isMonitor() || !p.isApplication(s) && p.source.HostRisk(s.name) != "" {
+		if s.isMonitor() || streamingImage.MatchString(s.image) || !s.isClient() && p.source.HostRisk(s.name) != "" {
 			spare = append(spare, s)
 		} else {
 			kept = append(kept, s)
@@ -29,9 +30,12 @@ func (d *Draft) leaveOut(p *project) (without []string) {
 	var monitors []string
 	for _, s := range spare {
 		without = append(without, s.name)
-		if s.isMonitor() {
+		switch {
+		case s.isMonitor():
 			monitors = append(monitors, s.name)
-		} else {
+		case streamingImage.MatchString(s.image):
+			d.note(LeftOut, "%s: NATS Streaming is another server than nats-server", s.name)
+		default:
 			d.note(LeftOut, "%s; no other service shows a need for it", p.source.HostRisk(s.name))
 		}
 	}

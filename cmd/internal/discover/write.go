@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -22,22 +23,17 @@ func (d *Draft) Write() (Report, error) {
 	if d.side.err != nil {
 		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.side.err)
 	}
-	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
-	if err == nil {
-		d.written = true
-		err = errors.Join(experiment.Template(f, yours), f.Close())
-	}
-	if err != nil {
+	if err := d.create(yours); err != nil {
 		return Report{}, fmt.Errorf("write the experiment: %w", err)
 	}
-	_, err = experiment.Read(d.path)
-	if err == nil && d.application.Compose != nil && d.Check != nil {
-		err = d.Check(d.path)
-	}
-	if err != nil {
+	if err := d.check(); err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			d.note(ToDo, "%s", line)
 		}
+	}
+	if len(d.awaited) > 0 { // before all that needs an edit
+		again := Note{ToDo, "then run 'chaos init' again: it replaces this draft until you edit it"}
+		d.notes = slices.Concat(d.awaited, []Note{again}, d.notes)
 	}
 	slices.SortStableFunc(d.notes, func(a, b Note) int {
 		return slices.Index(outcomes, a.Outcome) - slices.Index(outcomes, b.Outcome)
@@ -48,6 +44,36 @@ func (d *Draft) Write() (Report, error) {
 		r.Wrote = append(r.Wrote, relativeTo(wd, d.side.dir))
 	}
 	return r, nil
+}
+
+func (d *Draft) create(yours experiment.Yours) error {
+	var b bytes.Buffer
+	if err := experiment.Template(&b, yours); err != nil {
+		return err
+	}
+	text := b.Bytes()
+	if d.provisional {
+		text = sealed(text, d.side.dir)
+	}
+	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	d.written = true
+	_, err = f.Write(text)
+	return errors.Join(err, f.Close())
+}
+
+// check returns what a run has against the experiment, unless that would repeat the report.
+func (d *Draft) check() error {
+	if d.blocked {
+		return nil
+	}
+	f, err := experiment.Read(d.path)
+	if err != nil || d.application.Compose == nil || d.Check == nil {
+		return err
+	}
+	return d.Check(f)
 }
 
 func (d *Draft) noteMissing() {

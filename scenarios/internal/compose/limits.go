@@ -72,10 +72,13 @@ func (s scope) expand(name string) string {
 	return name
 }
 
-// visits says for each file and scope whether its visit has ended.
-type visits map[[sha256.Size]byte]bool
+// visits are those of one project.
+type visits struct {
+	ended map[[sha256.Size]byte]bool // for each file and scope whose visit has begun
+	files []string
+}
 
-func (v visits) follow(ctx context.Context, text []byte, s scope) error {
+func (v *visits) follow(ctx context.Context, text []byte, s scope) error {
 	var doc yaml.Node
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); decoder.Decode(&doc) == nil; {
 		var refs references
@@ -98,7 +101,7 @@ func (v visits) follow(ctx context.Context, text []byte, s scope) error {
 	return nil
 }
 
-func (v visits) include(ctx context.Context, in inclusion, outer scope) error {
+func (v *visits) include(ctx context.Context, in inclusion, outer scope) error {
 	if len(in.Path) == 0 {
 		return nil
 	}
@@ -137,12 +140,12 @@ func (v visits) include(ctx context.Context, in inclusion, outer scope) error {
 	return nil
 }
 
-func (v visits) visit(ctx context.Context, file string, s scope) error {
+func (v *visits) visit(ctx context.Context, file string, s scope) error {
 	if !hasContent(file) {
 		return nil
 	}
 	key := sha256.Sum256(fmt.Append(nil, file, s))
-	switch ended, begun := v[key]; {
+	switch ended, begun := v.ended[key]; {
 	case ended, begun && s.extended:
 		return nil
 	case begun:
@@ -150,8 +153,8 @@ func (v visits) visit(ctx context.Context, file string, s scope) error {
 	case !isFile(file):
 		return notRegular(file)
 	}
-	v[key] = false
-	defer func() { v[key] = true }()
+	v.ended[key], v.files = false, append(v.files, file)
+	defer func() { v.ended[key] = true }()
 	text, err := readFile(ctx, file, nil, s.env)
 	if err != nil {
 		return err

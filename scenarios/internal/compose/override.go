@@ -21,7 +21,7 @@ func (s *Source) HostRisk(service string) string {
 
 // Override returns a Compose file that takes from the services and servers all that a run would refuse. It comes
 // after the project's own files. It only takes away, so the copy stays apart from the user's data. Each change
-// has a sentence, which is open if the service may not work so.
+// has a sentence, which is open if the service may not work so. A missing env_file has none.
 func (s *Source) Override(services, servers []string) (file string, open, settled []string) {
 	entries := map[kind]map[string]string{ofService: {}, ofNetwork: {}, ofVolume: {}}
 	for _, name := range slices.Concat(services, servers) {
@@ -34,6 +34,7 @@ func (s *Source) Override(services, servers []string) (file string, open, settle
 			switch {
 			case r.kind != ofService:
 				settled = append(settled, fmt.Sprintf("%s, so %s", r, instead))
+			case r.key == "env_file": // see [Source.Advice]
 			case r.missing != "":
 				open = append(open, fmt.Sprintf("%s: create it, or %s", r, instead))
 			default:

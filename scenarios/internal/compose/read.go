@@ -11,6 +11,7 @@ package compose
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -35,51 +36,80 @@ type Source struct {
 	*types.Project
 	EnvFiles []string // that were read, and can be read again
 	Missing  []string // env_files and label_files that active services require
+	Files    []string // all Compose files, with those of 'include' and 'extends'
+	DotEnv   string   // the path of .env, which may be missing
+	Unset    []string // variables without a value or a default
+
+	NeedsValues bool     // only [Preview] can read it
+	StoodIn     []string // the variables for which that has made up a value
+
+	request
+	required []string                 // of Unset, those that have failed a ${NAME:?}
+	own      map[string]types.Mapping // the key 'environment' of each service
+}
+
+// OwnEnvironment returns the variables of a service without those of its env_file.
+func (s *Source) OwnEnvironment(service string) types.Mapping { return s.own[service] }
+
+// request is what to read.
+type request struct {
+	paths, profiles, without []string
+	text                     []byte
+	assumptions
 }
 
 // Read takes files as 'docker compose -f' does, and a folder as 'docker compose' does in it. Without
 // profiles it takes COMPOSE_PROFILES. text replaces the content of the first file, unless it is nil.
 // The files of the services in without are not read.
 func Read(ctx context.Context, paths, profiles []string, text []byte, without ...string) (*Source, error) {
+	s, err := request{paths: paths, profiles: profiles, text: text, without: without}.read(ctx)
+	return s.orError(err)
+}
+
+// read also returns a source with an error. That one only tells of the variables.
+func (r request) read(ctx context.Context) (*Source, error) {
+	s, paths, profiles := &Source{request: r, own: map[string]types.Mapping{}}, r.paths, r.profiles
 	logrus.SetOutput(io.Discard) // compose-go warns there
 	if len(paths) == 0 {
-		return nil, errors.New("no file is named")
+		return s, errors.New("no file is named")
 	}
-	dir, s, env := paths[0], &Source{}, types.NewMapping(os.Environ())
+	dir, env := paths[0], types.NewMapping(os.Environ())
 	if !isDir(dir) {
 		dir = filepath.Dir(dir)
 	}
-	if dotEnv := filepath.Join(dir, ".env"); hasContent(dotEnv) {
-		values, err := readEnv(ctx, types.EnvFile{Path: dotEnv}, env)
+	s.DotEnv, _ = filepath.Abs(filepath.Join(dir, ".env")) // readFiles reports that
+	if hasContent(s.DotEnv) {
+		values, err := readEnv(ctx, types.EnvFile{Path: s.DotEnv}, env)
 		if err != nil {
-			return nil, err
+			return s, err
 		}
 		env.Merge(values)
-		if isFile(dotEnv) {
-			s.EnvFiles = append(s.EnvFiles, dotEnv)
+		if isFile(s.DotEnv) {
+			s.EnvFiles = append(s.EnvFiles, s.DotEnv)
 		}
 	}
 	if isDir(paths[0]) {
 		paths = append(usualFiles(dir, env), paths[1:]...)
 	}
 	if len(paths) == 0 {
-		return nil, fmt.Errorf("%s has no compose.yaml", dir)
+		return s, fmt.Errorf("%s has no compose.yaml", dir)
 	}
 	if len(profiles) == 0 {
 		profiles = strings.Split(env["COMPOSE_PROFILES"], ",")
 	}
-	details, err := readFiles(ctx, paths, text, env)
+	details, err := readFiles(ctx, paths, r.text, env.Clone().Merge(r.values))
+	details.Environment = env
 	if err != nil {
-		return nil, err
+		return s, err
 	}
-	if s.Project, err = load(ctx, details, profiles); err != nil {
-		return nil, err
+	if s.Project, err = s.load(ctx, details, profiles); err != nil {
+		return s, err
 	}
 	s.ComposeFiles = paths
-	return s, s.resolveServices(ctx, without)
+	return s, s.resolveServices(ctx, r.without)
 }
 
-func load(ctx context.Context, details types.ConfigDetails, profiles []string) (*types.Project, error) {
+func (s *Source) load(ctx context.Context, details types.ConfigDetails, profiles []string) (*types.Project, error) {
 	name := details.Environment["COMPOSE_PROJECT_NAME"]
 	options := func(o *loader.Options) {
 		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir)), "default"), name != "")
@@ -89,13 +119,16 @@ func load(ctx context.Context, details types.ConfigDetails, profiles []string) (
 	_, _ = loader.LoadModelWithContext(ctx, details, options, func(o *loader.Options) {
 		o.SkipInclude, o.SkipExtends, o.ResolvePaths = true, true, false
 	})
-	seen, top := visits{}, scope{dir: details.WorkingDir, base: details.WorkingDir, env: details.Environment}
+	seen := visits{ended: map[[sha256.Size]byte]bool{}}
+	top := scope{dir: details.WorkingDir, base: details.WorkingDir, env: details.Environment.Clone().Merge(s.values)}
 	for _, file := range details.ConfigFiles {
+		s.Files = append(s.Files, file.Filename)
 		if err := seen.follow(ctx, file.Content, top); err != nil {
 			return nil, err
 		}
 	}
-	return loader.LoadWithContext(ctx, details, options)
+	s.Files = append(s.Files, seen.files...)
+	return loader.LoadWithContext(ctx, details, options, s.interpolate)
 }
 
 func readFiles(ctx context.Context, paths []string, first []byte,
@@ -108,7 +141,6 @@ func readFiles(ctx context.Context, paths []string, first []byte,
 		first = nil
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: text})
 	}
-	details.Environment = env
 	details.WorkingDir, err = filepath.Abs(filepath.Dir(paths[0]))
 	return details, err
 }
@@ -135,6 +167,7 @@ func (s *Source) resolveServices(ctx context.Context, without []string) error {
 			continue
 		}
 		service := s.Services[name]
+		s.own[name] = service.Environment.Resolve(s.passedOn).ToMapping()
 		err := s.resolveFiles(ctx, &service.ContainerSpec)
 		for _, hook := range service.PreStart { // only for the limits: the user's Compose reads their files
 			err = cmp.Or(err, s.resolveFiles(ctx, &hook.ContainerSpec))
@@ -184,6 +217,9 @@ func (s *Source) readValues(ctx context.Context, files []types.EnvFile, outer ty
 		}
 		if err != nil && bool(file.Required) && !slices.Contains(s.Missing, file.Path) {
 			s.Missing = append(s.Missing, file.Path)
+		}
+		if err != nil && s.samples {
+			values = sampleValues(ctx, file.Path)
 		}
 		maps.Copy(all, values)
 	}
