@@ -58,7 +58,7 @@ func (d *Draft) addApplications(p *project) {
 		all = programs
 	case guessed != nil:
 		d.note(Guessed, "the application: %s; the image of %s may have the code in %s, and a run sees whether it connects",
-			some(names), some(guessed), filepath.Base(p.WorkingDir)+"/")
+			some(names), some(guessed), filepath.Base(p.codeRoot())+"/")
 	case len(all) > 0:
 		d.note(Found, "the application: %s", some(names))
 	default:
@@ -88,16 +88,19 @@ func (d *Draft) projectKeys(p *project) *composeKeys {
 func (d *Draft) composeKeys(p *project) *composeKeys {
 	keys := d.projectKeys(p)
 	keys.Without = d.leaveOut(p)
-	var idle []string
+	var idle, doubtful []string
 	for _, s := range p.started(keys) {
 		// Infrastructure may have the address of a server and no work for it.
 		expected := slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
 		if toolImage.MatchString(s.image) || s.role == noClient && expected {
 			idle, d.application.idle = append(idle, s.name), append(d.application.idle, strconv.Quote(s.name))
 		} else if expected && !s.isClient() {
-			d.note(Guessed, "%s does not use NATS, but a run waits for it to connect; if so, add it to 'checks.unjudged'",
-				s.name)
+			doubtful = append(doubtful, s.name)
 		}
+	}
+	if len(doubtful) > 0 {
+		d.note(ToDo, "a run waits for %s to connect, but they may only have the address of NATS: if so, add them to "+
+			"'checks.unjudged'", strings.Join(doubtful, ", "))
 	}
 	if len(idle) > 0 {
 		d.note(Guessed, "services that run and are not judged: %s", some(idle))

@@ -90,8 +90,10 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 		if len(d.sites) > 0 || best.has() == hasApplication {
 			break
 		}
-		if c.err != nil && best == nil && c.mentionsNATS() && strings.Contains(filepath.Base(c.path), "compose") {
-			broken = cmp.Or(broken, fmt.Errorf("read %s: %w; --from names another source", c.path, c.err))
+		mayHaveServers := c.mentionsNATS() || includeSign.Match(c.text)
+		if c.err != nil && best == nil && mayHaveServers && strings.Contains(filepath.Base(c.path), "compose") {
+			broken = cmp.Or(broken, fmt.Errorf("read %s: %w. Mend that, or name another source with --from",
+				c.path, c.err))
 			if c.isDefault() {
 				break
 			}
@@ -105,6 +107,9 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	}
 	if best == nil && broken != nil {
 		return broken
+	}
+	if best != nil && d.App == "" {
+		best = d.withNeighbours(ctx, best, all)
 	}
 	d.noteUnused(all, best)
 	if best == nil {

@@ -77,7 +77,7 @@ func (p *project) roleOf(s service) role {
 		return noSign
 	case hasAddress, p.isAddressed(code):
 		return sureClient
-	case code.usesNATS:
+	case code.hasClient:
 		return likelyClient
 	}
 	return noSign

@@ -17,18 +17,21 @@ var (
 	settingsFile = regexp.MustCompile(`\.(ya?ml|json|toml|properties|ini)$`)
 
 	natsWord    = regexp.MustCompile(`(^|[^a-zA-Z])(j?nats|NATS)([^a-z]|$)|Nats([^a-z]|$)`)
+	importLine  = regexp.MustCompile(`\b(import|from|require|use|using|open|include)\b|nats-io/|Transport\.NATS`)
 	commentLine = regexp.MustCompile(`^\s*(//|/?\*|# )|// indirect`)
 )
 
 // code is what the files of a program show.
 type code struct {
-	found     bool // there is source code
-	usesNATS  bool
+	found     bool     // there is source code
+	usesNATS  bool     // it names NATS, also through a library of the project
+	hasClient bool     // it imports a library for NATS
 	addresses []string // lines that may have one of a server
 }
 
 func (c *code) add(more code) {
 	c.found, c.usesNATS = c.found || more.found, c.usesNATS || more.usesNATS
+	c.hasClient = c.hasClient || more.hasClient
 	c.addresses = append(c.addresses, more.addresses...)
 }
 
@@ -73,6 +76,9 @@ func readCode(file string) code {
 			continue
 		}
 		c.usesNATS = c.usesNATS || c.found && (hasPort || natsWord.Match(line))
+		if c.found && natsWord.Match(line) {
+			c.hasClient = c.hasClient || importLine.Match(line) || libraryList.MatchString(file)
+		}
 		if hasPort || bytes.Contains(line, []byte("nats://")) {
 			c.addresses = append(c.addresses, string(line))
 		}

@@ -31,6 +31,7 @@ var skipped = []string{"node_modules", "vendor", "venv", "testdata", "proofs", "
 // Signs of each kind of file. The parsers decide.
 var (
 	composeSign  = regexp.MustCompile(`(?m)^["']?(services|include)["']? *:`)
+	includeSign  = regexp.MustCompile(`(?m)^["']?include["']? *:`)
 	workloadSign = regexp.MustCompile(`\bkind"?: *["']?(StatefulSet|Deployment|ConfigMap|Secret)\b`)
 	nackSign     = regexp.MustCompile(`(?m)^[ {-]*"?apiVersion"?: *["']?jetstream\.nats\.io/`)
 	exportSign   = regexp.MustCompile(`"(num_replicas|durable_name|max_msgs|max_value_size|ack_policy)"\s*:\s*["\d-]|` +

@@ -27,7 +27,7 @@ type clientCode struct {
 }
 
 func (p *project) readClientCode() (c clientCode) {
-	for file, text := range sourceFiles(p.WorkingDir) {
+	for file, text := range sourceFiles(p.codeRoot()) {
 		c.inNetwork = c.inNetwork || slices.ContainsFunc(p.servers, func(server service) bool {
 			return slices.Contains(server.addressesIn(string(text)), overNATS)
 		})
@@ -37,7 +37,7 @@ func (p *project) readClientCode() (c clientCode) {
 		}
 		c.inGo = c.inGo || inGo
 		c.names = append(c.names, strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)))
-		for dir := file; dir != p.WorkingDir; {
+		for dir := file; dir != p.codeRoot(); {
 			dir = filepath.Dir(dir)
 			c.names, c.ports = append(c.names, filepath.Base(dir)), append(c.ports, exposedIn(dir)...)
 		}

@@ -26,12 +26,20 @@ var (
 		`(from |require[ (])["'](nats["'/]|@nats-io/)`)
 )
 
+// codeRoot is the folder of the project. If that has no code, as deploy/ has none, it is that of the experiment.
+func (p *project) codeRoot() string {
+	if isBelow(p.code.root, p.WorkingDir) && !p.code.at(p.WorkingDir).hasClient {
+		return p.code.root
+	}
+	return p.WorkingDir
+}
+
 // addPrograms takes those in Go.
 func (d *Draft) addPrograms(p *project) (all []source) {
 	plain := func(name string) string {
 		return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	}
-	for i, main := range goClients(p.WorkingDir) {
+	for i, main := range goClients(p.codeRoot()) {
 		name := plain(filepath.Base(main))
 		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) ||
 			slices.ContainsFunc(p.others, func(s service) bool { return plain(s.name) == name }) {
@@ -50,8 +58,8 @@ func (d *Draft) addPrograms(p *project) (all []source) {
 // noteClients names the others. Only the user knows their command lines.
 func (d *Draft) noteClients(p *project) {
 	var files []string
-	for file, text := range sourceFiles(p.WorkingDir) {
-		if importsClient.Match(text) {
+	for file := range sourceFiles(p.codeRoot()) {
+		if p.code.at(file).hasClient && filepath.Ext(file) != ".go" {
 			files = append(files, d.rel(file))
 		}
 	}

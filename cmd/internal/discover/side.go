@@ -63,6 +63,14 @@ func (s *sideFolder) link(name, to string) {
 	s.err = cmp.Or(s.err, os.Symlink(relativeTo(filepath.Dir(path), to), path))
 }
 
+// drop removes a file if it is there, and the folder if that is then empty.
+func (s *sideFolder) drop(name string) {
+	if s.created {
+		s.err = cmp.Or(s.err, os.RemoveAll(s.path(name)))
+		s.created = os.Remove(s.dir) != nil
+	}
+}
+
 func (s *sideFolder) remove() {
 	if s.created {
 		_ = os.RemoveAll(s.dir) // the caller reports why

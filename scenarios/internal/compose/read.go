@@ -219,7 +219,7 @@ func (s *Source) readValues(ctx context.Context, files []types.EnvFile, outer ty
 			s.Missing = append(s.Missing, file.Path)
 		}
 		if err != nil && s.samples {
-			values = sampleValues(ctx, file.Path)
+			values = s.sampleValues(ctx, file.Path)
 		}
 		maps.Copy(all, values)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -37,13 +38,16 @@ func Preview(ctx context.Context, paths, profiles []string, text []byte) (*Sourc
 	if failure == nil && len(plain.Unset) == 0 && !slices.Contains(plain.Missing, plain.DotEnv) {
 		return plain, nil
 	}
-	r.values = sampleValues(ctx, plain.DotEnv)
+	r.values = plain.sampleValues(ctx, plain.DotEnv)
 	s, err := r.read(ctx)
 	var stoodIn []string
 	for err != nil {
-		names := slices.DeleteFunc(s.blamed(), func(name string) bool { return r.values[name] != "" })
+		names := slices.DeleteFunc(slices.Clone(s.blamed()), func(name string) bool { return r.values[name] != "" })
 		if len(names) == 0 {
-			return plain.orError(failure)
+			if failure == nil { // the sample is of no use
+				return plain, nil
+			}
+			return s.orError(err)
 		}
 		for _, name := range names {
 			r.values[name], stoodIn = standIn, withName(stoodIn, name)
@@ -89,9 +93,12 @@ func (s *Source) blamed() []string {
 
 // orError replaces the errors of compose-go, one for each use of a variable, by what the user must do.
 func (s *Source) orError(err error) (*Source, error) {
-	switch {
+	switch file, isOfFile := errors.AsType[*fs.PathError](err); {
 	case err == nil:
 		return s, nil
+	case isOfFile && s.Sample(file.Path) != "":
+		return nil, errors.New(s.Advice(file.Path, nil))
+	case isOfFile:
 	case len(s.required) > 0:
 		return nil, errors.New(s.Advice(s.DotEnv, s.required))
 	case len(s.Unset) > 0:
@@ -161,12 +168,24 @@ func withName(sorted []string, name string) []string {
 }
 
 // Sample returns the file that a project offers as the pattern of a missing one, or "".
-func (*Source) Sample(file string) string { return sampleOf(file) }
-
-func sampleOf(file string) string {
+func (s *Source) Sample(file string) string {
 	if !isMissing(file) {
 		return ""
 	}
+	if sample := sampleOf(file); sample != "" || file != s.DotEnv {
+		return sample
+	}
+	// Such projects are started with --env-file: the only one beside them, or one in the working directory.
+	if others, _ := filepath.Glob(file + ".*"); len(others) == 1 && isFile(others[0]) {
+		return others[0]
+	}
+	if wd, err := os.Getwd(); err == nil && within(wd, file) {
+		return sampleOf(filepath.Join(wd, ".env"))
+	}
+	return ""
+}
+
+func sampleOf(file string) string {
 	dir, name := filepath.Split(file)
 	bare, ext := strings.TrimPrefix(name, "."), filepath.Ext(name)
 	for _, word := range []string{"example", "sample", "template", "dist", "default", "defaults", "tpl", "tmpl"} {
@@ -180,16 +199,16 @@ func sampleOf(file string) string {
 	return ""
 }
 
-func sampleValues(ctx context.Context, file string) types.Mapping {
-	values, _ := readEnv(ctx, types.EnvFile{Path: sampleOf(file)}, nil) // none without a valid sample
+func (s *Source) sampleValues(ctx context.Context, file string) types.Mapping {
+	values, _ := readEnv(ctx, types.EnvFile{Path: s.Sample(file)}, nil) // none without a valid sample
 	return types.Mapping{}.Merge(values)
 }
 
 var plainWord = regexp.MustCompile(`^[\w./+][\w./+-]*$`)
 
 // Advice says how the user gets a file of variables that has values for some names.
-func (*Source) Advice(file string, names []string) string {
-	const shown = 8
+func (s *Source) Advice(file string, names []string) string {
+	const shown = 12
 	wd, _ := os.Getwd() // without it the paths stay absolute
 	word := func(path string) string {
 		if path = relative(wd, path); plainWord.MatchString(path) {
@@ -205,7 +224,7 @@ func (*Source) Advice(file string, names []string) string {
 		return fmt.Sprintf("set %s in %s", list, word(file))
 	}
 	advice := word(file) + " is missing: create it"
-	if sample := sampleOf(file); sample != "" {
+	if sample := s.Sample(file); sample != "" {
 		advice = fmt.Sprintf("%s is missing: cp %s %[1]s", word(file), word(sample))
 	}
 	if list != "" {
