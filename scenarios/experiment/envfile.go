@@ -17,6 +17,8 @@ import (
 
 var (
 	reference = regexp.MustCompile(`\$\{(\w+)\}`)
+	// bareName is a line with which Compose takes a variable from the environment.
+	bareName = regexp.MustCompile(`(?m)^\w+[ \t]*$`)
 	// address matches the variables that lead an application to the test. A user's file may have the
 	// same names for real servers.
 	address = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT|URL)_\w+)$`)
@@ -49,6 +51,9 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 			p.add(list, "env_file: %v", err)
 		}
 		variables, err := godotenv.UnmarshalBytes(text)
+		if err != nil {
+			variables, err = godotenv.UnmarshalBytes(bareName.ReplaceAll(text, nil))
+		}
 		if err != nil { // it quotes the line, which may be secret
 			p.add(list, "env_file: %s has a line that is not NAME=value", name)
 		}

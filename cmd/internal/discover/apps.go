@@ -99,8 +99,8 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 		}
 	}
 	if len(doubtful) > 0 {
-		d.note(ToDo, "a run waits for %s to connect, but they may only have the address of NATS: if so, add them to "+
-			"'checks.unjudged'", strings.Join(doubtful, ", "))
+		d.note(ToDo, "add %s to 'checks.unjudged' unless they use NATS: a run waits for them to connect",
+			strings.Join(doubtful, ", "))
 	}
 	if len(idle) > 0 {
 		d.note(Guessed, "services that run and are not judged: %s", some(idle))

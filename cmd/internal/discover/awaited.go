@@ -155,7 +155,11 @@ func (d *Draft) awaitVariables(p *project) {
 	}
 	_, wantsDotEnv := wanted[p.dotEnv]
 	if len(p.unset) > 0 && !wantsDotEnv {
-		d.note(NotFound, "values for %s in %s: they are empty", some(p.unset), p.dotEnv)
+		d.note(NotFound, "values for %s in %s: they are empty; if you set them, run 'chaos init' again",
+			some(p.unset), p.dotEnv)
+		d.provisional = true
+	} else if p.source.Sample(p.dotEnv) != "" && !wantsDotEnv {
+		d.note(NotFound, "%s: the defaults apply; if you create it, run 'chaos init' again", p.dotEnv)
 		d.provisional = true
 	}
 	for _, file := range slices.Sorted(maps.Keys(wanted)) {

@@ -32,7 +32,7 @@ func initHere(t *testing.T) string {
 func TestAdviceLeadsToARun(t *testing.T) {
 	const (
 		login   = "authorization {user: ann, password: " + secret + "}\n"
-		dotEnv  = "-- .env --\nPORT=80\nWORD=" + secret
+		dotEnv  = "-- .env --\nINHERITED\nPORT=80\nWORD=" + secret
 		sample  = "-- .env.example --\nPORT=80\nWORD=change-me\n"
 		config  = "-- bus.conf --\nauthorization {user: ann, password: $WORD}\n"
 		include = "-- bus.conf --\ninclude users.conf\n"
@@ -73,7 +73,7 @@ func TestAdviceLeadsToARun(t *testing.T) {
 				}
 			}
 			hasPassword()
-			if report := initHere(t); strings.Contains(report, "again") {
+			if report := initHere(t); strings.Contains(report, "then run") || strings.Contains(report, "copies") {
 				t.Errorf("the second report is %s", report)
 			}
 			hasPassword()

@@ -71,6 +71,8 @@ func (p *project) roleOf(s service) role {
 	switch {
 	case waits && (hasAddress || namesHost || code.usesNATS):
 		return sureClient
+	case waits && code.found && !p.copiesNATS(s) && !overlap(envFilesOf(s.spec), p.missing):
+		return noSign
 	case waits || namesHost && !hasAddress:
 		return likelyClient
 	case code.found && !code.usesNATS, p.isSideJob(s):
@@ -159,4 +161,9 @@ func (p *project) codeOf(s service) (all code) {
 		all.add(p.code.at(path))
 	}
 	return all
+}
+
+// copiesNATS also looks at the libraries that a service shares with others.
+func (p *project) copiesNATS(s service) bool {
+	return slices.ContainsFunc(s.copied, func(path string) bool { return p.code.at(path).usesNATS })
 }

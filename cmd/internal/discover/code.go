@@ -76,8 +76,8 @@ func readCode(file string) code {
 			continue
 		}
 		c.usesNATS = c.usesNATS || c.found && (hasPort || natsWord.Match(line))
-		if c.found && natsWord.Match(line) {
-			c.hasClient = c.hasClient || importLine.Match(line) || libraryList.MatchString(file)
+		if sourceFile.MatchString(file) && natsWord.Match(line) {
+			c.hasClient = c.hasClient || importLine.Match(line)
 		}
 		if hasPort || bytes.Contains(line, []byte("nats://")) {
 			c.addresses = append(c.addresses, string(line))

@@ -73,7 +73,10 @@ func (c container) file(name string) (mount, bool) {
 
 // expected is [container.file], but also finds where a file will be that the user has still to create.
 func (c container) expected(name string) (mount, bool) {
-	if m, ok := c.file(name); ok || name == "" {
+	if name == "" {
+		return mount{}, false
+	}
+	if m, ok := c.file(name); ok {
 		return m, ok
 	}
 	for _, m := range slices.Backward(c.mounts) {

@@ -49,6 +49,7 @@ func (r Report) Text(command string) string {
 	for _, n := range r.Notes {
 		b.WriteString(text.Wrap(fmt.Sprintf("%-11s", n.Outcome), n.Text, 80))
 	}
+	b.WriteString("to try --from or --app, first remove " + strings.Join(r.Wrote, " and ") + "\n")
 	when := "now"
 	if !r.Ready {
 		when = "do what is left, then"

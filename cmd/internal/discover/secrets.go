@@ -16,6 +16,7 @@ var (
 	secretWord = regexp.MustCompile(`(?i)pass|pwd|_pw\b|secret|token|key|auth|seed|jwt|cred|dsn`)
 	// urlSecret matches the password or the token of a URL as its second group.
 	urlSecret = regexp.MustCompile(`(://(?:[^/:@\s]*:)?)([^/\s,]+)@`)
+	bareName  = regexp.MustCompile(`(?m)^\w+[ \t]*$`) // an experiment skips such a line
 	notWord   = regexp.MustCompile(`\W+`)
 )
 
@@ -36,7 +37,11 @@ type envFile struct {
 
 // offer adds a user's file, unless an experiment could not read it.
 func (s *secrets) offer(path string, text []byte) {
-	if values, err := godotenv.UnmarshalBytes(text); err == nil {
+	values, err := godotenv.UnmarshalBytes(text)
+	if err != nil {
+		values, err = godotenv.UnmarshalBytes(bareName.ReplaceAll(text, nil))
+	}
+	if err == nil {
 		s.offered = append(s.offered, envFile{path, values})
 	}
 }

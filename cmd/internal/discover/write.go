@@ -32,7 +32,7 @@ func (d *Draft) Write() (Report, error) {
 		}
 	}
 	if len(d.awaited) > 0 { // before all that needs an edit
-		again := Note{ToDo, "then run 'chaos init' again: it replaces this draft until you edit it"}
+		again := Note{ToDo, "then run the same 'chaos init' again: it replaces this draft until you edit it"}
 		d.notes = slices.Concat(d.awaited, []Note{again}, d.notes)
 	}
 	slices.SortStableFunc(d.notes, func(a, b Note) int {

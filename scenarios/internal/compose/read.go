@@ -44,6 +44,7 @@ type Source struct {
 	StoodIn     []string // the variables for which that has made up a value
 
 	request
+	empty    []string                 // Unset, and those that are set to nothing
 	required []string                 // of Unset, those that have failed a ${NAME:?}
 	own      map[string]types.Mapping // the key 'environment' of each service
 }

@@ -69,7 +69,7 @@ func (s *Source) WithReferences(ctx context.Context) (*types.Project, error) {
 // Assumed returns the value that a preview has taken for a variable. ok is false if the variable lacks none.
 func (s *Source) Assumed(name string) (value string, ok bool) {
 	value, assumed := s.values[name]
-	return value, assumed && s.Environment[name] == "" || slices.Contains(s.Unset, name)
+	return value, assumed && s.Environment[name] == "" || slices.Contains(s.empty, name)
 }
 
 // passedOn returns the value of a variable that 'environment' only names.
@@ -150,11 +150,12 @@ func (s *Source) noteUnset(text string, lookUp template.Mapping) (names []string
 	for _, m := range use.FindAllStringSubmatch(text, -1) {
 		name, operator := m[1]+m[2], m[3]
 		value, set := lookUp(name)
-		if name == "" || strings.ContainsAny(operator, "-+") {
+		if name == "" || value != "" || strings.ContainsAny(operator, "-+") {
 			continue
 		}
-		if !set || operator == ":?" && value == "" {
-			names, s.Unset = append(names, name), withName(s.Unset, name)
+		names, s.empty = append(names, name), withName(s.empty, name)
+		if !set || operator == ":?" {
+			s.Unset = withName(s.Unset, name)
 		}
 	}
 	return names
