@@ -64,8 +64,8 @@ func (d *Draft) noteClients(p *project) {
 		}
 	}
 	if len(files) > 0 {
-		d.note(ToDo, "name the command that starts your application (%s) in 'app', and add '%s' for its "+
-			"database and ports", some(files), d.composeLine(p))
+		d.note(ToDo, "name the command that starts your application (%s) in 'app: {run: COMMAND}', and add "+
+			"'%s' for its database and ports", some(files), d.composeLine(p))
 	}
 	var built []string
 	for _, s := range p.others {
