@@ -75,8 +75,8 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 			reset.add(at, "%s: %s was created %s and ends at %d; before it was created %s and ended at %d; health of the "+
 				"nodes: %s", o.event.Name, c.Target, o.Created, o.Last, first.Created, last, healthOf(o))
 		case !op.allows(first.Config, o.Config):
-			changed.add(at, "%s: the configuration of %s is %s, it was %s", o.event.Name, c.Target, o.Config,
-				op.latest(first.Config))
+			changed.add(at, "%s: in %s, %s", o.event.Name, c.Target,
+				strings.Join(op.differences(first.Config, op.latest(first.Config), o.Config), "; "))
 		case c.KeepsStart && !op.reset && !op.purged && o.start() != first.start():
 			start.add(at, "%s: %s begins at sequence %d (%d messages), it began at %d", o.event.Name, c.Target, o.start(),
 				o.Msgs, first.start())
@@ -152,7 +152,7 @@ func (c StreamMetadata) corruptions() []Corruption {
 		{"forget-stream", Fail, CodeStreamGone, needs,
 			c.changeLast(func(m *history.Metadata) { m.Status = history.StreamAbsent })},
 		{"recreate-stream", Fail, CodeStreamReset, needs, c.changeLast(func(m *history.Metadata) { m.Created += "x" })},
-		{"change-config", Fail, CodeConfigChanged, needs, c.changeLast(func(m *history.Metadata) { m.Config += " " })},
+		{"change-config", Fail, CodeConfigChanged, needs, c.changeLast(addSetting)},
 		{"silence-stream", Inconclusive, CodeUnanswered, needs,
 			c.changeLast(func(m *history.Metadata) { m.Status = history.StreamSilence })},
 	}
@@ -161,6 +161,11 @@ func (c StreamMetadata) corruptions() []Corruption {
 			c.changeLast(func(m *history.Metadata) { m.First, m.Msgs = max(m.First, m.Last)+1, max(m.Msgs, 1) })})
 	}
 	return all
+}
+
+// addSetting gives a description a setting that no stream has.
+func addSetting(m *history.Metadata) {
+	m.Config = `{"corrupted":true,` + strings.TrimPrefix(m.Config, "{")
 }
 
 // changeLast changes the last description of the target.

@@ -1,8 +1,7 @@
 package check
 
 import (
-	"encoding/json"
-	"reflect"
+	"fmt"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
@@ -17,6 +16,7 @@ type operation struct {
 	edited          bool     // it certainly got one of configs
 	configs         []string // that it may have got, as the API has them
 	moved           bool
+	upgraded        bool // another release may describe it
 }
 
 // operated sums up the changes between two descriptions. first is nil if there is none yet.
@@ -24,6 +24,9 @@ func operated(h *history.History, first *observation, o observation) (op operati
 	if first == nil {
 		return op
 	}
+	op.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
+		return (f.Kind == "upgrade" || f.Kind == "rollout") && f.Decided < o.event.At
+	})
 	ours := func(c history.Change) bool { return c.Stream == o.Target }
 	if o.Use != nil {
 		ours = ledger.New(h).Streams[o.Target].IsTargetOf
@@ -66,22 +69,36 @@ func (op operation) latest(first string) string {
 	return op.configs[len(op.configs)-1]
 }
 
-// allows reports whether a stream that had the configuration first may have got another one. A
-// description has only the settings that nats.go knows, so only those are compared.
+// allows reports whether a stream that had the configuration first may have got another one.
 func (op operation) allows(first, got string) bool {
-	if len(op.configs) == 0 && !op.moved {
-		return first == got
-	}
-	configs, has, had := op.configs, settings(got), settings(first)
+	configs := op.configs
 	if !op.edited {
 		configs = append(slices.Clone(configs), first)
 	}
-	return has != nil && slices.ContainsFunc(configs, func(config string) bool {
-		want := settings(config)
-		return !slices.ContainsFunc(slices.Concat(sortedKeys(has), sortedKeys(had)), func(key string) bool {
-			return (key != "placement" || !op.moved) && !reflect.DeepEqual(has[key], want[key])
-		})
-	})
+	return slices.ContainsFunc(configs, func(want string) bool { return len(op.differences(first, want, got)) == 0 })
+}
+
+// differences describes the settings in which a description is not as wanted. A description has only
+// those that nats.go knows, so only those are compared.
+func (op operation) differences(first, want, got string) []string {
+	if want == got {
+		return nil
+	}
+	whole := []string{fmt.Sprintf("the configuration is %s instead of %s", got, want)}
+	has, wanted := parseSettings(got), parseSettings(want)
+	if has == nil || wanted == nil {
+		return whole
+	}
+	keys := slices.Concat(describedSettings, sortedKeys(has), sortedKeys(parseSettings(first)))
+	if op.moved {
+		keys = slices.DeleteFunc(keys, func(key string) bool { return key == "placement" })
+	}
+	differences := has.differences(wanted, streamDefaults, keys)
+	untouched := len(op.configs) == 0 && !op.moved && !op.upgraded
+	if len(differences) == 0 && untouched { // nothing explains even another spelling
+		return whole
+	}
+	return differences
 }
 
 // excuses reports whether the operator actions explain a change of a description.
@@ -95,39 +112,4 @@ func (op operation) excuses(from, to history.Metadata) bool {
 		return len(op.configs) > 0 || op.moved
 	}
 	return op.reset || op.purged && from.First != to.First
-}
-
-// settings decodes a configuration without its zero values, which encoders write or omit as they
-// like.
-func settings(config string) map[string]any {
-	var all any
-	_ = json.Unmarshal([]byte(config), &all) // what is no JSON has no settings
-	m, _ := withoutZeros(all).(map[string]any)
-	return m
-}
-
-func withoutZeros(v any) any {
-	switch v := v.(type) {
-	case map[string]any:
-		for key := range v {
-			if v[key] = withoutZeros(v[key]); v[key] == nil {
-				delete(v, key)
-			}
-		}
-		if len(v) == 0 {
-			return nil
-		}
-	case []any:
-		for i := range v {
-			v[i] = withoutZeros(v[i])
-		}
-		if len(v) == 0 {
-			return nil
-		}
-	case string, float64, bool:
-		if reflect.ValueOf(v).IsZero() {
-			return nil
-		}
-	}
-	return v
 }
