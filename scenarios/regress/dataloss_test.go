@@ -80,7 +80,10 @@ func losesData(code string) bool { return check.Spec{}.Harm(check.Result{Code: c
 
 func TestPageListsTheLosses(t *testing.T) {
 	var unfixed, fixed []knownbugs.Bug
-	for _, b := range serverLosses(t) {
+	for _, b := range knownBugs(t) {
+		if !b.Loses {
+			continue
+		}
 		if slices.Contains(inherited, b.ID) && !remains(b.ID) {
 			t.Errorf("membershipd has the bug %s too: add it to the table remaining", b.ID)
 		}
@@ -175,8 +178,7 @@ func workaroundTable(t *testing.T) string {
 	return table
 }
 
-// serverLosses returns the known bugs of nats-server that lose or alter data.
-func serverLosses(t *testing.T) (losses []knownbugs.Bug) {
+func knownBugs(t *testing.T) []knownbugs.Bug {
 	source, err := knownbugs.Source.ReadFile("bugs.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -185,15 +187,25 @@ func serverLosses(t *testing.T) (losses []knownbugs.Bug) {
 	if err := yaml.Unmarshal(source, &table); err != nil {
 		t.Fatal(err)
 	}
-	codes := codesByBug(t, table.Bugs)
-	for _, b := range table.Bugs {
-		// A critical bug either loses data in ordinary use, or has a security advisory.
-		inOrdinaryUse := b.Severity == "critical" && !strings.HasPrefix(b.Link, "https://advisories.nats.io/")
-		if inOrdinaryUse || remains(b.ID) || slices.ContainsFunc(codes[b.ID], losesData) {
-			losses = append(losses, b)
+	return table.Bugs
+}
+
+// stalls fail a run with the code of a loss, because a consumer does not deliver in time. It skips nothing.
+var stalls = []string{"5995", "7984", "8488", "resume-stalls", "rate-limit"}
+
+func TestBugsThatShowAsLossesSaySo(t *testing.T) {
+	known := knownBugs(t)
+	codes := codesByBug(t, known)
+	for _, b := range known {
+		showsAsLoss := remains(b.ID) || slices.ContainsFunc(codes[b.ID], losesData)
+		if slices.Contains(stalls, b.ID) {
+			if b.Loses || !showsAsLoss {
+				t.Errorf("%s does not belong among the stalls", b.ID)
+			}
+		} else if showsAsLoss && !b.Loses {
+			t.Errorf("%s can fail a run with %v: give it 'loses: true' in bugs.yaml", b.ID, codes[b.ID])
 		}
 	}
-	return losses
 }
 
 // codesByBug collects how each bug fails a run: from its symptoms, its finding, and the track record.

@@ -1,6 +1,7 @@
 package advice
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -22,10 +23,11 @@ func (f Failure) likelyBugs(streams []*stream) string {
 			continue
 		}
 		for id, more := range symptom.Bugs {
-			b, fixed := knownbugs.Find(id), "no fix is known"
+			b := knownbugs.Find(id)
 			if !b.Affects(v) {
 				continue
 			}
+			fixed := cmp.Or(b.Remedy, "no fix is known")
 			if in := b.FixedIn(v); in != "" {
 				fixed = "fixed in " + in
 			}
@@ -65,27 +67,24 @@ func (s *stream) fit(b knownbugs.Bug, more []string) int {
 // addFacts enters the features of the stream and its servers, and what happened to them.
 func (f Failure) addFacts(s *stream) {
 	h := f.History
-	add := func(word string, holds bool) { s.facts[word] = s.facts[word] || holds }
+	add := s.add
 	for word, feature := range knownbugs.Features {
 		add(word, feature.In(&s.Stream))
 	}
-	for _, x := range s.faults {
-		add(x.Kind, true)
-	}
-	for word, trait := range map[string]history.FaultTraits{"restarted": history.FaultEndsProcess,
-		"killed": history.FaultKills, "power-lost": history.FaultLosesUnsynced, "damaged": history.FaultLosesData} {
-		add(word, slices.ContainsFunc(s.faults, with(trait)))
-	}
-	add("all-down", len(s.spans(with(history.FaultEndsProcess), s.Replicas)) > 0)
-	add("election", slices.ContainsFunc(s.faults, takesDown) || s.facts["step-down"] || s.facts["partition"])
+	f.addFaults(s)
+	s.addLastState(h)
 	add("jetstream", true)
 	add("operator", s.facts["push-account"])
 	add("sync-always", f.Sync == "always")
+	add("unsynced", f.Sync != "" && f.Sync != "always")
 	add("one-replica", s.Replicas == 1)
 	add("mirror-transform", s.Mirror != nil && len(s.Mirror.Transforms) > 0)
 	add("consumers", slices.ContainsFunc(h.Deliveries, func(d history.Delivery) bool { return s.is(d.Target) }))
 	add("cas", slices.ContainsFunc(h.Ops, func(op history.Op) bool {
 		return (op.Kind == history.Update || op.Kind == history.Create) && s.is(op.Target)
+	}))
+	add("expected-id", slices.ContainsFunc(h.Ops, func(op history.Op) bool {
+		return (op.After != "" || op.Err == wrongLastID) && op.Outcome != history.OK && s.is(op.Target)
 	}))
 	add("per-subject", s.facts["cas"])
 	hubs, leafs := sites(h)

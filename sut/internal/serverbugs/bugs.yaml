@@ -1,5 +1,5 @@
 # The known bugs of nats-server. The type Bug explains the fields, and scenarios/regress/README.md
-# the sources. Severities and features are model-labelled.
+# the sources. Severities, features and losses are model-labelled.
 
 # The last release of each line that the table was compared with, and numbers that were left out.
 newest: [v2.10.29, v2.11.17, v2.12.15, v2.14.11, v2.15.4]
@@ -11,6 +11,7 @@ bugs:
 
 - id: 6888
   what: an R3 stream vanishes when all nodes are killed and started again
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/6888
   releases: [v2.10.17..v2.10.23]
   estimated: true
@@ -21,8 +22,9 @@ bugs:
 
 - id: 4320
   what: compare-and-set on a replicated bucket is not serialized
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/4320
-  releases: [v2.9.20..v2.9.25]
+  releases: [v2.9.0..v2.9.25]
   estimated: true
   severity: critical
   needs: [replicas, per-subject]
@@ -31,6 +33,7 @@ bugs:
 
 - id: forgotten
   what: an R3 stream is forgotten when single nodes are killed faster than they catch up
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/5644
   releases: [v2.10.17..v2.10.23]
   estimated: true
@@ -41,6 +44,7 @@ bugs:
 
 - id: 5644
   what: replicas of a bucket diverge when its leader is killed under compare-and-set
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/5644
   releases: [v2.10.17..v2.12.0]
   estimated: true
@@ -51,18 +55,25 @@ bugs:
 
 - id: 7549-flip
   what: one flipped bit in a block hides acknowledged messages
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7549
+  releases: [v2.12.1..]
+  estimated: true
   shown: [v2.12.1, v2.15.2]
   credit: Jepsen NATS 2.12.1
 
 - id: 7549-truncate
   what: a truncated block hides acknowledged messages
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7549
+  releases: [v2.12.1..]
+  estimated: true
   shown: [v2.12.1, v2.15.2]
   credit: Jepsen NATS 2.12.1
 
 - id: 7556
   what: streams are deleted as orphans after one flipped bit in a snapshot of the meta group
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7556
   releases: [v2.9.0..v2.14.0]
   estimated: true
@@ -74,18 +85,27 @@ bugs:
 
 - id: 7564
   what: acknowledged messages since the last sync are lost when the power fails on all nodes
+  remedy: "set 'sync_interval: always'"
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7564
+  releases: [v2.12.1..]
+  estimated: true
   shown: [v2.15.2]
   credit: Jepsen NATS 2.12.1
 
 - id: 7567
   what: acknowledged messages are lost when the power fails on one node while another is down
+  remedy: "set 'sync_interval: always'"
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7567
+  releases: [v2.12.1..]
+  estimated: true
   shown: [v2.15.2]
   credit: Jepsen NATS 2.12.1
 
 - id: 7594
   what: a node that was paused under load drops messages while it catches up
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7594
   releases: [v2.12.0..v2.12.3]
   severity: critical
@@ -96,6 +116,7 @@ bugs:
 
 - id: 5840
   what: an unreplicated bucket accepts a compare-and-set of a key that does not exist
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/5840
   releases: [v2.10.19..v2.10.20]
   severity: critical
@@ -105,6 +126,7 @@ bugs:
 
 - id: edited
   what: a new R3 stream that was edited is deleted when all nodes are killed and started again
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7540
   releases: [v2.12.1..v2.12.3]
   estimated: true
@@ -115,6 +137,7 @@ bugs:
 
 - id: 6753
   what: a stream with a first sequence of its own is empty after a clean restart
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6753
   releases: [v2.10.0..v2.10.28, v2.11.0..v2.11.2]
   severity: critical
@@ -124,24 +147,35 @@ bugs:
 
 - id: 3272
   what: a work queue accepts a job again that was done before the nodes were killed
+  remedy: "set 'sync_interval: always'"
   link: https://github.com/nats-io/nats-server/issues/3272
+  releases: [v2.15.2..]
+  estimated: true
   shown: [v2.15.2]
 
 - id: 8036
   what: messages whose ack was confirmed before the last sync are delivered again after a power failure
+  remedy: "set 'sync_interval: always'"
   link: https://github.com/nats-io/nats-server/issues/8036
+  releases: [v2.15.2..]
+  estimated: true
   shown: [v2.15.2]
 
 - id: catch-up
   what: a leader that was isolated while clients reached it stays behind for minutes after the heal
   link: scenarios/regress/README.md#clean-on-membershipd
+  releases: [v2.15.2..]
+  estimated: true
   shown: [v2.15.2]
   clean: [membershipd]
   credit: found with this harness
 
 - id: clock-age
   what: a node whose clock is ahead expires messages too early, from its own replicas only
+  loses: true
   link: scenarios/regress/README.md#clean-on-membershipd
+  releases: [v2.15.2..]
+  estimated: true
   shown: [v2.15.2]
   clean: [membershipd]
   credit: found with this harness
@@ -167,6 +201,7 @@ bugs:
 
 - id: rollup
   what: a client that may write one key deletes the whole bucket
+  loses: true
   link: scenarios/regress/README.md#clean-on-membershipd
   shown: [v2.15.2]
   clean: [membershipd]
@@ -189,6 +224,7 @@ bugs:
 
 - id: scaled
   what: a stream that got more replicas under load has no leader any more after all nodes were killed
+  loses: true
   link: scenarios/regress/README.md#clean-on-membershipd
   releases: [v2.15.3..]
   shown: [v2.15.3]
@@ -197,6 +233,7 @@ bugs:
 
 - id: fsync-restart
   what: a power failure loses messages that were acknowledged after a failed fsync
+  loses: true
   link: scenarios/regress/README.md#clean-on-membershipd
   releases: [v2.15.3..]
   shown: [v2.15.3]
@@ -215,6 +252,7 @@ bugs:
 
 - id: 7760
   what: an interest stream drops messages after a consumer got one more filter
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/7760
   releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -235,6 +273,7 @@ bugs:
 
 - id: 8346
   what: a stream misses the first messages of a source that was created again
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/8346
   releases: [v2.10.16..v2.15.0]
   estimated: true
@@ -245,6 +284,7 @@ bugs:
 
 - id: 8423
   what: schedules in a work queue vanish when an earlier one fires
+  loses: true
   link: https://github.com/nats-io/nats-server/issues/8423
   releases: [v2.14.0..v2.14.6]
   severity: warning
@@ -284,6 +324,7 @@ bugs:
 
 - id: 8431
   what: a filtered source removes the other subjects of a work queue
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8431
   releases: [v2.14.0..v2.14.6]
   severity: critical
@@ -303,7 +344,10 @@ bugs:
 
 - id: 8630
   what: a source in another account stops after 2 MB
+  remedy: export and import $JS.FC.> too
   link: https://github.com/nats-io/nats-server/issues/8630
+  releases: [v2.15.3..]
+  estimated: true
   shown: [v2.15.3]
 
 - id: 7481
@@ -313,7 +357,10 @@ bugs:
 
 - id: lame-duck
   what: publishes fail while one node after the other enters lame duck mode
+  remedy: let clients repeat a failed publish
   link: https://github.com/nats-io/nats.py/issues/751
+  releases: [v2.12.3..]
+  estimated: true
   shown: [v2.12.3]
 
 # Security advisories.
@@ -657,6 +704,7 @@ bugs:
 
 - id: 4656
   what: keys are not found after the history of a bucket was shortened
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/4656
   releases: [v2.9.0..v2.10.3]
   estimated: true
@@ -673,6 +721,7 @@ bugs:
 
 - id: 4851
   what: subjects are garbled in memory after a start without a valid index.db
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/4851
   releases: [v2.10.6..v2.10.7]
   severity: warning
@@ -711,6 +760,7 @@ bugs:
 
 - id: 5054
   what: a replica that catches up past removed messages is reset, and keys are missing
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5054
   releases: [v2.9.0..v2.10.11]
   estimated: true
@@ -719,6 +769,7 @@ bugs:
 
 - id: 5075
   what: a purge by subject moves a consumer with a wider filter past other messages
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5075
   releases: [v2.9.0..v2.10.11]
   estimated: true
@@ -727,6 +778,7 @@ bugs:
 
 - id: 5177
   what: lookups by wildcard miss subjects
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5177
   releases: [v2.10.10..v2.10.12]
   severity: warning
@@ -750,6 +802,7 @@ bugs:
 
 - id: 5256
   what: a source refuses messages that have Nats-Expected headers
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5256
   releases: [v2.9.0..v2.10.14]
   estimated: true
@@ -758,6 +811,7 @@ bugs:
 
 - id: 5266
   what: a filtered consumer skips messages
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5266
   releases: [v2.9.0..v2.10.14]
   estimated: true
@@ -774,6 +828,7 @@ bugs:
 
 - id: 5339
   what: long subjects are not found after a similar one was removed
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5339
   releases: [v2.10.10..v2.10.16]
   severity: warning
@@ -813,6 +868,7 @@ bugs:
 
 - id: 5497
   what: the last sequence of an empty stream falls back at a restart
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5497
   releases: [v2.9.0..v2.10.17]
   estimated: true
@@ -837,6 +893,7 @@ bugs:
 
 - id: 5630
   what: a filtered consumer finds no next message although there is one
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5630
   releases: [v2.10.17..v2.10.18]
   severity: warning
@@ -844,6 +901,7 @@ bugs:
 
 - id: 5639
   what: a filtered consumer acknowledges other subjects when its leader changes
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5639
   releases: [v2.9.0..v2.10.18]
   estimated: true
@@ -852,6 +910,7 @@ bugs:
 
 - id: 5687
   what: a Raft group that starts during a shutdown deletes its log
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5687
   releases: [v2.9.0..v2.10.19]
   estimated: true
@@ -860,6 +919,7 @@ bugs:
 
 - id: 5697
   what: a work queue drops jobs whose subject has no consumer yet
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5697
   releases: [v2.10.14..v2.10.19]
   estimated: true
@@ -868,6 +928,7 @@ bugs:
 
 - id: 5767
   what: a server with an outdated meta log deletes streams as orphans when it starts
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5767
   releases: [v2.9.0..v2.10.19]
   estimated: true
@@ -876,6 +937,7 @@ bugs:
 
 - id: 5893
   what: a stream is recovered wrongly from an outdated index.db
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5893
   releases: [v2.10.0..v2.10.21]
   estimated: true
@@ -892,6 +954,7 @@ bugs:
 
 - id: 5939
   what: a replica whose catch-up fails too often drops its Raft log, and diverges
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5939
   releases: [v2.9.0..v2.10.22]
   estimated: true
@@ -900,6 +963,7 @@ bugs:
 
 - id: 5957
   what: a killed leader keeps an entry that no quorum had
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5957
   releases: [v2.9.0..v2.10.23]
   estimated: true
@@ -908,6 +972,7 @@ bugs:
 
 - id: 5986
   what: a replica that finds no leader to catch up from drops its Raft log, and diverges
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/5986
   releases: [v2.10.16..v2.10.22]
   estimated: true
@@ -924,6 +989,7 @@ bugs:
 
 - id: 6041
   what: Raft logs ignore the sync interval, so a power failure loses entries
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6041
   releases: [v2.10.0..v2.10.23]
   estimated: true
@@ -932,6 +998,7 @@ bugs:
 
 - id: 6053
   what: a replica that restarts while it catches up never gets the missing messages
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6053
   releases: [v2.9.0..v2.10.23]
   estimated: true
@@ -940,6 +1007,7 @@ bugs:
 
 - id: 6061
   what: a server that is stopped while it starts deletes Raft logs
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6061
   releases: [v2.9.0..v2.10.23]
   estimated: true
@@ -956,6 +1024,7 @@ bugs:
 
 - id: 6111
   what: a replica that catches up deletes one message too many
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6111
   releases: [v2.10.0..v2.10.23]
   estimated: true
@@ -980,6 +1049,7 @@ bugs:
 
 - id: 6213
   what: a catch-up deletes messages beyond the range that was asked for
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6213
   releases: [v2.10.16..v2.10.23]
   estimated: true
@@ -1028,6 +1098,7 @@ bugs:
 
 - id: 6415
   what: a publish that an election dropped counts as a duplicate when it is repeated
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6415
   releases: [v2.9.0..v2.11.0]
   estimated: true
@@ -1036,6 +1107,7 @@ bugs:
 
 - id: 6456
   what: replicas skip the entries that come together with the removal of a peer
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6456
   releases: [v2.9.0..v2.10.26]
   estimated: true
@@ -1044,6 +1116,7 @@ bugs:
 
 - id: 6459
   what: a replica that is stopped while it catches up diverges
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6459
   releases: [v2.10.5..v2.10.26]
   estimated: true
@@ -1092,6 +1165,7 @@ bugs:
 
 - id: 6526
   what: consumers skip messages after others of the same subject were removed
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6526
   releases: [v2.10.25..v2.10.26]
   severity: critical
@@ -1107,6 +1181,7 @@ bugs:
 
 - id: 6575
   what: a message that has reached max_deliver is removed without its ack
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6575
   releases: [v2.9.0..v2.10.26]
   estimated: true
@@ -1147,6 +1222,7 @@ bugs:
 
 - id: 6717
   what: a publish that was refused for its TTL makes the next with its ID a duplicate
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6717
   releases: [v2.11.0..v2.11.2]
   severity: warning
@@ -1185,6 +1261,7 @@ bugs:
 
 - id: 6778
   what: a kill after the last message was removed resets the stream's sequences
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6778
   releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
   estimated: true
@@ -1208,6 +1285,7 @@ bugs:
 
 - id: 6796
   what: a failed catch-up of a stream deletes the state of its consumers there
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6796
   releases: [v2.9.0..v2.11.2]
   estimated: true
@@ -1224,6 +1302,7 @@ bugs:
 
 - id: 6827
   what: a consumer with several filters misses a subject that is the prefix of another
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6827
   releases: [v2.10.26..v2.10.28, v2.11.0..v2.11.2]
   estimated: true
@@ -1240,6 +1319,7 @@ bugs:
 
 - id: 6882
   what: a work queue starts at sequence 0 after a crash left an empty block
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6882
   releases: [v2.10.22..v2.11.4]
   estimated: true
@@ -1256,6 +1336,7 @@ bugs:
 
 - id: 6943
   what: a replica takes a partial catch-up from an old leader for complete, and diverges
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/6943
   releases: [v2.9.0..v2.11.5]
   estimated: true
@@ -1264,6 +1345,7 @@ bugs:
 
 - id: 7005
   what: a consumer of the last message of each subject misses messages and acks
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7005
   releases: [v2.10.4..v2.11.5]
   estimated: true
@@ -1272,6 +1354,7 @@ bugs:
 
 - id: 7008
   what: the first write after a restart is not encrypted, and corrupts its block
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7008
   releases: [v2.9.0..v2.11.6]
   estimated: true
@@ -1288,6 +1371,7 @@ bugs:
 
 - id: 7038
   what: a server with an empty disk helps to elect a leader that lacks messages
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7038
   releases: [v2.10.0..v2.12.0]
   estimated: true
@@ -1296,6 +1380,7 @@ bugs:
 
 - id: 7040
   what: a replica with an unfinished catch-up can lead, and messages are lost
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7040
   releases: [v2.9.0..v2.11.7]
   estimated: true
@@ -1304,6 +1389,7 @@ bugs:
 
 - id: 7052
   what: a pull consumer is deleted as inactive while it waits for acks
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7052
   releases: [v2.9.0..v2.11.7]
   estimated: true
@@ -1312,6 +1398,7 @@ bugs:
 
 - id: 7095
   what: a follower drops its whole Raft log where it should go back to its snapshot
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7095
   releases: [v2.9.0..v2.11.7]
   estimated: true
@@ -1320,6 +1407,7 @@ bugs:
 
 - id: 7099
   what: compressed blocks fail to load after the cipher was changed
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7099
   releases: [v2.9.0..v2.11.7]
   estimated: true
@@ -1328,6 +1416,7 @@ bugs:
 
 - id: 7100
   what: a kill while messages are truncated or erased leaves the store inconsistent
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7100
   releases: [v2.10.0..v2.11.7]
   estimated: true
@@ -1352,6 +1441,7 @@ bugs:
 
 - id: 7209
   what: late entries of an old leader reset the log of a follower that catches up
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7209
   releases: [v2.11.5..v2.11.9]
   estimated: true
@@ -1368,6 +1458,7 @@ bugs:
 
 - id: 7349
   what: a consumer misses messages if one filter is literal where another has a wildcard
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7349
   releases: [v2.10.26..v2.11.10, v2.12.0..v2.12.1]
   estimated: true
@@ -1376,6 +1467,7 @@ bugs:
 
 - id: 7350
   what: after a downgrade, a stream that the release cannot load loses its consumers
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7350
   releases: [v2.11.9..v2.11.10, v2.12.0..v2.12.1]
   estimated: true
@@ -1392,6 +1484,7 @@ bugs:
 
 - id: 7400
   what: replicas diverge when sequences are skipped out of order
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7400
   releases: [v2.9.0..v2.11.11, v2.12.0..v2.12.1]
   estimated: true
@@ -1400,6 +1493,7 @@ bugs:
 
 - id: 7424
   what: a server that catches up drops what the others have committed
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7424
   releases: [v2.11.9..v2.11.11, v2.12.0..v2.12.1]
   severity: critical
@@ -1407,6 +1501,7 @@ bugs:
 
 - id: 7440
   what: replicas diverge when a consumer is created or edited
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7440
   releases: [v2.11.0..v2.11.11, v2.12.0..v2.12.2]
   estimated: true
@@ -1430,6 +1525,7 @@ bugs:
 
 - id: 7607
   what: replicas disagree on which message a full subject refuses
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7607
   releases: [v2.10.0..v2.12.3]
   estimated: true
@@ -1438,6 +1534,7 @@ bugs:
 
 - id: 7622
   what: the body of a retained MQTT message is corrupted
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7622
   releases: [v2.10.8..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1446,6 +1543,7 @@ bugs:
 
 - id: 7627
   what: a kill during a partial purge loses messages that should stay
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7627
   releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1454,6 +1552,7 @@ bugs:
 
 - id: 7632
   what: a partition while a peer is added leaves two majorities
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7632
   releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1462,6 +1561,7 @@ bugs:
 
 - id: 7634
   what: messages cannot be read after a start with an outdated index.db
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7634
   releases: [v2.10.8..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1478,6 +1578,7 @@ bugs:
 
 - id: 7655
   what: replicas diverge if a message is removed during a backup
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7655
   releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1502,6 +1603,7 @@ bugs:
 
 - id: 7676
   what: a kill during a purge resets the stream to sequence 0
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7676
   releases: [v2.9.0..v2.14.0]
   estimated: true
@@ -1510,6 +1612,7 @@ bugs:
 
 - id: 7678
   what: a kill and then a clean restart replace a stream's key, and it does not load
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7678
   releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1526,6 +1629,7 @@ bugs:
 
 - id: 7699
   what: a consumer is deleted if its server is elected while it shuts down
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7699
   releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1550,6 +1654,7 @@ bugs:
 
 - id: 7745
   what: a filter with a wildcard hides the messages of another filter
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7745
   releases: [v2.10.26..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1558,6 +1663,7 @@ bugs:
 
 - id: 7752
   what: a header that the server sets can overwrite the body of the message
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7752
   releases: [v2.11.11..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1565,6 +1671,7 @@ bugs:
 
 - id: 7816
   what: a truncated compressed block gets a wrong checksum
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7816
   releases: [v2.11.0..v2.12.5]
   estimated: true
@@ -1581,6 +1688,7 @@ bugs:
 
 - id: 7845
   what: a job that has reached max_deliver is removed without its ack
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7845
   releases: [v2.9.0..v2.12.5]
   estimated: true
@@ -1589,6 +1697,7 @@ bugs:
 
 - id: 7850
   what: a restarted server can take itself for the whole group, and be a second leader
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7850
   releases: [v2.9.0..v2.12.5]
   estimated: true
@@ -1605,6 +1714,7 @@ bugs:
 
 - id: 7905
   what: a consumer vanishes at a restart, after "old update ignored" in the log
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7905
   releases: [v2.9.0..v2.12.5]
   estimated: true
@@ -1621,6 +1731,7 @@ bugs:
 
 - id: 7939
   what: in a cluster, a stream that was edited loses its consumers at a restart
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7939
   releases: [v2.12.5..v2.12.6]
   severity: critical
@@ -1635,6 +1746,7 @@ bugs:
 
 - id: 7955
   what: a new leader commits entries of earlier terms too soon, and they can be lost
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/7955
   releases: [v2.9.0..v2.12.6]
   estimated: true
@@ -1699,6 +1811,7 @@ bugs:
 
 - id: 8085
   what: the subject of a schedule is garbled after a restart
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8085
   releases: [v2.12.0..v2.12.9]
   severity: warning
@@ -1722,6 +1835,7 @@ bugs:
 
 - id: 8166
   what: a change of the cipher corrupts blocks
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8166
   releases: [v2.12.0..v2.12.9, v2.14.0..v2.14.1]
   estimated: true
@@ -1738,6 +1852,7 @@ bugs:
 
 - id: 8198
   what: a server deletes its replica of a valid consumer as inactive
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8198
   releases: [v2.10.25..v2.12.9, v2.14.0..v2.14.1]
   estimated: true
@@ -1746,6 +1861,7 @@ bugs:
 
 - id: 8199
   what: a passing error of JetStream deletes the server's meta log
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8199
   releases: [v2.9.0..v2.12.9, v2.14.0..v2.14.1]
   estimated: true
@@ -1786,6 +1902,7 @@ bugs:
 
 - id: 8253
   what: scaling down while a server is offline keeps the wrong replicas
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8253
   releases: [v2.9.0..v2.12.10, v2.14.0..v2.14.2]
   estimated: true
@@ -1802,6 +1919,7 @@ bugs:
 
 - id: 8265
   what: a replica at its storage limit skips a catch-up, and diverges
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8265
   releases: [v2.12.9..v2.12.12, v2.14.1..v2.14.3]
   estimated: true
@@ -1810,6 +1928,7 @@ bugs:
 
 - id: 8285
   what: keys that are rarely written are not found after a restart
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8285
   releases: [v2.12.7..v2.12.11]
   severity: critical
@@ -1817,6 +1936,7 @@ bugs:
 
 - id: 8311
   what: a staged increment corrupts the total of a counter
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8311
   releases: [v2.12.0..v2.12.12, v2.14.0..v2.14.3]
   severity: warning
@@ -1824,6 +1944,7 @@ bugs:
 
 - id: 8312
   what: a partial purge of a compressed stream makes messages unreadable
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8312
   releases: [v2.10.0..v2.12.12, v2.14.0..v2.14.3]
   severity: critical
@@ -1831,6 +1952,7 @@ bugs:
 
 - id: 8314
   what: a consumer with a back-off is deleted as inactive while it waits for acks
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8314
   releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -1863,6 +1985,7 @@ bugs:
 
 - id: 8366
   what: the key of a block is not synced, so a power failure makes it unreadable
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8366
   releases: [v2.10.0..v2.12.14, v2.14.0..v2.14.4]
   estimated: true
@@ -1886,6 +2009,7 @@ bugs:
 
 - id: 8400
   what: a purge up to a sequence also removes a message that is stored meanwhile
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8400
   releases: [v2.14.0..v2.14.4]
   estimated: true
@@ -1910,6 +2034,7 @@ bugs:
 
 - id: 8449
   what: in a cluster, repeating the creation of a stream wipes its replica on a server that was down
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8449
   releases: [v2.12.14..v2.12.15, v2.14.4..v2.14.5]
   severity: critical
@@ -1924,6 +2049,7 @@ bugs:
 
 - id: 8475
   what: a compacted block is not synced, so a power failure loses acknowledged messages
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8475
   releases: [v2.10.16..v2.14.6]
   estimated: true
@@ -1940,6 +2066,7 @@ bugs:
 
 - id: 8491
   what: a refused request to create a consumer destroys the state of the one with that name
+  loses: true
   link: https://github.com/nats-io/nats-server/pull/8491
   releases: [v2.9.0..v2.14.6]
   estimated: true
@@ -1950,6 +2077,7 @@ bugs:
 
 - id: header-collision
   what: a block whose first record looks like a header of compression is unreadable
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
   releases: [v2.14.0..v2.14.7]
   estimated: true
@@ -1959,6 +2087,7 @@ bugs:
 
 - id: purge-skips
   what: a purge or roll-up of one subject makes a consumer skip its other subjects
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
   releases: [v2.14.0..v2.14.7]
   estimated: true
@@ -1968,6 +2097,7 @@ bugs:
 
 - id: pull-inactive
   what: a consumer is deleted as inactive just after its pull request expired
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
   releases: [v2.14.0..v2.14.7]
   estimated: true
@@ -1995,6 +2125,7 @@ bugs:
 
 - id: purge-unsynced
   what: the block that a partial purge rewrites is not synced
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.14.0..v2.14.8, v2.15.0..v2.15.1]
   estimated: true
@@ -2013,6 +2144,7 @@ bugs:
 
 - id: interest-replay
   what: a replica that replays its log is compacted past messages that are still to come
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
   estimated: true
@@ -2022,6 +2154,7 @@ bugs:
 
 - id: limit-undone
   what: a kill undoes a limit that was just raised, and the stream drops messages
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
   estimated: true
@@ -2031,6 +2164,7 @@ bugs:
 
 - id: restore-deletes
   what: a failed restore deletes the stream that a second restore has made
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
   estimated: true
@@ -2040,6 +2174,7 @@ bugs:
 
 - id: scale-up-kill
   what: new replicas lack messages if the only old one is killed while it is scaled
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
   estimated: true
@@ -2058,6 +2193,7 @@ bugs:
 
 - id: scale-up-write
   what: a write that races with scaling up from one replica misses the new ones
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.15.0..v2.15.3]
   estimated: true
@@ -2067,6 +2203,7 @@ bugs:
 
 - id: interest-floor
   what: a consumer that ends early deletes messages that others have not acknowledged
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.11.12..v2.12.0, v2.12.4..v2.14.10, v2.15.0..v2.15.3]
   severity: warning
@@ -2102,6 +2239,7 @@ bugs:
 
 - id: mirror-reset
   what: a mirror with a durable consumer can skip a message after a reset
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.14.0..v2.14.10, v2.15.0..v2.15.3]
   estimated: true
@@ -2111,6 +2249,7 @@ bugs:
 
 - id: compressed-append
   what: after a crash, new messages are appended to a block that is already compressed
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
   releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
   estimated: true
@@ -2129,6 +2268,7 @@ bugs:
 
 - id: batch-account-limit
   what: a part of an atomic batch is stored when the account reaches its limit
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
   releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
   estimated: true
@@ -2147,6 +2287,7 @@ bugs:
 
 - id: ack-all-removed
   what: with the ack policy all, the removal of a delivered message acknowledges all before it
+  loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
   releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
   estimated: true
@@ -2158,6 +2299,7 @@ bugs:
 
 - id: update-crash
   what: a stream is unknown after a crash between the writes of meta.inf and meta.sum
+  loses: true
   link: scenarios/regress/testdata/scripts/update-crash.json
   releases: [v2.15.3..v2.15.4]
 
@@ -2168,11 +2310,13 @@ bugs:
 
 - id: consumer-vanishes
   what: a consumer that is created again after a crash before its meta.sum is gone at the next start
+  loses: true
   link: scenarios/regress/testdata/scripts/consumer-vanishes.json
   releases: [v2.15.3..v2.15.4]
 
 - id: purged-return
   what: messages that a limit or a purge removed are back after a crash while index.db is written
+  loses: true
   link: scenarios/regress/testdata/purged-return.json
   releases: [v2.15.3..]
 
@@ -2198,6 +2342,7 @@ bugs:
 
 - id: log-deleted
   what: a node with a full disk skips an entry of a stream, and deletes the Raft log because of the gap
+  loses: true
   link: scenarios/regress/testdata/log-deleted.json
   releases: [v2.15.3..]
 
@@ -2208,26 +2353,31 @@ bugs:
 
 - id: condition-disk-full
   what: a leader whose last write has failed lets a client create a key that exists
+  loses: true
   link: scenarios/regress/testdata/generated/condition-disk-full.json
   releases: [v2.15.3..]
 
 - id: kill-unsynced
   what: a node that was killed before a sync acknowledges that Raft entry, and a power failure then takes it
+  loses: true
   link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: chunks-reordered
   what: nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds
+  loses: true
   link: scenarios/regress/FINDINGS.md#too-rare-for-a-test
   releases: [v2.15.3..]
 
 - id: fsync-ignored
   what: the server ignores a failed fsync, and a power failure then takes acknowledged messages
+  loses: true
   link: scenarios/regress/testdata/fsync-ignored.json
   releases: [v2.12.15..v2.13.0]
 
 - id: ack-zero
   what: a repeated publish is acknowledged at sequence 0 while the first one is not stored
+  loses: true
   link: scenarios/regress/testdata/ack-zero.json
   releases: [v2.10.22..v2.10.23]
 
@@ -2238,16 +2388,19 @@ bugs:
 
 - id: limit-change
   what: a replica applies its Raft log with the limits of now, not with those at the time of each entry
+  loses: true
   link: scenarios/regress/testdata/scripts/limit-change.json
   releases: [v2.15.3..]
 
 - id: transform-change
   what: a replica applies its Raft log with the subject transform of now, and changes the subjects of messages
+  loses: true
   link: scenarios/regress/testdata/scripts/transform-change.json
   releases: [v2.15.3..]
 
 - id: delete-ahead
   what: a refused deletion of a future sequence removes that message when a replica replays its Raft log
+  loses: true
   link: scenarios/regress/testdata/scripts/delete-ahead.json
   releases: [v2.15.3..]
 
@@ -2263,11 +2416,13 @@ bugs:
 
 - id: interest-race
   what: each replica of an interest stream decides by its consumers of the moment whether it stores a message
+  loses: true
   link: scenarios/regress/testdata/scripts/interest-race.json
   releases: [v2.15.3..]
 
 - id: interest-moved
   what: while an interest stream moves or scales up, its new replicas drop messages until the consumers have followed
+  loses: true
   link: scenarios/regress/testdata/scripts/interest-moved.json
   releases: [v2.15.3..]
 
@@ -2278,6 +2433,7 @@ bugs:
 
 - id: listed-unacked
   what: after an election, last_per_subject awaits no ack for the last of its first messages, and never sends it again
+  loses: true
   link: scenarios/regress/testdata/scripts/listed-unacked.json
   releases: [v2.15.3..]
 
@@ -2288,11 +2444,13 @@ bugs:
 
 - id: ttl-evicts
   what: a replica stores expired messages again from its Raft log, and they push others out of a full subject
+  loses: true
   link: scenarios/regress/testdata/scripts/ttl-evicts.json
   releases: [v2.15.3..]
 
 - id: batch-evicts
   what: with max_msgs or max_bytes, an atomic batch passes discard_new_per_subject, and evicts stored messages
+  loses: true
   link: scenarios/regress/testdata/scripts/batch-evicts.json
   releases: [v2.15.3..]
 
@@ -2318,6 +2476,7 @@ bugs:
 
 - id: never-expires
   what: a server that starts applies max_age to messages with the TTL never
+  loses: true
   link: scenarios/regress/testdata/scripts/never-expires.json
   releases: [v2.15.3..]
 
@@ -2328,6 +2487,7 @@ bugs:
 
 - id: expected-wildcard
   what: a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter
+  loses: true
   link: scenarios/regress/testdata/scripts/expected-wildcard.json
   releases: [v2.15.3..]
 
@@ -2343,16 +2503,19 @@ bugs:
 
 - id: mirror-shifted
   what: after a mirror with one replica has refused a message at its limit, it stores later ones at lower sequences
+  loses: true
   link: scenarios/regress/testdata/scripts/mirror-shifted.json
   releases: [v2.15.3..]
 
 - id: emptied-store
   what: a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader
+  loses: true
   link: scenarios/regress/testdata/generated/emptied-store.json
   releases: [v2.15.3..]
 
 - id: power-hole
   what: a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log
+  loses: true
   link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
@@ -2363,6 +2526,7 @@ bugs:
 
 - id: compressed-block
   what: a block of a compressed stream becomes unreadable after a restart or a failed write
+  loses: true
   link: scenarios/regress/testdata/scripts/compressed-block.json
   releases: [v2.15.0..v2.15.4]
   estimated: true
@@ -2376,11 +2540,13 @@ bugs:
 
 - id: batch-at-limit
   what: a single replica stores only a part of an atomic batch when the server's storage limit is reached
+  loses: true
   link: scenarios/regress/testdata/scripts/batch-at-limit.json
   releases: [v2.15.3..]
 
 - id: async-metadata
   what: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server"
+  loses: true
   link: scenarios/regress/testdata/generated/async-metadata.json
   releases: [v2.15.3..]
 
@@ -2416,6 +2582,7 @@ bugs:
 
 - id: pending-refiltered
   what: after an edit has removed a consumer's filter, num_pending stands still, and an interest stream drops its messages
+  loses: true
   link: scenarios/regress/testdata/scripts/pending-refiltered.json
   releases: [v2.15.3..]
 
@@ -2426,6 +2593,7 @@ bugs:
 
 - id: paced-skip
   what: a consumer with the replay policy original skips the message that it holds back when its leader changes
+  loses: true
   link: scenarios/regress/testdata/generated/paced-skip.json
   releases: [v2.15.3..]
 
@@ -2436,6 +2604,7 @@ bugs:
 
 - id: purge-floor
   what: a filtered purge moves the ack floor of a consumer past messages of other subjects
+  loses: true
   link: scenarios/regress/testdata/scripts/purge-floor.json
   releases: [v2.15.3..v2.15.4]
 
@@ -2484,10 +2653,11 @@ symptoms:
     8285: [restarted]
     8431: []
     6041: [power-lost]
-    7038: [damaged]
+    7038: [wiped]
     purge-unsynced: [purged, power-lost]
     limit-undone: [edited, killed]
     scale-up-kill: [scaled, killed]
+    scaled: [scaled, all-down, killed]
     fsync-restart: [fsync-error, power-lost]
     fsync-ignored: [fsync-error, power-lost]
     ack-all-removed: [purged]
@@ -2500,6 +2670,22 @@ symptoms:
     interest-replay: [restarted]
     compressed-block: [restarted]
     compressed-append: [killed]
+    7549-flip: [replicas, bit-flipped]
+    7549-truncate: [replicas, truncated]
+    7564: [unsynced, power-lost, quorum-down, all-power-lost]
+    7567: [replicas, unsynced, power-lost, quorum-down]
+
+- codes: [replicas-differ, not-converged]
+  bugs:
+    catch-up: [isolated, replica-behind]
+
+- codes: [replicas-differ, expired-early, out-of-bounds]
+  bugs:
+    clock-age: [max-age, clock-moved]
+
+- codes: [replicas-differ]
+  bugs:
+    7556: [damaged]
 
 - codes: [acked-missing, stream-reset, start-lost]
   bugs:
@@ -2516,6 +2702,7 @@ symptoms:
     6888: [all-down, killed]
     forgotten: [killed]
     edited: [edited, all-down, killed]
+    7564: [unsynced, power-lost, quorum-down, all-power-lost]
     7556: [damaged]
 
 - codes: [replicas-differ, contents-differ]
@@ -2529,7 +2716,7 @@ symptoms:
     7655: [backup-stream]
     8413: [recreated, restarted]
 
-- codes: [replicas-differ, cas-violation, wrong-value, acked-missing]
+- codes: [replicas-differ, replica-missing, cas-violation, wrong-value, acked-missing]
   bugs:
     5644: [cas, killed]
 
@@ -2583,6 +2770,11 @@ symptoms:
     5482: [election]
     6792: [election]
     ack-disk-full: [one-replica, disk-full, restarted]
+    8036: [unsynced, power-lost]
+
+- codes: [accepted-again]
+  bugs:
+    3272: [acked, unsynced, killed]
 
 - codes: [delivered-too-often]
   bugs:
@@ -2602,6 +2794,7 @@ symptoms:
     5865: [one-replica]
     6759: [mirror-transform]
     5543: []
+    8630: [imported-origin, one-window]
 
 - codes: [skipped, behind]
   bugs:
@@ -2648,6 +2841,14 @@ symptoms:
     5506: [restarted]
     scaled: [scaled, all-down, killed]
     memory-leaderless: [memory, replicas, restarted]
+
+- codes: [unavailable, gap-too-long, not-converged]
+  bugs:
+    expected-id: [replicas, expected-id]
+
+- codes: [operations-failed]
+  bugs:
+    lame-duck: [in-lame-duck]
 
 - codes: [panicked]
   bugs:

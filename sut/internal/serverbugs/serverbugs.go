@@ -19,10 +19,15 @@ type Bug struct {
 	What   string // one sentence
 	Link   string // a URL, or a path in this repository
 	Credit string // who found it, if the link does not say
+	Remedy string // what users do about documented behaviour, which no release will fix
 	Test   string // of nats-server, if the entry rests on nothing else
 
 	Releases  []Span // that have the bug, in order
 	Estimated bool   // the first of them is not known
+
+	// Loses is set if something acknowledged can be gone or altered, also on one replica, or if a consumer or a
+	// copy skips it. A stall, a duplicate and an attack are no loss.
+	Loses bool
 
 	Severity string   // for 'chaos check', which leaves out bugs without one
 	Needs    []string // features that must all be in use, see [Features]
