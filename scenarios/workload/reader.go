@@ -19,9 +19,10 @@ import (
 )
 
 const (
-	readExpires = time.Second     // of a pull
-	readGrace   = 4 * time.Second // after that, until a client gives up waiting for the end of the pull
-	pushBacklog = 1 << 14         // messages that have arrived and wait for their turn
+	readExpires = time.Second            // of a pull
+	readGrace   = 4 * time.Second        // after that, until a client gives up waiting for the end of the pull
+	pollPause   = 100 * time.Millisecond // after a pull with no_wait that was not filled
+	pushBacklog = 1 << 14                // messages that have arrived and wait for their turn
 	// backlogWait is how long [Consume] waits at its end for a consumer that delivers nothing.
 	backlogWait = 5 * time.Second
 	maxRefusals = 3 // of one message, without a max_deliver
@@ -39,6 +40,10 @@ type Consume struct {
 	Nak, Term, Ignore float64
 	// Ephemeral is the consumer, if the first client is to create it whenever it is gone.
 	Ephemeral *jetstream.ConsumerConfig
+	// Batch is how many messages a pull asks for, up to the consumer's max_batch; 0 means 64, or 1 with Takes.
+	Batch int
+	// NoWait makes each pull return at once with the messages that are there.
+	NoWait bool
 
 	Group
 	hurry   atomic.Bool // messages take no time
@@ -235,22 +240,56 @@ func (r *reader) miss(err error) {
 	}
 }
 
-// pull makes one request and waits for its end, also after ctx has ended: a consumer without acks
-// would not deliver again what is on its way.
-func (r *reader) pull(ctx context.Context, info consumerInfo) error {
-	request := struct {
-		Batch   int           `json:"batch"`
-		Expires time.Duration `json:"expires"`
-		Group   string        `json:"group,omitempty"`
-		Pin     string        `json:"id,omitempty"`
-	}{Batch: min(pullBatch, cmp.Or(info.config.MaxBatch, pullBatch)), Pin: r.pin,
-		Expires: min(readExpires, cmp.Or(info.config.MaxExpires, readExpires))}
+// pullRequest is the body of CONSUMER.MSG.NEXT.
+type pullRequest struct {
+	Batch   int           `json:"batch"`
+	Expires time.Duration `json:"expires,omitempty"`
+	NoWait  bool          `json:"no_wait,omitempty"`
+	Group   string        `json:"group,omitempty"`
+	Pin     string        `json:"id,omitempty"`
+}
+
+func (r *reader) nextRequest(info consumerInfo) pullRequest {
+	batch := cmp.Or(r.Batch, pullBatch)
 	if r.takes() > 0 {
-		request.Batch = 1
+		batch = cmp.Or(r.Batch, 1)
+	}
+	request := pullRequest{Batch: min(batch, cmp.Or(info.config.MaxBatch, batch)), NoWait: r.NoWait, Pin: r.pin}
+	if !r.NoWait { // with both, the server would wait for the first message
+		request.Expires = min(readExpires, cmp.Or(info.config.MaxExpires, readExpires))
 	}
 	if len(info.config.Groups) > 0 {
 		request.Group = info.config.Groups[0]
 	}
+	return request
+}
+
+// pull works on the messages of one request. A slow client first receives its whole batch, because the
+// work may outlast the request.
+func (r *reader) pull(ctx context.Context, info consumerInfo) error {
+	request, received := r.nextRequest(info), 0
+	collects := request.Batch > 1 && r.takes() > 0
+	var held []arrival
+	err := r.fetch(ctx, request, func(a arrival) {
+		received++
+		if collects {
+			held = append(held, a)
+		} else {
+			r.work(ctx, a, info)
+		}
+	})
+	for _, a := range held {
+		r.work(ctx, a, info)
+	}
+	if request.NoWait && received < request.Batch {
+		await.Sleep(ctx, pollPause)
+	}
+	return err
+}
+
+// fetch makes one request and waits for its end, also after ctx has ended: a consumer without acks
+// would not deliver again what is on its way.
+func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(arrival)) error {
 	body, _ := json.Marshal(request) // strings and numbers always encode
 	sub, err := r.c.nc.SubscribeSync(r.c.nc.NewInbox())
 	if err != nil {
@@ -269,7 +308,7 @@ func (r *reader) pull(ctx context.Context, info consumerInfo) error {
 			return err
 		}
 		a, ok := r.arrived(m, "pull")
-		if status := m.Header.Get("Status"); !ok && status == "408" {
+		if status := m.Header.Get("Status"); !ok && (status == "408" || status == "404") { // no more messages
 			r.heard.Store(asked)
 			return nil
 		} else if !ok {
@@ -278,7 +317,7 @@ func (r *reader) pull(ctx context.Context, info consumerInfo) error {
 		}
 		r.heard.Store(asked)
 		a.Asked, r.pin = asked, m.Header.Get(pinHeader)
-		r.work(ctx, a, info)
+		receive(a)
 	}
 	return nil
 }

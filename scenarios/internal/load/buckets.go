@@ -1,10 +1,6 @@
 package load
 
 import (
-	"fmt"
-	"time"
-
-	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -120,41 +116,6 @@ func watch() Definition {
 		}
 		return l, nil
 	})
-}
-
-// KeyRemoval is the name of the workload that removes keys in every way.
-const KeyRemoval = "key-removal"
-
-// RemovalOptions are those of [KeyRemoval].
-type RemovalOptions struct {
-	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
-	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"of the keys that expire, in whole seconds"`
-}
-
-// expiryLate is how late a key may expire, in seconds. Only a leader removes it, and two may fail in a
-// row.
-const expiryLate = 25
-
-func keyRemoval() Definition {
-	return define(Definition{
-		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional,
-		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
-		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
-			check.KeyRemoval{})},
-		light: []Spec{With(KeyRemoval, "", RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
-	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)},
-		func(o RemovalOptions, c *call) (Load, error) {
-			ttl := time.Duration(o.TTL)
-			if ttl%time.Second != 0 {
-				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
-			}
-			return Load{Clients: clients(&workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}),
-				Writes: c.To, Before: c.awaitConfirmed(history.Delete),
-				claims: claim(engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
-					"again, and no key disappears before.", check.KeyRemoval{Target: c.To, Expiring: workload.ExpiringSession,
-					TTLSeconds: ttl.Seconds(), GraceSeconds: expiryLate, MinEach: c.least(10)}))}, nil
-		})
 }
 
 // LargeObjects is the name of the workload with objects of several chunks.

@@ -53,6 +53,9 @@ type Load struct {
 	ReadBack bool     // the clients read To back, and a claim compares it with what they wrote
 	Replicas []string // ACCOUNT/STREAM, whose files must agree at the end
 
+	// LeftOut says what the clients cannot do on a stream of the user's. Each sentence begins with Do.
+	LeftOut []string
+
 	claims func(r *engine.Run) []reports.Claim // it reads only the run, not the clients
 	// removes says why the stream removes messages that the claims would miss; "" if it does not.
 	removes  string
@@ -235,6 +238,9 @@ func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
 // Claims returns those of all workloads, each once. Claims about different targets may share an id.
 func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	for _, l := range s {
+		for _, sentence := range l.LeftOut {
+			r.NotExamined("The workload " + sentence + ".")
+		}
 		for _, c := range l.Claims(r) {
 			if !slices.ContainsFunc(all, func(x reports.Claim) bool {
 				return x.Spec.Checker == c.Spec.Checker && bytes.Equal(x.Spec.Params, c.Spec.Params)

@@ -1,0 +1,138 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+// KeyRemoval is the name of the workload that removes keys in every way.
+const KeyRemoval = "key-removal"
+
+// RemovalOptions are those of [KeyRemoval].
+type RemovalOptions struct {
+	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
+	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"of the keys that expire, in whole seconds"`
+}
+
+// expiryLate is how late a key may expire, in seconds. Only a leader removes it, and two may fail in a
+// row.
+const expiryLate = 25
+
+const (
+	longestKeyTTL = time.Minute // that a run waits for
+	keyBytes      = 128         // of a test value with its headers
+	lastingKeys   = 3           // of each client in a bucket of the user's, so that a loss there shows in the end
+)
+
+func keyRemoval() Definition {
+	return define(Definition{
+		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, adopts: true,
+		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
+		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
+			check.KeyRemoval{})},
+		light: []Spec{With(KeyRemoval, "", RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
+	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)},
+		func(o RemovalOptions, c *call) (Load, error) {
+			ttl := time.Duration(o.TTL)
+			if ttl%time.Second != 0 {
+				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
+			}
+			w := &workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
+			var leftOut []string
+			if bucket := c.object(c.Stream()); bucket != nil {
+				if err := c.checkRemovable(*bucket); err != nil {
+					return Load{}, err
+				}
+				leftOut = fitSessions(w, *bucket)
+				w.Keeps = lastingKeys
+			}
+			return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Delete), LeftOut: leftOut,
+				removes: c.forgetsKeys(), claims: c.removalClaims(w.TTL)}, nil
+		})
+}
+
+// checkRemovable refuses a bucket of the user's in which clients cannot create and delete keys.
+func (c *call) checkRemovable(bucket workload.Object) error {
+	switch config := bucket.StreamConfig; {
+	case config.Sealed:
+		return errors.New("the bucket is sealed, and takes no key: choose another one")
+	case config.DiscardNewPerSubject && config.MaxMsgsPerSubject == 1:
+		return errors.New("with discard_new_per_subject and a history of 1, the bucket refuses every delete: choose " +
+			"another one")
+	case config.MaxMsgSize > 0 && config.MaxMsgSize < keyBytes:
+		return fmt.Errorf("a test value needs up to %d bytes with its headers, and max_value_size is %d: choose "+
+			"another bucket", keyBytes, config.MaxMsgSize)
+	}
+	return bucket.Refuses([]string{"$KV." + c.To + ".>"}, 0, false)
+}
+
+// fitSessions limits the clients to what a bucket of the user's allows, and says what that leaves out.
+func fitSessions(w *workload.Sessions, bucket workload.Object) (leftOut []string) {
+	leave := func(what, why string) { leftOut = append(leftOut, leftOutOf(w.Target, what, why)) }
+	config, asked := bucket.StreamConfig, w.TTL
+	if config.MaxMsgsPerSubject != 1 {
+		w.TTL = max(w.TTL, config.SubjectDeleteMarkerTTL.Truncate(time.Second))
+	}
+	raised := fmt.Sprintf("with a history, the server raises each TTL to the %v of the bucket's markers", w.TTL)
+	switch {
+	case !config.AllowMsgTTL:
+		leave(keyTTLs, "the bucket does not allow them")
+		w.TTL = 0
+	case config.MaxAge > 0 && config.MaxAge <= w.TTL:
+		leave(keyTTLs, fmt.Sprintf("the bucket's own ttl of %v comes first", config.MaxAge))
+		w.TTL = 0
+	case w.TTL > longestKeyTTL:
+		leave(keyTTLs, raised)
+		w.TTL = 0
+	case w.TTL > asked:
+		leave(fmt.Sprintf("TTLs of %v", asked), raised)
+	}
+	if !config.AllowRollup {
+		leave("purges", "the bucket allows no roll-ups")
+		w.NoPurge = true
+	}
+	if config.AllowDirect {
+		leave("direct gets", "they may be stale, so the clients ask the leader")
+	}
+	return leftOut
+}
+
+const keyTTLs = "per-key TTLs"
+
+func leftOutOf(bucket, what, why string) string {
+	return fmt.Sprintf("%s leaves out %s in %s: %s", KeyRemoval, what, bucket, why)
+}
+
+// removalClaims takes 0 if no key is to get a TTL.
+func (c *call) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
+	return func(r *engine.Run) []reports.Claim {
+		checker := check.KeyRemoval{Target: c.To, GraceSeconds: expiryLate, MinEach: c.least(10)}
+		switch {
+		case ttl == 0:
+		case c.serverLackedTTLs(r):
+			r.NotExamined("The workload " + leftOutOf(c.To, keyTTLs, "they need nats-server 2.11") + ".")
+		default:
+			checker.Expiring, checker.TTLSeconds = workload.ExpiringSession, ttl.Seconds()
+		}
+		return []reports.Claim{engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
+			"again, and no key disappears before.", checker)}
+	}
+}
+
+// serverLackedTTLs reports whether the clients found their server too old for TTLs.
+func (c *call) serverLackedTTLs(r *engine.Run) (found bool) {
+	r.Rec.Last(func(h *history.History) {
+		found = slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Data[workload.NoKeyTTLs] == c.To })
+	})
+	return found
+}
