@@ -17,11 +17,12 @@ import (
 const crashPoll = 10 * time.Millisecond
 
 type crashParams struct {
-	File         string   `json:"file" doc:"a part of the path, with * for any text; default: any file"`
-	Write        int      `json:"write" doc:"the change that no longer happens: writes, syncs, renames and removals count"`
-	PowerFailure bool     `json:"power_failure" doc:"the power fails too, and unsynced data is lost"`
-	Keep         int      `json:"keep" doc:"percent of the unsynced data that survives the power failure"`
-	Within       Duration `json:"within" doc:"how long to wait for the crash; with 0s it may come at any time, or never"`
+	File         string `json:"file" doc:"a part of the path, with * for any text; default: any file"`
+	Write        int    `json:"write" doc:"the change that no longer happens: writes, syncs, renames and removals count"`
+	PowerFailure bool   `json:"power_failure" doc:"the power fails too, and unsynced data is lost"`
+	Keep         int    `json:"keep" doc:"percent of the unsynced data that survives the power failure"`
+
+	Within Duration `json:"within" wait:"true" doc:"how long to wait for the crash; with 0s it may come late, or never"`
 }
 
 func defineCrash() Definition {

@@ -23,7 +23,8 @@ type Definition struct {
 	On     Object // what its target names
 	Traits Trait
 	// Params is the struct of its parameters; nil for none. The tags of its fields are "json" for the key,
-	// "doc", "need" for one without a default, and "file" for one whose content a file names.
+	// "doc", "need" for one without a default, "file" for one whose content a file names, and "wait" for a time
+	// that a dry run shows.
 	Params reflect.Type
 	// Make makes it for one step. It returns an error for parameters that are not valid.
 	Make func(Call) (Fault, error)

@@ -15,7 +15,7 @@ const rejoinBound = 7 * time.Minute
 
 type addNodeParams struct {
 	Wipe    bool     `json:"wipe" doc:"empty the data directory first, for a node that was removed before"`
-	Timeout Duration `json:"timeout" doc:"how long the node may take to join"`
+	Timeout Duration `json:"timeout" wait:"true" doc:"how long the node may take to join"`
 }
 
 func defineAddNode() Definition {

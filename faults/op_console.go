@@ -30,6 +30,8 @@ type Operator struct {
 	// Connect opens a connection. Each call should try another node first.
 	Connect  func(ctx context.Context, as Login) (Conn, error)
 	Recorder *history.Recorder // gets a [history.Change] for all that happens to streams and consumers
+	// Waiting is told of each wait for an effect, and done of its end. It may be nil.
+	Waiting func(what string, limit time.Duration) (done func())
 
 	mu       sync.Mutex
 	backups  map[string]*backup
@@ -260,6 +262,9 @@ func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
 
 // await probes until it sees the effect. A probe ends the wait with errNoEffect or ErrRefused.
 func (c *console) await(ctx context.Context, within time.Duration, probe probeFunc) error {
+	if c.Operator != nil && c.Operator.Waiting != nil {
+		defer c.Operator.Waiting("the action to take effect", within)()
+	}
 	for until := time.Now().Add(within); ; {
 		o, err := probe(ctx)
 		switch {

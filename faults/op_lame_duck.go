@@ -13,7 +13,7 @@ import (
 const lameDuckBound = 2*time.Minute + exitBound
 
 type lameDuckParams struct {
-	Timeout Duration `json:"timeout" doc:"how long the daemon may take to exit"`
+	Timeout Duration `json:"timeout" wait:"true" doc:"how long the daemon may take to exit"`
 }
 
 func defineLameDuck() Definition {

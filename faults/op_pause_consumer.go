@@ -9,7 +9,7 @@ import (
 )
 
 type pauseConsumerParams struct {
-	Pause Duration `json:"pause" doc:"how long until the server resumes the consumer; the next step does not wait"`
+	Pause Duration `json:"pause" wait:"true" doc:"until the server resumes the consumer; the next step does not wait"`
 }
 
 func definePauseConsumer() Definition {

@@ -11,7 +11,7 @@ import (
 type recreateParams struct {
 	Set       map[string]any `json:"set" doc:"settings that differ from those of the old stream"`
 	Consumers bool           `json:"consumers" doc:"create its durable consumers again"`
-	Gap       Duration       `json:"gap" doc:"how long the stream is missing"`
+	Gap       Duration       `json:"gap" wait:"true" doc:"how long the stream is missing"`
 }
 
 func defineRecreateStream() Definition {

@@ -22,11 +22,11 @@ const (
 
 type rolloutParams struct {
 	To          string   `json:"to" doc:"a release or build for the new pods"`
-	Grace       Duration `json:"grace" doc:"from the start of lame duck mode until SIGKILL"`
-	Delay       Duration `json:"delay" doc:"from a node's start until its first probe"`
+	Grace       Duration `json:"grace" wait:"true" doc:"from the start of lame duck mode until SIGKILL"`
+	Delay       Duration `json:"delay" wait:"true" doc:"from a node's start until its first probe"`
 	Probe       string   `json:"probe" doc:"the one path that must answer 200, in place of the Helm chart's two probes"`
 	KeepAddress bool     `json:"keep_address" doc:"let the nodes keep their addresses"`
-	Timeout     Duration `json:"timeout" doc:"how long each probe may take to succeed"`
+	Timeout     Duration `json:"timeout" wait:"true" doc:"how long each probe may take to succeed"`
 }
 
 func defineRollout() Definition {

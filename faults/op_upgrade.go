@@ -14,7 +14,7 @@ import (
 type upgradeParams struct {
 	To       string   `json:"to" need:"true" doc:"a release such as v2.12.4, or a build; an older one downgrades"`
 	LameDuck bool     `json:"lame_duck" doc:"stop each node in lame duck mode, not with SIGTERM"`
-	Timeout  Duration `json:"timeout" doc:"how long each node may take to get ready"`
+	Timeout  Duration `json:"timeout" wait:"true" doc:"how long each node may take to get ready"`
 }
 
 func defineUpgrade() Definition {

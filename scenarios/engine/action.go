@@ -126,6 +126,9 @@ func eachStep(d faults.Definition, s StepSpec) Step {
 // awaitReturn waits before the next node is hit. While other faults may be in force the cluster
 // cannot converge, so the node only gets some time to become ready.
 func (r *Run) awaitReturn(ctx context.Context, s StepSpec, label string, id cluster.NodeID) error {
+	if s.Between != nil {
+		return r.play(ctx, Hold("no fault", time.Duration(*s.Between)))
+	}
 	r.mu.Lock()
 	alone := s.At == nil && len(r.active) == 0
 	r.mu.Unlock()

@@ -136,7 +136,9 @@ func ReadBackWithin(limit time.Duration) Step {
 func (r *Run) drain(ctx context.Context, ws []*activeWorkload, limit time.Duration) {
 	for _, w := range ws {
 		ctx, cancel := r.stalls.WithTimeout(ctx, limit)
+		done := r.waitFor("the read-back of "+w.Name(), limit)
 		err := w.Drain(ctx, r.Env)
+		done()
 		cancel()
 		w.Close()
 		if err != nil {

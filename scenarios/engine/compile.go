@@ -64,6 +64,9 @@ const maxStepTime = faults.Duration(24 * time.Hour)
 var validLabel = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
 func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
+	if err := checkBetween(s); err != nil {
+		return nil, err
+	}
 	switch {
 	case s.For < 0 || s.At != nil && *s.At < 0:
 		return nil, errors.New("a time must not be negative")
@@ -84,6 +87,19 @@ func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 	}
 	step.Spec.At = s.At
 	return []Step{step}, nil
+}
+
+func checkBetween(s StepSpec) error {
+	if s.Between == nil {
+		return nil
+	}
+	if d, ok := faults.Lookup(s.Verb); !ok || d.On != faults.OnNodes || s.Target.Role != faults.RoleEach {
+		return errors.New("between is the time from one node to the next: it needs the target each, and several nodes")
+	}
+	if *s.Between < 0 || *s.Between > maxStepTime {
+		return errors.New("between must be from 0s to 24h")
+	}
+	return nil
 }
 
 // checkUsed returns an error if the step that was made of one of the engine's verbs lacks a part of
@@ -197,12 +213,17 @@ func waitOrControl(s StepSpec, when string) (Step, error) {
 		if err := json.Unmarshal(s.Args, &n); err != nil || n.Count < 1 {
 			return Step{}, fmt.Errorf("%s needs a count of 1 or more", s.Verb)
 		}
+		limit := cmp.Or(time.Duration(s.For), opsTimeout)
+		step := moreOps(int64(n.Count), limit, longer)
 		if s.Target.Stream != "" {
-			return moreWrites(s.Target.Stream, n.Count, longer), nil
+			step = moreWrites(s.Target.Stream, n.Count, limit, longer)
 		}
-		return moreOps(int64(n.Count), opsTimeout, longer), nil
+		step.Spec.For = s.For
+		return step, nil
 	case verb.WaitHealthy:
-		return WaitHealthy(), nil
+		step := waitHealthy(cmp.Or(time.Duration(s.For), healthyTimeout))
+		step.Spec.For = s.For
+		return step, nil
 	case verb.Converge:
 		return Converge(when), nil
 	case verb.Settle:

@@ -24,6 +24,31 @@ type Progress struct {
 	// Verb and Label are those of the current step, see [StepSpec]. Phase is for people.
 	Verb  string `json:"verb,omitempty"`
 	Label string `json:"label,omitempty"`
+
+	// WaitsFor is what the step waits for; "" for nothing. It gives up after LimitSeconds.
+	WaitsFor      string  `json:"waits_for,omitempty"`
+	WaitedSeconds float64 `json:"waited_seconds,omitempty"`
+	LimitSeconds  float64 `json:"limit_seconds,omitempty"`
+}
+
+// wait is one for a condition. Steps on a time line can have several at once.
+type wait struct {
+	what  string
+	began time.Time
+	limit time.Duration
+}
+
+// waitFor shows a wait in the progress until done is called.
+func (r *Run) waitFor(what string, limit time.Duration) (done func()) {
+	w := &wait{what, time.Now(), limit}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waits = append(r.waits, w)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.waits = slices.DeleteFunc(r.waits, func(other *wait) bool { return other == w })
+	}
 }
 
 func (r *Run) setPhase(p string) { r.setStep(Step{Name: p}) }
@@ -64,5 +89,9 @@ func (r *Run) emit(done, why string) {
 	defer r.mu.Unlock()
 	p.Phase, p.Verb, p.Label = r.current.Name, r.current.Spec.Verb, r.current.Spec.Label
 	p.Fault = strings.Join(slices.Sorted(maps.Keys(r.active)), ", ")
+	if len(r.waits) > 0 {
+		w := r.waits[0]
+		p.WaitsFor, p.WaitedSeconds, p.LimitSeconds = w.what, time.Since(w.began).Seconds(), w.limit.Seconds()
+	}
 	r.Settings.Progress(p)
 }

@@ -84,7 +84,8 @@ type Run struct {
 	stopSupervisors context.CancelFunc // nil while none runs
 
 	mu        sync.Mutex
-	current   Step // or only the name of what the engine does
+	current   Step    // or only the name of what the engine does
+	waits     []*wait // that go on, the oldest first
 	active    map[string]*activeFault
 	lastStart time.Time // of a daemon, also by a supervisor or by healing a fault
 
@@ -412,6 +413,7 @@ func (r *Run) useCluster(c cluster.Cluster, id workload.Identity) {
 	r.Env = &workload.Env{Cluster: c, Recorder: r.Rec, Seed: r.Plan.Seed, Identity: id, Log: set.Log,
 		LogDir: r.LogDir(), Density: set.Density}
 	r.operator = r.Env.Operator()
+	r.operator.Waiting = r.waitFor
 	r.injector = &faults.Injector{Cluster: c, Report: r.recordFault, Limits: set.Limits}
 }
 

@@ -173,8 +173,9 @@ type Step struct {
 	// Spec is the step as data. Its Verb is "" for a step that [Do] has made.
 	Spec StepSpec
 
-	follows  bool     // on a time line it waits for the step before it
-	accounts []string // of its clients
+	follows  bool          // on a time line it waits for the step before it
+	accounts []string      // of its clients
+	limit    time.Duration // of a wait for a condition; 0 for other steps
 }
 
 // StepKind tells apart the steps that claims refer to or count.

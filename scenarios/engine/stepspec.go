@@ -26,6 +26,8 @@ type StepSpec struct {
 	// before them has ended. A step without At waits for all steps before it.
 	At  *faults.Duration `json:"at,omitempty"`
 	For faults.Duration  `json:"for,omitempty"` // how long a fault is in force, or a wait lasts
+	// Between is the time from one node of the role "each" to the next; nil waits for the node's return.
+	Between *faults.Duration `json:"between,omitempty"`
 }
 
 // String is such as "kill on leader of ORDERS at 3s for 5s". It has no parameters: they may be

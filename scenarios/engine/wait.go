@@ -48,6 +48,7 @@ func Mark(name string) Step {
 // Until polls a condition. If it does not become true in time the error is [ErrClusterFailed]; what
 // names the missing thing.
 func (r *Run) Until(ctx context.Context, limit time.Duration, what string, cond func(context.Context) bool) error {
+	defer r.waitFor(what, limit)()
 	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
 	switch ok := await.Until(limited, untilEvery, func() bool { return cond(limited) }); {
@@ -91,20 +92,20 @@ func moreOps(n int64, limit time.Duration, thin thinning) Step {
 			return nil
 		}
 		return err
-	}).As(StepSpec{Verb: verb.WaitOps}.WithArgs(verb.Count{Count: int(n)}))
+	}).As(StepSpec{Verb: verb.WaitOps}.WithArgs(verb.Count{Count: int(n)})).within(limit)
 }
 
 // MoreWrites waits until n more writes to one target, such as a stream, have succeeded.
-func MoreWrites(target string, n int) Step { return moreWrites(target, n, fewer) }
+func MoreWrites(target string, n int) Step { return moreWrites(target, n, opsTimeout, fewer) }
 
-func moreWrites(target string, n int, thin thinning) Step {
+func moreWrites(target string, n int, limit time.Duration, thin thinning) Step {
 	return Do(fmt.Sprintf("wait for %d more writes to %s", n, target), func(ctx context.Context, r *Run) error {
 		before := r.written(target)
-		n, limit := thin(n, opsTimeout, r.Settings.Density)
+		n, limit := thin(n, limit, r.Settings.Density)
 		return r.Until(ctx, limit, fmt.Sprintf("%d successful writes to %s", n, target), func(context.Context) bool {
 			return r.written(target)-before >= n
 		})
-	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n}))
+	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n})).within(limit)
 }
 
 func (r *Run) written(target string) (n int) {
@@ -130,24 +131,26 @@ func WaitReady(limit time.Duration, ids ...cluster.NodeID) Step {
 			}
 			return true
 		})
-	}).As(StepSpec{Verb: verb.WaitReady, Target: faults.Target{Nodes: ids}, For: faults.Duration(limit)})
+	}).As(StepSpec{Verb: verb.WaitReady, Target: faults.Target{Nodes: ids}, For: faults.Duration(limit)}).within(limit)
 }
 
 // WaitHealthy waits until every node's /healthz is 200. The steps continue if that does not happen:
 // claims judge it.
-func WaitHealthy() Step {
+func WaitHealthy() Step { return waitHealthy(healthyTimeout) }
+
+func waitHealthy(limit time.Duration) Step {
 	return Do("wait until every /healthz is 200", func(ctx context.Context, r *Run) error {
-		err := r.Until(ctx, healthyTimeout, "health of all nodes", func(ctx context.Context) bool {
+		err := r.Until(ctx, limit, "health of all nodes", func(ctx context.Context) bool {
 			ok, _ := r.Env.HealthStatus(ctx)
 			return ok
 		})
 		if errors.Is(err, ErrClusterFailed) {
 			_, codes := r.Env.HealthStatus(ctx)
-			r.Note("not all nodes are healthy", fmt.Sprintf("after %v: %v", healthyTimeout, codes))
+			r.Note("not all nodes are healthy", fmt.Sprintf("after %v: %v", limit, codes))
 			return nil
 		}
 		return err
-	}).As(StepSpec{Verb: verb.WaitHealthy})
+	}).As(StepSpec{Verb: verb.WaitHealthy}).within(limit)
 }
 
 // Converge waits until the cluster has converged: all nodes ready, every bucket led and replicated,
@@ -181,7 +184,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	if began.Before(r.converged) { // nothing has happened since
 		began = time.Now()
 	}
-	limit := cmp.Or(r.Scenario.Recovery, convergeTimeout)
+	limit := r.Scenario.recoveryLimit()
 	if began.Before(r.gaveUp) { // the same start has been waited for already
 		limit = min(limit, secondWait)
 	}
@@ -224,6 +227,7 @@ func (r *Run) WaitConverged(ctx context.Context, when string, limit time.Duratio
 func (r *Run) waitConverged(
 	ctx context.Context, when string, want observe.Want, began time.Time, limit time.Duration,
 ) (observe.Progress, error) {
+	defer r.waitFor(convergence, limit)()
 	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
 	if d := r.Settings.Density; d > 0 && !r.Scenario.Exact {

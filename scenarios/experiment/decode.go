@@ -209,7 +209,7 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 	if !p.has(n.Line) {
 		p.demand(n, word, added, args)
 	}
-	e.set(args)
+	e.set(args, given)
 }
 
 // elsewhere helps with an unknown key: it may belong to other definitions, or be misspelt.

@@ -168,10 +168,12 @@ type Fault struct {
 	At     *time.Duration `yaml:"at" doc:"the time from the start of the faults"`
 	Fault  string         `yaml:"fault" need:"true" words:"step" doc:"the fault; 'chaos list --faults' explains them"`
 	Target string         `yaml:"target" doc:"n1, leader of S, followers of S, meta leader, each, S/consumer, a label ..."`
-	For    time.Duration  `yaml:"for" doc:"how long it is in force; default: 5s"`
+	For    time.Duration  `yaml:"for" doc:"how long it is in force before 'then', also 0s; default: 5s"`
 	Then   string         `yaml:"then" words:"then" doc:"until the next fault: converged, or a duration"`
 	Repeat int            `yaml:"repeat" doc:"how often it happens"`
 	Label  string         `yaml:"label" words:"name" doc:"a later target with this name is the same nodes"`
+
+	Between *time.Duration `yaml:"between" doc:"from one node of the target 'each' to the next; default: until converged"`
 	arguments
 }
 

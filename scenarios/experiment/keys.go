@@ -68,7 +68,7 @@ type extensible interface {
 	// variants returns the key that chooses the definition, and all definitions. If there is only one,
 	// the key and its name are "".
 	variants() (by string, all []variant)
-	set(args object)
+	set(args, own object)
 }
 
 // variant is one definition.
@@ -79,9 +79,12 @@ type variant struct {
 }
 
 // arguments are the values of the keys that a definition adds, as JSON has them.
-type arguments struct{ args object }
+type arguments struct {
+	args object
+	own  object // those of the mapping's own keys; it tells a zero from a key that is left out
+}
 
-func (a *arguments) set(args object) { a.args = args }
+func (a *arguments) set(args, own object) { a.args, a.own = args, own }
 
 // The settings of the JetStream API.
 var (

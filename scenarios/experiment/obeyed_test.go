@@ -81,3 +81,31 @@ func TestRatesInTheSimulation(t *testing.T) {
 		}
 	}
 }
+
+func TestOptionsThatCannotApplyAreRefused(t *testing.T) {
+	const reads = "streams: [{name: A}]\nload: [{do: publish, to: A}, {do: consume, to: A/c, %s}]\n"
+	consume := func(options, settings string) string {
+		return fmt.Sprintf(reads+"consumers: [{stream: A, name: c, %s}]", options, settings)
+	}
+	remove := func(settings string) string {
+		return "load: [{do: key-removal, to: b}]\nbuckets: [{name: o}, {name: b, " + settings + "}]"
+	}
+	for _, c := range [][2]string{
+		{"faults: [{fault: kill, between: 1s}]", "needs the target each"},
+		{"faults: [{fault: kill, target: each, between: 2d}]", "0s to 24h"},
+		{consume("batch: 5, no_wait: true", "max_batch: 5"), ""},
+		{consume("batch: 6", "max_batch: 5"), "max_batch of 5"},
+		{consume("batch: -1", ""), "negative"},
+		{consume("batch: 1", "deliver_subject: d"), "push consumer"},
+		{consume("no_wait: true", "deliver_subject: d"), "push consumer"},
+		{fmt.Sprintf(reads, "no_wait: true") + "faults: [{fault: create-consumer, target: A/c, set: {deliver_subject: d}}]",
+			"push consumer"},
+		{remove("history: 5, ttl: 1m"), ""},
+		{remove("mirror: {name: o}"), "origin"},
+		{remove("max_value_size: 16"), "max_value_size is 16"},
+	} {
+		if _, err := read(t, c[0]); (err == nil) != (c[1] == "") || !strings.Contains(fmt.Sprint(err), c[1]) {
+			t.Errorf("%s\ngives %v, want %q", c[0], err, c[1])
+		}
+	}
+}

@@ -59,7 +59,7 @@ func (f *File) implied(name string) (Stream, bool) {
 	if subjects, ok := l.args["subjects"]; ok {
 		args["subjects"] = subjects
 	}
-	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args}}, true
+	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args: args}}, true
 }
 
 // streamNamed returns the stream that a name means, or the zero Object. "" stands for any account

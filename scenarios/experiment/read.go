@@ -68,7 +68,7 @@ func (f *File) complete(p *Problems) {
 	if len(f.Load) == 0 {
 		f.Load, stages = []Load{{Do: load.Publish, To: ownStream}}, append(stages, f.addDefaultLoad)
 	}
-	for _, stage := range append(stages, f.check) {
+	for _, stage := range append(stages, f.check, f.noteLoad, f.noteIdleRestart) {
 		if stage(p); len(p.List) > 0 {
 			return
 		}

@@ -85,6 +85,13 @@ func (f *File) workload(l Load) load.Spec {
 	return s
 }
 
+// noteLoad names what the workloads leave out.
+func (f *File) noteLoad(*Problems) {
+	for _, sentence := range plan.LeftOutByLoad(f.Plan()) {
+		f.remark("%s", sentence)
+	}
+}
+
 // noteUnusedOptions names the common options that a workload lacks.
 func (f *File) noteUnusedOptions(p *Problems) {
 	for _, l := range f.Load {

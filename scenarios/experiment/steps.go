@@ -59,12 +59,28 @@ func isFault(x Fault) bool {
 	return ok
 }
 
+// takesNoTime reports whether the entry says 'for: 0s'.
+func (x Fault) takesNoTime() bool { return x.For == 0 && x.own["for"] != nil }
+
+// noteIdleRestart names the default of 'for' where it is easy to miss: a restart seems over once the
+// node runs.
+func (f *File) noteIdleRestart(*Problems) {
+	for i, x := range f.Faults {
+		timed := x.Then != "" && x.Then != converged
+		if x.Fault == "restart" && timed && x.own["for"] == nil && f.healedAt(i) == 0 {
+			f.remark("the restart in line %d idles for %v before its 'then' begins; 'for: 0s' leaves that out",
+				x.Line, defaultFor)
+			return
+		}
+	}
+}
+
 // step returns one entry, without its label.
 func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) {
 	x := f.Faults[i]
 	d, _ := faults.Lookup(x.Fault)
 	s = engine.StepSpec{Verb: x.Fault, At: (*faults.Duration)(x.At), For: faults.Duration(x.For),
-		Args: f.encode(x.args, d.Params)}
+		Between: (*faults.Duration)(x.Between), Args: f.encode(x.args, d.Params)}
 	switch {
 	case x.At != nil && (x.Then != "" || x.Repeat > 1):
 		return s, errors.New("a fault with 'at' cannot have 'then' or 'repeat'")
@@ -72,6 +88,9 @@ func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) 
 		return s, fmt.Errorf("repeat is %d, and the limit is %d", x.Repeat, maxRepeat)
 	case x.Repeat > 1 && f.healedAt(i) > 0:
 		return s, errors.New("a fault that a later step heals cannot have 'repeat'")
+	case x.takesNoTime() && slices.Contains([]string{verb.Settle, verb.WaitHealthy, verb.WaitOps}, x.Fault):
+		return engine.StepSpec{Verb: verb.Wait, At: s.At, Between: s.Between}, nil
+	case x.takesNoTime():
 	case x.For == 0 && (x.Fault == verb.Wait || x.Fault == verb.Settle):
 		return s, fmt.Errorf("%s needs the key \"for\": a duration such as 30s", x.Fault)
 	case isFault(x) && !d.Has(faults.Instant) && f.healedAt(i) == 0:

@@ -2,6 +2,7 @@ package runner
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -26,6 +27,8 @@ const (
 	redrawEvery = 200 * time.Millisecond
 	// longestSilence is for a log, which does not show the running scenarios.
 	longestSilence = 30 * time.Second
+	// longWait is when a log names what a scenario waits for.
+	longWait = 5 * time.Second
 	// estimateAfter is when the first scenarios have shown how fast this machine is.
 	estimateAfter = 10 * time.Second
 )
@@ -57,7 +60,8 @@ type display struct {
 
 type runningScenario struct {
 	engine.Progress
-	began time.Time
+	began  time.Time
+	logged bool // a line has named its present wait
 }
 
 // newDisplay makes the display of one run. Its caller closes it.
@@ -140,10 +144,21 @@ func (d *display) show(p engine.Progress) {
 // logWait keeps a log from being silent for minutes.
 func (d *display) logWait(p engine.Progress) {
 	works := func(r *runningScenario) bool { return !strings.HasPrefix(r.Phase, suite.Queued) }
+	longest := slices.MaxFunc(d.running, func(a, b *runningScenario) int {
+		return cmp.Compare(a.WaitedSeconds, b.WaitedSeconds)
+	})
+	waitsLong := longest.WaitedSeconds >= longWait.Seconds()
 	switch due := time.Since(d.printed) >= longestSilence; {
 	case !slices.ContainsFunc(d.running, works) && (due || !d.waited && d.total == 1):
 		d.waited = true
 		d.print("%-19s %s", p.Scenario, p.Phase)
+	case waitsLong && d.total == 1 && (due || !longest.logged):
+		longest.logged = true
+		d.print("%s", longest.activity())
+	case waitsLong && due:
+		d.print("%s; %s: %s", d.summary(), longest.Scenario, longest.activity())
+	case due && d.total == 1:
+		d.print("%s: %s", d.summary(), longest.activity())
 	case due:
 		d.print("%s", d.summary())
 	}
@@ -154,14 +169,15 @@ func (d *display) print(format string, a ...any) {
 	d.draw(wrapped(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
 }
 
-// update reports whether the phase or the faults in force have changed.
+// update reports whether the phase, its wait or the faults in force have changed.
 func (d *display) update(p engine.Progress) bool {
 	if d.first.IsZero() {
 		d.first = time.Now()
 	}
 	for _, r := range d.running {
 		if r.Scenario == p.Scenario {
-			changed := r.Phase != p.Phase || r.Fault != p.Fault
+			changed := r.Phase != p.Phase || r.Fault != p.Fault || r.WaitsFor != p.WaitsFor
+			r.logged = r.logged && !changed
 			r.Progress = p
 			if strings.HasPrefix(p.Phase, suite.Queued) {
 				r.began = time.Now()
@@ -251,8 +267,20 @@ func (d *display) left() time.Duration {
 	return time.Duration(float64(took) * float64(remaining) / float64(done))
 }
 
+// activity is the phase. A wait comes before it, because a terminal cuts the line.
+func (r *runningScenario) activity() string {
+	if r.WaitsFor == "" {
+		return r.Phase
+	}
+	limit := fmt.Sprintf("%.0f s", r.LimitSeconds)
+	if r.WaitedSeconds > r.LimitSeconds+1 {
+		limit += ", plus the time that this machine stalls,"
+	}
+	return fmt.Sprintf("waiting %.0f s of at most %s for %s (%s)", r.WaitedSeconds, limit, r.WaitsFor, r.Phase)
+}
+
 func (r *runningScenario) line() string {
-	s := fmt.Sprintf("  %-19s %s", r.Scenario, r.Phase)
+	s := fmt.Sprintf("  %-19s %s", r.Scenario, r.activity())
 	if r.Fault != "" {
 		s += "  [in force: " + r.Fault + "]"
 	}

@@ -51,6 +51,21 @@ func TestLogSaysOnceThatTheRunWaits(t *testing.T) {
 	}
 }
 
+func TestLogNamesEachLongWaitOnce(t *testing.T) {
+	var out text
+	d := newDisplay(&out, false, time.Now(), exampleList[:1])
+	for phase, seconds := range map[string]int{"short": 3, "one": 9, "two": 9} {
+		for waited := range seconds {
+			d.show(engine.Progress{Scenario: "node-kill", Phase: phase, WaitsFor: "a leader",
+				WaitedSeconds: float64(waited), LimitSeconds: 60})
+		}
+	}
+	got := out.String()
+	if strings.Count(got, "waiting 5 s of at most 60 s for a leader") != 2 || strings.Count(got, "\n") != 2 {
+		t.Errorf("got %q", got)
+	}
+}
+
 func TestLogIsNeverSilentForLong(t *testing.T) {
 	for phase, want := range map[string]string{"hold": "0 of 2 finished\n", "queued: busy": "queued: busy\n"} {
 		var out text

@@ -56,7 +56,13 @@ type planned struct {
 	Seed     uint64    `json:"seed"`
 	Steps    []string  `json:"steps"`
 	Plan     plan.Plan `json:"plan"`
+	// Waits has those that the names of the steps do not tell, by the step's number from 1.
+	Waits map[int][]string `json:"waits,omitempty"`
 }
+
+// waitKeys ends the dry run of an experiment.
+const waitKeys = "in an entry of 'faults', 'for' sets the time in force (default 5s, also after a restart), and " +
+	"'then' the wait after it (default: converge); both take 0s. checks.recovery limits each wait to converge."
 
 // printPlans prints the steps of each scenario.
 func (s *session) printPlans() error {
@@ -76,15 +82,21 @@ func (s *session) printPlans() error {
 		if sc.Control {
 			own = cluster.NATSServer
 		}
-		p := planned{Scenario: sc.Name, Doc: sc.Doc, SUT: o.SUT, Seed: o.Seed}
+		p := planned{Scenario: sc.Name, Doc: sc.Doc, SUT: o.SUT, Seed: o.Seed, Waits: map[int][]string{}}
 		for _, st := range sc.Steps(engine.NewPlan(sc, own, o.Seed, o.Full, o.Random)) {
 			if at := st.Spec.At; at != nil {
 				st.Name += " at " + at.String()
 			}
 			p.Steps = append(p.Steps, st.Name)
+			if waits := sc.Waits(st); len(waits) > 0 {
+				p.Waits[len(p.Steps)] = waits
+			}
 		}
 		p.Plan = s.publicPlan(sc, engine.NewPlan(sc, own, o.Seed, o.Full, o.Random))
 		errs = append(errs, p.print(w, o.JSON))
+	}
+	if own := s.experiment.plan; own != nil && len(own.Steps) > 0 && !o.JSON {
+		say(w, "waits: ", waitKeys)
 	}
 	return errors.Join(errs...)
 }
@@ -108,6 +120,9 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	_, err := io.WriteString(w, wrapped(w, "", "\n"+p.Scenario+": "+reports.OneLine(p.Doc)))
 	for i, st := range p.Steps {
 		say(w, fmt.Sprintf("  %3d ", i+1), reports.OneLine(st))
+		for _, wait := range p.Waits[i+1] {
+			say(w, "        ", reports.OneLine(wait))
+		}
 	}
 	return err
 }

@@ -84,6 +84,15 @@ func (p Plan) dataClaims(r *engine.Run, loads load.Set) []reports.Claim {
 	return cs
 }
 
+// LeftOutByLoad says what the workloads of a plan cannot do on the user's streams.
+func LeftOutByLoad(p Plan) (sentences []string) {
+	loads, _ := p.loads(p.ServerKind()) // Check reports it
+	for _, l := range loads {
+		sentences = append(sentences, l.LeftOut...)
+	}
+	return sentences
+}
+
 // ReadBack lists the streams and buckets whose content test clients compare with what they wrote.
 func (p Plan) ReadBack() []string {
 	loads, _ := p.loads(p.ServerKind()) // Check reports it

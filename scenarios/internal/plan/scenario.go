@@ -93,6 +93,9 @@ func (p Plan) seconds() int {
 	}
 	for _, s := range p.Steps {
 		length += time.Duration(s.For)
+		if s.Between != nil {
+			length += time.Duration(*s.Between) * time.Duration(len(p.Layout().Members())-1)
+		}
 	}
 	return baseSeconds + int(length.Seconds()) + faultSeconds*len(p.actions())
 }
