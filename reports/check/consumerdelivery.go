@@ -2,9 +2,11 @@ package check
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
@@ -122,7 +124,7 @@ func fate(e *ledger.Entry) string {
 // existence demands the consumer at the end with its last configuration, unless it was deleted.
 func existence(c *ledger.Consumer, name string) *violation {
 	v, end := newViolation(CodeConsumerGone, promiseMetadata, ""), semantics.Since(c.End)
-	switch {
+	switch lost := lostSettings(c); {
 	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
 		if c.Configs.Latest().Inactive > 0 {
@@ -135,16 +137,36 @@ func existence(c *ledger.Consumer, name string) *violation {
 		return v
 	case c.State != nil && !c.Configs.Ever(end, ledger.AnyConfig):
 		v.code, v.reason = CodeCameBack, fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
-	case c.State != nil && c.LostConfig():
+	case len(lost) > 0:
 		v.code, v.reason = CodeConfigChanged, fmt.Sprintf("The consumer %s has another configuration than it was last "+
 			"given.", name)
-		v.add(atTime(c.End), "its configuration is %s", c.State.Config)
+		v.add(atTime(c.End), "%s", strings.Join(lost, "; "))
 		return v
 	default:
 		return v
 	}
 	v.add(atTime(c.End), "%s has %d consumers at the end", c.Stream.Target, len(c.Stream.Last.Consumers))
 	return v
+}
+
+// consumerDefaults is [streamDefaults] for consumers.
+var consumerDefaults = settings{"deliver_policy": `"all"`, "ack_policy": `"none"`, "max_deliver": "-1"}
+
+// promisedSettings decide what a consumer delivers. Its replicas follow those of the stream.
+var promisedSettings = strings.Fields(`deliver_policy opt_start_seq opt_start_time ack_policy ack_wait backoff
+	max_deliver max_ack_pending filter_subject filter_subjects headers_only inactive_threshold mem_storage`)
+
+// lostSettings describes how a consumer differs in the end from what it was last given.
+func lostSettings(c *ledger.Consumer) []string {
+	has, given, ok := c.FinalConfigs()
+	if !ok {
+		return nil
+	}
+	of := func(config *semantics.ConsumerConfig) settings {
+		text, _ := json.Marshal(config) // it was read from JSON
+		return parseSettings(string(text))
+	}
+	return of(has).differences(of(given), consumerDefaults, promisedSettings)
 }
 
 func judgeDeliveries(c *ledger.Consumer, name string) []*violation {

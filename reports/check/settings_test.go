@@ -42,3 +42,18 @@ func TestADefaultEqualsAnAbsentSetting(t *testing.T) {
 		}
 	}
 }
+
+func TestAConsumersDefaultEqualsAnAbsentSetting(t *testing.T) {
+	t.Parallel()
+	endsWith := func(config string) check.Result {
+		h := newStory("").consumer("", upTo(10)...).holds(upTo(10)...).end(configured(config))
+		return check.Judge(check.ConsumerDelivery{Target: "S", Consumer: "c"}, &h)
+	}
+	if r := endsWith(`"max_deliver":-1,"deliver_policy":"all",`); r.Verdict != check.Pass {
+		t.Errorf("with the defaults: %+v", r)
+	}
+	r := endsWith(`"max_deliver":3,`)
+	if r.Code != check.CodeConfigChanged || r.Witnesses[0].Text != "max_deliver is 3 instead of -1" {
+		t.Errorf("with a limit: %+v", r)
+	}
+}

@@ -2,7 +2,6 @@ package ledger
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"sort"
 	"time"
@@ -322,19 +321,15 @@ func (c *Consumer) shortestWait() int64 {
 	return least / 2
 }
 
-// LostConfig reports whether the consumer can have only one configuration at the end, and has
-// another one. Its replicas follow those of the stream.
-func (c *Consumer) LostConfig() bool {
-	has := parseConsumer(c.State.Config)
-	given := without(c.Configs, func(v version[consumerConfig]) bool { return v.To < c.End })
-	if has == nil || len(given) != 1 || given[0].config == nil {
-		return false
+// FinalConfigs returns the configuration that the consumer has at the end, and the one that it was last
+// given. ok is false unless it can have only that one.
+func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool) {
+	possible := without(c.Configs, func(v version[consumerConfig]) bool { return v.To < c.End })
+	if c.State == nil || len(possible) != 1 {
+		return nil, nil, false
 	}
-	promises := func(c *consumerConfig) string {
-		return fmt.Sprintln(c.DeliverPolicy, c.StartSeq, c.StartTime, c.AckPolicy, c.AckWait, c.BackOff, c.MaxDeliver,
-			c.MaxAckPending, c.Filter, c.Filters, c.HeadersOnly, c.Inactive, c.Memory)
-	}
-	return promises(has) != promises(given[0].config)
+	has, given = parseConsumer(c.State.Config), possible[0].config
+	return has, given, has != nil && given != nil
 }
 
 // refusedSince reports whether a reader has left a message to come again, from a time on.
