@@ -29,6 +29,6 @@ func (p *Proof) advise(h *history.History) {
 // appAdvice is for the claims about an application whose failure says by itself what to do.
 var appAdvice = map[string]string{
 	"app-connects": "Connect to the servers in NATS_URL. If the application starts slowly, raise checks.app_start.",
-	"app-exits":    "The report has the application's last output. If a restart is intended, raise checks.app_failures.",
+	"app-exits":    "If a restart is intended, raise checks.app_failures.",
 	"app-readable": `Print each claim as one line of JSON: {"claim": "...", "ok": true}.`,
 }

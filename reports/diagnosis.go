@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -23,29 +24,65 @@ type Diagnosis struct {
 	Evidence []check.Witness `json:"evidence,omitempty"`
 	Fix      string          `json:"fix,omitempty"`
 
+	Output       []string `json:"output,omitempty"`       // the last lines of an instance that ended
+	Consequences []string `json:"consequences,omitempty"` // the claims that failed because of it, in the order of time
+	Follows      string   `json:"follows,omitempty"`      // of a consequence: the claim that has its fault and its fix
+
 	FormerID string `json:"former_id,omitempty"` // see [Claim.FormerID]
 }
 
 // inFlight is how long after a message was sent a fault may still hit it.
 const inFlight = 100 * time.Millisecond
 
-// Failures explains the claims that failed, the gravest first.
+// Failures explains the claims that failed, in the order of [Proof.Failed].
 func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
 
+// diagnose explains a claim by its result alone, unless the proof has its diagnosis.
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
-	d := Diagnosis{Claim: r.Claim.ID, FormerID: r.Claim.FormerID, Code: r.Result.Code, Expected: r.Claim.Text,
-		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses}
+	if i := p.rank(r); i < len(p.Diagnoses) {
+		return p.Diagnoses[i]
+	}
+	d := newDiagnosis(r)
+	d.Fault = p.faultOf(r, d.at())
+	return d
+}
+
+func newDiagnosis(r ClaimResult) Diagnosis {
+	return Diagnosis{Claim: r.Claim.ID, FormerID: r.Claim.FormerID, Code: r.Result.Code, Expected: r.Claim.Text,
+		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])}
+}
+
+// faultOf names the suspects of a failure, or else the faults near the time at which it began; 0 if that is unknown.
+func (p Proof) faultOf(r ClaimResult, at int64) string {
+	if suspects := p.oneOf(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
+		return suspects
+	}
 	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
 	ahead := inFlight
 	switch {
 	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
 		ahead = time.Hour
-	case d.Code == check.CodeGapTooLong || d.Code == check.CodeStranded:
+	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		ahead = 2 * time.Second
 	}
-	d.Fault = cmp.Or(p.oneOf(r.Result.Suspects), faultsNear(p.Faults, d.at(), ahead)+d.alsoStruck(p.Faults))
-	d.Fix = cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])
-	return d
+	if at == 0 || r.Claim.aboutApp() && p.calmAgain(at, ahead) {
+		return noFaultTied
+	}
+	return faultsNear(p.Faults, at, ahead) + newDiagnosis(r).alsoStruck(p.Faults)
+}
+
+// calmAgain reports whether the faults before a time were long over, and the next one was further ahead than that.
+func (p Proof) calmAgain(at int64, ahead time.Duration) (calm bool) {
+	for _, f := range p.Faults {
+		if f.Decided > at+int64(ahead) {
+			continue
+		}
+		if neverHealed := !f.Action && f.Healing == 0; neverHealed || at <= f.Until()+semantics.AppAftermath {
+			return false
+		}
+		calm = true
+	}
+	return calm
 }
 
 // oneOf describes the faults with these names, in their order.
@@ -81,7 +118,11 @@ func (d Diagnosis) at() int64 {
 	return 0
 }
 
-const noFaultBefore = "none before it"
+// What [Diagnosis.Fault] says in the place of a fault.
+const (
+	noFaultBefore = "none before it"
+	noFaultTied   = "none: the record ties no fault to it"
+)
 
 // faultsNear names the last fault before a time, the others that were in force then, and the next one
 // if it is no further ahead than that.
@@ -126,7 +167,7 @@ type field struct{ label, text string }
 
 // fields leaves out what is empty, and evidence that says nothing new.
 func (d Diagnosis) fields(evidence int) []field {
-	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Observed", d.Observed}}
+	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Caused by", d.Follows}, {"Observed", d.Observed}}
 	for _, w := range d.Evidence[:min(evidence, len(d.Evidence))] {
 		if strings.Contains(d.Observed, w.Text) {
 			continue
@@ -136,7 +177,12 @@ func (d Diagnosis) fields(evidence int) []field {
 		}
 		all = append(all, field{"Evidence", w.Text})
 	}
-	return slices.DeleteFunc(append(slices.Compact(all), field{"Fix", d.Fix}), func(f field) bool { return f.text == "" })
+	all = slices.Compact(all)
+	for _, line := range d.Output {
+		all = append(all, field{"Output", line})
+	}
+	all = append(all, field{"Led to", someOf(d.Consequences)}, field{"Fix", d.Fix})
+	return slices.DeleteFunc(all, func(f field) bool { return f.text == "" })
 }
 
 func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }

@@ -25,11 +25,11 @@ func gravityOf(r ClaimResult) gravity {
 	return cmp.Or(r.Claim.Spec.Harm(r.Result), check.HarmWrong) // another release may have more codes
 }
 
-// gravestFirst returns the claims by gravity, then those about the application, and otherwise in the
-// scenario's order.
+// gravestFirst returns the claims in the order of their diagnoses. Those without one follow by gravity, then those
+// about the application, and otherwise in the scenario's order.
 func (p Proof) gravestFirst() []ClaimResult {
 	return slices.SortedStableFunc(slices.Values(p.Claims), func(a, b ClaimResult) int {
-		return cmp.Or(cmp.Compare(gravityOf(a), gravityOf(b)), appFirst(a, b))
+		return cmp.Or(cmp.Compare(p.rank(a), p.rank(b)), cmp.Compare(gravityOf(a), gravityOf(b)), appFirst(a, b))
 	})
 }
 
@@ -43,7 +43,8 @@ func appFirst(a, b ClaimResult) int {
 	return 1
 }
 
-// Failed returns the claims that failed, the gravest first.
+// Failed returns the claims that failed. The first is the earliest one that explains the gravest harm. Each is
+// followed by its consequences.
 func (p Proof) Failed() []ClaimResult {
 	return slices.DeleteFunc(p.gravestFirst(), func(r ClaimResult) bool {
 		return r.Satisfied || r.Claim.Information || r.Result.Verdict != check.Fail

@@ -205,7 +205,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 func (r *reportPage) diagnoses(h *history.History) {
 	r.Failures, r.Warnings = converted(r.Proof.Failures(), viewFailure), converted(r.Proof.Warnings(), viewWarning)
 	for i, d := range r.Failures[:min(len(r.Failures), maxProblems)] {
-		if strings.HasPrefix(d.Claim, appPrefix) {
+		if strings.HasPrefix(d.Claim, appPrefix) && len(d.Output) == 0 {
 			r.Failures[i].Log = logAround(h, d.At)
 		}
 	}

@@ -74,6 +74,7 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 		}
 	}
 	p.advise(h)
+	p.Diagnoses = p.trace(h)
 	p.Status, p.Why = conclude(p)
 	if p.Status == StatusPass && ev.EachObject {
 		p.SelfTests = append(p.SelfTests, testObjects(p, h)...)
@@ -272,7 +273,7 @@ func conclude(p Proof) (Status, string) {
 // before the outage that it describes, but after lost data and wrong answers.
 func whyNotPassed(p Proof, t tally) string {
 	_, folded := p.shown()
-	failed := explain(t.failed, "failed")
+	failed := p.explain(t.failed, "failed")
 	if errs := p.Evidence.Errors; len(errs) > 0 {
 		harness := p.blame(errs[0])
 		if p.gravity() == check.HarmCrash {
@@ -285,7 +286,7 @@ func whyNotPassed(p Proof, t tally) string {
 	}
 	switch {
 	case failed == "":
-		open := explain(slices.DeleteFunc(t.open, p.cutOff), "could not be judged")
+		open := p.explain(slices.DeleteFunc(t.open, p.cutOff), "could not be judged")
 		return joinSome(" ", p.Stopped, foldedText(folded), open)
 	case p.gravity() < check.HarmOutage:
 		return joinSome(" ", failed, p.Stopped, foldedText(folded))
@@ -295,15 +296,22 @@ func whyNotPassed(p Proof, t tally) string {
 	return joinSome(" ", p.Stopped, failed, foldedText(folded))
 }
 
-// explain gives the reason of the first of some claims, and names the others.
-func explain(claims []ClaimResult, what string) string {
+// explain gives the reason of the first of some claims, and names its consequences and the others.
+func (p Proof) explain(claims []ClaimResult, what string) string {
 	if len(claims) == 0 {
 		return ""
 	}
 	r := claims[0]
-	why := fmt.Sprintf("%s %s (%s): %s", r.Claim.ID, what, r.Result.Code, observed(r))
-	if n := len(claims) - 1; n > 0 {
-		why += fmt.Sprintf(" %s %s: %s.", plural(n, "more claim"), what, claimIDs(claims[1:]))
+	why := fmt.Sprintf("%s %s (%s): %s", r.Claim.ID, what, r.Result.Code, p.observed(r))
+	consequences := p.diagnose(r).Consequences
+	if len(consequences) > 0 {
+		why += fmt.Sprintf(" As a consequence, %s %s.", someOf(consequences), what)
+	}
+	others := slices.DeleteFunc(slices.Clone(claims[1:]), func(other ClaimResult) bool {
+		return slices.Contains(consequences, other.Claim.ID)
+	})
+	if len(others) > 0 {
+		why += fmt.Sprintf(" %s %s: %s.", plural(len(others), "more claim"), what, claimIDs(others))
 	}
 	return why
 }
@@ -312,14 +320,15 @@ func explain(claims []ClaimResult, what string) string {
 const maxQuoted = 300
 
 // observed is the reason of a result. Where that only counts events, the first one follows.
-func observed(r ClaimResult) string {
-	why := sentence(r.Result.Reason)
-	if r.Result.Verdict != check.Fail || len(r.Result.Witnesses) == 0 {
+func (p Proof) observed(r ClaimResult) string {
+	d := p.diagnose(r)
+	why := d.Observed
+	if r.Result.Verdict != check.Fail || len(d.Evidence) == 0 {
 		return why
 	}
 	switch r.Claim.Spec.Checker {
 	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name(), check.Races{}.Name():
-		if first := r.Result.Witnesses[0].Text; !strings.Contains(why, first) {
+		if first := d.Evidence[0].Text; !strings.Contains(why, first) {
 			why += " First: " + sentence(text.Ellipsis(OneLine(first), maxQuoted))
 		}
 	}

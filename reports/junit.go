@@ -131,7 +131,7 @@ func junitCases(p Proof) []junitCase {
 func junitClaim(p Proof, r ClaimResult) junitCase {
 	class, notRun := p.Evidence.Name(), p.Evidence.NotRun
 	c := junitCase{Name: r.Claim.ID, ClassName: class, Out: r.Claim.Text}
-	problem := &junitProblem{Message: observed(r), Type: r.Result.Code}
+	problem := &junitProblem{Message: p.observed(r), Type: r.Result.Code}
 	if r.Result.Verdict == check.Fail {
 		problem.Text = junitText(p.diagnose(r)) + "\nPromise: " + r.Result.Promise
 	}

@@ -176,6 +176,8 @@ type Proof struct {
 	Ops       int                `json:"ops"`    // recorded operations
 	// Stopped says at which step and why the cluster did not let the scenario go on; "" if it did.
 	Stopped string `json:"stopped,omitempty"`
+	// Diagnoses explain the failed claims. Proofs of earlier versions have none, so read [Proof.Failures].
+	Diagnoses []Diagnosis `json:"failures,omitempty"`
 	// EvidenceDigest is the sha256 of the manifest as it was sealed. It ties the proof to its
 	// evidence.
 	EvidenceDigest string `json:"evidence_digest"`

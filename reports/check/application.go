@@ -50,6 +50,9 @@ type Application struct {
 	// PatienceSeconds is the time without a fault that it gets to repeat a publish, to finish its work
 	// or to reconnect.
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
+	// MustReceive lets AppReads count only the readers that got a message after the last fault. The witnesses of a
+	// pass name the others.
+	MustReceive bool `json:"must_receive,omitempty"`
 
 	Of string `json:"of,omitempty"` // the instances for AppWorks, with spaces between; the command for AppEffects
 	// For AppEffects: whose requests the command lists, "" for those of all, and how often it must print each:
@@ -67,7 +70,7 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	j := judgement{pass: rep.Summary, figures: []Figure{count("examined", rep.Examined)}}
+	j := judgement{pass: rep.Summary, figures: []Figure{count("examined", rep.Examined)}, seen: witnessesOf(rep.Untested)}
 	if due := run.Redeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
 		j.figures = append(j.figures, count(FigureRedeliveries, due))
 	}
@@ -78,10 +81,7 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	}
 	for _, f := range rep.Findings {
 		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
-			reason: fmt.Sprintf("%s: %d.", f.What, f.Count)}
-		for _, e := range f.Evidence {
-			v.seen = append(v.seen, Witness{Text: e.Text, At: e.At})
-		}
+			reason: fmt.Sprintf("%s: %d.", f.What, f.Count), seen: witnessesOf(f.Evidence)}
 		if f.Proven {
 			j.broken = append(j.broken, v)
 		} else {
@@ -89,6 +89,13 @@ func (c Application) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return j, nil
+}
+
+func witnessesOf(evidence []conduct.Evidence) (all []Witness) {
+	for _, e := range evidence[:min(len(evidence), MaxWitnesses)] {
+		all = append(all, Witness{Text: e.Text, At: e.At, Instance: e.Instance, Stream: e.Stream, Message: e.Message})
+	}
+	return all
 }
 
 func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
@@ -102,7 +109,7 @@ func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
 	case AppReconnects:
 		return run.Connections(c.Servers), nil
 	case AppReads:
-		return run.Readers(), nil
+		return run.Readers(c.MustReceive), nil
 	case AppKeepsUp:
 		return run.Pace(), nil
 	case AppWorks:

@@ -103,6 +103,11 @@ type Witness struct {
 	Text string  `json:"text"`
 	At   int64   `json:"at,omitempty"`  // ns in the record
 	Ops  []int64 `json:"ops,omitempty"` // ids of operations
+
+	// What evidence about an application concerns, as far as that is known.
+	Instance string `json:"app,omitempty"`
+	Stream   string `json:"stream,omitempty"`
+	Message  string `json:"message,omitempty"` // the unique value of its request, or else the key of a rule
 }
 
 // Result of one checker on one history.

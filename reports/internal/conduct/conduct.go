@@ -20,6 +20,7 @@ type Report struct {
 	Summary  string // what holds if nothing is proven
 	Doubt    string // why the check cannot be made; "" if it can
 	Findings []*Finding
+	Untested []Evidence // what is not examined, because nothing could have shown its mistake
 }
 
 // Finding is one kind of mistake.
@@ -34,8 +35,36 @@ type Finding struct {
 
 // Evidence tells of one occurrence.
 type Evidence struct {
-	At   int64
+	Place
 	Text string
+}
+
+// Place is the time of an occurrence, and what it concerns as far as that is known.
+type Place struct {
+	At               int64
+	Instance, Stream string
+	Message          string // the unique value of its request, or else the key of a rule
+}
+
+func placeOf(x *traffic) Place {
+	p := Place{At: x.At, Instance: x.Instance, Stream: x.Stream}
+	if len(x.Values) > 0 {
+		p.Message = x.Values[0]
+	} else if len(x.Keys) > 0 {
+		p.Message = x.Keys[0].Value
+	}
+	return p
+}
+
+func (p Place) at(t int64) Place {
+	p.At = t
+	return p
+}
+
+// in names the stream of a publish that none has answered.
+func (p Place) in(stream string) Place {
+	p.Stream = stream
+	return p
 }
 
 const (
@@ -55,9 +84,12 @@ func (r *Report) hint(code, what, fix string) *Finding {
 	return f
 }
 
-func (f *Finding) add(at int64, format string, args ...any) {
+func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: at}, format, args...) }
+
+// addAt is for evidence that may explain another failure, or follow from one.
+func (f *Finding) addAt(p Place, format string, args ...any) {
 	if f.Count++; len(f.Evidence) < maxEvidence {
-		f.Evidence = append(f.Evidence, Evidence{at, fmt.Sprintf(format, args...)})
+		f.Evidence = append(f.Evidence, Evidence{p, fmt.Sprintf(format, args...)})
 	}
 }
 

@@ -63,8 +63,7 @@ func (r *Run) Connections(servers int) (rep Report) {
 	for life, l := range all.all {
 		for _, x := range l.lost {
 			if life.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.Have(r.end) {
-				gone.add(x.At, "%s lost its connection to %s at %s (%s). %s", x.Instance, x.Node, seconds(x.At),
-					cmp.Or(x.Fault, "closed by the server"), l.tried())
+				gone.addAt(placeOf(x), "%s %s", disconnected(x), l.tried())
 			}
 		}
 		if servers > 1 && len(l.nodes.keys) == 1 && len(l.most) >= stubborn {
@@ -82,6 +81,11 @@ func (r *Run) Connections(servers int) (rep Report) {
 	rep.Examined = broken + single.Count + refused.Count
 	rep.Summary = fmt.Sprintf("%d connections broke. No instance gave up, or kept to one server.", broken)
 	return rep
+}
+
+func disconnected(x *traffic) string {
+	return fmt.Sprintf("%s lost its connection to %s at %s (%s).", x.Instance, x.Node, seconds(x.At),
+		cmp.Or(x.Fault, "closed by the server"))
 }
 
 func (l *links) tried() string {

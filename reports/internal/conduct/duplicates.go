@@ -100,16 +100,16 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 			}
 			maybe.add(first.At, "%s", text)
 		case p.why == redelivery:
-			d.addAbout(again, second.At, deliveries(p.work.prev),
+			d.addAbout(again, placeOf(second.traffic), deliveries(p.work.prev),
 				"%s got %s a second time at %s, and published %s again. %s has it as %s.",
 				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
 		case d.absorbed(first):
 			absorbed.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
 		case first.MsgID == "":
-			noID.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
+			noID.addAt(placeOf(first.traffic), "%s %s has it as %s.", text, first.stream, stored)
 		default:
-			newID.add(first.At, "%s The id was %q, and then %q. %s has it as %s.", text, first.MsgID, second.MsgID,
-				first.stream, stored)
+			newID.addAt(placeOf(first.traffic), "%s The id was %q, and then %q. %s has it as %s.", text, first.MsgID,
+				second.MsgID, first.stream, stored)
 		}
 		reported[first.twins] = true
 	}
@@ -247,7 +247,7 @@ func (d duplicates) byID(rep *Report, messages []*message) {
 		case stream == nil || max(second.At, second.Done)-m.At < stream.Window:
 			forgotten.add(first.At, "%s.", text)
 		case why == retry || why == redelivery:
-			late.add(first.At, "%s; its window is %s.", text, seconds(stream.Window))
+			late.addAt(placeOf(first), "%s; its window is %s.", text, seconds(stream.Window))
 		default:
 			reused.add(second.At, "%s; its window is %s.", text, seconds(stream.Window))
 		}

@@ -37,7 +37,7 @@ func (d duplicates) discarded(rep *Report, messages []*message) {
 			if _, known := sameCause(c.first, c.later); known || counts {
 				f = proven
 			}
-			f.add(c.later.At, "%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
+			f.addAt(placeOf(c.later), "%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
 				c.later.Instance, named(c.later), seconds(c.later.At), c.later.Stream, c.later.Seq, c.later.MsgID)
 		}
 	}
@@ -87,7 +87,7 @@ func (d duplicates) surplus(rep *Report, messages []*message) {
 					fixRedelivery, again[0].Family(), family))
 			for _, w := range again {
 				if causing([]*work{w.prev, w}, *stored) == 2 {
-					d.addAbout(f, w.At, deliveries(w.prev),
+					d.addAbout(f, placeOf(w.traffic), deliveries(w.prev),
 						"%s got %s a second time at %s, and stored a new message on %s both times.",
 						w.Instance, w, seconds(w.At), family)
 				}

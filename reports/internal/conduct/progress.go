@@ -63,8 +63,8 @@ func (r *Run) unfinished(rep *Report, own func(*traffic) bool) {
 			return w.At <= acked || stillOpen || !own(w.traffic) || leftOver
 		})
 		if len(refused) >= several && r.hadTime(refused[0].At, r.end) {
-			f.add(refused[0].At, "The consumer %s of %s acknowledged nothing from %s on. It refused %d deliveries, or let "+
-				"them expire.", c, refused[0].Instance, seconds(refused[0].At), len(refused))
+			f.addAt(placeOf(refused[0].traffic), "The consumer %s of %s acknowledged nothing from %s on. It refused %d "+
+				"deliveries, or let them expire.", c, refused[0].Instance, seconds(refused[0].At), len(refused))
 		}
 	}
 }
@@ -86,7 +86,8 @@ func (r *Run) hanging(rep *Report, own func(*traffic) bool) {
 		usualPause := (last.At - first.At) / int64(len(*all))
 		if unanswered && len(*all) >= several && last.At-first.At >= second && r.lifeOf(last).endedBy == "" &&
 			r.hadTime(last.At+several*usualPause, r.end) {
-			f.add(last.At, "%s It had published %d times on %s, and never did again.", published(last), len(*all), family)
+			f.addAt(placeOf(last), "%s It had published %d times on %s, and never did again.",
+				published(last), len(*all), family)
 		}
 	}
 }
@@ -113,7 +114,7 @@ func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 				replayed.add(w.At, "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
 					w.prev.Instance, w, seconds(w.prev.answer.At), c, seconds(w.At))
 			case w.said(history.SaidAck) && !seen && len(w.Keys) == 0:
-				r.addAbout(unseen, w.At, deliveries(w.prev), "%s acknowledged %s as %s at %s, and again at %s.",
+				r.addAbout(unseen, placeOf(w.traffic), deliveries(w.prev), "%s acknowledged %s as %s at %s, and again at %s.",
 					w.Instance, named(w.traffic), w, seconds(w.prev.answer.At), seconds(w.answer.At))
 			}
 		}

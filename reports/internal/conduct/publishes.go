@@ -50,7 +50,8 @@ func (r *Run) Publishes() (rep Report) {
 		case handed.caller(x) != "":
 			unseen.add(x.At, "%s %s Such work comes from %s.", published(x), where, handed.caller(x))
 		default:
-			lost.add(x.At, "%s It was never sent again. %s%s", published(x), where, handed.requests.tell(x))
+			lost.addAt(placeOf(x).in(m.stream), "%s It was never sent again. %s%s", published(x), where,
+				handed.requests.tell(x))
 		}
 	}
 	if len(handed.requests.pending) == 0 {

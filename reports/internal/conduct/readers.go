@@ -139,8 +139,9 @@ func (rd *reader) findMissed(writes []*traffic) {
 }
 
 // Readers finds subscriptions, consumers and watchers that get nothing after the cluster has
-// recovered, although messages for them were published.
-func (r *Run) Readers() (rep Report) {
+// recovered, although messages for them were published. With mustReceive, it vouches only for those that
+// got a message after the last fault.
+func (r *Run) Readers(mustReceive bool) (rep Report) {
 	const fix = "Treat errors of Fetch, Next and watchers as passing: try again, and create the consumer again if it " +
 		"is gone. Subscribe again on each new connection that you open yourself."
 	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault", fix)
@@ -159,9 +160,17 @@ func (r *Run) Readers() (rep Report) {
 		}
 	}
 	for _, rd := range r.readers().all {
-		rep.Examined++
 		first, c := rd.missed.first, consumerOf(rd.last)
-		if first == nil || r.excusesSilence(rd, holding[c]) {
+		blameless := first == nil || r.excusesSilence(rd, holding[c])
+		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
+			if rd.durable || rd.follows() {
+				rep.Untested = append(rep.Untested, Evidence{placeOf(rd.last),
+					fmt.Sprintf("%s after the last fault: no message showed whether it still works.", rd)})
+			}
+			continue
+		}
+		rep.Examined++
+		if blameless {
 			continue
 		}
 		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
@@ -170,13 +179,24 @@ func (r *Run) Readers() (rep Report) {
 			text += " Its last pull was at " + seconds(pulled[c]) + "."
 		}
 		if at := max(rd.last.At, first.At); r.disturbed.Overlap(between(rd.last.At, at)) {
-			silent.add(at, "%s", text)
+			silent.addAt(placeOf(rd.last).at(r.silencedAt(rd.last, at)), "%s", text)
 		} else {
 			ended.add(at, "%s", text)
 		}
 	}
 	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
 	return rep
+}
+
+// silencedAt is when a reader lost its connection between its last delivery and the first message that it missed.
+// If it kept the connection, it is the time of that message.
+func (r *Run) silencedAt(last *traffic, missed int64) int64 {
+	for _, x := range r.of(history.AppDisconnect) {
+		if x.Instance == last.Instance && x.Conn == last.Conn && between(last.At, missed).Has(x.At) {
+			return x.At
+		}
+	}
+	return missed
 }
 
 // excusesSilence reports whether a reader is not to blame for the messages that it missed. Earlier ones

@@ -132,7 +132,7 @@ func (r *Run) unsent(f *Finding, all requests) {
 	for _, d := range drivers.all {
 		for _, op := range d.unsent {
 			if d.early >= several && d.stored == d.early {
-				f.add(op.Complete, "No message has the value %s. %s", op.Value, answered(op))
+				f.addAt(Place{At: op.Complete, Message: op.Value}, "No message has the value %s. %s", op.Value, answered(op))
 			}
 		}
 	}
@@ -201,11 +201,7 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 		if len(f.Evidence) < maxEvidence {
 			what += " " + story(op, carriers[op.Value])
 		}
-		at := op.Invoke
-		for _, x := range carriers[op.Value] {
-			at = max(at, x.At)
-		}
-		r.addAbout(f, at, carriers[op.Value], "%s %s", op.Value, what)
+		r.addAbout(f, lastSeen(op, carriers[op.Value]), carriers[op.Value], "%s %s", op.Value, what)
 	}
 	rep.Examined = 0
 	for value, q := range all.byValue.all {
@@ -227,6 +223,20 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 	}
 	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
 		strings.ReplaceAll(string(expect), "-", " "), refused)
+}
+
+// lastSeen is where the trail of a request ends. A message that was stored is with its stream, and with no instance.
+func lastSeen(op *history.Op, carriers []*traffic) Place {
+	p := Place{At: op.Invoke, Message: op.Value}
+	if len(carriers) == 0 {
+		return p
+	}
+	x := carriers[len(carriers)-1]
+	p.At, p.Stream = max(p.At, x.At), x.Stream
+	if !x.IsAcknowledged() {
+		p.Instance = x.Instance
+	}
+	return p
 }
 
 // fixForMissing goes by the last message that had the value.

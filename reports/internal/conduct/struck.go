@@ -7,18 +7,18 @@ import (
 
 // addAbout adds evidence about a message with these records. Reports name the fault at the time of the evidence.
 // So if a fault struck that very message, the evidence has its time and names it. Otherwise it names none.
-func (r *Run) addAbout(f *Finding, at int64, records []*traffic, format string, args ...any) {
+func (r *Run) addAbout(f *Finding, p Place, records []*traffic, format string, args ...any) {
 	struck := ""
 	for _, fault := range r.aimed {
 		if slices.ContainsFunc(records, func(x *traffic) bool {
 			ack := r.answers[x]
 			return slices.Contains(fault.Nodes, x.Instance) && (x.At == fault.Decided || ack != nil && ack.At == fault.Decided)
 		}) {
-			at, struck = fault.Decided, fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind,
+			p.At, struck = fault.Decided, fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind,
 				seconds(fault.Decided))
 		}
 	}
-	f.add(at, "%s%s", fmt.Sprintf(format, args...), struck)
+	f.addAt(p, "%s%s", fmt.Sprintf(format, args...), struck)
 }
 
 func deliveries(works ...*work) (all []*traffic) {

@@ -116,7 +116,7 @@ func (r *Run) AckWait() (rep Report) {
 			switch {
 			case !always && (r.disturbed.Overlap(w.silence) || unserved[w.Instance].Overlap(w.silence)):
 			case w.next != nil && w.next.At < w.answer.At:
-				redelivered.add(w.next.At, "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
+				redelivered.addAt(placeOf(w.next.traffic), "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
 			default:
 				late.add(w.answer.At, "%s", text)
 			}

@@ -1,0 +1,210 @@
+package reports_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+)
+
+// tillRun is a record in which a till publishes to SALES, and a clerk reads that. The till loses an ack at 10 s.
+// n1 is killed at 20 s, and restarted at 40 s. Times are in seconds.
+type tillRun struct{ history.History }
+
+func newTillRun() *tillRun {
+	r := &tillRun{}
+	r.fault("drop-publish-ack[till]", 10, 10, 10)
+	r.fault("kill[n1]", 20, 21, 23)
+	r.fault("restart[n1]", 40, 41, 43)
+	r.add(1, "till", history.Traffic{Kind: history.AppStart})
+	r.sell(2, "")
+	r.add(2, "clerk", history.Traffic{Kind: history.AppDeliver, Subject: "sales", Stream: "SALES"})
+	r.add(90, "", history.Traffic{Kind: history.AppEnd})
+	return r
+}
+
+func (r *tillRun) fault(name string, times ...int64) {
+	for i, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing} {
+		r.Events = append(r.Events, history.Event{At: times[i] * second, Kind: "fault", Name: name, Stage: stage})
+	}
+}
+
+func (r *tillRun) add(at int64, instance string, x history.Traffic) {
+	x.At, x.Instance = at*second, instance
+	r.Traffic = append(r.Traffic, &x)
+}
+
+func (r *tillRun) sell(at int64, fault string) {
+	r.add(at, "till", history.Traffic{Kind: history.AppPublish, Subject: "sales", Stream: "SALES", Seq: uint64(at),
+		Digest: uint64(at), Reply: true, Outcome: history.OK, Done: at*second + 1, Fault: fault})
+}
+
+// exits ends an instance, and returns the failure that counts it.
+func (r *tillRun) exits(at int64, instance string) reports.ClaimResult {
+	r.add(at, instance, history.Traffic{Kind: history.AppLog, Text: "timeout in <img src=x>"})
+	r.add(at, instance, history.Traffic{Kind: history.AppExit, By: history.ByApplication, Text: "exit status 1"})
+	return r.measured("app-exits", at)
+}
+
+func (r *tillRun) staysDown(instances ...string) reports.ClaimResult {
+	return r.measured("app-recovers", 50, instances...)
+}
+
+func (r *tillRun) measured(id string, at int64, instances ...string) reports.ClaimResult {
+	r.Events = append(r.Events, history.Event{At: at * second, Kind: check.KindMeasured, Name: id, Nodes: instances,
+		Data: map[string]any{check.FigureFailed: true}})
+	return madeUp(id, check.Measured{Names: []string{id}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}},
+		check.CodeOutOfBounds, check.Witness{At: at * second})
+}
+
+func madeUp(id string, c check.Checker, code string, evidence ...check.Witness) reports.ClaimResult {
+	return reports.ClaimResult{Claim: positive(id, "", c),
+		Result: check.Result{Verdict: check.Fail, Code: code, Witnesses: evidence, Fix: "Mend " + id + "."}}
+}
+
+func appMistake(code string, evidence ...check.Witness) reports.ClaimResult {
+	return madeUp("app-"+code, check.Application{}, code, evidence...)
+}
+
+func seenAt(at int64, instance, stream string) check.Witness {
+	return check.Witness{At: at * second, Instance: instance, Stream: stream}
+}
+
+func ofMessage(at int64, message string) check.Witness {
+	return check.Witness{At: at * second, Instance: "till", Message: message}
+}
+
+func salesLost(code string) reports.ClaimResult {
+	r := madeUp("stored", check.StreamAccounting{Target: "SALES"}, code, seenAt(30, "", ""))
+	r.Result.Suspects = []string{"kill[n1]"}
+	return r
+}
+
+type results = []reports.ClaimResult
+
+// chains has the order of the failures, with a ">" before each consequence, and the fault of the first.
+var chains = map[string]struct {
+	order, fault string
+	fails        func(r *tillRun) results
+}{
+	"a stream vanishes": {"stored >gap >publish-lost >stays-silent >exits >recovers", "kill", func(r *tillRun) results {
+		return results{appMistake("publish-lost", seenAt(24, "till", "SALES")), r.staysDown("clerk"), r.exits(35, "clerk"),
+			appMistake("stays-silent", seenAt(25, "clerk", "SALES")), salesLost(check.CodeStreamGone),
+			madeUp("gap", check.Availability{Targets: []string{"SALES"}}, check.CodeGapTooLong, seenAt(20, "", ""))}
+	}},
+	"a stream begins again": {"stored >stays-silent retry-without-id", "kill", func(*tillRun) results {
+		return results{appMistake("retry-without-id", seenAt(41, "till", "SALES")), salesLost(check.CodeStreamReset),
+			appMistake("stays-silent", seenAt(25, "clerk", "SALES"))}
+	}},
+	"another stream": {"stored publish-lost", "kill", func(*tillRun) results {
+		return results{appMistake("publish-lost", seenAt(24, "till", "TIPS")), salesLost(check.CodeStreamGone)}
+	}},
+	"a loss before that of the stream": {"stored publish-lost", "kill", func(*tillRun) results {
+		return results{appMistake("publish-lost", seenAt(10, "till", "SALES"), seenAt(24, "till", "SALES")),
+			salesLost(check.CodeStreamGone)}
+	}},
+	"an exit before the stream was missed": {"stored exits", "kill", func(r *tillRun) results {
+		return results{r.exits(21, "till"), salesLost(check.CodeStreamGone)}
+	}},
+	"a timeout ends it during the next fault": {"exits >publish-lost >recovers", "drop", func(r *tillRun) results {
+		r.sell(10, "drop-publish-ack")
+		return results{appMistake("publish-lost", seenAt(10, "till", "SALES")), r.staysDown("clerk"), r.exits(22, "till")}
+	}},
+	"other work goes on until the timeout": {"exits", "drop", func(r *tillRun) results {
+		r.sell(10, "drop-publish-ack")
+		r.sell(21, "")
+		return results{r.exits(22, "till")}
+	}},
+	"an exit that the file allows": {"recovers", "kill", func(r *tillRun) results {
+		r.add(21, "till", history.Traffic{Kind: history.AppDisconnect, By: history.ByServer})
+		r.exits(42, "till")
+		return results{r.staysDown("till")}
+	}},
+	"a crash at the start": {"exits >recovers", "none", func(r *tillRun) results {
+		return results{r.staysDown("clerk"), r.exits(3, "clerk")}
+	}},
+	"a crash loop from the start": {"exits", "none", func(r *tillRun) results {
+		r.exits(3, "clerk")
+		r.add(20, "clerk", history.Traffic{Kind: history.AppStart})
+		return results{r.exits(22, "clerk")}
+	}},
+	"a crash after it got over the faults": {"exits", "none", func(r *tillRun) results {
+		r.sell(45, "")
+		return results{r.exits(46, "till")}
+	}},
+	"an earlier restart": {"retry-without-id exits recovers", "restart", func(r *tillRun) results {
+		r.add(4, "till", history.Traffic{Kind: history.AppStart})
+		return results{r.exits(3, "till"), r.staysDown("till"), appMistake("retry-without-id", seenAt(41, "till", "SALES"))}
+	}},
+	"the end of a job": {"recovers", "none", func(r *tillRun) results {
+		r.exits(22, "migrate")
+		return results{r.staysDown()}
+	}},
+	"the exit of a stranger": {"publish-lost exits", "restart", func(r *tillRun) results {
+		return results{r.exits(3, "mailer"), appMistake("publish-lost", seenAt(41, "till", "SALES"))}
+	}},
+	"it gives up": {"never-reconnected >stays-silent >effect-missing slow-consumer", "kill", func(*tillRun) results {
+		return results{appMistake("effect-missing", seenAt(42, "", "SALES")), appMistake("slow-consumer", seenAt(5, "", "")),
+			appMistake("stays-silent", seenAt(25, "clerk", "SALES")), appMistake("never-reconnected", seenAt(21, "clerk", ""))}
+	}},
+	"one message": {"publish-lost >effect-missing", "drop", func(*tillRun) results {
+		return results{appMistake("effect-missing", ofMessage(10, "a")), appMistake("publish-lost", ofMessage(10, "a"))}
+	}},
+	"one more message": {"publish-lost effect-missing", "drop", func(*tillRun) results {
+		return results{appMistake("effect-missing", ofMessage(11, "a"), ofMessage(21, "b")),
+			appMistake("publish-lost", ofMessage(10, "a"))}
+	}},
+	"a server panics": {"panic >gap", "kill", func(*tillRun) results {
+		return results{madeUp("gap", check.Availability{}, check.CodeGapTooLong, seenAt(40, "", "")),
+			madeUp("panic", check.Exits{}, check.CodePanicked, seenAt(24, "", ""))}
+	}},
+	"a command at the end": {"verify-failed", "none", func(*tillRun) results {
+		return results{appMistake("verify-failed", seenAt(45, "", ""))}
+	}},
+	"the final read": {"stored", "none", func(r *tillRun) results {
+		r.Drains = []history.Drain{{At: 45 * second}}
+		return results{madeUp("stored", check.StreamAccounting{}, check.CodeNeverSent, seenAt(45, "", ""))}
+	}},
+	"long after the faults": {"publish-lost", "none", func(*tillRun) results {
+		return results{appMistake("publish-lost", seenAt(60, "till", "SALES"))}
+	}},
+}
+
+func TestTheCauseOfTheGravestHarmLeads(t *testing.T) {
+	for name, c := range chains {
+		r := newTillRun()
+		failed := c.fails(r)
+		for range 2 { // the order of the claims does not matter
+			slices.Reverse(failed)
+			p := reports.Traced(&r.History, failed...)
+			var order []string
+			for _, d := range p.Failures() {
+				id := strings.TrimPrefix(d.Claim, "app-")
+				if d.Follows != "" {
+					id = ">" + id + d.Fault + d.Fix // it has neither
+				}
+				order = append(order, id)
+			}
+			got, first := strings.Join(order, " "), p.Failures()[0]
+			if got != c.order || !strings.HasPrefix(first.Fault, c.fault) || !strings.HasPrefix(p.Why, first.Claim) {
+				t.Errorf("%s: got %q with the fault %q, want %q with %s\n%s", name, got, first.Fault, c.order, c.fault, p.Why)
+			}
+		}
+	}
+}
+
+func TestEveryReportLeadsWithTheExit(t *testing.T) {
+	r := newTillRun()
+	r.sell(10, "drop-publish-ack")
+	exits := r.exits(22, "till")
+	_, all := outputs(t, &r.History, sampleEvidence("till", r.staysDown("till").Claim, exits.Claim))
+	wantInOrder(t, all, "app-exits", "app-recovers")
+	wantNowhere(t, all, `(restart|kill)\[n1\] at`)
+	delete(all, "matrix")
+	wantInOrder(t, all, "till ended by itself at 22.00 s (exit status 1)", "the ack was lost")
+	delete(all, "why")
+	wantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "repeat it")
+}

@@ -1,0 +1,68 @@
+package cause
+
+import (
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// flow is the messages of one instance on a family of subjects. Core NATS has no stream.
+type flow struct{ instance, stream, family string }
+
+// flows say which instances depend on which streams, and on each other.
+type flows struct{ sent, received map[flow]bool }
+
+func flowsOf(h *history.History) flows {
+	all := flows{sent: map[flow]bool{}, received: map[flow]bool{}}
+	for _, x := range h.Traffic {
+		switch x.Kind {
+		case history.AppPublish:
+			all.sent[flow{x.Instance, x.Stream, x.Family()}] = true
+		case history.AppDeliver:
+			all.received[flow{x.Instance, x.Stream, x.Family()}] = true
+		}
+	}
+	return all
+}
+
+// use reports whether one of some instances writes or reads one of some streams. No instances means all.
+func (all flows) use(instances, streams []string) bool {
+	return touch(all.sent, instances, streams) || touch(all.received, instances, streams)
+}
+
+func touch(some map[flow]bool, instances, streams []string) bool {
+	for f := range some {
+		meant := len(instances) == 0 || slices.Contains(instances, f.instance)
+		if meant && shareStream(streams, []string{f.stream}) {
+			return true
+		}
+	}
+	return false
+}
+
+// feed reports whether one of the senders publishes what one of the receivers gets.
+func (all flows) feed(senders, receivers []string) bool {
+	families := map[string]bool{}
+	for f := range all.sent {
+		if slices.Contains(senders, f.instance) {
+			families[f.family] = true
+		}
+	}
+	for f := range all.received {
+		if families[f.family] && slices.Contains(receivers, f.instance) {
+			return true
+		}
+	}
+	return false
+}
+
+// shareStream knows that claims name a bucket, and traffic names its stream.
+func shareStream(a, b []string) bool {
+	holds := func(streams []string) func(string) bool {
+		return func(target string) bool {
+			return slices.Contains(streams, target) || slices.Contains(streams, "KV_"+target) ||
+				slices.Contains(streams, "OBJ_"+target)
+		}
+	}
+	return slices.ContainsFunc(a, holds(b)) || slices.ContainsFunc(b, holds(a))
+}
