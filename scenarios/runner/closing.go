@@ -13,13 +13,17 @@ import (
 // closingField is how many characters a field of the closing has, so that all fit on the last screen.
 const closingField = 240
 
-// printClosing repeats the gravest failure of the run, whose diagnosis may have scrolled away.
+// closingLines is how many lines of output the closing has, and how many consequences.
+const closingLines = 3
+
+// printClosing repeats the cause of the gravest failure of the run, whose diagnosis may have scrolled away.
 func (s *session) printClosing(proofs []reports.Proof) {
 	p, failed := reports.Gravest(proofs)
 	if !failed {
 		return
 	}
-	d := p.Failures()[0]
+	failures := p.Failures()
+	d := failures[0]
 	field := func(label, value string) {
 		if value != "" {
 			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), closingField))
@@ -31,7 +35,15 @@ func (s *session) printClosing(proofs []reports.Proof) {
 	if len(d.Evidence) > 0 && !strings.Contains(d.Observed, d.Evidence[0].Text) {
 		field("Where", d.Evidence[0].Text)
 	}
+	for _, line := range d.Output[max(0, len(d.Output)-closingLines):] {
+		field("Output", line)
+	}
 	field("Fault", d.Fault)
+	for _, next := range failures[1:min(len(failures), 1+closingLines)] {
+		if next.Follows != "" && next.Follows == d.Claim {
+			field("Led to", next.Claim+": "+next.Observed)
+		}
+	}
 	field("Fix", d.Fix)
 	if next := s.nextCommand(p); next != "" {
 		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // on one line, to be copied

@@ -43,3 +43,19 @@ func TestAFailedRunEndsWithItsGravestScenario(t *testing.T) {
 		t.Errorf("the loss is not in:%s", &out)
 	}
 }
+
+func TestAFailedRunEndsWithTheCauseAndItsConsequences(t *testing.T) {
+	p := reports.Proof{Status: reports.StatusFail, Diagnoses: []reports.Diagnosis{
+		{Claim: "exit", Observed: "It ended.", Output: []string{"timeout"}},
+		{Claim: "loss", Observed: "An order is lost.", Follows: "exit"}, {Claim: "unrelated"}}}
+	for _, id := range []string{"unrelated", "loss", "exit"} {
+		p.Claims = append(p.Claims, reports.ClaimResult{Claim: reports.Claim{ID: id, Expect: check.Pass},
+			Result: check.Result{Verdict: check.Fail}})
+	}
+	var out strings.Builder
+	(&session{out: &out, opts: &Options{}}).printClosing([]reports.Proof{p})
+	const want = "In short, failed exit: What It ended. Output timeout Led to loss: An order is lost."
+	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
