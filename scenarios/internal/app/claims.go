@@ -80,6 +80,8 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 			return last[name] > since || waited[name] || last[name] > 0 && s.Service == ""
 		}):
 			cs = append(cs, named(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
+		case endedWithError(h, s.Names()):
+			r.NotExamined(s.Name + " under faults: it ended with an error, and did not use NATS under them.")
 		case last[s.Names()[0]] > 0:
 			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
 		}
@@ -88,6 +90,14 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 		cs = append(cs, WorkClaim("Some application"))
 	}
 	return cs
+}
+
+// endedWithError reports whether an exit counts against one of some instances. Their count has the time of the first.
+func endedWithError(h *history.History, instances []string) bool {
+	return slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool {
+		counts := func(e history.Event) bool { return e.Name == appTarget && e.At == x.At && e.Detail != "" }
+		return x.Kind == history.AppExit && slices.Contains(instances, x.Instance) && slices.ContainsFunc(h.Events, counts)
+	})
 }
 
 // WorkClaim is inconclusive without instances.

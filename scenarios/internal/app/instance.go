@@ -142,6 +142,7 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	rec, asked := in.out.rec, ctx.Err() != nil
 	in.mu.Unlock()
 	end := p.stop(in.guest.grace)
+	in.out.showEnd()
 	if last := in.out.takeLastWords(); end.code != 0 && last != "" && (!asked || end.code < bySignal) {
 		end.text += ": " + last
 	}
@@ -184,7 +185,8 @@ func (in *instance) countFailure(at int64, how string) {
 func (in *instance) hadItsChance() bool {
 	did := in.line.Activity()
 	if in.guest.Compose != nil {
-		return in.guest.started.Load() && did.Logins > 0
+		lastChance := in.spec.Restart == "never"
+		return did.Logins > 0 && (lastChance || in.guest.started.Load())
 	}
 	return did.Logins > 0 || !did.Distrusts
 }

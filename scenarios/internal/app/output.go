@@ -56,6 +56,7 @@ type output struct {
 	logged     int
 	lines      int             // on the time line
 	dropped    bool            // one of them tells of a slow consumer
+	unshown    []string        // the last lines for which the time line had no room
 	lastWords  map[bool]string // the last line of this life, by whether it is on standard error
 	noted      map[string]bool
 	claims     map[bool]map[string]bool // that were recorded, by whether they hold
@@ -243,10 +244,25 @@ func (o *output) take(text []byte, stderr bool) {
 // show puts a line on the time line, if there is room. The first one about dropped messages is evidence.
 func (o *output) show(line string) {
 	evidence := !o.dropped && history.LogsSlowConsumer(line)
-	if evidence || o.lines < maxLines && !strings.HasPrefix(line, `{"op"`) && o.shown.Allow() {
-		o.lines, o.dropped = o.lines+1, o.dropped || evidence
+	switch {
+	case !evidence && strings.HasPrefix(line, `{"op"`):
+	case evidence || o.lines < maxLines && o.shown.Allow():
+		o.lines, o.dropped, o.unshown = o.lines+1, o.dropped || evidence, nil
+		o.rec.Traffic(history.Traffic{Kind: history.AppLog, Instance: o.instance, Text: line})
+	default:
+		const kept = 5
+		o.unshown = append(o.unshown[max(0, len(o.unshown)+1-kept):], line)
+	}
+}
+
+// showEnd puts the last lines of a life on the time line, also if there was no room for them.
+func (o *output) showEnd() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, line := range o.unshown {
 		o.rec.Traffic(history.Traffic{Kind: history.AppLog, Instance: o.instance, Text: line})
 	}
+	o.unshown = nil
 }
 
 // record reports whether l is an operation or a claim. Without "ok" it is a failure where only such
@@ -369,9 +385,9 @@ func shorten(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// recordOutcome records what [holds] judges. An empty failure is a success.
-func recordOutcome(rec *history.Recorder, name, failure string) {
-	rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: failure,
+// recordOutcome records what [holds] judges. An empty failure is a success. It may name the instances that failed.
+func recordOutcome(rec *history.Recorder, name, failure string, instances ...string) {
+	rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: failure, Nodes: instances,
 		Data: map[string]any{check.FigureFailed: failure != ""}})
 }
 

@@ -47,6 +47,26 @@ func TestWorkerThatEndsEarlyIsNoJob(t *testing.T) {
 	}
 }
 
+func TestServiceThatCrashesAtItsStartIsNoJob(t *testing.T) {
+	for restart, failures := range map[string]int{"never": 1, "on-failure": 0} {
+		s := newStage(t)
+		s.short()
+		s.app.Compose, s.in.spec.Restart = &Compose{}, restart
+		s.in.countFailure(2, "exit status 1")
+		h := &history.History{
+			Events: []history.Event{{At: s.in.failure.At, Name: appTarget, Detail: s.in.failure.Detail},
+				history.Event{At: 3, Name: "f", Stage: history.StageDecided}.OfFault("kill", 0)},
+			Traffic: []*history.Traffic{{At: 1, Kind: history.AppRequest, Instance: "early", Conn: 1},
+				{At: 2, Kind: history.AppExit, Instance: "early"}},
+		}
+		r := &engine.Run{Rec: history.Recorded(h)}
+		Config{Specs: []Spec{{Name: "early", Service: "early"}}}.workClaims(r, h)
+		if job := strings.Contains(r.Unexamined()[0], "a job"); s.in.failures != failures || job != (failures == 0) {
+			t.Errorf("restart %s: %d failures; not examined: %q", restart, s.in.failures, r.Unexamined())
+		}
+	}
+}
+
 // lateStack refuses the first connection.
 type lateStack struct {
 	Stack

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/spelling"
@@ -99,6 +100,9 @@ func (g *Guest) until(ctx context.Context, limit time.Duration, problem func(*in
 	return why
 }
 
+// watchedNote records [Guest.watchRecovery]. Runs of earlier versions lack it.
+const watchedNote = "the application must work again"
+
 // watchRecovery begins the time in which the instances must work again.
 func (g *Guest) watchRecovery(ctx context.Context) error {
 	for _, in := range g.instances {
@@ -107,6 +111,7 @@ func (g *Guest) watchRecovery(ctx context.Context) error {
 		in.healthy.Store(false)
 	}
 	g.drivers.forget()
+	g.env.Recorder.Event(history.Event{Kind: "note", Name: watchedNote})
 	return ctx.Err()
 }
 
@@ -118,6 +123,12 @@ func (in *instance) watchFromNow() {
 func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	rec, deadline := g.env.Recorder, time.Now().Add(limit)
 	why := g.until(ctx, limit, (*instance).notWorking)
+	var down []string
+	for _, in := range g.instances {
+		if why != "" && in.notWorking() != "" {
+			down = append(down, in.name)
+		}
+	}
 	await.Until(ctx, judgeEvery, func() bool {
 		return why != "" || !time.Now().Before(deadline) || g.drivers.failing() == "" && !g.traffic(0).unsettled(rec)
 	})
@@ -126,7 +137,7 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 		return ctx.Err()
 	}
 	if why != "" {
-		why = "after the last fault, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
+		why = "at the end of the run, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
 	}
 	for _, in := range g.some((*instance).isClient) {
 		if reports, _ := in.out.failing(); why == "" && !reports && !in.watch.sent.seen() && !in.watch.received.seen() {
@@ -134,7 +145,7 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 				"but it reports no operations, and sent and received no message."))
 		}
 	}
-	recordOutcome(rec, appRecovers, why)
+	recordOutcome(rec, appRecovers, why, down...)
 	return nil
 }
 

@@ -175,3 +175,12 @@ func TestSteadyTrafficMustReturn(t *testing.T) {
 		}
 	}
 }
+
+func TestLastLineOfAFloodIsRecorded(t *testing.T) {
+	s := newStage(t)
+	prints(strings.Repeat("chatter\n", maxLines), "no such table")(s)
+	s.in.out.showEnd()
+	if all := snapshot(s.env.Recorder).Traffic; all[len(all)-1].Text != "no such table" {
+		t.Errorf("the last line is %q", all[len(all)-1].Text)
+	}
+}

@@ -24,7 +24,7 @@ type aspect struct {
 
 func (a aspect) id() string { return "app-" + string(a.Aspect) }
 
-// aspects has causes before their symptoms: a verdict begins with the first claim that fails.
+// aspects has causes before their symptoms: that is the order of failures with the same harm and time.
 func aspects(rules []history.Rule) []aspect {
 	all := []aspect{
 		{check.AppReconnects, "Every connection of the application comes back, and tries all servers.",
@@ -38,7 +38,7 @@ func aspects(rules []history.Rule) []aspect {
 		{check.AppKeepsUp, "The application is no slow consumer.",
 			"Whether the application keeps up: it received no message.", nil},
 		{check.AppReads, "Subscriptions, consumers and watchers get messages again after the faults.",
-			"Whether subscriptions, consumers and watchers recover: none was seen to get messages.", nil},
+			"Whether subscriptions, consumers and watchers recover: none was seen to get a message after the faults.", nil},
 	}
 	for _, r := range rules {
 		howMany := map[bool]string{false: "one message", true: "at least one message"}[r.OrMore]
@@ -70,15 +70,19 @@ func (t Traffic) checker(a aspect) check.Application {
 
 // Claims returns those for which h has something to judge, and sentences about the others.
 func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined []string) {
+	watched := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == watchedNote })
 	for _, a := range aspects(t.Follows) {
-		switch c := t.checker(a); {
-		case slices.Contains(t.Skip, a.id()):
+		if slices.Contains(t.Skip, a.id()) {
 			unexamined = append(unexamined, fmt.Sprintf("The claim %s, which is turned off: %s", a.id(), a.claim))
-		case a.rule == nil && check.Judge(c, h).Code == check.CodeNoOps:
-			unexamined = append(unexamined, a.lacking)
-		default:
+			continue
+		}
+		c := t.checker(a)
+		c.MustReceive = watched && a.Aspect == check.AppReads
+		judged, gaps := a.coverage(c, h)
+		if judged {
 			claims = append(claims, engine.Claim(a.id(), a.claim, c))
 		}
+		unexamined = append(unexamined, gaps...)
 	}
 	for _, x := range h.Traffic {
 		if x.Kind == history.AppFull {
@@ -93,6 +97,23 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 			"what a message leads to.")
 	}
 	return claims, slices.Compact(unexamined)
+}
+
+// coverage reports whether h has something for the checker to judge, and says what it leaves out.
+func (a aspect) coverage(c check.Application, h *history.History) (judged bool, gaps []string) {
+	if a.rule != nil {
+		return true, nil
+	}
+	r := check.Judge(c, h)
+	if r.Code == check.CodeNoOps {
+		return false, []string{a.lacking}
+	}
+	if r.Verdict == check.Pass {
+		for _, untested := range r.Witnesses {
+			gaps = append(gaps, untested.Text)
+		}
+	}
+	return true, gaps
 }
 
 // unsettled reports whether more time may change a verdict: a redelivery is due, or the application
