@@ -131,6 +131,14 @@ var chains = map[string]struct {
 		r.add(20, "clerk", history.Traffic{Kind: history.AppStart})
 		return results{r.exits(22, "clerk")}
 	}},
+	"a message that it crashes at": {"exits >finishes-nothing", "none", func(r *tillRun) results {
+		for at := int64(70); at < 90; at += 2 {
+			r.add(at, "clerk", history.Traffic{Kind: history.AppStart})
+			r.add(at, "clerk", history.Traffic{Kind: history.AppDeliver})
+			r.exits(at+1, "clerk")
+		}
+		return results{appMistake("finishes-nothing", seenAt(70, "clerk", "SALES")), r.measured("app-exits", 71)}
+	}},
 	"a crash after it got over the faults": {"exits", "none", func(r *tillRun) results {
 		r.sell(45, "")
 		return results{r.exits(46, "till")}

@@ -101,7 +101,10 @@ func (p Proof) Warnings() (all []Diagnosis) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
 			d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
-			d.Fault = faultsNear(p.Faults, d.at(), inFlight) + d.alsoStruck(p.Faults)
+			d.Fault = noFaultTied
+			if !p.calmAgain(d.at(), inFlight) {
+				d.Fault = faultsNear(p.Faults, d.at(), inFlight) + d.alsoStruck(p.Faults)
+			}
 			all = append(all, d)
 		}
 	}

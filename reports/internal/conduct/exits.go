@@ -14,7 +14,7 @@ type Exit struct {
 	Evidence
 	Back    int64    // when the instance worked again, or math.MaxInt64
 	Output  []string // its last lines
-	Setback Evidence // the last one that it did not get over; zero if its traffic shows none
+	Setback Evidence // the failed publish or lost connection that it did not get over; zero for none
 	// Disturbed is the time at which a fault may have struck it; 0 if the record suggests none.
 	Disturbed int64
 	Fix       string
@@ -76,10 +76,16 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 	return e
 }
 
-// showsReturn reports whether an instance is back: it works, or it starts and stays.
+// showsReturn reports whether an instance is back: it gets work done, or it starts and stays. A delivery shows
+// nothing, since it may be the very message at which the instance crashes.
 func (r *Run) showsReturn(x *traffic) bool {
-	if x.Kind == history.AppStart {
+	switch x.Kind {
+	case history.AppStart:
 		return r.lifeOf(x).end-x.At >= semantics.AppAftermath
+	case history.AppAck:
+		return x.Text == history.SaidAck
+	case history.AppDeliver:
+		return false
 	}
 	return x.IsWork()
 }
@@ -105,16 +111,16 @@ func unansweredAt(x *traffic, at int64) bool {
 // until the end, it returns a recent publish that was given up, or nil.
 func setback(life []*traffic, worked, end int64) *traffic {
 	var first, givenUp *traffic
-	repeated, reconnected := map[content]bool{}, false
+	repeated, gotOver := map[content]bool{}, false
 	for _, x := range slices.Backward(life) {
 		recent := end-x.At <= semantics.AppAftermath
 		message := content{subject: x.Subject, key: x.MsgID, digest: payloadOf(x)}
 		inFlight := x.Outcome != history.Failed && x.Fault == "" && end-x.At < slowAck
 		switch {
 		case x.Kind == history.AppConnect:
-			reconnected = !recent
+			gotOver = !recent
 		case x.Kind == history.AppDisconnect:
-			if x.By != history.ByApplication && x.At >= worked && !reconnected {
+			if x.By != history.ByApplication && x.At >= worked && !gotOver {
 				first = x
 			}
 		case x.Kind != history.AppPublish:
