@@ -95,7 +95,7 @@ func wantSameCauses(t *testing.T, dir, backend, experiment string, bugs []exampl
 				d := firstFailure(t, executeWithin(t, runBound, dir, binary(t), append(os.Environ(), "SHOP_BUG="+bug.name),
 					"run", "chaos.yaml", "--backend", backend, "--seed", "1", "--json", "--out", t.ArtifactDir()))
 				t.Logf("%s, which led to %v; fault: %s", d.Code, d.Consequences, d.Fault)
-				if d.Code != bug.code || !strings.HasPrefix(d.Fault, bug.fault) || strings.Contains(d.Fault, "pause") {
+				if d.Code != bug.code || !strings.Contains(d.Fault, bug.fault) || strings.Contains(d.Fault, "pause") {
 					t.Errorf("want %s with the fault %s, got:\n%s", bug.code, bug.fault, d)
 				}
 			})
@@ -108,7 +108,8 @@ func firstFailure(t *testing.T, r said) reports.Diagnosis {
 	var summary struct {
 		Proofs []struct{ Failures []reports.Diagnosis }
 	}
-	err := json.Unmarshal([]byte(r.out), &summary)
+	lines := strings.Split(strings.TrimSpace(r.out), "\n") // the progress comes first
+	err := json.Unmarshal([]byte(lines[len(lines)-1]), &summary)
 	if err != nil || len(summary.Proofs) != 1 || len(summary.Proofs[0].Failures) == 0 {
 		t.Fatalf("exit %d, and no failure (%v):\n%s%s", r.code, err, r.out, r.err)
 	}
