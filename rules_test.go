@@ -177,8 +177,7 @@ func isBackendName(x ast.Expr) bool {
 }
 
 func TestBackendNamesAreNotCompared(t *testing.T) {
-	holdRule(t, "ask the entry in scenarios/internal/backend what it can do", compares(isBackendName),
-		map[string]exception{"scenarios/explore/draw.go": {1, `"process" is a group of faults too`}})
+	holdRule(t, "ask the entry in scenarios/internal/backend what it can do", compares(isBackendName), nil)
 }
 
 // searchesName reports whether a node looks for words in a field Name or Label.

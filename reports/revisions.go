@@ -41,6 +41,10 @@ var revisions = []revision{{
 		check.StreamAccounting{}, check.DeliveryGap{}, check.ReplicaAgreement{}},
 	changed:  "A later removal excuses no earlier read or wait. A stream that began again has lost only what it held.",
 	concerns: mayExcuseRemovals,
+}, {
+	number:   5,
+	checkers: []check.Checker{check.StreamMetadata{}, check.ConsumerDelivery{}},
+	changed:  "An absent setting equals its default. An edit that was undone shows, also if its setting was unset before.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].

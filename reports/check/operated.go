@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/impact"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
@@ -25,7 +26,7 @@ func operated(h *history.History, first *observation, o observation) (op operati
 		return op
 	}
 	op.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
-		return (f.Kind == "upgrade" || f.Kind == "rollout") && f.Decided < o.event.At
+		return impact.Of(f.Kind).Has(impact.ReplacesServer) && f.Decided < o.event.At
 	})
 	ours := func(c history.Change) bool { return c.Stream == o.Target }
 	if o.Use != nil {

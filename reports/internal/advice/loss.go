@@ -87,9 +87,6 @@ func (s *stream) narrow(h *history.History) {
 		own, _ := measured(e, filesOf+s.name, filesOf+"KV_"+s.name, filesOf+"OBJ_"+s.name)
 		if own == 0 && countsFiles(e) {
 			s.faults[i].Traits &^= history.FaultLosesData
-			if shared, _ := measured(e, sharedFiles); shared > 0 {
-				s.facts["damaged"] = true
-			}
 		}
 		if dropped, known := measured(e, "dropped_pages", "dropped_entries"); known && dropped == 0 {
 			s.faults[i].Traits &^= history.FaultLosesUnsynced

@@ -17,6 +17,7 @@ const (
 	TakesDescriptors                 // it can open no file or socket
 	TakesThreads                     // it can start no thread
 	TakesMemory                      // it can allocate no memory
+	ReplacesServer                   // another release may run afterwards
 
 	none Set = 0
 )
@@ -50,8 +51,8 @@ var byKind = map[string]Set{
 	"reload":      none,
 	"lame-duck":   AsksToLeave,
 	"peer-remove": AsksToLeave,
-	"rollout":     AsksToLeave,
-	"upgrade":     AsksToLeave,
+	"rollout":     AsksToLeave | ReplacesServer,
+	"upgrade":     AsksToLeave | ReplacesServer,
 }
 
 // definedAs has the kinds that records name otherwise than the catalogue.

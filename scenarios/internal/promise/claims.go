@@ -151,7 +151,7 @@ func (c *claims) ofMessages(s *stream) {
 		if c.wasEmptied(s) || d.removes() {
 			c.ofRetention(s.Target, s.Target)
 		}
-	case s.Use.Bucket != "" && d.Age > 0 && !s.ownTTLs && !c.AllowLoss && inventory.Taken(c.h, s.Target):
+	case s.Use.Bucket != "" && d.Age > 0 && !s.deletes && !c.AllowLoss && inventory.Taken(c.h, s.Target):
 		c.ofRetention(s.Target, s.Target)
 	}
 }

@@ -27,7 +27,7 @@ type stream struct {
 	written   bool // by test clients
 	published bool // by those of publish or fill
 	plainly   bool // by a workload with claims of its own, whose publishes the ledger can account for
-	ownTTLs   bool // a workload gives its keys TTLs that the record lacks
+	deletes   bool // a workload deletes keys, which the ledger does not follow
 	claimed   bool // one of these claims stands as it is
 }
 
@@ -161,7 +161,7 @@ func (s *stream) usedBy(d load.Definition, w load.Spec) {
 		if d.To == load.ToBucket || d.To == load.ToStore {
 			s.Use.Bucket = cmp.Or(w.To, d.Default)
 		}
-		s.ownTTLs = s.ownTTLs || d.Name == load.KeyRemoval
+		s.deletes = s.deletes || d.Name == load.KeyRemoval
 		s.plainly = slices.Contains(plainWriters, d.Name)
 		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // it only counts its messages
 		if d.Name == load.WorkQueue {
