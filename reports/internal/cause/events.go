@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/conduct"
+	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
@@ -36,13 +37,14 @@ type timeline struct {
 	faults   []history.FaultRun
 	failures []Failure
 	flows    flows
-	events   []*event   // in the order of time
-	shown    [][]*event // by each failure: at least one, in the order of its evidence
+	streams  map[string]*ledger.Stream // by target
+	events   []*event                  // in the order of time
+	shown    [][]*event                // by each failure: at least one, in the order of its evidence
 }
 
 func newTimeline(h *history.History, failures []Failure) *timeline {
 	t := &timeline{history: h, faults: history.Faults(h), failures: failures, flows: flowsOf(h),
-		shown: make([][]*event, len(failures))}
+		streams: ledger.New(h).Streams, shown: make([][]*event, len(failures))}
 	for i, f := range failures {
 		for _, w := range f.Result.Witnesses {
 			if w.At > 0 {
@@ -71,7 +73,7 @@ func (t *timeline) witnessed(failure int, w check.Witness) *event {
 		instances: t.instancesOf(f, w)}
 	e.lasts = semantics.Between(e.at, never)
 	if !f.OfApp {
-		e.streams = streamsOf(f.Spec)
+		e.streams = t.namesOf(streamsOf(f.Spec))
 	} else if w.Stream != "" {
 		e.streams = []string{w.Stream}
 	}
@@ -114,6 +116,18 @@ func streamsOf(s check.Spec) []string {
 	_ = json.Unmarshal(s.Params, &p) // a parameter of another type names no stream, and is skipped
 	all := slices.Concat([]string{p.Target, p.Stream}, p.Targets, p.Origins, slices.Sorted(maps.Keys(p.Consumers)))
 	return slices.DeleteFunc(all, func(name string) bool { return name == "" })
+}
+
+// namesOf returns the names by which traffic knows some targets. The messages of an application have a target of
+// their own.
+func (t *timeline) namesOf(targets []string) (names []string) {
+	for _, target := range targets {
+		if s := t.streams[target]; s != nil && s.App {
+			target = s.Name
+		}
+		names = append(names, target)
+	}
+	return names
 }
 
 // exits returns those of the instances that some failure concerns. The end of a job or a driver explains nothing.
