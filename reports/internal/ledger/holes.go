@@ -11,7 +11,7 @@ import (
 // This file finds losses by sequences alone, whoever wrote the messages.
 
 // Holes yields the first sequence of each gap between the messages of a stream that removes only its oldest ones,
-// with the time at which it was seen. A mirror also has the gaps of its origin, so it must have held the sequence before.
+// with the time at which it was seen. A mirror also has the gaps of its origin, so only new ones count there.
 func (s *Stream) Holes(yield func(seq uint64, at int64) bool) {
 	if !s.removesOnlyOldest() {
 		return
