@@ -47,7 +47,15 @@ var composeBugs = []exampleBug{
 	{"hide-errors", "{fault: drop-publish, target: api}", "publish-lost", "drop-publish[api]"},
 }
 
-func TestSameCauseInTheShop(t *testing.T) {
+func TestSameCause(t *testing.T) {
+	t.Parallel()
+	t.Run("shop", sameCauseInTheShop)
+	if *allCauses {
+		t.Run("compose", sameCauseInTheComposeProject)
+	}
+}
+
+func sameCauseInTheShop(t *testing.T) {
 	t.Parallel()
 	program.NeedSimulation(t)
 	shop, _ := filepath.Abs("../../scenarios/experiment/examples/shop")
@@ -62,9 +70,9 @@ checks: {app_recovery: 10s}`, shop)
 	wantSameCauses(t, t.TempDir(), "simulation", experiment, bugs)
 }
 
-func TestSameCauseInTheComposeProject(t *testing.T) {
-	if !*allCauses || docker.Available(t.Context()) != nil {
-		t.Skip("needs -all-causes, Docker and Compose")
+func sameCauseInTheComposeProject(t *testing.T) {
+	if docker.Available(t.Context()) != nil {
+		t.Skip("needs Docker and Compose")
 	}
 	t.Parallel()
 	dir := t.TempDir()
