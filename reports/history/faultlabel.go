@@ -6,6 +6,7 @@ import "strings"
 func (f FaultRun) Label() string {
 	label, _, _ := strings.Cut(f.Name, "#")
 	if step, fault, ok := strings.Cut(label, " "); ok {
+		step, _, _ = strings.Cut(step, ".") // a number follows for each further hit of one step
 		if kind, _, _ := strings.Cut(fault, "["); strings.HasSuffix(step, kind) || strings.HasPrefix(step, "aim-") {
 			return fault
 		}
