@@ -116,8 +116,12 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
 	c.nodes[0].server.Probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
 	servertest.Ask(t, "a direct get is answered", aged.answersDirect)
+	// A job keeps its own subject. So nats.go would take a late one for the answer to the next request.
+	jobs, err := aged.js.Conn().SubscribeSync(aged.js.Conn().NewInbox())
+	aged.must(err)
 	servertest.Ask(t, "a job is delivered", func(ctx context.Context) bool {
-		m, err := aged.js.Conn().RequestWithContext(ctx, "$JS.API.CONSUMER.MSG.NEXT.aged.c", []byte(`{"no_wait":true}`))
+		aged.must(aged.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.aged.c", jobs.Subject, []byte(`{"no_wait":true}`)))
+		m, err := jobs.NextMsgWithContext(ctx)
 		return err == nil && len(m.Data) > 0
 	})
 	aged.cfg.MaxAge = time.Second
