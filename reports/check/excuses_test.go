@@ -146,7 +146,16 @@ func TestBucketWithATTL(t *testing.T) {
 		s.h.Ops[10].Target = "b"
 		return s.end()
 	}
+	// A creation times out while its key is there, and a later read finds its value.
+	createdLate := func(age string) history.History {
+		s := bucketStory(age).op(history.Op{Kind: history.Create, Key: "s.odd", Value: "late", Err: "timeout"}, 11*sec).
+			op(history.Op{Kind: history.Get, Key: "s.odd", Value: "late", Seq: 11, Outcome: history.OK}, 15*sec)
+		s.h.Ops[10].Target, s.h.Ops[11].Target = "b", "b"
+		return s.end()
+	}
 	runTable(t, []tableCase{
+		{"a creation arrives after the ttl", linear, createdLate(maxAge5s), pass},
+		{"no ttl makes room for it", linear, createdLate(maxAge1h), fail(check.CodeNotLinear)},
 		{"expired", durable, bucketStory(maxAge5s).end(), pass},
 		{"too few keys were written", check.Trimmed{Stream: "S", Check: check.Of(check.KVDurable{Target: "b", MinKeys: 3})},
 			bucketStory(maxAge5s).end(), open(check.CodeTooFewKeys)},

@@ -232,8 +232,11 @@ func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
 		absent[subject] = slices.DeleteFunc(times, func(t semantics.Span) bool { return t.To < t.From }).Merged()
 	}
 	for _, op := range s.History.Ops {
-		mayLack := op.Target == s.Bucket &&
-			absent["$KV."+s.Bucket+"."+op.Key].Overlap(semantics.Between(op.Invoke, cmp.Or(op.Complete, semantics.Forever)))
+		during := semantics.Between(op.Invoke, op.Complete)
+		if op.Outcome == history.Unknown { // it may arrive after its timeout
+			during.To = semantics.Forever
+		}
+		mayLack := op.Target == s.Bucket && absent["$KV."+s.Bucket+"."+op.Key].Overlap(during)
 		switch {
 		case !mayLack:
 		case op.Err == errConflict, op.Kind == history.Get && op.Seq == 0:
