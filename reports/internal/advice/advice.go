@@ -36,7 +36,7 @@ func (f Failure) Fix() string {
 			return fix
 		}
 	}
-	return f.likelyBugs(streams)
+	return f.likelyBugs(f.withoutLaterSteps().streams())
 }
 
 const (

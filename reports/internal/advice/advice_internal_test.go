@@ -174,3 +174,13 @@ func TestALossIsTiedToItsFault(t *testing.T) {
 		}
 	}
 }
+
+func TestALaterFaultIsNoEvidenceOfABug(t *testing.T) {
+	for at, named := range map[int64]bool{5e9: false, 60e9: true} { // the nodes are killed at 10 s
+		f := failure("v2.15.3", check.CodeNotConverged, "", "", "scale, "+killAll)
+		f.At = at
+		if got := f.Fix(); strings.Contains(got, "(bug scaled,") != named {
+			t.Errorf("for a failure at %d s: got %q", at/1e9, got)
+		}
+	}
+}

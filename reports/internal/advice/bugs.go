@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
@@ -43,6 +44,27 @@ func (f Failure) likelyBugs(streams []*stream) string {
 		return ""
 	}
 	return fmt.Sprintf("Likely cause in nats-server %s: %s.", f.Release, strings.Join(bugs, "; or "))
+}
+
+// withoutLaterSteps leaves out the faults and changes after an outage, which cannot have caused it. The evidence of
+// other failures may have the time of a write, before their fault.
+func (f Failure) withoutLaterSteps() Failure {
+	end := f.At
+	switch gap := f.Spec.Headline(f.Result).Gap; {
+	case f.At == 0:
+		return f
+	case f.Result.Code == check.CodeGapTooLong && gap > 0:
+		end += int64(gap * 1e9)
+	case f.Result.Code != check.CodeNotConverged:
+		return f
+	}
+	h := *f.History
+	h.Events = slices.DeleteFunc(slices.Clone(h.Events), func(e history.Event) bool {
+		_, describes := e.Metadata()
+		return e.At > end && !describes
+	})
+	f.History = &h
+	return f
 }
 
 // fit is 0 unless the stream has all that the bug needs. Rare things count most, and a bug that the
