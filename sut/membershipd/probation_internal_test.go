@@ -120,7 +120,8 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	jobs, err := aged.js.Conn().SubscribeSync(aged.js.Conn().NewInbox())
 	aged.must(err)
 	servertest.Ask(t, "a job is delivered", func(ctx context.Context) bool {
-		aged.must(aged.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.aged.c", jobs.Subject, []byte(`{"no_wait":true}`)))
+		const pull = "$JS.API.CONSUMER.MSG.NEXT.aged.c"
+		aged.must(aged.js.Conn().PublishRequest(pull, jobs.Subject, []byte(`{"no_wait":true}`)))
 		m, err := jobs.NextMsgWithContext(ctx)
 		return err == nil && len(m.Data) > 0
 	})
