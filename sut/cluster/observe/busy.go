@@ -18,9 +18,10 @@ const (
 type busyStreams map[string]streak
 
 type streak struct {
-	last  uint64 // the highest sequence of any replica
-	polls int
-	laps  laps
+	last   uint64 // the highest sequence of any replica
+	polls  int
+	laps   laps // of the last sequence
+	expiry laps // of the first: each replica expires messages by a timer of its own
 }
 
 type laps struct {
@@ -28,11 +29,8 @@ type laps struct {
 	mark        uint64 // the highest sequence at its start
 }
 
-// after counts laps while nothing but messages in flight tells the replicas apart.
-func (l laps) after(ss []replica, least, most uint64) laps {
-	diverged := slices.ContainsFunc(ss, func(a replica) bool {
-		return slices.ContainsFunc(ss, func(b replica) bool { return a.Last == b.Last && a.lacks(b) != "" })
-	})
+// after counts laps while the replicas differ only in how far a sequence has come, from least to most.
+func (l laps) after(diverged bool, least, most uint64) laps {
 	switch {
 	case diverged, least == most, l.polls >= lapPolls:
 		return laps{mark: most}
@@ -41,6 +39,21 @@ func (l laps) after(ss []replica, least, most uint64) laps {
 	}
 	l.polls++
 	return l
+}
+
+func anyPair(ss []replica, holds func(a, b replica) bool) bool {
+	return slices.ContainsFunc(ss, func(a replica) bool {
+		return slices.ContainsFunc(ss, func(b replica) bool { return holds(a, b) })
+	})
+}
+
+// beyondFlight reports a difference that no message in flight explains.
+func beyondFlight(a, b replica) bool { return a.Last == b.Last && a.lacks(b) != "" }
+
+// beyondExpiry reports a difference that remains when b has expired as much as a.
+func beyondExpiry(a, b replica) bool {
+	lacksOnlyOldest := a.Msgs < b.Msgs && a.First > b.First && b.Msgs-a.Msgs <= a.First-b.First
+	return beyondFlight(a, b) && !lacksOnlyOldest
 }
 
 // note adds a busy stream to agreed once its replicas keep up: each has all that any had a poll earlier.
@@ -52,17 +65,21 @@ func (b busyStreams) note(vs []View, agreed map[string]bool) {
 		}
 	}
 	for target, ss := range copies {
-		least, now := ss[0].Last, streak{}
+		var firsts, lasts []uint64
 		for _, s := range ss {
-			least, now.last = min(least, s.Last), max(now.last, s.Last)
+			firsts, lasts = append(firsts, s.First), append(lasts, s.Last)
 		}
+		least, now := slices.Min(lasts), streak{last: slices.Max(lasts)}
 		before, polled := b[target]
 		if polled && len(ss) == min(ss[0].Replicas, len(vs)) && leaderless(ss) == "" {
-			now.laps = before.laps.after(ss, least, now.last)
+			apart := least < before.last || anyPair(ss, beyondExpiry)
+			now.laps = before.laps.after(anyPair(ss, beyondFlight), least, now.last)
+			now.expiry = before.expiry.after(apart, slices.Min(firsts), slices.Max(firsts))
 			if least > before.last && now.last >= before.last+busyMessages {
 				now.polls = before.polls + 1
 			}
 		}
-		b[target], agreed[target] = now, agreed[target] || now.polls >= busyPolls || now.laps.done >= slowLaps
+		keepUp := now.polls >= busyPolls || max(now.laps.done, now.expiry.done) >= slowLaps
+		b[target], agreed[target] = now, agreed[target] || keepUp
 	}
 }

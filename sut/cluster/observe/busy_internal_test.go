@@ -52,3 +52,29 @@ func TestAFewMessagesAlwaysInFlight(t *testing.T) {
 		}
 	}
 }
+
+// The timers of two replicas can stay out of step for good, so that no poll finds the same first message.
+func TestReplicasThatExpireInTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		other func(s *Stream)
+		want  bool
+	}{
+		"a tick ahead":        {func(s *Stream) { s.First, s.Msgs = s.First+9, s.Msgs-9 }, true},
+		"a hole as well":      {func(s *Stream) { s.First, s.Msgs = s.First+9, s.Msgs-10 }, false},
+		"far ahead":           {func(s *Stream) { s.First, s.Msgs = s.First+300, s.Msgs-300 }, false},
+		"never expires":       {func(s *Stream) { s.First, s.Msgs = 1, s.Last }, false},
+		"takes nothing new":   {func(s *Stream) { s.First, s.Last, s.Msgs = s.First+9, 1000, 992-s.First }, false},
+		"has lost the oldest": {func(s *Stream) { s.First, s.Msgs = 900, s.Last-899 }, false},
+	} {
+		busy, agreed := busyStreams{}, map[string]bool{}
+		for poll := range uint64(100) {
+			s := Stream{Target: "A/S", First: 1 + 3*poll, Last: 1000 + 3*poll, Msgs: 1000, Replicas: 2, Leader: "n1"}
+			other := s
+			c.other(&other)
+			busy.note([]View{{Node: "n1", Streams: []Stream{s}}, {Node: "n2", Streams: []Stream{other}}}, agreed)
+		}
+		if agreed["A/S"] != c.want {
+			t.Errorf("%s: agreed is %v, want %v", name, agreed["A/S"], c.want)
+		}
+	}
+}
