@@ -84,10 +84,15 @@ func (c Consumers) dropDelivery(h *history.History, rng *rand.Rand) string {
 	})
 }
 
-// endEarly removes the last message that a consumer received.
+// endEarly removes the last message that a consumer received, unless that has expired since. A record without
+// inventories, which is of 0.5.0 or earlier, keeps the self-test that it was judged by.
 func (c Consumers) endEarly(h *history.History, rng *rand.Rand) string {
-	ends := c.received(h)
+	rb, _ := drained(h, c.Target)
+	left, ends := c.arrivals(h, rb).rb, c.received(h)
 	return c.drop(h, rng, func(d *history.Delivery) bool {
+		if _, held := left.at(d.Seq); !held && len(h.Inventories) > 0 {
+			return false
+		}
 		first, last := ends[consumerOf(d)][0], ends[consumerOf(d)][1]
 		return c.Complete && c.covers(d, consumerKinds...) && d.Seq == last && d.Seq > first
 	})

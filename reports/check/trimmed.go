@@ -40,6 +40,9 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		return j, err
 	}
 	j = withEarlierLosses(s, inner, j)
+	if watchers, ok := inner.(Consumers); ok {
+		j = watchers.withRemovedRevisions(s, j)
+	}
 	if view == h {
 		return j, nil
 	}
