@@ -99,7 +99,7 @@ streams: [{name: OWN, subjects: [own.>], retention: workqueue}, {name: AGED, sub
 consumers: [{stream: OWN, name: worker, max_deliver: 2, ack_wait: 1s}]
 load: [{do: key-value, to: long}, {do: watch, to: long}, {do: key-value, to: short}, {do: key-value, to: purged},
   {do: objects, to: files}, {do: objects, to: brief}, {do: refusals, to: OWN}, {do: work-queue, to: AGED}, {do: append},
-  {do: interest}]
+  {do: interest}, {do: watch, to: short}]
 faults: [{fault: wait, for: 5s}, {fault: purge, target: KV_purged}, {fault: purge, target: LEDGER, keep: 1},
   {fault: purge, target: NOTICES}, {fault: restart, target: n1}]`, reports.StatusPass, ""},
 		"every workload is judged": {alone + `

@@ -1,6 +1,10 @@
 package load
 
 import (
+	"encoding/json"
+	"fmt"
+	"slices"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -110,12 +114,26 @@ func watch() Definition {
 		light: []Spec{With(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}), {Do: Watch, To: "watched"}},
 	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *call) (Load, error) {
 		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), removes: c.forgetsKeys(),
-			claims: claim(traffic.Watched(c.To, o.Clients))}
+			claims: claim(c.watched(o.Clients))}
 		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
 			l.unjudged = "no workload key-value writes to it"
 		}
 		return l, nil
 	})
+}
+
+// watched is the claim about the clients of this call. The second watch of a list calls them watch2-N, and so on.
+func (c *call) watched(clients int) reports.Claim {
+	claim := traffic.Watched(c.To, clients)
+	earlier := slices.DeleteFunc(slices.Clone(c.all[:c.index]), func(s Spec) bool { return s.Do != Watch })
+	if len(earlier) == 0 {
+		return claim
+	}
+	var own check.Consumers
+	_ = json.Unmarshal(claim.Spec.Params, &own) // they were written from one
+	own.Clients = []string{fmt.Sprintf("watch%d-", len(earlier)+1)}
+	claim.Spec = check.Of(own)
+	return claim
 }
 
 // LargeObjects is the name of the workload with objects of several chunks.
