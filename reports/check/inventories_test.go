@@ -45,7 +45,16 @@ func TestALaterRemovalExcusesNoEarlierAbsence(t *testing.T) {
 	lastTwo := func() *story { return newStory(maxAge40s + perSubject).byApplication().holds() }
 	purged := func() *story { return newStory("").change(50, purgedTo(10)).holds() }
 	bucket := func() *story { return bucketStory("", 7, 8, 9, 10) }
+	marked := func() *story { // only the server's marker of s.even is left
+		s := newStory(maxAge40s + `"allow_rollup_hdrs":true,"subject_delete_marker_ttl":900000000000,`)
+		marker := history.Item{Seq: 11, Key: "s.even", Rollup: "sub"}
+		s.readBack("S", []int{11}, func(int, int) history.Item { return marker })
+		s.h.Items[0].Value = history.Foreign
+		return s
+	}
 	runTable(t, []tableCase{
+		{"a delete marker", intact, marked().inventory(6500*ms, 1, 6).end(), pass},
+		{"a gap long before it", intact, marked().inventory(6500*ms, 1, 6, 4).end(), lost},
 		{"all are there", intact, expiring().inventory(20*sec, 1, 10).end(), pass},
 		{"a gap", intact, expiring().inventory(20*sec, 1, 10, 4).end(), lost},
 		{"the start", intact, expiring().inventory(20*sec, 2, 10).end(), lost},

@@ -173,30 +173,47 @@ func (s *Stream) rollUp() {
 	newer, unplaced := rollUps{}, rollUps{}
 	for _, e := range s.Entries {
 		if e.Seq == 0 {
-			unplaced.add(e)
+			unplaced.add(e, e.From)
 		}
 	}
-	for _, e := range slices.Backward(s.Entries) {
+	from := s.storedFrom()
+	for i, e := range slices.Backward(s.Entries) {
 		e.trim(newer.first(e.Subject), RolledUp)
 		if e.unseen > 0 {
 			e.trim(unplaced.first(e.Subject), RolledUp)
 		}
 		if e.Seq != 0 {
-			newer.add(e)
+			newer.add(e, from[i])
 		}
 	}
+}
+
+// storedFrom returns the earliest time at which each entry can have been stored. One that no client sent, such as
+// a delete marker, came after those with lower sequences.
+func (s *Stream) storedFrom() []int64 {
+	from, latest := make([]int64, len(s.Entries)), int64(0)
+	for i, e := range s.Entries {
+		from[i] = e.From
+		if e.Op == nil && e.Present && len(s.Inventories) > 0 {
+			from[i] = max(e.From, latest)
+		}
+		if s.ordered(e) {
+			latest = max(latest, e.From)
+		}
+	}
+	return from
 }
 
 // rollUps has the earliest of some roll-ups, by their subject, or by "" for those of all.
 type rollUps map[string]int64
 
-func (r rollUps) add(e *Entry) {
+func (r rollUps) add(e *Entry, from int64) {
 	header := e.rollup
 	if e.Op != nil {
 		header = e.Op.Rollup
 	}
 	if subject, rolls := semantics.RollUpFilter(header, e.Subject); rolls {
-		r[subject] = min(cmp.Or(r[subject], forever), max(e.From, 1))
+		r[subject] = min(cmp.Or(r[subject], forever), max(from, 1))
 	}
 }
 
