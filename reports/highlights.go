@@ -210,8 +210,12 @@ func (h highlights) Loss() string {
 	if h.Keys {
 		counted = append(counted, "key-value writes")
 	}
-	return fmt.Sprintf("%s of %s acknowledged writes lost (test clients' %s)", text.Thousands(h.Lost),
-		text.Thousands(h.Acked), strings.Join(counted, " and "))
+	whose := "test clients' "
+	if h.App { // its messages count too
+		whose = ""
+	}
+	return fmt.Sprintf("%s of %s acknowledged writes lost (%s%s)", text.Thousands(h.Lost),
+		text.Thousands(h.Acked), whose, strings.Join(counted, " and "))
 }
 
 // Rest is "longest write gap 5.3 s (ORDERS), 6 faults".
