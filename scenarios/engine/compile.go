@@ -227,7 +227,7 @@ func waitOrControl(s StepSpec, when string) (Step, error) {
 	case verb.Converge:
 		return Converge(when), nil
 	case verb.Settle:
-		return Settle(when, time.Duration(s.For)), nil
+		return settleInPlan(when, time.Duration(s.For)), nil
 	case verb.Start:
 		if len(s.Target.Nodes) == 0 {
 			return StartAll(), nil

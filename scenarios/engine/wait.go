@@ -176,8 +176,6 @@ func convergeStep(when string, do func(ctx context.Context, r *Run) error) Step 
 
 // Converge is the step [Converge] as a part of another step.
 func (r *Run) Converge(ctx context.Context, when string) error {
-	want := observe.Want{Buckets: r.Plan.Server().Buckets(),
-		Replicas: cmp.Or(r.replicas, r.Scenario.Replicas, defaultReplicas)}
 	r.mu.Lock()
 	began := r.lastStart
 	r.mu.Unlock()
@@ -188,7 +186,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	if began.Before(r.gaveUp) { // the same start has been waited for already
 		limit = min(limit, secondWait)
 	}
-	p, err := r.waitConverged(ctx, when, want, began, limit)
+	p, err := r.waitConverged(ctx, when, r.wholeCluster(), began, limit)
 	switch {
 	case err != nil:
 		return err
@@ -205,6 +203,11 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	return nil
 }
 
+func (r *Run) wholeCluster() observe.Want {
+	return observe.Want{Buckets: r.Plan.Server().Buckets(),
+		Replicas: cmp.Or(r.replicas, r.Scenario.Replicas, defaultReplicas)}
+}
+
 // ExpectReplicas tells later steps that membershipd's buckets were scaled to n replicas.
 func (r *Run) ExpectReplicas(n int) { r.replicas = n }
 
@@ -217,6 +220,26 @@ func Settle(when string, limit time.Duration) Step {
 	}).As(StepSpec{Verb: verb.Settle, Label: when, For: faults.Duration(limit)})
 }
 
+// settleInPlan is [Settle] for a plan, whose claim about recovery judges each wait in the record. A wait that gives
+// up sooner than that claim allows is only noted.
+func settleInPlan(when string, limit time.Duration) Step {
+	step := Settle(when, limit)
+	step.Do = func(ctx context.Context, r *Run) error {
+		began := time.Now()
+		p := r.watchConvergence(ctx, r.wholeCluster(), limit)
+		switch {
+		case ctx.Err() != nil:
+			return interrupted(ctx)
+		case !p.OK && limit < r.Scenario.Recovery:
+			r.Note("not settled", p.Why)
+		default:
+			r.recordConvergence(when, began, p)
+		}
+		return nil
+	}
+	return step
+}
+
 // WaitConverged is the step [Settle] as a part of another step. It returns whether the cluster
 // converged.
 func (r *Run) WaitConverged(ctx context.Context, when string, limit time.Duration) (bool, error) {
@@ -227,6 +250,15 @@ func (r *Run) WaitConverged(ctx context.Context, when string, limit time.Duratio
 func (r *Run) waitConverged(
 	ctx context.Context, when string, want observe.Want, began time.Time, limit time.Duration,
 ) (observe.Progress, error) {
+	p := r.watchConvergence(ctx, want, limit)
+	if ctx.Err() != nil {
+		return p, interrupted(ctx)
+	}
+	r.recordConvergence(when, began, p)
+	return p, nil
+}
+
+func (r *Run) watchConvergence(ctx context.Context, want observe.Want, limit time.Duration) observe.Progress {
 	defer r.waitFor(convergence, limit)()
 	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
@@ -234,10 +266,10 @@ func (r *Run) waitConverged(
 		want.Every = time.Duration(float64(convergePoll) / d)
 	}
 	want.Uneven = r.Scenario.Uneven
-	p := observe.WaitConverged(limited, r.Cluster, want)
-	if ctx.Err() != nil {
-		return p, interrupted(ctx)
-	}
+	return observe.WaitConverged(limited, r.Cluster, want)
+}
+
+func (r *Run) recordConvergence(when string, began time.Time, p observe.Progress) {
 	c := history.Convergence{
 		OK: p.OK, Seconds: time.Since(began).Seconds(), Ready: p.Ready, Buckets: p.Buckets, Replicas: p.Replicas,
 		Current: p.Current, Identical: p.Identical, Why: p.Why,
@@ -249,5 +281,4 @@ func (r *Run) waitConverged(
 		c.Bootstrap = p.Bootstrapped.Sub(began).Seconds()
 	}
 	r.Rec.Event(history.ConvergedEvent(when, c))
-	return p, nil
 }

@@ -102,6 +102,9 @@ load: [{do: key-value, to: long}, {do: watch, to: long}, {do: key-value, to: sho
   {do: interest}, {do: watch, to: short}]
 faults: [{fault: wait, for: 5s}, {fault: purge, target: KV_purged}, {fault: purge, target: LEDGER, keep: 1},
   {fault: purge, target: NOTICES}, {fault: restart, target: n1}]`, reports.StatusPass, ""},
+		"a settle that gives up is no failed recovery": {`
+load: [{do: publish, clients: 1, rate: 10}]
+faults: [{fault: kill, target: all, for: 1s, then: 0s}, {fault: settle, for: 10ms}]`, reports.StatusPass, ""},
 		"every workload is judged": {alone + `
 load: [{do: publish}, {do: ordered-consumer}, {do: purges}, {do: mirror}, {do: recreate}, {do: key-removal},
   {do: work-queue}, {do: refusals}, {do: interest}, {do: priority-groups}, {do: consumers}, {do: schedule}]`,
