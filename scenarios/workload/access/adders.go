@@ -25,6 +25,7 @@ const (
 	addRate     = 3  // a second and client
 	addOpen     = 4  // names that are added at a time
 	addTries    = 8  // for each name, before the next one follows
+	addRaces    = 5  // names that all clients add at the same moment
 	addLogins   = 4  // at a time, at the end
 	loginRounds = 40 // for a login without a certain answer
 	listPage    = 500
@@ -67,13 +68,33 @@ func (w *Adders) Run(ctx context.Context, e *workload.Env) error {
 
 // addOne makes one attempt.
 func (w *Adders) addOne(ctx context.Context, c *workload.Client, rng *rand.Rand) error {
-	name, pairs, err := w.next(rng)
-	if err != nil {
-		return err
-	}
-	i := 0
+	name, i := w.next(rng), 0
 	if rng.IntN(4) == 0 {
 		i = 1
+	}
+	return w.add(ctx, c, name, i)
+}
+
+// Race lets all clients add one new name at the same moment, half of them with another key. The paced
+// attempts of Run hardly ever overlap. Call it while Run does not run.
+func (w *Adders) Race(ctx context.Context) error {
+	for round := range addRaces {
+		var g errgroup.Group
+		for i, c := range w.Members {
+			g.Go(func() error { return w.add(ctx, c, fmt.Sprintf("%srace-%d", AddPrefix, round), i%2) })
+		}
+		if err := g.Wait(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// add adds a name with the i-th of its keys.
+func (w *Adders) add(ctx context.Context, c *workload.Client, name string, i int) error {
+	pairs, err := w.keys(name)
+	if err != nil {
+		return err
 	}
 	key, err := pairs[i].PublicKey()
 	if err != nil {
@@ -87,24 +108,30 @@ func (w *Adders) addOne(ctx context.Context, c *workload.Client, rng *rand.Rand)
 }
 
 // next chooses one of the open names.
-func (w *Adders) next(rng *rand.Rand) (string, [2]nkeys.KeyPair, error) {
+func (w *Adders) next(rng *rand.Rand) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	name := fmt.Sprintf("%s%03d", AddPrefix, w.tried/addTries+rng.IntN(addOpen))
 	w.tried++
+	return name
+}
+
+func (w *Adders) keys(name string) ([2]nkeys.KeyPair, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	if p, ok := w.pairs[name]; ok {
-		return name, p, nil
+		return p, nil
 	}
 	var p [2]nkeys.KeyPair
 	for i := range p {
 		pair, err := nkeys.CreateUser()
 		if err != nil {
-			return "", p, fmt.Errorf("create nkey: %w", err)
+			return p, fmt.Errorf("create nkey: %w", err)
 		}
 		p[i] = pair
 	}
 	w.pairs[name] = p
-	return name, p, nil
+	return p, nil
 }
 
 // Drain implements Workload: it lists the users until two lists are equal. See Logins for the rest.

@@ -69,6 +69,9 @@ func userAdd(name, what string, needs []cluster.Capability, d time.Duration,
 				engine.Mark("lost"), engine.Hold("users are added without a quorum", addNoQuorumFor), engine.Mark("back"),
 				engine.Heal("quorum-lost"), engine.Converge("with a quorum again"), engine.MoreOps(30),
 				hold.Evidence("logins"), hold.Traffic(), engine.PauseLoad(),
+				engine.Do("add the same users at all nodes at once", func(ctx context.Context, _ *engine.Run) error {
+					return adders.Race(ctx)
+				}),
 				engine.Do("read the list of users", func(ctx context.Context, r *engine.Run) error {
 					ctx, cancel := context.WithTimeout(ctx, addReadTime)
 					defer cancel()
