@@ -117,7 +117,9 @@ func powerFailureOne() engine.Scenario {
 			"is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
-			return append(onePowerSteps(p, engine.Hold("past one sync interval", pastInterval)), engine.Converge("at the end"))
+			ids := p.ShuffledNodes()
+			order := victims{faults.Nodes(ids[0]), faults.Nodes(ids[1]), faults.Nodes(ids[2])}
+			return append(order.steps(engine.Hold("past one sync interval", pastInterval)), engine.Converge("at the end"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(onePowerClaims(r, traffic.StreamIntact(200)), engine.Converged(r),
@@ -132,8 +134,13 @@ func powerFailureOneControl() engine.Scenario {
 	s.Name, s.Only, s.Control, s.Sync = "power-failure-one-control", "", true, longInterval
 	s.Seconds = 90
 	s.Doc = "negative control: the same on plain nats-server, which syncs at an interval, must lose acknowledged messages"
-	s.Steps = func(p *engine.Plan) []engine.Step {
-		return append(onePowerSteps(p, untilAllHaveSynced()...),
+	s.Steps = func(*engine.Plan) []engine.Step {
+		// The leader goes last, since a new one syncs a snapshot. If that node then lost its power, it would wait
+		// for the third one's messages: an outage in place of the loss.
+		follower := faults.Follower(traffic.OrdersReplicas)
+		order := victims{follower, follower, engine.Chosen("leader")}
+		before := append(untilAllHaveSynced(), engine.Choose("leader", faults.Leader(traffic.OrdersReplicas)))
+		return append(order.steps(before...),
 			engine.Hold("replicas synchronize", 10*time.Second)) // they may never agree again
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
@@ -142,15 +149,17 @@ func powerFailureOneControl() engine.Scenario {
 	return s
 }
 
-func onePowerSteps(p *engine.Plan, wait ...engine.Step) []engine.Step {
-	ids := p.ShuffledNodes()
+// victims are the nodes of powerFailureOne, in the order in which they go.
+type victims struct{ first, power, third faults.Selector }
+
+func (v victims) steps(wait ...engine.Step) []engine.Step {
 	return slices.Concat([]engine.Step{
 		engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),
 		engine.MoreOps(traffic.OpsBefore),
 	}, wait, []engine.Step{
-		engine.Inject("first-killed", faults.Kill(), faults.Nodes(ids[0])), engine.MoreOps(traffic.OpsBefore),
-		engine.PowerFail("power", faults.Nodes(ids[1]), catalogue.AllLost),
-		engine.Inject("third-killed", faults.Kill(), faults.Nodes(ids[2])),
+		engine.Inject("first-killed", faults.Kill(), v.first), engine.MoreOps(traffic.OpsBefore),
+		engine.PowerFail("power", v.power, catalogue.AllLost),
+		engine.Inject("third-killed", faults.Kill(), v.third),
 		engine.Heal("first-killed"), engine.Heal("power"), engine.MoreOps(traffic.OpsBefore),
 		engine.Heal("third-killed"), engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 	})
