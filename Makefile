@@ -121,7 +121,10 @@ LONG_TIER = $(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$'
 # Simulations keep every core busy, and starve the engine and real clusters. So they run after the others.
 SIMULATING = $(addprefix ./scenarios/,simulated/ regress/ explore/ natstest/ export/ internal/generate/) \
 	./sut/cluster/program/ ./sut/cluster/simulation/
-LONGEST = ./cmd/chaos/ ./sut/deploy/cluster/ ./sut/membershipd/ ./docker/
+# These tests start dozens of containers at once. Beside others, the engine can take over a minute for that,
+# and keeps the clusters of those others waiting too.
+ALONE = ./docker/
+LONGEST = ./cmd/chaos/ ./sut/deploy/cluster/ ./sut/membershipd/
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
 TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
@@ -138,16 +141,18 @@ endif
 test-all: test test-long ## the quick and the long tests
 
 test-long: ## only the long tests
-	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(SIMULATING),$(LONG_PACKAGES))
+	@$(LONG_TIER) $(ALONE)
+	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(ALONE) $(SIMULATING),$(LONG_PACKAGES))
 	@$(LONG_TIER) -p 3 $(SIMULATING)
 
 # GORACE saves a second that each program otherwise sleeps at its end.
 # The daemon's clusters miss their deadlines if other packages, or more than one other cluster, share two
 # cores with them.
+RACE_ALONE = ./sut/membershipd $(ALONE)
 race: export GORACE = atexit_sleep_ms=0
 race: ## all tests with the race detector, in about three times as long as test-all
-	$(GO_TEST) -tags long -race -parallel 2 -timeout 90m ./sut/membershipd; daemon=$$?; \
-	$(GO_TEST) -tags long -race -p 4 -timeout 90m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
+	$(GO_TEST) -tags long -race -p 1 -parallel 2 -timeout 90m $(RACE_ALONE); alone=$$?; \
+	$(GO_TEST) -tags long -race -p 4 -timeout 90m $$($(GO) list $(SLOWEST) ./... | grep -vxF "$$($(GO) list $(RACE_ALONE))") && exit $$alone
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
