@@ -6,7 +6,7 @@ import (
 	"slices"
 )
 
-// This file keeps roles in force that earlier releases stored.
+// This file keeps the roles of earlier releases: those that they stored, and what they showed.
 
 // reservedRole reports whether no record may have the name. [RoleSite] was free before it was built
 // in, so a record takes its place.
@@ -73,4 +73,14 @@ func (x *Index) ReadRole(r Record) []Effect {
 		return nil
 	}
 	return x.apply(r)
+}
+
+// displayed returns a role as programs read it. Those written against 0.5.0 expect admin to name three
+// limits. The role itself names none, so that a node's configuration can raise them.
+func displayed(r Role) Role {
+	if r.Name == RoleAdmin {
+		r.Limits = defaultLimits
+		r.Limits.Payload = 0
+	}
+	return r
 }

@@ -694,8 +694,8 @@ func (x *Index) Role(name string) (StoredRole, bool) {
 }
 
 func (x *Index) storedRole(r *role) StoredRole {
-	return StoredRole{Role: r.Role, Revision: r.revision, Users: x.roleUsers[r.Name], Builtin: r.revision == 0,
-		Trimmed: r.whole != nil}
+	return StoredRole{Role: displayed(r.Role), Revision: r.revision, Users: x.roleUsers[r.Name],
+		Builtin: r.revision == 0, Trimmed: r.whole != nil}
 }
 
 // RoleList lists all roles by name.

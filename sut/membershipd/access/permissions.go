@@ -116,7 +116,13 @@ func builtin(name string) (Role, bool) {
 }
 
 // Builtins lists the built-in roles for display. rolePermissions gives them their permissions.
-func Builtins() []Role { return slices.Clone(builtins) }
+func Builtins() []Role {
+	roles := make([]Role, len(builtins))
+	for i, r := range builtins {
+		roles[i] = displayed(r)
+	}
+	return roles
+}
 
 var builtins = []Role{
 	{Schema: Schema, Name: RoleAdmin, Control: ControlWrite, Respond: true,

@@ -138,3 +138,16 @@ func TestSeedFileOfTheFirstRelease(t *testing.T) {
 		t.Errorf("%+v, %v", f, err)
 	}
 }
+
+func TestAdminNamesItsLimits(t *testing.T) {
+	c := newCluster(t, 0)
+	a := c.node("n1")
+	want := access.Limits{Connections: 10_000, Subscriptions: 1_000_000, Pending: 64 << 20}
+	if r, _ := a.users.Index().Role(access.RoleAdmin); r.Limits != want {
+		t.Errorf("it shows %+v, want %+v", r.Limits, want)
+	}
+	node := access.Limits{Pending: 256 << 20}
+	if l := loginAt(t, a, c.add(a, "pia", access.RoleAdmin)).RoleLimits.Within(node); l.Pending != node.Pending {
+		t.Errorf("on a node with %+v, an administrator gets %+v", node, l)
+	}
+}
