@@ -152,7 +152,8 @@ RACE_ALONE = ./sut/membershipd $(ALONE)
 race: export GORACE = atexit_sleep_ms=0
 race: ## all tests with the race detector, in about three times as long as test-all
 	$(GO_TEST) -tags long -race -p 1 -parallel 2 -timeout 90m $(RACE_ALONE); alone=$$?; \
-	$(GO_TEST) -tags long -race -p 4 -timeout 90m $$($(GO) list $(SLOWEST) ./... | grep -vxF "$$($(GO) list $(RACE_ALONE))") && exit $$alone
+	$(GO_TEST) -tags long -race -p 4 -timeout 90m \
+		$$($(GO) list $(SLOWEST) ./... | grep -vxF "$$($(GO) list $(RACE_ALONE))") && exit $$alone
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
