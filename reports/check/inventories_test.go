@@ -193,6 +193,27 @@ func TestACopyMustKeepWhatItGotUnseen(t *testing.T) {
 	})
 }
 
+func TestAFilteredSourceMustKeepWhatItGotUnseen(t *testing.T) {
+	t.Parallel()
+	c, last := check.CatchUp{Target: "C"}, history.Op{Kind: history.Get}
+	// C copies the even messages of an origin that keeps three. Reads find m2 and m10 at its end, and it lacks m4.
+	copiedAt := func(source string, seqs ...uint64) history.History {
+		s := newStory(maxMsgs3).holds(8, 9, 10).fault("pause", sec/2).
+			stream("C", `"allow_msg_ttl":true,"sources":[{"name":"S",`+source+`}],`).inventoryOf("C", ms, 1, 0).
+			readBack("C", []int{2, 6, 8, 10}, func(i, _ int) history.Item { return history.Item{Seq: seqs[i]} }).
+			readsCopy(last, 2500*ms, 2).readsCopy(last, 10500*ms, 10)
+		s.h.Ops[10].Seq, s.h.Ops[11].Seq = seqs[0], seqs[3]
+		return s.end()
+	}
+	const filter, transform = `"filter_subject":"s.even"`, `"subject_transforms":[{"src":"s.even","dest":"c"}]`
+	runTable(t, []tableCase{
+		{"it never got it", c, copiedAt(filter, 1, 2, 3, 4), pass},
+		{"it gave it a sequence", c, copiedAt(filter, 1, 3, 4, 5), fail(check.CodeSkipped)},
+		{"a transform never got it", c, copiedAt(transform, 1, 2, 3, 4), pass},
+		{"a transform gave it a sequence", c, copiedAt(transform, 1, 3, 4, 5), fail(check.CodeSkipped)},
+	})
+}
+
 func TestOnlyItsOwnTTLExcusesAnotherWritersMessage(t *testing.T) {
 	t.Parallel()
 	c := check.ReplicaAgreement{Configured: true, AllowDeleted: true, Running: true, Source: history.SourceJsz}

@@ -103,7 +103,8 @@ func (s *Stream) gotBetween(e *Entry, a, b copyEnd) int64 {
 	}
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
-	if onlyCopies && b.read.Seq-a.read.Seq == b.Origin.Seq-a.Origin.Seq { // it has skipped none
+	offered := b.Origin.Seq - a.Origin.Seq - (b.leftOut - a.leftOut) // at most
+	if onlyCopies && b.read.Seq-a.read.Seq == offered { // it has skipped none
 		return b.read.Complete
 	}
 	return 0

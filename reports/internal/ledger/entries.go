@@ -45,6 +45,7 @@ type Entry struct {
 	Link     *Link  // over which it was copied; nil for none
 	Origin   *Entry // that it is a copy of
 	Rank     int    // of origin in its stream; -1 if the record leaves that open
+	leftOut  uint64 // as of its link, but only the sequences before origin
 	selected bool   // its link had to copy it, if the origin kept it long enough
 	owed     bool   // the origin did
 }

@@ -20,6 +20,8 @@ type Link struct {
 	// Messages that the origin stored from the time lapses on need not be copied, for the reason why.
 	lapses int64
 	Why    string
+
+	leftOut uint64 // sequences of the origin that the filters certainly do not select
 }
 
 func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
@@ -101,6 +103,9 @@ func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 	if o.Subject == "" { // a filter may or may not select it
 		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
 	} else if !copied {
+		if l.Origin.ordered(o) && !l.circle { // the entries of a circle are not in order yet
+			l.leftOut++
+		}
 		return
 	}
 	if !l.Origin.ordered(o) {
@@ -109,7 +114,7 @@ func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 	_, restored := l.Origin.restoredAfter(o.From)
 	s.add(&Entry{Span: since(o.From), Value: o.Value, Subject: s.Stores(subject, since(o.From)), ttl: o.ttl, Op: o.Op,
 		Once: o.Once && !restored && !l.circle, selected: copied && s.mustCopy(l, o), Link: l, Origin: o,
-		Rank: rank, bytes: s.grown(o.bytes, true)})
+		Rank: rank, leftOut: l.leftOut, bytes: s.grown(o.bytes, true)})
 }
 
 // owedFrom returns since when a link had to exist to get a message. One that names its start also
