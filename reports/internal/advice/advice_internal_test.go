@@ -175,6 +175,31 @@ func TestALossIsTiedToItsFault(t *testing.T) {
 	}
 }
 
+func TestAMissedKeyIsTiedToTheFaultsSinceItWasLastThere(t *testing.T) {
+	for name, c := range map[string]struct { // the nodes are down from 10 s to 18 s
+		created, found, missed int64
+		tied                   bool
+	}{
+		"missed during the fault": {1e9, 2e9, 12e9, true},
+		"missed after it":         {1e9, 2e9, 30e9, true},
+		"missed before it":        {1e9, 2e9, 5e9, false},
+		"found after it":          {1e9, 25e9, 30e9, false},
+		"created after it":        {20e9, 25e9, 30e9, false},
+	} {
+		f := failure("", lost, memory, "", killAll)
+		f.History.Ops = []history.Op{
+			{ID: 1, Kind: history.Create, Key: "k", Value: "v", Outcome: history.OK, Invoke: c.created, Complete: c.created},
+			{ID: 2, Kind: history.Get, Key: "k", Value: "v", Outcome: history.OK, Invoke: c.found, Complete: c.found},
+			{ID: 3, Kind: history.Get, Key: "k", Outcome: history.OK, Invoke: c.missed, Complete: c.missed},
+		}
+		f.At, f.Result.Witnesses = c.missed, []check.Witness{{At: c.missed, Ops: []int64{1, 3}}}
+		suspected, advised := len(f.Suspects()) > 0, strings.Contains(f.Fix(), "Give it file storage")
+		if suspected != c.tied || advised != c.tied {
+			t.Errorf("%s: got %q, and the suspects %v", name, f.Fix(), f.Suspects())
+		}
+	}
+}
+
 func TestALaterFaultIsNoEvidenceOfABug(t *testing.T) {
 	for at, named := range map[int64]bool{5e9: false, 60e9: true} { // the nodes are killed at 10 s
 		f := failure("v2.15.3", check.CodeNotConverged, "", "", "scale, "+killAll)

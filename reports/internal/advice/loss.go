@@ -43,6 +43,9 @@ func (s *stream) destroyedBy() history.FaultTraits {
 
 // during reports whether the loss may have happened within a span: after the write, and before a client missed it.
 func (f Failure) during(x span) bool {
+	if there, ok := f.lastThere(); ok {
+		return x.to >= there && x.from <= f.At
+	}
 	switch f.Result.Code {
 	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeSkipped,
 		check.CodeNotDelivered: // their evidence has the time of the write
@@ -50,6 +53,28 @@ func (f Failure) during(x span) bool {
 		return x.to >= f.At && (!known || x.from <= int64(missed*1e9))
 	}
 	return x.from <= cmp.Or(f.At, never)
+}
+
+// lastThere is for evidence that has the time at which a read missed a key or an object. It returns when a client
+// had last written or found that.
+func (f Failure) lastThere() (at int64, ok bool) {
+	evidence, ops := f.Result.Witnesses, f.History.Ops
+	if f.Result.Code != check.CodeAckedMissing || len(evidence) == 0 {
+		return 0, false
+	}
+	i := slices.IndexFunc(ops, func(op history.Op) bool {
+		return op.Kind == history.Create && slices.Contains(evidence[0].Ops, op.ID)
+	})
+	if i < 0 || ops[i].Complete >= f.At {
+		return 0, false
+	}
+	for _, op := range ops[i:] {
+		same := op.Target == ops[i].Target && op.Key == ops[i].Key && op.Value == ops[i].Value
+		if same && op.Outcome == history.OK && op.Complete < f.At {
+			at = max(at, op.Invoke)
+		}
+	}
+	return at, true
 }
 
 // causes has the advice for each thing that happened during a loss, and that the stream cannot survive.
