@@ -43,7 +43,9 @@ func checkers() []Checker {
 }
 
 // Judge lets a checker judge a history.
-func Judge(c Checker, h *history.History) Result { return examine(c, h).excuseStalls(c, h).result() }
+func Judge(c Checker, h *history.History) Result {
+	return examine(c, h).excuseStalls(c, h).withLostStream(c, h).result()
+}
 
 // examine judges as if the machine had never stalled.
 func examine(c Checker, h *history.History) judgement {

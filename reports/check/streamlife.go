@@ -1,9 +1,11 @@
 package check
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
@@ -24,6 +26,51 @@ func withLifeOf(s *ledger.Stream, j judgement) judgement {
 	}
 	j.broken = slices.Concat(whole, j.broken, part)
 	return j
+}
+
+// withLostStream is for the checkers that go by their clients' messages alone. If one fails on a stream that has
+// vanished or begun again, that leads its judgement. It changes no verdict.
+func (j judgement) withLostStream(c Checker, h *history.History) judgement {
+	target := messagesOf(c)
+	if target == "" || len(h.Inventories) == 0 {
+		return j
+	}
+	if r := j.result(); r.Verdict != Fail || r.Code == CodeStreamGone || r.Code == CodeStreamReset {
+		return j
+	}
+	streams := ledger.New(h).Streams
+	for _, name := range sortedKeys(streams) {
+		s := streams[name]
+		if cmp.Or(s.Bucket, s.Target) != target || loadReadBacks(h, s) != nil {
+			continue
+		}
+		lost := vanishing(s)
+		if i := slices.IndexFunc(s.Rollbacks, s.BeganAgain); i >= 0 {
+			lost = append(lost, resetOf(s, s.Rollbacks[i]))
+			// A new message at the sequence of an acked one only looks like a redelivery.
+			j.broken = without(j.broken, func(v *violation) bool { return v.code == CodeRedelivered })
+		}
+		j.broken = slices.Concat(lost, j.broken)
+	}
+	return j
+}
+
+// messagesOf returns the stream or bucket of a checker for [judgement.withLostStream], and "" for any other.
+func messagesOf(c Checker) string {
+	switch c := c.(type) {
+	case Trimmed:
+		inner, _ := c.Check.checker() // nil has no messages
+		return messagesOf(inner)
+	case Appends:
+		return c.Target
+	case Deduplication:
+		return c.Target
+	case KeyRemoval:
+		return c.Target
+	case WorkQueue:
+		return c.Target
+	}
+	return ""
 }
 
 // vanishing has one violation if the stream has vanished, and otherwise none.
