@@ -103,8 +103,8 @@ func (s *Stream) gotBetween(e *Entry, a, b copyEnd) int64 {
 	}
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
-	offered := b.Origin.Seq - a.Origin.Seq - (b.leftOut - a.leftOut) // at most
-	if onlyCopies && b.read.Seq-a.read.Seq == offered { // it has skipped none
+	atMost := b.Origin.Seq - a.Origin.Seq - (b.leftOut - a.leftOut)
+	if onlyCopies && b.read.Seq-a.read.Seq == atMost { // it has skipped none
 		return b.read.Complete
 	}
 	return 0
