@@ -167,7 +167,8 @@ func TestGroupsChangeNoResultAndNoEarlierBlock(t *testing.T) {
 }
 
 func randomPublishes(random *rand.Rand, c config, subjects, size int) (msgs []*nats.Msg) {
-	for range 50 {
+	const count = 50
+	for i := range count {
 		m := nats.NewMsg(fmt.Sprint("s.", random.IntN(subjects)))
 		m.Data = make([]byte, random.IntN(size))
 		switch n := random.IntN(30); {
@@ -177,7 +178,7 @@ func randomPublishes(random *rand.Rand, c config, subjects, size int) (msgs []*n
 			m.Header.Set(server.JSExpectedLastSubjSeq, "0")
 		case n == 2:
 			m.Header.Set(server.JSMsgId, "once")
-		case n == 3 && c.AllowAtomicPublish:
+		case c.AllowAtomicPublish && (n == 3 || i == count-1): // a group may follow the last one at once
 			m.Header = nats.Header{server.JSBatchId: {"b"}, server.JSBatchSeq: {"1"}, server.JSBatchCommit: {"1"}}
 		}
 		msgs = append(msgs, m)
@@ -188,11 +189,15 @@ func randomPublishes(random *rand.Rand, c config, subjects, size int) (msgs []*n
 // watchEarlierBlocks fails the test if a block comes, goes or shrinks before the reason for that is on disk.
 func (n *node) watchEarlierBlocks() {
 	before, _ := n.files()
+	afterBatch := false
 	seam.AfterUpdates(n.replica.Store(), func(_ int64, seq uint64, _ string) {
 		now, unwritten := n.files()
+		if afterBatch { // the server ends it with a sync that compacts blocks, and reports no update for that
+			before = now
+		}
 		if unwritten > mark.MaxGroup || unwritten > 0 && now != before {
 			n.Errorf("at sequence %d, with %d bytes unwritten, the blocks\n%s\nbecome\n%s", seq, unwritten, before, now)
 		}
-		before = now
+		before, afterBatch = now, !n.end.SyncsEachWrite()
 	})
 }
