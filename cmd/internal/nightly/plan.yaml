@@ -10,7 +10,7 @@
 - build: membershipd
   full: true
   gate: true
-  failover_rounds: 32 # of 'chaos compare' with the baseline
+  failover_rounds: 128 # of 'chaos compare' with the baseline
   beside: nats-server@v2.15.4
   trades: # five nodes have 42 clients
     - {fault: pause-2s, figure: failed_calls, up_to: 12, why: API calls and acks at a replaced leader get no answer}
