@@ -76,5 +76,10 @@ func (n *night) printFailover(dir string) error {
 	if err := cmp.Or(noBefore, noAfter); err != nil {
 		return reports.StatusInconclusive.Errorf("%v", err)
 	}
-	return comparison{flags: &runner.Options{}, out: printable(n.text())}.print(reports.Compare(before, after))
+	rows := reports.Compare(before, after)
+	err := comparison{flags: &runner.Options{}, out: printable(n.text())}.print(rows)
+	if reports.Worst(rows) == reports.NotEnoughData { // a night has no --rounds
+		return reports.StatusInconclusive.Errorf("not enough data: raise failover_rounds in the plan")
+	}
+	return err
 }

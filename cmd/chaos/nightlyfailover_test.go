@@ -35,3 +35,17 @@ func TestNightJudgesFailover(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUndecidedNightNamesTheKeyOfItsPlan(t *testing.T) {
+	dir, oneRound := t.TempDir(), os.DirFS(filepath.Join(runs(t, 4), "round-0"))
+	for _, side := range sideFolders {
+		if err := os.CopyFS(filepath.Join(dir, side), oneRound); err != nil {
+			t.Fatal(err)
+		}
+	}
+	n := &night{opts: &runner.Options{}, out: &strings.Builder{}}
+	err := n.printFailover(dir)
+	if exitCode(err) != exitInconclusive || !strings.Contains(err.Error(), "failover_rounds") {
+		t.Errorf("got %v", err)
+	}
+}
