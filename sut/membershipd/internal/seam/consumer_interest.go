@@ -19,11 +19,15 @@ func (m Machine) EndInterestChecks() bool {
 // ResumeInterestChecks takes back an EndInterestChecks that has returned true.
 func (m Machine) ResumeInterestChecks() { streamChecking.of(m.stream).Store(false) }
 
-// CheckInterest has each consumer remove the messages that it has acknowledged. It returns a sequence before
-// which none of them will deliver anything; 0 if there is no consumer.
-func (l Ledgers) CheckInterest(state *server.StreamState) (floor uint64, err error) {
+// CheckInterest has each chosen consumer remove the messages that it has acknowledged. It returns a sequence before
+// which no consumer will deliver anything; 0 if there is none.
+func (l Ledgers) CheckInterest(state *server.StreamState, choose func(Ledger) bool) (floor uint64, err error) {
 	for i, c := range consumersOf(l.stream) {
-		err = errors.Join(err, checkStateForInterest(c, state))
+		var chosen bool
+		Ledger{c}.Locked(func(l Ledger) { chosen = choose(l) })
+		if chosen {
+			err = errors.Join(err, checkStateForInterest(c, state))
+		}
 		consumerLock.of(c).RLock()
 		if checked := *consumerChecked.of(c); i == 0 || checked < floor {
 			floor = checked
