@@ -143,7 +143,7 @@ func TestStoredFailoversPassTheGate(t *testing.T) {
 }
 
 func TestStoredQuickFailoverPassesTheGate(t *testing.T) {
-	for _, release := range []string{"f3fc52bb", "cb3bef2b"} {
+	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2"} {
 		run := storedRun(t, release)
 		key := filepath.Join(run, "key.pub")
 		proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
@@ -221,7 +221,7 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 }
 
 func TestStoredPoliciesOpen(t *testing.T) {
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b"} {
+	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2"} {
 		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
 		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
 			t.Errorf("%s: %v: %+v", release, err, p)

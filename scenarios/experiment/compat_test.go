@@ -10,7 +10,8 @@ import (
 
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
 func TestStoredExperimentOpens(t *testing.T) {
-	for release, rate := range map[string]string{"a09a63c": "10", "6e58a22c": "10", "f3fc52bb": "0", "cb3bef2b": "0"} {
+	for release, rate := range map[string]string{"a09a63c": "10", "6e58a22c": "10", "f3fc52bb": "0", "cb3bef2b": "0",
+		"531ec4e2": "0"} {
 		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml", rate) })
 	}
 }

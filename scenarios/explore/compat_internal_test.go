@@ -14,7 +14,7 @@ import (
 )
 
 func TestStoredPlanIsReadWhole(t *testing.T) {
-	for _, release := range []string{"6e58a22c", "cb3bef2b"} {
+	for _, release := range []string{"6e58a22c", "cb3bef2b", "531ec4e2"} {
 		was := must(os.ReadFile("testdata/" + release + "/plan.json"))(t)
 		p := must(plan.Parse(was))(t)
 		if err := p.Check(); err != nil {

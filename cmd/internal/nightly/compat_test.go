@@ -2,6 +2,8 @@ package nightly_test
 
 import (
 	"strings"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
@@ -26,5 +28,17 @@ func TestStoredNightsKeepTheirBaseline(t *testing.T) {
 	}
 	if n.Admitted != "membershipd@22567a43e601" || n.Nights[0].Outcomes[0].Status != reports.StatusPass {
 		t.Errorf("%+v", n)
+	}
+}
+
+// The archive has three files of the release's source.
+func TestStoredSourceOpens(t *testing.T) {
+	dir := t.TempDir()
+	found, err := nightly.UnpackSource("testdata/531ec4e2/"+nightly.SourceFile, "membershipd@531ec4e2", dir)
+	if !found || err != nil {
+		t.Fatalf("found: %t, %v", found, err)
+	}
+	if b, err := os.ReadFile(filepath.Join(dir, "cmd/internal/buildinfo/release.txt")); string(b) != "0.6.0\n" {
+		t.Errorf("the source is of release %q: %v", b, err)
 	}
 }
