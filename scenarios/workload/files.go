@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -123,15 +124,18 @@ func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore,
 }
 
 // read reads a whole object. A missing one is a valid answer. That of a replica counts only if the
-// leader agrees: the replica may have an older state.
+// leader agrees: the replica may have an older state. A destroyed object counts as missing.
 func (w *Files) read(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) error {
 	b, err := store.GetBytes(ctx, op.Key)
+	if errors.Is(err, jetstream.ErrDigestMismatch) && w.destroyed(ctx, c, op.Key) {
+		return nil
+	}
 	if err != nil && !errors.Is(err, jetstream.ErrObjectNotFound) {
 		return err
 	}
 	found := err == nil
 	if w.direct {
-		m, err := c.get(ctx, w.stream(), msgGet{LastBy: w.metaSubject() + base64.URLEncoding.EncodeToString([]byte(op.Key))})
+		m, err := w.description(ctx, c, op.Key)
 		if err != nil && !errors.Is(err, errNone) {
 			return err
 		}
@@ -175,8 +179,7 @@ func (w *Files) readLast(ctx context.Context, c *Client, name string) error {
 		defer cancel()
 		found = history.Op{Key: name}
 		err := w.read(reading, c, store, &found)
-		if errors.Is(err, jetstream.ErrDigestMismatch) || err != nil && w.lacksChunks(ctx, c, store, name) {
-			c.env.note("the object "+name+" is damaged", Shorten(err.Error()), nil)
+		if err != nil && w.destroyed(ctx, c, name) { // without any chunk, the download only times out
 			return nil
 		}
 		return err
@@ -192,22 +195,34 @@ func (w *Files) readLast(ctx context.Context, c *Client, name string) error {
 	return nil
 }
 
-// lacksChunks reports whether the stream's leader has fewer chunks than the object's description
-// names.
-func (w *Files) lacksChunks(ctx context.Context, c *Client, store jetstream.ObjectStore, name string) bool {
-	ctx, cancel := context.WithTimeout(ctx, APITimeout)
-	defer cancel()
-	object, err := store.GetInfo(ctx, name)
+// description asks the stream's leader.
+func (w *Files) description(ctx context.Context, c *Client, name string) (*message, error) {
+	return c.get(ctx, w.stream(), msgGet{LastBy: w.metaSubject() + base64.URLEncoding.EncodeToString([]byte(name))})
+}
+
+// destroyed reports whether the stream's leader describes an object that its chunks do not add up to. A failed
+// download does not prove that: it may have used a replica that lags.
+func (w *Files) destroyed(ctx context.Context, c *Client, name string) bool {
+	var info jetstream.ObjectInfo
+	m, err := w.description(ctx, c, name)
 	if err != nil {
 		return false
 	}
-	stream, err := c.JS.Stream(ctx, w.stream())
-	if err != nil {
+	if err := json.Unmarshal(m.Data, &info); err != nil || info.Deleted {
 		return false
 	}
-	chunks := "$O." + w.Target + ".C." + object.NUID
-	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(chunks))
-	return err == nil && led(info) == nil && info.State.Subjects[chunks] < uint64(object.Chunks)
+	digest := sha256.New()
+	for next := (msgGet{Seq: 1, Next: "$O." + w.Target + ".C." + info.NUID}); ; next.Seq = m.Seq + 1 {
+		if m, err = c.get(ctx, w.stream(), next); err != nil {
+			break
+		}
+		digest.Write(m.Data)
+	}
+	if !errors.Is(err, errNone) || jetstream.GetObjectDigestValue(digest) == info.Digest {
+		return false
+	}
+	c.env.note("the object "+name+" is damaged", jetstream.ErrDigestMismatch.Error(), nil)
+	return true
 }
 
 // item names an object by its description. Its parts have names that no client uses.

@@ -4,6 +4,8 @@ package workload_test
 
 import (
 	"context"
+	"errors"
+	"io"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -54,5 +56,39 @@ func TestUnreadableObjects(t *testing.T) {
 				t.Errorf("got %+v after the error %v, want %s", r, err, c.want)
 			}
 		})
+	}
+}
+
+// lossyStore loses the second message of its bucket before a Put returns.
+type lossyStore struct {
+	jetstream.ObjectStore
+
+	stream jetstream.Stream
+}
+
+func (s lossyStore) Put(ctx context.Context, meta jetstream.ObjectMeta, r io.Reader) (*jetstream.ObjectInfo, error) {
+	info, err := s.ObjectStore.Put(ctx, meta, r)
+	return info, errors.Join(err, s.stream.DeleteMsg(ctx, 2))
+}
+
+func TestAnUnreadableUploadIsALoss(t *testing.T) {
+	t.Parallel()
+	ctx, b := newTestbed(t, 1)
+	b.start(ctx, t)
+	w := &workload.Files{Clients: 1, Bytes: 1 << 20}
+	setUp(ctx, t, b, w)
+	c := w.Members[0]
+	store, errStore := c.JS.ObjectStore(ctx, "files")
+	stream, errStream := c.JS.Stream(ctx, "OBJ_files")
+	if err := errors.Join(errStore, errStream); err != nil {
+		t.Fatal(err)
+	}
+	put := history.Op{Kind: history.Create, Target: "files", Key: "a", Value: "a"}
+	workload.PutStock(w, ctx, c, lossyStore{store, stream}, &put)
+	if err := w.Drain(ctx, b.env); err != nil {
+		t.Fatal(err)
+	}
+	if r := check.Judge(check.KeyRemoval{Target: "files"}, b.history(t)); r.Code != check.CodeAckedMissing {
+		t.Errorf("got %+v, want a loss", r)
 	}
 }

@@ -101,21 +101,21 @@ func (w *Watcher) watchAll(ctx context.Context, c *Client, i int) error {
 	return errors.New("the watcher has ended")
 }
 
-// putStock uploads an object in chunks of the default size, and downloads it. nats.go reorders the chunks if it
-// repeats one during an election, and reports a success. So an upload has succeeded only once it was read whole.
+// putStock uploads an object in chunks of the default size. It downloads an acknowledged one at once, so that no
+// deletion hides its loss.
 func (w *Files) putStock(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) history.Outcome {
-	return c.Do(ctx, op, 2*stockTimeout, func(ctx context.Context) error {
+	outcome := c.Do(ctx, op, 2*stockTimeout, func(ctx context.Context) error {
 		meta := jetstream.ObjectMeta{Name: op.Key, Description: op.Value}
-		if _, err := store.Put(ctx, meta, strings.NewReader(string(payload(op.Value, w.Bytes)))); err != nil {
-			return err
-		}
-		err := pace.Until(ctx, stockTimeout, inspectEvery, func(ctx context.Context) error {
-			_, err := store.GetBytes(ctx, op.Key) // a replica that lags ends it early, with a wrong digest
-			return err
-		})
-		if err != nil {
-			return errors.New("read after the upload: " + err.Error()) // not wrapped: it says nothing of the write
-		}
-		return nil
+		_, err := store.Put(ctx, meta, strings.NewReader(string(payload(op.Value, w.Bytes))))
+		return err
 	})
+	if outcome == history.OK {
+		get := history.Op{Kind: history.Get, Target: w.Target, Key: op.Key}
+		c.Do(ctx, &get, 2*stockTimeout, func(ctx context.Context) error {
+			return pace.Until(ctx, stockTimeout, inspectEvery, func(ctx context.Context) error {
+				return w.read(ctx, c, store, &get) // a replica that lags ends it early, with a wrong digest
+			})
+		})
+	}
+	return outcome
 }
