@@ -60,7 +60,7 @@ type settler struct {
 // settle answers those of a former leader's publishes that are not stored, and forgets the others.
 func (s settler) settle(ctx context.Context, stream string, r *requests) {
 	node, left := r.orphans()
-	if !r.replica.InboxEmpty() { // it would store those if it led again
+	if r.replica.Unfinished() > 0 { // it would store those if it led again
 		return
 	}
 	leader := node.GroupLeader()

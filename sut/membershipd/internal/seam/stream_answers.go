@@ -21,10 +21,10 @@ func (m Machine) sendStatus(reply, header string) {
 	outQueue.deliver(queue, answer)
 }
 
-// InboxEmpty reports whether the stream has proposed, refused or dropped every message that has arrived.
-func (m Machine) InboxEmpty() bool {
+// Unfinished counts the latest arrivals, which the stream may not have proposed, stored, refused or dropped yet.
+func (m Machine) Unfinished() int {
 	queue := *streamIn.of(m.stream)
 	inQueue.lock.of(queue).Lock()
 	defer inQueue.lock.of(queue).Unlock()
-	return unfinishedIn(queue) == 0
+	return unfinishedIn(queue)
 }

@@ -41,6 +41,15 @@ func (m Machine) proposed(subject string) uint64 {
 	return 0
 }
 
+// InFlight reports whether a message of a subject is proposed, and may not be stored yet.
+func (m Machine) InFlight(subject string) bool { return m.proposed(subject) > 0 }
+
+// Leads reports whether this replica may write.
+func (m Machine) Leads() bool { return !machineIsClustered(m.stream) || machineLeads(m.stream) }
+
+// Body must not be changed.
+func (a Arrival) Body() []byte { return *inBody.of(a.msg) }
+
 // Count returns how many messages of a subject are stored or proposed. It can count one twice, but misses none.
 func (a Arrival) Count(subject string) uint64 {
 	proposed := a.replica.proposed(subject) // first, because messages go from there to the store
@@ -69,6 +78,9 @@ func (a Arrival) Refuse(why *server.ApiError) {
 	*inHeader.of(a.msg) = []byte(forNoStream)
 }
 
+// Refused reports whether an earlier hook has refused the message.
+func (a Arrival) Refused() bool { return string(a.Header) == forNoStream }
+
 // answer takes the place of the stream's own.
 func (a Arrival) answer(why *server.ApiError) {
 	config, reply := a.replica.Config(), inReply.of(a.msg)
@@ -88,7 +100,7 @@ type Timed struct {
 
 // Timers is the way of [Timed] messages into a stream.
 type Timers struct {
-	stream *stream
+	Machine
 
 	// Remove deletes a message on all replicas. The caller must not hold [Machine.Writes].
 	Remove server.StorageRemoveMsgHandler
@@ -99,15 +111,9 @@ func (m Machine) OnTimers(f func(Timers, Timed)) {
 	s := fieldsOf(m.Store())
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	t := Timers{m.stream, *s.remove}
+	t := Timers{m, *s.remove}
 	*s.publish = func(p *inMsg) { f(t, Timed{*inSubject.of(p), *inHeader.of(p), *inBody.of(p), *inSeq.of(p)}) }
 }
-
-// Leads reports whether this replica may write.
-func (t Timers) Leads() bool { return !machineIsClustered(t.stream) || machineLeads(t.stream) }
-
-// InFlight reports whether a message of a subject is proposed, and may not be stored yet.
-func (t Timers) InFlight(subject string) bool { return Machine{t.stream}.proposed(subject) > 0 }
 
 // Publish proposes or stores a message. The caller holds [Machine.Writes].
 func (t Timers) Publish(m Timed) error {
