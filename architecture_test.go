@@ -285,6 +285,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"control", "internal/rules", "an access file is checked as the nodes would"},
 	{"firewall", "internal/descriptors", "whether another client fits"},
 	{"internal/calls", "internal/diverged", "the messages of a last copy in memory"},
+	{"internal/calls", "internal/objects", "it attaches this to each object store"},
 	{"internal/calls", "internal/space", "whether a write fits on the disks"},
 	{"internal/compare", "control", "the operator's choice of a replica, and why it is refused"},
 	{"internal/compare", "health", "replicas that differ are not current"},

@@ -34,10 +34,6 @@ type remainingLoss struct {
 }
 
 var remaining = []remainingLoss{{
-	name: "chunks-reordered",
-	when: "The stream's leader changes while nats.go puts a large object.",
-	what: "`Put` can succeed with the chunks out of order. Reads then fail with `digests do not match`.",
-}, {
 	name: "paced-skip", workaround: "paced-skip",
 	when: "A consumer is delaying a message, for its rate limit or the replay policy `original`.",
 	what: "The ack floor may already cover the message. A restart skips it if a purge or expiry came within a " +

@@ -98,7 +98,7 @@ func ofFixedWorkloads() []Bug {
 			{Name: `raft-rules-commit-lost`, InTurn: []string{`slow-fsync`, `power|torn-write`}},
 		},
 	}, {
-		ID: "chunks-reordered", Membershipd: true,
+		ID: "chunks-reordered",
 		Signatures: []Signature{
 			{Name: `large-objects-.*`, Text: []string{`digests do not match`}, Features: []string{`^large-objects$`}},
 		},

@@ -146,8 +146,8 @@ func objects() Definition {
 			check.KeyRemoval{})}}, 200)
 }
 
-// largeObjects is optional because of a known bug: nats.go reorders chunks if it repeats one during an
-// election.
+// largeObjects is optional because of a known bug of plain nats-server: it stores the wrong chunks that nats.go
+// repeats after an election.
 func largeObjects() Definition {
 	return stored(Definition{Name: LargeObjects, Traits: Optional, Doc: "does the same with objects of six chunks"}, 0)
 }

@@ -2364,9 +2364,9 @@ bugs:
   releases: [v2.15.3..]
 
 - id: chunks-reordered
-  what: nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds
+  what: nats.go repeats the refused chunks of an object late and with other bytes, so that no read of it succeeds
   loses: true
-  link: scenarios/regress/FINDINGS.md#too-rare-for-a-test
+  link: sut/membershipd/CALLS.md#objects
   releases: [v2.15.3..]
 
 - id: fsync-ignored

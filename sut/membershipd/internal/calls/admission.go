@@ -32,6 +32,7 @@ func (a *admission) intercept() error {
 		a.before(server.JSApiConsumerCreate, a.consumer), a.before(server.JSApiConsumerCreateEx, a.consumer),
 		a.before(server.JSApiDurableCreate, a.consumer),
 		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeleted),
+		seam.Intercept(a.srv, server.JSApiStreamPurge, a.purge),
 		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
 			a.hurry.Store(2 * idleTicks)
 			if name := (streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]}); a.watch(name) == nil {
@@ -58,6 +59,16 @@ func (a *admission) before(subject string, refusal check) error {
 		}
 		c.Proceed()
 	})
+}
+
+// purge leaves the decision to the guard of an object store.
+func (a *admission) purge(c *seam.Call) {
+	s := a.watch(streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]})
+	if s == nil || s.bucket == nil {
+		c.Proceed()
+		return
+	}
+	s.bucket.Purge(c)
 }
 
 // stream refuses settings with which this stream, or a copy of it, would not start again.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/objects"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -25,7 +26,8 @@ type stream struct {
 	once      sync.Once
 	opened    atomic.Bool
 	store     server.StreamStore
-	blocks    *seam.Blocks // nil in memory
+	blocks    *seam.Blocks    // nil in memory
+	bucket    *objects.Bucket // nil unless it is an object store
 	ledgers   seam.Ledgers
 	ids       *seam.IDTimer
 	isolation *sync.RWMutex
@@ -55,6 +57,7 @@ func (s *stream) open() {
 	s.orderTimers()
 	s.countBatches()
 	s.resumeSources()
+	s.bucket = objects.Guard(s.replica, s.set)
 	s.opened.Store(true)
 	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		if seq == 0 {
@@ -83,6 +86,9 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	}
 	if s.set.On(workaround.DuplicateWindow) {
 		s.ids.Delay(keepIDsFor, func() { s.set.Count(workaround.DuplicateWindow) })
+	}
+	if s.bucket != nil {
+		s.bucket.Tend()
 	}
 	s.shareStart()
 	s.orderTimes()

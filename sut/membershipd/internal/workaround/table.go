@@ -29,6 +29,7 @@ const (
 	SourceSkip
 	TimerOrder
 	BatchEvicts
+	ObjectDestroyed
 	PreferredLeader
 	ClockAge
 	FailedAssignment
@@ -182,6 +183,11 @@ var table = [...]Workaround{
 	BatchEvicts: {
 		Name: "batch-evicts", Harm: Loss, BugIDs: []string{"batch-evicts"},
 		Bug: "An atomic batch passes `discard_new_per_subject`, and evicts stored messages.",
+	},
+	ObjectDestroyed: {
+		Name: "object-destroyed", Harm: Loss, BugIDs: []string{"chunks-reordered"},
+		Bug: "A `Put` that meets an election, a limit or a lost answer leaves neither the old nor the new object " +
+			"readable.",
 	},
 	PreferredLeader: {
 		Name: "preferred-leader", Harm: Loss,
