@@ -24,6 +24,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/uploads"
 	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
@@ -43,7 +44,7 @@ func All() []engine.Scenario {
 		list{nodeKill(), nodes.Starts(), nodes.Failover()},
 		list{r1SPOF(), r1ToR3(), move.Scenario()},
 		dataplaneFailovers(),
-		list{coldStart(), wipedMajority(), disk.RebuildInTurn(), groups.Scenario()},
+		list{coldStart(), wipedMajority(), disk.RebuildInTurn(), groups.Scenario(), uploads.Scenario()},
 
 		list{selftest.NoopFaults(), selftest.AllFaults(), selftest.FaultVariants()},
 		clock.Scenarios(), nodes.Limits(),
