@@ -40,16 +40,22 @@ func startPair(t *testing.T, dirs ...string) *pair {
 }
 
 func (p *pair) create(replicas int) {
+	p.createAs(jetstream.StreamConfig{Name: "S", Replicas: replicas})
+}
+
+func (p *pair) createAs(cfg jetstream.StreamConfig) {
 	servertest.Ask(p.t, "the stream exists", func(ctx context.Context) bool {
-		_, err := p.js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas})
+		_, err := p.js.CreateStream(ctx, cfg)
 		return err == nil
 	})
 }
 
-func (p *pair) publish() {
+func (p *pair) publish() { p.publishBody(nil) }
+
+func (p *pair) publishBody(body []byte) {
 	id := jetstream.WithMsgID(nats.NewInbox())
 	servertest.Ask(p.t, "a message is stored", func(ctx context.Context) bool {
-		_, err := p.js.Publish(ctx, "S", nil, id)
+		_, err := p.js.Publish(ctx, "S", body, id)
 		return err == nil
 	})
 }

@@ -221,6 +221,23 @@ func (r *recorder) flush() error {
 	return r.moveMark(true)
 }
 
+// flushEnds is flush, after which the stream's first and last sequence need no removed record of an earlier block.
+func (r *recorder) flushEnds() error {
+	if now := r.end.Extent(); now.Begins > now.LastSeq {
+		last, err := load(r.store, now.LastSeq)
+		if last == nil && err == nil {
+			r.mu.Lock()
+			err = r.end.Tombstone(now.LastSeq)
+			r.seen = r.end.Extent()
+			r.mu.Unlock()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return r.flush()
+}
+
 // sync is the store's FlushAllPending, without the loss of tombstones. It also takes a store in memory.
 func (r *recorder) sync(store server.StreamStore) error {
 	if r != nil && r.set.On(workaround.TombstoneDropped) && r.end.ReliesOnLog() { // else it only flushes

@@ -56,6 +56,7 @@ type Keeper struct {
 type followed struct {
 	files    *recorder // nil for a stream in memory
 	late     expirer
+	cleaner  cleaner
 	absences *absence.Record
 }
 
@@ -140,12 +141,13 @@ func (k *Keeper) Applies(m seam.Machine) {
 	}
 }
 
-// Run follows new streams in the accounts, until ctx ends.
+// Run follows new streams in the accounts and cleans their stores, until ctx ends.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 	err := seam.Intercept(k.Server, server.JSApiStreamCreate, func(c *seam.Call) {
 		go k.expect(ctx, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		c.Proceed()
 	})
+	go k.cleanStores(ctx)
 	for err == nil && tick.Wait(ctx, sweepEvery) {
 		err = k.sweep(accounts)
 	}

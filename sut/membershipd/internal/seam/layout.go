@@ -25,6 +25,7 @@ type (
 	fileStore                   opaque
 	inMsg                       opaque
 	inflightSubjectRunningTotal opaque
+	interiorDeletes             opaque
 	ipQueue[T any]              opaque
 	jetStream                   opaque
 	jetStreamCluster            opaque
@@ -346,6 +347,7 @@ var (
 	blockFirst       = find[msgBlock, uint64]("first.seq")
 	blockLast        = find[msgBlock, uint64]("last.seq")
 	blockLastTime    = find[msgBlock, int64]("last.ts")
+	blockAppended    = find[msgBlock, int64]("lwts") // the time of the last append
 	blockMsgs        = find[msgBlock, uint64]("msgs")
 	blockBytes       = find[msgBlock, uint64]("bytes")
 	blockFileSize    = find[msgBlock, uint64]("rbytes")

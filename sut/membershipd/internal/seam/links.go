@@ -136,6 +136,9 @@ func enforceMsgLimit(store *fileStore) error
 //go:linkname expireStored github.com/nats-io/nats-server/v2/server.(*fileStore).expireMsgs
 func expireStored(store *fileStore)
 
+//go:linkname removeBlock github.com/nats-io/nats-server/v2/server.(*fileStore).forceRemoveMsgBlock
+func removeBlock(store *fileStore, block *msgBlock) error
+
 //go:linkname initBlock github.com/nats-io/nats-server/v2/server.(*fileStore).initMsgBlock
 func initBlock(store *fileStore, number uint32) *msgBlock
 
@@ -187,11 +190,8 @@ func cacheLoaded(block *msgBlock) bool
 //go:linkname closeBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).closeFDsLocked
 func closeBlock(block *msgBlock) error
 
-//go:linkname compactBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).compact
-func compactBlock(block *msgBlock) error
-
-//go:linkname closeAndRemoveBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).dirtyCloseWithRemove
-func closeAndRemoveBlock(block *msgBlock, remove bool) error
+//go:linkname compactBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).compactWithFloor
+func compactBlock(block *msgBlock, keepTombstonesFrom uint64, onlyOf *interiorDeletes) error
 
 //go:linkname openBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).enableForWriting
 func openBlock(block *msgBlock, flushInPlace bool) error

@@ -22,7 +22,7 @@ func (a *Appender) ReliesOnLog() bool {
 	if !filesSyncOnFlush.of(a.store).Load() {
 		return false
 	}
-	filesLock.of(a.store).RLock() // writeLast sets the flag for a moment, under this lock
+	filesLock.of(a.store).RLock() // writeLast and a Cleanup set the flag for a moment, under this lock
 	defer filesLock.of(a.store).RUnlock()
 	return filesSyncOnFlush.of(a.store).Load()
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"sort"
+	"strings"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -42,6 +43,14 @@ func (b *Blocks) numbered(number uint32) (block *msgBlock, last bool) {
 	}
 	return all[i], i == len(all)-1
 }
+
+// remove deletes a block of the locked store. The server knows the file of its key only once it has read that.
+func (b *Blocks) remove(block *msgBlock) error {
+	*blockKeyPath.of(block) = keyPath(*blockPath.of(block))
+	return removeBlock(b.store, block)
+}
+
+func keyPath(block string) string { return strings.TrimSuffix(block, "blk") + "key" }
 
 // Between lists the blocks with sequences between two others, in order.
 func (b *Blocks) Between(after, before uint64) (numbers []uint32) {

@@ -60,7 +60,7 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 				live := *blockBytes.of(block)
 				sized := sizeBlock(block) == nil
 				if sized && live < *blockFileSize.of(block) && live != *blockCompacted.of(block) {
-					compacted, err = true, errors.Join(err, compactBlock(block))
+					compacted, err = true, errors.Join(err, compactBlock(block, 0, nil))
 				}
 			})
 		}

@@ -6,7 +6,6 @@ import (
 	"math"
 	"os"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -115,8 +114,7 @@ func (o Opened) AdoptBlocks(numbers []uint32) (changed bool, err error) {
 		}
 		changed = true
 		if i == 0 || i == len(*list) {
-			*blockKeyPath.of(block) = strings.TrimSuffix(*blockPath.of(block), "blk") + "key"
-			err = errors.Join(err, closeAndRemoveBlock(block, true))
+			err = errors.Join(err, b.remove(block))
 			continue
 		}
 		next := atomic.LoadUint64(blockFirst.of((*list)[i]))

@@ -1,0 +1,10 @@
+package replay
+
+import (
+	"context"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+)
+
+// Clean is one tick of the clean-up, for a replica that the keeper follows.
+func (k *Keeper) Clean(ctx context.Context, m seam.Machine) error { return k.clean(ctx, m, k.find(m)) }
