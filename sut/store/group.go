@@ -15,23 +15,23 @@ import (
 // It cuts the last block off where sectors of the group are missing, and returns how many bytes that were. It also
 // takes back the deliveries of messages that the stream lacks. Any other damage stays for [Stream.Audit].
 func (s Stream) RecoverGroup() (cut int64, _ error) {
-	_, err := os.Stat(mark.GroupingFile(s.Dir))
+	synced, err := mark.ReadGrouping(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata
 	}
-	cut, err = s.undoGroup()
+	cut, err = s.undoGroup(synced)
 	if err != nil {
 		return 0, fmt.Errorf("recover the last group commit of %s: %w", s.Target(), err)
 	}
 	return cut, os.Remove(mark.GroupingFile(s.Dir))
 }
 
-func (s Stream) undoGroup() (cut int64, _ error) {
+func (s Stream) undoGroup(synced mark.Position) (cut int64, _ error) {
 	end, err := s.readEnd()
 	if err != nil {
 		return 0, err
 	}
-	if cut, err = cutTornGroup(end); err != nil {
+	if cut, err = cutTornGroup(end, synced); err != nil {
 		return 0, err
 	}
 	if cut > 0 {
@@ -43,21 +43,24 @@ func (s Stream) undoGroup() (cut int64, _ error) {
 }
 
 // cutTornGroup also drops the intact records behind the gap. They may evict a message for one that is missing.
-func cutTornGroup(end *recovery) (cut int64, _ error) {
+func cutTornGroup(end *recovery, synced mark.Position) (cut int64, _ error) {
 	if len(end.blocks) == 0 {
 		return 0, nil
 	}
 	b := end.blocks[0]
-	if len(b.damage) == 0 || !b.damage[0].inGroup {
+	torn := slices.IndexFunc(b.damage, func(d Damage) bool {
+		return d.inGroup && !mark.Position{Block: d.Block, Offset: d.Offset}.Before(synced)
+	})
+	if torn < 0 {
 		return 0, nil
 	}
-	gap := b.damage[0].Offset
+	gap := b.damage[torn].Offset
 	index, err := end.readIndex()
 	if err != nil {
 		return 0, err
 	}
-	synced := func(r rec) bool { return index != nil && int64(r.off) > gap && r.seq <= index.last }
-	if slices.ContainsFunc(b.recs, synced) { // the index follows the sync
+	indexed := func(r rec) bool { return index != nil && int64(r.off) > gap && r.seq <= index.last }
+	if slices.ContainsFunc(b.recs, indexed) { // the index follows the sync
 		return 0, nil
 	}
 	f, err := os.OpenFile(b.path, os.O_WRONLY, 0)

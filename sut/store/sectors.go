@@ -37,24 +37,20 @@ func lacksSectors(l loaded, g gap) bool {
 	return false
 }
 
-// tearsGroup reports whether a gap can be sectors of the last group commit that never reached the disk. Payloads
-// may be zeros. So it looks at the first record alone, where that cannot be: at its head and its checksum.
+// tearsGroup reports whether a gap can be sectors of the last group commit that never reached the disk: its first
+// record touches a sector of zeros. A payload can have those too, so the caller must rule out synced records.
 func tearsGroup(l loaded, g gap) bool {
-	unwritten := func(at int) bool {
-		first := at - at%sectorSize
-		return at < len(l.stored) &&
-			len(bytes.TrimLeft(l.stored[max(first, g.off):min(first+sectorSize, len(l.stored))], "\x00")) == 0
+	if len(l.stored)-g.off > mark.MaxGroup {
+		return false
 	}
 	size, _, _, framed := frame(l.buf, g.off)
-	switch {
-	case len(l.stored)-g.off > mark.MaxGroup:
-		return false
-	case unwritten(g.off), unwritten(g.off + fixedLen):
-		return true
-	case !framed, size > g.size:
-		return false
+	if !framed {
+		size = fixedLen
 	}
-	record := l
-	record.stored = l.stored[:g.off+size]
-	return unwritten(g.off+size-1) || lacksSectors(record, gap{off: g.off, size: size})
+	for at := g.off - g.off%sectorSize; at < g.off+min(size, g.size); at += sectorSize {
+		if len(bytes.TrimLeft(l.stored[max(at, g.off):min(at+sectorSize, len(l.stored))], "\x00")) == 0 {
+			return true
+		}
+	}
+	return false
 }

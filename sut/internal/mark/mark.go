@@ -31,10 +31,8 @@ func path(streamDir string) string { return filepath.Join(streamDir, "msgs", "ma
 // Read takes an unreadable file for the zero mark, which states nothing.
 func Read(streamDir string) Mark {
 	b, _ := os.ReadFile(path(streamDir))
-	if len(b) != body+crc32.Size || crc32.ChecksumIEEE(b[:body]) != binary.LittleEndian.Uint32(b[body:]) {
-		return Mark{}
-	}
-	return Mark{binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:])}
+	block, first := decode(b)
+	return Mark{block, first}
 }
 
 // Write replaces the mark in place.
@@ -43,9 +41,21 @@ func (m Mark) Write(streamDir string, sync bool) error {
 	if err != nil {
 		return err
 	}
-	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, m.Block), m.First)
-	if _, err = f.Write(binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))); err == nil && sync {
+	if _, err = f.Write(encode(m.Block, m.First)); err == nil && sync {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
+}
+
+func encode(block uint32, n uint64) []byte {
+	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint32(nil, block), n)
+	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
+}
+
+// decode returns zeros unless the checksum is right.
+func decode(b []byte) (block uint32, n uint64) {
+	if len(b) != body+crc32.Size || crc32.ChecksumIEEE(b[:body]) != binary.LittleEndian.Uint32(b[body:]) {
+		return 0, 0
+	}
+	return binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:])
 }

@@ -20,32 +20,42 @@ func TestTornGroupIsNoLoss(t *testing.T) {
 	zeroPage := func(b []byte, off int) { clear(b[off : off-off%sector+8*sector]) }
 	zeroSector := func(b []byte, off int) { clear(b[off-off%sector+sector:][:sector]) }
 	flip := func(b []byte, off int) { b[off+100] ^= 1 }
+	flipLength := func(b []byte, off int) { b[off] ^= 1 }
 	text := bytes.Repeat([]byte("x"), 2000)
 	for name, x := range map[string]struct {
-		payload             []byte
-		damage              func(block []byte, off int)
-		calm, indexed, lost bool
+		payload                     []byte
+		damage                      func(block []byte, off int)
+		calm, synced, indexed, lost bool
 	}{
 		"page":          {payload: text, damage: zeroPage},
 		"page of zeros": {payload: make([]byte, 2000), damage: zeroPage},
 		"sector":        {payload: text, damage: zeroSector},
+		"binary":        {payload: bytes.Repeat([]byte{1, 0, 0, 0}, 500), damage: zeroSector},
 
 		"no group":       {payload: text, damage: zeroPage, calm: true, lost: true},
+		"synced":         {payload: text, damage: zeroPage, synced: true, lost: true},
 		"indexed":        {payload: text, damage: zeroPage, indexed: true, lost: true},
 		"earlier group":  {payload: bytes.Repeat(text, 100), damage: zeroPage, lost: true},
 		"flipped bit":    {payload: text, damage: flip, lost: true},
-		"flipped zero":   {payload: make([]byte, 2000), damage: flip, lost: true},
-		"flipped length": {payload: make([]byte, 2000), damage: func(b []byte, off int) { b[off] ^= 1 }, lost: true},
+		"flipped zero":   {payload: make([]byte, 2000), damage: flip, synced: true, lost: true},
+		"flipped length": {payload: make([]byte, 2000), damage: flipLength, synced: true, lost: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := singleReplica(t, x.payload, 10)
-			n.edit(0, 3, func(b []byte, off int) []byte { x.damage(b, off); return b })
+			synced := mark.Position{Block: 1}
+			n.edit(0, 3, func(b []byte, off int) []byte {
+				x.damage(b, off)
+				if x.synced {
+					synced.Offset = int64(len(b))
+				}
+				return b
+			})
 			if !x.indexed {
 				must(t, os.Remove(filepath.Join(n.copyOf(0).Dir, "msgs", "index.db")))
 			}
 			if !x.calm {
-				must(t, os.WriteFile(mark.GroupingFile(n.copyOf(0).Dir), nil, 0o600))
+				must(t, os.WriteFile(mark.GroupingFile(n.copyOf(0).Dir), synced.Bytes(), 0o600))
 			}
 			g, _ := n.alone(0)
 			c, err := n.copyOf(0).Read(t.Context())

@@ -3,7 +3,6 @@ package groupcommit
 import (
 	"context"
 	"fmt"
-	"os"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -12,13 +11,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/internal/mark"
-	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// calmAfter is the time without a group after which a stream removes its mark.GroupingFile.
+// calmAfter is the time without a group after which a stream removes its note.
 const calmAfter = 2 * time.Second
 
 // A committer does the writes of one stream, in one goroutine.
@@ -34,17 +32,18 @@ type committer struct {
 	acks []seam.Ack
 
 	// Only its goroutine uses these.
-	store     server.StreamStore
-	end       *seam.Appender
-	intake    seam.Intake
-	outbox    *seam.Outbox
-	announced bool // see announce
-	calm      *time.Timer
+	store  server.StreamStore
+	end    *seam.Appender
+	intake seam.Intake
+	outbox *seam.Outbox
+	note   note
+	calm   *time.Timer
 }
 
 func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set) *committer {
 	c := &committer{stream: m, set: set, wake: tick.NewSignal(), store: store, end: seam.OpenAppender(store),
 		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter)}
+	c.note.dir = c.end.Dir()
 	c.intake.OnArrivals(func() {
 		if c.active.Load() {
 			c.wake.Send()
@@ -66,6 +65,7 @@ func (c *committer) tend() {
 
 // run returns when the stream or ctx ends, or with an error of the disk.
 func (c *committer) run(ctx context.Context) error {
+	defer c.note.close()
 	for ended := c.stream.Ended(); ; {
 		select {
 		case <-c.wake:
@@ -99,6 +99,9 @@ func (c *committer) turn() error {
 	if err := g.run(); err != nil {
 		c.failed = true
 		return err
+	}
+	if c.note.exists() {
+		_, _ = c.noteSynced() // the next group tries again
 	}
 	publishes = c.intake.Claim() // if a batch is next, this hands the queue to the server
 	if publishes+c.waitingAcks() > 0 {
@@ -155,24 +158,20 @@ func (c *committer) nextAck() (ack seam.Ack, ok bool) {
 	return ack, true
 }
 
-// announce tells the next start that a power failure may have torn a group, which would look like damage.
-func (c *committer) announce() bool {
-	c.calm.Reset(calmAfter)
-	if c.announced {
-		return true
+// noteSynced must not follow a deferred write. It returns the bytes that wait for the next sync, such as the
+// tombstones for a single publish.
+func (c *committer) noteSynced() (unsynced uint64, _ error) {
+	block, size, cached, err := c.end.Written()
+	if err != nil {
+		return 0, err
 	}
-	if err := os.WriteFile(mark.GroupingFile(c.end.Dir()), nil, 0o600); err != nil {
-		return false
-	}
-	c.announced = durable.SyncDir(c.end.Dir()) == nil
-	return c.announced
+	return cached, c.note.set(mark.Position{Block: block, Offset: size})
 }
 
 func (c *committer) retract() {
-	if c.announced && !c.stream.Closed() {
-		_ = os.Remove(mark.GroupingFile(c.end.Dir())) // or the next start does it
+	if !c.stream.Closed() {
+		c.note.remove()
 	}
-	c.announced = false
 }
 
 // read calls f while all that the store has is on disk.

@@ -22,6 +22,7 @@ type group struct {
 	deferral *seam.Deferral
 	changes  int
 	bytes    uint64
+	earlier  uint64 // bytes from before the group that share its sync
 	closed   bool
 }
 
@@ -85,27 +86,30 @@ func (g *group) join(foresee func() (seam.Change, bool)) bool {
 		return false
 	}
 	if g.deferral == nil {
-		g.begin()
-	}
-	if g.deferral == nil {
-		return false
+		if begun := g.begin(); !begun {
+			return false
+		}
 	}
 	change, known := foresee()
-	if !known || g.bytes+change.Appends > mark.MaxGroup || !g.end.OnlyAppends(change) {
+	if !known || g.earlier+g.bytes+change.Appends > mark.MaxGroup || !g.end.OnlyAppends(change) {
 		return false
 	}
 	g.bytes += change.Appends
 	return true
 }
 
-func (g *group) begin() {
-	if announced := g.announce(); !announced {
-		return
+// begin may leave an empty deferral, for commit to end.
+func (g *group) begin() bool {
+	if g.deferral = g.end.Defer(); g.deferral == nil {
+		return false
 	}
-	g.deferral = g.end.Defer()
-	if g.deferral != nil && mutant.Planted != mutant.AcksBeforeSync {
+	if mutant.Planted != mutant.AcksBeforeSync {
 		g.outbox.Hold()
 	}
+	g.calm.Reset(calmAfter)
+	var err error
+	g.earlier, err = g.noteSynced() // within the deferral, no compaction moves the end of the block
+	return err == nil
 }
 
 // commit sends nothing after an error, and the stream never does again.

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+	"github.com/unibus/unibus/sut/store"
 )
 
 type config = jetstream.StreamConfig
@@ -24,6 +25,8 @@ type config = jetstream.StreamConfig
 type node struct {
 	*testing.T
 
+	dir      string
+	keys     store.Keys
 	set      *workaround.Set
 	streams  *groupcommit.Streams
 	failures chan error
@@ -35,11 +38,17 @@ type node struct {
 
 func newNode(t *testing.T, c config, disable ...string) *node {
 	t.Helper()
+	return newEncryptedNode(t, "", c, disable...)
+}
+
+// newEncryptedNode takes "" for no key.
+func newEncryptedNode(t *testing.T, key string, c config, disable ...string) *node {
+	t.Helper()
 	set, err := workaround.New(disable)
-	n := &node{T: t, set: set, failures: make(chan error, 1)}
+	n := &node{T: t, dir: t.TempDir(), keys: store.Keys{Key: key}, set: set, failures: make(chan error, 1)}
 	n.must(err)
-	options := servertest.Standalone(t.TempDir())
-	options.SyncAlways = true
+	options := servertest.Standalone(n.dir)
+	options.SyncAlways, options.JetStreamKey = true, key
 	srv := servertest.Start(t, options)
 	n.streams = groupcommit.New(srv, seam.NewEvents(slog.Default()), set, func(err error) { n.failures <- err })
 	var tasks sync.WaitGroup

@@ -25,6 +25,26 @@ func (a *Appender) SyncsEachWrite() bool {
 	return filesSyncAlways.of(a.store).Load()
 }
 
+// Written returns the number of the last block, the size of its file, and how many more bytes wait in its cache.
+// It fails if the server has closed that file.
+func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) {
+	filesLock.of(a.store).RLock()
+	defer filesLock.of(a.store).RUnlock()
+	if !a.writable() {
+		return 0, 0, 0, server.ErrStoreClosed
+	}
+	blocks := *filesBlocks.of(a.store)
+	last := blocks[len(blocks)-1]
+	blockLock.of(last).RLock()
+	defer blockLock.of(last).RUnlock()
+	info, err := (*blockFile.of(last)).Stat()
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	all := *blockFileSize.of(last)
+	return *blockNumber.of(last), info.Size(), all - min(all, uint64(info.Size())), nil //nolint:gosec // a size
+}
+
 // A Deferral keeps the writes to such a store in the cache of its last block. Meanwhile nothing expires, and the
 // server neither compacts blocks in the background nor writes its index. Whatever else writes the cache out also
 // syncs it, as always.
