@@ -21,12 +21,13 @@ const calmAfter = 2 * time.Second
 
 // A committer does the writes of one stream, in one goroutine.
 type committer struct {
-	stream seam.Machine
-	set    *workaround.Set
-	wake   tick.Signal
-	active atomic.Bool // otherwise the server does the writes
-	pauses atomic.Int64
-	failed bool // seam.Machine.Writes guards it
+	stream    seam.Machine
+	consumers *seam.ConsumerFiles
+	set       *workaround.Set
+	wake      tick.Signal
+	active    atomic.Bool // otherwise the server does the writes
+	pauses    atomic.Int64
+	failed    bool // seam.Machine.Writes guards it
 
 	mu   sync.Mutex
 	acks []seam.Ack
@@ -42,7 +43,7 @@ type committer struct {
 
 func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set) *committer {
 	c := &committer{stream: m, set: set, wake: tick.NewSignal(), store: store, end: seam.OpenAppender(store),
-		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter)}
+		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter), consumers: seam.NewConsumerFiles(store)}
 	c.note.dir = c.end.Dir()
 	c.intake.OnArrivals(func() {
 		if c.active.Load() {
@@ -60,6 +61,14 @@ func (c *committer) tend() {
 	}
 	if c.isWorkQueue() {
 		c.stream.Ledgers().All(c.divertAcks)
+	}
+}
+
+// adopt takes a consumer before it chooses its start.
+func (c *committer) adopt(consumer string) {
+	c.consumers.GuardNew()
+	if c.isWorkQueue() {
+		c.stream.Ledgers().Named(consumer, c.divertAcks)
 	}
 }
 

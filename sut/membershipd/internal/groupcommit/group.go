@@ -103,6 +103,7 @@ func (g *group) begin() bool {
 	if g.deferral = g.end.Defer(); g.deferral == nil {
 		return false
 	}
+	g.consumers.Follow(g.deferral)
 	if mutant.Planted != mutant.AcksBeforeSync {
 		g.outbox.Hold()
 	}
@@ -117,6 +118,7 @@ func (g *group) commit() error {
 	if g.deferral == nil {
 		return nil
 	}
+	g.consumers.GuardNew() // no event tells of an ephemeral one
 	if err := g.deferral.Commit(); err != nil {
 		return err
 	}

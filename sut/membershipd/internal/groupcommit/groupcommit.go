@@ -40,8 +40,8 @@ func New(srv *server.Server, events *seam.Events, set *workaround.Set, fail func
 		}
 	})
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
-		if c := s.named(e.Account, e.Stream); c != nil && c.isWorkQueue() {
-			c.stream.Ledgers().Named(e.Consumer, c.divertAcks)
+		if c := s.named(e.Account, e.Stream); c != nil {
+			c.adopt(e.Consumer)
 		}
 	})
 	return s
@@ -126,7 +126,8 @@ func (s *Streams) interceptAll() error {
 	if s.srv.JetStreamIsClustered() { // removals wait for the stream's writes there, and the barrier of edits pauses
 		return err
 	}
-	for _, api := range []string{server.JSApiMsgDelete, server.JSApiStreamPurge, server.JSApiStreamUpdate} {
+	for _, api := range []string{server.JSApiMsgDelete, server.JSApiStreamPurge, server.JSApiStreamUpdate,
+		server.JSApiConsumerCreate, server.JSApiConsumerCreateEx, server.JSApiDurableCreate} {
 		err = errors.Join(err, s.intercept(api, func(c *committer, proceed func()) {
 			defer c.pause()()
 			proceed()
@@ -138,7 +139,8 @@ func (s *Streams) interceptAll() error {
 func (s *Streams) intercept(api string, around func(c *committer, proceed func())) error {
 	nameAt := strings.Index(api, "*")
 	return seam.Intercept(s.srv, api, func(call *seam.Call) {
-		if c := s.named(call.Account.Name, call.Subject[nameAt:]); c != nil {
+		stream, _, _ := strings.Cut(call.Subject[nameAt:], ".")
+		if c := s.named(call.Account.Name, stream); c != nil {
 			around(c, call.Proceed)
 		} else {
 			call.Proceed()

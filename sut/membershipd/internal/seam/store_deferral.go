@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -51,7 +52,11 @@ func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) 
 type Deferral struct {
 	store   *fileStore
 	expires bool // the store had a timer for that
-	changes int  // at the beginning
+
+	syncing sync.Mutex // comes before the store's lock, and guards the rest
+	changes int        // of the store, at the beginning or the last sync
+	ended   bool
+	err     error
 }
 
 // Defer returns nil while the server is at one of those tasks, has closed the last block, or has had an error.
@@ -90,19 +95,39 @@ func (d *Deferral) begin() bool {
 func (d *Deferral) Commit() error {
 	defer filesSyncLock.of(d.store).Unlock()
 	defer filesIndexLock.of(d.store).Unlock()
-	lock := filesLock.of(d.store)
-	lock.Lock()
-	defer lock.Unlock()
-	var err error
-	if *filesChanges.of(d.store) != d.changes {
-		sync := writeLast(d.store)
-		lock.Unlock()
-		err = sync()
-		lock.Lock()
-	}
-	*filesFlushInPlace.of(d.store) = !filesConfig.of(d.store).AsyncFlush
+	d.syncing.Lock()
+	defer d.syncing.Unlock()
+	filesLock.of(d.store).Lock()
+	defer filesLock.of(d.store).Unlock()
+	d.syncChanges()
+	*filesFlushInPlace.of(d.store), d.ended = !filesConfig.of(d.store).AsyncFlush, true
 	d.resumeExpiry()
-	return keepWriteErr(d.store, err)
+	return d.err
+}
+
+// sync makes durable what the deferral has so far. Any goroutine may call it, also after Commit.
+func (d *Deferral) sync() error {
+	d.syncing.Lock()
+	defer d.syncing.Unlock()
+	if !d.ended {
+		filesLock.of(d.store).Lock()
+		defer filesLock.of(d.store).Unlock()
+		d.syncChanges()
+	}
+	return d.err
+}
+
+// syncChanges needs both locks. It gives that of the store up while it waits for the disk.
+func (d *Deferral) syncChanges() {
+	var err error
+	if changes := *filesChanges.of(d.store); changes != d.changes {
+		d.changes = changes
+		syncFile := writeLast(d.store)
+		filesLock.of(d.store).Unlock()
+		err = syncFile()
+		filesLock.of(d.store).Lock()
+	}
+	d.err = keepWriteErr(d.store, err)
 }
 
 // SyncDeferred makes durable what a [Deferral] has so far, if there is one.
@@ -128,7 +153,7 @@ func (d *Deferral) resumeExpiry() {
 }
 
 // writeLast hands the cache of the last block to the kernel. It needs the store's lock, and its result does not.
-func writeLast(store *fileStore) (sync func() error) {
+func writeLast(store *fileStore) (syncFile func() error) {
 	always, onFlush := filesSyncAlways.of(store), filesSyncOnFlush.of(store)
 	wasOnFlush := onFlush.Swap(true) // consumers sync their files while either is set
 	wasAlways := always.Swap(false)

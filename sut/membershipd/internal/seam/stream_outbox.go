@@ -7,7 +7,6 @@ import (
 )
 
 // An Outbox can hold back what a stream sends: acks, deliveries, republished messages and answers to direct gets.
-// Advisories pass, because the last one would come too late for a stream that is deleted.
 type Outbox struct {
 	queue *ipQueue[*jsPubMsg] // its lock guards the other fields
 	holds bool
@@ -18,13 +17,20 @@ type Outbox struct {
 func (m Machine) NewOutbox() *Outbox {
 	o := &Outbox{queue: *outItems.of(*streamOut.of(m.stream))}
 	outQueue.addSieve(o.queue, func(msg *jsPubMsg) bool {
-		if !o.holds || strings.HasPrefix(*outSubject.of(msg), server.JSAdvisoryPrefix) {
+		if !o.holds || passes(*outSubject.of(msg)) {
 			return false
 		}
 		o.held = append(o.held, msg)
 		return true
 	})
 	return o
+}
+
+// passes lets advisories out, because the last one would come too late for a stream that is deleted. That of a
+// terminated delivery waits: its cause may be an eviction that is not on disk yet.
+func passes(subject string) bool {
+	return strings.HasPrefix(subject, server.JSAdvisoryPrefix) &&
+		!strings.HasPrefix(subject, server.JSAdvisoryConsumerMsgTerminatedPre)
 }
 
 // Hold lets nothing new out until Release.
