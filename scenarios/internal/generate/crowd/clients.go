@@ -21,11 +21,15 @@ import (
 const Publishers = 16
 
 const (
-	waves     = 3
-	perWave   = 3   // messages of each publisher
-	padding   = 600 // bytes, so that a group spans pages, and the waves fill blocks
-	batchSize = 3
-	readEvery = 2 * time.Millisecond
+	waves        = 3
+	perWave      = 3   // messages of each publisher
+	padding      = 600 // bytes, so that a group spans pages, and the waves fill blocks
+	largePadding = 9000
+	batchSize    = 3
+	readEvery    = 2 * time.Millisecond
+
+	// filler pads messages. It is a small int64, so a page that a disk has lost borders on zeros.
+	filler = "\x01\x00\x00\x00\x00\x00\x00\x00"
 )
 
 // Work returns when the publishers are done, or ctx ends. It ignores the errors of calls.
@@ -40,6 +44,9 @@ func (s *Stream) Work(ctx context.Context) {
 				_ = s.record(ctx, "read", read)
 			}
 		})
+	}
+	if s.holder != nil {
+		defer s.consume(s.holder, func(seq uint64, m jetstream.Msg) { s.ledger.saw(seq, m.Subject(), m.Data()) })()
 	}
 	s.consumeWhile(ctx, func() {
 		for wave := range waves {
@@ -65,7 +72,11 @@ func (s *Stream) publishAll(ctx context.Context, each, size int) error {
 	var all errgroup.Group
 	for publisher := range Publishers {
 		all.Go(func() error {
-			for range each {
+			for i := range each {
+				size := size
+				if s.large && publisher%2 == 1 && i > 0 { // by then the stream commits in groups
+					size = largePadding
+				}
 				if err := s.publish(ctx, s.newMessage(publisher, size)); err != nil {
 					return err
 				}
@@ -78,7 +89,7 @@ func (s *Stream) publishAll(ctx context.Context, each, size int) error {
 
 func (s *Stream) newMessage(publisher, size int) *nats.Msg {
 	return &nats.Msg{Subject: fmt.Sprintf("%s.%d", s.Name, publisher),
-		Data: strconv.AppendUint(bytes.Repeat([]byte("."), size), s.ledger.sent.Add(1), 10)}
+		Data: strconv.AppendUint(bytes.Repeat([]byte(filler), size/len(filler)), s.ledger.sent.Add(1), 10)}
 }
 
 func (s *Stream) publishBatch(ctx context.Context, id int) {
@@ -110,7 +121,7 @@ func (s *Stream) publish(ctx context.Context, msgs ...*nats.Msg) error {
 }
 
 func (s *Stream) saw(op *history.Op, seq uint64, subject string, body []byte) {
-	op.Seq, op.Value = seq, string(bytes.TrimLeft(body, "."))
+	op.Seq, op.Value = seq, string(bytes.TrimLeft(body, filler))
 	s.ledger.saw(seq, subject, body)
 }
 
@@ -120,27 +131,35 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	defer cancel()
-	worker, err := s.consumer.Consume(func(m jetstream.Msg) {
-		meta, err := m.Metadata()
-		if err != nil {
-			return
-		}
-		_ = s.env.Received(m) // it has its metadata
-		s.ledger.delivered(meta.Sequence.Stream, m.Subject(), m.Data())
+	defer s.consume(s.consumer, func(seq uint64, m jetstream.Msg) {
+		s.ledger.delivered(seq, m.Subject(), m.Data())
 		acks.Go(func() {
 			err := s.record(ctx, "ack", func(ctx context.Context, op *history.Op) error {
-				op.Seq = meta.Sequence.Stream
+				op.Seq = seq
 				return m.DoubleAck(ctx)
 			})
 			if err == nil {
 				s.ledger.finished(m.Data())
 			}
 		})
-	}, jetstream.PullExpiry(time.Second))
+	})()
 	f()
-	if err == nil {
-		closed := worker.Closed()
-		worker.Stop()
+}
+
+// consume hands each delivery to take, until stop returns.
+func (s *Stream) consume(from jetstream.Consumer, take func(seq uint64, m jetstream.Msg)) (stop func()) {
+	pulls, err := from.Consume(func(m jetstream.Msg) {
+		if meta, err := m.Metadata(); err == nil {
+			_ = s.env.Received(m) // it has its metadata
+			take(meta.Sequence.Stream, m)
+		}
+	}, jetstream.PullExpiry(time.Second))
+	if err != nil {
+		return func() {}
+	}
+	return func() {
+		closed := pulls.Closed()
+		pulls.Stop()
 		<-closed
 	}
 }

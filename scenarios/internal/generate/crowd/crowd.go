@@ -30,6 +30,7 @@ type Kind struct {
 
 	config  jetstream.StreamConfig
 	batches bool // one more publisher sends atomic batches
+	large   bool // some messages cover whole pages
 	scales  bool // to three replicas and back
 }
 
@@ -37,7 +38,7 @@ type Kind struct {
 func Kinds() []Kind {
 	return []Kind{
 		{Name: "ring", What: "a stream with max_msgs", config: jetstream.StreamConfig{MaxMsgs: 40}},
-		{Name: "bucket", What: "a bucket", config: jetstream.StreamConfig{MaxMsgsPerSubject: 1}},
+		{Name: "bucket", What: "a bucket", config: jetstream.StreamConfig{MaxMsgsPerSubject: 1}, large: true},
 		{Name: "queue", What: "a work queue", config: jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}},
 		{Name: "batches", What: "a stream with atomic batches", config: jetstream.StreamConfig{AllowAtomicPublish: true},
 			batches: true},
@@ -53,6 +54,7 @@ type Stream struct {
 	client   *workload.Client
 	stream   jetstream.Stream
 	consumer jetstream.Consumer
+	holder   jetstream.Consumer // acknowledges nothing; nil unless the stream evicts
 	ledger   *ledger
 }
 
@@ -65,6 +67,9 @@ func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Cl
 	err := s.retry(ctx, "create", func(ctx context.Context, _ *history.Op) (err error) {
 		if s.stream, err = client.JS.CreateStream(ctx, *c); err == nil {
 			s.consumer, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker", AckWait: ackWait})
+		}
+		if evicts := c.MaxMsgs > 0 || c.MaxMsgsPerSubject > 0; err == nil && evicts {
+			s.holder, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "holder", AckWait: ackWait})
 		}
 		return err
 	})
@@ -82,7 +87,7 @@ type Result struct {
 	Seen     int      // messages that clients had seen
 	Lost     []uint64 // of those, without a reason in the settings
 	Returned []uint64 // jobs whose ack was confirmed
-	Skipped  []uint64 // by the consumer
+	Skipped  []uint64 // by a consumer
 }
 
 // Judge reads the stream before anything else changes it. New messages then show whether the consumer is ahead.
@@ -92,6 +97,7 @@ func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
 		return r, err
 	}
 	r.Seen, r.Lost, r.Returned = s.ledger.compare(after, s.config)
+	r.Skipped = s.notHeld(ctx, after)
 	if err := s.publishOneEach(ctx); err != nil {
 		return r, err
 	}
@@ -104,8 +110,21 @@ func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
 	s.consumeWhile(limited, func() {
 		await.Until(limited, poll, func() bool { return len(s.ledger.undelivered(due)) == 0 })
 	})
-	r.Skipped = s.ledger.undelivered(due)
+	r.Skipped = append(r.Skipped, s.ledger.undelivered(due)...)
 	return r, ctx.Err()
+}
+
+// notHeld returns the sequences that the holder does not get again, although it has acknowledged none.
+func (s *Stream) notHeld(ctx context.Context, due contents) []uint64 {
+	if s.holder == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	again := newLedger()
+	defer s.consume(s.holder, func(seq uint64, m jetstream.Msg) { again.delivered(seq, m.Subject(), m.Data()) })()
+	await.Until(ctx, poll, func() bool { return len(again.undelivered(due)) == 0 })
+	return again.undelivered(due)
 }
 
 // Delete removes the stream.
