@@ -191,7 +191,8 @@ func TestReplayedJobIsRemoved(t *testing.T) {
 	s.consume("workers", 1)
 	m, _ := seam.MachineOf(s.srv, "$G", "Q")
 	consumers := m.Ledgers()
-	check := func() { _, _ = consumers.CheckInterest(new(m.Store().State())) } // fails while the store is behind
+	all := func(seam.Ledger) bool { return true }
+	check := func() { _, _ = consumers.CheckInterest(new(m.Store().State()), all) } // fails while the store is behind
 	servertest.Until(t, "the job is removed", func() bool { return m.Store().State().Msgs == 0 })
 	must(t, m.Store().Truncate(0))
 	check()
