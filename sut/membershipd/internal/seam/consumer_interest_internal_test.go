@@ -40,7 +40,7 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 	wide := m.AddStandIn([]string{"a.>", "b", "c"})
 	m.AddStandIn([]string{"a.*", "b"})
 	for _, subject := range []string{"a.x", "a.x.y", "b", "c", "unwanted"} {
-		must(Timers{stream: m.stream}.Publish(Timed{Subject: subject}))
+		must(Timers{Machine: m}.Publish(Timed{Subject: subject}))
 	}
 	holds(4)
 
