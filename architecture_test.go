@@ -325,6 +325,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/rendezvous", "streams", "valid names of nodes"},
 	{"internal/replay", "internal/absence", "what a start finds missing"},
 	{"internal/rules", "access", "the index that a change must fit"},
+	{"internal/seam", "durable", "a clean-up syncs the directory of the blocks"},
 	{"internal/seam", "internal/seqset", "the messages of a snapshot"},
 	{"internal/signon", "access", "users and their bindings"},
 	{"internal/signon", "control", "a login changes users through the control API"},
