@@ -33,7 +33,8 @@ const (
 	silence = seam.LeaderSilence
 	// A stream can have a quorum while the meta group has none. It then goes on with the settings that it has.
 	settingsLimit = 10 * time.Second
-	// A replica that has caught up waits so long for another to answer, and so long for any result.
+	// A replica that has caught up waits so long for another to answer, and so long for any result. Comparisons
+	// queue, so both times count from the last progress of Watch.unproven.
 	answerLimit  = 3 * time.Second
 	compareLimit = 30 * time.Second
 
@@ -65,6 +66,7 @@ type Watch struct {
 	returned atomic.Bool // the node has had the current settings since its start
 	compare  atomic.Pointer[func(group string) bool]
 	contact  contact
+	unproven atomic.Int64 // probations, also past ones, in which the replica has never agreed: giving up is no progress
 
 	mu   sync.Mutex // never held while calling the server
 	held map[seam.Machine]*replica
@@ -121,7 +123,7 @@ func (w *Watch) Run(ctx context.Context) error {
 type view struct {
 	assigned   bool      // the server has started the streams and consumers that it knew
 	informed   bool      // it has the current settings
-	led        time.Time // when it last heard a meta leader
+	led        time.Time // when it last heard a meta leader, or was still starting its groups
 	informedAt time.Time
 	firstTerm  uint64    // of the meta group, at the start
 	voted      bool      // for the meta leader, since then
@@ -136,8 +138,10 @@ func (w *Watch) observe(v *view) {
 	}
 	led, log := w.hears(meta), w.js.Meta()
 	informed := led && log.Running && log.CaughtUp()
-	if led {
+	if led || !log.Running {
 		v.led = time.Now()
+	}
+	if led {
 		spread(log, &v.metaTerm)
 	}
 	v.firstTerm = cmp.Or(v.firstTerm, meta.Term())

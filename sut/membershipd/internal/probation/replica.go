@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/progress"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -33,11 +34,13 @@ type replica struct {
 	apply   chan struct{} // closed when it may apply its log
 	serves  chan struct{} // closed when its probation ends
 	verdict atomic.Int32
+	proven  sync.Once
 
 	// Only Run uses these.
 	applies, expires bool
-	current, asked   time.Time // since when it has caught up; when it asked for a comparison
-	term             uint64    // see spread
+	current, asked   time.Time      // since when it has caught up; when it asked for a comparison
+	term             uint64         // see spread
+	wait             progress.Clock // since current
 
 	mu        sync.Mutex
 	since     time.Time // what was found earlier does not count
@@ -61,8 +64,11 @@ func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	first := cmp.Or(w.held[m], r)
 	w.held[m] = first
 	w.mu.Unlock()
+	if first == r {
+		w.unproven.Add(1)
+		w.Workarounds.Count(workaround.Probation)
+	}
 	w.wake.Send()
-	w.Workarounds.CountIf(first == r, workaround.Probation)
 	return first, first == r
 }
 
@@ -145,16 +151,20 @@ func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 		r.current = time.Time{}
 	case !led:
 	case r.current.Before(since):
-		r.current, v.changed = time.Now(), time.Now()
+		r.current, r.wait, v.changed = time.Now(), progress.Clock{}, time.Now()
 		fallthrough
 	default:
+		stalled := w.stalled(r)
 		uninformed := min(time.Since(r.current), time.Since(v.led))
 		if v.informed || uninformed > settingsLimit {
-			return w.compared(r, node.Group())
+			return w.compared(r, node.Group(), stalled)
 		}
 	}
 	return false
 }
+
+// stalled returns how long a replica that has caught up has seen no progress of the node's comparisons.
+func (w *Watch) stalled(r *replica) time.Duration { return r.wait.Stalled(int(w.unproven.Load())) }
 
 // foresees reports whether a replica knows the next write, if it needs to: a message with a TTL counts against a
 // limit only if it was still alive then. A leader that has such a write is heard within two heartbeats. A node that
@@ -167,8 +177,8 @@ func (r *replica) foresees(log seam.Replica, v *view) bool {
 }
 
 // compared takes a replica that has caught up. It reports whether that may serve.
-func (w *Watch) compared(r *replica, group string) bool {
-	result, waited := r.result(), time.Since(r.current)
+func (w *Watch) compared(r *replica, group string, stalled time.Duration) bool {
+	result := r.result()
 	switch {
 	case result == Agrees:
 		return true
@@ -178,11 +188,11 @@ func (w *Watch) compared(r *replica, group string) bool {
 			r.machine.Store().Ready()
 		}
 		return false
-	case result == Unanswered && waited > answerLimit || waited > compareLimit:
+	case result == Unanswered && stalled > answerLimit || stalled > compareLimit:
 		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
-	case r.asked.Before(r.current) || time.Since(r.asked) > 2*minPause+waited/4:
+	case r.asked.Before(r.current) || time.Since(r.asked) > 2*minPause+min(time.Since(r.current), answerLimit)/4:
 		r.asked = time.Now()
 		if ask := w.compare.Load(); ask == nil || !(*ask)(group) {
 			r.verdict.CompareAndSwap(int32(Pending), int32(Unanswered))
@@ -226,9 +236,16 @@ func (w *Watch) CompareWith(ask func(group string) bool) {
 // Compared takes the result of a comparison, and when that began.
 func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
 	if r := w.find(m); r != nil {
-		r.record(began, result)
-		w.wake.Send()
+		w.take(r, began, result)
 	}
+}
+
+func (w *Watch) take(r *replica, began time.Time, result Result) {
+	r.record(began, result)
+	if r.result() == Agrees {
+		r.proven.Do(func() { w.unproven.Add(-1) })
+	}
+	w.wake.Send()
 }
 
 func (r *replica) record(began time.Time, result Result) {
