@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// stopGrace is longer than a node allows itself for an orderly stop.
-const stopGrace = 20 * time.Second
+// stopGrace is TimeoutStopSec of the systemd unit. A node whose stop stalls gives up sooner by itself.
+const stopGrace = 90 * time.Second
 
 type exit struct {
 	node *Node

@@ -3,12 +3,14 @@ package embedded
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/progress"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -16,7 +18,7 @@ import (
 // StopGrace is how long the server has to stop without a lame duck.
 const StopGrace = 3 * time.Second
 
-// duckGrace is added to the lame duck: nats-server first stops JetStream, which is slow on a slow disk.
+// duckGrace is how long a stop may stall after the lame duck. Closing a stream is slow on a slow disk.
 const duckGrace = 10 * time.Second
 
 // StopAndWait shuts the server down, however long that takes.
@@ -55,8 +57,8 @@ func (s *Server) Resign(ctx context.Context) {
 	})
 }
 
-// LameDuck moves leaders and clients to the other nodes, then stops the server. It is limited in
-// time, and reports whether the server has stopped in order.
+// LameDuck moves leaders and clients to the other nodes, then stops the server. It gives up if that
+// stalls, and reports whether the server has stopped in order.
 func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 	if mutant.Planted == mutant.LameDuckDrops {
 		if bus, err := s.NATS.LookupAccount(streams.AccountBus); err == nil {
@@ -65,12 +67,14 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 	}
 	var inTime bool
 	ended := s.cfg.Guard.Await(func() {
-		_, inTime = await.AtMost(duration+duckGrace, func() {
+		left := s.partsLeft()
+		done, _ := await.AtMost(duration, func() {
 			if duration > 0 {
 				s.NATS.LameDuckShutdown()
 			}
 			s.StopAndWait()
 		})
+		inTime = progress.Await(done, duckGrace, left)
 	})
 	switch {
 	case !ended:
@@ -85,6 +89,14 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		return true
 	}
 	return false
+}
+
+// partsLeft must precede the stop. A stream that hangs on its disk blocks the count, but must not delay the handover.
+func (s *Server) partsLeft() func() int {
+	const listWithin = 100 * time.Millisecond
+	parts := sync.OnceValue(func() seam.Parts { return seam.PartsOf(s.NATS, streams.AccountBus) })
+	await.AtMost(listWithin, func() { parts() })
+	return func() int { return parts().Left() }
 }
 
 // noteCleanStop does not wait for a disk that hangs.
