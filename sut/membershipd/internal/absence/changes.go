@@ -38,10 +38,10 @@ func (r *Record) removedOne(seq uint64, subject string) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !explained {
+	if explained {
+		r.gaps.Unseen.Remove(seq) // spans may have merged across it
+	} else {
 		r.addUnseen(seqset.Range(seq, seq))
-	} else if r.gaps.Unseen.Has(seq) { // spans have merged across it
-		r.gaps.Unseen = r.gaps.Unseen.Without(seqset.Range(seq, seq))
 	}
 }
 

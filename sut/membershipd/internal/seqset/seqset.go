@@ -48,6 +48,14 @@ func (s *Set) Insert(x Span) {
 	*s = slices.Replace(*s, from, to, x)
 }
 
+// Remove takes a sequence out, in place.
+func (s *Set) Remove(seq uint64) {
+	if s.Has(seq) {
+		i := s.search(seq)
+		*s = slices.Replace(*s, i, i+1, (*s)[i:i+1].Without(Set{{seq, seq}})...)
+	}
+}
+
 // search returns the first span that reaches a sequence.
 func (s Set) search(seq uint64) int {
 	return sort.Search(len(s), func(i int) bool { return s[i].Last >= seq })

@@ -24,6 +24,13 @@ func TestSpansAreSets(t *testing.T) {
 		for _, x := range slices.Backward(of(b)) {
 			inserted.Insert(x)
 		}
+		removed := of(a)
+		for seq := range of(b).All {
+			removed.Remove(seq)
+		}
+		if !slices.Equal(removed, of(a&^b)) {
+			t.Fatalf("removing %v from %v leaves %v", of(b), of(a), removed)
+		}
 		if !slices.Equal(inserted, of(a|b)) || !slices.Equal(of(a).Within(of(b)), of(a&b)) ||
 			of(a).Has(b%64) != (a>>(b%64)&1 == 1) ||
 			!slices.Equal(seqset.Union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).Without(of(b)), of(a&^b)) {
