@@ -6,7 +6,7 @@
 //	a limit has evicted the message on some replicas ──> no vote, and no healing     evicted.go
 //
 //	this node's replica is outvoted twice ──> it neither leads nor answers reads     fence.go
-//	  ──> what only it has is kept aside ──> it is copied from the leader            keep.go, heal.go
+//	  ──> what only it has is kept aside ──> it is copied from the leader            keep.go, heal.go, empty.go
 //	  no replica is complete ──> a follower collects the messages of all             merge.go
 //	  nothing explains why a message must go ──> the operator decides                resolve.go
 //	its log has committed entries that its leader lacks                              fork.go
@@ -60,6 +60,7 @@ type Config struct {
 	Up          func() map[string]bool // the other nodes, by name
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
 	Absences    func(seam.Machine) *absence.Record
+	Emptied     func(seam.Machine) // for a refill
 	Probation   *probation.Watch
 	Diverged    *diverged.Dir
 	Changed     func() // the result of Amend

@@ -95,10 +95,13 @@ func (c *Comparer) rejoin(ctx context.Context, r *replica) error {
 		return cmp.Or(err, errForked)
 	}
 	s, _ := c.raft.Status(r.Node)
-	if err := c.dropIndex(r); err != nil {
+	if err := c.dropIndexes(r); err != nil {
 		return err
 	}
 	done, err := c.raft.StartAfresh(r.Member, s)
+	if done && r.stream == nil {
+		c.Emptied(r.Machine())
+	}
 	if done {
 		c.Log.Warn("this node gives up its own history of a replica, and copies the leader", "what", r.name)
 		r.lineage.forked.Store(false)

@@ -4,9 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 	"time"
 
@@ -117,6 +114,9 @@ func (c *Comparer) noteReplaced(r *replica) {
 // adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never
 // copy from each other.
 func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s seam.RaftSnapshot, _ error) {
+	if leader == "" {
+		return s, errors.New("the group has no leader")
+	}
 	if err := r.Node.PauseApply(); err != nil {
 		return s, err
 	}
@@ -139,9 +139,11 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 // replace makes the replica one that is behind its snapshot. The server then fills it from the leader,
 // also after a crash.
 func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot) error {
-	err := c.dropIndex(r)
-	if err == nil {
-		err = r.Discard(s)
+	var err error
+	if r.stream == nil {
+		err = c.empty(ctx, r, 0)
+	} else {
+		err = r.Adopt(s)
 	}
 	if !r.Node.DrainAndReplaySnapshot() {
 		return errors.New("the replica cannot read its snapshot; restart this node")
@@ -150,19 +152,6 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 		r.Node.ResumeApply() // a stream does that itself
 	}
 	await.Until(ctx, copyPoll, func() bool { return r.closed() || c.raft.Resumed(r.Member) })
+	r.Rederive() // again: a check of the server may have spanned the refill
 	return err
-}
-
-// dropIndex removes what would describe the old blocks. The new ones get the same numbers.
-func (c *Comparer) dropIndex(r *replica) error {
-	blocks := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
-	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)
-	if r.stream != nil || blocks == nil || !found {
-		return nil
-	}
-	blocks.ForgetDropped()
-	if err := os.Remove(filepath.Join(files.Dir, "msgs", "index.db")); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
 }

@@ -45,7 +45,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	r.healing.Store(true)
 	defer r.healing.Store(false)
 	defer c.noteReplaced(r)
-	if err := c.refill(r, state, file); err != nil {
+	if err := c.refill(ctx, r, state, file); err != nil {
 		r.Node.DrainAndReplaySnapshot() // the server gets the rest from the leader
 		return err
 	}
@@ -74,13 +74,12 @@ func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftS
 	return s, err
 }
 
-func (c *Comparer) refill(r *replica, state *server.StreamReplicatedState, from diverged.File) error {
-	if err := c.dropIndex(r); err != nil {
+func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamReplicatedState,
+	from diverged.File) error {
+	if err := c.empty(ctx, r, state.Failed); err != nil {
 		return err
 	}
-	if err := r.Empty(state.Failed); err != nil {
-		return err
-	}
+	defer r.Rederive()
 	defer r.Store().ApplySourcesState(state.Sources)
 	if err := c.Diverged.Read(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
 		return err

@@ -69,11 +69,9 @@ func (r *Raft) Resumed(m Member) bool {
 	return !*raftPaused.of(n)
 }
 
-// Discard drops a member's own state, after InstallSnapshot. A stream is empty then.
-func (m Member) Discard(s RaftSnapshot) error {
-	if m.consumer == nil {
-		return m.Empty(0)
-	}
+// Adopt replaces a consumer's own state, after InstallSnapshot.
+func (m Member) Adopt(s RaftSnapshot) error {
+	defer m.Rederive()
 	state, err := consumerStateOf(s.State)
 	m.lock().Lock()
 	defer m.lock().Unlock()
@@ -89,7 +87,7 @@ func (m Member) Discard(s RaftSnapshot) error {
 
 // Empty drops all messages of a paused stream. failed is its count of publishes that got no sequence.
 func (m Member) Empty(failed uint64) error {
-	return cutStreamTo(m.stream, &server.StreamReplicatedState{Failed: failed})
+	return m.dropMessages(&server.StreamReplicatedState{Failed: failed})
 }
 
 // Command encodes a message for Append.
@@ -145,8 +143,9 @@ func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 
 func (m Member) empty() error {
 	if m.consumer == nil {
-		return cutStreamTo(m.stream, nil) // to its first sequence
+		return m.dropMessages(nil) // to its first sequence
 	}
+	defer m.Rederive()
 	m.lock().Lock()
 	defer m.lock().Unlock()
 	if store := *consumerStore.of(m.consumer); store != nil {
