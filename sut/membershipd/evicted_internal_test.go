@@ -4,6 +4,7 @@ package membershipd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,7 @@ func TestUnevenEvictionIsNoDamage(t *testing.T) {
 	without := seqset.Union(seqset.Range(2, 11), seqset.Range(13, 13))
 	with := seqset.Union(without, seqset.Range(1, 1))
 
+	one.deleteConsumer()
 	most.evictFirstOn(most.delayExpiry, 0, 1)
 	one.evictFirstOn(one.delayExpiry, 0)
 	held.evictFirstOn(held.holdExpiry, 0)
@@ -40,7 +42,7 @@ func TestUnevenEvictionIsNoDamage(t *testing.T) {
 	// What the daemon's own hold has cost comes back.
 	held.awaitHeld(with, 0, 1, 2)
 
-	// A single replica takes the message from no other. A loss beside it is healed.
+	// A single replica takes the message from no other, and no consumer needs it back. A loss beside it is healed.
 	one.lead(2, "")
 	one.remove(2, healingNode)
 	one.checkSoon()
@@ -53,6 +55,52 @@ func TestUnevenEvictionIsNoDamage(t *testing.T) {
 	c.ready(0, 1, 2)
 	one.wantNoAlarm(0, 2)
 	one.awaitHeld(without, 0)
+}
+
+// TestEvictedMessagesThatAreNeededAreHealed has one replica evict what the others keep.
+func TestEvictedMessagesThatAreNeededAreHealed(t *testing.T) {
+	c := startedCluster(t, nil)
+	cases := streamCases{t: t, c: c}
+	limited := func(name string, retention jetstream.RetentionPolicy) jetstream.StreamConfig {
+		return jetstream.StreamConfig{Name: name + retention.String(), Retention: retention, AllowMsgTTL: true,
+			MaxMsgs: 100, MaxMsgsPerSubject: 5}
+	}
+	var restarted []*comparedStream
+	for _, retention := range retentions {
+		cases.run(limited("late", retention), func(s *comparedStream) {
+			s.lead(0, "c")
+			s.evictFirstOn(s.delayExpiry, healingNode)
+			s.wantRefill(seqset.Union(seqset.Range(1, 11), seqset.Range(13, 13)))
+		})
+		restarted = append(restarted, newComparedStream(t, c, limited("restarted", retention)))
+	}
+	unclaimed := newComparedStream(t, c, limited("unclaimed", jetstream.WorkQueuePolicy))
+	unclaimed.deleteConsumer()
+	cases.Wait()
+
+	// After a start, the replica takes all that it had removed for evicted.
+	for _, s := range append(restarted, unclaimed) {
+		s.deleteOn(1, healingNode)
+	}
+	c.stop(healingNode)
+	c.start(healingNode)
+	c.ready(0, 1, 2)
+	unclaimed.awaitHeld(seqset.Range(1, 10), healingNode)
+	for _, s := range restarted {
+		s.wantRefill(seqset.Range(1, 10))
+	}
+}
+
+func (s *comparedStream) wantRefill(want seqset.Set) {
+	s.Helper()
+	s.awaitHeld(want, healingNode)
+	s.wantDeliveries(healingNode, want)
+}
+
+func (s *comparedStream) deleteConsumer() {
+	servertest.Ask(s, "the consumer is deleted", func(ctx context.Context) bool {
+		return errors.Is(s.js.DeleteConsumer(ctx, s.cfg.Name, "c"), jetstream.ErrConsumerNotFound)
+	})
 }
 
 // evictFirstOn writes while the late nodes still have message 12, which has expired on the others.

@@ -50,15 +50,26 @@ type Record struct {
 	repeats   atomic.Bool
 
 	saving sync.Mutex
-	saved  gaps
+	saved  file
 
 	mu      sync.Mutex
 	gaps    gaps
 	evicted evictions
+	agreed  limits // see Agrees; zero if unknown
 	stored  uint64 // the store has skipped the sequences after this one
 }
 
-// gaps is the content of the file. It may only gain fields.
+// file may only gain fields.
+type file struct {
+	gaps
+
+	Agreed limits `json:"agreed_limits,omitzero"`
+}
+
+func (f file) equal(other file) bool {
+	return slices.Equal(f.Lost, other.Lost) && slices.Equal(f.Unseen, other.Unseen) && f.Agreed == other.Agreed
+}
+
 type gaps struct {
 	Lost   seqset.Set `json:"lost,omitempty"`
 	Unseen seqset.Set `json:"unseen,omitempty"`
@@ -171,9 +182,9 @@ func (r *Record) Save() error {
 func (r *Record) save() error {
 	last := r.state().LastSeq
 	r.mu.Lock()
-	now := gaps{r.gaps.Lost, seqset.Union(r.gaps.Unseen, seqset.Range(r.stored+1, last))}
+	now := file{gaps{r.gaps.Lost, seqset.Union(r.gaps.Unseen, seqset.Range(r.stored+1, last))}, r.agreed}
 	r.mu.Unlock()
-	if r.path == "" || slices.Equal(now.Lost, r.saved.Lost) && slices.Equal(now.Unseen, r.saved.Unseen) {
+	if r.path == "" || now.equal(r.saved) {
 		return nil
 	}
 	content, _ := json.Marshal(now) // numbers
@@ -192,6 +203,7 @@ func (r *Record) load() error {
 	if err := cmp.Or(err, json.Unmarshal(content, &r.saved)); err != nil {
 		return err
 	}
+	r.agreed = r.saved.Agreed
 	absent := r.absent() // a repair may have brought messages back
 	r.gaps = gaps{seqset.Union(r.saved.Lost).Within(absent), seqset.Union(r.saved.Unseen).Within(absent)}
 	return nil

@@ -1,6 +1,8 @@
 package absence
 
 import (
+	"time"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
@@ -14,23 +16,35 @@ type Evictions struct {
 	Known seqset.Set `json:"known,omitempty"`
 	// It had removed these before its start, or has heard that another replica evicted them.
 	Presumed seqset.Set `json:"presumed,omitempty"`
+	// It is ready for a healing that brings these back. A release before 0.7.0 wants none.
+	Wanted seqset.Set `json:"wanted,omitempty"`
 }
 
 // evictions is the part of a Record behind Evictions. It stays empty while the stream evicts evenly.
 type evictions struct {
 	recent, settled, presumed seqset.Set
 
-	limits limits // see NoteLimits
+	limits  limits // see NoteLimits
+	routine routine
+}
+
+// routine is what a replica has evicted in its ordinary work: by the same limits, and since it was last away.
+type routine struct {
+	at     seqset.Set
+	limits limits
+	last   time.Time
 }
 
 type limits struct {
-	msgs, bytes, perSubject int64
+	Msgs       int64 `json:"msgs"`
+	Bytes      int64 `json:"bytes"`
+	PerSubject int64 `json:"per_subject"`
 }
 
 func limitsOf(cfg server.StreamConfig) limits {
-	l := limits{perSubject: cfg.MaxMsgsPer}
+	l := limits{PerSubject: cfg.MaxMsgsPer}
 	if cfg.Discard == server.DiscardOld {
-		l.msgs, l.bytes = cfg.MaxMsgs, cfg.MaxBytes
+		l.Msgs, l.Bytes = cfg.MaxMsgs, cfg.MaxBytes
 	}
 	return l
 }
@@ -44,12 +58,12 @@ func ExpiresUnlogged(cfg server.StreamConfig) bool {
 // of its own, so a write finds one replica at a limit while another has room.
 func evictsUnevenly(cfg server.StreamConfig) bool {
 	l := limitsOf(cfg)
-	counts := l.msgs > 0 || l.bytes > 0 || l.perSubject > 1 // a subject's only message goes in any case
+	counts := l.Msgs > 0 || l.Bytes > 0 || l.PerSubject > 1 // a subject's only message goes in any case
 	return counts && (ExpiresUnlogged(cfg) || cfg.Retention != server.LimitsPolicy)
 }
 
 // Opened takes the stream's settings at a start, after Add. A store's files do not tell an eviction from another
-// removal.
+// removal. A replica presumes nothing if its limits have changed since it last agreed with the others.
 func (r *Record) Opened(cfg server.StreamConfig) {
 	var gone seqset.Set
 	if evictsUnevenly(cfg) {
@@ -60,7 +74,27 @@ func (r *Record) Opened(cfg server.StreamConfig) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if r.agreed != (limits{}) && r.agreed != limitsOf(cfg) {
+		gone = nil
+	}
 	r.evicted = evictions{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
+}
+
+// Agrees follows a comparison that has found nothing wrong with the replica.
+func (r *Record) Agrees() error {
+	if r == nil || !evictsUnevenly(r.config()) {
+		return nil
+	}
+	r.saving.Lock()
+	defer r.saving.Unlock()
+	r.mu.Lock()
+	r.agreed = r.evicted.limits
+	known := r.agreed == r.saved.Agreed
+	r.mu.Unlock()
+	if known {
+		return nil
+	}
+	return r.save()
 }
 
 // noteEviction takes each removal; seq is 0 for several. It leaves out what a replica evicts while its expiry is held:
@@ -69,19 +103,51 @@ func (r *Record) noteEviction(seq uint64) {
 	if !r.applies() {
 		return
 	}
-	if !evictsUnevenly(r.config()) || r.expiry.Held() {
+	cfg := r.config()
+	if !evictsUnevenly(cfg) || r.expiry.Held() {
 		return
 	}
 	state := r.state()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	switch {
-	case state.LastSeq <= r.stored: // the store reports a new message after those that it evicts
-	case seq > 0:
-		insert(&r.evicted.recent, seqset.Range(seq, seq))
-	default: // whole blocks
-		insert(&r.evicted.recent, seqset.Range(1, max(state.FirstSeq, 1)-1))
+	if state.LastSeq <= r.stored { // the store reports a new message after those that it evicts
+		return
 	}
+	gone := seqset.Range(seq, seq)
+	if seq == 0 { // whole blocks
+		gone = seqset.Range(1, max(state.FirstSeq, 1)-1)
+	}
+	e := &r.evicted
+	if e.routine.limits != limitsOf(cfg) {
+		e.routine = routine{limits: limitsOf(cfg)}
+	}
+	e.routine.last = time.Now()
+	insert(&e.routine.at, gone)
+	insert(&e.recent, gone)
+}
+
+// Routine returns which of these sequences the present limits have evicted, and when they last evicted any.
+func (r *Record) Routine(at seqset.Set) (_ seqset.Set, last time.Time) {
+	if r == nil {
+		return nil, last
+	}
+	now := limitsOf(r.config())
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.evicted.routine.limits != now {
+		return nil, last
+	}
+	return at.Within(r.evicted.routine.at), r.evicted.routine.last
+}
+
+// BreakRoutine takes a replica that was away. It may have been full only because it had missed some news.
+func (r *Record) BreakRoutine() {
+	if r == nil {
+		return
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.evicted.routine = routine{}
 }
 
 // Evicts reports whether Evictions can have anything to tell.
@@ -133,4 +199,5 @@ func (r *Record) Presume(evicted seqset.Set) {
 
 func (e *evictions) forget(s seqset.Set) {
 	e.recent, e.settled, e.presumed = e.recent.Without(s), e.settled.Without(s), e.presumed.Without(s)
+	e.routine.at = e.routine.at.Without(s)
 }

@@ -41,7 +41,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 	switch q.Verb {
 	case survey:
 		a, err = r.survey()
-		a.Evicts = c.evictionsOf(r, nil).Evicts
+		a.Evicts = c.evicts(r)
 		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
 		behind := slices.ContainsFunc(c.logs(r), q.After.lacksAcks)
@@ -155,13 +155,7 @@ func (r *replica) survey() (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	owed := seqset.Range(s.Delivered.Stream+1, seqset.Endless)
-	for seq := range s.Pending {
-		if s.owes(seq) {
-			owed = append(owed, seqset.Span{First: seq, Last: seq})
-		}
-	}
-	return answer{End: s.Delivered.Consumer, Owed: seqset.Union(owed)}, nil
+	return answer{End: s.Delivered.Consumer, Owed: s.owed()}, nil
 }
 
 // sequences decodes the answer to a survey.

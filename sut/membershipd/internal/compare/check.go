@@ -40,7 +40,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		r.busy, r.checked = false, r.checked || err == nil && o.decided() || errors.Is(err, errAlone)
 		c.checks--
 		r.periodic = time.Now().Add(checkInterval)
-		if err == nil && o.voters == o.size && !o.partial && !r.chosen && r.finding == nil {
+		if err == nil && o.voters == o.size && !o.partial && !o.putOff && !r.chosen && r.finding == nil {
 			r.retry, r.notBefore = 0, time.Now().Add(confirmAfter)
 			return
 		}
@@ -161,7 +161,12 @@ func (c *Comparer) clear(r *replica, o *round, examined seqset.Set) {
 	if !o.decided() && len(o.disputes) == 0 {
 		return
 	}
-	if err := errors.Join(c.dropLeftovers(r, o), c.Absences(r.Machine()).Settle(o.settled)); err != nil {
+	record := c.Absences(r.Machine())
+	err := errors.Join(c.dropLeftovers(r, o), record.Settle(o.settled))
+	if r.stream == nil {
+		err = errors.Join(err, record.Agrees())
+	}
+	if err != nil {
 		c.Log.Debug("the next check tidies up", "what", r.name, "error", err)
 	}
 	var was *finding

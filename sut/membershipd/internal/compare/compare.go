@@ -3,7 +3,7 @@
 //
 //	a start, a catch-up, an edit, 30 s ──> which sequences exist?      check.go ─┐
 //	new messages; all at each interval ──> equal contents?          contents.go ─┴─> round.go, verdict.go
-//	a limit has evicted the message on some replicas ──> no vote, and no healing     evicted.go
+//	a limit has evicted the message on some replicas ──> a vote only if it is needed evicted.go
 //
 //	this node's replica is outvoted twice ──> it neither leads nor answers reads     fence.go
 //	  ──> what only it has is kept aside ──> it is copied from the leader            keep.go, heal.go, empty.go

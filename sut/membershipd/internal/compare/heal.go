@@ -105,9 +105,9 @@ func (c *Comparer) noteReplaced(r *replica) {
 		r.healPause = 0
 	}
 	r.healPause = min(max(healPauseGrows*r.healPause, firstHealPause), maxHealPause)
-	r.lastHeal, r.nextHeal = time.Now(), time.Now().Add(r.healPause)
+	r.nextHeal = time.Now().Add(r.healPause)
 	r.keptInDoubt, r.aside = false, nil
-	c.update(func() { r.replaced, r.retry = true, 0 })
+	c.update(func() { r.replaced, r.lastHeal, r.retry = true, time.Now(), 0 })
 	c.Diverged.Refresh()
 }
 

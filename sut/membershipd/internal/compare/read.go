@@ -186,6 +186,16 @@ func (d deliveries) owes(seq uint64) bool {
 	return seq > d.Delivered.Stream || seq > d.AckFloor.Stream && d.Pending[seq] != nil
 }
 
+func (d deliveries) owed() seqset.Set {
+	owed := seqset.Range(d.Delivered.Stream+1, seqset.Endless)
+	for seq := range d.Pending {
+		if d.owes(seq) {
+			owed = append(owed, seqset.Span{First: seq, Last: seq})
+		}
+	}
+	return seqset.Union(owed)
+}
+
 func (d deliveries) matches(subject string) bool {
 	return len(d.filters) == 0 ||
 		slices.ContainsFunc(d.filters, func(f string) bool { return server.SubjectMatchesFilter(subject, f) })

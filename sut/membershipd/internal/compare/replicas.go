@@ -28,16 +28,17 @@ type replica struct {
 	contents
 
 	// Only its check uses these.
-	lastHeal, nextHeal time.Time
-	healPause          time.Duration
-	replaced           bool
-	keptInDoubt        bool
-	aside              seqset.Set // what it has kept in doubt
+	nextHeal    time.Time
+	healPause   time.Duration
+	keptInDoubt bool
+	aside       seqset.Set // what it has kept in doubt
 
 	// Comparer.mu guards the rest.
 	due, busy, checked  bool
 	chosen, overruled   bool // by an operator; the second while its log has forked
 	abandons            bool // an operator has given up its lost jobs
+	replaced            bool // until it agrees; only its check writes this and lastHeal
+	lastHeal            time.Time
 	retry               time.Duration
 	notBefore, periodic time.Time
 	seen                progress // at the last periodic look

@@ -37,6 +37,7 @@ type round struct {
 	skipped   seqset.Set   // those of them that another replica has lost: a consumer may have passed over them
 	evicted   seqset.Set   // by the stream's limits, on some replicas
 	outlived  seqset.Set   // those of them that this replica has, and a majority has evicted
+	putOff    bool         // this replica is to get some of them back later
 	settled   seqset.Set   // what all replicas have reached, and lack
 	partial   bool         // some replica has not applied all acks
 	keepers   map[int]bool // other replicas with such messages, which this one lacks

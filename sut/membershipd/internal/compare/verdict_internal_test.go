@@ -1,10 +1,13 @@
 package compare
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"unicode"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 func TestVerdict(t *testing.T) {
@@ -36,6 +39,30 @@ func TestVerdict(t *testing.T) {
 		}
 		if !slices.Equal(v.best(), c.best) || v.decided() != c.decided {
 			t.Errorf("%s: the best are %v, decided %t", name, v.best(), v.decided())
+		}
+	}
+}
+
+func TestAnEvictionExcusesNoNeededMessage(t *testing.T) {
+	at := seqset.Range(1, 1)
+	// h and n have the message, and n has a consumer that needs it. The rest lack it: K knows of the eviction,
+	// P presumes it, B is busy at its limit or runs an earlier release, and L has lost the message.
+	words := map[rune]answer{'h': {}, 'n': {Owed: at},
+		'K': {Evictions: absence.Evictions{Known: at, Wanted: at}}, 'B': {Evictions: absence.Evictions{Known: at}},
+		'P': {Evictions: absence.Evictions{Presumed: at, Wanted: at}}, 'L': {Evictions: absence.Evictions{Wanted: at}}}
+	for replicas, want := range map[string]excuses{
+		"hnK": {}, "hnP": {}, "nK": {}, "hhL": {}, "hhnKP": {}, "nLL": {},
+		"hhK": {excused: at}, "hhP": {excused: at}, "nKP": {excused: at}, "nKB": {excused: at, byMost: at},
+		"hnB": {excused: at, putOff: at}, "hhnBL": {excused: at, putOff: at},
+	} {
+		said, lacking := make([]answer, len(replicas)), make([]seqset.Set, len(replicas))
+		for i, r := range replicas {
+			if said[i] = words[r]; unicode.IsUpper(r) {
+				lacking[i] = at
+			}
+		}
+		if got := (&tally{size: len(said)}).weigh(at, said, lacking); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Errorf("%s: got %+v, want %+v", replicas, got, want)
 		}
 	}
 }

@@ -57,7 +57,7 @@ type answer struct {
 	At       moment            `json:"at"`              // no earlier than all that the answer tells
 	End      uint64            `json:"end"`             // a stream's last sequence, a consumer's deliveries
 	State    []byte            `json:"state,omitempty"` // of a stream, as in a Raft snapshot
-	Owed     seqset.Set        `json:"owed,omitempty"`  // by a consumer
+	Owed     seqset.Set        `json:"owed,omitempty"`  // by a consumer, or by any of a stream
 	Sums     []byte            `json:"sums,omitempty"`  // for the first sequences of the request
 	Cost     int64             `json:"cost,omitempty"`  // in bytes
 	Snapshot seam.RaftSnapshot `json:"snapshot,omitzero"`
