@@ -112,7 +112,14 @@ func (o *round) sequences(ctx context.Context) (all, uneven seqset.Set, err erro
 		if sets[i], err = a.sequences(); err != nil {
 			return nil, nil, err
 		}
-		all = seqset.Union(all, sets[i])
+	}
+	all = sets[0]
+	var beyond seqset.Set // the sets are large, and nearly equal
+	for _, set := range sets[1:] {
+		beyond = seqset.Union(beyond, set.Without(all))
+	}
+	if len(beyond) > 0 {
+		all = seqset.Union(all, beyond)
 	}
 	for i, set := range sets {
 		lacking[i] = all.Without(set)

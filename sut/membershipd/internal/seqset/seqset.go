@@ -50,8 +50,7 @@ func (s *Set) Insert(x Span) {
 
 // Remove takes a sequence out, in place.
 func (s *Set) Remove(seq uint64) {
-	if s.Has(seq) {
-		i := s.search(seq)
+	if i := s.search(seq); i < len(*s) && (*s)[i].First <= seq {
 		*s = slices.Replace(*s, i, i+1, (*s)[i:i+1].Without(Set{{seq, seq}})...)
 	}
 }
@@ -75,34 +74,72 @@ func (s Set) Len() (n uint64) {
 	return n
 }
 
+// From returns the spans that reach a sequence or lie beyond it. It copies nothing.
+func (s Set) From(seq uint64) Set {
+	if len(s) == 0 || s[0].Last >= seq {
+		return s
+	}
+	end := 2 // most searches end nearby
+	for end < len(s) && s[end-1].Last < seq {
+		end *= 2
+	}
+	return s[s[:min(end, len(s))].search(seq):]
+}
+
 // Union also takes spans in any order.
-func Union(sets ...Set) (out Set) {
+func Union(sets ...Set) Set {
 	all := slices.Concat(sets...)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.First, b.First) })
+	out := all[:0]
 	for _, x := range all {
 		out.Add(x.First, x.Last)
 	}
 	return out
 }
 
-// Without returns the difference.
-func (s Set) Without(other Set) (out Set) {
-	for _, x := range s {
-		for ; len(other) > 0 && other[0].First <= x.Last; other = other[1:] {
-			if other[0].First > x.First {
-				out.Add(x.First, other[0].First-1)
-			}
-			if x.First = max(x.First, other[0].Last+1); x.First > x.Last {
-				break
-			}
+// build calls spans twice, so that it allocates once. A bucket has a span for every other key, and a slice that grows
+// allocates five times its size.
+func build(spans func(add func(first, last uint64))) Set {
+	n := 0
+	spans(func(first, last uint64) {
+		if first <= last {
+			n++
 		}
-		out.Add(x.First, x.Last)
-	}
+	})
+	out := slices.Grow(Set(nil), n)
+	spans(out.Add)
 	return out
 }
 
+// Without returns the difference.
+func (s Set) Without(other Set) Set {
+	return build(func(add func(first, last uint64)) {
+		rest := other
+		for _, x := range s {
+			rest = rest.From(x.First)
+			for i := 0; i < len(rest) && rest[i].First <= x.Last; i++ {
+				if rest[i].First > x.First {
+					add(x.First, rest[i].First-1)
+				}
+				x.First = rest[i].Last + 1
+			}
+			add(x.First, x.Last)
+		}
+	})
+}
+
 // Within returns the intersection.
-func (s Set) Within(other Set) Set { return s.Without(s.Without(other)) }
+func (s Set) Within(other Set) Set {
+	return build(func(add func(first, last uint64)) {
+		rest := other
+		for _, x := range s {
+			rest = rest.From(x.First)
+			for i := 0; i < len(rest) && rest[i].First <= x.Last; i++ {
+				add(max(x.First, rest[i].First), min(x.Last, rest[i].Last))
+			}
+		}
+	})
+}
 
 // All yields the sequences in order.
 func (s Set) All(yield func(uint64) bool) {
@@ -138,17 +175,30 @@ func (s Set) Sample() (out Set) {
 
 // Held returns the sequences of the messages in a stream.
 func Held(s *server.StreamReplicatedState) Set {
-	var deleted Set
-	for _, block := range s.Deleted {
-		var part Set
-		if first, last, n := block.State(); n == last-first+1 {
-			part.Add(first, last)
-		} else {
-			block.Range(func(seq uint64) bool { part.Add(seq, seq); return true })
+	var late Set // deletions that come out of order
+	held := build(func(add func(first, last uint64)) {
+		next := max(s.FirstSeq, 1)
+		skip := func(first, last uint64) {
+			if first < next {
+				late = append(late, Span{first, last})
+			} else {
+				add(next, min(first-1, s.LastSeq))
+			}
+			next = max(next, last+1)
 		}
-		deleted = append(deleted, part...)
+		for _, block := range s.Deleted {
+			if first, last, n := block.State(); n == last-first+1 {
+				skip(first, last)
+			} else {
+				block.Range(func(seq uint64) bool { skip(seq, seq); return true })
+			}
+		}
+		add(next, s.LastSeq)
+	})
+	if len(late) > 0 {
+		return held.Without(Union(late))
 	}
-	return Set{{max(s.FirstSeq, 1), s.LastSeq}}.Without(Union(deleted))
+	return held
 }
 
 // InStore returns the sequences of the messages that a store has now.

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/avl"
+
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
@@ -23,6 +26,17 @@ func TestSpansAreSets(t *testing.T) {
 		inserted := of(a)
 		for _, x := range slices.Backward(of(b)) {
 			inserted.Insert(x)
+		}
+		state, single := &server.StreamReplicatedState{FirstSeq: 2, LastSeq: 61}, new(avl.SequenceSet)
+		for _, x := range of(a) {
+			state.Deleted = append(state.Deleted, &server.DeleteRange{First: x.First, Num: x.Last - x.First + 1})
+		}
+		for seq := range of(b).All {
+			single.Insert(seq)
+		}
+		state.Deleted = append(state.Deleted, single)
+		if held := seqset.Held(state); !slices.Equal(held, of((1<<62-1<<2)&^a&^b)) {
+			t.Fatalf("deleting %v and %v leaves %v", of(a), of(b), held)
 		}
 		removed := of(a)
 		for seq := range of(b).All {
