@@ -18,6 +18,7 @@ import (
 
 	"filippo.io/age"
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
@@ -76,6 +77,40 @@ func TestReplicasAreComparedAndHealed(t *testing.T) {
 	cases.Wait()
 	stop()
 	traffic.Wait()
+}
+
+// TestAPassSurveysOnce counts the requests of the passes over a stream with many gaps. A survey costs as much as
+// the stream is long.
+func TestAPassSurveysOnce(t *testing.T) {
+	const pagesInPass, spansInPage = 60, 1000
+	c := startedCluster(t, func(c *Config) { c.ScrubInterval, c.ScrubRate = time.Second, 1<<40 })
+	s := newComparedStream(t, c, jetstream.StreamConfig{Name: "gaps", Storage: jetstream.MemoryStorage})
+	for range pagesInPass {
+		for i := range 2 * spansInPage {
+			s.must(s.js.Conn().Publish(fmt.Sprint("gaps.", i%2), nil))
+		}
+		s.fill(s.sent + 1)
+	}
+	s.request("PURGE", `{"filter":"gaps.0"}`)
+	var surveys, pages atomic.Int64
+	group := s.member(0, "").Node.Group()
+	_, err := c.nodes[0].running.Load().System.Subscribe("unibus.compare.*", func(m *nats.Msg) {
+		var q struct {
+			Verb, Group string
+			Brief       bool
+		}
+		switch err := json.Unmarshal(m.Data, &q); {
+		case err != nil || q.Group != group:
+		case q.Verb == "read":
+			pages.Add(1)
+		case q.Verb == "survey" && !q.Brief:
+			surveys.Add(1)
+		}
+	})
+	s.must(err)
+	untilTrue(t, "the passes need a survey for less than one page in 25", func() bool { // quick checks survey too
+		return pages.Load() > 4*pagesInPass && pages.Load() > 25*surveys.Load()
+	})
 }
 
 // comparedStream has ten messages, and the consumer "c".

@@ -40,7 +40,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 	}
 	switch q.Verb {
 	case survey:
-		a, err = r.survey()
+		a, err = r.survey(q.Brief)
 		a.Evicts = c.evicts(r)
 		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
@@ -145,10 +145,13 @@ func (r *replica) state() (s server.StreamState) {
 }
 
 // survey reads no messages.
-func (r *replica) survey() (a answer, err error) {
+func (r *replica) survey(brief bool) (a answer, err error) {
 	if r.stream == nil {
-		a.End = r.state().LastSeq
-		a.State, err = r.Store().EncodedStreamState(0, false)
+		state := r.state()
+		a.First, a.End = state.FirstSeq, state.LastSeq
+		if !brief {
+			a.State, err = r.Store().EncodedStreamState(0, false)
+		}
 		return a, err
 	}
 	s, err := deliveriesOf(r.Member)

@@ -108,7 +108,7 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 
 // compare examines these sequences and a sample of the uneven ones, or else the whole stream.
 func (c *Comparer) compare(ctx context.Context, r *replica, at seqset.Set, whole bool) (*round, error) {
-	o, err := c.begin(ctx, r)
+	o, err := c.begin(ctx, r, false)
 	if err != nil {
 		return nil, err
 	}

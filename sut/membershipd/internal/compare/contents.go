@@ -1,6 +1,7 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"hash/crc32"
 	"slices"
@@ -20,9 +21,20 @@ const (
 type cursor struct {
 	done, goal uint64
 	notBefore  time.Time
+	listed     seqset.Set // by one survey for all turns: up to goal, messages can only go
 }
 
 func (k *cursor) left() uint64 { return k.goal - min(k.done, k.goal) }
+
+// moveTo passes the sequences before next, and the gap that follows.
+func (k *cursor) moveTo(next uint64) {
+	if k.listed = k.listed.From(next); len(k.listed) == 0 {
+		k.done, k.listed = k.goal, nil
+		return
+	}
+	k.listed[0].First = max(k.listed[0].First, next)
+	k.done = k.listed[0].First - 1
+}
 
 // contents is how far a stream's messages are compared. Only walk uses it.
 type contents struct {
@@ -69,7 +81,7 @@ func (c *Comparer) planRecent(r *replica) {
 	if r.recent.left() == 0 || *after < r.recent.done {
 		r.recent.done = *after
 	}
-	r.recent.goal = r.state().LastSeq
+	r.recent.goal, r.recent.listed = r.state().LastSeq, nil
 }
 
 func (c *Comparer) planPass(r *replica) {
@@ -106,29 +118,33 @@ func (c *Comparer) advance(ctx context.Context, r *replica, k *cursor) bool {
 }
 
 func (c *Comparer) turn(ctx context.Context, r *replica, k *cursor) (wait time.Duration, _ error) {
-	o, err := c.begin(ctx, r)
+	o, err := c.begin(ctx, r, k.listed != nil)
 	if err != nil || o.voters < o.size {
 		return maxRetry, err
 	}
 	o.gently = true
-	at, _, err := o.sequences(ctx)
-	if err != nil {
-		return maxRetry, err
-	}
-	at = at.Within(seqset.Range(k.done+1, k.goal))
-	for pages := 0; len(at) > 0; pages++ {
-		k.done = at[0].First - 1
-		if pages == pagesInTurn {
-			return 0, nil
+	if k.listed == nil {
+		all, _, err := o.sequences(ctx)
+		if err != nil {
+			return maxRetry, err
 		}
-		began := time.Now()
+		k.listed = all.Within(seqset.Range(k.done+1, k.goal))
+	}
+	first := slices.MinFunc(o.surveys, func(a, b answer) int { return cmp.Compare(a.First, b.First) }).First
+	k.moveTo(max(first, k.done+1))
+	for pages := 0; pages < pagesInTurn && k.left() > 0; pages++ {
+		began, at := time.Now(), slices.Clone(k.listed[:min(len(k.listed), maxSpans)])
+		next := at[len(at)-1].Last + 1
 		cost, err := o.page(ctx, &at)
 		o.tell(ctx)
 		await.Sleep(ctx, time.Duration(cost)*time.Second/time.Duration(c.Rate)-time.Since(began))
 		if err != nil || len(o.disputes) > 0 || o.partial {
 			return maxRetry, err
 		}
+		if len(at) > 0 {
+			next = at[0].First
+		}
+		k.moveTo(next)
 	}
-	k.done = k.goal
 	return 0, nil
 }

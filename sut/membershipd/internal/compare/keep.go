@@ -10,7 +10,7 @@ import (
 // keep writes a replica's messages aside. Of a consumer it logs the state.
 func (c *Comparer) keep(r *replica, at seqset.Set) (diverged.File, error) {
 	if r.stream != nil {
-		a, err := r.survey()
+		a, err := r.survey(false)
 		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", a.End,
 			"unacknowledged", a.Owed[:min(len(a.Owed), maxSpans)])
 		return diverged.File{}, err

@@ -31,6 +31,27 @@ const (
 // A summer returns what a replica has at a sequence, and how many bytes it has read for that.
 type summer func(seq uint64) (sum uint64, size int, err error)
 
+// readAhead is what Config.VerifyAhead has allowed beyond the latest reads. The cursors of several nodes take turns,
+// and each would otherwise verify its block again for every page.
+type readAhead []seqset.Span
+
+const maxCursors = 6 // each of five replicas has one for recent messages, and one runs the pass
+
+// take returns the span that begins closest before a sequence; the zero Span if none has it.
+func (all *readAhead) take(seq uint64) (closest seqset.Span) {
+	for _, x := range *all {
+		if closest.First < x.First && x.First <= seq && seq <= x.Last {
+			closest = x
+		}
+	}
+	if i := slices.Index(*all, closest); i >= 0 {
+		*all = slices.Delete(*all, i, i+1)
+	}
+	return closest
+}
+
+func (all *readAhead) put(x seqset.Span) { *all = append((*all)[max(len(*all)+1-maxCursors, 0):], x) }
+
 func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 	var sumOf summer
 	if r.stream == nil {
@@ -42,9 +63,9 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 		return a, err
 	}
 	verified := seqset.Span{Last: seqset.Endless}
-	if q.Gently {
-		c.update(func() { verified = r.verified })
-		defer c.update(func() { r.verified = verified })
+	if q.Gently && len(q.Spans) > 0 {
+		c.update(func() { verified = r.verified.take(q.Spans[0].First) })
+		defer c.update(func() { r.verified.put(verified) })
 	}
 	for seq := range q.Spans.All {
 		if seq < verified.First || seq > verified.Last {

@@ -46,7 +46,7 @@ type replica struct {
 	unsureAfter         *uint64  // see contents.recent
 	suspected           seqset.Set
 	finding             *finding
-	verified            seqset.Span // ahead of the last read of contents
+	verified            readAhead
 }
 
 type progress struct{ index, messages, last uint64 }

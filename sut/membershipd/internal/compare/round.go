@@ -43,8 +43,8 @@ type round struct {
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
 }
 
-// begin surveys the replicas. It fails unless this one and another answer.
-func (c *Comparer) begin(ctx context.Context, r *replica) (*round, error) {
+// begin surveys the replicas. It fails unless this one and another answer. A brief survey has no sequences.
+func (c *Comparer) begin(ctx context.Context, r *replica, brief bool) (*round, error) {
 	if !c.current(r) {
 		return nil, errNotCurrent
 	}
@@ -57,7 +57,7 @@ func (c *Comparer) begin(ctx context.Context, r *replica) (*round, error) {
 	o.nodes = slices.DeleteFunc(nodes, func(id string) bool {
 		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.since) > answerLimit // unknown at first
 	})
-	answers, errs := o.askAll(ctx, request{Verb: survey})
+	answers, errs := o.askAll(ctx, request{Verb: survey, Brief: brief})
 	nodes, o.nodes = o.nodes, nil
 	for i, id := range nodes {
 		o.upgrading = o.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]

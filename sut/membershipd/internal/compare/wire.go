@@ -45,6 +45,7 @@ type request struct {
 	After  moment     `json:"after"`
 	Spans  seqset.Set `json:"spans,omitempty"`
 	Gently bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
+	Brief  bool       `json:"brief,omitempty"`  // a survey may leave the State out
 
 	Snapshot seam.Position `json:"snapshot,omitzero"` // of the replica that fetches
 	Follower seam.Follower `json:"follower,omitzero"`
@@ -55,6 +56,7 @@ type request struct {
 type answer struct {
 	Error    string            `json:"error,omitempty"`
 	At       moment            `json:"at"`              // no earlier than all that the answer tells
+	First    uint64            `json:"first,omitempty"` // a stream's first sequence
 	End      uint64            `json:"end"`             // a stream's last sequence, a consumer's deliveries
 	State    []byte            `json:"state,omitempty"` // of a stream, as in a Raft snapshot
 	Owed     seqset.Set        `json:"owed,omitempty"`  // by a consumer, or by any of a stream
