@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	applyLimit = 3 * time.Second // for a replica to get as far as another one
+	applyLimit = 3 * time.Second // for a replica that is behind to apply any entry
 	applyPoll  = 10 * time.Millisecond
 )
 
@@ -119,12 +119,21 @@ func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 	for _, l := range c.logs(r) {
 		l.SpreadCommit()
 	}
-	return soon(ctx, func() bool {
-		return !slices.ContainsFunc(c.logs(r), func(l seam.Replica) bool {
+	return approach(ctx, func() (left uint64) {
+		for _, l := range c.logs(r) {
 			electing := r.stream == nil && l.Node != r.Node && l.Node.Group() != streams.MetaGroup && l.Node.Leaderless()
-			return m.isAhead(l) && !electing
-		})
+			if m.isAhead(l) && !electing {
+				left += m.Commits[l.Node.Group()] - l.Processed
+			}
+		}
+		return left
 	})
+}
+
+// drain waits until a paused replica has applied what it had committed.
+func (c *Comparer) drain(ctx context.Context, r *replica) {
+	goal := c.js.Log(r.Member).Commit
+	approach(ctx, func() uint64 { return goal - min(goal, c.js.Log(r.Member).Processed) })
 }
 
 func (m moment) isAhead(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
@@ -132,6 +141,17 @@ func (m moment) isAhead(l seam.Replica) bool { return l.Processed < m.Commits[l.
 // lacksAcks also covers a new consumer that waits for its first leader. Until that leader has chosen its start,
 // it seems to need every message, also those that other replicas have removed as acknowledged.
 func (m moment) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.isAhead(l) }
+
+// approach waits until nothing is left. It gives up only when that stops shrinking.
+func approach(ctx context.Context, left func() uint64) bool {
+	for now := left(); now > 0; {
+		before := now
+		if !soon(ctx, func() bool { now = left(); return now < before }) {
+			return false
+		}
+	}
+	return true
+}
 
 func soon(ctx context.Context, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyLimit)

@@ -2,6 +2,8 @@ package compare
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -11,6 +13,18 @@ import (
 type consumerNode struct{ server.RaftNode }
 
 func (consumerNode) Group() string { return "C" }
+
+func TestAWaitEndsOnlyWithoutProgress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for stuckAt := range uint64(2) {
+			began := time.Now()
+			left := func() uint64 { return max(uint64(max(100-time.Since(began)/time.Second, 0)), stuckAt) }
+			if reached := approach(t.Context(), left); reached != (stuckAt == 0) || left() != stuckAt {
+				t.Errorf("stuck at %d: the wait returns %t with %d left", stuckAt, reached, left())
+			}
+		}
+	})
+}
 
 func TestAConsumerWithoutAStartPutsOffTheVote(t *testing.T) {
 	for _, c := range []struct {

@@ -42,7 +42,7 @@ const (
 	checkInterval = 30 * time.Second
 	maxRetry      = 5 * time.Second
 	maxChecks     = 8 // at a time
-	// A node that has started and is current waits so long at most for its first checks.
+	// A node that has started and is current waits so long at most for the next of its first checks.
 	startLimit = 3 * time.Second
 	hurry      = 50 * time.Millisecond
 )
@@ -92,6 +92,7 @@ type Comparer struct {
 	replicas []*replica
 	byGroup  map[string]*replica
 	checks   int
+	advanced time.Time // when the latest replica passed its first check
 	healed   health.List
 }
 
@@ -148,8 +149,11 @@ func (c *Comparer) endStart() {
 	}
 	c.list()
 	var waits bool
-	c.update(func() { waits = slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked }) })
-	if !waits || time.Since(*since) > startLimit {
+	c.update(func() {
+		stalled := min(time.Since(*since), time.Since(c.advanced)) > startLimit
+		waits = !stalled && slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked })
+	})
+	if !waits {
 		c.started.Store(true)
 		c.Changed()
 	}

@@ -120,6 +120,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	if err := r.Node.PauseApply(); err != nil {
 		return s, err
 	}
+	c.drain(ctx, r)
 	group := r.asset.Group
 	a, err := c.ask(ctx, leader, request{Verb: snapshot, Group: group,
 		After: moment{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})

@@ -59,6 +59,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 
 // snapshotAtRest makes the state of a paused follower its snapshot.
 func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
+	c.drain(ctx, r)
 	if !soon(ctx, func() (done bool) {
 		if l := c.js.Log(r.Member); l.Processed != l.Commit {
 			return false

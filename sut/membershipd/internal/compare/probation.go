@@ -49,7 +49,8 @@ func (c *Comparer) report(ctx context.Context, r *replica, o *round, began time.
 
 // reachMeta waits for the settings that the other replicas had. A node that thaws first hears old heartbeats.
 func (c *Comparer) reachMeta(ctx context.Context, m moment) bool {
-	return soon(ctx, func() bool { return c.js.Meta().Processed >= m.Commits[streams.MetaGroup] })
+	goal := m.Commits[streams.MetaGroup]
+	return approach(ctx, func() uint64 { return goal - min(goal, c.js.Meta().Processed) })
 }
 
 // lostJobs returns what a queue on probation must wait for: jobs that all replicas which answer have lost, while

@@ -24,6 +24,7 @@ type replica struct {
 	stream  *replica // of a consumer
 	healing atomic.Bool
 	lineage lineage
+	initial bool                // it was listed before the node was current
 	config  server.StreamConfig // under Comparer.lister
 	contents
 
@@ -100,6 +101,7 @@ func (c *Comparer) list() {
 		r := c.byGroup[a.Group]
 		if r == nil || r.Member != m || r.stream != streams[key] {
 			r = newReplica(a, m, streams[key])
+			r.initial = c.currentAt.Load() == nil
 		}
 		all, byGroup[a.Group] = append(all, r), r
 		if a.Consumer == nil {

@@ -18,9 +18,9 @@ import (
 
 const (
 	subject     = "unibus.compare." // and a node's id, in the system account
-	answerLimit = 10 * time.Second
-	chunkSize   = 60 << 10 // below the least max_payload
-	maxSpans    = 1000     // so that a request is one chunk
+	answerLimit = 10 * time.Second  // for each chunk
+	chunkSize   = 60 << 10          // below the least max_payload
+	maxSpans    = 1000              // so that a request is one chunk
 )
 
 type verb string
@@ -100,7 +100,7 @@ func (c *Comparer) ask(ctx context.Context, node string, q request) (a answer, e
 	if node == c.self {
 		return c.answer(ctx, q)
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerLimit)
+	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	chunks := make(chan *nats.Msg)
 	inbox, err := c.System.Subscribe(c.System.NewInbox(), func(m *nats.Msg) {
@@ -122,6 +122,8 @@ func (c *Comparer) ask(ctx context.Context, node string, q request) (a answer, e
 		select {
 		case <-ctx.Done():
 			return a, ctx.Err()
+		case <-time.After(answerLimit):
+			return a, context.DeadlineExceeded
 		case m := <-chunks:
 			total, n := binary.Uvarint(m.Data)
 			if n <= 0 { // only the server answers without a body
