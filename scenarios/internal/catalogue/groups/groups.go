@@ -1,7 +1,7 @@
 // Package groups cuts the power of a node while its streams with one replica commit in groups.
 //
 // A round gives a new stream many publishers, a worker and readers. The power fails before the n-th change to that
-// stream's files. After the restart, the stream must have all that a client has seen.
+// stream's files, or amid a sync. After the restart, the stream must have all that a client has seen.
 package groups
 
 import (
@@ -51,7 +51,7 @@ func (s Sweep) Scenario() engine.Scenario {
 	only := slices.DeleteFunc(crowd.Kinds(), func(k crowd.Kind) bool { return k.Name != s.Kind })
 	return scenario(only, func(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 		for write := s.Every; ; write += s.Every {
-			if crashed, err := play(ctx, r, k, write); err != nil || !crashed {
+			if crashed, err := play(ctx, r, k, beforeWrite(write)); err != nil || !crashed {
 				return err
 			}
 		}
@@ -65,13 +65,27 @@ func sample(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 	}
 	for left > 0 && latest > 0 {
 		write := 1 + r.Plan.Rand.IntN(latest)
-		switch crashed, err := play(ctx, r, k, write); {
+		switch crashed, err := play(ctx, r, k, beforeWrite(write)); {
 		case err != nil:
 			return err
 		case crashed:
 			left--
 		default:
 			latest = write - 1
+		}
+	}
+	return undoEvictions(ctx, r, k)
+}
+
+// undoEvictions aims at what a drawn write hardly ever meets. A group is lost whole after a consumer has saved its
+// evictions. Or it loses pages inside a value, and keeps the tombstone of the former one.
+func undoEvictions(ctx context.Context, r *engine.Run, k crowd.Kind) error {
+	if !k.Replaces() {
+		return nil
+	}
+	for _, keep := range []int{0, 90, 90} {
+		if _, err := play(ctx, r, k.Large(), amidSync(keep)); err != nil {
+			return err
 		}
 	}
 	return nil

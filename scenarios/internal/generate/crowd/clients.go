@@ -2,6 +2,7 @@ package crowd
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,12 +22,11 @@ import (
 const Publishers = 16
 
 const (
-	waves        = 3
-	perWave      = 3   // messages of each publisher
-	padding      = 600 // bytes, so that a group spans pages, and the waves fill blocks
-	largePadding = 9000
-	batchSize    = 3
-	readEvery    = 2 * time.Millisecond
+	waves     = 3
+	perWave   = 3   // messages of each publisher
+	padding   = 600 // bytes, so that a group spans pages, and the waves fill blocks
+	batchSize = 3
+	readEvery = 2 * time.Millisecond
 
 	// filler pads messages. It is a small int64, so a page that a disk has lost borders on zeros.
 	filler = "\x01\x00\x00\x00\x00\x00\x00\x00"
@@ -52,7 +52,7 @@ func (s *Stream) Work(ctx context.Context) {
 		for wave := range waves {
 			var beside sync.WaitGroup
 			beside.Go(func() { s.besideWave(ctx, wave) })
-			_ = s.publishAll(ctx, perWave, padding)
+			_ = s.publishAll(ctx, perWave, cmp.Or(s.padding, padding))
 			beside.Wait()
 		}
 	})
@@ -72,11 +72,7 @@ func (s *Stream) publishAll(ctx context.Context, each, size int) error {
 	var all errgroup.Group
 	for publisher := range Publishers {
 		all.Go(func() error {
-			for i := range each {
-				size := size
-				if s.large && publisher%2 == 1 && i > 0 { // by then the stream commits in groups
-					size = largePadding
-				}
+			for range each {
 				if err := s.publish(ctx, s.newMessage(publisher, size)); err != nil {
 					return err
 				}

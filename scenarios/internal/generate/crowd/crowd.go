@@ -3,6 +3,7 @@
 package crowd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,7 +31,7 @@ type Kind struct {
 
 	config  jetstream.StreamConfig
 	batches bool // one more publisher sends atomic batches
-	large   bool // some messages cover whole pages
+	padding int  // in place of the usual one
 	scales  bool // to three replicas and back
 }
 
@@ -38,12 +39,21 @@ type Kind struct {
 func Kinds() []Kind {
 	return []Kind{
 		{Name: "ring", What: "a stream with max_msgs", config: jetstream.StreamConfig{MaxMsgs: 40}},
-		{Name: "bucket", What: "a bucket", config: jetstream.StreamConfig{MaxMsgsPerSubject: 1}, large: true},
+		{Name: "bucket", What: "a bucket", config: jetstream.StreamConfig{MaxMsgsPerSubject: 1}},
 		{Name: "queue", What: "a work queue", config: jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}},
 		{Name: "batches", What: "a stream with atomic batches", config: jetstream.StreamConfig{AllowAtomicPublish: true},
 			batches: true},
 		{Name: "scaled", What: "a stream that is scaled to three replicas and back", scales: true},
 	}
+}
+
+// Replaces reports whether each publish evicts the one before it on its subject.
+func (k Kind) Replaces() bool { return k.config.MaxMsgsPerSubject == 1 }
+
+// Large has messages of ten pages, and blocks that hold several groups of them.
+func (k Kind) Large() Kind {
+	k.padding, k.config.MaxBytes = 40_000, 8<<20
+	return k
 }
 
 // A Stream has a name of its own, which begins with that of its Kind.
@@ -63,7 +73,8 @@ func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Cl
 	s := &Stream{Kind: k, env: env, client: client, ledger: newLedger()}
 	s.Name = env.Label(k.Name)
 	c := &s.config
-	c.Name, c.Subjects, c.MaxBytes, c.AllowDirect = s.Name, []string{s.Name + ".*"}, smallBlocks, true
+	c.Name, c.Subjects, c.AllowDirect = s.Name, []string{s.Name + ".*"}, true
+	c.MaxBytes = cmp.Or(c.MaxBytes, smallBlocks)
 	err := s.retry(ctx, "create", func(ctx context.Context, _ *history.Op) (err error) {
 		if s.stream, err = client.JS.CreateStream(ctx, *c); err == nil {
 			s.consumer, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker", AckWait: ackWait})
@@ -81,6 +92,13 @@ func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Cl
 
 // Node has the stream at first.
 func (s *Stream) Node() string { return s.stream.CachedInfo().Cluster.Leader }
+
+// Reached returns the highest sequence that a client has seen.
+func (s *Stream) Reached() uint64 {
+	s.ledger.mu.Lock()
+	defer s.ledger.mu.Unlock()
+	return s.ledger.last
+}
 
 // A Result has sequences of a stream.
 type Result struct {
