@@ -67,6 +67,25 @@ func TestAnExcuseNeedsEvidence(t *testing.T) {
 	})
 }
 
+func TestSettingsAloneExcuseNoReplica(t *testing.T) {
+	t.Parallel()
+	c, lost := check.StreamAccounting{Target: "S", AsConfigured: true}, fail(check.CodeAckedMissing)
+	// The limit may evict m1 to m6. The leader still has m6.
+	follower := func(first, last, msgs uint64) history.History {
+		s := newStory(`"allow_msg_ttl":true,`+perSubject).holds(6, 7, 8, 9, 10)
+		s.streams[0].Use.Group = "A/S"
+		s.h.Replicas = []history.Replica{
+			{Node: "n3", Target: "A/S", Source: history.SourceJsz, At: 104 * sec, First: first, Last: last, Msgs: msgs}}
+		return s.end()
+	}
+	runTable(t, []tableCase{
+		{"it has evicted more", c, follower(7, 10, 4), pass},
+		{"it lags", c, follower(7, 9, 3), pass},
+		{"it lacks an old message", c, follower(8, 11, 4), lost},
+		{"it lacks one in the middle", c, follower(7, 10, 3), lost},
+	})
+}
+
 func TestConsumersAreJudgedAsFarAsTheyGot(t *testing.T) {
 	t.Parallel()
 	c, gone := check.ConsumerDelivery{Target: "S", Consumer: "c", Partly: true}, fail(check.CodeConsumerGone)

@@ -66,6 +66,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 		l.findGaps()
 	}
 	j := l.judgement(lost)
+	j.broken = append(j.broken, shortReplicas(s))
 	excused := s.Excused(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
 	j = withLifeOf(s, j)
@@ -75,6 +76,32 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 			"reason to be gone: %s.", l.Target, kept, l.missing.of, removed, excused)
 	}
 	return j
+}
+
+// shortReplicas finds the replicas that report fewer messages than the stream must keep. Where TTLs race with a limit,
+// each may evict other ones, so comparing them cannot show a loss. [ReplicaAgreement] judges all other streams.
+func shortReplicas(s *ledger.Stream) *violation {
+	short := newViolation(CodeAckedMissing, promiseReplicas, "replicas of %s lack messages that nothing removed", s.Target)
+	if !s.Configs.Latest().AllowTTL {
+		return short
+	}
+	reports := newReplicaSet(s.History, history.SourceJsz).last[s.Last.Use.Group]
+	for _, node := range sortedKeys(reports) {
+		r := reports[node]
+		var owed, inRange uint64
+		for _, e := range s.Entries {
+			if e.Present && e.Op != nil && e.Seq <= r.Last && s.Excuse(e, r.At) == ledger.NoReason {
+				owed++
+				if e.Seq >= r.First {
+					inRange++
+				}
+			}
+		}
+		if most := min(r.Msgs, inRange); most < owed {
+			short.add(atTime(r.At), "%s has %s, so at most %d of the %d that it must keep", node, describe(r), most, owed)
+		}
+	}
+	return short
 }
 
 func (c StreamAccounting) configuredCorruptions() []Corruption {
