@@ -102,11 +102,26 @@ func (s *stream) thins() bool {
 }
 
 // refuses reports whether the stream may turn away a message that the server has for it.
-func (s *stream) refuses() bool {
-	return s.Quotas || s.configs.ever(always, func(c *streamConfig) bool {
-		refusesWhenFull := c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject)
-		return refusesWhenFull || c.MaxMsgSize > 0 || c.Sealed
+func (s *stream) refuses() bool { return s.refusesWhenFull() || s.refusesWithRoom() }
+
+func (s *stream) refusesWhenFull() bool {
+	return s.configs.ever(always, func(c *streamConfig) bool {
+		return c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject)
 	})
+}
+
+func (s *stream) refusesWithRoom() bool {
+	return s.Quotas || s.configs.ever(always, func(c *streamConfig) bool { return c.MaxMsgSize > 0 || c.Sealed })
+}
+
+// skipsRefused reports whether a copy may go on behind a message that it has refused. A full stream asks its source
+// for that message again, and a replicated mirror is never full.
+func (s *stream) skipsRefused() bool {
+	singleMirror := s.configs.ever(always, func(c *streamConfig) bool { return c.Mirror != nil && c.Replicas <= 1 })
+	if singleMirror || !s.atLeast("v2.15.0") {
+		return s.refuses()
+	}
+	return s.refusesWithRoom()
 }
 
 // inventory says which sequences a stream had in the audit, once the clients had waited for it.
@@ -276,7 +291,7 @@ func (l *link) judgeMirror() {
 // last sequence.
 func (l *link) judgeMirrorGaps(from position, has inventory) {
 	s := l.copy
-	if s.thins() || s.refuses() || s.configs.ever(always, (*streamConfig).Consumes) {
+	if s.thins() || s.skipsRefused() || s.configs.ever(always, (*streamConfig).Consumes) {
 		return // the mirror may have made a gap itself
 	}
 	for _, o := range from.origin.entries {
@@ -365,7 +380,7 @@ func (l *link) judgeStep(last, at position, e *entry, exact bool) {
 	s := l.copy
 	inOrder := s.demand(copyOrder, at.seq > last.seq, seenBy(e),
 		"%v stored sequence %d of %s at %d, after sequence %d.", s, at.seq, l.Name, e.seq, last.seq)
-	if inOrder && exact && !s.refuses() {
+	if inOrder && exact && !s.skipsRefused() {
 		o := l.firstOwed(last, at.seq, s.storedBy(e))
 		s.demand(copySkipped, o == nil, seenBy(e), "%v skipped sequence %d of a source. %v had it.", s,
 			cmp.Or(o, e).seq, at.origin)

@@ -80,6 +80,7 @@ func (s *script) sourced(filter string, sequences ...int) {
 
 func copyExamples() []example {
 	const source, mirror = `"sources":[{"name":"O"}]`, `"mirror":{"name":"O"}`
+	const full = `,"discard":"new","max_msgs":2`
 	sources := func(origin string, wrong ...int) func(*script, bool) {
 		return func(s *script, broken bool) {
 			s.copyOfThree(origin, source)
@@ -90,6 +91,14 @@ func copyExamples() []example {
 		{"in the middle", copySkipped, sources("", 1, 3)},
 		{"at the beginning", copySkipped, sources("", 2, 3)},
 		{"of a work queue", copySkipped, sources(`,"retention":"workqueue"`, 1, 3)},
+		{"into a full stream", copySkipped, func(s *script, broken bool) {
+			s.copyOfThree("", source+full)
+			s.sourced(">", 1, ifElse(broken, 3, 2))
+		}},
+		{"into a full, replicated mirror", copySkipped, func(s *script, broken bool) {
+			s.copyOfThree("", mirror+full+`,"num_replicas":3`)
+			s.inventory("C", 1, ifElse(broken, 3, 2), ifElse(broken, []int{2}, nil)...)
+		}},
 		{"twice", copyOrder, sources("", 1, 2, 2, 3)},
 		{"unless an edit removed the source", copyOrder, func(s *script, broken bool) {
 			s.copyOfThree("", source)
