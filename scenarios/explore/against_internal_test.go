@@ -80,21 +80,21 @@ func TestRatesAddUpOverASearch(t *testing.T) {
 
 // Each failure follows a lesser one of its stream, and the baseline has both.
 func TestOnlyTheListExcusesALossOfTheDaemon(t *testing.T) {
-	const listed = "R3, memory; after purge, restart"
+	const listed = "R3, memory; after removal of a peer, restart"
 	for _, c := range []struct {
-		build, code, options, feature string
-		findings                      int
+		build, code, options string
+		findings             int
 	}{
-		{"membershipd", "sequence-reused", listed, "peer_remove", 0},
-		{"membershipd", "sequence-reused", listed, "purge", 1},
-		{"membershipd", "sequence-reused", "R3, file; after restart", "peer_remove", 1},
-		{"membershipd", "acked-missing", listed, "peer_remove", 1},
-		{"membershipd", "over-limit", listed, "purge", 0},
-		{"nats-server@v2.15.3", "acked-missing", listed, "purge", 0},
+		{"membershipd", "sequence-reused", listed, 0},
+		{"membershipd", "sequence-reused", "R3, memory; after restart", 1},
+		{"membershipd", "sequence-reused", "R3, file; after removal of a peer, restart", 1},
+		{"membershipd", "acked-missing", listed, 1},
+		{"membershipd", "over-limit", listed, 0},
+		{"nats-server@v2.15.3", "acked-missing", listed, 0},
 	} {
 		for _, known := range []string{"", "batch-at-limit"} {
 			r := Result{build: c.build, options: map[string]string{"S1": c.options}, compared: map[Failure]comparison{}}
-			r.Run.Features = []string{c.feature}
+			r.Run.Features = []string{"peer_remove"}
 			r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."})
 			r.fail("model-allows", c.code, symptom{detail: "Stream S1 is wrong."})
 			for f, s := range r.symptoms {

@@ -29,6 +29,8 @@ const (
 	apiMsgGet    = "STREAM.MSG.GET"
 	apiMsgDelete = "STREAM.MSG.DELETE"
 	apiDirectGet = "DIRECT.GET"
+
+	apiPeerRemove = "STREAM.PEER.REMOVE"
 )
 
 // effect says whether a call changed anything.

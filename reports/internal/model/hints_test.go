@@ -26,6 +26,12 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			s.fill("a", "b")
 			s.describes("", contents{msgs: ifElse(marked, 0, 1), first: ifElse(marked, 3, 2), last: 2})
 		},
+		"[R1, file; after removal of a peer]": func(s story, marked bool) {
+			s.configure(apiCreate, "")
+			s.fill("a", "b")
+			s.api(apiPeerRemove+ifElse(marked, ".S", ".T"), `{"peer":"n1"}`, `{"success":true}`)
+			s.describes("", contents{msgs: 1, first: 2, last: 2})
+		},
 		"holding the message back": func(s story, marked bool) {
 			s.configure(apiCreate, "")
 			s.makes("C", `,"replay_policy":"original"`)

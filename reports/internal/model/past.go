@@ -114,6 +114,8 @@ func (s *stream) requests(written int64, touched *entry) (all []milestone) {
 		case c.effect == no:
 		case c.api == apiRestore:
 			what = "restore"
+		case c.api == apiPeerRemove:
+			what = "removal of a peer"
 		case c.api == apiPurge:
 			if r, _ := request[purge](c); r.Keep > 0 {
 				what = "purge with keep"

@@ -8,17 +8,16 @@ import (
 // An acceptance lets a build of membershipd pass with a failure whose cause is traced. It never covers a failure
 // that the baseline is shown to lack.
 type acceptance struct {
-	finding  string   // its row in scenarios/regress/OPEN.md
-	name     string   // "CLAIM-CODE"
-	stream   []string // options and past events that the stream must all have
-	features []string // see [Failure.Features]; the run must have all
-	reason   string
+	finding string   // its row in scenarios/regress/OPEN.md
+	name    string   // "CLAIM-CODE"
+	stream  []string // options and past events that the stream must all have
+	reason  string
 }
 
 // accepted is the reviewed list. Keep each entry as narrow as its cause.
 var accepted = []acceptance{{
 	finding: "removed-and-restarted", name: "model-allows-sequence-reused",
-	stream: []string{"R3", "memory", "restart"}, features: []string{"peer_remove"},
+	stream: []string{"R3", "memory", "removal of a peer", "restart"},
 	reason: "A client removed one of the two replicas that had the message in memory, and the other restarted.",
 }}
 
@@ -27,7 +26,7 @@ var accepted = []acceptance{{
 func Accepted(f Failure, options string) bool {
 	stream := strings.Split(strings.Replace(options, "; after ", ", ", 1), ", ")
 	return slices.ContainsFunc(accepted, func(a acceptance) bool {
-		return a.name == f.Name && hasAll(stream, a.stream) && hasAll(f.Features, a.features)
+		return a.name == f.Name && hasAll(stream, a.stream)
 	})
 }
 

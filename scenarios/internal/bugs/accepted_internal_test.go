@@ -13,7 +13,7 @@ func TestAcceptedFailuresAreTracedAndNarrow(t *testing.T) {
 	}
 	for _, a := range accepted {
 		traced := regexp.MustCompile(`\| \[` + a.finding + `\].*\| Traced`).Match(open)
-		if !traced || a.reason == "" || len(a.stream)+len(a.features) < 2 {
+		if !traced || a.reason == "" || len(a.stream) < 2 {
 			t.Errorf("%s needs a traced row in OPEN.md, a reason, and two conditions", a.finding)
 		}
 	}
