@@ -36,18 +36,19 @@ var harms = map[Harm][]string{
 	},
 	HarmAltered: {
 		CodeWrongSequence, CodeWrongSubject, CodeWrongValue, CodeRevReused, CodeCASViolation, CodeNotLinear,
-		CodeHalfWritten, CodeConfigChanged,
+		CodeHalfWritten, CodeConfigChanged, CodeNeverSent, CodeDelivDiffers, CodeExpectation,
 		// The model of NATS:
-		"content-changed", "config-lost", "batch-not-atomic", "fast-batch-gap", "counter-wrong",
+		"content-changed", "config-lost", "batch-not-atomic", "fast-batch-gap", "counter-wrong", "condition-ignored",
+		"copy-differs",
 	},
 	HarmWrong: {
 		// Streams and buckets:
-		CodeNeverSent, CodeFailedPresent, CodeDuplicated, CodeAcceptedAgain, CodeWrongAnswer, CodeReordered,
+		CodeFailedPresent, CodeDuplicated, CodeAcceptedAgain, CodeWrongAnswer, CodeReordered,
 		CodeCameBack, CodeServedDeleted, CodeNotRemoved, CodeOverLimit, CodeStaleRead, CodeCASRefused, CodeRevOrder,
-		CodeExpectation, CodeFiredEarly, CodeFiredTwice, codeNotCopied,
+		CodeFiredEarly, CodeFiredTwice, codeNotCopied,
 		// Consumers:
 		CodeNotItsTurn, CodeTooOften, CodeTooEarly, CodePaused, CodeRedelivered, CodeNotRedelivered, CodeOutOfOrder,
-		CodeDelivDiffers, CodeOutsideFilter,
+		CodeOutsideFilter,
 		// Replicas and nodes:
 		CodeReplicasDiffer, CodeReplicaMissing, CodeReplicaDamaged, CodeContentsDiffer, CodeAckedNoQuorum,
 		CodeReadyNoQuorum, CodeRefused, CodeNoReason, CodeReadyUnwritten, CodeReadyNoLogin, CodeHung,
@@ -56,11 +57,11 @@ var harms = map[Harm][]string{
 		// Figures that a scenario has measured:
 		CodeOutOfBounds, CodeNotSame, CodeStillSame,
 		// The model of NATS:
-		"stored-twice", "condition-ignored", "refused-stored", "stream-came-back", "sequence-order", "wrong-message",
+		"stored-twice", "refused-stored", "stream-came-back", "sequence-order", "wrong-message",
 		"wrong-state", "wrongly-accepted", "wrong-refusal", "marker-missing", "batch-not-committed",
 		"consumer-returned", "acked-redelivered", "consumer-rewound", "consumer-diverged", "consumer-config",
 		"not-selected", "delivered-too-soon", "consumer-miscounted", "work-queue-shared",
-		"copy-differs", "copy-duplicated", "republish-differs", "counter-sum-wrong",
+		"copy-duplicated", "republish-differs", "counter-sum-wrong",
 		"schedule-fired-twice", "schedule-misfired",
 		"core-misrouted", "core-duplicated", "core-reordered", "core-wrong-reply", "core-interest-lost",
 		"core-interest-stale",

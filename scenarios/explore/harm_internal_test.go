@@ -16,6 +16,11 @@ func TestABaselineThatFailsTooExcusesNoHarmToData(t *testing.T) {
 		{check.Of(check.ConsumerDelivery{}), check.CodeNotDelivered, 1},
 		{check.Of(check.CatchUp{}), check.CodeSkipped, 1},
 		{check.Of(check.JetStream{}), "content-changed", 1},
+		{check.Of(check.JetStream{}), "condition-ignored", 1},
+		{check.Of(check.JetStream{}), "copy-differs", 1},
+		{check.Of(check.Appends{}), check.CodeExpectation, 1},
+		{check.Of(check.Consumers{}), check.CodeDelivDiffers, 1},
+		{check.Of(check.StaleReads{}), check.CodeNeverSent, 1},
 		{check.Spec{}, raft.CommitLost, 1},
 		{check.Of(check.CoreDelivered{}), check.CodeSkipped, 0},
 		{check.Of(check.StaleReads{}), check.CodeStaleRead, 0},
@@ -27,6 +32,21 @@ func TestABaselineThatFailsTooExcusesNoHarmToData(t *testing.T) {
 		total.Count(r)
 		if total.Findings() != c.findings {
 			t.Errorf("%s of %q gives %d findings, want %d", c.code, c.by.Checker, total.Findings(), c.findings)
+		}
+	}
+}
+
+func TestASharedLossIsKnownOnlyInItsSituation(t *testing.T) {
+	for _, c := range []struct{ code, detail, known string }{
+		{"copy-differs", "Stream M [R1, file, discard_new, mirror] has another message there.", "mirror-shifted"},
+		{"copy-differs", "Stream M [R3, file, discard_new, mirror] has another message there.", ""},
+		{"condition-ignored", "Stream S [R3, file] expected 0, and its wildcard filter was at 1.", "expected-wildcard"},
+		{"condition-ignored", "Stream S [R3, file] expected 0, and its subject was at 1.", ""},
+	} {
+		r := Result{build: "membershipd"}
+		r.fail("model-allows", c.code, symptom{detail: c.detail})
+		if f := (Setup{}).Finding(r, r.Failed[0]); f.Known != c.known || f.Loss != (c.known == "") {
+			t.Errorf("%s It is known as %q, and a loss: %t", c.detail, f.Known, f.Loss)
 		}
 	}
 }

@@ -45,13 +45,14 @@ func (r Result) recognise(f Failure, s symptom) symptom {
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
 	marks := found.Marks()
 	marks.Stream, marks.Logs = s.stream, slices.Collect(maps.Values(r.logs.text))
+	known := bugs.Recognise(r.build, marks)
 	if r.build == string(engine.DefaultKind) {
 		s.accepted = bugs.Accepted(marks, r.options[s.stream])
 		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
-		s.loss = harm.ToData() && !s.accepted
+		s.loss = harm.ToData() && !s.accepted && !bugs.SharedLoss(known)
 	}
 	if !s.loss {
-		s.known = bugs.Recognise(r.build, marks)
+		s.known = known
 	}
 	return s
 }

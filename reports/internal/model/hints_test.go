@@ -32,6 +32,14 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			s.api(apiPeerRemove+ifElse(marked, ".S", ".T"), `{"peer":"n1"}`, `{"success":true}`)
 			s.describes("", contents{msgs: 1, first: 2, last: 2})
 		},
+		"wildcard filter": func(s story, marked bool) {
+			s.configure(apiCreate, "")
+			first := s.request("s.a", history.Message{Data: "a"}, answerf(`{"stream":"S","seq":1}`))
+			first.Complete += ifElse(marked, int64(time.Second), 0)
+			first.Wire.Answers[0].At = first.Complete
+			s.request("s.b", withHeaders("b", headerSubjectSeq+": 0", headerWhichSubject+": s.*"),
+				answerf(`{"stream":"S","seq":2}`))
+		},
 		"holding the message back": func(s story, marked bool) {
 			s.configure(apiCreate, "")
 			s.makes("C", `,"replay_policy":"original"`)

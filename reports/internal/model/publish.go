@@ -113,8 +113,8 @@ func (s *stream) judgeConditions(e *entry, c *call) {
 	for _, newer := range slices.Backward(s.between(last+1, e.seq-1)) {
 		if newer.precedes(e) && newer.matches(filter) {
 			what := "subject"
-			if filter != newer.Subject {
-				what = "wildcard filter"
+			if inFlight := newer.stored.To >= c.Invoke; inFlight && filter != newer.Subject {
+				what = "wildcard filter" // these words tell a known bug
 			}
 			s.demand(conditionIgnored, false, ops(newer.by, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,

@@ -30,6 +30,10 @@ func Accepted(f Failure, options string) bool {
 	})
 }
 
+// SharedLoss reports whether a known bug may excuse a loss on membershipd. These need no fault, and are no more
+// frequent there than on nats-server.
+func SharedLoss(id string) bool { return id == "expected-wildcard" || id == "mirror-shifted" }
+
 func hasAll(have, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, w) })
 }
