@@ -45,6 +45,11 @@ var revisions = []revision{{
 	number:   5,
 	checkers: []check.Checker{check.StreamMetadata{}, check.ConsumerDelivery{}},
 	changed:  "An absent setting equals its default. An edit that was undone shows, also if its setting was unset before.",
+}, {
+	number:   6,
+	checkers: []check.Checker{check.JetStream{}, check.StreamAccounting{}},
+	changed:  "Settings alone excuse neither a gap in a full copy, nor what a replica with TTLs lacks.",
+	concerns: mayExcuseRemovals,
 }}
 
 // rulesRevision is today's [Evidence.Rules].
