@@ -50,10 +50,12 @@ var remaining = []remainingLoss{{
 }, {
 	name: "expected-wildcard",
 	when: "A publish to a replicated stream has a wildcard in `Nats-Expected-Last-Subject-Sequence-Subject`.",
-	what: "The check ignores publishes in flight, so two conflicting ones can both succeed.",
+	what: "The check overlooks a publish in flight that lacks this header, so both can succeed. Give all writers " +
+		"the same wildcard.",
 }, {
 	name: "batch-at-limit",
-	when: "A stream with one replica reaches `--max-store` within an atomic batch.",
+	when: "A stream with one replica reaches `--max-store`, `--max-memory` or the limit of all streams within an " +
+		"atomic batch.",
 	what: "The batch is not acknowledged, but a part of it stays.",
 }, {
 	name: "batch-evicts", workaround: "batch-evicts",
