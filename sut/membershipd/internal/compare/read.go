@@ -69,6 +69,9 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 	}
 	for seq := range q.Spans.All {
 		if seq < verified.First || seq > verified.Last {
+			if verified.Last > 0 {
+				r.DoneReading(verified.Last)
+			}
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {
 				return a, err
