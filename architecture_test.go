@@ -287,6 +287,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/calls", "internal/diverged", "the messages of a last copy in memory"},
 	{"internal/calls", "internal/objects", "it attaches this to each object store"},
 	{"internal/calls", "internal/space", "whether a write fits on the disks"},
+	{"internal/calls", "streams", "the account whose batches must fit its limit"},
 	{"internal/compare", "control", "the operator's choice of a replica, and why it is refused"},
 	{"internal/compare", "health", "replicas that differ are not current"},
 	{"internal/compare", "internal/absence", "why a replica lacks a message"},

@@ -53,9 +53,9 @@ var remaining = []remainingLoss{{
 	what: "The check overlooks a publish in flight that lacks this header, so both can succeed. Give all writers " +
 		"the same wildcard.",
 }, {
-	name: "batch-at-limit",
-	when: "A stream with one replica reaches `--max-store`, `--max-memory` or the limit of all streams within an " +
-		"atomic batch.",
+	name: "batch-at-limit", workaround: "batch-at-limit",
+	when: "A stream with one replica commits an atomic batch, just as other writes use up `--max-store`, " +
+		"`--max-memory` or the limit of all streams.",
 	what: "The batch is not acknowledged, but a part of it stays.",
 }, {
 	name: "batch-evicts", workaround: "batch-evicts",

@@ -46,6 +46,7 @@ type Guard struct {
 	streams map[streamName]*stream
 
 	spending   atomic.Pointer[spending]
+	ceilings   atomic.Pointer[ceilings]
 	assigner   atomic.Pointer[seam.Assigner]
 	system     atomic.Pointer[nats.Conn]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
@@ -90,6 +91,7 @@ func (g *Guard) watch(name streamName) *stream {
 	s.once.Do(func() {
 		g.takeMessages(name.Account, s)
 		s.open()
+		g.fitBatches(name.Account, s)
 	})
 	return s
 }
@@ -103,6 +105,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	}
 	g.assigner.Store(assigner)
 	g.system.Store(sys)
+	g.measureCeilings()
 	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {
@@ -122,6 +125,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 					g.endRestore(name.(streamName))
 				}
 			}
+			g.measureCeilings()
 			clear(all)
 			g.mu.Lock()
 			maps.Copy(all, g.streams)

@@ -29,6 +29,7 @@ const (
 	SourceSkip
 	TimerOrder
 	BatchEvicts
+	BatchAtLimit
 	ObjectDestroyed
 	PreferredLeader
 	ClockAge
@@ -183,6 +184,10 @@ var table = [...]Workaround{
 	BatchEvicts: {
 		Name: "batch-evicts", Harm: Loss, BugIDs: []string{"batch-evicts"},
 		Bug: "An atomic batch passes `discard_new_per_subject`, and evicts stored messages.",
+	},
+	BatchAtLimit: {
+		Name: "batch-at-limit", Harm: Loss, BugIDs: []string{"batch-at-limit"},
+		Bug: "A stream with one replica keeps a part of an atomic batch that meets a storage limit.",
 	},
 	ObjectDestroyed: {
 		Name: "object-destroyed", Harm: Loss, BugIDs: []string{"chunks-reordered"},
