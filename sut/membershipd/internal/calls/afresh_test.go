@@ -61,7 +61,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.holds(name, 2, 2)
 			members := c.outlive(name, "")
 			learner := members[0]
-			c.check(learner.Discard(seam.RaftSnapshot{}))
+			c.check(learner.Empty(0))
 			c.locked(learner.Node, func(fields reflect.Value) {
 				removePeer(fields.Addr().UnsafePointer(), learner.Node.ID())
 				for _, name := range []string{"commit", "processed", "applied"} {

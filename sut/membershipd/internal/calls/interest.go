@@ -73,7 +73,7 @@ func (s *stream) givesUp() (limited bool) {
 // removeAcknowledged leaves what fails to its next call.
 func (s *stream) removeAcknowledged() {
 	state := s.state()
-	full := s.standIns.fullSearch.begin(state.Consumers)
+	full := s.fullSearch.begin(state.Consumers)
 	floor, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
 		return full || searchesEarly(c, state.FirstSeq)
 	})

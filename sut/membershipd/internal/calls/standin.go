@@ -19,8 +19,6 @@ import (
 type standIns struct {
 	mu sync.Mutex
 	of map[string]standIn // by consumer
-
-	fullSearch fullSearch // only keepFailedJobs uses it
 }
 
 type standIn struct {

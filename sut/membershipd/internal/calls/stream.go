@@ -42,6 +42,7 @@ type stream struct {
 	// After open, only keepFailedJobs uses these.
 	checksInterest  bool
 	interestChecked time.Time
+	fullSearch      fullSearch
 }
 
 func (s *stream) open() {
