@@ -10,15 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-type consumerFileStore opaque
-
-// A consumer's store in files.
-var (
-	stateLock   = find[consumerFileStore, sync.Mutex]("mu")
-	stateCipher = find[consumerFileStore, cipher.AEAD]("aek")
-	statePath   = find[consumerFileStore, string]("ifn")
-)
-
 // ConsumerFiles keeps the files of a stream's consumers from getting ahead of its blocks. A consumer sees a deferred
 // write at once: it takes an eviction for an ack, or passes the evicted message. So before it writes its state, it
 // syncs the [Deferral], or waits for the sync that is under way.

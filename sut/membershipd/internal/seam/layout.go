@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"crypto/cipher"
 	"net"
 	"os"
 	"sync"
@@ -21,6 +22,7 @@ type (
 	client                      opaque
 	consumer                    opaque
 	consumerAssignment          opaque
+	consumerFileStore           opaque
 	diskIOSemaphore             opaque
 	fileStore                   opaque
 	inMsg                       opaque
@@ -229,6 +231,7 @@ var (
 	streamIDs          = find[stream, []*ddentry]("ddarr")
 	streamNextID       = find[stream, int]("ddindex")
 	streamIDTimer      = find[stream, *time.Timer]("ddtmr")
+	streamPreAcks      = find[stream, map[uint64]map[*consumer]struct{}]("preAcks")
 	streamIn           = find[stream, *ipQueue[*inMsg]]("msgs")
 	streamOut          = find[stream, *jsOutQ]("outq")
 	streamMirror       = find[stream, *sourceInfo]("mirror")
@@ -300,6 +303,10 @@ var (
 	consumerPullSub       = find[consumer, *subscription]("reqSub")
 	countResets           = counter[consumer]("rsm") // that are proposed, and not yet applied
 
+	stateLock   = find[consumerFileStore, sync.Mutex]("mu")
+	stateCipher = find[consumerFileStore, cipher.AEAD]("aek")
+	statePath   = find[consumerFileStore, string]("ifn")
+
 	newFilter      = maker[subjectFilter]()
 	filterSubject  = find[subjectFilter, string]("subject")
 	filterTokens   = find[subjectFilter, []string]("tokenizedSubject")
@@ -342,6 +349,13 @@ var (
 	newSemaphore      = maker[diskIOSemaphore]()
 	semaphoreTokens   = find[diskIOSemaphore, chan struct{}]("ch")
 
+	memoryTTLs         = find[memStore, *thw.HashWheel]("ttls")
+	memorySchedules    = find[memStore, *server.MsgScheduling]("scheduling")
+	filesSchedules     = find[fileStore, *server.MsgScheduling]("scheduling")
+	schedulesDue       = find[server.MsgScheduling, *thw.HashWheel]("ttls")
+	schedulesBySubject = find[server.MsgScheduling, map[string]*server.MsgSchedule]("schedules")
+	schedulesBySeq     = find[server.MsgScheduling, map[uint64]string]("seqToSubj")
+
 	blockLock        = find[msgBlock, sync.RWMutex]("mu")
 	blockNumber      = find[msgBlock, uint32]("index")
 	blockFirst       = find[msgBlock, uint64]("first.seq")
@@ -357,6 +371,9 @@ var (
 	blockKeyPath     = find[msgBlock, string]("kfn")
 	blockFile        = find[msgBlock, *os.File]("mfd")
 	blockCache       = find[msgBlock, *cache]("cache")
+	blockCacheTimer  = find[msgBlock, *time.Timer]("ctmr")
+	blockLoadedAt    = find[msgBlock, int64]("llts")
+	blockSearchedAt  = find[msgBlock, int64]("lsts")
 	blockSubjects    = find[msgBlock, *stree.SubjectTree[server.SimpleState]]("fss")
 	blockFlusher     = find[msgBlock, bool]("flusher")
 	blockQuitFlusher = find[msgBlock, chan struct{}]("qch")

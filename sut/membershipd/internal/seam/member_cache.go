@@ -1,13 +1,5 @@
 package seam
 
-import "time"
-
-var (
-	blockLoadedAt   = find[msgBlock, int64]("llts")
-	blockSearchedAt = find[msgBlock, int64]("lsts")
-	blockCacheTimer = find[msgBlock, *time.Timer]("ctmr")
-)
-
 // DoneReading lets the server drop what it has cached for reads of the block with this sequence. It would keep the
 // block's subjects for two minutes, so a pass over a bucket would hold all keys a second time.
 func (m Member) DoneReading(seq uint64) {

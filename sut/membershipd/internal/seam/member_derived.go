@@ -5,16 +5,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server/thw"
 )
 
-var (
-	streamPreAcks      = find[stream, map[uint64]map[*consumer]struct{}]("preAcks")
-	memoryTTLs         = find[memStore, *thw.HashWheel]("ttls")
-	memorySchedules    = find[memStore, *server.MsgScheduling]("scheduling")
-	filesSchedules     = find[fileStore, *server.MsgScheduling]("scheduling")
-	schedulesDue       = find[server.MsgScheduling, *thw.HashWheel]("ttls")
-	schedulesBySubject = find[server.MsgScheduling, map[string]*server.MsgSchedule]("schedules")
-	schedulesBySeq     = find[server.MsgScheduling, map[uint64]string]("seqToSubj")
-)
-
 // DerivedFiles are the files in a stream's directory that a start trusts in place of reading the messages.
 var DerivedFiles = []string{"msgs/index.db", "msgs/thw.db", "msgs/sched.db", "sources.db"}
 
