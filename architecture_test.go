@@ -73,7 +73,7 @@ var onlyImporters = []struct {
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
 			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/script",
 			"scenarios/internal/rig", "scenarios/internal/syncbench",
-			"scenarios/internal/catalogue/cost", "scenarios/internal/inventory"},
+			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/inventory"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one; a script has messages, but no connection; the evidence " +
@@ -200,6 +200,7 @@ var floors = []string{
 	"scenarios/internal/catalogue/regressions",
 	"scenarios/internal/catalogue/restart",
 	"scenarios/internal/catalogue/groups",
+	"scenarios/internal/catalogue/uploads",
 	"scenarios/acl",
 	"scenarios/operator",
 	"scenarios/features",
