@@ -28,7 +28,9 @@ const getters = `(*Server).getJetStream (*Server).lookupRaftNode (*jetStream).st
 // foreseen are the steps of a write that a Deferral, an Intake or an Ack must know beforehand, or takes itself.
 const foreseen = `(*stream).internalLoop (*stream).processJetStreamMsgWithBatch (*consumer).processAck
 	(*consumer).processAckMsgLocked (*fileStore).storeRawMsg (*fileStore).removeMsgFromBlock (*fileStore).checkLastBlock
-	(*msgBlock).shouldCompactInline (*msgBlock).writeMsgRecordLocked (*msgBlock).flushPendingMsgsLocked`
+	(*msgBlock).shouldCompactInline (*msgBlock).writeMsgRecordLocked (*msgBlock).flushPendingMsgsLocked
+	(*consumerFileStore).writeState (*consumerFileStore).writeStateLocked (*consumerFileStore).encryptState
+	(*consumerFileStore).Stop (*consumerFileStore).writeConsumerMeta`
 
 // reliedOn returns the digests of the functions that this package calls, stands in for, or interrupts at a log line.
 func reliedOn(t *testing.T) map[string]string {
