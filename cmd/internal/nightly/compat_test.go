@@ -1,9 +1,9 @@
 package nightly_test
 
 import (
-	"strings"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
