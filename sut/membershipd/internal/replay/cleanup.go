@@ -48,6 +48,9 @@ func (k *Keeper) cleanStores(ctx context.Context) {
 		all := maps.Clone(k.followed)
 		k.mu.Unlock()
 		for m, f := range all {
+			if ctx.Err() != nil {
+				return
+			}
 			if err := k.clean(ctx, m, f); err != nil && !m.Closed() {
 				f.cleaner = cleaner{failed: time.Now()}
 				k.Log.Warn("cannot free the disk space of removed messages; retry", "stream", m.Config().Name, "error", err)
@@ -59,7 +62,7 @@ func (k *Keeper) cleanStores(ctx context.Context) {
 // clean carries out a plan at once if the replica rests, and else in a later call.
 func (k *Keeper) clean(ctx context.Context, m seam.Machine, f *followed) error {
 	c := &f.cleaner
-	if !f.files.records() || ctx.Err() != nil || time.Since(c.failed) < cleanAfterError {
+	if !f.files.records() || time.Since(c.failed) < cleanAfterError {
 		return nil
 	}
 	if c.Cleanup == nil {
