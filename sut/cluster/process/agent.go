@@ -3,6 +3,7 @@ package process
 import (
 	"context"
 
+	"github.com/unibus/unibus/internal/footprint"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
@@ -15,17 +16,23 @@ type nodeAgent struct{ *node }
 
 // Call implements cluster.Agent.
 func (a nodeAgent) Call(ctx context.Context, method string, params, result any) error {
-	counters, ok := result.(*agent.Counters)
-	if !ok {
-		return linkAgent{a.cluster.links, a.id}.Call(ctx, method, params, result)
+	switch result := result.(type) {
+	case *agent.Counters:
+		return readDaemon(ctx, a.node, agent.CountersOf, result)
+	case *footprint.Footprint:
+		return readDaemon(ctx, a.node, footprint.Of, result)
 	}
-	state, err := a.State(ctx)
+	return linkAgent{a.cluster.links, a.id}.Call(ctx, method, params, result)
+}
+
+func readDaemon[T any](ctx context.Context, n *node, read func(pid int) (T, error), result *T) error {
+	state, err := n.State(ctx)
 	if err != nil {
 		return err
 	}
 	if !state.Running {
 		return cluster.ErrNotRunning
 	}
-	*counters, err = agent.CountersOf(state.PID)
+	*result, err = read(state.PID)
 	return err
 }
