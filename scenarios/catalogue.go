@@ -55,7 +55,7 @@ func All() []engine.Scenario {
 		list{daemon.AuthColdStart(), rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario()},
 		daemon.UserAdds(), disk.PowerFailures(), network.Partitions(), network.GrayFailures(), disk.Faults(),
 		nodes.FaultSequences(), disk.DamagedData(), operations.Plans(), operations.Topologies(), restart.Scenarios(),
-		everyday.Scenarios(), regressions.Scenarios(), list{cost.Scenario()},
+		everyday.Scenarios(), regressions.Scenarios(), list{cost.Scenario(), cost.AgedStore()},
 	)
 }
 

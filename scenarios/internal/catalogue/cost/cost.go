@@ -1,8 +1,10 @@
-// Package cost has the scenario that measures what a build uses. scenarios/COST.md has the method.
+// Package cost has the scenarios that measure what a build uses. scenarios/COST.md has the method.
 //
 //	work.go ── in turn ─┬─> the build under test ─┬─ meter.go ─> compare.go ─> check.Cost
 //	   │                └─> the reference ────────┘
 //	   └────── in rounds ─> the build under test ─── level.go ─> leaks.go ───> check.Cost
+//
+//	aged_data.go ─> the build under test, and nats-server ─ aged_meter.go ─> aged.go ─> check.Measured
 package cost
 
 import (

@@ -79,12 +79,20 @@ func startSite(ctx context.Context, r *engine.Run, name string, spec cluster.Spe
 		await.Each(len(c.Nodes()), func(i int) error { return c.Nodes()[i].Start(ctx) })
 }
 
-func (s *site) prepare(ctx context.Context, r *engine.Run) (err error) {
-	limited, cancel := context.WithTimeout(ctx, setUpTimeout)
+// converge looks at the cluster at this interval; see [observe.Want].
+func (s *site) converge(ctx context.Context, within, every time.Duration) error {
+	limited, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
-	want := observe.Want{Buckets: s.Spec().Build.Kind.Server().Buckets(), Replicas: replicated}
+	want := observe.Want{Buckets: s.Spec().Build.Kind.Server().Buckets(), Replicas: replicated, Every: every}
 	if p := observe.WaitConverged(limited, s.Cluster, want); !p.OK {
 		return fmt.Errorf("the cluster %s has not converged: %s", s.Spec().Name, p.Why)
+	}
+	return nil
+}
+
+func (s *site) prepare(ctx context.Context, r *engine.Run) (err error) {
+	if err := s.converge(ctx, setUpTimeout, 0); err != nil {
+		return err
 	}
 	s.at, s.workers = map[string]jetstream.JetStream{}, map[string]jetstream.Consumer{}
 	if s.user = r.Env.Identity; !s.plain {
