@@ -66,6 +66,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		}
 	}
 	var inTime bool
+	duckEnds := time.Now().Add(duration)
 	ended := s.cfg.Guard.Await(func() {
 		left := s.partsLeft()
 		done, _ := await.AtMost(duration, func() {
@@ -85,7 +86,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
 		s.Stop()
 	default:
-		s.noteCleanStop()
+		s.noteCleanStop(max(time.Since(duckEnds), 0))
 		return true
 	}
 	return false
@@ -99,9 +100,9 @@ func (s *Server) partsLeft() func() int {
 	return func() int { return parts().Left() }
 }
 
-// noteCleanStop does not wait for a disk that hangs.
-func (s *Server) noteCleanStop() {
-	await.AtMost(StopGrace, func() {
+// noteCleanStop does not wait for a disk that hangs. It syncs each stream, which may take as long as closing them did.
+func (s *Server) noteCleanStop(closing time.Duration) {
+	await.AtMost(StopGrace+closing, func() {
 		if err := s.cfg.Guard.NoteCleanStop(); err != nil {
 			s.cfg.Log.Warn("cannot note the clean stop: the next start reads the whole store", "error", err)
 		}
