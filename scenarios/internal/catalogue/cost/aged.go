@@ -61,7 +61,7 @@ func mean(values []float64) (m float64) {
 // AgedStore compares the build with plain nats-server on a store that has seen many writes.
 func AgedStore() engine.Scenario {
 	return engine.Scenario{
-		Name: "aged-store", Family: "aged-store", Nightly: true, Seconds: 150,
+		Name: "aged-store", Family: "aged-store", Nightly: true, Seconds: 120,
 		Doc: "the build and plain nats-server get overwritten buckets, a backlog and a restart, at one size and at ten " +
 			"times that: files, idle reads, processor time and memory stay within their budgets",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
