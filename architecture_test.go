@@ -352,8 +352,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/seam",
-	"internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
+var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/progress",
+	"internal/seam", "internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"
