@@ -10,7 +10,7 @@ import "embed"
 //go:embed go.mod go.sum cmd/internal/buildinfo/release*.txt cmd/membershipd/version.sh
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/*/*/[a-z]*.go docker/Dockerfile
-//go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go internal/*/[a-z]*.go
+//go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go
 //go:embed sut/internal/serverbugs/bugs.yaml sut/internal/pins sut/membershipd/internal/seam/tested/*.sum
 //go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml
 //go:embed scenarios/[a-z]*.go scenarios/*/[a-z]*.go scenarios/*/*/[a-z]*.go scenarios/experiment/init.yaml

@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
-	"github.com/unibus/unibus/internal/footprint"
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
@@ -45,7 +44,7 @@ var (
 func (p processes) handlers() []handler {
 	read := func(context.Context, agent.None) (agent.Process, error) { return p.find() }
 	return []handler{handle(agent.ReadProcess, concurrent, read), handle(agent.Signal, processOrder, p.signal),
-		handle(agent.ReadCounters, concurrent, p.counters), handle(footprint.Read, concurrent, p.footprint)}
+		handle(agent.ReadCounters, concurrent, p.counters)}
 }
 
 func (p processes) counters(context.Context, agent.None) (agent.Counters, error) {
@@ -54,14 +53,6 @@ func (p processes) counters(context.Context, agent.None) (agent.Counters, error)
 		return agent.Counters{}, err
 	}
 	return agent.CountersOf(daemon.PID)
-}
-
-func (p processes) footprint(context.Context, agent.None) (footprint.Footprint, error) {
-	daemon, err := p.running()
-	if err != nil {
-		return footprint.Footprint{}, err
-	}
-	return footprint.Of(daemon.PID)
 }
 
 // running returns the daemon's process, or errNotRunning.

@@ -72,6 +72,8 @@ type Counters struct {
 	Processor time.Duration `json:"processor_ns"`
 	Syscalls  uint64        `json:"syscalls"` // that read or write; 0 if the kernel does not count them
 	Written   uint64        `json:"written"`  // bytes, to files and sockets
+	Read      uint64        `json:"read"`     // bytes, from them
+	PeakRSS   uint64        `json:"peak_rss"` // bytes
 }
 
 // SignalParams names SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP or SIGUSR2. The agent waits for the

@@ -8,10 +8,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/internal/footprint"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
 // The figures of an aged store.
@@ -61,10 +59,8 @@ func (s *agedSite) restart(ctx context.Context) (figures, error) {
 	if err := s.converge(ctx, agedTimeout, lookEvery); err != nil {
 		return nil, err
 	}
-	used, errUsed := counters(ctx, n)
-	held, errHeld := footprintOf(ctx, n)
-	return figures{processorS: used.Processor.Seconds(), peakMB: float64(held.PeakMemory) / megabyte},
-		errors.Join(errUsed, errHeld)
+	used, err := counters(ctx, n)
+	return figures{processorS: used.Processor.Seconds(), peakMB: float64(used.PeakRSS) / megabyte}, err
 }
 
 func terminate(ctx context.Context, n cluster.Node) error {
@@ -78,20 +74,13 @@ func terminate(ctx context.Context, n cluster.Node) error {
 
 func (s *agedSite) megabytesRead(ctx context.Context) (sum float64, _ error) {
 	for _, n := range s.Nodes() {
-		f, err := footprintOf(ctx, n)
+		used, err := counters(ctx, n)
 		if err != nil {
 			return 0, err
 		}
-		sum += float64(f.Read) / megabyte
+		sum += float64(used.Read) / megabyte
 	}
 	return sum, nil
-}
-
-func footprintOf(ctx context.Context, n cluster.Node) (footprint.Footprint, error) {
-	if a, ok := n.(cluster.Agented); ok {
-		return footprint.Read.Call(ctx, a.Agent(), agent.None{})
-	}
-	return footprint.Footprint{}, errNotCounted
 }
 
 func (s *agedSite) largestReplica(ctx context.Context, d dataset) (megabytes float64, _ error) {
