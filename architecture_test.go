@@ -352,7 +352,7 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/progress",
+var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/stall",
 	"internal/seam", "internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
 
 func TestDaemonImportsDownwards(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -144,9 +145,10 @@ func (m moment) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.is
 
 // approach waits until nothing is left. It gives up only when that stops shrinking.
 func approach(ctx context.Context, left func() uint64) bool {
-	for now := left(); now > 0; {
-		before := now
-		if !soon(ctx, func() bool { now = left(); return now < before }) {
+	var clock stall.Clock
+	for now := left(); now > 0; now = left() {
+		stalled := clock.Stalled(int(now))
+		if stalled > applyLimit || !await.Sleep(ctx, applyPoll) {
 			return false
 		}
 	}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/internal/progress"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -75,7 +75,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 			}
 			s.StopAndWait()
 		})
-		inTime = progress.Await(done, duckGrace, left)
+		inTime = stall.Await(done, duckGrace, left)
 	})
 	switch {
 	case !ended:

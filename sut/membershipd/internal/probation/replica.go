@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/progress"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -38,9 +38,9 @@ type replica struct {
 
 	// Only Run uses these.
 	applies, expires bool
-	current, asked   time.Time      // since when it has caught up; when it asked for a comparison
-	term             uint64         // see spread
-	wait             progress.Clock // since current
+	current, asked   time.Time   // since when it has caught up; when it asked for a comparison
+	term             uint64      // see spread
+	wait             stall.Clock // since current
 
 	mu        sync.Mutex
 	since     time.Time // what was found earlier does not count
@@ -151,7 +151,7 @@ func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 		r.current = time.Time{}
 	case !led:
 	case r.current.Before(since):
-		r.current, r.wait, v.changed = time.Now(), progress.Clock{}, time.Now()
+		r.current, r.wait, v.changed = time.Now(), stall.Clock{}, time.Now()
 		fallthrough
 	default:
 		stalled := w.stalled(r)

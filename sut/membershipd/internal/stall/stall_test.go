@@ -1,11 +1,11 @@
-package progress_test
+package stall_test
 
 import (
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/progress"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 )
 
 func TestOnlyProgressExtendsAWait(t *testing.T) {
@@ -23,7 +23,7 @@ func TestOnlyProgressExtendsAWait(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			began, done := time.Now(), make(chan struct{})
 			time.AfterFunc(needed, func() { close(done) })
-			ended := progress.Await(done, limit, func() int {
+			ended := stall.Await(done, limit, func() int {
 				left := c.left(int(time.Since(began).Seconds()))
 				if left == hangs {
 					<-t.Context().Done()

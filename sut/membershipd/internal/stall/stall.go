@@ -1,8 +1,8 @@
-// Package progress times out work that grows with the store, such as closing all streams. No fixed limit suits both
+// Package stall times out work that grows with the store, such as closing all streams. No fixed limit suits both
 // three streams and three thousand, so the time counts from the last progress.
 //
 // Progress is a new low in the number of parts that are left. Parts that come and go make none, and so every wait ends.
-package progress
+package stall
 
 import (
 	"context"
