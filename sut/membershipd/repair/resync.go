@@ -5,18 +5,20 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/avl"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
 
-// resyncWithin is how long a node waits for copies that have what it may have forgotten. Then it
+// resyncWithin is how long a node waits for the next copy that has what it may have forgotten. Then it
 // starts with what it has: without this node there may be no quorum.
 const resyncWithin = time.Minute
 
@@ -36,9 +38,16 @@ func (g *Guard) Resync(ctx context.Context, connect streams.Connector) (bool, er
 		return err == nil, err
 	}
 	set.Count(workaround.ClockAge)
-	limited, cancel := context.WithTimeout(ctx, resyncWithin)
+	var done atomic.Int64
+	limited, cancel := stall.WithTimeout(ctx, resyncWithin, func() int { return len(aged) - int(done.Load()) })
 	defer cancel()
-	whole, err := g.untilWhole(limited, connect, aged, g.resync)
+	whole, err := g.untilWhole(limited, connect, aged, func(ctx context.Context, peers *others, d *damage) error {
+		err := g.resync(ctx, peers, d)
+		if err == nil {
+			done.Add(1)
+		}
+		return err
+	})
 	if err == nil && !whole && ctx.Err() == nil {
 		g.log.Error("this node starts without what it may have dropped while its clock was wrong; the next start tries again")
 		g.updateStatus(func(s *health.Store) { s.Damaged = nil })
