@@ -44,7 +44,7 @@
       partition: &catch-up [converged, replicas-agree, ordered-consumer]
       partition-one-way: *catch-up
     # The bug placement: a node that is removed soon after routes broke is never replaced.
-    growth: [recovery, replicas-agree]
+    growth: &placement [recovery, replicas-agree]
   unjudged: &unjudged
     disk-full: [stream-intact, kv-durable, enough-traffic, all-steps-ran]
     partition: &later-phases ["*-majority-serves", "*-minority-*", faults-in-force, all-steps-ran]
@@ -54,6 +54,12 @@
   build: nats-server@v2.15.4
   also: [operations, topologies, everyday]
   skip_on: {"darwin/*": [disk-full, everyday-three, everyday-five]}
+  may_fail:
+    <<: *may-fail
+    growth: *placement
+    # The bug chunks-reordered, if an election meets an upload.
+    everyday-three: [objects-intact]
+    everyday-five: [objects-intact]
 
 # The default scenarios but everyday-short, and rolling-upgrade, which begins with a later release than this one.
 - build: nats-server@v2.12.1
