@@ -20,7 +20,7 @@ var unguarded = []struct {
 	"An update of a consumer's state can stay unwritten if it meets another write.",
 	"A failed read counts as no interest, so a needed message or a schedule can be removed.",
 	"Cutting a store back loses the tombstones behind the cut.",
-	"A part of an atomic batch is stored when the account reaches its limit.",
+	"A part of an atomic batch is stored when other writes take the account to its limit meanwhile.",
 	"A repeating schedule forgets after a crash that it has fired.",
 	"Lowering `max_ack_pending` drops deliveries that await their commit.",
 	"A message for a leaf node is dropped if one of its subscriptions ends in that moment.",
