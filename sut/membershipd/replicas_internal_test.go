@@ -187,7 +187,10 @@ func (s *comparedStream) awaitEqual() {
 		}
 		return all
 	}
-	untilTrue(s, "the replicas are equal", func() bool { return messages(0) == messages(1) && messages(1) == messages(2) })
+	untilTrue(s, "the replicas are equal", func() bool {
+		first := messages(0) // once: a replica may catch up between two looks
+		return first == messages(1) && first == messages(2)
+	})
 }
 
 func (s *comparedStream) lead(node int, consumer string) {
