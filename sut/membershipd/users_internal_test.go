@@ -28,7 +28,7 @@ import (
 // TestUsers is the life of a cluster's users: who gets in, what they may do, and how fast that
 // changes everywhere.
 func TestUsers(t *testing.T) {
-	t.Parallel()
+	// Not parallel: it repeats no call, and other clusters in this process can starve one beyond the API's 2 s.
 	c := newInProcess(t, nil)
 	c.startAll()
 	admin := c.api(c.admin, 0, 1, 2)

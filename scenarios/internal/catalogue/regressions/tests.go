@@ -134,7 +134,7 @@ func (t testRun) arguments(ctx context.Context, g *goCommand) ([]string, error) 
 	}
 	packages, err := g.packagesOf(ctx, "./cmd/membershipd")
 	slices.Reverse(packages) // those that import the most start clusters, and take longest
-	return append([]string{"-tags=long", timeout, "-p=4", "-parallel=8",
+	return append([]string{"-tags=long", timeout, "-p=4", "-parallel=4",
 		"-skip=^(" + strings.Join(leftOut, "|") + ")$"}, packages...), err
 }
 
