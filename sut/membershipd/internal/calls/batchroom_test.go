@@ -19,7 +19,7 @@ func TestAStorageLimitCutsNoBatch(t *testing.T) {
 		"memory":   {`,"storage":"memory"`, limit, -1, true},
 		"files":    {"", limit, -1, true},
 		"account":  {"", 100 * limit, limit, true},
-		"evicting": {`,"storage":"memory","max_bytes":50000`, limit, -1, false},
+		"evicting": {`,"storage":"memory","max_bytes":45000`, limit, -1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, false)
