@@ -35,7 +35,7 @@ func (a *admission) intercept() error {
 		seam.Intercept(a.srv, server.JSApiStreamPurge, a.purge),
 		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
 			a.hurry.Store(2 * idleTicks)
-			if name := (streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]}); a.watch(name) == nil {
+			if name := (streamName{c.Account.Name, c.Stream()}); a.watch(name) == nil {
 				a.restoring.Store(name, true)
 			}
 			c.Proceed()
@@ -63,7 +63,7 @@ func (a *admission) before(subject string, refusal check) error {
 
 // purge leaves the decision to the guard of an object store.
 func (a *admission) purge(c *seam.Call) {
-	s := a.watch(streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]})
+	s := a.watch(streamName{c.Account.Name, c.Stream()})
 	if s == nil || s.bucket == nil {
 		c.Proceed()
 		return

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -22,7 +21,7 @@ const maxDeletedDetails = 10_000_000
 func (a *admission) limitDeleted(c *seam.Call) {
 	var s *stream
 	if a.set.On(workaround.DeletedDetails) && asksForDeleted(c.Body) {
-		s = a.watch(streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]})
+		s = a.watch(streamName{c.Account.Name, c.Stream()})
 	}
 	if s == nil || !s.opened.Load() {
 		c.Proceed()

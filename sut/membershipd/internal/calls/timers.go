@@ -41,7 +41,7 @@ func (s *stream) orderTimers() {
 
 // expireLast begins to remove the last message of a subject if it has expired, and returns its sequence or 0.
 func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
-	last, err := s.last(subject)
+	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
 	}
@@ -70,7 +70,7 @@ func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving u
 	}
 	node := s.replica.Node()
 	undecided := node != nil && t.InFlight(subject) && !seam.Drained(node) // before the store is read
-	last, err := s.last(subject)
+	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	switch {
 	case errors.Is(err, server.ErrStoreClosed):
 		return true, err
@@ -105,15 +105,6 @@ func (s *stream) outdates(last *seam.Message, m seam.Timed) bool {
 		return !last.Expired(new(s.replica.Config()), time.Now())
 	}
 	return last.Seq > m.Schedule && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
-}
-
-// last returns nil if the subject has no message.
-func (s *stream) last(subject string) (*seam.Message, error) {
-	m, err := seam.Read(s.store.LoadLastMsg(subject, nil))
-	if seam.IsAbsent(err) {
-		return nil, nil //nolint:nilnil // no error
-	}
-	return m, err
 }
 
 // storedSubject returns the subject under which a stream with this rule stores a message.

@@ -38,9 +38,6 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	defer c.wake.Send()
 	c.update(func() {
 		concluded := err == nil && o.decided() || errors.Is(err, errAlone)
-		if concluded && r.initial && !r.checked { // new consumers must not prolong the start
-			c.advanced = time.Now()
-		}
 		r.busy, r.checked = false, r.checked || concluded
 		c.checks--
 		r.periodic = time.Now().Add(checkInterval)

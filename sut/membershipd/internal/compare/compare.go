@@ -33,6 +33,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -75,7 +76,7 @@ type Comparer struct {
 	raft  *seam.Raft
 	wake  tick.Signal
 
-	currentAt  atomic.Pointer[time.Time] // when the node was first current
+	wasCurrent atomic.Bool // the node, since its start
 	runs       atomic.Bool
 	meta       lineage
 	started    atomic.Bool // the first checks are over
@@ -92,7 +93,7 @@ type Comparer struct {
 	replicas []*replica
 	byGroup  map[string]*replica
 	checks   int
-	advanced time.Time // when the latest replica passed its first check
+	start    stall.Clock // of the first checks
 	healed   health.List
 }
 
@@ -143,14 +144,19 @@ func (c *Comparer) Run(ctx context.Context) error {
 
 // endStart lets the node become healthy once each replica was compared.
 func (c *Comparer) endStart() {
-	since := c.currentAt.Load()
-	if since == nil || c.started.Load() {
+	if !c.wasCurrent.Load() || c.started.Load() {
 		return
 	}
 	c.list()
 	var waits bool
 	c.update(func() {
-		stalled := min(time.Since(*since), time.Since(c.advanced)) > startLimit
+		left := 0
+		for _, r := range c.replicas {
+			if r.initial && !r.checked { // new consumers must not prolong the start
+				left++
+			}
+		}
+		stalled := c.start.Stalled(left) > startLimit
 		waits = !stalled && slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked })
 	})
 	if !waits {
@@ -173,7 +179,7 @@ func (c *Comparer) Amend(d *health.Data) {
 	d.Behind.First = slices.Clip(d.Behind.First)
 	if !c.started.Load() && d.Examined && d.Behind.Count+d.Leaderless.Count == 0 {
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
-		if c.currentAt.CompareAndSwap(nil, new(time.Now())) {
+		if c.wasCurrent.CompareAndSwap(false, true) {
 			c.update(func() {
 				for _, r := range c.replicas {
 					r.retry, r.notBefore = 0, time.Time{}

@@ -101,7 +101,7 @@ func (c *Comparer) list() {
 		r := c.byGroup[a.Group]
 		if r == nil || r.Member != m || r.stream != streams[key] {
 			r = newReplica(a, m, streams[key])
-			r.initial = c.currentAt.Load() == nil
+			r.initial = !c.wasCurrent.Load()
 		}
 		all, byGroup[a.Group] = append(all, r), r
 		if a.Consumer == nil {

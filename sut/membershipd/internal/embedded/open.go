@@ -139,6 +139,7 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 	tasks.GoOrFail("replay", func(ctx context.Context) error {
 		return s.Keeper.Run(ctx, streams.AccountBus, streams.AccountControl)
 	})
+	tasks.Go("clean-up of stores", s.Keeper.CleanStores)
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
 		return edits.Run(ctx, edits.Config{Server: s.NATS, System: sys, Log: s.cfg.Log, Peers: peersUp,
 			Checkpoint: s.Keeper.Checkpoint, Pause: s.groups.Pause, Missed: s.Probation.MissesEdit})

@@ -99,18 +99,11 @@ func (b *Bucket) count(subject string) uint64 { return b.store.SubjectsTotals(su
 
 // last returns nil if the subject has no message.
 func (b *Bucket) last(subject string) (*seam.Message, error) {
-	return present(b.store.LoadLastMsg(subject, nil))
+	return seam.ReadIfPresent(b.store.LoadLastMsg(subject, nil))
 }
 
 // next returns the first message of a filter from a sequence on, or nil. buffer may be nil.
 func (b *Bucket) next(filter string, from uint64, buffer *server.StoreMsg) (*seam.Message, error) {
 	m, _, err := b.store.LoadNextMsg(filter, !server.IsValidLiteralSubject(filter), from, buffer)
-	return present(m, err)
-}
-
-func present(m *server.StoreMsg, err error) (*seam.Message, error) {
-	if seam.IsAbsent(err) {
-		return nil, nil
-	}
-	return seam.Read(m, err)
+	return seam.ReadIfPresent(m, err)
 }

@@ -2,7 +2,6 @@ package probation
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -80,7 +79,7 @@ func editsMatter(account string, c server.StreamConfig) bool {
 // holdGets delays the gets that a stream's leader answers. It drops one that has waited for longer than clients do.
 func (w *Watch) holdGets(ctx context.Context) error {
 	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
-		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
+		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Stream())
 		r := w.find(m)
 		if r == nil || !r.muted.Load() || !leads(m) {
 			c.Proceed()

@@ -41,8 +41,8 @@ func progressOf(end *seam.Appender, node server.RaftNode) progress {
 	return p
 }
 
-// cleanStores takes one store at a time, until ctx ends.
-func (k *Keeper) cleanStores(ctx context.Context) {
+// CleanStores frees the disk space of removed messages, one store at a time, until ctx ends.
+func (k *Keeper) CleanStores(ctx context.Context) {
 	for tick.Wait(ctx, cleanEvery) {
 		k.mu.Lock()
 		all := maps.Clone(k.followed)

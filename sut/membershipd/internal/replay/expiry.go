@@ -118,11 +118,7 @@ func evicts(cfg server.StreamConfig) bool {
 
 // load returns nil for a message that the store does not have.
 func load(store server.StreamStore, seq uint64) (*seam.Message, error) {
-	msg, err := seam.Read(store.LoadMsg(seq, nil))
-	if err != nil {
-		return nil, ignoreAbsent(err)
-	}
-	return msg, nil
+	return seam.ReadIfPresent(store.LoadMsg(seq, nil))
 }
 
 func ignoreAbsent(err error) error {

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"strings"
 	"sync"
 	"time"
 
@@ -141,13 +140,12 @@ func (k *Keeper) Applies(m seam.Machine) {
 	}
 }
 
-// Run follows new streams in the accounts and cleans their stores, until ctx ends.
+// Run follows new streams in the accounts, until ctx ends.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 	err := seam.Intercept(k.Server, server.JSApiStreamCreate, func(c *seam.Call) {
-		go k.expect(ctx, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
+		go k.expect(ctx, c.Account.Name, c.Stream())
 		c.Proceed()
 	})
-	go k.cleanStores(ctx)
 	for err == nil && tick.Wait(ctx, sweepEvery) {
 		err = k.sweep(accounts)
 	}

@@ -23,6 +23,9 @@ type Call struct {
 	next   func(body []byte)
 }
 
+// Stream returns the name in a call whose subject ends with it, as those below STREAM do.
+func (c *Call) Stream() string { return c.Subject[strings.LastIndexByte(c.Subject, '.')+1:] }
+
 // Proceed runs the next handler, at last the one of nats-server. Call it at most once.
 func (c *Call) Proceed() { c.next(c.Body) }
 

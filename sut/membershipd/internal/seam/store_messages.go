@@ -23,6 +23,14 @@ func Read(m *server.StoreMsg, err error) (*Message, error) {
 	return (*Message)(unsafe.Pointer(m)), err
 }
 
+// ReadIfPresent is like [Read], but returns nil for a message that the store does not have.
+func ReadIfPresent(m *server.StoreMsg, err error) (*Message, error) {
+	if IsAbsent(err) {
+		return nil, nil
+	}
+	return Read(m, err)
+}
+
 // IsAbsent reports whether a store says that it has no such message.
 func IsAbsent(err error) bool {
 	return errors.Is(err, server.ErrStoreEOF) || errors.Is(err, server.ErrStoreMsgNotFound) || errors.Is(err, errDeleted)
