@@ -8,46 +8,51 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
 	// By default the server has 50 open batches for a stream, and drops one after ten idle seconds.
 	maxOpenBatches = 1000
 	batchIdle      = time.Minute
+	maxBatchID     = 64 // bytes; the server refuses longer ones
 )
 
-// miscountsBatches reports settings with which the server counts a batch's messages for the wrong subject. It then
-// accepts too many for a subject, and these evict stored ones.
-func miscountsBatches(c *server.StreamConfig) bool {
-	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
-	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
-	return c.AllowAtomicPublish && limitsSubjects && limitsStream
+// batches follows the atomic batches of a stream. It refuses a commit that a subject has no room for, or that a
+// storage limit would cut short (batchroom.go).
+type batches struct {
+	guard   *Guard
+	stream  *stream
+	limited bool // the guard knows the storage limits of its account
+
+	active bool // the stream allows batches
+	open   map[string]*batch
+	queued []growth // of each message in the stream's queue, the latest last
+	bytes  int64    // the sum of queued
 }
 
-// batches refuses the atomic batches of such a stream that a subject has no room for.
-type batches struct {
-	replica seam.Machine
-	set     *workaround.Set
-	active  bool // the stream has these settings
-	open    map[string]*batch
-	queued  []tally // what each message in the stream's queue may add, the latest last
+// A growth is what a message may add to the stream.
+type growth struct {
+	bytes    int64
+	subjects tally // nil unless the server miscounts them
 }
 
 // A tally counts messages by the subject that the stream gives them.
 type tally map[string]uint64
 
 type batch struct {
-	adds    tally
-	limited tally // adds, up to the last message of each subject that is no roll-up
+	growth
+
+	limited tally // subjects, up to the last message of each that is no roll-up
 	touched time.Time
 }
 
-func (s *stream) countBatches() {
-	if !s.set.On(workaround.BatchEvicts) {
-		return
+func (g *Guard) followBatches(account string, s *stream) {
+	limited := account == streams.AccountBus && g.set.On(workaround.BatchAtLimit)
+	if s.opened.Load() && (limited || g.set.On(workaround.BatchEvicts)) {
+		b := &batches{guard: g, stream: s, limited: limited, active: true, open: map[string]*batch{}}
+		s.replica.OnArrivals(b.arrive)
 	}
-	b := &batches{replica: s.replica, set: s.set, active: true, open: map[string]*batch{}}
-	s.replica.OnArrivals(b.arrive)
 }
 
 func (b *batches) arrive(m seam.Arrival) {
@@ -55,54 +60,83 @@ func (b *batches) arrive(m seam.Arrival) {
 	if !b.active && id == "" {
 		return
 	}
-	config := b.replica.Config()
-	if b.active = miscountsBatches(&config); !b.active {
-		b.queued = nil
+	config := b.stream.replica.Config()
+	if b.active = config.AllowAtomicPublish; !b.active {
+		b.dequeue(0)
 		return
 	}
-	b.queued = b.queued[max(len(b.queued)-m.Ahead, 0):]
-	subject := storedSubject(config.SubjectTransform, m.Subject)
-	adds := tally{subject: 1}
-	if id != "" {
-		adds = b.stage(id, subject, m, uint64(config.MaxMsgsPer)) //nolint:gosec // it is positive
+	b.dequeue(m.Ahead)
+	adds := growth{bytes: m.Size + recordOverhead}
+	if b.miscounts(&config) {
+		adds.subjects = tally{storedSubject(config.SubjectTransform, m.Subject): 1}
 	}
-	b.queued = append(b.queued, adds)
+	if id != "" {
+		b.stage(id, m, adds)
+		adds = b.commit(id, m, &config)
+	}
+	b.queued, b.bytes = append(b.queued, adds), b.bytes+adds.bytes
 }
 
-// stage returns what a message of a batch adds to the stream: nothing before the commit.
-func (b *batches) stage(id, subject string, m seam.Arrival, limit uint64) tally {
+// dequeue forgets all but the latest messages.
+func (b *batches) dequeue(left int) {
+	for ; len(b.queued) > left; b.queued = b.queued[1:] {
+		b.bytes -= b.queued[0].bytes
+	}
+}
+
+// miscounts reports settings with which the server counts a batch's messages for the wrong subject. It then accepts
+// too many for a subject, and these evict stored ones.
+func (b *batches) miscounts(c *server.StreamConfig) bool {
+	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
+	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
+	return limitsSubjects && limitsStream && b.guard.set.On(workaround.BatchEvicts)
+}
+
+func (b *batches) stage(id string, m seam.Arrival, adds growth) {
 	if seam.Header(m.Header, server.JSBatchSeq) == "1" {
 		b.begin(id)
 	}
-	staged, commit := b.open[id], seam.Header(m.Header, server.JSBatchCommit)
-	if staged != nil && commit != "eob" { // that one is not stored
-		staged.adds[subject]++
-		staged.touched = time.Now()
+	staged := b.open[id]
+	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // that one is not stored
+		return
+	}
+	staged.bytes, staged.touched = staged.bytes+adds.bytes, time.Now()
+	for subject := range adds.subjects {
+		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
-			staged.limited[subject] = staged.adds[subject]
+			staged.limited[subject] = staged.subjects[subject]
 		}
 	}
-	if commit == "" {
-		return nil
-	}
-	delete(b.open, id)
-	switch {
-	case staged == nil:
-		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
-	case b.overfills(staged, m, limit):
-		b.set.Count(workaround.BatchEvicts)
-		m.RefuseBatch(server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject))
-	default:
-		return staged.adds
-	}
-	return nil
 }
 
 func (b *batches) begin(id string) {
 	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.touched) > batchIdle })
-	if len(b.open) < maxOpenBatches {
-		b.open[id] = &batch{adds: tally{}, limited: tally{}, touched: time.Now()}
+	if len(b.open) < maxOpenBatches && len(id) <= maxBatchID {
+		b.open[id] = &batch{growth{subjects: tally{}}, tally{}, time.Now()}
 	}
+}
+
+// commit returns what a message of a batch adds to the stream: nothing, unless it is a commit that is accepted.
+func (b *batches) commit(id string, m seam.Arrival, config *server.StreamConfig) growth {
+	if seam.Header(m.Header, server.JSBatchCommit) == "" {
+		return growth{}
+	}
+	staged := b.open[id]
+	delete(b.open, id)
+	switch {
+	case staged == nil && b.miscounts(config):
+		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
+	case staged == nil: // the server says what is wrong with it
+	case b.miscounts(config) && b.overfills(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
+		b.guard.set.Count(workaround.BatchEvicts)
+		m.RefuseBatch(server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject))
+	case !b.fits(config, b.bytes+staged.bytes):
+		b.guard.set.Count(workaround.BatchAtLimit)
+		m.RefuseBatch(server.NewJSInsufficientResourcesError())
+	default:
+		return staged.growth
+	}
+	return growth{}
 }
 
 // overfills leaves the subjects with one message to the server, which counts at least one.
@@ -111,13 +145,21 @@ func (b *batches) overfills(staged *batch, commit seam.Arrival, limit uint64) bo
 		if count == 1 {
 			continue
 		}
-		count += uint64(commit.Ahead - len(b.queued)) //nolint:gosec // these came before an edit, with any subject
-		for _, ahead := range b.queued {
-			count += ahead[subject]
-		}
-		if count+commit.Count(subject) > limit {
+		if count+b.ahead(commit, subject)+commit.Count(subject) > limit {
 			return true
 		}
 	}
 	return false
+}
+
+// ahead counts a subject's messages in the queue. Those from before an edit of the stream may have any subject.
+func (b *batches) ahead(commit seam.Arrival, subject string) uint64 {
+	count := uint64(commit.Ahead - len(b.queued)) //nolint:gosec // see dequeue
+	for _, g := range b.queued {
+		if g.subjects == nil && g.bytes > 0 {
+			count++
+		}
+		count += g.subjects[subject]
+	}
+	return count
 }

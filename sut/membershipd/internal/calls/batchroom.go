@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"maps"
 	"math"
 	"time"
 
@@ -12,14 +11,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+const writeEnds = time.Second
+
 // ceilings are the bytes on this node at which the users' streams meet a limit of the node or of their account.
 type ceilings struct {
 	js           *seam.JetStream
 	file, memory int64
 }
 
-// measureCeilings takes locks that a publish must not wait for.
+// measureCeilings takes locks that a publish must not wait for, so it runs ahead of the first batch.
 func (g *Guard) measureCeilings() {
+	if !g.set.On(workaround.BatchAtLimit) {
+		return
+	}
 	js, node := seam.OpenJetStream(g.srv), g.srv.JetStreamConfig()
 	bus, err := g.srv.LookupAccount(streams.AccountBus)
 	if js == nil || node == nil || err != nil {
@@ -45,66 +49,22 @@ func (g *Guard) room(in server.StorageType) int64 {
 	return c.file - file
 }
 
-// batchRoom refuses the atomic batches that a storage limit would cut short. With one replica, the server checks
-// these limits before each message of a commit, and keeps those that it has stored.
-type batchRoom struct {
-	guard  *Guard
-	stream *stream
-	open   map[string]batchSize
-	total  int64   // bytes that all messages so far may add
-	before []int64 // total before each message in the stream's queue, the latest last
-}
-
-type batchSize struct {
-	bytes   int64
-	touched time.Time
-}
-
-func (g *Guard) fitBatches(account string, s *stream) {
-	if account == streams.AccountBus && s.opened.Load() && g.set.On(workaround.BatchAtLimit) {
-		b := &batchRoom{guard: g, stream: s, open: map[string]batchSize{}}
-		s.replica.OnArrivals(b.arrive)
-	}
-}
-
-func (b *batchRoom) arrive(m seam.Arrival) {
-	id, size := seam.Header(m.Header, server.JSBatchId), m.Size+recordOverhead
-	if id == "" && b.before == nil {
-		return // the stream has never had a batch
-	}
-	b.before = append(b.before[max(len(b.before)-m.Ahead, 0):], b.total)
-	if id == "" {
-		b.total += size
-		return
-	}
-	size += b.open[id].bytes
-	delete(b.open, id)
-	switch queued := b.total - b.before[0]; {
-	case seam.Header(m.Header, server.JSBatchCommit) == "":
-		b.keep(id, size)
-	case b.fits(queued + size):
-		b.total += size
-	default:
-		b.guard.set.Count(workaround.BatchAtLimit)
-		m.RefuseBatch(server.NewJSInsufficientResourcesError())
-	}
-}
-
-func (b *batchRoom) keep(id string, size int64) {
-	if len(b.open) == maxOpenBatches {
-		maps.DeleteFunc(b.open, func(_ string, x batchSize) bool { return time.Since(x.touched) > batchIdle })
-	}
-	const longestID = 64 // the server refuses others
-	if len(b.open) < maxOpenBatches && len(id) <= longestID {
-		b.open[id] = batchSize{size, time.Now()}
-	}
-}
-
-func (b *batchRoom) fits(growth int64) bool {
-	config := b.stream.replica.Config()
-	room := b.guard.room(config.Storage)
-	if config.Replicas > 1 || growth <= room {
+// fits reports whether the stream can grow by some bytes. With one replica, the server checks the storage limits
+// before each message of a commit, and keeps those that it has stored.
+func (b *batches) fits(config *server.StreamConfig, bytes int64) bool {
+	if !b.limited || config.Replicas > 1 || bytes <= b.guard.room(config.Storage) {
 		return true
 	}
-	return config.MaxBytes > 0 && config.MaxBytes-int64(b.stream.state().Bytes) <= room //nolint:gosec // as above
+	if config.MaxBytes <= 0 {
+		return false
+	}
+	// The stream stops growing at its own limit. Its count of bytes agrees with the node's only between two writes.
+	// A writer may wait for the queue, which is locked now, so this cannot wait for ever.
+	for end := time.Now().Add(writeEnds); time.Now().Before(end); time.Sleep(time.Millisecond) {
+		if b.stream.isolation.TryRLock() {
+			defer b.stream.isolation.RUnlock()
+			break
+		}
+	}
+	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.room(config.Storage) //nolint:gosec // as above
 }

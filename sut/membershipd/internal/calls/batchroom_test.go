@@ -10,7 +10,7 @@ import (
 
 //workaround:test batch-at-limit
 func TestAStorageLimitCutsNoBatch(t *testing.T) {
-	const limit, size, count = 50_000, 100, 8 // about four batches fit
+	const limit, size, count = 50_000, 100, 400 // about four batches fit; the others meet evictions
 	for name, tc := range map[string]struct {
 		stream        string
 		node, account int64
@@ -19,7 +19,7 @@ func TestAStorageLimitCutsNoBatch(t *testing.T) {
 		"memory":   {`,"storage":"memory"`, limit, -1, true},
 		"files":    {"", limit, -1, true},
 		"account":  {"", 100 * limit, limit, true},
-		"evicting": {`,"storage":"memory","max_bytes":45000`, limit, -1, false},
+		"evicting": {`,"storage":"memory","max_bytes":50000`, limit, -1, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, false)
@@ -29,7 +29,9 @@ func TestAStorageLimitCutsNoBatch(t *testing.T) {
 			for range count / 2 {
 				letters := strings.Repeat("a", size)
 				for _, answer := range []*nats.Subscription{c.sendBatch("S", letters), c.sendBatch("S", letters)} {
-					if c.answer(answer).Error == nil {
+					if why := c.answer(answer).Error; why != nil {
+						t.Logf("refused after %d messages: %v", acked, why)
+					} else {
 						acked += size
 					}
 				}

@@ -91,7 +91,7 @@ func (g *Guard) watch(name streamName) *stream {
 	s.once.Do(func() {
 		g.takeMessages(name.Account, s)
 		s.open()
-		g.fitBatches(name.Account, s)
+		g.followBatches(name.Account, s)
 	})
 	return s
 }

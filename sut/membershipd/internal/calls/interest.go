@@ -11,25 +11,11 @@ import (
 
 const (
 	interestInterval = 3 * time.Second
-	fullSearchEvery  = 150 * time.Second // about as often as the server's own check
-	shortSearch      = 1000              // sequences
+	// In a full search for missed acks, each consumer reads its messages from the first unacknowledged one on, which
+	// can be a whole backlog. The server's own check is about as frequent.
+	fullSearchEvery = 150 * time.Second
+	shortSearch     = 1000 // sequences
 )
-
-// fullSearch times the searches for missed acks in which all consumers take part. Each reads its messages from the
-// first unacknowledged one on, which can be a whole backlog.
-type fullSearch struct {
-	last      time.Time
-	consumers int
-}
-
-// begin reports whether one is due. The server also leaves a deleted consumer's large backlog to such a search.
-func (f *fullSearch) begin(consumers int) bool {
-	due := consumers < f.consumers || time.Since(f.last) >= fullSearchEvery
-	if f.consumers = consumers; due {
-		f.last = time.Now()
-	}
-	return due
-}
 
 // searchesEarly reports whether a consumer need not wait for a full search: it has never searched, or has new acks
 // and little to read. first is the stream's first sequence.
@@ -73,7 +59,10 @@ func (s *stream) givesUp() (limited bool) {
 // removeAcknowledged leaves what fails to its next call.
 func (s *stream) removeAcknowledged() {
 	state := s.state()
-	full := s.fullSearch.begin(state.Consumers)
+	full := time.Since(s.fullSearch) >= fullSearchEvery
+	if full {
+		s.fullSearch = time.Now()
+	}
 	floor, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
 		return full || searchesEarly(c, state.FirstSeq)
 	})

@@ -73,9 +73,8 @@ func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 	if first := s.state().FirstSeq; first != 4 {
 		t.Errorf("the stream begins at %d, want 4", first)
 	}
-	s.fullSearch.last = time.Now().Add(-fullSearchEvery)
+	s.fullSearch = time.Now().Add(-fullSearchEvery)
 	expect("after its interval", true)
 	check(js.DeleteConsumer(t.Context(), "S", "away"))
-	expect("after a consumer's deletion", true)
-	expect("in the end", false)
+	expect("after a consumer's deletion", false)
 }

@@ -42,7 +42,7 @@ type stream struct {
 	// After open, only keepFailedJobs uses these.
 	checksInterest  bool
 	interestChecked time.Time
-	fullSearch      fullSearch
+	fullSearch      time.Time
 }
 
 func (s *stream) open() {
@@ -56,7 +56,6 @@ func (s *stream) open() {
 		s.checksInterest = s.replica.EndInterestChecks()
 	}
 	s.orderTimers()
-	s.countBatches()
 	s.resumeSources()
 	s.bucket = objects.Guard(s.replica, s.set)
 	s.opened.Store(true)
