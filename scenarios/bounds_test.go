@@ -2,6 +2,8 @@ package scenarios_test
 
 import (
 	"encoding/json"
+	"fmt"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -55,23 +58,49 @@ func outlasts(steps []engine.Step, w check.Window, seconds float64) bool {
 	return seconds < 0
 }
 
-// The gate derives bounds that no election timeout keeps, but only for builds with fast failover.
-func TestFastFailoverHasTighterBounds(t *testing.T) {
-	const electionTimeout = 4 // seconds, at least
-	for scenario, id := range map[string]string{
-		"node-kill": "write-gap", "dataplane-kill": "kill-leader-served", "dataplane-pause": "pause-leader-served",
-		"partition": "leader-isolated-majority-serves",
+// derived returns the claims that the gate derives from the inputs of a bundle.
+func derived(scenario, inputs string) ([]reports.Claim, error) {
+	want, err := scenarios.Expected(reports.Evidence{Scenario: scenario, Inputs: json.RawMessage(inputs),
+		Build: reports.Build{Kind: string(cluster.Membershipd)}}, &history.History{})
+	return want.Claims, err
+}
+
+func failoverAfter(d time.Duration) string {
+	return fmt.Sprintf(`{"fast_failover":true,"failover_after":%d}`, d)
+}
+
+// Builds with fast failover have tighter bounds. Only those that include a silence follow the setting.
+func TestBoundsFollowTheRecordedFailover(t *testing.T) {
+	inputs := []string{`{}`, `{"fast_failover":true}`, failoverAfter(failover.Short), failoverAfter(failover.Default),
+		failoverAfter(failover.Longest)}
+	for _, c := range []struct {
+		scenario, id string
+		bounds       []float64
+	}{
+		{"node-kill", "write-gap", []float64{25, 3, 3, 3, 3}},
+		{"dataplane-kill", "kill-leader-served", []float64{30, 3, 3, 3, 3}},
+		{"disk-short", "quorum-writes", []float64{25, 3.8, 3.8, 3.8, 3.8}},
+		{"dataplane-pause", "pause-leader-core-moved", []float64{6, 3.8, 3.8, 3.8, 3.8}},
+		{"dataplane-pause", "pause-leader-served", []float64{30, 3.8, 3.8, 6.1, 8.1}},
+		{"partition", "leader-isolated-majority-serves", []float64{15, 3.8, 3.8, 6.1, 8.1}},
 	} {
-		for inputs, tight := range map[string]bool{`{}`: false, `{"fast_failover":true}`: true} {
-			want, err := scenarios.Expected(reports.Evidence{Scenario: scenario, Inputs: json.RawMessage(inputs),
-				Build: reports.Build{Kind: string(cluster.Membershipd)}}, &history.History{})
-			i := slices.IndexFunc(want.Claims, func(c reports.Claim) bool { return c.ID == id })
+		for n, in := range inputs {
+			claims, err := derived(c.scenario, in)
+			i := slices.IndexFunc(claims, func(claim reports.Claim) bool { return claim.ID == c.id })
 			if i < 0 {
-				t.Fatalf("%s has no claim %s (%v)", scenario, id, err)
+				t.Fatalf("%s has no claim %s (%v)", c.scenario, c.id, err)
 			}
-			if bound, _ := timeBound(t, want.Claims[i]); bound == 0 || bound < electionTimeout != tight {
-				t.Errorf("%s with %s: %s allows %g s", scenario, inputs, id, bound)
+			if bound, _ := timeBound(t, claims[i]); bound != c.bounds[n] {
+				t.Errorf("%s with %s: %s allows %g s, want %g", c.scenario, in, c.id, bound, c.bounds[n])
 			}
+		}
+	}
+}
+
+func TestEditedFailoverBuysNoBound(t *testing.T) {
+	for _, after := range []time.Duration{-time.Second, failover.Short - 1, failover.Longest + 1, math.MaxInt64} {
+		if _, err := derived("partition", failoverAfter(after)); err == nil {
+			t.Errorf("the gate derives claims from a failover after %v", after)
 		}
 	}
 }

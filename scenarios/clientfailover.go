@@ -40,11 +40,22 @@ var clientKinds = map[string][]string{
 // dataplaneFailovers take a node away from clients of every kind. Clients stay on the node that
 // they fail over to, so killing and freezing are two scenarios: the victim always has clients.
 func dataplaneFailovers() []engine.Scenario {
-	return []engine.Scenario{dataplaneFailover("kill", "is killed", faults.Kill(), catalogue.FastKillGap),
-		dataplaneFailover("pause", "freezes", faults.Pause(), catalogue.FastSilenceGap)}
+	return []engine.Scenario{dataplaneFailover("kill", "is killed", faults.Kill(), gapsOfKill),
+		dataplaneFailover("pause", "freezes", faults.Pause(), gapsOfFreeze)}
 }
 
-func dataplaneFailover(name, what string, fault faults.Constructor, fastGap float64) engine.Scenario {
+// fastGaps returns the bounds of a build with fast failover. Core NATS clients wait for no election.
+type fastGaps func(r *engine.Run) (core, jetstream float64)
+
+func gapsOfKill(*engine.Run) (core, jetstream float64) {
+	return catalogue.FastKillGap, catalogue.FastKillGap
+}
+
+func gapsOfFreeze(r *engine.Run) (core, jetstream float64) {
+	return catalogue.FastSilenceGap, catalogue.AfterSilence(r, catalogue.FastSilenceGap)
+}
+
+func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGaps) engine.Scenario {
 	follower, leader := catalogue.Phase(name+"-follower", fault, catalogue.OrdersFollower()),
 		catalogue.Phase(name+"-leader", fault, catalogue.OrdersLeader())
 	return engine.Scenario{
@@ -62,8 +73,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fastGap floa
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			cs := slices.Concat(failoverClaims(r, follower, fastGap, nodeLostGap),
-				failoverClaims(r, leader, fastGap, leaderLostGap))
+			cs := slices.Concat(failoverClaims(r, follower, fast, nodeLostGap),
+				failoverClaims(r, leader, fast, leaderLostGap))
 			return append(cs, traffic.StreamIntact(300), traffic.KVLinearizable(r, 200), traffic.KVDurable(),
 				engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
 					"confirmed.",
@@ -117,8 +128,9 @@ func failingOverQuickly(p *engine.Plan, clients []workload.Workload) []workload.
 }
 
 // failoverClaims are about all clients, and about those that were connected to the lost node.
-func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fastGap, usualGap float64) []reports.Claim {
-	maxGap, maxCore, maxMoved := catalogue.Bound(r, fastGap, usualGap), catalogue.Bound(r, fastGap, coreGap),
+func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualGap float64) []reports.Claim {
+	fastCore, fastGap := fast(r)
+	maxGap, maxCore, maxMoved := catalogue.Bound(r, fastGap, usualGap), catalogue.Bound(r, fastCore, coreGap),
 		catalogue.Bound(r, fastGap, leaderLostGap)
 	core, jetstream := clientsOn(r, p.Name)
 	gaps := func(id, text string, maxGap float64, clients []string) reports.Claim {

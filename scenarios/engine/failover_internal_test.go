@@ -5,16 +5,24 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 )
 
 func TestFailoverIsNotGuessed(t *testing.T) {
+	const counter = "unibus_ready 1\nunibus_failover_campaigns_total 0\n"
+	const gauge = counter + "# TYPE unibus_failover_after_seconds gauge\nunibus_failover_after_seconds"
 	for name, c := range map[string]struct {
 		metrics     string // "" for an error
 		fast, fails bool
+		after       time.Duration
 	}{
-		"with the metric": {"unibus_ready 1\nunibus_failover_campaigns_total 0\n", true, false},
-		"an older build":  {"unibus_ready 1\n", false, false},
-		"no metrics":      {"", false, true},
+		"with the metric":  {counter, true, false, 0},
+		"with the setting": {gauge + " 3\n", true, false, 3 * time.Second},
+		"with a label":     {gauge + `{node="n1"} 0.7`, true, false, 700 * time.Millisecond},
+		"out of range":     {gauge + " 60\n", false, true, 0},
+		"no number":        {gauge + " NaN\n", false, true, 0},
+		"an older build":   {"unibus_ready 1\n", false, false, 0},
+		"no metrics":       {"", false, true, 0},
 	} {
 		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if c.metrics == "" || r.URL.Path != "/metrics" {
@@ -23,8 +31,9 @@ func TestFailoverIsNotGuessed(t *testing.T) {
 			_, _ = io.WriteString(w, c.metrics)
 		}))
 		t.Cleanup(node.Close)
-		if fast, err := hasFailoverMetric(t.Context(), node.URL+"/statusz"); fast != c.fast || (err != nil) != c.fails {
-			t.Errorf("%s: %t, %v", name, fast, err)
+		fast, after, err := readFailover(t.Context(), node.URL+"/statusz")
+		if fast != c.fast || after != c.after || (err != nil) != c.fails {
+			t.Errorf("%s: %t, %v, %v", name, fast, after, err)
 		}
 	}
 }

@@ -3,9 +3,11 @@ package engine
 import (
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -20,8 +22,9 @@ type claimInputs struct {
 	Exits   bool                        `json:"exits,omitempty"`   // the exits of the servers were recorded
 	Race    bool                        `json:"race,omitempty"`    // the build has the race detector
 
-	FastFailover bool `json:"fast_failover,omitempty"` // see [Run.FastFailover]
-	SameServer   bool `json:"same_server,omitempty"`   // see [Run.SameServer]
+	FastFailover  bool          `json:"fast_failover,omitempty"`  // see [Run.FastFailover]
+	FailoverAfter time.Duration `json:"failover_after,omitempty"` // see [Run.FailoverAfter]
+	SameServer    bool          `json:"same_server,omitempty"`    // see [Run.SameServer]
 }
 
 // SameServer reports whether an upgrade is between two builds of the daemon that embed the same nats-server.
@@ -34,7 +37,7 @@ func (r *Run) SameServer() bool {
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
 		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race,
-		FastFailover: r.fastFailover, SameServer: r.SameServer()}
+		FastFailover: r.fastFailover, FailoverAfter: r.failoverAfter, SameServer: r.SameServer()}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -70,6 +73,9 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 	if err := history.DecodeJSON(ev.Inputs, &in); err != nil {
 		return nil, fmt.Errorf("read the inputs of the claims: %w", err)
 	}
+	if err := failover.Check(in.FailoverAfter); err != nil {
+		return nil, fmt.Errorf("read the inputs of the claims: %w", err)
+	}
 	build := cluster.Build{Kind: cluster.Kind(ev.Build.Kind), Version: ev.Build.Version, Digest: ev.Build.Digest,
 		Race: in.Race}
 	r, err := DryRun(s, Settings{
@@ -80,7 +86,7 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 		return nil, err
 	}
 	r.Rec, r.unwatched, r.fastFailover = history.Recorded(h), !in.Exits, in.FastFailover
-	r.recordedSameServer = in.SameServer
+	r.failoverAfter, r.recordedSameServer = in.FailoverAfter, in.SameServer
 	if in.Chosen != nil {
 		r.Chosen = in.Chosen
 	}

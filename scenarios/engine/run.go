@@ -74,7 +74,8 @@ type Run struct {
 	watched   []cluster.Node // all that were ever members
 	unwatched bool           // the backend does not record exits
 
-	fastFailover bool
+	fastFailover  bool
+	failoverAfter time.Duration // 0 if the build states none
 
 	recordedSameServer bool           // see [RecordedClaims]
 	timedOut           atomic.Bool    // a step gave up waiting

@@ -4,6 +4,7 @@ package catalogue
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -38,7 +40,7 @@ const ChartHz = 3
 // timeout takes 4 to 9 s.
 const (
 	FastKillGap    = 3.0  // without a success, after a node was killed or stopped
-	FastSilenceGap = 3.8  // the same after it froze or was cut off
+	FastSilenceGap = 3.8  // the same after it froze or was cut off, with [failover.Short]; see [AfterSilence]
 	FastReturn     = 10.0 // as WritesReturn; most of it is for the start of a daemon on a busy machine
 )
 
@@ -48,6 +50,12 @@ func Bound(r *engine.Run, fast, usual float64) float64 {
 		return fast
 	}
 	return usual
+}
+
+// AfterSilence adapts a bound in seconds that holds with [failover.Short] to the setting of a run.
+func AfterSilence(r *engine.Run, seconds float64) float64 {
+	short := time.Duration(math.Round(seconds * float64(time.Second)))
+	return float64(short+r.FailoverAfter()-failover.Short) / float64(time.Second) // a sum of floats prints badly
 }
 
 // UnderLoad is [traffic.UnderLoad] with as much traffic as the claims need.

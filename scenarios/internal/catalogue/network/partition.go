@@ -121,7 +121,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	var cs []reports.Claim
 	gap := float64(partitionGap)
 	if p.minority != none { // a quorum agrees that the node is gone
-		gap = catalogue.Bound(r, catalogue.FastSilenceGap, gap)
+		gap = catalogue.Bound(r, catalogue.AfterSilence(r, catalogue.FastSilenceGap), gap)
 	}
 	if p.minority != all {
 		cs = append(cs, catalogue.WritesGoOn(p.Name+"-majority-serves", p.Window(), gap, 20))
