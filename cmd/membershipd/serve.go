@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -189,6 +190,9 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.Var(spelling.Flag(&cfg.LameDuck, cfg.LameDuck), "lame-duck", "time to move clients to other nodes after SIGTERM")
 	fl.BoolVar(&cfg.FastFailover, "fast-failover", cfg.FastFailover,
 		"elect new leaders as soon as a quorum has lost the old ones; with =false, after nats-server's 4 to 9 s")
+	fl.Var(spelling.Flag(&cfg.FailoverAfter, cfg.FailoverAfter), "failover-after",
+		"replace a leader that is silent for this `duration`, 700ms to 5s; below the default, a short pause makes "+
+			"publishes time out, and stalls workers in JavaScript and Java for 30 to 90 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
 		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
 			"does not verify it; halt does not heal replicas that differ, and ignore does not compare them")
@@ -211,6 +215,9 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 func (f *serveFlags) apply(cfg *membershipd.Config, logs io.Writer) (err error) {
 	cfg.Version = buildinfo.Version(version)
 	cfg.Routes, cfg.LeafnodeRemotes = membershipd.ParseRoutes(f.routes), membershipd.ParseRoutes(f.remotes)
+	if cfg.FailoverAfter == 0 { // in a Config that means the default
+		return errors.New("--failover-after 0: want 700ms to 5s")
+	}
 	if cfg.MaxMemory, err = membershipd.ParseBytes(f.maxMemory); err != nil {
 		return fmt.Errorf("--max-memory: %w", err)
 	}

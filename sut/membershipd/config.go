@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/spelling"
@@ -88,6 +89,8 @@ type Config struct {
 	ScrubInterval time.Duration // between two of its passes
 
 	FastFailover bool // elect new leaders as soon as a quorum has lost the old ones
+	// FailoverAfter is how long a node may be silent before it counts as lost; 0 for the default.
+	FailoverAfter time.Duration
 
 	// DisableWorkaround names workarounds to turn off; see [DescribeServer]. The node then has those bugs of
 	// nats-server, some of which lose messages.
@@ -126,6 +129,7 @@ func DefaultConfig() Config {
 		ScrubInterval: defaultScrubInterval,
 		OnClock:       clock.StayOut,
 		FastFailover:  true,
+		FailoverAfter: failover.DefaultAfter,
 		Version:       "devel",
 	}
 }
@@ -148,6 +152,8 @@ func (c Config) internalIDFile() string {
 	}
 	return filepath.Join(c.DataDir, "internal.nk")
 }
+
+func (c Config) failoverAfter() time.Duration { return cmp.Or(c.FailoverAfter, failover.DefaultAfter) }
 
 func (c Config) accessDir() string { return filepath.Join(c.DataDir, "access") }
 

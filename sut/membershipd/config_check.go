@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/signon"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -85,6 +86,8 @@ func (c Config) checkCluster() error {
 		return errors.New("--cluster-pass-file is required: it holds the password of the routes")
 	case c.AuthMaxStaleness < 0:
 		return fmt.Errorf("--auth-max-staleness %s: want a positive duration, or 0 for no limit", c.AuthMaxStaleness)
+	case c.failoverAfter() < failover.MinAfter || c.failoverAfter() > failover.MaxAfter:
+		return fmt.Errorf("--failover-after %s: want %s to %s", c.FailoverAfter, failover.MinAfter, failover.MaxAfter)
 	case c.LameDuck < 0 || c.LameDuck > maxLameDuck:
 		return fmt.Errorf("--lame-duck %s: want 0 to %s", c.LameDuck, maxLameDuck)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd"
 )
@@ -87,6 +88,8 @@ func TestConfigCheck(t *testing.T) {
 		{"another store", func(c *membershipd.Config) { c.Store = "etcd" }, "--store"},
 		{"bad sync", func(c *membershipd.Config) { c.Sync = "sometimes" }, "--sync"},
 		{"negative sync", func(c *membershipd.Config) { c.Sync = "-1s" }, "--sync"},
+		{"hasty failover", func(c *membershipd.Config) { c.FailoverAfter = time.Second / 2 }, "want 700ms to 5s"},
+		{"late failover", func(c *membershipd.Config) { c.FailoverAfter = time.Minute }, "--failover-after 1m0s"},
 		{"negative lame duck", func(c *membershipd.Config) { c.LameDuck = -1 }, "--lame-duck"},
 		{"store too small", func(c *membershipd.Config) { c.MaxStore = 1 << 20 }, "--max-store"},
 	} {

@@ -128,7 +128,7 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 // failOver replaces lost leaders at once, until ctx ends.
 func (m *membership) failOver(ctx context.Context, r *running) error {
 	err := failover.Run(ctx, failover.Config{
-		Server: r.server.NATS, System: r.System, Log: m.log, Wake: m.routesChanged,
+		Server: r.server.NATS, System: r.System, Log: m.log, Wake: m.routesChanged, After: m.cfg.failoverAfter(),
 		Passive:    !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
 		Beat:       func(ask bool) { m.beats.Send(r.Control, ask) },
 		Campaigned: m.metrics.Campaigns.Inc, SteppedDown: m.metrics.StepDowns.Inc,

@@ -106,7 +106,8 @@ func (p *reporter) freshStatus() health.Status {
 }
 
 func (p *reporter) metricSources() metrics.Sources {
-	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, TLS: p.tls}
+	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, TLS: p.tls,
+		FailoverAfter: p.cfg.failoverAfter()}
 }
 
 func (p *reporter) counts() metrics.Counts {

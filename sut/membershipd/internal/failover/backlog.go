@@ -18,7 +18,7 @@ const maxRouteSilence = 10 * time.Second
 // runPassive is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
 func runPassive(ctx context.Context, srv *server.Server) {
 	routes := seam.OpenRoutes(srv)
-	d := newDetector(srv, slog.New(slog.DiscardHandler), func() {})
+	d := newDetector(srv, DefaultAfter, slog.New(slog.DiscardHandler), func() {})
 	set := workaround.FromContext(ctx)
 	for set.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {
 		d.tick()

@@ -87,7 +87,7 @@ func (c *cluster) start(o *server.Options) {
 	})
 	node := len(c.servers)
 	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
-	c.activate(node)
+	c.activate(node, failover.MinAfter)
 	sys, bus := c.connect(node, "SYS"), c.connect(node, "BUS")
 	var running sync.WaitGroup
 	c.t.Cleanup(running.Wait)
@@ -99,14 +99,14 @@ func (c *cluster) start(o *server.Options) {
 }
 
 // activate runs the failover of a node.
-func (c *cluster) activate(node int) {
+func (c *cluster) activate(node int, after time.Duration) {
 	srv, sys := c.servers[node], c.connect(node, "SYS")
 	_, err := sys.Subscribe("beat", func(m *nats.Msg) { _ = m.Respond(nil) })
 	c.check(err)
 	ctx, stop := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: tick.NewSignal(),
+		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: tick.NewSignal(), After: after,
 			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
 			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }, Campaigned: func() {}, SteppedDown: func() {}})
 		if err != nil {

@@ -3,6 +3,7 @@ package failover
 import (
 	"cmp"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,16 +23,24 @@ const (
 	samplesKept  = 32 // ticks
 )
 
-// peer is another node that this one hears.
+// peer is another node that this one has not lost.
 type peer struct {
 	server  string        // id of its embedded server, new at each start
 	since   time.Time     // when it was last lost
 	rtt     time.Duration // upper quartile
-	timeout time.Duration // of silence
+	timeout time.Duration // for an answer
+	silent  bool          // for that long; it may only pause, so it keeps its leaderships
 }
 
-// view has the nodes that this one hears, by node id. All others are lost.
+// view has the peers by node id. All other nodes are lost.
 type view map[string]peer
+
+// answering leaves out the silent peers.
+func (v view) answering() view {
+	v = maps.Clone(v)
+	maps.DeleteFunc(v, func(_ string, p peer) bool { return p.silent })
+	return v
+}
 
 // follows reports whether a member has heard its leader since that node was last lost. A node that
 // is back may have restarted.
@@ -40,7 +49,7 @@ func (v view) follows(s seam.RaftStatus) bool {
 	return ok && s.Heard.After(leader.since)
 }
 
-// lost returns the other members of a group that this node does not hear.
+// lost returns the other members of a group that are not in the view.
 func (v view) lost(self string, members []string) (ids []string) {
 	for _, id := range members {
 		if _, ok := v[id]; !ok && id != self {
@@ -50,10 +59,11 @@ func (v view) lost(self string, members []string) (ids []string) {
 	return ids
 }
 
-// detector is the node's one failure detector. A peer is lost when its last route has closed, or
-// when no route has brought a message for its timeout. Any message counts, so a backlog in front of
-// a heartbeat is no silence.
+// detector is the node's one failure detector. A peer is silent when no route has brought a message
+// for its timeout. It is lost when that silence reaches [Config.After], or when its last route has
+// closed. Any message counts, so a backlog in front of a heartbeat is no silence.
 type detector struct {
+	after   time.Duration
 	routes  func() []*server.RouteInfo
 	now     func() time.Time
 	changed func() // a peer was lost or is back
@@ -64,9 +74,9 @@ type detector struct {
 	looked, ticked time.Time
 }
 
-func newDetector(srv *server.Server, log *slog.Logger, changed func()) *detector {
+func newDetector(srv *server.Server, after time.Duration, log *slog.Logger, changed func()) *detector {
 	return &detector{routes: func() []*server.RouteInfo { return streams.Routes(srv) }, now: time.Now,
-		changed: changed, log: log, links: map[string]*link{}}
+		after: after, changed: changed, log: log, links: map[string]*link{}}
 }
 
 // link is all routes to one node.
@@ -171,6 +181,7 @@ func (d *detector) readRoutes() {
 			d.links[name] = l
 		}
 		l.heard, l.traffic = l.heard || t.newer(l.traffic), t
+		l.silent = l.silent && !l.heard
 		if l.heard && l.lost {
 			l.lost, l.since, l.silence = false, d.looked, 0
 			d.log.Info("failover: a node is reachable", "peer", name)
@@ -207,7 +218,8 @@ func (d *detector) tick() (silent bool) {
 		if late < tickInterval/2 {
 			l.silence += elapsed
 		}
-		if l.silence >= l.timeout {
+		l.silent = l.silence >= l.timeout
+		if l.silent && l.silence >= d.after {
 			d.lose(name, "silent for "+l.silence.Round(10*time.Millisecond).String())
 		}
 	}

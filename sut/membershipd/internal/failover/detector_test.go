@@ -82,6 +82,36 @@ func TestTimeoutAdapts(t *testing.T) {
 	}
 }
 
+func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
+	for after, wantMS := range map[time.Duration]int64{MinAfter: 750, DefaultAfter: 3000, MaxAfter: 5000} {
+		s := newScript("1ms")
+		s.after = after
+		if got := s.silenceUntilLost(); got.Milliseconds() != wantMS {
+			t.Errorf("with %v: lost after %v, want %d ms", after, got, wantMS)
+		}
+	}
+}
+
+func TestPausedLeaderIsFollowedButNotAsked(t *testing.T) {
+	s := newScript("1ms")
+	s.after = DefaultAfter
+	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
+	for range time.Second / tickInterval {
+		s.pass(tickInterval)
+	}
+	if v := s.look(); !v.follows(member) || len(v.answering()) != 0 {
+		t.Errorf("in a pause the view is %+v", v)
+	}
+	s.open[0].InMsgs++
+	if v := s.look(); !v.follows(member) || len(v.answering()) != 1 {
+		t.Errorf("after a pause the view is %+v", v)
+	}
+	s.open = nil
+	if s.hears() {
+		t.Error("closed routes wait for the setting")
+	}
+}
+
 func TestOwnStallIsNoSilence(t *testing.T) {
 	s := newScript("1ms")
 	s.pass(time.Minute)

@@ -61,7 +61,7 @@ func (e *elector) round(ctx context.Context, v view) {
 	if len(open) == 0 {
 		return
 	}
-	answers := e.poll(ctx, v, open)
+	answers := e.poll(ctx, v.answering(), open)
 	now := time.Now()
 	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
 	room, started := maxCampaigns-e.campaigns(now.Add(-turn)), 0
@@ -109,7 +109,7 @@ func (e *elector) campaigns(after time.Time) (n int) {
 // survey returns the groups whose leader this node misses, the most urgent first. It also checks the
 // groups that this node leads.
 func (e *elector) survey(v view) (open []*election) {
-	elections, resigned := map[server.RaftNode]*election{}, 0
+	elections, resigned, answering := map[server.RaftNode]*election{}, 0, v.answering()
 	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
@@ -127,12 +127,15 @@ func (e *elector) survey(v view) (open []*election) {
 				resigned++
 			}
 		case s.State == server.Closed:
+		case v.follows(s) && v[s.Leader].silent:
+			// The timer runs from the group's last heartbeat, and could expire before the leader is lost.
+			e.raft.KeepFollowing(node, s)
 		case v.follows(s) && !s.Eligible && !s.Catching && s.LeaderSilent():
 			// The leader's node is up, but may have left the group. Without an election timer, this member would
 			// wait for it for ever, and refuse every pre-vote.
 			e.raft.Postpone(node, s, 0)
 		case v.follows(s):
-			e.hastenCatchup(node, s, v)
+			e.hastenCatchup(node, s, answering)
 		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
 		default:
 			if el == nil {
@@ -159,13 +162,12 @@ var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1
 // checkQuorum makes a leader step down if the members that it has lost can elect another one. It
 // would otherwise answer reads beside its successor for 10 to 20 s.
 func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) (resigned bool) {
-	lost := v.lost(e.self, s.Members)
 	if node.Group() == streams.MetaGroup { // it places new consumers on nodes that are not behind
-		for _, id := range lost {
+		for _, id := range v.answering().lost(e.self, s.Members) {
 			e.raft.ForgetProgress(node, s, id)
 		}
 	}
-	if !outvoted(s, len(lost)) {
+	if !outvoted(s, len(v.lost(e.self, s.Members))) {
 		return false
 	}
 	if !e.raft.StepDown(node, s) {
@@ -180,7 +182,7 @@ func outvoted(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }
 
-// tally collects a group's ballots. They are complete if every member has answered that is not lost.
+// tally collects a group's ballots. They are complete if every member has answered that was asked.
 func (e *elector) tally(el *election, v view, answers map[string]ballots) (p prevote, complete bool) {
 	p = prevote{group: el.node.Group(), size: el.status.Size, quorum: el.status.Quorum,
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}

@@ -2,7 +2,7 @@
 // for a timer of 4 to 9 s in each Raft group. This package only decides when that timer expires, and
 // when a leader steps down. Raft is safe whenever these happen.
 //
-//	routes close, or fall silent ──> the node is lost                        detector.go
+//	routes close, or stay silent ──> the node is lost                        detector.go
 //	  ├─ this node follows it ──> ask the other members: the pre-vote        poll.go, passive.go
 //	  │    ├─ a quorum has no leader ──> the best log campaigns at once      prevote.go, election.go
 //	  │    └─ otherwise ──> postpone the timer, so that the term stays
@@ -33,6 +33,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// Values of [Config.After].
+const (
+	MinAfter     = minTimeout
+	DefaultAfter = 3 * time.Second // nats-server keeps its leaders through such a pause, and clients count on that
+	MaxAfter     = 5 * time.Second // about what nats-server's own timers take
+)
+
 // Config is what [Run] needs.
 type Config struct {
 	Server *server.Server // started
@@ -40,6 +47,8 @@ type Config struct {
 	Log    *slog.Logger
 	// Passive leaves elections to nats-server. Only Server is needed then.
 	Passive bool
+	// After is how long a node may be silent before it loses its leaderships.
+	After time.Duration
 	// Beat sends a message to all other nodes. With ask, they answer it.
 	Beat func(ask bool)
 	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
@@ -59,7 +68,7 @@ func Run(ctx context.Context, cfg Config) error {
 		return nil // the server stops
 	}
 	routes := seam.OpenRoutes(cfg.Server)
-	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
+	d := newDetector(cfg.Server, cfg.After, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
 		conflicts: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
 	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, passed: map[string]time.Time{}}

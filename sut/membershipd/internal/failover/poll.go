@@ -75,7 +75,7 @@ func (e *elector) poll(ctx context.Context, v view, open []*election) map[string
 			answers[r.id] = r.ballots
 			delete(awaited, r.id)
 		case <-time.After(recheck): // several nodes may fail together
-			now := e.detector.look()
+			now := e.detector.look().answering()
 			maps.DeleteFunc(awaited, func(id string, p peer) bool { return now[id].server != p.server })
 		}
 	}

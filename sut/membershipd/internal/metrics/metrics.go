@@ -59,6 +59,8 @@ type Sources struct {
 	Counts func() Counts
 	Led    func() []server.StreamDetail // the users' streams that this node leads
 	TLS    *certs.Set
+
+	FailoverAfter time.Duration
 }
 
 // Handler serves the counters and the sources. It has its own registry, so that several nodes can run in one process.
@@ -66,10 +68,13 @@ func (m *Counters) Handler(from Sources) http.Handler {
 	// includes the live heap, which shows what users and streams take
 	runtimeMetrics := collectors.WithGoCollectorRuntimeMetrics(
 		collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
+	failoverAfter := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "unibus_failover_after_seconds",
+		Help: "The setting --failover-after: how long this node waits for a silent leader."}, from.FailoverAfter.Seconds)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.requests, m.latency, m.logins, m.Snapshots, m.Campaigns, m.StepDowns,
+		m.requests, m.latency, m.logins, m.Snapshots, m.Campaigns, m.StepDowns, failoverAfter,
 		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.Led},
 		scrubCollector{from.Store})
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})

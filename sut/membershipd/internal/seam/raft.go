@@ -146,6 +146,11 @@ func (s RaftStatus) LeaderSilent() bool {
 	return s.Leader != "" && time.Since(s.Heard) > leaderForgotten
 }
 
+// KeepFollowing starts a follower's election timer again, as a message of its leader would.
+func (r *Raft) KeepFollowing(node server.RaftNode, was RaftStatus) {
+	r.ifStill(node, was, resetElectionTimeout)
+}
+
 // Postpone starts a follower's election timer again. Like the candidate that it would have become,
 // the follower forgets a silent leader, and publishes the advisory QUORUM_LOST after some time in a
 // minority.
