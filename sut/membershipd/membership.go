@@ -114,9 +114,7 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 	}
 	tasks.GoOrFail("heartbeats", func(ctx context.Context) error { return m.beats.Run(ctx, r.Control) })
 	tasks.GoOrFail("failover", func(ctx context.Context) error { return m.failOver(ctx, r) })
-	tasks.GoOrFail("requests in flight", func(ctx context.Context) error {
-		return r.server.InFlight.Run(ctx, r.System, r.Bus)
-	})
+	tasks.GoOrFail("pulls in flight", func(ctx context.Context) error { return r.server.InFlight.Run(ctx, r.System) })
 	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.boot.FollowSetting(ctx, r.Control) })
 	tasks.Go("Raft heartbeats", r.server.CoalesceHeartbeats)
 	tasks.Go("ports", r.server.GuardPorts)

@@ -66,7 +66,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	// Group commit must hear of a new consumer before Calls saves its start.
 	s.groups = groupcommit.New(s.NATS, cfg.Events, set, func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
 	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
-	s.InFlight = inflight.New(s.NATS, cfg.Events, cfg.Log)
+	s.InFlight = inflight.New(s.NATS, cfg.Events)
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
 	}

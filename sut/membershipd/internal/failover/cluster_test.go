@@ -82,17 +82,17 @@ func (c *cluster) start(o *server.Options) {
 	var tracker *inflight.Tracker
 	srv := servertest.Start(c.t, o, func(srv *server.Server) error {
 		events := seam.NewEvents(slog.New(slog.DiscardHandler))
-		tracker = inflight.New(srv, events, slog.New(slog.NewTextHandler(c.t.Output(), nil)))
+		tracker = inflight.New(srv, events)
 		return events.Attach(srv, false)
 	})
 	node := len(c.servers)
 	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
 	c.activate(node, failover.MinAfter)
-	sys, bus := c.connect(node, "SYS"), c.connect(node, "BUS")
+	sys := c.connect(node, "SYS")
 	var running sync.WaitGroup
 	c.t.Cleanup(running.Wait)
 	running.Go(func() {
-		if err := tracker.Run(c.t.Context(), sys, bus); err != nil {
+		if err := tracker.Run(c.t.Context(), sys); err != nil {
 			c.t.Error(err)
 		}
 	})

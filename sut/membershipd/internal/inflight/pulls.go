@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
@@ -18,18 +19,21 @@ const (
 
 	maxPulls  = 512              // as many as may wait at a consumer by default
 	pullsLast = 10 * time.Second // longer than a route outlasts a pause
+	askLimit  = 3 * time.Second
 )
 
-// pullsResponse answers a groupRequest. Nodes of different releases exchange it: only add fields.
-type pullsResponse struct {
-	Leads   bool     `json:"leads"`
-	Replies []string `json:"replies,omitempty"`
-}
+// Nodes of different releases exchange these: only add fields.
+type (
+	pullsRequest struct {
+		Group string `json:"group"`
+	}
+	pullsResponse struct {
+		Leads   bool     `json:"leads"`
+		Replies []string `json:"replies,omitempty"`
+	}
+)
 
 // pulls are the latest requests for messages that reached a consumer's leader.
-//
-// A new leader tells the clients of the pulls in its log to pull again. A pull that waited for a paused leader is
-// in no log, and nats.go misses it only after 30 s.
 type pulls struct {
 	seam.PullConsumer
 
@@ -75,16 +79,16 @@ func (p *pulls) orphaned() bool {
 	return len(p.replies()) > 0
 }
 
-// settlePulls tells the clients of a former leader to pull again, unless they have reached its successor. A needless
+// settle tells the clients of a former leader to pull again, unless they have reached its successor. A needless
 // pull would double what waits for a worker.
-func (s settler) settlePulls(ctx context.Context, p *pulls) {
+func (p *pulls) settle(ctx context.Context, sys *nats.Conn) {
 	leader := p.Node.GroupLeader()
 	if leader == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmLimit)
+	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
-	successor, err := sysreq.JSON[pullsResponse](ctx, s.sys, subjectPulls+leader, groupRequest{p.Node.Group()})
+	successor, err := sysreq.JSON[pullsResponse](ctx, sys, subjectPulls+leader, pullsRequest{p.Node.Group()})
 	if err != nil || !successor.Leads {
 		return
 	}
@@ -94,11 +98,4 @@ func (s settler) settlePulls(ctx context.Context, p *pulls) {
 		}
 	}
 	p.clear()
-}
-
-func (s settler) answerPulls(req groupRequest) pullsResponse {
-	if p := s.pullsOf(req.Group); p != nil && p.Serves() {
-		return pullsResponse{true, p.replies()}
-	}
-	return pullsResponse{}
 }

@@ -33,4 +33,8 @@ func (p PullConsumer) OnPulls(f func(reply string)) {
 func (p PullConsumer) Serves() bool { return consumerPullSub.under(consumerLock, p.consumer) != nil }
 
 // AnswerLeaderChanged ends a pull.
-func (p PullConsumer) AnswerLeaderChanged(reply string) { p.replica.sendStatus(reply, leaderChanged) }
+func (p PullConsumer) AnswerLeaderChanged(reply string) {
+	answer, queue := newOutMsg(), *outItems.of(*streamOut.of(p.replica.stream))
+	*outSubject.of(answer), *outHeader.of(answer) = reply, []byte(leaderChanged)
+	outQueue.deliver(queue, answer)
+}

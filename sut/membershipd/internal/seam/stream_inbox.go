@@ -31,6 +31,14 @@ func (m Machine) OnArrivals(f func(Arrival)) {
 	})
 }
 
+// Unfinished counts the latest arrivals, which the stream may not have proposed, stored, refused or dropped yet.
+func (m Machine) Unfinished() int {
+	queue := *streamIn.of(m.stream)
+	inQueue.lock.of(queue).Lock()
+	defer inQueue.lock.of(queue).Unlock()
+	return unfinishedIn(queue)
+}
+
 // proposed counts the messages of a subject that the stream has proposed, and may not have stored yet.
 func (m Machine) proposed(subject string) uint64 {
 	streamProposalLock.of(m.stream).Lock()
@@ -46,6 +54,9 @@ func (m Machine) InFlight(subject string) bool { return m.proposed(subject) > 0 
 
 // Leads reports whether this replica may write.
 func (m Machine) Leads() bool { return !machineIsClustered(m.stream) || machineLeads(m.stream) }
+
+// Reply is "" if the client wants no answer, or has had one.
+func (a Arrival) Reply() string { return *inReply.of(a.msg) }
 
 // Body must not be changed.
 func (a Arrival) Body() []byte { return *inBody.of(a.msg) }

@@ -34,7 +34,6 @@ type Command struct {
 type Publish struct {
 	After    uint64 // the stream's last sequence, plus the number of publishes that have failed
 	Time     int64
-	Reply    string
 	Header   []byte
 	BatchSeq uint64 // 0 outside of an atomic batch
 	Staged   bool   // more of its batch follows
@@ -78,7 +77,7 @@ func DecodeCommand(b []byte) (c Command, err error) {
 func decodePublish(b []byte) (p *Publish, err error) {
 	_, reply, header, body, after, ts, _, err := decodeStreamMsg(b)
 	if len(body) > 0 || reply == "" || !isControlHeader(header) {
-		p = &Publish{After: after, Time: ts, Reply: reply, Header: header}
+		p = &Publish{After: after, Time: ts, Header: header}
 	}
 	return p, err
 }
@@ -160,37 +159,4 @@ func (l *Lookahead) read(index uint64) error {
 		}
 	}
 	return nil
-}
-
-// A Commit is an entry that the leader of a stream has committed, and is about to apply.
-type Commit struct {
-	Term, Index uint64 // the leader's term; the entry may be of an earlier one
-
-	parts []*server.Entry
-}
-
-// OnLeaderCommits calls f under the lock of the group. f must not keep its argument.
-func OnLeaderCommits(node server.RaftNode, f func(Commit)) {
-	onCommitted(node, func(c *server.CommittedEntry) {
-		if node.State() == server.Leader && c.Index > 0 {
-			f(Commit{*raftTerm.of(raftOf(node)), c.Index, c.Entries})
-		}
-	})
-}
-
-// Replies returns the reply subjects of the entry's publishes.
-func (c Commit) Replies() (replies []string, _ error) {
-	for _, part := range c.parts {
-		if part.Type != server.EntryNormal || len(part.Data) == 0 {
-			continue
-		}
-		command, err := DecodeCommand(part.Data)
-		if err != nil {
-			return nil, err
-		}
-		if command.Publish != nil {
-			replies = append(replies, command.Publish.Reply)
-		}
-	}
-	return replies, nil
 }
