@@ -119,6 +119,12 @@ func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 		return !slices.ContainsFunc(members, func(m seam.Member) bool { return m.Node.StepDown() == nil })
 	})
 	for i, m := range members[1:] {
+		// Entries of the former leader may still be on their way, and would begin to fill the log again.
+		c.locked(m.Node, func(fields reflect.Value) {
+			term, err := seamtest.Field[uint64](fields, "term")
+			c.check(err)
+			*term++
+		})
 		raft := seam.OpenRaft(c.servers[i+1])
 		c.until("the member is empty", func() bool {
 			s, _ := raft.Status(m.Node)
