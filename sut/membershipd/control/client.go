@@ -25,7 +25,8 @@ const (
 
 // Client calls the control API of a cluster. It is safe for concurrent use.
 type Client struct {
-	nc *nats.Conn
+	nc      *nats.Conn
+	options client.Options // of Dial
 
 	mu      sync.Mutex
 	waiting map[*waiter]struct{}
@@ -47,9 +48,10 @@ var reads = map[string]bool{
 // errRefused means that the server refused to forward the request, so no answer will come.
 var errRefused = errors.New("the server refused the request")
 
-// Dial connects to the first server that answers, as the user with that key.
+// Dial connects to the first server that answers, as the user with that key. If that node answers a call
+// with [Unavailable], the client tries the other servers of o.
 func Dial(ctx context.Context, o client.Options) (*Client, error) {
-	c := &Client{waiting: map[*waiter]struct{}{}}
+	c := &Client{options: o, waiting: map[*waiter]struct{}{}}
 	if o.Name == "" {
 		o.Name = clientName
 	}
@@ -175,15 +177,19 @@ func (c *Client) StatusOf(ctx context.Context, node string) (health.Status, erro
 	return s, decode(msg, &s)
 }
 
-// call asks the connected node by its own subject. The shared subject could reach a node that
-// hangs, until the others notice. If the connected node does not answer there, because it is
-// stopping or older, call asks any node. It never sends a request again that a node received. Every
-// error is an *Error.
+// call asks one server after the other, for as long as nothing was done. Every error is an *Error.
 func (c *Client) call(ctx context.Context, subject string, req, resp any) error {
 	body, err := json.Marshal(req)
 	if err != nil {
 		return Errorf(Invalid, "encode the request: %v", err)
 	}
+	return c.tryServers(ctx, func(at *Client) error { return at.callConnected(ctx, subject, body, resp) })
+}
+
+// callConnected asks the connected node by its own subject. The shared subject could reach a node
+// that hangs, until the others notice. If the connected node does not answer there, because it is
+// stopping or older, it asks any node. It never sends a request again that a node received.
+func (c *Client) callConnected(ctx context.Context, subject string, body []byte, resp any) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var msg *nats.Msg
