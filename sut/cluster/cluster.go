@@ -55,6 +55,11 @@ type Build struct {
 
 	// StandsInFor names the build that an upgrade should have started from, and why it cannot.
 	StandsInFor string `json:"stands_in_for,omitempty"`
+
+	// TakesFailoverAfter says that it has the flag --failover-after, which daemons up to 0.6.0 refuse.
+	TakesFailoverAfter bool `json:"takes_failover_after,omitempty"`
+	// FailoverAfter is the value that its nodes get if so; 0 leaves the default.
+	FailoverAfter time.Duration `json:"failover_after,omitempty"`
 }
 
 // String returns "membershipd" or "nats-server@v2.15.3".

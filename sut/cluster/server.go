@@ -46,6 +46,8 @@ const (
 	// DocumentsExits means that exit codes have a documented meaning: 0 after SIGTERM, 1 for a wrong
 	// clock, 2 for invalid settings.
 	DocumentsExits Promise = "documents-exits"
+	// DetectsSilence means that a silent leader is replaced before nats-server's own timers expire.
+	DetectsSilence Promise = "detects-silence"
 )
 
 // Server describes the program.
@@ -54,7 +56,7 @@ func (k Kind) Server() Server {
 	if k == Membershipd {
 		return server{buckets: 6, controlAPI: true, minNodes: 3, signals: signals, promises: []Promise{
 			RepairsStore, RefusesForeignStore, GuardsClock, ReadyNeedsQuorum, ReloadsCertificates,
-			ServesDuringElections, SurvivesPowerFailure, DocumentsExits,
+			ServesDuringElections, SurvivesPowerFailure, DocumentsExits, DetectsSilence,
 		}}
 	}
 	return server{minNodes: 1, signals: append(signals, SIGUSR2)}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -18,6 +19,8 @@ import (
 const (
 	NodeDownFor = 3 * time.Second
 	PowerOffFor = 3 * time.Second
+	// LeaderSilentFor lets a new leader work for about three seconds before a frozen one returns.
+	LeaderSilentFor = 4*time.Second + failover.Delay
 )
 
 // Chances of a page to survive a power failure that was not synced, in percent.

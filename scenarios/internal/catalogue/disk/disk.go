@@ -52,7 +52,7 @@ func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 	return s
 }
 
-// diskFull leaves the node no time to step out. With fast failover, that costs no more than a silent node.
+// diskFull leaves the node no time to step out. With fast failover, the others soon go on.
 func diskFull() engine.Scenario {
 	const survivors = "with-room" // the evidence of earlier releases lacks them, and the claim
 	phase := catalogue.Phase("disk-full", faults.DiskFull(), catalogue.OrdersLeader())
@@ -92,6 +92,7 @@ func almostFull(victims ...cluster.NodeID) faults.Fault {
 	return f
 }
 
+// quorumWrites does not follow --failover-after: a node that gives up closes its routes.
 func quorumWrites(r *engine.Run, phase catalogue.FaultPhase) reports.Claim {
 	return catalogue.WritesGoOn("quorum-writes", phase.Window(), catalogue.Bound(r, catalogue.FastSilenceGap, diskGap), 20)
 }

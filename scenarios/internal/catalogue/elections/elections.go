@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -19,8 +20,8 @@ import (
 )
 
 const (
-	troubleFor = 20 * time.Second        // two election timeouts of nats-server
-	flapDown   = 1500 * time.Millisecond // longer than membershipd needs to suspect a peer
+	troubleFor = 20 * time.Second                       // two election timeouts of nats-server
+	flapDown   = 1500*time.Millisecond + failover.Delay // longer than membershipd needs to lose a peer
 	flapUp     = time.Second
 	flapRounds = 8
 	busyCPU    = 0.1 // processors
@@ -75,7 +76,7 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 // Scenario counts the elections of all Raft groups during trouble that needs none.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "needless-elections", Family: "needless-elections", Nightly: true, Seconds: 130,
+		Name: "needless-elections", Family: "needless-elections", Nightly: true, Seconds: 150,
 		Doc: "a link is cut, a link flaps, a node is busy, the nodes are 150 ms apart, and a node catches up: no leader " +
 			"is deposed, except for one handover at a broken link",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition, cluster.CapNetwork, cluster.CapResources},

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
@@ -25,13 +26,13 @@ const (
 	restartHold = time.Second
 	stormHold   = 800 * time.Millisecond
 	stormGap    = 300 * time.Millisecond
-	stormLong   = 4 * time.Second // enough for an election
+	stormEdge   = stormHold + failover.Delay // the leader wakes during the election
 	stormRounds = 3
 	flapDown    = 400 * time.Millisecond
 	flapUp      = 400 * time.Millisecond
 	flapRounds  = 8
 	pairLead    = time.Second
-	pairHold    = 4 * time.Second
+	pairHold    = catalogue.LeaderSilentFor
 )
 
 // faultSequence is a scenario of faults that follow one another.
@@ -73,12 +74,12 @@ func FaultSequences() []engine.Scenario {
 		}.scenario(),
 		faultSequence{
 			name: "pause-storm", what: "leaders and random nodes freeze in turn, for less and for more than an election",
-			seconds: 35, nightly: true,
+			seconds: 50, nightly: true,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				return engine.Repeat(stormRounds,
 					engine.Single("pause", faults.Pause(), faults.Random(1), stormHold, stormGap),
-					engine.Single("pause", faults.Pause(), leader, stormHold, stormGap),
-					engine.Single("pause", faults.Pause(), leader, stormLong, stormGap))
+					engine.Single("pause", faults.Pause(), leader, stormEdge, stormGap),
+					engine.Single("pause", faults.Pause(), leader, catalogue.LeaderSilentFor, stormGap))
 			},
 		}.scenario(),
 		faultSequence{
@@ -91,7 +92,7 @@ func FaultSequences() []engine.Scenario {
 		}.scenario(),
 		faultSequence{
 			name: "two-faults", what: "the leader is killed, paused and restarted while a follower has a bad connection",
-			seconds: 40, nightly: true, needs: cluster.CapNetwork,
+			seconds: 47, nightly: true, needs: cluster.CapNetwork,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				pair := func(slow string, bad faults.Constructor, name string, fault faults.Constructor) engine.FaultPhase {
 					return engine.ThenConverge(engine.During(

@@ -69,7 +69,7 @@ func growth() plan.Plan {
 			converge,
 
 			{Verb: "edit-stream", Target: theOrders, Args: args(`{"set": {"num_replicas": 3}}`)},
-			{Verb: "pause", Target: roleIn(faults.RoleLeader, theOrders), For: down},
+			{Verb: "pause", Target: roleIn(faults.RoleLeader, theOrders), For: faults.Duration(catalogue.LeaderSilentFor)},
 			converge,
 			{Verb: "kill", Target: theNodes("n5"), Label: "dead-host"},
 			{Verb: "peer-remove", Of: "dead-host"},

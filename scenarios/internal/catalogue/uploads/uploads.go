@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -24,7 +25,7 @@ func Scenario() engine.Scenario {
 				[]engine.Step{engine.StartAll(), engine.Converge("first start"), engine.StartLoad(&replacers{})},
 				loseLeader("kill", faults.Kill(), time.Second),
 				loseLeader("stop", faults.Stop(), time.Second),
-				loseLeader("pause", faults.Pause(), 4*time.Second),
+				loseLeader("pause", faults.Pause(), catalogue.LeaderSilentFor),
 				[]engine.Step{engine.MoreOps(2 * clients), engine.PauseLoad(), engine.Converge("at the end"),
 					engine.ReadBackWithin(time.Minute)})
 		},
