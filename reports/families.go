@@ -136,12 +136,15 @@ func (f family) lost(format string) string {
 	return fmt.Sprintf(format, text.Thousands(h.Lost), text.Thousands(h.Acked))
 }
 
-// writes names those that the longest of these times is about: "ORDERS writes".
+// timedClients are those of the leading families. Clients with their library's defaults may wait much longer.
+const timedClients = "tuned Go clients"
+
+// writes names those that the longest of these times is about: "ORDERS writes of tuned Go clients".
 func (f family) writes(figure string) string {
 	if of := largest(f.values(check.Pass, check.Availability{}, figure)...).of; of != "" {
-		return of + " writes"
+		return of + " writes of " + timedClients
 	}
-	return "Writes"
+	return "Writes of " + timedClients
 }
 
 // writeGaps tells a plain failover from one whose quorum needs a node that is still catching up.
@@ -161,7 +164,7 @@ func (f family) writeGaps() string {
 
 func (f family) clientsWaited(scenario, fault string) string {
 	one := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Evidence.Scenario != scenario })
-	return one.longest("After "+fault+", no client waited longer than %s s.", check.ClientGaps{}, "longest_gap_s")
+	return one.longest("After "+fault+", "+timedClients+" waited up to %s s.", check.ClientGaps{}, "longest_gap_s")
 }
 
 func (f family) withoutQuorum() []string {

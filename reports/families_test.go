@@ -27,7 +27,7 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 	must(t, reports.PrintFamilies(&b, proofs))
 	const want = `
 FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
-PASS  node kill        Writes paused up to 18 s.
+PASS  node kill        Writes of tuned Go clients paused up to 18 s.
 FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 `
 	if b.String() != want {
@@ -37,7 +37,7 @@ FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 	freeze := proof("dataplane-failover", check.ClientGaps{EndSeconds: 30})
 	freeze.Evidence.Scenario = "dataplane-pause"
 	must(t, reports.PrintFamilies(&b, []reports.Proof{freeze}))
-	if b.String() != "\nPASS  client failover  After a freeze, no client waited longer than 18 s.\n" {
+	if b.String() != "\nPASS  client failover  After a freeze, tuned Go clients waited up to 18 s.\n" {
 		t.Errorf("a freeze without a kill: %s", &b)
 	}
 	table := reports.Table(proofs, reports.Claims)
@@ -59,7 +59,7 @@ func TestHeadlinesSayWhoseTimeTheyGive(t *testing.T) {
 	}
 	var b strings.Builder
 	must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
-	if !strings.Contains(b.String(), "ORDERS writes paused up to 2 s.") {
+	if !strings.Contains(b.String(), "ORDERS writes of tuned Go clients paused up to 2 s.") {
 		t.Errorf("the family says %q", &b)
 	}
 }
