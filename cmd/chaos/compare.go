@@ -45,6 +45,9 @@ BEFORE and AFTER are
   nats-server@VERSION     a release of nats-server
   a folder with runs      of 'chaos run --out', 'chaos soak --out' or an earlier comparison
 
+If one build is a daemon up to 0.6.0, the other runs with --failover-after 700ms, which equals it.
+A folder with runs changes no setting.
+
 Clusters are simulated: other work on this machine changes no time, and neither does the speed of
 the code. --backend docker measures real time, and takes about ten times as long.
 
@@ -149,6 +152,19 @@ type turn struct {
 	round int
 }
 
+func (c comparison) prepare(ctx context.Context, builds []*side) (*runner.Releases, error) {
+	var names []string
+	for _, s := range builds {
+		names = append(names, s.build)
+	}
+	releases := &runner.Releases{Options: *c.flags, Log: c.progress}
+	err := releases.PrepareAlike(ctx, names...)
+	if ctx.Err() != nil {
+		err = reports.StatusInconclusive.Errorf("interrupted")
+	}
+	return releases, err
+}
+
 // inTurn runs the builds with one seed after the other. They take turns at being first, so that
 // changes on this machine affect both alike.
 func (c comparison) inTurn(ctx context.Context, builds []*side) error {
@@ -156,6 +172,10 @@ func (c comparison) inTurn(ctx context.Context, builds []*side) error {
 		return fmt.Errorf("--rounds is %d; it must be at least 1", c.rounds)
 	}
 	list, err := scenarios.Select(scenarios.All(), c.flags.Scenarios, false)
+	if err != nil {
+		return err
+	}
+	releases, err := c.prepare(ctx, builds)
 	if err != nil {
 		return err
 	}
@@ -173,7 +193,6 @@ func (c comparison) inTurn(ctx context.Context, builds []*side) error {
 	defer stop()
 	var mu sync.Mutex
 	note := runner.Notes(c.progress)
-	releases := &runner.Releases{Options: *c.flags, Log: c.progress}
 	err = runner.Parallel(running, atOnce, turns, func(t turn) error {
 		seed := c.flags.Seed + uint64(t.round)
 		proofs, err := t.run(running, releases, list, seed, c.flags.Sync)

@@ -107,7 +107,7 @@ search was interrupted before its limit.`,
 	}
 	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
 	fl.Var(spelling.Flag(&f.opts.FaultsFor, 0), "faults-for",
-		"virtual `time` of the faults in each run (default 5s, and up to 30s in some clusters)")
+		"virtual `time` of the faults in each run (default 5s to 7.3s, and up to 30s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+
 			"; script varies the scripts of membershipd's fixed bugs (default all)")

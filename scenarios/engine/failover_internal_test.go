@@ -6,6 +6,9 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 func TestFailoverIsNotGuessed(t *testing.T) {
@@ -34,6 +37,20 @@ func TestFailoverIsNotGuessed(t *testing.T) {
 		fast, after, err := readFailover(t.Context(), node.URL+"/statusz")
 		if fast != c.fast || after != c.after || (err != nil) != c.fails {
 			t.Errorf("%s: %t, %v, %v", name, fast, after, err)
+		}
+	}
+}
+
+func TestCostsAreComparedWithEqualFailover(t *testing.T) {
+	present, earlier := cluster.Build{Kind: DefaultKind, TakesFailoverAfter: true}, cluster.Build{Kind: DefaultKind}
+	for _, c := range []struct {
+		metered  bool
+		previous cluster.Build
+		want     time.Duration
+	}{{true, earlier, failover.Short}, {true, present, 0}, {false, earlier, 0}} {
+		set := Settings{Build: present, Previous: map[cluster.Kind]cluster.Build{DefaultKind: c.previous}}
+		if got := newRun(Scenario{Metered: c.metered}, set, nil).Build.FailoverAfter; got != c.want {
+			t.Errorf("%#v: got %v", c, got)
 		}
 	}
 }

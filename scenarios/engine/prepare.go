@@ -37,7 +37,7 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync, s.fileSystem(set)},
 		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil &&
 			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0 && s.ServerSettings == nil &&
-			len(s.Flags) == 0 && !s.Websocket
+			len(s.Flags) == 0 && !s.Websocket && s.FailoverAfter == 0
 }
 
 // fileSystem is "" if the default applies, or the scenario has no disk that can fail.

@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -148,6 +149,10 @@ func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
 	if s.Control {
 		build = set.NATSServer
 	}
+	if s.Metered {
+		build.FailoverAfter = failover.Common(set.Previous[build.Kind])
+	}
+	build.FailoverAfter = cmp.Or(s.FailoverAfter, build.FailoverAfter)
 	return &Run{
 		Plan: NewPlan(s, build.Kind, set.Seed, set.Full, set.Random), Scenario: s, Settings: set, Build: build, Rec: rec,
 		Chosen: map[string][]cluster.NodeID{}, active: map[string]*activeFault{}, started: time.Now(),

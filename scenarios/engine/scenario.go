@@ -107,7 +107,8 @@ type Scenario struct {
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string
 
-	FileSystem cluster.FileSystem // overrides Settings.FileSystem; "" does not
+	FileSystem    cluster.FileSystem // overrides Settings.FileSystem; "" does not
+	FailoverAfter time.Duration      // overrides that of Settings.Build; 0 does not
 }
 
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.

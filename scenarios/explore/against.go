@@ -10,6 +10,7 @@ import (
 	"math/bits"
 	"slices"
 
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -37,6 +38,8 @@ const (
 // Against returns a Setup whose explorations also try each failure on another build of the same program. Only
 // those that the baseline lacks are then findings, and each [Finding.Loss]. With an experiment, the build
 // replaces its server. log gets what is built, and the progress of each comparison; it may be nil.
+//
+// If one daemon has no --failover-after, the other gets the value that equals it.
 func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup, error) {
 	b, err := program.Named(ctx, build, program.Options{GOOS: program.Simulated, Log: log})
 	if err != nil {
@@ -46,6 +49,8 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 		return s, fmt.Errorf("the baseline is %s, and the build under test is %s: compare two builds of one program",
 			b.Kind, s.job.Build.Kind)
 	}
+	s.FailoverAfter = cmp.Or(Offset(failover.Common(s.job.Build, b)), s.FailoverAfter)
+	failover.Explain(log, s.job.Build, b)
 	base := s
 	base.Build, base.Mutant, b.Source = b.Name(), "", ""
 	base.job.Build, base.job.NATSServer = b, b

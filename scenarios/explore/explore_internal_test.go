@@ -49,6 +49,7 @@ func TestFindingsAreExactAndArePlans(t *testing.T) {
 		f := Finding{Format: FindingFormat, Target: Target{Build: "membershipd", Nodes: size}, Hash: "x",
 			Failure: Failure{"converged", "not-converged", "why"},
 			Run:     drawn(size, seed, Options{Verbs: slices.Concat(usual, optional)})}
+		f.FailoverAfter = Offset(time.Second)
 		path := t.TempDir() + "/f.json"
 		if err := f.Write(path); err != nil {
 			t.Fatal(err)

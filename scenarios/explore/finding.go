@@ -95,6 +95,7 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
 		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
 		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String(), Loss: seen.loss}
+	found.FailoverAfter = s.failoverAfter()
 	if r.Run.script != nil && r.history != nil {
 		found.script = new(r.Run.script.Answered(r.history, seen.ops))
 	}
@@ -118,6 +119,9 @@ func (f Finding) Explanation() (lines []string) {
 	}
 	if f.Loss && f.Baseline != "" && f.Baseline != baselinePasses {
 		lines = append(lines, "loss:    baseline "+f.Baseline+", but only the reviewed list excuses a loss")
+	}
+	if after := f.failoverFlag(); after != 0 {
+		lines = append(lines, "flags:   --failover-after "+after.String())
 	}
 	if f.Fix != "" {
 		lines = append(lines, "fix:     "+f.Fix)
@@ -208,6 +212,9 @@ func (s stored) decode() (f Finding, err error) {
 		return f, err
 	}
 	p, unread := f.plan()
+	if f.FailoverAfter, err = f.storedFailover(p.ServerKind()); err != nil {
+		return f, err
+	}
 	if s.Plan != nil {
 		f.script = s.Plan.Script
 		for _, step := range oneByOne(respelled(s.Plan.Steps, inPlan, inRun)) {

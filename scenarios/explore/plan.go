@@ -56,6 +56,7 @@ func (f Finding) plan() (plan.Plan, error) {
 // restarts all nodes by chance, the plan always does.
 func (f Finding) planOn(p plan.Plan) plan.Plan {
 	p.Format, p.Name, p.Seed, p.FaultsFirst = plan.Format, f.Name(), &f.Seed, f.Stage == FirstStart
+	p.FailoverAfter = faults.Duration(f.failoverFlag())
 	if f.script != nil {
 		p.Script = f.script
 		return p

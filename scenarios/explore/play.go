@@ -52,7 +52,7 @@ type player struct {
 func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
 	p := &player{Setup: s, out: out}
 	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.layout(start)
-	p.job.FileSystem = s.FileSystem
+	p.job.FileSystem, p.job.Build.FailoverAfter = s.FileSystem, s.failoverFlag()
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
 		Stage: start.Stage, Nodes: s.Nodes, Checkup: s.checker != nil, Variant: start.Variant}
 	w, harness, err := s.runner.World(p.job)

@@ -31,6 +31,8 @@ type Target struct {
 	Checkup bool `json:"checkup,omitempty"`
 	// FileSystem decides what a power failure takes.
 	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
+	// FailoverAfter is membershipd's --failover-after; 0 leaves the default. See also [Setup.Against].
+	FailoverAfter Offset `json:"failover_after,omitempty"`
 
 	withoutApp bool // it is that of a finding which was made without the file's applications
 }

@@ -221,7 +221,7 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	if others := without(stages, Lagging); !spares && len(others) > 0 {
 		stages = others
 	}
-	r.Stage, r.FaultsFor = pick(rng, stages), Offset(guest.ShortFaults)
+	r.Stage, r.FaultsFor = pick(rng, stages), s.shortFaults()
 	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, guest.Steady)) > 0 && draws(rng, oneDownPercent)
 	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.generated() || draws(rng, 50)) {
 		r.FaultsFor = Offset(guest.LongFaults)

@@ -45,6 +45,7 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 			left = without(left, slices.Concat(varietyOf(r.Variant), r.Workloads, []string{r.Stage})...)
 			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"},
 				Run: run.withFaults(s.layout(r.Start))}
+			f.FailoverAfter = s.failoverAfter()
 			if err := f.Write(file); err != nil {
 				t.Fatal(err)
 			}

@@ -51,7 +51,7 @@ func TestFindings(t *testing.T) {
 				t.Fatal(err)
 			}
 			if f.Build == daemon || slices.Contains(avoided, name) {
-				mustPass(t, built.setup(t, explore.Target{Build: daemon}), f)
+				mustPass(t, built.setup(t, explore.Target{Build: daemon, FailoverAfter: f.FailoverAfter}), f)
 			}
 			if f.Build == daemon {
 				return

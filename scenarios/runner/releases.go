@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
@@ -112,6 +113,27 @@ func (r *Releases) run(ctx context.Context, x Experiment, seed uint64, sync, out
 func (r *Releases) Prepare(ctx context.Context, build string) error {
 	_, err := r.prepare(ctx, build)
 	return err
+}
+
+// PrepareAlike makes builds that are to be compared, and gives their later runs equal settings. It says so on Log
+// if one of them then lacks its default.
+func (r *Releases) PrepareAlike(ctx context.Context, builds ...string) error {
+	var made []cluster.Build
+	for _, name := range builds {
+		s, err := r.prepare(ctx, name)
+		if err != nil {
+			return fmt.Errorf("prepare %s: %w", name, err)
+		}
+		made = append(made, s.cfg.Build.Build)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	after := failover.Common(made...)
+	for _, name := range builds {
+		r.sessions[name].cfg.Build.FailoverAfter = after
+	}
+	failover.Explain(r.Log, made...)
+	return nil
 }
 
 // prepare makes a build, unless that was done before. It returns a session for one run.

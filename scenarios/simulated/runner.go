@@ -78,9 +78,10 @@ type Runner struct {
 // preparation identifies a cluster that scenarios continue from.
 type preparation struct {
 	engine.Preparation
-	build     string
-	seed      uint64
-	plainText bool
+	build         string
+	seed          uint64
+	plainText     bool
+	failoverAfter time.Duration
 }
 
 // NewRunner builds the harness.
@@ -235,7 +236,7 @@ func (r *Runner) Forget(seed uint64) {
 // snapshot returns a prepared cluster, or nil if there is none: the scenario then shows why.
 func (r *Runner) snapshot(ctx context.Context, p engine.Preparation, job Job) *simulation.Snapshot {
 	r.mu.Lock()
-	key := preparation{p, Program(job.Build), job.Seed, job.PlainText}
+	key := preparation{p, Program(job.Build), job.Seed, job.PlainText, job.Build.FailoverAfter}
 	get := r.prepared[key]
 	if get == nil {
 		get = sync.OnceValue(func() *simulation.Snapshot {

@@ -8,10 +8,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -103,6 +105,7 @@ func (p Plan) Check() error {
 		ms.add(InName, 0, fmt.Errorf("%q cannot name the folder of a report", p.Name))
 	}
 	ms.add(InTopology, 0, p.FileSystem.Check())
+	ms.add(InTopology, 0, failover.Check(time.Duration(p.FailoverAfter)))
 	if err := p.checkTopology(); err != nil {
 		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
 	}

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 )
@@ -12,8 +13,8 @@ const ownStep = "do"
 // result can be read, but not run.
 func Of(s engine.Scenario, run *engine.Plan) Plan {
 	p := Plan{Name: s.Name, Doc: s.Doc, Kind: run.Kind, Sync: s.Sync, Topology: s.Layout(), Config: s.Config,
-		FileSystem: s.FileSystem,
-		Workloads:  []load.Spec{}, Withheld: []string{"the code of its clients and claims"}}
+		FileSystem: s.FileSystem, FailoverAfter: faults.Duration(s.FailoverAfter),
+		Workloads: []load.Spec{}, Withheld: []string{"the code of its clients and claims"}}
 	for _, step := range s.Steps(run) {
 		if step.Spec.Verb == "" {
 			step.Spec = engine.StepSpec{Verb: ownStep, Label: step.Name}

@@ -42,6 +42,8 @@ type Plan struct {
 	Settings cluster.Settings `json:"settings,omitempty"`
 	// FileSystem decides what a power failure takes.
 	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
+	// FailoverAfter is membershipd's --failover-after; 0 leaves the default.
+	FailoverAfter faults.Duration `json:"failover_after,omitempty"`
 
 	Objects   []workload.Object `json:"objects,omitempty"` // streams and consumers to create
 	Workloads []load.Spec       `json:"workloads"`

@@ -53,8 +53,9 @@ func (p Plan) Scenario() engine.Scenario {
 		Topology: p.Layout(), Size: len(p.Layout().Members()), Builds: p.builds(), Accounts: p.accounts(loads),
 		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
 		Recovery: p.recovery(), ServerSettings: p.Settings, FileSystem: p.FileSystem,
-		Steps:  func(run *engine.Plan) []engine.Step { return p.Drawn(run).steps(run.Kind) },
-		Claims: func(r *engine.Run) []reports.Claim { return p.Drawn(r.Plan).claims(r) },
+		FailoverAfter: time.Duration(p.FailoverAfter),
+		Steps:         func(run *engine.Plan) []engine.Step { return p.Drawn(run).steps(run.Kind) },
+		Claims:        func(r *engine.Run) []reports.Claim { return p.Drawn(r.Plan).claims(r) },
 	}
 	for _, l := range loads {
 		s.FirstAdmins = append(s.FirstAdmins, l.Admins...)

@@ -192,7 +192,15 @@ func (n Node) membershipd() Command {
 			args = append(args, "--leafnode-ca", n.conf(cluster.FileClientCA))
 		}
 	}
-	return Command{Args: append(args, n.Spec.Flags...), Files: append(files, n.TLS.files(n.ConfDir)...)}
+	return Command{Args: append(args, n.tuning()...), Files: append(files, n.TLS.files(n.ConfDir)...)}
+}
+
+// tuning returns the flags that a scenario or a comparison has chosen.
+func (n Node) tuning() (args []string) {
+	if b := n.Spec.Build; b.TakesFailoverAfter && b.FailoverAfter != 0 {
+		args = []string{"--failover-after", b.FailoverAfter.String()}
+	}
+	return append(args, n.Spec.Flags...)
 }
 
 // clusterName differs between the sites: leaf nodes do not connect to a cluster of the same name.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
@@ -286,5 +287,19 @@ func TestSecondSite(t *testing.T) {
 	}
 	if value(l.Args, "--cluster-name") == "unibus" || value(l.Args, "--leafnode-remotes") != "n1:7422" {
 		t.Errorf("the arguments are %q", l.Args)
+	}
+}
+
+func TestOnlyADaemonThatTakesItGetsFailoverAfter(t *testing.T) {
+	for _, c := range []struct {
+		takes bool
+		after time.Duration
+		want  string
+	}{{true, time.Second, "1s"}, {true, 0, ""}, {false, time.Second, ""}} {
+		n := testNode(t, cluster.Membershipd)
+		n.Spec.Build.TakesFailoverAfter, n.Spec.Build.FailoverAfter = c.takes, c.after
+		if l, err := launch.Render(n); err != nil || value(l.Args, "--failover-after") != c.want {
+			t.Errorf("%+v: %q, %v", c, l.Args, err)
+		}
 	}
 }

@@ -144,6 +144,9 @@ func describe(b cluster.Build, err error) (cluster.Build, error) {
 	if err == nil {
 		b.Digest, err = Digest(b.Path)
 	}
+	if err == nil {
+		b.TakesFailoverAfter, err = takesFailoverAfter(b)
+	}
 	if err != nil {
 		return cluster.Build{}, fmt.Errorf("build %s: %w", b.Source, err)
 	}
@@ -207,6 +210,9 @@ func File(ctx context.Context, kind cluster.Kind, path string) (cluster.Build, e
 		return cluster.Build{}, err
 	}
 	b := cluster.Build{Kind: kind, Version: "given", Path: path, Digest: digest, Source: path, Race: hasRaceDetector(path)}
+	if b.TakesFailoverAfter, err = takesFailoverAfter(b); err != nil {
+		return cluster.Build{}, err
+	}
 	if kind == cluster.NATSServer {
 		b.Version, err = versionOf(ctx, path)
 	} else if info, err := buildinfo.ReadFile(path); err == nil {
