@@ -17,13 +17,14 @@ import (
 const failoverRounds = 9
 
 const failoverHelp = `With --failover it measures the time until the next acknowledged write, on three processes, beside
-nats-server and the etcd in PATH. A client of a survivor begins a write every 5 ms, and after half
-a second every hundredth of the time so far. It makes nine rounds unless --rounds is given. Rows:
+nats-server and the etcd in PATH. The daemon runs twice: by default, and with the shortest
+failover. A Go client of a survivor begins a write every 5 ms, and after half a second every
+hundredth of the time so far. It makes nine rounds unless --rounds is given. Rows:
   killed  from the kill of the leader
   frozen  from SIGSTOP of the leader
   quorum  from the start of a second node, after ten seconds with one
   groups  from the kill of a node until all of --groups streams have a leader, and the Raft terms
-          that this took; at most three rounds, without etcd`
+          that this took; at most three rounds, without etcd and the shortest failover`
 
 func (f *benchFlags) addFailoverFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.failover, "failover", false, "measure the time from the loss of a leader to the next write")

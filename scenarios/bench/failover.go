@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/reports/stats"
+	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -66,7 +67,8 @@ func Failover(ctx context.Context, o Options, f Failovers) ([]FailoverRow, error
 	if err := f.Check(); err != nil {
 		return nil, err
 	}
-	rows, err := o.sideBySide(ctx, f, o.natsSystem(o.Membershipd), o.natsSystem(o.NATSServer), etcdSystem(ctx))
+	rows, err := o.sideBySide(ctx, f, o.natsSystem(o.Membershipd), o.natsSystem(o.NATSServer), etcdSystem(ctx),
+		o.shortFailover())
 	if err == nil && f.wants(groupsRow) {
 		var more []FailoverRow
 		more, err = o.manyGroups(ctx, f.Groups)
@@ -87,6 +89,18 @@ func (o Options) natsSystem(b cluster.Build) system {
 	return system{name: b.String(), with: func(ctx context.Context, f func(replicated) error) error {
 		return o.withCluster(ctx, cluster.Spec{Build: b}, func(s *session) error { return f(benchStream{s}) })
 	}}
+}
+
+// shortFailover has a name of its own, so that a row's name and system still identify it.
+func (o Options) shortFailover() system {
+	b := o.Membershipd
+	b.FailoverAfter = failover.Short
+	s := o.natsSystem(b)
+	s.name += " --failover-after " + b.FailoverAfter.String()
+	if !b.TakesFailoverAfter {
+		s.missing = "this build has no such flag"
+	}
+	return s
 }
 
 // sideBySide gives each outage of each system its own cluster. All run at once, since they mostly wait.
