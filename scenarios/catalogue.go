@@ -43,7 +43,7 @@ func All() []engine.Scenario {
 		list{quorumLoss(), operations.Recovery(), operations.Replacement(), secondsite.Scenario()},
 		list{nodeKill(), nodes.Starts(), nodes.Failover()},
 		list{r1SPOF(), r1ToR3(), move.Scenario()},
-		dataplaneFailovers(),
+		dataplaneFailovers(), list{shortFailover()},
 		list{coldStart(), wipedMajority(), disk.RebuildInTurn(), groups.Scenario(), uploads.Scenario()},
 
 		list{selftest.NoopFaults(), selftest.AllFaults(), selftest.FaultVariants()},
