@@ -5,6 +5,7 @@ import (
 	"errors"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io"
 	"os"
 	"os/exec"
@@ -314,6 +315,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/failover", "streams", "routes, and the accounts whose groups go first"},
 	{"internal/founding", "health", "the observed meta group"},
 	{"internal/founding", "streams", "routes, and the meta group"},
+	{"internal/leadership", "internal/seam", "the flags of Raft members, and the reads of streams"},
 	{"internal/lease", "internal/descriptors", "whether another block fits"},
 	{"internal/leave", "api", "the subject of the request"},
 	{"internal/leave", "control", "the answer"},
@@ -352,8 +354,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/stall",
-	"internal/seam", "internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
+var daemonLeaves = []string{"durable", "internal/gate", "internal/leadership", "internal/lease", "internal/mutant",
+	"internal/stall", "internal/seam", "internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"
@@ -378,6 +380,31 @@ func TestDaemonImportsDownwards(t *testing.T) {
 	for arrow := range found {
 		from, to, _ := strings.Cut(arrow, " ")
 		t.Errorf("%s imports %s: take what it needs as a function, or say in daemonImports what the import is for", from, to)
+	}
+}
+
+// movesOrHolds matches the functions that move a leader or hold a replica back, by their full names.
+var movesOrHolds = regexp.MustCompile(
+	`server\.RaftNode\)\.(SetObserver|StepDown|Campaign\w*|(Pause|Resume)Apply|DrainAndReplaySnapshot)$|` +
+		`server\.Server\)\.(LameDuckShutdown|JetStreamStepdown\w+)$|streams\.Client\)\.StepDown$|` +
+		`seam\.(Raft\)\.(StepDown|Campaign)|Member\)\.\w+DirectGets|Pauses\)\.[A-Z]\w*|HoldFollower|StopRaft)$`)
+
+func TestOnlyLeadershipMovesLeadersAndHoldsReplicas(t *testing.T) {
+	t.Parallel()
+	const daemon = module + "sut/membershipd/"
+	var outside []string
+	for _, p := range loadTyped(t, "./sut/membershipd/...") {
+		for name, object := range p.TypesInfo.Uses {
+			f, ok := object.(*types.Func)
+			if ok && p.PkgPath != daemon+"internal/leadership" && movesOrHolds.MatchString(f.FullName()) {
+				outside = append(outside, p.Name+"/"+filepath.Base(p.Fset.File(name.Pos()).Name())+": "+f.Name())
+			}
+		}
+	}
+	slices.Sort(outside)
+	// Here another node acts, or the server itself.
+	if want := []string{"api/trail.go: StepDown", "embedded/stop.go: LameDuckShutdown"}; !slices.Equal(outside, want) {
+		t.Errorf("these calls go past internal/leadership: %q, want only %q; give it a reason instead", outside, want)
 	}
 }
 

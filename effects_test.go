@@ -164,8 +164,8 @@ func hiddenEffects(functions []function) (calls []token.Pos) {
 	return calls
 }
 
-// hiddenEffectsIn searches the packages of a pattern.
-func hiddenEffectsIn(t *testing.T, pattern string) offences {
+// loadTyped returns the production code of a pattern, with its types.
+func loadTyped(t *testing.T, pattern string) []*packages.Package {
 	t.Helper()
 	// With the flags of 'make test', all of it is in the build cache.
 	config := &packages.Config{Mode: packages.LoadSyntax, Fset: token.NewFileSet(), BuildFlags: []string{"-trimpath"},
@@ -177,6 +177,13 @@ func hiddenEffectsIn(t *testing.T, pattern string) offences {
 	if packages.PrintErrors(loaded) > 0 {
 		t.Fatal("the packages do not compile")
 	}
+	return loaded
+}
+
+// hiddenEffectsIn searches the packages of a pattern.
+func hiddenEffectsIn(t *testing.T, pattern string) offences {
+	t.Helper()
+	loaded := loadTyped(t, pattern)
 	var functions []function
 	for _, p := range loaded {
 		for _, file := range p.Syntax {
@@ -193,7 +200,7 @@ func hiddenEffectsIn(t *testing.T, pattern string) offences {
 	}
 	found := offences{}
 	for _, call := range hiddenEffects(functions) {
-		at := config.Fset.Position(call)
+		at := loaded[0].Fset.Position(call)
 		path, err := filepath.Rel(top, at.Filename)
 		if err != nil {
 			t.Fatal(err)

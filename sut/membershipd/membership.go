@@ -118,7 +118,9 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.boot.FollowSetting(ctx, r.Control) })
 	tasks.Go("Raft heartbeats", r.server.CoalesceHeartbeats)
 	tasks.Go("ports", r.server.GuardPorts)
-	tasks.GoOrFail("founding", func(ctx context.Context) error { return m.founder.Run(ctx, r.server.NATS, r.System) })
+	tasks.GoOrFail("founding", func(ctx context.Context) error {
+		return m.founder.Run(ctx, r.server.NATS, r.server.Leadership, r.System)
+	})
 	tasks.Go("bootstrap", r.boot.Run)
 	return nil
 }
@@ -129,6 +131,7 @@ func (m *membership) failOver(ctx context.Context, r *running) error {
 		Server: r.server.NATS, System: r.System, Log: m.log, Wake: m.routesChanged, After: m.cfg.failoverAfter(),
 		Passive:    !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
 		Beat:       func(ask bool) { m.beats.Send(r.Control, ask) },
+		Leadership: r.server.Leadership,
 		Campaigned: m.metrics.Campaigns.Inc, SteppedDown: m.metrics.StepDowns.Inc,
 	})
 	if err != nil {

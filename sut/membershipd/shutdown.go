@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
@@ -73,7 +74,8 @@ func (n *node) stopServer(cause error) (inOrder bool) {
 		return n.stepOut()
 	}
 	if errors.Is(cause, clock.ErrWrong) {
-		n.server.StopRaft() // snapshots would lack the messages that this node has deleted too early
+		// Snapshots would lack the messages that this node has deleted too early.
+		n.server.Leadership.StopRaft(leadership.WrongClock)
 	}
 	if n.plane != nil && (cause == nil || errors.Is(cause, errTurn)) {
 		inOrder = n.server.LameDuck(n.cfg.LameDuck)

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -221,6 +222,7 @@ func (n *node) connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ctx = leadership.NewContext(ctx, n.server.Leadership)
 	tasks, ctx := n.sup.NewGroup(context.WithoutCancel(ctx)) // they end after the API
 	n.plane = &controlPlane{ctx: ctx, tasks: tasks, conns: conns}
 

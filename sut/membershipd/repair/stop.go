@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -46,7 +47,9 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	defer cancel()
 	go func() {
 		for again := true; again; again = await.Sleep(ctx, askAgain) {
-			seam.ResignStream(w.server.Load(), s.Account, s.Name)
+			for _, node := range seam.NodesOf(w.server.Load(), s.Account, s.Name) {
+				w.leadership.StepDown(node, leadership.Damage)
+			}
 		}
 	}()
 	go func() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/gate"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
@@ -35,6 +36,7 @@ const (
 // each block open, and puts a gate on that file.
 type watch struct {
 	*Guard
+	leadership *leadership.Owner
 
 	set    *workaround.Set
 	nc     *nats.Conn
@@ -64,7 +66,8 @@ type watched struct {
 // Watch verifies each block in these accounts whenever the running server reads it from the disk,
 // until ctx ends. serves tells whether the node takes clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
-	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves, known: map[seam.Block]*watched{}}
+	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves,
+		leadership: leadership.FromContext(ctx), known: map[seam.Block]*watched{}}
 	g.watch.Store(w)
 	context.AfterFunc(ctx, func() { g.watch.Store(nil) })
 	disk, err := seam.DiskOf(g.server.Load())

@@ -23,6 +23,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -38,6 +39,7 @@ const (
 type Guard struct {
 	srv    *server.Server
 	set    *workaround.Set
+	owner  *leadership.Owner
 	aside  *diverged.Dir
 	log    *slog.Logger
 	failOn func(error)
@@ -52,7 +54,7 @@ type Guard struct {
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
 	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
-	held       sync.Map     // streamName -> server.RaftNode that applies no other leader's entries
+	held       sync.Map     // streamName -> seam.Member that applies no other leader's entries
 	marks      sync.Map     // streamName -> file that marks its restore as unfinished
 	unanswered sync.Map     // streamName -> func that sends the last answer of its restore
 	hurry      atomic.Int64 // ticks for which it looks at the assignments in any case
@@ -61,8 +63,10 @@ type Guard struct {
 type streamName struct{ Account, Stream string }
 
 // New takes a server that has not started. failOn gets nil, or an error after which the node must stop.
-func New(srv *server.Server, set *workaround.Set, aside *diverged.Dir, log *slog.Logger, failOn func(error)) *Guard {
-	return &Guard{srv: srv, set: set, aside: aside, log: log, failOn: failOn, streams: map[streamName]*stream{}}
+func New(srv *server.Server, set *workaround.Set, owner *leadership.Owner, aside *diverged.Dir, log *slog.Logger,
+	failOn func(error)) *Guard {
+	return &Guard{srv: srv, set: set, owner: owner, aside: aside, log: log, failOn: failOn,
+		streams: map[streamName]*stream{}}
 }
 
 // assignments returns nil until the meta group runs; the server's notices can come before Start. The kept handle

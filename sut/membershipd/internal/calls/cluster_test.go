@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -91,7 +92,8 @@ func (c *cluster) start(guarded bool) {
 		o.SyncAlways = c.syncAlways
 		srv, dir := servertest.New(c, o), o.StoreDir
 		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
-		guard := calls.New(srv, nil, &diverged.Dir{DataDir: dir}, log, func(err error) {
+		owner := leadership.New(srv)
+		guard := calls.New(srv, nil, owner, &diverged.Dir{DataDir: dir}, log, func(err error) {
 			if err != nil {
 				c.Error(err)
 			}

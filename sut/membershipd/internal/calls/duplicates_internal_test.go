@@ -60,7 +60,7 @@ func TestIDsOutlastAJump(t *testing.T) {
 
 	window(time.Hour)
 	stored()
-	s := New(srv, nil, nil, slog.New(slog.DiscardHandler), must).watch(streamName{"$G", "S"})
+	s := New(srv, nil, nil, nil, slog.New(slog.DiscardHandler), must).watch(streamName{"$G", "S"})
 	s.tend(func() time.Duration { return time.Duration(delay.Load()) })
 	window(short)
 	await.Sleep(t.Context(), 3*short)

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -95,14 +96,15 @@ func (g *Guard) holdLog(name streamName) {
 	if node := g.nodeOf(name); node != nil {
 		g.endWait(node.Group())
 		g.set.Count(workaround.RestoreReceiver)
-		g.held.Store(name, node)
-		seam.HoldFollower(node)
+		receiver := seam.Member{Node: node}
+		g.held.Store(name, receiver)
+		_ = g.owner.Hold(receiver, leadership.Restore) // this reason also holds a leader
 	}
 }
 
 // releaseLog may be called once the server applies the log to the stream.
 func (g *Guard) releaseLog(name streamName) {
-	if node, held := g.held.LoadAndDelete(name); held && node.(server.RaftNode).State() != server.Closed {
-		node.(server.RaftNode).ResumeApply()
+	if receiver, held := g.held.LoadAndDelete(name); held {
+		_ = g.owner.Release(receiver.(seam.Member), leadership.Restore) // only direct gets can fail to resume
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -51,8 +52,9 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 	}
 	own, known := m.raft.Status(node)
 	if len(a.Peers) == 1 {
-		_ = node.StepDown() // it fails unless this node leads; the server evicts only without a leader
-		m.raft.Rejoin(node) // a move may have replaced this node with one that an operator has removed since
+		m.owner.StepDown(node, leadership.StrayVoter) // the server evicts only without a leader
+		// A move may have replaced this node with one that an operator has removed since.
+		m.raft.Rejoin(node)
 	} else if !known || !m.allYield(ctx, a.Group, a.Peers, own) {
 		return nil
 	}
@@ -65,7 +67,7 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 	m.set.Count(workaround.StrayVoters)
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
-	return node.Campaign() // after CampaignImmediately it would count the votes of empty logs for good
+	return m.owner.Campaign(node, leadership.StrayVoter)
 }
 
 // countEmptyVotes lets members with empty logs elect this one. The server ends that after five minutes at most.
@@ -76,7 +78,7 @@ func (m *mender) countEmptyVotes(a seam.Asset, node server.RaftNode, quorum int)
 	m.set.Count(workaround.StrayVoters)
 	m.log.Warn("a voter has no replica, so the votes of empty logs count for the newest log", "account", a.Account,
 		"stream", a.Stream, "consumer", a.ConsumerName)
-	return node.Campaign()
+	return m.owner.Campaign(node, leadership.StrayVoter)
 }
 
 func (m *mender) hasLeft(group string) bool {

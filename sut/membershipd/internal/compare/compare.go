@@ -31,6 +31,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/stall"
@@ -63,6 +64,7 @@ type Config struct {
 	Absences    func(seam.Machine) *absence.Record
 	Emptied     func(seam.Machine) // for a refill
 	Probation   *probation.Watch
+	Leadership  *leadership.Owner
 	Diverged    *diverged.Dir
 	Changed     func() // the result of Amend
 }

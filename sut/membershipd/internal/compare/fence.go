@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
@@ -16,7 +17,6 @@ const lastResort = 10 * time.Second
 type fence struct {
 	hopeful time.Time // when the group last had a leader, or no quorum to elect one
 	waived  bool
-	pauses  seam.Pauses
 }
 
 // fenceAll fences the replicas that differ and their consumers, and frees the others.
@@ -33,20 +33,20 @@ func (c *Comparer) fenceAll() {
 			}
 		}
 	})
-	for r, f := range c.fences {
-		if _, stays := wanted[r]; !stays && !c.Probation.Holds(r.Machine()) {
+	for r := range c.fences {
+		if _, stays := wanted[r]; !stays {
 			delete(c.fences, r)
-			c.free(r, f)
+			c.withhold(r, leadership.Fence, false)
+			c.withhold(r, leadership.Outvoted, false)
+			c.withhold(r, leadership.Differs, false)
 		}
 	}
 	for r, decided := range wanted {
 		if c.fences[r] == nil {
-			c.fences[r] = &fence{hopeful: time.Now(), pauses: seam.Pauses{}}
+			c.fences[r] = &fence{hopeful: time.Now()}
 		}
-		if r.stream == nil {
-			r.StopDirectGets()
-			c.fences[r].pauses.Set(r.Member, decided && !c.Probation.Mutes(r.Machine()))
-		}
+		c.withhold(r, leadership.Differs, true)
+		c.withhold(r, leadership.Outvoted, decided)
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
@@ -71,21 +71,19 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		}
 		f.waived = waived
 	}
-	r.Node.SetObserver(!f.waived)
+	c.withhold(r, leadership.Fence, !f.waived)
 	if !f.waived {
-		_ = r.Node.StepDown() // fails unless it leads
+		c.Leadership.StepDown(r.Node, leadership.Fence)
 	}
 }
 
-func (c *Comparer) free(r *replica, f *fence) {
-	if c.js.Replica(r.asset).Err == nil { // else the server has made it an observer too
-		r.Node.SetObserver(false)
+// withhold gives a replica one of the fence's reasons, or takes it back.
+func (c *Comparer) withhold(r *replica, why leadership.Reason, held bool) {
+	change := c.Leadership.Release
+	if held {
+		change = c.Leadership.Hold
 	}
-	if r.stream != nil {
-		return
-	}
-	f.pauses.Set(r.Member, false)
-	if err := r.ResumeDirectGets(); err != nil && !r.closed() {
+	if err := change(r.Member, why); err != nil && !r.closed() {
 		c.Log.Warn("this node's replica does not answer direct gets", "what", r.name, "error", err)
 	}
 }

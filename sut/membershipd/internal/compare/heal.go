@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
@@ -117,7 +118,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	if leader == "" {
 		return s, errors.New("the group has no leader")
 	}
-	if err := r.Node.PauseApply(); err != nil {
+	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
 		return s, err
 	}
 	c.drain(ctx, r)
@@ -131,7 +132,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 		err = errNotCurrent
 	}
 	if err != nil {
-		r.Node.ResumeApply()
+		_ = c.Leadership.Release(r.Member, leadership.Healing) // only direct gets can fail to resume
 		return s, fmt.Errorf("get the leader's snapshot: %w", err)
 	}
 	return a.Snapshot, nil
@@ -146,13 +147,10 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 	} else {
 		err = r.Adopt(s)
 	}
-	if !r.Node.DrainAndReplaySnapshot() {
-		return errors.New("the replica cannot read its snapshot; restart this node")
+	if err := c.Leadership.Replay(r.Member, leadership.Healing); err != nil {
+		return err
 	}
-	if r.stream != nil {
-		r.Node.ResumeApply() // a stream does that itself
-	}
-	await.Until(ctx, copyPoll, func() bool { return r.closed() || c.raft.Resumed(r.Member) })
+	await.Until(ctx, copyPoll, func() bool { return r.closed() || !seam.Paused(r.Node) })
 	r.Rederive() // again: a check of the server may have spanned the refill
 	return err
 }

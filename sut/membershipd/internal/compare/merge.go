@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
@@ -21,10 +22,10 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	if o.outvoted(o.own).Has(0) {
 		return errors.New("it waits for a complete replica")
 	}
-	if err := r.Node.PauseApply(); err != nil {
+	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
 		return err
 	}
-	defer r.Node.ResumeApply()
+	defer c.Leadership.Release(r.Member, leadership.Healing) //nolint:errcheck // only direct gets can fail to resume
 	before, err := c.snapshotAtRest(ctx, r)
 	if err != nil {
 		return err
@@ -46,8 +47,8 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	defer r.healing.Store(false)
 	defer c.noteReplaced(r)
 	if err := c.refill(ctx, r, state, file); err != nil {
-		r.Node.DrainAndReplaySnapshot() // the server gets the rest from the leader
-		return err
+		// The server gets the rest from the leader.
+		return errors.Join(err, c.Leadership.Replay(r.Member, leadership.Healing))
 	}
 	c.Absences(r.Machine()).Presume(o.evicted) // the refill has emptied the record
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -32,13 +33,14 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream {
 			continue
 		}
-		if err := r.Node.PauseApply(); err != nil {
+		if err := c.Leadership.Hold(r.Member, leadership.Stranded); err != nil {
 			continue
 		}
 		set.Count(workaround.LeaderlessCatchUp)
 		if err := c.catchUp(ctx, r); err != nil {
 			c.Log.Warn("a replica cannot catch up without a leader", "what", r.name, "why", err)
 		}
+		c.Leadership.LeaveToServer(r.Member, leadership.Stranded)
 	}
 }
 

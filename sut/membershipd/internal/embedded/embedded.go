@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/groupcommit"
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -46,12 +47,13 @@ type Config struct {
 
 // A Server is a nats-server on a node's store, with the guards against its bugs.
 type Server struct {
-	NATS      *server.Server
-	Diverged  *diverged.Dir
-	Keeper    *replay.Keeper
-	Calls     *calls.Guard
-	Probation *probation.Watch
-	InFlight  *inflight.Tracker
+	NATS       *server.Server
+	Leadership *leadership.Owner
+	Diverged   *diverged.Dir
+	Keeper     *replay.Keeper
+	Calls      *calls.Guard
+	Probation  *probation.Watch
+	InFlight   *inflight.Tracker
 
 	cfg    Config
 	groups *groupcommit.Streams

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/groupcommit"
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
@@ -55,8 +56,9 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.keepBadRecord(set, bad) })
 	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
-	s.Calls = calls.New(s.NATS, set, s.Diverged, cfg.Log, cfg.Fail)
-	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log,
+	s.Leadership = leadership.New(s.NATS)
+	s.Calls = calls.New(s.NATS, set, s.Leadership, s.Diverged, cfg.Log, cfg.Fail)
+	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
 		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
 		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
 	s.Probation.Attach(cfg.Events)

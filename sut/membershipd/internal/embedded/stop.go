@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/stall"
@@ -27,32 +28,27 @@ func (s *Server) StopAndWait() {
 	s.NATS.WaitForShutdown()
 }
 
+// shutDown is StopAndWait for a node whose groups go on without it.
+func (s *Server) shutDown() {
+	s.Leadership.Stopping(leadership.Shutdown)
+	s.StopAndWait()
+}
+
 // Stop shuts the server down. It does not wait longer than StopGrace, because a server that is starting can hang.
 func (s *Server) Stop() {
-	if _, inTime := await.AtMost(StopGrace, s.StopAndWait); !inTime {
+	if _, inTime := await.AtMost(StopGrace, s.shutDown); !inTime {
 		s.cfg.Log.Warn("the embedded server did not stop in time")
 	}
 }
-
-// StopRaft ends all Raft groups, so that they take no snapshots when the server stops.
-func (s *Server) StopRaft() { seam.StopRaft(s.NATS) }
 
 // Resign hands this node's groups to the others, and waits a moment for their elections. A leader that shuts down
 // would drop the publishes that still reach it.
 func (s *Server) Resign(ctx context.Context) {
 	const within, poll = 250 * time.Millisecond, 10 * time.Millisecond
-	raft := seam.OpenRaft(s.NATS)
-	if raft == nil {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	await.AtMost(within, func() {
-		groups := raft.Groups()
-		for _, node := range groups {
-			node.SetObserver(true)
-			_ = node.StepDown() // fails on a follower
-		}
+		groups := s.Leadership.Resign(leadership.StepOut)
 		await.Until(ctx, poll, func() bool { return !slices.ContainsFunc(groups, server.RaftNode.Leaderless) })
 	})
 }
@@ -71,9 +67,10 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		left := s.partsLeft()
 		done, _ := await.AtMost(duration, func() {
 			if duration > 0 {
+				s.Leadership.Stopping(leadership.LameDuck)
 				s.NATS.LameDuckShutdown()
 			}
-			s.StopAndWait()
+			s.shutDown()
 		})
 		inTime = stall.Await(done, duckGrace, left)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
@@ -46,7 +47,8 @@ func slowServer(t *testing.T, each time.Duration) *Server {
 		m.Store().RegisterStorageUpdates(func(int64, int64, uint64, string) { await.Sleep(t.Context(), each) })
 	}
 	log := slog.New(slog.DiscardHandler)
-	return &Server{NATS: srv, cfg: Config{Log: log, Guard: repair.New(repair.Config{Policy: repair.PolicyIgnore}, log)}}
+	return &Server{NATS: srv, Leadership: leadership.New(srv),
+		cfg: Config{Log: log, Guard: repair.New(repair.Config{Policy: repair.PolicyIgnore}, log)}}
 }
 
 func TestAStopLastsWhileStreamsClose(t *testing.T) {

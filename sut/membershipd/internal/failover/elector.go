@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -76,7 +77,7 @@ func (e *elector) round(ctx context.Context, v view) {
 			if started >= room {
 				continue
 			}
-			if e.raft.Campaign(el.node, el.status) {
+			if e.Leadership.CampaignNow(e.raft, el.node, el.status, leadership.NoLeader) {
 				el.campaigned(now)
 				e.Campaigned()
 				started++
@@ -170,7 +171,7 @@ func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) (
 	if !outvoted(s, len(v.lost(e.self, s.Members))) {
 		return false
 	}
-	if !e.raft.StepDown(node, s) {
+	if !e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost) {
 		return false
 	}
 	e.SteppedDown()

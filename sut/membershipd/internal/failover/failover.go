@@ -27,6 +27,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
@@ -53,6 +54,8 @@ type Config struct {
 	Beat func(ask bool)
 	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
 	Wake tick.Signal
+	// Leadership moves the leaders.
+	Leadership *leadership.Owner
 	// Campaigned and SteppedDown are called once for each group.
 	Campaigned, SteppedDown func()
 }

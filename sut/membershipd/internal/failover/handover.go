@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
@@ -130,7 +131,7 @@ func (h *handover) pass(successors map[string][]string) {
 		passed++
 		turns <- struct{}{}
 		transfers.Go(func() {
-			if err := node.StepDown(successor); err == nil { // otherwise it no longer leads
+			if h.Leadership.StepDown(node, leadership.BrokenLink, successor) {
 				h.SteppedDown()
 			}
 			<-turns

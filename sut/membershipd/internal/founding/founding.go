@@ -18,6 +18,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -49,7 +50,7 @@ type Founder struct {
 //	this or another node has data --------------------------> ignore the flag from now on
 //	a route address is open, but its node does not answer --> wait: it may have data
 //	a majority answers, and all are empty ------------------> let the vote count, and campaign
-func (f *Founder) Run(ctx context.Context, srv *server.Server, sys *nats.Conn) error {
+func (f *Founder) Run(ctx context.Context, srv *server.Server, owner *leadership.Owner, sys *nats.Conn) error {
 	meta := seam.RaftNode(srv, streams.MetaGroup)
 	if meta == nil {
 		return nil
@@ -79,7 +80,7 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, sys *nats.Conn) e
 		f.state.Store(obstacle)
 		seam.SetFounders(meta, founders)
 		if founders != nil && meta.Leaderless() {
-			_ = meta.Campaign() // fails only if this node has just won
+			_ = owner.Campaign(meta, leadership.Founding) // fails only if this node has just won
 		}
 		if !await.Sleep(ctx, foundInterval) {
 			return nil

@@ -20,7 +20,7 @@ func TestAllNodesAreMembersBeforeTheFirstElection(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	running.Go(func() {
-		if err := new(founding.Founder).Run(ctx, servers[0], nil); err != nil {
+		if err := new(founding.Founder).Run(ctx, servers[0], nil, nil); err != nil {
 			t.Error(err)
 		}
 	})

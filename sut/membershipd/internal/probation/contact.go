@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -90,8 +91,8 @@ func (w *Watch) MissesEdit(account string, m seam.Machine) {
 		r, _ = w.hold(account, m)
 	}
 	for _, consumer := range r.reads.Consumers() {
-		r.keepFromLeading(consumer.Node)
-		_ = consumer.Node.StepDown() // it fails unless this node leads
+		r.keepFromLeading(consumer)
+		w.Leadership.StepDown(consumer.Node, leadership.MissedEdit)
 	}
 	r.mute()
 }
@@ -105,7 +106,7 @@ func (w *Watch) lostTouch(m seam.Machine) {
 	}
 	if began {
 		for _, consumer := range r.reads.Consumers() {
-			r.keepFromLeading(consumer.Node)
+			r.keepFromLeading(consumer)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -49,6 +50,7 @@ type Config struct {
 	Campaigns   bool           // a consumer that is released does not wait for its election timer
 	Log         *slog.Logger
 	Workarounds *workaround.Set
+	Leadership  *leadership.Owner
 	// Applies is called just before a replica on probation begins to apply its log. With the workaround off,
 	// it is called for every replica.
 	Applies func(seam.Machine)
@@ -191,12 +193,6 @@ func (w *Watch) find(m seam.Machine) *replica {
 
 // Holds reports whether a replica is on probation.
 func (w *Watch) Holds(m seam.Machine) bool { return w.find(m) != nil }
-
-// Mutes reports whether a probation pauses the consumers that read from a replica.
-func (w *Watch) Mutes(m seam.Machine) bool {
-	r := w.find(m)
-	return r != nil && r.muted.Load()
-}
 
 // Amend keeps a node from being healthy while a replica does not serve.
 func (w *Watch) Amend(d *health.Data) {

@@ -6,8 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/stall"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -28,7 +27,8 @@ const (
 type replica struct {
 	machine seam.Machine
 	asset   seam.Asset
-	reads   seam.Member
+	reads   seam.Member // without a Node: the stream itself may lead
+	owner   *leadership.Owner
 	expiry  *seam.Expiry
 	muted   atomic.Bool   // it answers no read, and expires nothing
 	apply   chan struct{} // closed when it may apply its log
@@ -46,8 +46,7 @@ type replica struct {
 	since     time.Time // what was found earlier does not count
 	ending    bool      // its release has begun
 	released  bool
-	observers []server.RaftNode // of its consumers
-	pauses    seam.Pauses
+	consumers []seam.Member // that may not lead
 }
 
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
@@ -59,7 +58,7 @@ func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	}
 	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, reads: m.Member(),
 		expiry: m.Expiry(), since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
-		pauses: seam.Pauses{}}
+		owner: w.Leadership}
 	w.mu.Lock()
 	first := cmp.Or(w.held[m], r)
 	w.held[m] = first
@@ -105,7 +104,7 @@ func (r *replica) mute() {
 		}
 		if already := r.muted.Swap(true); !already {
 			r.expiry.Hold()
-			r.reads.StopDirectGets()
+			r.withhold(r.reads)
 		}
 	})
 }
@@ -119,11 +118,16 @@ func (r *replica) whileHeld(f func()) {
 	}
 }
 
-// keepFromLeading takes the member of a consumer. One that leads goes on.
-func (r *replica) keepFromLeading(node server.RaftNode) {
+// withhold takes the stream's reads, or one of its consumers.
+func (r *replica) withhold(m seam.Member) {
+	_ = r.owner.Hold(m, leadership.Probation) // only the pause of a log can fail
+}
+
+// keepFromLeading lets a consumer that leads go on.
+func (r *replica) keepFromLeading(consumer seam.Member) {
 	r.whileHeld(func() {
-		node.SetObserver(true)
-		r.observers = append(r.observers, node)
+		r.withhold(consumer)
+		r.consumers = append(r.consumers, consumer)
 	})
 }
 
@@ -137,7 +141,7 @@ func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 		return now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
 	}
 	if r.muted.Load() {
-		r.whileHeld(func() { r.pauses.Set(r.reads, true) })
+		r.whileHeld(func() { r.withhold(r.reads) })
 	}
 	led := w.hears(node)
 	log := w.js.Replica(r.asset)
@@ -207,17 +211,13 @@ func (w *Watch) release(r *replica) {
 	}
 	r.whileHeld(func() {
 		r.released = true
-		for _, node := range r.observers {
-			node.SetObserver(node.GetWriteErr() != nil)
-			if w.Campaigns && node.Leaderless() {
-				_ = node.Campaign() // or its timer expires
+		for _, consumer := range r.consumers {
+			_ = r.owner.Release(consumer, leadership.Probation) // it has no direct gets
+			if w.Campaigns && consumer.Node.Leaderless() {
+				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // or its timer expires
 			}
 		}
-		if !r.muted.Load() {
-			return
-		}
-		r.pauses.Set(r.reads, false)
-		if err := r.reads.ResumeDirectGets(); err != nil {
+		if err := r.owner.Release(r.reads, leadership.Probation); err != nil {
 			w.Log.Debug("a replica that has closed answers no direct gets", "stream", r.asset.Stream, "error", err)
 		}
 	})

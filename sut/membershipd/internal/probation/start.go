@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -29,13 +30,13 @@ func (w *Watch) Attach(events *seam.Events) {
 	})
 	events.On(seam.ConsumerStarts, func(e seam.Event) {
 		if r, node := w.starting(e), seam.RaftNode(w.Server, e.Group); r != nil && node != nil {
-			r.keepFromLeading(node)
-			_ = node.StepDown() // the preferred leader of a new group may have won already
+			r.keepFromLeading(r.machine.ConsumerMember(e.Consumer, node))
+			w.Leadership.StepDown(node, leadership.Probation) // the preferred leader of a new group may have won already
 		}
 	})
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
 		if r := w.starting(e); r != nil && r.muted.Load() {
-			r.whileHeld(func() { r.pauses.Begin(r.reads, e.Consumer) })
+			r.whileHeld(func() { w.Leadership.Extend(r.reads, e.Consumer) })
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package seam
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -32,6 +33,27 @@ func (j *JetStream) Member(a Asset) Member {
 
 // Member has no Node.
 func (m Machine) Member() Member { return Member{stream: m.stream} }
+
+// ConsumerMember takes the name and the Raft member of a consumer. If that is gone, the result has only a Node.
+func (m Machine) ConsumerMember(name string, node server.RaftNode) Member {
+	if c := lookupConsumer(m.stream, name); c != nil {
+		return Member{node, m.stream, c}
+	}
+	return Member{Node: node}
+}
+
+// IsStream is false for a consumer, and for a Member that has only a Node.
+func (m Member) IsStream() bool { return m.stream != nil && m.consumer == nil }
+
+// WriteErr returns the error for which the server keeps a member from leading.
+func (m Member) WriteErr() (err error) {
+	if m.consumer != nil {
+		err = consumerWriteErr(m.consumer)
+	} else if m.stream != nil {
+		err = streamWriteErr(m.stream)
+	}
+	return cmp.Or(err, m.Node.GetWriteErr())
+}
 
 // Machine returns the stream, or the consumer's stream.
 func (m Member) Machine() Machine { return Machine{m.stream} }

@@ -61,14 +61,6 @@ func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
 	return true, writeRaftSnapshot(n, (*snapshot)(&s))
 }
 
-// Resumed reports whether a member applies its log.
-func (r *Raft) Resumed(m Member) bool {
-	n := raftOf(m.Node)
-	raftLock.of(n).RLock()
-	defer raftLock.of(n).RUnlock()
-	return !*raftPaused.of(n)
-}
-
 // Adopt replaces a consumer's own state, after InstallSnapshot.
 func (m Member) Adopt(s RaftSnapshot) error {
 	defer m.Rederive()

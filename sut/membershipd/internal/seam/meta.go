@@ -139,15 +139,16 @@ func (j *JetStream) Withdraw(a Asset) {
 	deleteAssignment(j.srv, a.Account, a.Stream, a.ConsumerName, a.Created)
 }
 
-// ResignStream hands the lead of a stream and of its consumers to other nodes. It takes no lock of theirs.
-func ResignStream(srv *server.Server, account, stream string) {
+// NodesOf returns the server's Raft members of a stream and of its consumers. It takes no lock of theirs.
+func NodesOf(srv *server.Server, account, stream string) (nodes []server.RaftNode) {
 	js := OpenJetStream(srv)
 	if js == nil {
-		return
+		return nil
 	}
 	for _, a := range js.Assets() {
 		if node := RaftNode(srv, a.Group); node != nil && a.Account == account && a.Stream == stream {
-			_ = node.StepDown() // fails on a follower
+			nodes = append(nodes, node)
 		}
 	}
+	return nodes
 }

@@ -197,6 +197,12 @@ func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower str
 	})
 }
 
+// Observes returns what RaftNode.SetObserver has set. RaftNode.IsObserver is also true during a scale-up.
+func Observes(node server.RaftNode) bool { return raftObserver.under(raftLock, raftOf(node)) }
+
+// Paused reports whether a member keeps committed entries from its replica.
+func Paused(node server.RaftNode) bool { return raftPaused.under(raftLock, raftOf(node)) }
+
 // HoldFollower is RaftNode.PauseApply for a leader. It goes on until it loses the lead. From then on it applies
 // nothing and does not campaign, until ResumeApply.
 func HoldFollower(node server.RaftNode) {
