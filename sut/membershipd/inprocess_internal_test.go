@@ -37,6 +37,7 @@ type inProcess struct {
 	t      testing.TB
 	dir    string
 	confs  []Config
+	logs   lockedBuffer
 	nodes  [3]*testNode
 	stops  [3]func()
 	admin  nkeys.KeyPair
@@ -120,7 +121,7 @@ func newInProcess(t testing.TB, change func(*Config)) *inProcess {
 		t.Cleanup(func() { _ = p.Release() })
 		addrs = append(addrs, p.Addr)
 	}
-	logs := &lockedBuffer{}
+	logs := &c.logs
 	for i := range 3 {
 		m := DefaultConfig()
 		m.Name, m.DataDir = fmt.Sprintf("n%d", i+1), filepath.Join(c.dir, fmt.Sprintf("n%d", i+1))

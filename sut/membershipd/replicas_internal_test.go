@@ -390,6 +390,10 @@ func (s *comparedStream) fences() {
 		return !view.Ready && view.Serves && strings.Contains(s.in(view.Data.Behind), "from 5 to 5") &&
 			!s.member(haltingNode, "").Node.Leader() && !s.member(haltingNode, "c").Node.Leader()
 	})
+	untilTrue(s, "the node says why it has stepped down", func() bool {
+		return s.c.moves(haltingNode, "fence") >= 2 && s.c.loggedMove("fence", "step-down", "stream BUS/fenced") &&
+			s.c.loggedMove("fence", "step-down", "consumer BUS/fenced/c")
+	})
 	answers := 0
 	servertest.Ask(s, "other replicas answer direct gets", func(ctx context.Context) bool {
 		m, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.DIRECT.GET.fenced", []byte(`{"seq":5}`))

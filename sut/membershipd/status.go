@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
 )
 
@@ -106,7 +107,8 @@ func (p *reporter) freshStatus() health.Status {
 }
 
 func (p *reporter) metricSources() metrics.Sources {
-	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, TLS: p.tls,
+	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, Moves: p.moves,
+		TLS:           p.tls,
 		FailoverAfter: p.cfg.failoverAfter()}
 }
 
@@ -117,6 +119,14 @@ func (p *reporter) counts() metrics.Counts {
 		c.ProbeFailures, c.LastBackup = r.probe.Failures(), r.backup.Load()
 	}
 	return c
+}
+
+func (p *reporter) moves() map[leadership.Reason]uint64 {
+	var owner *leadership.Owner
+	if r := p.running(); r != nil {
+		owner = r.server.Leadership
+	}
+	return owner.Moves()
 }
 
 func (p *reporter) led() []server.StreamDetail {

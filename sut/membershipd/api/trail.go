@@ -17,6 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -140,9 +142,12 @@ func (a *Trail) replaceStuckLeader(ctx context.Context, bucket string, err error
 	f.moved = now // the next leader gets as much time
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	moved := a.js.StepDown(ctx, streams.AuditStream)
-	a.log.Warn("audit: the stream's leader refuses all records: asked it to step down", "bucket", bucket, "refused", err,
-		"error", moved)
+	if err := a.js.StepDown(ctx, streams.AuditStream); err != nil {
+		a.log.Warn("audit: the stream's leader refuses all records, and does not step down", "bucket", bucket, "error", err)
+		return
+	}
+	trail := seam.Asset{Account: streams.AccountControl, Stream: streams.AuditStream}
+	leadership.FromContext(ctx).Requested(trail, leadership.AuditStuck)
 }
 
 // audited returns a revision up to which the trail of a bucket is complete. The real one may be

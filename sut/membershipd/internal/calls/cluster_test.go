@@ -92,7 +92,7 @@ func (c *cluster) start(guarded bool) {
 		o.SyncAlways = c.syncAlways
 		srv, dir := servertest.New(c, o), o.StoreDir
 		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
-		owner := leadership.New(srv)
+		owner := leadership.New(srv, slog.New(slog.DiscardHandler)) // it may log after the test
 		guard := calls.New(srv, nil, owner, &diverged.Dir{DataDir: dir}, log, func(err error) {
 			if err != nil {
 				c.Error(err)

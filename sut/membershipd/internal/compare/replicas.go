@@ -116,10 +116,7 @@ func (c *Comparer) list() {
 }
 
 func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
-	r := &replica{Member: m, asset: a, stream: stream, name: escape("stream " + a.Account + "/" + a.Stream), due: true}
-	if stream != nil {
-		r.name = escape("consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName)
-	}
+	r := &replica{Member: m, asset: a, stream: stream, name: escape(a.Name()), due: true}
 	s := r.state()
 	r.seen.last = s.LastSeq
 	if s.Bytes > startTail {

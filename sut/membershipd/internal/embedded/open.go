@@ -56,7 +56,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.keepBadRecord(set, bad) })
 	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
-	s.Leadership = leadership.New(s.NATS)
+	s.Leadership = leadership.New(s.NATS, cfg.Log)
 	s.Calls = calls.New(s.NATS, set, s.Leadership, s.Diverged, cfg.Log, cfg.Fail)
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
 		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,

@@ -47,7 +47,7 @@ func slowServer(t *testing.T, each time.Duration) *Server {
 		m.Store().RegisterStorageUpdates(func(int64, int64, uint64, string) { await.Sleep(t.Context(), each) })
 	}
 	log := slog.New(slog.DiscardHandler)
-	return &Server{NATS: srv, Leadership: leadership.New(srv),
+	return &Server{NATS: srv, Leadership: leadership.New(srv, log),
 		cfg: Config{Log: log, Guard: repair.New(repair.Config{Policy: repair.PolicyIgnore}, log)}}
 }
 

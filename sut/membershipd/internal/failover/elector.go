@@ -93,7 +93,6 @@ func (e *elector) round(ctx context.Context, v view) {
 	}
 	if started > 0 {
 		e.event = now
-		e.Log.Info("failover: a quorum has no leader, so this node campaigns", "groups", started, "leaderless", len(open))
 	}
 }
 
@@ -110,7 +109,7 @@ func (e *elector) campaigns(after time.Time) (n int) {
 // survey returns the groups whose leader this node misses, the most urgent first. It also checks the
 // groups that this node leads.
 func (e *elector) survey(v view) (open []*election) {
-	elections, resigned, answering := map[server.RaftNode]*election{}, 0, v.answering()
+	elections, answering := map[server.RaftNode]*election{}, v.answering()
 	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
@@ -124,9 +123,7 @@ func (e *elector) survey(v view) (open []*election) {
 			e.raft.Heartbeat(node)
 			elections[node] = el
 		case s.State == server.Leader:
-			if e.checkQuorum(node, s, v) {
-				resigned++
-			}
+			e.checkQuorum(node, s, v)
 		case s.State == server.Closed:
 		case v.follows(s) && v[s.Leader].silent:
 			// The timer runs from the group's last heartbeat, and could expire before the leader is lost.
@@ -147,9 +144,6 @@ func (e *elector) survey(v view) (open []*election) {
 		}
 	}
 	e.elections = elections
-	if resigned > 0 {
-		e.Log.Info("failover: this node has lost a quorum, so it steps down", "groups", resigned)
-	}
 	slices.SortFunc(open, func(a, b *election) int {
 		return cmp.Or(cmp.Compare(urgency[b.status.Account], urgency[a.status.Account]),
 			cmp.Compare(b.node.Group(), a.node.Group()))
@@ -162,20 +156,18 @@ var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1
 
 // checkQuorum makes a leader step down if the members that it has lost can elect another one. It
 // would otherwise answer reads beside its successor for 10 to 20 s.
-func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) (resigned bool) {
+func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) {
 	if node.Group() == streams.MetaGroup { // it places new consumers on nodes that are not behind
 		for _, id := range v.answering().lost(e.self, s.Members) {
 			e.raft.ForgetProgress(node, s, id)
 		}
 	}
 	if !outvoted(s, len(v.lost(e.self, s.Members))) {
-		return false
+		return
 	}
-	if !e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost) {
-		return false
+	if e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost) {
+		e.SteppedDown()
 	}
-	e.SteppedDown()
-	return true
 }
 
 // outvoted is false in a group of two, and while a rescue has lowered the quorum.

@@ -137,9 +137,6 @@ func (h *handover) pass(successors map[string][]string) {
 			<-turns
 		})
 	}
-	if passed > 0 {
-		h.Log.Warn("failover: a link of this node is broken, so it hands its leaderships over", "groups", passed)
-	}
 }
 
 // ask returns an empty response if the node gives none, as a passive or older one does.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"reflect"
 	"slices"
 	"sync"
@@ -61,7 +62,7 @@ func (c *cluster) find(consumer string, fits func(*server.Server, seam.Member) b
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
 			js := seam.OpenJetStream(srv)
 			return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
-				o, m = New(srv), js.Member(a)
+				o, m = New(srv, slog.New(slog.DiscardHandler)), js.Member(a)
 				return a.ConsumerName == consumer && m.Node != nil && m.Node.Healthy() && fits(srv, m)
 			})
 		})
@@ -188,6 +189,7 @@ func TestTheServerKeepsItsOwnState(t *testing.T) {
 	})
 }
 
+// setWriteErr takes a consumer. An exported method leads to the server's private type.
 func (c *cluster) setWriteErr(m seam.Member, to error) {
 	consumer := reflect.ValueOf(m).FieldByName("consumer").UnsafePointer()
 	lookup, _ := reflect.TypeFor[*server.Account]().MethodByName("RestoreStream")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 )
 
 // Counters count the events of one node.
@@ -58,6 +59,7 @@ type Sources struct {
 	Store  func() health.Store
 	Counts func() Counts
 	Led    func() []server.StreamDetail // the users' streams that this node leads
+	Moves  func() map[leadership.Reason]uint64
 	TLS    *certs.Set
 
 	FailoverAfter time.Duration
@@ -76,7 +78,7 @@ func (m *Counters) Handler(from Sources) http.Handler {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.requests, m.latency, m.logins, m.Snapshots, m.Campaigns, m.StepDowns, failoverAfter,
 		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.Led},
-		scrubCollector{from.Store})
+		scrubCollector{from.Store}, movesCollector(from.Moves))
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 

@@ -21,6 +21,14 @@ type Asset struct {
 	Err             error // why this server could not create it
 }
 
+// Name is what logs call the asset.
+func (a Asset) Name() string {
+	if a.Consumer != nil {
+		return "consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName
+	}
+	return "stream " + a.Account + "/" + a.Stream
+}
+
 // Assets returns the assignments to all nodes in all accounts, by name and with the streams first. Do not change
 // the list: it is returned again while it is true, or it would be most of an idle node's garbage.
 func (j *JetStream) Assets() []Asset {
