@@ -24,12 +24,43 @@ type Disruption struct {
 	Settled   Window `json:"settled"`
 	None      bool   `json:"none,omitempty"`       // no call may fail, and no connection may end
 	MaxFailed int    `json:"max_failed,omitempty"` // calls; 0 means no bound
+
+	MaxWaitSeconds float64 `json:"max_wait_seconds,omitempty"` // 0 means no bound
+	// OrderOf is a stream. The figure out_of_order counts the acked publishes that it stored behind a later one of
+	// the same client. With None there must be none.
+	OrderOf string `json:"order_of,omitempty"`
+	// Apart are other clients, with their own windows and bounds. Their figures begin with the key and "_".
+	Apart map[string]Disruption `json:"apart,omitempty"`
 }
 
 // Name implements Checker.
 func (Disruption) Name() string { return "disruption" }
 
 func (c Disruption) judge(h *history.History) (judgement, error) {
+	j, err := c.judgeClients(h)
+	if err != nil {
+		return judgement{}, err
+	}
+	for _, name := range sortedKeys(c.Apart) {
+		part, err := c.Apart[name].judge(h)
+		if err != nil {
+			j.doubt = cmp.Or(j.doubt, err)
+			continue
+		}
+		for _, f := range part.figures {
+			f.Name = name + "_" + f.Name
+			j.figures = append(j.figures, f)
+		}
+		for _, v := range part.broken {
+			v.what += " (" + name + ")"
+		}
+		j.broken, j.doubt = append(j.broken, part.broken...), cmp.Or(j.doubt, part.doubt)
+		j.pass += " Group " + name + ": " + part.pass
+	}
+	return j, nil
+}
+
+func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 	w, err := c.Window.Span(h)
 	if err != nil {
 		return judgement{}, err
@@ -68,7 +99,24 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 	} else if c.MaxFailed > 0 && failed.count > c.MaxFailed {
 		j.broken = append(j.broken, failed)
 	}
+	if c.MaxWaitSeconds > 0 {
+		j.broken = append(j.broken, c.longWaits(h, clients, w))
+	}
+	if c.OrderOf != "" {
+		c.addOrder(&j, c.overtaken(h, w))
+	}
 	return j, nil
+}
+
+func (c Disruption) longWaits(h *history.History, clients []*ClientActivity, w Span) *violation {
+	long := newViolation(CodeGapTooLong, promiseMoved, "clients waited longer than %g s", c.MaxWaitSeconds)
+	for _, a := range clients {
+		if wait := longestWait(h, a, w); wait.length() > nanos(c.MaxWaitSeconds) {
+			long.add(atTime(wait.From).after(overran(wait, c.MaxWaitSeconds)), "%s waited %.3f s", a.Client,
+				seconds(wait.length()))
+		}
+	}
+	return long
 }
 
 func longestWait(h *history.History, a *ClientActivity, w Span) (longest Span) {
@@ -142,8 +190,17 @@ func (c Disruption) corruptions() []Corruption {
 		h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Client == name })
 		return "removed the successes of " + name
 	})}}
+	for _, name := range sortedKeys(c.Apart) {
+		for _, x := range c.Apart[name].corruptions() {
+			x.Name += "-" + name
+			all = append(all, x)
+		}
+	}
 	if !c.None {
 		return all
+	}
+	if c.OrderOf != "" {
+		all = append(all, Corruption{"overtake", Fail, CodeReordered, "two acked publishes of a client", c.overtake})
 	}
 	return append(all, Corruption{"disconnect-client", Fail, CodeDisconnected, "a client", c.withClient(
 		func(h *history.History, name string, w Span) string {

@@ -67,3 +67,46 @@ func TestDisruptionBoundsFailedCalls(t *testing.T) {
 		}
 	}
 }
+
+func TestDisruptionOfClientsApart(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		change func(h *history.History)
+		code   string
+		want   [3]float64 // failed calls, longest wait, out of order
+	}{
+		"nothing":             {func(*history.History) {}, "", [3]float64{0, 1, 0}},
+		"acks come backwards": {func(h *history.History) { slices.Reverse(h.Ops) }, "", [3]float64{0, 1, 0}},
+		"two are overtaken": {func(h *history.History) { h.Ops[3].Seq, h.Ops[4].Seq = 30, 31 },
+			check.CodeReordered, [3]float64{0, 1, 2}},
+		"another client overtakes": {func(h *history.History) { h.Ops[18].Client, h.Ops[18].Seq = "app-second", 30 },
+			"", [3]float64{0, 1, 0}},
+		"a failed publish has no place": {func(h *history.History) { h.Ops[3].Outcome, h.Ops[3].Seq = history.Failed, 0 },
+			check.CodeUnavailable, [3]float64{1, 1.001, 0}},
+		"a wait at the bound": {func(h *history.History) { h.Deliveries = slices.Delete(h.Deliveries, 2, 6) },
+			"", [3]float64{0, 5, 0}},
+		"a longer wait": {func(h *history.History) { h.Deliveries = slices.Delete(h.Deliveries, 2, 7) },
+			check.CodeGapTooLong, [3]float64{0, 6, 0}},
+		"no end of their fault": {func(h *history.History) { h.Events = nil }, check.CodeNoMark, [3]float64{}},
+	} {
+		_, h := example{}.Disruption()
+		for i := range h.Ops {
+			h.Ops[i].Target, h.Ops[i].Seq = "LOG", uint64(i+1)
+		}
+		h.Ops[20].Outcome, h.Ops[20].Complete = history.OK, sec+ms
+		c.change(&h)
+		r := check.Judge(check.Disruption{Clients: []string{"other"}, Apart: map[string]check.Disruption{"app": {
+			Clients: []string{"app-"}, Settled: check.Window{From: "settled"}, None: true, MaxWaitSeconds: 5, OrderOf: "LOG",
+		}}}, &h)
+		var got [3]float64
+		for i, figure := range []string{"app_failed_calls", "app_longest_wait_s", "app_out_of_order"} {
+			got[i], _ = r.Figure(figure)
+		}
+		if r.Code != c.code || got != c.want {
+			t.Errorf("%s: %q %v, want %q %v: %s", name, r.Code, got, c.code, c.want, r.Reason)
+		}
+		if wait, _ := r.Figure("longest_wait_s"); wait != 0.001 {
+			t.Errorf("%s: the other client waited %g s", name, wait)
+		}
+	}
+}
