@@ -45,6 +45,7 @@ type Client struct {
 	once  sync.Once
 	// repeats makes a publish or a get one call of package client, which may send it several times.
 	repeats bool
+	noRetry bool // a stock client does without the retries of nats.go
 
 	mu        sync.Mutex
 	node      string             // the node that it is connected to; "" for none
@@ -278,10 +279,7 @@ func (g *Group) Connect(ctx context.Context, e *Env, label string, n int) error 
 }
 
 func (g *Group) connect(ctx context.Context, e *Env, label string, n int, wait time.Duration) error {
-	if e.stock {
-		label = StockPrefix + label
-	}
-	label = e.Label(label)
+	label = e.Label(e.prefix + label)
 	for i := range n {
 		c, err := e.Connect(ctx, fmt.Sprintf("%s-%d", label, i), i)
 		if err != nil {

@@ -303,15 +303,20 @@ func (w *PullConsumer) ack(ctx context.Context, c *Client, m jetstream.Msg, d hi
 		c.env.Recorder.Delivery(d)
 		return
 	}
+	c.answer(ctx, d, func(ctx context.Context) error {
+		if d.Said == "" {
+			return m.DoubleAck(ctx)
+		}
+		_, err := c.nc.RequestWithContext(ctx, m.Reply(), []byte(answers[d.Said]))
+		return err
+	})
+}
+
+// answer records a delivery with the outcome of send.
+func (c *Client) answer(ctx context.Context, d history.Delivery, send func(context.Context) error) {
 	ctx, cancel := c.opContext(ctx, opTimeout)
 	defer cancel()
-	var err error
-	if d.Said == "" {
-		err = m.DoubleAck(ctx)
-	} else {
-		_, err = c.nc.RequestWithContext(ctx, m.Reply(), []byte(answers[d.Said]))
-	}
-	d.Ack, _ = classify(&history.Op{}, err)
+	d.Ack, _ = classify(&history.Op{}, send(ctx))
 	if d.Ack == history.OK {
 		d.Acked = c.env.Recorder.Now()
 	}

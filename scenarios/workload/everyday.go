@@ -35,9 +35,20 @@ type Everyday struct {
 	Leases   string // a bucket with a short TTL
 	Files    string // a store of large objects
 
-	env     *Env // of the application's user
+	// The streams of the bystanders, which [Everyday.LeadFrom] keeps away from their leader; "" for none.
+	Tasks  string // a work queue whose clients repeat no publish, and ignore a bare 409
+	Events string // a stream that gets pipelines of asynchronous publishes
+
 	streams []jetstream.StreamConfig
-	parts   []Workload
+	parts   []part
+	aside   []part // the bystanders among them
+}
+
+// part is a workload with the Env of its clients.
+type part struct {
+	Workload
+
+	env *Env
 }
 
 var _ Workload = (*Everyday)(nil)
@@ -57,8 +68,19 @@ func (w *Everyday) Setup(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
-	nodes := len(e.Nodes())
-	w.env, w.parts = e.stockAs(user), []Workload{
+	w.aside = w.bystanders(e, user)
+	w.parts = append(w.application(e, user), w.aside...)
+	for _, part := range w.parts {
+		if err := part.Setup(ctx, part.env); err != nil {
+			return fmt.Errorf("%s: %w", part.Name(), err)
+		}
+	}
+	return nil
+}
+
+func (w *Everyday) application(e *Env, user Identity) (parts []part) {
+	nodes, env := len(e.Nodes()), e.stockAs(user, StockPrefix)
+	all := []Workload{
 		&WorkQueue{Target: w.Jobs, Clients: nodes, Rate: 1},
 		&WorkQueue{Target: w.Backlog, Clients: 1, Rate: 1},
 		&KV{Target: w.Settings, Clients: nodes, Rate: 2, Mix: Mix{Put: 3, Direct: 1}},
@@ -69,17 +91,15 @@ func (w *Everyday) Setup(ctx context.Context, e *Env) error {
 		&Files{Target: w.Files, Clients: 1, Rate: 1, Bytes: objectBytes},
 		&instances{stream: w.streams[0], bucket: w.Settings, admin: e.Identity},
 	}
-	for _, part := range w.parts {
-		if err := part.Setup(ctx, w.env); err != nil {
-			return fmt.Errorf("%s: %w", part.Name(), err)
-		}
+	for _, each := range all {
+		parts = append(parts, part{each, env})
 	}
-	return nil
+	return parts
 }
 
 func queueSubjects(stream string) []string { return []string{strings.ToLower(stream) + ".>"} }
 
-// createStreams gives the two busiest streams a replica on every node, so that any victim can lead them.
+// createStreams gives the busiest streams a replica on every node, so that any victim can lead them.
 func (w *Everyday) createStreams(ctx context.Context, e *Env) error {
 	all, usual := len(e.Nodes()), e.replicas()
 	queue := func(name string, replicas int) jetstream.StreamConfig {
@@ -96,6 +116,13 @@ func (w *Everyday) createStreams(ctx context.Context, e *Env) error {
 	presence.AllowMsgTTL = true
 	files.AllowDirect = false // a follower may not know an object right after its upload
 	w.streams = []jetstream.StreamConfig{queue(w.Jobs, all), queue(w.Backlog, usual), settings, presence, leased, files}
+	if w.Tasks != "" {
+		w.streams = append(w.streams, queue(w.Tasks, all))
+	}
+	if w.Events != "" {
+		w.streams = append(w.streams,
+			jetstream.StreamConfig{Name: w.Events, Subjects: queueSubjects(w.Events), Replicas: all})
+	}
 	return e.With(ctx, "creator", func(c *Client) error {
 		for _, cfg := range w.streams {
 			if err := c.ensureAsGiven(ctx, cfg); err != nil {
@@ -132,10 +159,15 @@ func (w *Everyday) addUser(ctx context.Context, e *Env) (Identity, error) {
 		Buckets []grant  `json:"buckets"`
 		Stores  []grant  `json:"object_stores"`
 	}{
-		Name: "everyday", Publish: slices.Concat(queueSubjects(w.Jobs), queueSubjects(w.Backlog)),
-		Streams: []grant{{w.Jobs, "read"}, {w.Backlog, "read"}},
+		Name:    "everyday",
 		Buckets: []grant{{w.Settings, "write"}, {w.Presence, "write"}, {w.Leases, "write"}},
 		Stores:  []grant{{w.Files, "write"}},
+	}
+	for _, stream := range []string{w.Jobs, w.Backlog, w.Tasks, w.Events} {
+		if stream != "" {
+			role.Publish = append(role.Publish, queueSubjects(stream)...)
+			role.Streams = append(role.Streams, grant{stream, "read"})
+		}
 	}
 	id, err := NewIdentity()
 	if err != nil {
@@ -168,7 +200,7 @@ func (w *Everyday) presence(label string, ttl time.Duration) *Streams {
 func (w *Everyday) Run(ctx context.Context, _ *Env) error {
 	var parts errgroup.Group
 	for _, part := range w.parts {
-		parts.Go(func() error { return part.Run(ctx, w.env) })
+		parts.Go(func() error { return part.Run(ctx, part.env) })
 	}
 	return parts.Wait()
 }
@@ -176,7 +208,7 @@ func (w *Everyday) Run(ctx context.Context, _ *Env) error {
 // Drain implements Workload.
 func (w *Everyday) Drain(ctx context.Context, _ *Env) (err error) {
 	for _, part := range w.parts {
-		err = errors.Join(err, part.Drain(ctx, w.env))
+		err = errors.Join(err, part.Drain(ctx, part.env))
 	}
 	return err
 }
@@ -189,9 +221,9 @@ func (w *Everyday) Close() {
 }
 
 // LeadFrom makes a node the leader of each of the application's streams and durable consumers that it has a
-// replica of.
+// replica of. Then it connects the bystanders to the other nodes.
 func (w *Everyday) LeadFrom(ctx context.Context, e *Env, node cluster.NodeID, within time.Duration) error {
-	return e.With(ctx, "inspector", func(c *Client) error {
+	err := e.With(ctx, "inspector", func(c *Client) error {
 		return pace.Until(ctx, within, inspectEvery, func(ctx context.Context) (err error) {
 			for _, cfg := range w.streams {
 				err = errors.Join(err, c.handOverStream(ctx, cfg, node))
@@ -199,6 +231,10 @@ func (w *Everyday) LeadFrom(ctx context.Context, e *Env, node cluster.NodeID, wi
 			return err
 		})
 	})
+	for _, part := range w.aside {
+		err = errors.Join(err, part.env.avoid(ctx, node))
+	}
+	return err
 }
 
 // handOverStream includes the consumer of a work queue.

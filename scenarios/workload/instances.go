@@ -26,7 +26,7 @@ type instances struct {
 func (w *instances) Name() string { return "instances that declare " + w.stream.Name }
 
 func (w *instances) Setup(ctx context.Context, e *Env) error {
-	return w.Connect(ctx, e.stockAs(w.admin), "instance", len(e.Nodes()))
+	return w.Connect(ctx, e.stockAs(w.admin, StockPrefix), "instance", len(e.Nodes()))
 }
 
 func (w *instances) Run(ctx context.Context, e *Env) error {

@@ -17,7 +17,7 @@ import (
 // A stock client is nats.go with its defaults: their timeouts, retries, reconnects and heartbeats. The other
 // clients are tuned to show how soon a cluster serves again.
 
-// StockPrefix begins the names of the clients of [Everyday].
+// StockPrefix begins the names of the clients of [Everyday], but for its bystanders.
 const StockPrefix = "app-"
 
 const (
@@ -27,9 +27,9 @@ const (
 )
 
 // stockAs returns an Env whose clients are stock clients of a user.
-func (e *Env) stockAs(user Identity) *Env {
+func (e *Env) stockAs(user Identity, prefix string) *Env {
 	e = e.In(e.scope)
-	e.Identity, e.stock = user, true
+	e.Identity, e.stock, e.prefix = user, true, prefix
 	return e
 }
 

@@ -242,6 +242,11 @@ func (c *Client) store(ctx context.Context, op *history.Op, stream string, m *na
 	if err != nil {
 		return err
 	}
+	return c.stored(op, stream, ack)
+}
+
+// stored enters an ack into its operation.
+func (c *Client) stored(op *history.Op, stream string, ack *jetstream.PubAck) error {
 	if ack.Stream != stream || ack.Sequence == 0 {
 		return fmt.Errorf("%w: ack of %q at %d", ErrBadAnswer, ack.Stream, ack.Sequence)
 	}
@@ -253,7 +258,7 @@ func (c *Client) publishMsg(ctx context.Context, m *nats.Msg, opts []jetstream.P
 	if c.repeats {
 		return unibus.Publish(ctx, c.JS, m, opts...)
 	}
-	if c.env.stock {
+	if c.env.stock && !c.noRetry {
 		return c.JS.PublishMsg(ctx, m, opts...)
 	}
 	return c.JS.PublishMsg(ctx, m, append(opts, jetstream.WithRetryAttempts(0))...)

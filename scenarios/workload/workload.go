@@ -54,8 +54,9 @@ type Env struct {
 	Density float64
 
 	scope  Scope
-	stock  bool // see stock.go
-	parent *Env // of an Env in a scope; it has the fields below
+	stock  bool   // see stock.go
+	prefix string // of the names of stock clients
+	parent *Env   // of an Env in a scope; it has the fields below
 
 	mu      sync.Mutex
 	labels  map[string]int

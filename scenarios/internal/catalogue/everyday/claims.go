@@ -10,16 +10,31 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+func (ph phase) claim(r *engine.Run) reports.Claim {
+	text, checker := "Without a fault no call fails, and no client is disconnected.", ph.disruption()
+	if ph.name != noFault {
+		text = "Every client is served again after " + ph.what + "."
+	}
+	if ph.maxFailed > 0 {
+		text += fmt.Sprintf(" At most %d calls fail.", ph.maxFailed)
+	}
+	if hasBystanders(r) {
+		checker.Apart = ph.bystanders()
+		if ph.riddenOut {
+			text += " Bystanders on the other nodes only wait: no call fails, no worker stalls, and pipelines keep their order."
+		}
+	}
+	c := engine.Claim(ph.name, text, checker)
+	c.Information = ph.name != noFault && !selfHealing(r.Plan)
+	return c
+}
+
 func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 	for _, ph := range phases {
-		c := engine.Claim(ph.name, "Without a fault no call fails, and no client is disconnected.", ph.disruption())
-		if ph.name != noFault {
-			c.Text, c.Information = "Every client is served again after "+ph.what+".", !selfHealing(r.Plan)
-		}
-		if ph.maxFailed > 0 {
-			c.Text += fmt.Sprintf(" At most %d calls fail.", ph.maxFailed)
-		}
-		cs = append(cs, c)
+		cs = append(cs, ph.claim(r))
+	}
+	if hasBystanders(r) {
+		cs = append(cs, bystandersLoseNothing()...)
 	}
 	nodes := len(r.Plan.Nodes())
 	if selfHealing(r.Plan) {

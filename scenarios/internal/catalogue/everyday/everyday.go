@@ -20,6 +20,8 @@ const (
 	presence = "presence"
 	leases   = "leases"
 	files    = "files"
+	tasks    = "TASKS"
+	events   = "EVENTS"
 
 	presenceStream = "KV_" + presence
 	account        = "BUS/" // begins the names of replicas
@@ -34,7 +36,7 @@ func Scenarios() []engine.Scenario {
 
 func whole(name string, nodes int) engine.Scenario {
 	s := scenario(name, "no fault, pauses, a broken link, a kill, a rolling restart and a full disk", allPhases)
-	s.Size, s.Seconds, s.Nightly, s.PowerFS = nodes, 180, true, true
+	s.Size, s.Seconds, s.Nightly, s.PowerFS = nodes, 330, true, true
 	s.Needs = append(s.Needs, cluster.CapPartition, cluster.CapDiskFaults)
 	return s
 }
@@ -50,7 +52,7 @@ func scenario(name, meets string, phases func(nodes []cluster.NodeID) []phase) e
 		ServerSettings: stockTimeouts(),
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,
-				Files: files}
+				Files: files, Tasks: tasks, Events: events}
 			steps := []engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}
 			for _, ph := range phases(p.ShuffledNodes()) {
 				steps = append(steps, ph.steps(p, app)...)

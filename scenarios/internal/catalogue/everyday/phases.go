@@ -30,11 +30,16 @@ const (
 // noFault names the first phase.
 const noFault = "no-fault"
 
+// leader names the choice of the node that leads everything when a fault begins.
+const leader = "leader"
+
 // phase is one row of the night's table. Its name is also that of its first mark, and of its claim.
 type phase struct {
 	name, what string
 	play       []engine.Step
-	maxFailed  int // calls; 0 means no bound
+	maxFailed  int             // calls; 0 means no bound
+	riddenOut  bool            // plain nats-server moves no leader, so the bystanders only wait
+	leads      faults.Selector // see [leader]
 }
 
 func shortPhases([]cluster.NodeID) []phase { return []phase{quiet(), shortPause()} }
@@ -55,19 +60,20 @@ func quiet() phase {
 }
 
 func held(name, what string, fault faults.Constructor, on faults.Selector, d time.Duration) phase {
-	return phase{name: name, what: what,
+	return phase{name: name, what: what, leads: faults.MetaLeader(),
 		play: []engine.Step{engine.Inject(name, fault, on), engine.Hold(what, d), engine.Heal(name)}}
 }
 
 func pause(seconds int) phase {
 	return held(fmt.Sprintf("pause-%ds", seconds), fmt.Sprintf("a pause of %d s", seconds), faults.Pause(),
-		faults.MetaLeader(), time.Duration(seconds)*time.Second)
+		engine.Chosen(leader), time.Duration(seconds)*time.Second)
 }
 
-// shortPause only delays the writes, about 30 a second. The few API requests and acks in flight may get no answer.
+// shortPause only delays the calls. Its demands do not follow --failover-after: a daemon that replaces the leader
+// within it harms the bystanders, and must fail.
 func shortPause() phase {
 	ph := pause(2)
-	ph.maxFailed = 12
+	ph.maxFailed, ph.riddenOut = 12, true
 	return ph
 }
 
@@ -79,11 +85,13 @@ func shortDisk() phase {
 	if err != nil {
 		steps = []engine.Step{engine.Do("plan "+name, func(context.Context, *engine.Run) error { return err })}
 	}
-	return phase{name: name, what: "a disk with 50 MB left", play: steps}
+	return phase{name: name, what: "a disk with 50 MB left", leads: faults.MetaLeader(), play: steps}
 }
 
+// rollingRestart ends with the leader. Otherwise chance would decide how often the leaders move, and whether a later
+// restart ends the wait of a worker.
 func rollingRestart(nodes []cluster.NodeID) phase {
-	ph := phase{name: "rolling-restart", what: "a rolling restart"}
+	ph := phase{name: "rolling-restart", what: "a rolling restart", leads: faults.Nodes(nodes[len(nodes)-1])}
 	for _, id := range nodes {
 		name := "restart-" + string(id)
 		ph.play = append(ph.play, engine.Inject(name, faults.Restart(), faults.Nodes(id)), engine.Heal(name),
@@ -100,11 +108,14 @@ func (ph phase) disruption() check.Disruption {
 
 func (ph phase) steps(p *engine.Plan, app *workload.Everyday) []engine.Step {
 	c := ph.disruption()
-	begin := []engine.Step{gatherLeaders(app, ph.what), untilServed(), engine.Mark(c.Window.From)}
+	var begin []engine.Step
 	if ph.name == noFault {
 		described := workload.Observe([]workload.Observed{
 			{Target: presenceStream, Use: history.Use{Name: presenceStream, Usual: true}}})
 		begin = []engine.Step{engine.Mark(c.Window.From), engine.StartLoad(append([]workload.Workload{app}, described...)...)}
+	} else {
+		begin = []engine.Step{engine.Choose(leader, ph.leads), gatherLeaders(app, ph.what),
+			untilServed(), engine.Mark(c.Window.From)}
 	}
 	end := []engine.Step{engine.Mark(c.Settled.From), untilServed(), engine.Mark(c.Window.To)}
 	if !selfHealing(p) {
@@ -117,17 +128,17 @@ func (ph phase) steps(p *engine.Plan, app *workload.Everyday) []engine.Step {
 // selfHealing reports whether the program promises to recover without an operator.
 func selfHealing(p *engine.Plan) bool { return p.Server().Promises(cluster.RepairsStore) }
 
-// gatherLeaders lets the meta leader, the next victim, lead all that it can. Otherwise chance would decide what
+// gatherLeaders lets the next victim lead all that it can. Otherwise chance would decide what
 // a fault costs.
 func gatherLeaders(app *workload.Everyday, before string) engine.Step {
-	return engine.Do("move the leaders to the meta leader", func(ctx context.Context, r *engine.Run) error {
-		ids, err := r.Select(ctx, faults.MetaLeader())
+	return engine.Do("move the leaders to the chosen node", func(ctx context.Context, r *engine.Run) error {
+		ids, err := r.Select(ctx, engine.Chosen(leader))
 		if err != nil {
 			return err
 		}
 		if err := app.LeadFrom(ctx, r.Env, ids[0], leadWithin); err != nil {
-			r.Note("not all leaders have moved", err.Error(), ids...)
-			r.NotExamined("The cost of " + before + " on a node that leads everything: some leaders did not move.")
+			r.Note("not all leaders and clients have moved", err.Error(), ids...)
+			r.NotExamined("The cost of " + before + " on a node that leads everything: a leader or client did not move.")
 		}
 		return nil
 	})

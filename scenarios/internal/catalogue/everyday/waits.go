@@ -25,10 +25,11 @@ func until(what string, has func(h *history.History, waited check.Span) bool) en
 	})
 }
 
-// untilServed waits until each client has had another success.
+// untilServed waits until each client has had another success. So no wait reaches into the next phase.
 func untilServed() engine.Step {
+	all := check.ClientGaps{Clients: []string{workload.StockPrefix, workload.OncePrefix, workload.PipelinePrefix}}
 	return until("every client is served", func(h *history.History, waited check.Span) bool {
-		clients := check.ClientGaps{Clients: []string{workload.StockPrefix}}.Activity(h, waited)
+		clients := all.Activity(h, waited)
 		return !slices.ContainsFunc(clients, func(a *check.ClientActivity) bool { return a.Gap == waited })
 	})
 }
