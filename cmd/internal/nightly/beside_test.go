@@ -54,3 +54,35 @@ func TestOnlyAClearlyWorseFigureIsRed(t *testing.T) {
 		}
 	}
 }
+
+func bystanding(onceFailed, onceWait, pipelineFailed, outOfOrder float64) []reports.Proof {
+	proofs := costing("pause-2s", 0, 0, 2)
+	r := &proofs[0].Claims[0].Result
+	r.Figures = append(r.Figures, []check.Figure{{Name: "once_failed_calls", Value: onceFailed},
+		{Name: "once_longest_wait_s", Value: onceWait}, {Name: "pipeline_failed_calls", Value: pipelineFailed},
+		{Name: "pipeline_out_of_order", Value: outOfOrder}}...)
+	return proofs
+}
+
+func TestBuiltInPlanTradesNothingAtAShortPause(t *testing.T) {
+	plan, err := nightly.Parse(nightly.BuiltIn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	plain, stored := bystanding(0, 2, 0, 0), costing("pause-2s", 0, 0, 2)
+	for name, x := range map[string]struct {
+		own, other        []reports.Proof
+		columns, problems int
+	}{
+		"at each limit":           {bystanding(5, 19, 10, 10), plain, 7, 0},
+		"beyond each":             {bystanding(6, 19.1, 11, 11), plain, 7, 4},
+		"the daemon of 0.6.0":     {bystanding(9, 32.2, 0, 19), plain, 7, 3},
+		"a night stored by 0.6.0": {stored, stored, 3, 0},
+		"one side lacks figures":  {stored, plain, 7, 1},
+	} {
+		table, problems := plan[0].Compare(x.own, x.other)
+		if len(table.Figures) != x.columns || len(problems) != x.problems {
+			t.Errorf("%s: columns %q, problems %v", name, table.Figures, problems)
+		}
+	}
+}
