@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	leaseRate     = 1 // writes a second and client
+	leaseRate     = 1 // writes a second and client, at any density: a lease that is renewed less often expires
 	leaseRenewals = 8
 )
 
@@ -28,7 +28,7 @@ func (w *leases) Setup(ctx context.Context, e *Env) error {
 func (w *leases) Run(ctx context.Context, e *Env) error {
 	return w.Each(ctx, e, func(c *Client, _ int) int {
 		var last history.Op
-		return pace.Closed(ctx, e.Pacer(leaseRate), func(n int) {
+		return pace.Closed(ctx, pace.New(leaseRate), func(n int) {
 			op := history.Op{Kind: history.Create, Target: w.bucket, Key: c.value(n), Value: c.value(n)}
 			if last.Outcome == history.OK && n%leaseRenewals > 0 {
 				op.Kind, op.Key, op.Prev = history.Update, last.Key, last.Seq
