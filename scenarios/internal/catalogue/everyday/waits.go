@@ -3,6 +3,7 @@ package everyday
 import (
 	"context"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -12,9 +13,9 @@ import (
 )
 
 // until waits for something in the record. The steps go on without it: a claim judges that.
-func until(what string, has func(h *history.History, waited check.Span) bool) engine.Step {
+func until(what string, within time.Duration, has func(h *history.History, waited check.Span) bool) engine.Step {
 	return engine.Do("wait until "+what, func(ctx context.Context, r *engine.Run) error {
-		ctx, cancel := context.WithTimeout(ctx, recoverWithin)
+		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
 		began := r.Rec.Now()
 		for done := false; !done && await.Sleep(ctx, lookEvery); {
@@ -28,7 +29,7 @@ func until(what string, has func(h *history.History, waited check.Span) bool) en
 // untilServed waits until each client has had another success. So no wait reaches into the next phase.
 func untilServed() engine.Step {
 	all := check.ClientGaps{Clients: []string{workload.StockPrefix, workload.OncePrefix, workload.PipelinePrefix}}
-	return until("every client is served", func(h *history.History, waited check.Span) bool {
+	return until("every client is served", recoverWithin, func(h *history.History, waited check.Span) bool {
 		clients := all.Activity(h, waited)
 		return !slices.ContainsFunc(clients, func(a *check.ClientActivity) bool { return a.Gap == waited })
 	})
@@ -36,7 +37,8 @@ func untilServed() engine.Step {
 
 // untilObjectDeleted is for the claim about objects: in a short run, the seed may have drawn no deletion yet.
 func untilObjectDeleted() engine.Step {
-	return until("an object is deleted", func(h *history.History, _ check.Span) bool {
+	const within = 5 * time.Minute // a simulation draws one in about a minute
+	return until("an object is deleted", within, func(h *history.History, _ check.Span) bool {
 		return slices.ContainsFunc(h.Ops, func(op history.Op) bool {
 			return op.Target == files && op.Kind == history.Delete && op.Outcome == history.OK
 		})
