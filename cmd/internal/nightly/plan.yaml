@@ -13,10 +13,10 @@
   failover_rounds: 128 # of 'chaos compare' with the baseline
   beside: nats-server@v2.15.4
   trades: # five nodes have 42 clients
-    # nats-server elects after 4 to 9 s, so by chance it rides this pause out. The counts are the calls of about 4 s.
-    - {fault: pause-5s, figure: failed_calls, up_to: 200, why: &replaced calls that wait at a replaced leader get no answer}
-    - {fault: pause-5s, figure: once_failed_calls, up_to: 45, why: *replaced}
-    - {fault: pause-5s, figure: pipeline_failed_calls, up_to: 80, why: *replaced}
+    # nats-server elects after 4 to 9 s, so by chance it rides this pause out. The counts are the calls of its 5 s.
+    - {fault: pause-5s, figure: failed_calls, up_to: 225, why: &replaced calls that wait at a replaced leader get no answer}
+    - {fault: pause-5s, figure: once_failed_calls, up_to: 50, why: *replaced}
+    - {fault: pause-5s, figure: pipeline_failed_calls, up_to: 100, why: *replaced}
     - {fault: pause-5s, figure: once_longest_wait_s, up_to: 45, why: &moved these workers follow a new leader after 30 s}
     - {fault: short-disk, figure: once_longest_wait_s, up_to: 45, why: *moved}
     - {fault: short-disk, figure: disconnects, up_to: 42, why: &out a node that steps out sends its clients to the others}
