@@ -12,7 +12,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/founding"
-	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/rendezvous"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -29,10 +28,9 @@ const routeRefusedFor = 10 * time.Second
 
 // membership is the node's place in its cluster: how many nodes there are, how they meet, and who leads.
 type membership struct {
-	cfg     Config
-	log     *slog.Logger
-	eval    *verdict
-	metrics *metrics.Counters
+	cfg  Config
+	log  *slog.Logger
+	eval *verdict
 
 	target        *streams.ReplicaTarget
 	beats         *monitor.Heartbeats
@@ -46,9 +44,9 @@ type membership struct {
 	meeting      atomic.Pointer[rendezvous.Meeting] // set while the node waits for the others before its first start
 }
 
-func newMembership(cfg Config, log *slog.Logger, eval *verdict, counters *metrics.Counters) *membership {
+func newMembership(cfg Config, log *slog.Logger, eval *verdict) *membership {
 	return &membership{
-		cfg: cfg, log: log, eval: eval, metrics: counters, routesChanged: tick.NewSignal(),
+		cfg: cfg, log: log, eval: eval, routesChanged: tick.NewSignal(),
 		target: streams.NewReplicaTarget(cfg.Replicas), beats: monitor.NewHeartbeats(cfg.Name),
 		founder: &founding.Founder{Name: cfg.Name, Routes: cfg.Routes, Advertise: cfg.ClusterAdvertise,
 			NewCluster: cfg.NewCluster, Log: log},
@@ -132,7 +130,6 @@ func (m *membership) failOver(ctx context.Context, r *running) error {
 		Passive:    !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
 		Beat:       func(ask bool) { m.beats.Send(r.Control, ask) },
 		Leadership: r.server.Leadership,
-		Campaigned: m.metrics.Campaigns.Inc, SteppedDown: m.metrics.StepDowns.Inc,
 	})
 	if err != nil {
 		return fmt.Errorf("fast failover: %w", err)

@@ -50,7 +50,7 @@ type controlPlane struct {
 
 func newNode(cfg Config, log *slog.Logger, reloads <-chan struct{}) *node {
 	n := &node{cfg: cfg, log: log, reloads: reloads, sup: supervisor.New(log), eval: &verdict{}, metrics: metrics.New()}
-	n.cluster = newMembership(cfg, log, n.eval, n.metrics)
+	n.cluster = newMembership(cfg, log, n.eval)
 	n.store = newStorage(cfg, log, n.eval, n.metrics, n.sup, n.cluster.clusterSize)
 	n.access = newAccessPlane(cfg, log, n.eval, n.running.Load)
 	f := facts{cluster: n.cluster, store: n.store, access: n.access, stopping: n.eval.stopping.Load,

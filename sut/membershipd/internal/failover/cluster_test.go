@@ -108,7 +108,7 @@ func (c *cluster) activate(node int, after time.Duration) {
 	running.Go(func() {
 		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: tick.NewSignal(), After: after,
 			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
-			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }, Campaigned: func() {}, SteppedDown: func() {}})
+			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }})
 		if err != nil {
 			c.t.Error(err)
 		}

@@ -79,7 +79,6 @@ func (e *elector) round(ctx context.Context, v view) {
 			}
 			if e.Leadership.CampaignNow(e.raft, el.node, el.status, leadership.NoLeader) {
 				el.campaigned(now)
-				e.Campaigned()
 				started++
 			}
 		case postpone:
@@ -162,11 +161,8 @@ func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) {
 			e.raft.ForgetProgress(node, s, id)
 		}
 	}
-	if !outvoted(s, len(v.lost(e.self, s.Members))) {
-		return
-	}
-	if e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost) {
-		e.SteppedDown()
+	if outvoted(s, len(v.lost(e.self, s.Members))) {
+		e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost)
 	}
 }
 

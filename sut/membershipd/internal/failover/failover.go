@@ -56,8 +56,6 @@ type Config struct {
 	Wake tick.Signal
 	// Leadership moves the leaders.
 	Leadership *leadership.Owner
-	// Campaigned and SteppedDown are called once for each group.
-	Campaigned, SteppedDown func()
 }
 
 // Run watches the other nodes and all Raft groups of the server, until ctx ends.

@@ -131,9 +131,7 @@ func (h *handover) pass(successors map[string][]string) {
 		passed++
 		turns <- struct{}{}
 		transfers.Go(func() {
-			if h.Leadership.StepDown(node, leadership.BrokenLink, successor) {
-				h.SteppedDown()
-			}
+			h.Leadership.StepDown(node, leadership.BrokenLink, successor)
 			<-turns
 		})
 	}

@@ -24,8 +24,6 @@ type Counters struct {
 
 	// Snapshots counts stream snapshots for replicas that did not catch up.
 	Snapshots prometheus.Counter
-
-	Campaigns, StepDowns prometheus.Counter // of fast failover
 }
 
 // New returns counters at zero.
@@ -44,12 +42,6 @@ func New() *Counters {
 		Snapshots: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "unibus_catchup_snapshots_total",
 			Help: "Stream snapshots that this leader took for a replica that did not catch up."}),
-		Campaigns: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "unibus_failover_campaigns_total",
-			Help: "Elections that this node began early, because a quorum of a Raft group had no leader."}),
-		StepDowns: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "unibus_failover_stepdowns_total",
-			Help: "Raft groups that this node stopped leading, because it had lost a quorum or a link."}),
 	}
 }
 
@@ -76,7 +68,7 @@ func (m *Counters) Handler(from Sources) http.Handler {
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.requests, m.latency, m.logins, m.Snapshots, m.Campaigns, m.StepDowns, failoverAfter,
+		m.requests, m.latency, m.logins, m.Snapshots, failoverAfter,
 		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.Led},
 		scrubCollector{from.Store}, movesCollector(from.Moves))
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})

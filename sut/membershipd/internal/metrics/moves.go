@@ -6,8 +6,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 )
 
-var leaderMoves = prometheus.NewDesc("unibus_leader_moves_total",
-	"Step-downs of leaders and campaigns that this node's daemon caused, by reason.", []string{"reason"}, nil)
+var (
+	leaderMoves = prometheus.NewDesc("unibus_leader_moves_total",
+		"Step-downs of leaders and campaigns that this node's daemon caused, by reason.", []string{"reason"}, nil)
+	failoverCampaigns = prometheus.NewDesc("unibus_failover_campaigns_total",
+		"Elections that this node began early, because a quorum of a Raft group had no leader.", nil, nil)
+	failoverStepDowns = prometheus.NewDesc("unibus_failover_stepdowns_total",
+		"Raft groups that this node stopped leading, because it had lost a quorum or a link.", nil, nil)
+)
 
 // movesCollector reads the counts of package leadership at each scrape.
 type movesCollector func() map[leadership.Reason]uint64
@@ -15,7 +21,13 @@ type movesCollector func() map[leadership.Reason]uint64
 func (c movesCollector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, ch) }
 
 func (c movesCollector) Collect(ch chan<- prometheus.Metric) {
-	for why, n := range c() {
-		ch <- prometheus.MustNewConstMetric(leaderMoves, prometheus.CounterValue, float64(n), why.String())
+	counter := func(d *prometheus.Desc, n uint64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(n), labels...)
 	}
+	moves := c()
+	for why, n := range moves {
+		counter(leaderMoves, n, why.String())
+	}
+	counter(failoverCampaigns, moves[leadership.NoLeader])
+	counter(failoverStepDowns, moves[leadership.QuorumLost]+moves[leadership.BrokenLink])
 }
