@@ -63,8 +63,9 @@ func resetParked(c *cluster, name, more string) {
 
 // resetPostponed shares an ack wait while a reset waits for its quorum.
 func resetPostponed(c *cluster, name string) {
-	c.deliver(name, "", "", "aa")
-	c.pending(name, 1, 2)
+	// A reset to the stream's start has a race of its own: see testdata/untraced/reset-undone.txt of the daemon.
+	c.check(c.deliver(name, "", "", "aaa")[0].Ack())
+	c.pending(name, 2, 3)
 	leader, resume := c.stopProposing(name)
 	answers, err := c.js.Conn().SubscribeSync(nats.NewInbox())
 	c.check(err)
@@ -72,13 +73,13 @@ func resetPostponed(c *cluster, name string) {
 	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.RESET."+name+".c", answers.Subject, nil))
 	c.leads(name, "has the reset", func(l reflect.Value) bool { return l.FieldByName("rsm").Len() > 0 })
 	leader.Locked(func(l seam.Ledger) {
-		l.Postpone(2, 2, l.Pending()[2].Timestamp)
+		l.Postpone(3, 3, l.Pending()[3].Timestamp)
 		resume()
 	})
 	_, err = answers.NextMsg(servertest.Patience)
 	c.check(err)
 	c.next(name)
-	c.pending(name, 1)
+	c.pending(name, 2)
 }
 
 // stopProposing has the leader of a stream's only consumer keep its proposals back. resume needs its lock.
