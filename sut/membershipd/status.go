@@ -108,8 +108,7 @@ func (p *reporter) freshStatus() health.Status {
 
 func (p *reporter) metricSources() metrics.Sources {
 	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, Moves: p.moves,
-		TLS:           p.tls,
-		FailoverAfter: p.cfg.failoverAfter()}
+		TLS: p.tls, FailoverAfter: p.cfg.failoverAfter()}
 }
 
 func (p *reporter) counts() metrics.Counts {
