@@ -183,7 +183,7 @@ func (c *committer) retract() {
 	}
 }
 
-// read calls f while all that the store has is on disk.
+// read calls f between two groups.
 func (c *committer) read(f func()) {
 	if c.stream.Node() != nil { // it was scaled up, and an edit may hold its writes for seconds
 		f()
@@ -194,6 +194,17 @@ func (c *committer) read(f func()) {
 	if !c.failed {
 		f()
 	}
+}
+
+// describe also waits for the sync of an atomic batch. The server does that for a get, but not for the stream's info.
+func (c *committer) describe(f func()) {
+	c.read(func() {
+		if c.stream.Node() == nil {
+			c.stream.Isolation().RLock()
+			defer c.stream.Isolation().RUnlock()
+		}
+		f()
+	})
 }
 
 func (c *committer) pause() (resume func()) {

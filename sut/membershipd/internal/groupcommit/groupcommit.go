@@ -122,7 +122,7 @@ func (s *Streams) named(account, stream string) *committer {
 // interceptAll keeps the calls of the API out of groups. Their answers do not pass a stream's outbox.
 func (s *Streams) interceptAll() error {
 	err := errors.Join(s.intercept(server.JSApiMsgGet, (*committer).read),
-		s.intercept(server.JSApiStreamInfo, (*committer).read))
+		s.intercept(server.JSApiStreamInfo, (*committer).describe))
 	if s.srv.JetStreamIsClustered() { // removals wait for the stream's writes there, and the barrier of edits pauses
 		return err
 	}
