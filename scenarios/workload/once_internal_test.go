@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 func TestWorkerOrdersAsNATSJSDoes(t *testing.T) {
@@ -31,7 +33,7 @@ func TestWorkerOrdersAsNATSJSDoes(t *testing.T) {
 			inbox, began := make(chan *nats.Msg), time.Now()
 			go func() {
 				for _, header := range c.arrive {
-					time.Sleep(time.Second)
+					await.Sleep(t.Context(), time.Second)
 					inbox <- &nats.Msg{Header: header}
 				}
 			}()

@@ -1,11 +1,13 @@
 package calls
 
 import (
+	"context"
 	"math"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -60,11 +62,10 @@ func (b *batches) fits(config *server.StreamConfig, bytes int64) bool {
 	}
 	// The stream stops growing at its own limit. Its count of bytes agrees with the node's only between two writes.
 	// A writer may wait for the queue, which is locked now, so this cannot wait for ever.
-	for end := time.Now().Add(writeEnds); time.Now().Before(end); time.Sleep(time.Millisecond) {
-		if b.stream.isolation.TryRLock() {
-			defer b.stream.isolation.RUnlock()
-			break
-		}
+	ctx, cancel := context.WithTimeout(context.Background(), writeEnds)
+	defer cancel()
+	if locked := await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock); locked {
+		defer b.stream.isolation.RUnlock()
 	}
 	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.room(config.Storage) //nolint:gosec // as above
 }

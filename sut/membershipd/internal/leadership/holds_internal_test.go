@@ -184,7 +184,7 @@ func TestTheServerKeepsItsOwnState(t *testing.T) {
 		until := time.Now().Add(time.Hour)
 		servertest.Ask(t, "the user pauses the consumer", func(ctx context.Context) bool {
 			_, err := c.js.PauseConsumer(ctx, "S", "single", until)
-			return err == nil && c.single().PauseRemaining > time.Minute
+			return err == nil && c.single().PauseRemaining > time.Minute //nolint:contextcheck // it asks on its own
 		})
 	})
 }
