@@ -67,11 +67,7 @@ func TestBatchesEvictNothing(t *testing.T) {
 // sendBatch sends one message for each letter, which ends its subject. It does not wait for the answer.
 func (c *cluster) sendBatch(stream, letters string) *nats.Subscription {
 	c.Helper()
-	for _, srv := range c.servers { // a new stream's subscription can arrive after the answer that it exists
-		bus, err := srv.LookupAccount("BUS")
-		c.check(err)
-		c.until("all nodes reach "+stream, func() bool { return bus.SubscriptionInterest(stream + ".a") })
-	}
+	c.everyNodeKnows(stream + ".a") // a new stream's subscription can arrive after the answer that it exists
 	answer, err := c.js.Conn().SubscribeSync(nats.NewInbox())
 	c.check(err)
 	for i, letter := range letters {

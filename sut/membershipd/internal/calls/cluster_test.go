@@ -185,7 +185,13 @@ func settings(name, more string) string {
 
 func (c *cluster) create(name, more string) {
 	c.Helper()
-	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
+	c.createFrom(name, settings(name, more))
+}
+
+// createFrom returns once a call may name the stream.
+func (c *cluster) createFrom(name, config string) {
+	c.Helper()
+	c.check(c.api("STREAM.CREATE."+name, config))
 	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
 	for _, srv := range c.servers { // a meta leader without a replica may lag, and would answer "stream not found"
 		c.until("the meta leader knows "+name, func() bool {

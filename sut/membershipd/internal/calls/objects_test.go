@@ -173,7 +173,7 @@ func forBuckets(t *testing.T, cases map[string]func(*bucket)) {
 		for _, replicas := range []int{1, 3} {
 			all[fmt.Sprint(name, replicas)] = func(c *cluster, name string) {
 				b := &bucket{cluster: c, name: name, stream: "OBJ_" + name, replicas: replicas}
-				b.check(b.api("STREAM.CREATE."+b.stream, b.settings(-1)))
+				b.createFrom(b.stream, b.settings(-1))
 				b.awaitLeader(nil)
 				b.insist("the bucket opens", func(*cluster) (err error) {
 					b.store, err = b.js.ObjectStore(b.Context(), name)
