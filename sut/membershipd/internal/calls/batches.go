@@ -2,6 +2,7 @@ package calls
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -43,7 +44,7 @@ type tally map[string]uint64
 type batch struct {
 	growth
 
-	limited tally // subjects, up to the last message of each that is no roll-up
+	counted tally // subjects, up to the last message of each that is no roll-up
 	touched time.Time
 }
 
@@ -104,16 +105,23 @@ func (b *batches) stage(id string, m seam.Arrival, adds growth) {
 	for subject := range adds.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
-			staged.limited[subject] = staged.subjects[subject]
+			staged.counted[subject] = staged.subjects[subject]
 		}
 	}
 }
 
+// begin makes room by forgetting the idlest batch. The server has long dropped or refused that one.
 func (b *batches) begin(id string) {
-	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.touched) > batchIdle })
-	if len(b.open) < maxOpenBatches && len(id) <= maxBatchID {
-		b.open[id] = &batch{growth{subjects: tally{}}, tally{}, time.Now()}
+	if len(id) > maxBatchID {
+		return
 	}
+	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.touched) > batchIdle })
+	if len(b.open) >= maxOpenBatches {
+		delete(b.open, slices.MinFunc(slices.Collect(maps.Keys(b.open)), func(x, y string) int {
+			return b.open[x].touched.Compare(b.open[y].touched)
+		}))
+	}
+	b.open[id] = &batch{growth{subjects: tally{}}, tally{}, time.Now()}
 }
 
 // commit returns what a message of a batch adds to the stream: nothing, unless it is a commit that is accepted.
@@ -141,7 +149,7 @@ func (b *batches) commit(id string, m seam.Arrival, config *server.StreamConfig)
 
 // overfills leaves the subjects with one message to the server, which counts at least one.
 func (b *batches) overfills(staged *batch, commit seam.Arrival, limit uint64) bool {
-	for subject, count := range staged.limited {
+	for subject, count := range staged.counted {
 		if count == 1 {
 			continue
 		}
