@@ -105,6 +105,6 @@ func (g *Guard) holdLog(name streamName) {
 // releaseLog may be called once the server applies the log to the stream.
 func (g *Guard) releaseLog(name streamName) {
 	if receiver, held := g.held.LoadAndDelete(name); held {
-		_ = g.owner.Release(receiver.(seam.Member), leadership.Restore) // only direct gets can fail to resume
+		g.owner.Release(receiver.(seam.Member), leadership.Restore)
 	}
 }

@@ -79,11 +79,9 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 
 // withhold gives a replica one of the fence's reasons, or takes it back.
 func (c *Comparer) withhold(r *replica, why leadership.Reason, held bool) {
-	change := c.Leadership.Release
 	if held {
-		change = c.Leadership.Hold
-	}
-	if err := change(r.Member, why); err != nil && !r.closed() {
-		c.Log.Warn("this node's replica does not answer direct gets", "what", r.name, "error", err)
+		_ = c.Leadership.Hold(r.Member, why) // only the pause of a log can fail
+	} else {
+		c.Leadership.Release(r.Member, why)
 	}
 }

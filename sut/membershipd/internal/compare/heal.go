@@ -132,7 +132,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 		err = errNotCurrent
 	}
 	if err != nil {
-		_ = c.Leadership.Release(r.Member, leadership.Healing) // only direct gets can fail to resume
+		c.Leadership.Release(r.Member, leadership.Healing)
 		return s, fmt.Errorf("get the leader's snapshot: %w", err)
 	}
 	return a.Snapshot, nil

@@ -25,7 +25,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
 		return err
 	}
-	defer c.Leadership.Release(r.Member, leadership.Healing) //nolint:errcheck // only direct gets can fail to resume
+	defer c.Leadership.Release(r.Member, leadership.Healing)
 	before, err := c.snapshotAtRest(ctx, r)
 	if err != nil {
 		return err

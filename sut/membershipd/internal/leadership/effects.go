@@ -79,7 +79,7 @@ func (h *hold) pauseLog(why Reason) error {
 }
 
 // lift ends an effect, unless the server wants it too.
-func (o *Owner) lift(h *hold, m seam.Member) error {
+func (o *Owner) lift(h *hold, m seam.Member) {
 	switch h.effect {
 	case lead:
 		if h.ours && m.WriteErr() == nil && !o.stopping.Load() {
@@ -90,9 +90,11 @@ func (o *Owner) lift(h *hold, m seam.Member) error {
 			h.node.ResumeApply()
 		}
 	case directGets:
-		return m.ResumeDirectGets()
+		if err := m.ResumeDirectGets(); err != nil && !h.closed() {
+			o.journal.log.Warn("this node's replica does not answer direct gets", "stream", h.stream.Config().Name,
+				"error", err)
+		}
 	case deliveries:
 		h.pauses.Set(m, false)
 	}
-	return nil
 }

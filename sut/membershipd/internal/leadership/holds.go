@@ -44,16 +44,15 @@ func (o *Owner) Extend(stream seam.Member, consumer string) {
 	})
 }
 
-// Release takes a reason back, if the replica has it. It fails only if direct gets cannot resume.
-func (o *Owner) Release(m seam.Member, why Reason) (err error) {
+// Release takes a reason back, if the replica has it.
+func (o *Owner) Release(m seam.Member, why Reason) {
 	o.each(m, reasons[why].withholds, func(h *hold) {
 		last := h.reasons[why] && len(h.reasons) == 1
 		delete(h.reasons, why)
 		if last && !h.closed() {
-			err = errors.Join(err, o.lift(h, m))
+			o.lift(h, m)
 		}
 	})
-	return err
 }
 
 // LeaveToServer is Release for a stream that is about to apply its snapshot. Its log stays paused. The server resumes
@@ -75,7 +74,8 @@ func (o *Owner) Replay(m seam.Member, why Reason) error {
 		return nil
 	}
 	o.each(m, []effect{applying}, func(h *hold) { h.ours = true }) // the server resumes no consumer after a replay
-	return o.Release(m, why)
+	o.Release(m, why)
+	return nil
 }
 
 // each calls change under the lock of each hold that these effects have on a replica.

@@ -121,11 +121,12 @@ func TestAnEffectEndsWithItsLastReason(t *testing.T) {
 		for _, order := range [][2]Reason{{overlap.a, overlap.b}, {overlap.b, overlap.a}} {
 			o, m := c.find(overlap.consumer, overlap.where)
 			c.must(o.Hold(m, overlap.a), o.Hold(m, overlap.b), o.Hold(m, order[1]))
-			c.must(o.Release(m, order[0]), o.Release(m, order[0]))
+			o.Release(m, order[0])
+			o.Release(m, order[0])
 			if !c.withholds(o, m, overlap.effect) {
 				t.Errorf("%s: the release of %v has also ended %v", overlap.effect, order[0], order[1])
 			}
-			c.must(o.Release(m, order[1]))
+			o.Release(m, order[1])
 			if c.withholds(o, m, overlap.effect) || len(o.holds) > 0 {
 				t.Errorf("%s: withheld after the release of %v; %d holds are left", overlap.effect, order, len(o.holds))
 			}
@@ -141,7 +142,8 @@ func (c *cluster) overlapAtOnce() {
 		callers.Go(func() {
 			for range 5000 {
 				err, held := o.Hold(m, why), m.Node.IsObserver()
-				if err = errors.Join(err, o.Release(m, why)); err != nil || !held {
+				o.Release(m, why)
+				if err != nil || !held {
 					c.Errorf("%v holds: %t, %v", why, held, err)
 					return
 				}
@@ -160,7 +162,7 @@ func TestTheServerKeepsItsOwnState(t *testing.T) {
 	stays := func(what string, why Reason, e effect, meanwhile func()) {
 		c.must(o.Hold(m, why))
 		meanwhile()
-		c.must(o.Release(m, why))
+		o.Release(m, why)
 		if !c.withholds(o, m, e) {
 			t.Errorf("a release ends %s", what)
 		}
@@ -218,5 +220,6 @@ func TestNoHoldIsLeftBehind(t *testing.T) {
 	if len(o.holds) != 1 {
 		t.Errorf("%d holds, want only that of the member that runs", len(o.holds))
 	}
-	c.must(o.Release(m, Probation), o.Release(m, Restore))
+	o.Release(m, Probation)
+	o.Release(m, Restore)
 }

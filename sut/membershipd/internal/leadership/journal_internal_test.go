@@ -30,7 +30,7 @@ func TestOnlyRealMovesCount(t *testing.T) {
 	if o.StepDown(m.Node, Fence); o.Moves()[Fence] > 0 || campaignOf(o, m.Node) > 0 {
 		t.Errorf("a follower that is held has moved leaders: %v", o.Moves())
 	}
-	c.must(o.Release(m, Fence))
+	o.Release(m, Fence)
 	servertest.Until(t, "a campaign comes before the leader's heartbeat", func() bool {
 		o, m = c.find("c", follows)
 		return campaignOf(o, m.Node) == 1

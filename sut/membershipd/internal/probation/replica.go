@@ -212,14 +212,12 @@ func (w *Watch) release(r *replica) {
 	r.whileHeld(func() {
 		r.released = true
 		for _, consumer := range r.consumers {
-			_ = r.owner.Release(consumer, leadership.Probation) // it has no direct gets
+			r.owner.Release(consumer, leadership.Probation)
 			if w.Campaigns && consumer.Node.Leaderless() {
 				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // or its timer expires
 			}
 		}
-		if err := r.owner.Release(r.reads, leadership.Probation); err != nil {
-			w.Log.Debug("a replica that has closed answers no direct gets", "stream", r.asset.Stream, "error", err)
-		}
+		r.owner.Release(r.reads, leadership.Probation)
 	})
 	w.mu.Lock()
 	delete(w.held, r.machine)
