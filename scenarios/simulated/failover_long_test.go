@@ -14,40 +14,25 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // The run without the flag also shows that the harness knows the daemon's default.
 func TestShortFailoverFailsWithoutItsFlag(t *testing.T) {
-	program.NeedSimulation(t)
-	if testing.Short() {
-		t.Skip("builds the daemon for the simulation")
-	}
-	succeed := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	opts := program.Options{GOOS: program.Simulated}
-	build, err := program.Resolve(t.Context(), string(cluster.Membershipd), opts)
-	succeed(err)
-	r, err := simulated.NewRunner(t.Context(), opts)
-	succeed(err)
-	succeed(r.Add(t.Context(), build))
+	daemon := newCrashes(t)
+	r, build := daemon.runner, daemon.build
 	list, err := scenarios.Select(scenarios.All(), "short-failover", false)
-	succeed(err)
+	must(t, err)
 	without := build
 	without.TakesFailoverAfter = false
 	for want, b := range map[time.Duration]cluster.Build{failover.Short: build, failover.Default: without} {
 		p, err := r.Run(t.Context(), list[0], simulated.Job{Scenario: list[0].Name, RunID: "test", Seed: 1, Build: b,
 			Density: 1, PlainText: true, Env: reports.Environment{Backend: inside.Name}}, t.TempDir(), nil)
-		succeed(err)
+		must(t, err)
 		var recorded struct {
 			After time.Duration `json:"failover_after"`
 		}
-		succeed(json.Unmarshal(p.Evidence.Inputs, &recorded))
+		must(t, json.Unmarshal(p.Evidence.Inputs, &recorded))
 		slow := slices.ContainsFunc(p.Failed(), func(c reports.ClaimResult) bool {
 			return c.Claim.ID == "write-gap" && c.Result.Code == check.CodeGapTooLong
 		})

@@ -253,13 +253,7 @@ func isEphemeral(a seam.Asset) bool {
 }
 
 // assetName escapes the names, which users chose, so that they cannot control a terminal.
-func assetName(a seam.Asset) string {
-	name := "stream " + a.Account + "/" + a.Stream
-	if a.Consumer != nil {
-		name = "consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName
-	}
-	return escape(name)
-}
+func assetName(a seam.Asset) string { return escape(a.Name()) }
 
 func escape(s string) string {
 	q := strconv.Quote(s)
