@@ -25,6 +25,8 @@ const (
 
 	snapshotDir = "snapshots"
 	logDir      = "logs"
+
+	partialFiles = ".writing-*"
 )
 
 // ErrNotEmpty is wrapped by Create: it never writes over another bundle.
@@ -201,7 +203,7 @@ func encodeJSON(v any) ([]byte, error) {
 
 // writeFile replaces path in one step: readers see the old file or the new one.
 func writeFile(path string, data []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), ".writing-*")
+	f, err := os.CreateTemp(filepath.Dir(path), partialFiles)
 	if err != nil {
 		return err
 	}

@@ -139,6 +139,7 @@ type reportPage struct {
 	Overview           overview.Overview
 	Refused            int // operations, as their workloads expect
 	Chart              *chart.Chart
+	Costs              []costTable
 	Gaps               []chart.GapChart
 	Tally              string // of the self-tests
 	Verified           int
@@ -162,7 +163,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	r.Broken = p.harnessErrors()
 	r.claims()
 	r.diagnoses(h)
-	r.Instances = instancesOf(h)
+	r.Instances, r.Costs = instancesOf(h), costTables(p.Claims)
 	t := count(p)
 	r.Reason, r.Tally = p.lead(), "none judged"
 	if t.corrupted > 0 {
@@ -319,6 +320,8 @@ type indexPage struct {
 	Highlights  highlights
 	NotExamined []string
 	Build       Build
+	Earlier     bool // the page is in the folder of an earlier run
+	Others      []runLink
 }
 
 // newIndexPage prepares the summary of all bundles.
@@ -360,7 +363,9 @@ func newIndexPage(x Index) (indexPage, error) {
 }
 
 // overall is the class of the index: a failure outranks what is inconclusive or missing.
-func overall(proofs []Proof) string {
+func overall(proofs []Proof) string { return statusClass(worstStatus(proofs)) }
+
+func worstStatus(proofs []Proof) Status {
 	worst := StatusPass
 	if len(proofs) == 0 {
 		worst = StatusInconclusive
@@ -368,12 +373,12 @@ func overall(proofs []Proof) string {
 	for _, p := range proofs {
 		switch {
 		case p.Status == StatusFail:
-			return statusClass(StatusFail)
+			return StatusFail
 		case p.Status != StatusPass:
 			worst = StatusInconclusive
 		}
 	}
-	return statusClass(worst)
+	return worst
 }
 
 // draw makes the pictures.

@@ -1,9 +1,11 @@
 package reports
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
 	"slices"
 	"time"
@@ -57,7 +59,8 @@ type Index struct {
 	Bundles []IndexEntry `json:"bundles"`
 }
 
-// WriteIndex writes index.json, index.html and summary.md over all bundles below out. A bundle
+// WriteIndex writes index.json, index.html and summary.md over the newest of the [Runs] in out, if that
+// has the id of info. Otherwise they are over all bundles below out. A bundle
 // without a readable proof is listed as inconclusive.
 func WriteIndex(out string, info RunInfo) error {
 	if err := writeIndex(out, info); err != nil {
@@ -67,34 +70,75 @@ func WriteIndex(out string, info RunInfo) error {
 }
 
 func writeIndex(out string, info RunInfo) error {
-	dirs, err := Bundles(out)
+	runs, noRuns := readRuns(out)
+	dirs, noBundles := Bundles(out)
+	if err := cmp.Or(noRuns, noBundles); err != nil {
+		return err
+	}
+	if len(runs) > 0 && runs[0].Info.ID == info.ID {
+		runs[0].Info = info
+		if err := runs[0].write(); err != nil {
+			return err
+		}
+		dirs, runs = runs[0].Bundles(), runs[1:]
+	}
+	x := newIndex(out, info, dirs)
+	page, err := newIndexPage(x)
 	if err != nil {
 		return err
 	}
+	for _, r := range runs {
+		if len(r.Scenarios) > 0 {
+			page.Others = append(page.Others, r.link())
+		}
+	}
+	return errors.Join(writeJSON(filepath.Join(out, IndexJSON), x.file()), page.write(out),
+		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
+}
+
+func (p indexPage) write(dir string) error {
+	html, err := execute("index.html.tmpl", p)
+	if err != nil {
+		return err
+	}
+	return writeFile(filepath.Join(dir, IndexHTML), html)
+}
+
+// A runLink leads from an index to that of an earlier run.
+type runLink struct {
+	RunInfo
+	Page, Word, Class, Summary string
+}
+
+func (r Run) link() runLink {
+	return runLink{r.Info, path.Join(RunsFolder, filepath.Base(r.Dir()), IndexHTML), r.result.Status.Word(),
+		statusClass(r.result.Status), r.result.Summary}
+}
+
+// newIndex makes one that will stand in the folder at.
+func newIndex(at string, info RunInfo, dirs []string) Index {
 	x := Index{Format: IndexFormat, Info: info, Bundles: []IndexEntry{}}
 	for _, d := range dirs {
-		x.Bundles = append(x.Bundles, indexEntry(d))
+		e := indexEntry(d)
+		if relative, err := filepath.Rel(at, d); err == nil {
+			e.Dir = filepath.ToSlash(relative)
+		}
+		x.Bundles = append(x.Bundles, e)
 	}
 	for i := range x.Bundles {
 		e := &x.Bundles[i]
 		for _, repeat := range x.Bundles {
 			if repeat.proof().Replaces(e.proof()) {
-				e.Name, e.ReplacedBy, e.Timings = e.Name+" (stalled, then repeated)", repeat.Dir, nil
+				cause := "inconclusive"
+				if e.proof().Stalled() {
+					cause = "stalled"
+				}
+				e.Name, e.ReplacedBy, e.Timings = e.Name+" ("+cause+", then repeated)", repeat.Dir, nil
 			}
 		}
 	}
 	x.Summary = Summary(x.proofs())
-	page, err := newIndexPage(x)
-	if err != nil {
-		return err
-	}
-	html, err := execute("index.html.tmpl", page)
-	if err != nil {
-		return err
-	}
-	return errors.Join(writeJSON(filepath.Join(out, IndexJSON), x.file()),
-		writeFile(filepath.Join(out, IndexHTML), html),
-		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
+	return x
 }
 
 // proofs has one for each bundle that counts. A scenario that the run planned and that left no
@@ -110,7 +154,7 @@ func (x Index) proofs() (all []Proof) {
 		}
 	}
 	for _, name := range planned {
-		if !slices.ContainsFunc(x.Bundles, func(e IndexEntry) bool { return e.Dir == name }) {
+		if !slices.ContainsFunc(x.Bundles, func(e IndexEntry) bool { return path.Base(e.Dir) == name }) {
 			all = append(all, IndexEntry{Name: name, Status: StatusInconclusive,
 				Why: "The scenario was planned, and left no proof."}.proof())
 		}

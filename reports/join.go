@@ -51,7 +51,7 @@ func Join(shards []string, setsSync func(scenario string) bool) (JoinedRun, erro
 }
 
 func joinShard(shard string, found map[string]string, one *Consistent) error {
-	dirs, err := Bundles(shard)
+	dirs, err := newestBundles(shard)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 	}
 	for _, dir := range dirs {
 		if p := proofs[dir]; p.Evidence.Repeats != "" && !p.Replaces(proofs[dir+StalledSuffix]) {
-			errs = append(errs, fmt.Errorf("%w: the stalled run that %s repeats is missing", ErrShards, dir))
+			errs = append(errs, fmt.Errorf("%w: the inconclusive run that %s repeats is missing", ErrShards, dir))
 		}
 	}
 	return errors.Join(errs...)

@@ -117,8 +117,10 @@ type Evidence struct {
 	Unjudged   []string `json:"unjudged,omitempty"`
 	// Rules is the revision of the rules by which configurations excuse missing messages, see [Verify].
 	Rules int `json:"rules,omitempty"`
-	// Repeats is the evidence digest of the stalled run that this one repeats, see [Proof.Replaces].
+	// Repeats is the evidence digest of the inconclusive run that this one repeats, see [Proof.Replaces].
 	Repeats string `json:"repeats,omitempty"`
+	// Interrupted means that the harness was told to stop before the scenario had ended.
+	Interrupted bool `json:"interrupted,omitempty"`
 	// UpgradedFrom is the digest of the binary with which an upgrade began. It is "" if the present source stood in.
 	UpgradedFrom string `json:"upgraded_from,omitempty"`
 }

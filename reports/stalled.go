@@ -41,10 +41,10 @@ func (p Proof) Stalled() bool {
 	return stalled
 }
 
-// Replaces reports whether p counts in the place of first. Only a stalled run is repeated, once.
+// Replaces reports whether p counts in the place of first. Only an inconclusive run is repeated, once.
 func (p Proof) Replaces(first Proof) bool {
 	return p.Evidence.Repeats != "" && p.Evidence.Repeats == first.EvidenceDigest &&
-		p.Evidence.Scenario == first.Evidence.Scenario && first.Evidence.Repeats == "" && first.Stalled()
+		p.Evidence.Scenario == first.Evidence.Scenario && first.repeatable()
 }
 
 // stallsText sums up the stalls of a run; "" if they were not measured.

@@ -89,7 +89,7 @@ func verify(dir string, v *Verification) error {
 		return err
 	}
 	if first := j.proof.Evidence.Repeats; first != "" {
-		v.Notes = append(v.Notes, "it repeats the stalled run with the evidence "+first)
+		v.Notes = append(v.Notes, "it repeats the inconclusive run with the evidence "+first)
 	}
 	if j.legacy {
 		v.Notes, v.NotConfirmed, v.Recorded = j.notes, j.recorded, true

@@ -74,6 +74,10 @@ type Decision struct {
 	NotTested map[string]string `json:"not_tested,omitempty"`
 	// Costs are what the build uses, with the limits that the policy gives.
 	Costs []check.CostRow `json:"costs,omitempty"`
+	// Notes are about the other runs in the folder.
+	Notes []string `json:"notes,omitempty"`
+	// Resume has the command that goes on with an inconclusive run, or one for each shard.
+	Resume []string `json:"resume,omitempty"`
 
 	// The former names of Build.Digest, Build.Kind and the folders of Bundles.
 	Subject     string   `json:"subject,omitempty"`
@@ -117,8 +121,11 @@ type Gate struct {
 }
 
 // Decide verifies every bundle and applies the policy.
-func (g Gate) Decide(dirs []string) Decision {
-	d := Decision{Policy: g.Policy.Name, Findings: []Finding{}}
+func (g Gate) Decide(dirs []string) Decision { return g.DecideOn(Choice{Dirs: dirs}) }
+
+// DecideOn is Decide that also weighs the failures of the runs that were not chosen.
+func (g Gate) DecideOn(c Choice) Decision {
+	d := Decision{Policy: g.Policy.Name, Findings: []Finding{}, Notes: slices.Clone(c.notes)}
 	if err := g.Policy.check(); err != nil {
 		d.add("policy", BadProof, "%v", err)
 		return d.conclude()
@@ -127,7 +134,7 @@ func (g Gate) Decide(dirs []string) Decision {
 	run := reports.Consistent{SetsSync: g.SetsSync}
 	proofs := map[string]*reports.Proof{} // by scenario
 	var all []judged
-	for _, dir := range dirs {
+	for _, dir := range c.Dirs {
 		p, manifest, err := g.verify(dir)
 		if err != nil {
 			d.add(dir, BadProof, "%v", err)
@@ -152,10 +159,10 @@ func (g Gate) Decide(dirs []string) Decision {
 			continue
 		}
 		if b.lacksFirst(all) {
-			d.add(dir, Inconclusive, "It repeats a stalled run, and no bundle shows that run.")
+			d.add(dir, Inconclusive, "It repeats an inconclusive run, and no bundle shows that run.")
 		}
 		if replaced {
-			d.add(dir, Passed, "The machine stalled; the repeat of %s counts instead.", name)
+			d.add(dir, Passed, "The repeat of %s counts instead of this inconclusive run: %s", name, p.Why)
 		} else {
 			proofs[name] = p
 		}
@@ -189,7 +196,11 @@ func (g Gate) Decide(dirs []string) Decision {
 	if g.Baseline != nil {
 		d.pace(g.Baseline, proofs)
 	}
-	return d.conclude()
+	g.weighOthers(&d, c.others, proofs)
+	if d = d.conclude(); d.Outcome == Inconclusive {
+		d.Resume = c.resume
+	}
+	return d
 }
 
 // verify checks the signature, then the bundle. The returned proof is this harness's own judgement:
@@ -442,7 +453,7 @@ func (d Decision) conclude() Decision {
 }
 
 // Expand turns arguments into bundles. A folder that is no bundle stands for those directly below
-// it, and must have all that its index lists.
+// it, and must have all that its index lists. The folder of an earlier run stands for all of that run.
 func Expand(args []string) ([]string, error) {
 	var dirs []string
 	for _, a := range args {
@@ -453,25 +464,43 @@ func Expand(args []string) ([]string, error) {
 			dirs = append(dirs, a)
 			continue
 		}
-		below, err := reports.Bundles(a)
+		below, err := bundlesOf(a)
 		if err != nil {
 			return nil, err
 		}
 		if len(below) == 0 {
 			return nil, fmt.Errorf("%s holds no proof bundle", a)
 		}
-		listed, err := reports.Listed(a)
-		if err != nil {
+		if err := checkListed(a); err != nil {
 			return nil, err
-		}
-		for _, name := range listed {
-			if full := filepath.Join(a, name); !slices.Contains(below, full) {
-				return nil, fmt.Errorf("%s is missing; %s lists it", full, filepath.Join(a, reports.IndexJSON))
-			}
 		}
 		dirs = append(dirs, below...)
 	}
 	return dirs, nil
+}
+
+func bundlesOf(folder string) ([]string, error) {
+	if abs, err := filepath.Abs(folder); err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder {
+		runs, err := reports.Runs(filepath.Dir(filepath.Dir(abs)))
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(runs, func(r reports.Run) bool { return r.Dir() == abs }); i >= 0 {
+			return runs[i].Bundles(), nil
+		}
+	}
+	return reports.Bundles(folder)
+}
+
+func checkListed(folder string) error {
+	below, noBundles := reports.Bundles(folder)
+	listed, noIndex := reports.Listed(folder)
+	for _, name := range listed {
+		if full := filepath.Join(folder, name); !slices.Contains(below, full) {
+			return fmt.Errorf("%s is missing; %s lists it", full, filepath.Join(folder, reports.IndexJSON))
+		}
+	}
+	return cmp.Or(noBundles, noIndex)
 }
 
 // BuildDigest reads a --build argument, which is a digest or the name of a file.

@@ -1,0 +1,159 @@
+package reports
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// suiteFiles are the files of a run beside its bundles and its index.
+var suiteFiles = []string{JUnitFile, "ginkgo.log"}
+
+// Begin records the run as the newest of an output folder, which the caller has locked. It moves the bundles that the
+// run would replace, and removes earlier runs beyond the limit. The notes tell the user of both.
+//
+// A run without scenarios announces the next one, and moves all bundles. No earlier result then passes for its own.
+func (r Run) Begin(out string) (notes []string, err error) {
+	if notes, err = r.begin(out); err != nil {
+		return notes, fmt.Errorf("keep the earlier runs: %w", err)
+	}
+	return notes, nil
+}
+
+func (r Run) begin(out string) (notes []string, _ error) {
+	if err := adopt(out); err != nil {
+		return nil, err
+	}
+	earlier, err := readRuns(out)
+	if err != nil {
+		return nil, err
+	}
+	if notes, err = vacate(out, earlier, r.Scenarios); err != nil {
+		return notes, err
+	}
+	if len(earlier) > 0 && r.Info.Shard != "" && r.Info.ID == earlier[0].Info.ID { // shards may share a folder
+		r.Scenarios = slices.Concat(r.Scenarios, earlier[0].Scenarios)
+	}
+	if err := r.add(out); err != nil {
+		return notes, err
+	}
+	removed, err := prune(out, keptRuns, keptBytes)
+	return append(notes, removed...), err
+}
+
+func (r Run) add(out string) (err error) {
+	r.out, r.Scenarios = out, slices.Compact(slices.Sorted(slices.Values(r.Scenarios)))
+	if r.number, err = nextNumber(out); err != nil {
+		return err
+	}
+	return r.write()
+}
+
+func nextNumber(out string) (int, error) {
+	numbers, err := runNumbers(out)
+	return slices.Max(append(numbers, 0)) + 1, err
+}
+
+// vacate moves the bundles of scenarios, or all, to the runs that wrote them.
+func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error) {
+	if err := removeIndex(out); err != nil {
+		return nil, err
+	}
+	for i, r := range runs {
+		names := slices.DeleteFunc(folderNames(r.Scenarios...), func(name string) bool {
+			needed := len(scenarios) == 0 || slices.Contains(scenarios, strings.TrimSuffix(name, StalledSuffix))
+			return !needed || !r.owns(name) || !IsBundle(filepath.Join(out, name))
+		})
+		if len(names) > 0 {
+			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", plural(len(names), "bundle"), r.Dir()))
+		}
+		if i == 0 {
+			names = append(names, suiteFiles...)
+		}
+		if len(names) == 0 && r.result.Summary != "" {
+			continue
+		}
+		if err := errors.Join(moveAll(names, out, r.Dir()), r.retire()); err != nil {
+			return notes, err
+		}
+	}
+	return notes, nil
+}
+
+// removeIndex keeps the result of the last run from standing for one that is killed.
+func removeIndex(out string) error {
+	if !exists(filepath.Join(out, IndexJSON)) {
+		return nil
+	}
+	return removeFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
+}
+
+// moveAll skips the names that do not exist.
+func moveAll(names []string, from, to string) error {
+	for _, name := range names {
+		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil && !os.IsNotExist(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// retire notes the run's result, and gives it a page of its own.
+func (r Run) retire() error {
+	x := newIndex(r.Dir(), r.Info, r.Bundles())
+	r.result = runResult{x.Summary, worstStatus(x.proofs())}
+	if slices.ContainsFunc(x.proofs(), Proof.accuses) {
+		r.result.Status = StatusFail
+	}
+	page, err := newIndexPage(x)
+	if err != nil {
+		return err
+	}
+	page.Earlier = true
+	return errors.Join(page.write(r.Dir()), r.write())
+}
+
+// adopt makes records for the bundles that were written without one.
+func adopt(out string) error {
+	known, noRuns := readRuns(out)
+	dirs, noBundles := Bundles(out)
+	if err := cmp.Or(noRuns, noBundles); err != nil {
+		return err
+	}
+	found := map[string]Run{}
+	for _, dir := range dirs {
+		ev, _, unsealed := readEvidence(dir)
+		name, id := filepath.Base(dir), ev.Plan.Run
+		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (unsealed != nil || r.Info.ID == id) }) {
+			continue
+		}
+		r := found[id]
+		r.include(name, ev)
+		found[id] = r
+	}
+	for _, r := range slices.SortedFunc(maps.Values(found), func(a, b Run) int {
+		return a.Info.Started.Compare(b.Info.Started)
+	}) {
+		if x, err := readIndexFile(out); err == nil && x.Info.ID == r.Info.ID {
+			r.Info = x.Info
+		}
+		if err := r.add(out); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// include describes a run by its bundles.
+func (r *Run) include(folder string, ev Evidence) {
+	if r.Scenarios == nil || ev.Started.Before(r.Info.Started) {
+		r.Info, r.Plan = RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}, ev.Plan
+	}
+	r.Scenarios = append(r.Scenarios, strings.TrimSuffix(folder, StalledSuffix))
+	r.Families = append(r.Families, ev.Family)
+}
