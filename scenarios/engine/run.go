@@ -137,6 +137,7 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 			r.fail("make the claims", err)
 		}
 		ev.Errors, ev.NotExamined = r.failures(), r.Unexamined()
+		ev.Interrupted = len(ev.Errors) > 0 && errors.Is(ctx.Err(), context.Canceled)
 		ev.EachObject, ev.Unjudged = r.eachObject, r.unjudged
 	}
 	ev.Seconds = time.Since(r.started).Seconds()

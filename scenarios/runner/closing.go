@@ -58,7 +58,7 @@ func (s *session) nextCommand(p reports.Proof) string {
 	o.Backend = p.Evidence.Env.Backend
 	switch {
 	case p.Failures()[0].Fix != "" || len(p.Faults) == 0:
-	case o.file != "":
+	case o.file.path != "":
 		return fmt.Sprintf("chaos shrink %s --seed %d%s", o.file, o.Seed, o.backendFlag())
 	case p.Evidence.Scenario == scenarios.RandomFaults:
 		return "chaos shrink" + o.randomFlags()
@@ -66,10 +66,13 @@ func (s *session) nextCommand(p reports.Proof) string {
 	return p.Evidence.Command
 }
 
-// fileArguments names a file and its server for 'chaos shrink'.
-func fileArguments(path, server string) string {
-	if server == "" {
-		return plan.Quoted(path)
+// fileArguments name a file, and the server that replaces its own.
+type fileArguments struct{ path, server string }
+
+// String is for 'chaos shrink'.
+func (f fileArguments) String() string {
+	if f.server == "" {
+		return plan.Quoted(f.path)
 	}
-	return plan.Quoted(path) + " --sut " + plan.Quoted(server)
+	return plan.Quoted(f.path) + " --sut " + plan.Quoted(f.server)
 }

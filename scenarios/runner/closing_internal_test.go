@@ -15,7 +15,7 @@ func TestAFailedRunEndsWithItsLossAndACommand(t *testing.T) {
 		"Give it three replicas.": "chaos run again",
 	} {
 		var out strings.Builder
-		s := &session{out: &out, opts: &Options{Seed: 7, file: fileArguments("my file.yaml", "membershipd")}}
+		s := &session{out: &out, opts: &Options{Seed: 7, file: fileArguments{"my file.yaml", "membershipd"}}}
 		lost := check.Result{Verdict: check.Fail, Code: check.CodeAckedMissing, Reason: "3 messages are missing from S.",
 			Fix: fix, Suspects: []string{"wipe[n2]"}}
 		s.printClosing([]reports.Proof{{Status: reports.StatusFail,

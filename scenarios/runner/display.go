@@ -6,8 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
-	"math"
 	"net"
 	"os"
 	"slices"
@@ -42,17 +40,18 @@ type display struct {
 	start  time.Time               // of the command: finished scenarios are shown with the time since then
 	size   func() (cols, rows int) // of the terminal; nil if there is none
 
-	printFounding func() // nil for no early summary
+	printFounding func()                                // nil for no early summary
+	failed        func(scenario string) (report string) // may be nil
 
 	mu       sync.Mutex
-	expected map[string]time.Duration // of the scenarios that have not finished
-	doubtful map[string]time.Duration // the same of inconclusive ones, which may run again
+	estimate *estimate
+	expected map[string]bool // the scenarios that have not finished
+	doubtful map[string]bool // inconclusive ones, which may run again
 	total    int
 	founding map[string]engine.Scenario // those that have no result yet
 	first    time.Time                  // when the first scenario began
 	running  []*runningScenario
-	worked   time.Duration // expected durations of the finished scenarios
-	drawn    int           // lines below the output
+	drawn    int // lines below the output
 	drawnAt  time.Time
 	printed  time.Time // the last line
 	waited   bool      // a line has said that the only scenario is queued
@@ -60,16 +59,15 @@ type display struct {
 
 type runningScenario struct {
 	engine.Progress
-	began  time.Time
 	logged bool // a line has named its present wait
 }
 
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
-	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
-		doubtful: map[string]time.Duration{}, founding: map[string]engine.Scenario{}, printed: time.Now()}
+	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]bool{}, total: len(list),
+		estimate: &estimate{}, doubtful: map[string]bool{}, founding: map[string]engine.Scenario{}, printed: time.Now()}
 	for _, s := range list {
-		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
+		d.expected[s.Name] = true
 		if label.IsFounding(s) {
 			d.founding[s.Name] = s
 		}
@@ -90,9 +88,14 @@ func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenari
 func (d *display) show(p engine.Progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if took, again := d.doubtful[p.Scenario]; again && p.Done == "" {
+	d.estimate.observe(p, time.Now())
+	report := ""
+	if reports.Status(p.Done) == reports.StatusFail && d.failed != nil {
+		report = d.failed(p.Scenario)
+	}
+	if d.doubtful[p.Scenario] && p.Done == "" {
 		delete(d.doubtful, p.Scenario)
-		d.expected[p.Scenario] = took
+		d.expected[p.Scenario] = true
 		if !d.asJSON {
 			d.print("%-19s runs once more, alone: the machine stalled", p.Scenario)
 		}
@@ -102,7 +105,7 @@ func (d *display) show(p engine.Progress) {
 		changed = d.update(p)
 	} else {
 		if reports.Status(p.Done) == reports.StatusInconclusive {
-			d.doubtful[p.Scenario] = d.expected[p.Scenario]
+			d.doubtful[p.Scenario] = true
 		}
 		d.finish(p.Scenario)
 	}
@@ -128,11 +131,11 @@ func (d *display) show(p engine.Progress) {
 		p.Why = strings.SplitAfter(p.Why, ". ")[0]
 	}
 	d.print("%-19s %s  %s", p.Scenario, reports.Status(p.Done).Word(), p.Why)
-	s, founding := d.founding[p.Scenario]
-	delete(d.founding, p.Scenario)
-	if label.IsTimed(s) { // see left
-		d.first, d.worked = time.Now(), 0
+	if report != "" && d.total > 1 {
+		d.draw("         report: " + reports.OneLine(report) + "\n") // on one line, to be copied
 	}
+	_, founding := d.founding[p.Scenario]
+	delete(d.founding, p.Scenario)
 	if founding && len(d.founding) == 0 && len(d.expected) > 0 && d.printFounding != nil {
 		_, _ = io.WriteString(d.w, d.erase())
 		d.printFounding()
@@ -179,18 +182,14 @@ func (d *display) update(p engine.Progress) bool {
 			changed := r.Phase != p.Phase || r.Fault != p.Fault || r.WaitsFor != p.WaitsFor
 			r.logged = r.logged && !changed
 			r.Progress = p
-			if strings.HasPrefix(p.Phase, suite.Queued) {
-				r.began = time.Now()
-			}
 			return changed
 		}
 	}
-	d.running = append(d.running, &runningScenario{Progress: p, began: time.Now()})
+	d.running = append(d.running, &runningScenario{Progress: p})
 	return true
 }
 
 func (d *display) finish(scenario string) {
-	d.worked += d.expected[scenario]
 	delete(d.expected, scenario)
 	for i, r := range d.running {
 		if r.Scenario == scenario {
@@ -240,31 +239,10 @@ func (d *display) summary() string {
 	if d.total > 1 {
 		s = fmt.Sprintf("%d of %d finished", d.total-len(d.expected), d.total)
 	}
-	if left := d.left(); left > 0 {
-		s += fmt.Sprintf(", about %.0f min left", math.Ceil(left.Minutes()))
+	if left := d.estimate.remaining(); left > 0 && time.Since(d.first) >= estimateAfter {
+		s += fmt.Sprintf(", about %.0f min left", max(left.Minutes(), 1))
 	}
 	return s
-}
-
-// left estimates the remaining time from the work that was done so far; 0 means unknown. Timed scenarios
-// run one at a time, so their pace says nothing about the others.
-func (d *display) left() time.Duration {
-	if d.total > 1 && slices.ContainsFunc(slices.Collect(maps.Values(d.founding)), label.IsTimed) {
-		return 0
-	}
-	done, remaining := d.worked, time.Duration(0)
-	for _, expected := range d.expected {
-		remaining += expected
-	}
-	for _, r := range d.running {
-		part := min(time.Since(r.began), d.expected[r.Scenario])
-		done, remaining = done+part, remaining-part
-	}
-	took := time.Since(d.first)
-	if took < estimateAfter || done <= 0 {
-		return 0
-	}
-	return time.Duration(float64(took) * float64(remaining) / float64(done))
 }
 
 // activity is the phase. A wait comes before it, because a terminal cuts the line.

@@ -121,26 +121,40 @@ func screen(out string) string {
 }
 
 func TestTimeLeft(t *testing.T) {
-	d := newDisplay(&text{}, false, time.Now(), exampleList)
-	d.show(example[0])
-	if left := d.left(); left != 0 {
-		t.Errorf("an estimate of %v at the start", left)
+	list := []engine.Scenario{{Name: "tests", Alone: true, Seconds: 300}}
+	for i := range 60 {
+		list = append(list, engine.Scenario{Name: strconv.Itoa(i), Seconds: 60})
 	}
-	d.first = time.Now().Add(-2 * time.Minute) // node-kill took twice as long as expected
-	d.show(example[3])
-	if left := d.left().Round(time.Second); left != time.Minute {
-		t.Errorf("%v left for a scenario of 30 s on a machine that takes twice as long", left)
+	e, now := newEstimate(list, 2, 2, false), time.Now()
+	play := func(s engine.Scenario, took time.Duration) {
+		e.observe(engine.Progress{Scenario: s.Name}, now)
+		now = now.Add(took)
+		e.observe(engine.Progress{Scenario: s.Name, Done: "pass"}, now)
 	}
+	want := func(when string, left time.Duration) {
+		if got := e.remaining().Round(time.Second); got != left {
+			t.Errorf("%s: %v left, want %v", when, got, left)
+		}
+	}
+	want("two at a time, and one alone", 35*time.Minute)
+	e.observe(engine.Progress{Scenario: "0", Phase: "queued: another must run alone"}, now)
+	play(list[0], time.Hour)
+	want("one that runs alone says nothing of the pace", 30*time.Minute)
+	for _, s := range list[1:31] {
+		play(s, time.Minute)
+	}
+	want("on a machine of half the speed", 24*time.Minute)
 }
 
-func TestTimedScenariosGiveNoEstimate(t *testing.T) {
-	d := newDisplay(&text{}, false, time.Now(),
-		[]engine.Scenario{{Name: "node-kill", Family: "node-kill", Seconds: 60}, exampleList[1]})
-	d.first = time.Now().Add(-time.Minute)
-	for _, p := range []engine.Progress{example[0], example[3]} {
-		d.show(p)
-		if left := d.left(); left != 0 {
-			t.Errorf("an estimate of %v after %+v", left, p)
+func TestAFailureNamesItsReportAtOnce(t *testing.T) {
+	for _, failFast := range []bool{false, true} {
+		var out text
+		s, interrupted := sessionOf(t, "node-kill,cold-start"), false
+		s.out, s.opts.FailFast, s.interrupt = &out, failFast, func(error) { interrupted = true }
+		s.display().show(engine.Progress{Scenario: "node-kill", Done: "fail", Why: "A write is lost."})
+		want := "A write is lost.\n         report: " + filepath.Join(s.opts.Out, "node-kill", "report.html")
+		if !strings.Contains(out.String(), want) || interrupted != failFast {
+			t.Errorf("with fail-fast %t, interrupted is %t: %s", failFast, interrupted, out.String())
 		}
 	}
 }

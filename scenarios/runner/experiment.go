@@ -83,7 +83,7 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.checkOut(); err != nil {
 		return err
 	}
-	if s.lock, err = Lock(out); err != nil {
+	if err := s.lockOut(ctx); err != nil {
 		return err
 	}
 	if err := s.findSource(); err != nil {
@@ -105,7 +105,7 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.buildExperiment(ctx, x); err != nil {
 		return err
 	}
-	return s.clearOut()
+	return s.begin()
 }
 
 // buildExperiment makes the server, and the harness's helpers that the backend needs.

@@ -23,8 +23,8 @@ import (
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
 // server unless it is "". Mistakes in an experiment are an [*experiment.Problems].
 func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
-	o.file = fileArguments(path, o.SUT)
-	defer func() { o.file = "" }()
+	o.file = fileArguments{path, o.SUT}
+	defer func() { o.file = fileArguments{} }()
 	f, err := readPlanFile(ctx, path, o.SUT)
 	if err == nil {
 		err = f.run(ctx, o, out)

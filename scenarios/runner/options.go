@@ -49,5 +49,9 @@ type Options struct {
 	// Regressions is a folder of findings and experiments that run after the scenarios, on the same build.
 	Regressions string
 
-	file string // see fileArguments; "" unless a file runs
+	// FailFast interrupts the run at its first failure.
+	FailFast bool
+
+	file    fileArguments // zero unless a file runs
+	resumed *resumption   // nil for a new run
 }

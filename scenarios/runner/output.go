@@ -1,17 +1,23 @@
 package runner
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/flock"
 )
 
 // LockFile is the file that a run locks while it writes to an output folder, because another run
-// would remove its bundles. The kernel releases the lock with the last process that holds it.
+// would move its bundles. The kernel releases the lock with the last process that holds it.
 // Rounds of a soak write to folders below, each with a lock of its own.
 const LockFile = ".lock"
 
@@ -26,12 +32,52 @@ func Lock(dir string) (*os.File, error) {
 	}
 	ok, err := flock.Try(f)
 	if err == nil && !ok {
-		err = fmt.Errorf("another run writes to %s: wait for it, or give another --out", dir)
+		err = fmt.Errorf("%w %s: wait for it, or give another --out", errLocked, dir)
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(f, "%10d\n", os.Getpid())
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
+}
+
+var errLocked = errors.New("another run writes to")
+
+// lockAfterKill is [Lock] that waits for the processes of a killed run, which still remove their clusters.
+func lockAfterKill(ctx context.Context, dir string, note lines) (f *os.File, err error) {
+	ctx, cancel := context.WithTimeout(ctx, childGrace)
+	defer cancel()
+	announce := sync.OnceFunc(func() { note("waiting until a killed run has removed its clusters") })
+	for {
+		if f, err = Lock(dir); !errors.Is(err, errLocked) || !lockerIsDead(dir) {
+			return f, err
+		}
+		announce()
+		if !await.Sleep(ctx, redrawEvery) {
+			return nil, err
+		}
+	}
+}
+
+func lockerIsDead(dir string) bool {
+	content, _ := os.ReadFile(filepath.Join(dir, LockFile)) // then it names no process
+	pid, err := strconv.Atoi(strings.TrimSpace(string(content)))
+	if err != nil {
+		return false
+	}
+	p, err := os.FindProcess(pid)
+	return err == nil && errors.Is(p.Signal(syscall.Signal(0)), os.ErrProcessDone)
+}
+
+func (s *session) lockOut(ctx context.Context) (err error) {
+	if r := s.opts.resumed; r != nil {
+		s.lock = r.lock
+		return nil
+	}
+	s.lock, err = lockAfterKill(ctx, s.cfg.OutDir, s.note)
+	return err
 }
 
 // WithLock calls do while an output folder is locked.
@@ -60,6 +106,9 @@ func (s *session) checkOut() error {
 	if exists(filepath.Join(s.cfg.OutDir, reports.IndexHTML)) && !exists(filepath.Join(s.cfg.OutDir, reports.IndexJSON)) {
 		return fmt.Errorf("%s holds an %s that this program did not write; name another folder with --out", s.cfg.OutDir,
 			reports.IndexHTML)
+	}
+	if s.opts.resumed != nil { // it may have been killed before the first file of a bundle
+		return nil
 	}
 	for _, dir := range s.bundleDirs() {
 		if err := refuseForeign(dir); err != nil {
@@ -101,17 +150,4 @@ func refuseForeign(dir string) error {
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return err == nil
-}
-
-// clearOut removes earlier bundles of the same scenarios, and nothing that is not a bundle.
-func (s *session) clearOut() error {
-	for _, dir := range s.bundleDirs() {
-		if err := refuseForeign(dir); err != nil {
-			return err
-		}
-		if err := os.RemoveAll(dir); err != nil {
-			return fmt.Errorf("remove the earlier bundle: %w", err)
-		}
-	}
-	return nil
 }

@@ -91,7 +91,7 @@ func (s *session) addOwn(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.own[p.Name] = x
+	s.own[p.Name], s.ownFiles = x, append(s.ownFiles, path)
 	return nil
 }
 
@@ -126,6 +126,8 @@ func (s *session) buildOwn(ctx context.Context) error {
 
 // suiteThenOwn runs the catalogue's scenarios, and then in this process the user's, which the suite does not know.
 func (s *session) suiteThenOwn(ctx context.Context) (err error) {
+	ctx, s.interrupt = context.WithCancelCause(ctx)
+	defer s.interrupt(nil)
 	catalogue, own := *s, *s
 	catalogue.list = slices.DeleteFunc(slices.Clone(s.list), isOwn)
 	own.list = slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool { return !isOwn(sc) })

@@ -23,13 +23,15 @@ const fewProofs = 3
 // report reads the bundles back, writes the index and prints the result.
 func (s *session) report(ctx context.Context, runErr error, took time.Duration) ([]reports.Proof, error) {
 	proofs, missing := s.readProofs()
-	info := reports.RunInfo{ID: s.cfg.Plan.Run, Seed: s.cfg.Seed, Started: time.Now().Add(-took).UTC(),
-		Seconds: took.Seconds(),
-		Backend: s.cfg.Backend, Missing: s.missing(), Command: s.command(), Shard: s.shard.String()}
+	info := s.info()
 	idxErr := reports.WriteIndex(s.cfg.OutDir, info)
+	result, resume := verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr)), ""
+	if result != nil {
+		resume = s.goOn()
+	}
 	if s.opts.JSON {
 		if err := json.NewEncoder(s.out).Encode(map[string]any{"run": info, "proofs": s.summary(proofs),
-			"missing": missing, "stalled": s.summary(s.stalledProofs())}); err != nil {
+			"missing": missing, "stalled": s.summary(s.stalledProofs()), "resume": resume}); err != nil {
 			return proofs, fmt.Errorf("print result: %w", err)
 		}
 	} else {
@@ -54,8 +56,15 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
 		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
+		if resume != "" {
+			_, _ = fmt.Fprintln(s.out, "to go on:", reports.Printable(resume)) // on one line, to be copied
+		}
 	}
-	return proofs, verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr))
+	return proofs, result
+}
+
+func (s *session) reportOf(scenario string) string {
+	return filepath.Join(s.opts.Out, scenario, reports.ReportFile)
 }
 
 // missing lists the capabilities that the backend lacks, for the index.

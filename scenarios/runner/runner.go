@@ -39,7 +39,10 @@ type session struct {
 	// experiment is what runs instead of scenarios of the catalogue.
 	experiment Experiment
 	// own are the files of Options.Regressions, by the names of their scenarios.
-	own map[string]Experiment
+	own      map[string]Experiment
+	ownFiles []string
+	// interrupt ends the scenarios; nil where there is only one.
+	interrupt context.CancelCauseFunc
 	// quickStart means that founding scenarios come first, and wait for no build that they do not need.
 	quickStart bool
 	// sweepErr is why containers of this run may be left.
@@ -189,8 +192,8 @@ func (s *session) checkFileSystem() error {
 // newSeed draws a seed that is short enough to type.
 func newSeed() uint64 { return uint64(time.Now().UnixNano()) % 1_000_000 }
 
-// prepare chooses the backend, removes the leftovers of dead runs, and builds. It removes earlier
-// proofs last, so that a run that cannot begin keeps them.
+// prepare chooses the backend, removes the leftovers of dead runs, and builds. It moves earlier
+// proofs last, so that a run that cannot begin leaves them.
 func (s *session) prepare(ctx context.Context) error {
 	o := s.opts
 	out, err := filepath.Abs(o.Out)
@@ -205,7 +208,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.checkOut(); err != nil {
 		return err
 	}
-	if s.lock, err = Lock(out); err != nil {
+	if err := s.lockOut(ctx); err != nil {
 		return err
 	}
 	if err := s.chooseBackend(ctx, withoutContainers()); err != nil {
@@ -227,7 +230,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.buildOwn(ctx); err != nil {
 		return err
 	}
-	if err := s.clearOut(); err != nil {
+	if err := s.begin(); err != nil {
 		return err
 	}
 	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isOwn) {

@@ -150,11 +150,12 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(out, "partition"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.checkOut(), s.clearOut()); err != nil {
+	s.opts.Out, s.cfg.Backend = out, "process"
+	if err := s.begin(); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"node-kill", "cold-start", "partition"} {
-		if exists(filepath.Join(out, name)) {
+		if reports.IsBundle(filepath.Join(out, name)) {
 			t.Errorf("%s is still there", name)
 		}
 	}
@@ -162,7 +163,7 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 		t.Errorf("what is not replaced: a bundle is there: %t, notes.txt: %t", exists(other), exists(mine))
 	}
 	write(t, "mine", out, "partition", "map.png")
-	if err := s.clearOut(); err == nil || !exists(filepath.Join(out, "partition", "map.png")) {
+	if err := s.begin(); err == nil || !exists(filepath.Join(out, "partition", "map.png")) {
 		t.Errorf("a folder that holds something else: %v", err)
 	}
 }

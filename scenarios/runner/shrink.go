@@ -137,7 +137,7 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	again := "chaos shrink " + fileArguments(path, s.opts.SUT) // no file has the plan of a try
+	again := "chaos shrink " + fileArguments{path, s.opts.SUT}.String() // no file has the plan of a try
 	p = s.opts.fixed(p)
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p

@@ -142,8 +142,12 @@ func runRound(ctx context.Context, o Options, seed uint64) Round {
 	return r
 }
 
-// KeepIndex removes everything of a run but its index, which has the timings for 'chaos compare'.
+// KeepIndex removes everything of a run but its index, which has the timings for 'chaos compare'. It leaves a
+// folder with earlier runs alone.
 func KeepIndex(dir string) error {
+	if runs, err := reports.Runs(dir); err != nil || len(runs) > 1 {
+		return err // an earlier one may have failed
+	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
 		if f.Name() != reports.IndexJSON {

@@ -62,7 +62,7 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 		return err
 	}
 	logPath := filepath.Join(s.cfg.OutDir, "ginkgo.log")
-	log, err := os.Create(logPath)
+	log, err := os.OpenFile(logPath, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644) // a resumed run has one
 	if err != nil {
 		return fmt.Errorf("open the suite's log: %w", err)
 	}

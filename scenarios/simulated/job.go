@@ -66,6 +66,8 @@ type Job struct {
 	Topology cluster.Topology `json:"topology,omitzero"`
 	// Apps are the machines of the experiment's applications. They come last.
 	Apps []app.Machine `json:"-"`
+	// Repeats is for [reports.Evidence].
+	Repeats string `json:"-"`
 
 	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 }

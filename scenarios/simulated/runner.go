@@ -282,6 +282,7 @@ func Judge(harness *simulation.Machine, job Job, dir string, began time.Time) (r
 		return reports.Proof{}, err
 	}
 	job.Unmask(&ev)
+	ev.Repeats = job.Repeats
 	ev.Started = began.UTC() // the machines' clocks begin in the same second in every run
 	from := path.Join(OutDir, job.Scenario)
 	for _, name := range harness.Root.Files(from) {

@@ -15,12 +15,13 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/label"
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Ginkgo interrupts a scenario after its timeout. The grace period is for the removal of its cluster.
 const (
-	usualTimeout = 30 * time.Minute // with the time in the queue
+	usualTimeout = 45 * time.Minute // with the time in the queue, as behind the Go tests
 	fullTimeout  = 3 * time.Hour
 	gracePeriod  = 3 * time.Minute
 )
@@ -41,7 +42,9 @@ func scenario(name string) []any {
 		priority = len(cfg.Scenarios) - slices.Index(cfg.Scenarios, name)
 	}
 	decorators := []any{Ordered, ContinueOnFailure, Label(label.Of(s)...), SpecPriority(priority)}
-	if s.Alone {
+	// Ginkgo runs serial specs last. The Go tests come early, so the queue keeps the others away from them.
+	setting, _ := queue.ReadSetting() // the run has checked it
+	if byQueue := label.IsEarly(s) && !setting.Off; s.Alone && !byQueue {
 		return append(decorators, Serial)
 	}
 	return decorators
@@ -64,7 +67,7 @@ func run() *reports.Proof {
 		if !slices.Contains(harness.Config.Scenarios, s.Name) {
 			Skip("it does not apply to " + *sut)
 		}
-		if s.Alone {
+		if CurrentSpecReport().IsSerial {
 			runtime.SetDefaultGOMAXPROCS() // the other processes have ended
 		}
 		ctx, stop := until(spec, gone)
@@ -74,7 +77,7 @@ func run() *reports.Proof {
 		Expect(err).NotTo(HaveOccurred(), "the harness failed")
 		AddReportEntry("proof", filepath.Join(harness.Config.OutDir, s.Name), ReportEntryVisibilityFailureOrVerbose)
 		switch {
-		case proof.Stalled():
+		case proof.Stalled() && proof.Evidence.Repeats == "":
 			Skip("STALLED, so it is repeated at the end: " + proof.Why)
 		case proof.Status == reports.StatusNotRun:
 			Skip("NOT RUN: " + proof.Why)

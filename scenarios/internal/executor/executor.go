@@ -37,6 +37,8 @@ type Executor struct {
 	Command func(scenario string) string
 	// OldRelease is for the track record: no TLS, no queue, and probes read the full health check.
 	OldRelease bool
+
+	repeats string // see [reports.Evidence]
 }
 
 // Simulator compiles the programs of a run. It returns nil for a run on real clusters.
@@ -57,7 +59,17 @@ func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulat
 
 // Run writes the bundle of a scenario, and removes its cluster. An error is the harness's; a scenario that
 // fails has a proof. progress may be nil.
+//
+// A resumed run has bundles already: see [reports.Run.Reopen]. Run returns a proof that is there. It repeats an
+// inconclusive run that was set aside, alone.
 func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
+	dir := filepath.Join(x.Config.OutDir, s.Name)
+	if reports.IsBundle(dir) {
+		return reports.ReadProof(dir)
+	}
+	if first, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
+		x.repeats, s.Alone = first.EvidenceDigest, true
+	}
 	if backend.Named(x.Config.Backend).Simulated {
 		return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
 	}
@@ -127,6 +139,7 @@ func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(en
 	}
 	set, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	set.Progress, set.PlainText, set.FullHealth = progress, x.OldRelease, x.OldRelease
+	set.Repeats = x.repeats
 	return set, err
 }
 
@@ -136,7 +149,7 @@ func (x Executor) job(s engine.Scenario) simulated.Job {
 		Scenario: s.Name, RunID: c.RunID, Seed: c.Seed, Full: c.Full, Random: c.Random, Sync: c.Sync,
 		FileSystem: c.FileSystem, Density: max(simulated.Density, s.MinDensity), PlainText: true, FullHealth: x.OldRelease,
 		Build: c.Build.Resolve(), NATSServer: c.NATSServer.Resolve(), NoPrevious: c.NoPrevious,
-		Harness: c.Harness, Plan: c.Plan, Env: c.Env,
+		Harness: c.Harness, Plan: c.Plan, Env: c.Env, Repeats: x.repeats,
 	}
 	if own := x.Experiment; own.Experiment != nil {
 		job.Experiment, job.Files, job.Apps = own.Experiment, own.Files, own.Apps

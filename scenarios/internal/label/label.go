@@ -30,6 +30,9 @@ func IsFounding(s engine.Scenario) bool { return slices.Contains(FoundingFamilie
 // IsTimed reports whether a scenario is of a founding family that measures a failover.
 func IsTimed(s engine.Scenario) bool { return s.Family == killFamily || s.Family == failoverFamily }
 
+// IsEarly reports whether a scenario follows the founding ones at once. The Go tests stop most bad builds.
+func IsEarly(s engine.Scenario) bool { return s.NoCluster }
+
 // Of returns the labels that all specs of a scenario have.
 func Of(s engine.Scenario) []string {
 	labels := []string{s.Name, s.Family, Scenario + s.Name}

@@ -63,7 +63,7 @@ type testRun struct {
 
 func (t testRun) scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 180, NoCluster: true, Alone: t.without == "",
+		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, NoCluster: true, Alone: t.without == "",
 		Doc: "the Go tests of the daemon run on the source that gives this binary: no fixed bug is back",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{listing(existOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
