@@ -16,6 +16,8 @@ RUN_ID ?=
 REGRESSIONS ?=
 PREVIOUS ?=
 EXPLORE ?=
+RESUME ?=
+FAIL_FAST ?=
 # The policy of 'make gate' and 'make nightly'. Only the command line sets it.
 POLICY =
 # Random faults (SCENARIO=random-faults) and the soak.
@@ -63,7 +65,11 @@ endif
 
 PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
 POLICY_FLAG = $(call guards,POLICY)$(if $(POLICY),--policy "$(POLICY)")
-RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
+RESUME_FLAG = $(if $(call on,$(RESUME)),--resume)
+# A resumed run knows its system under test.
+SUT_FLAG = $(if $(and $(RESUME_FLAG),$(filter file,$(origin SUT))),,--sut $(SUT))
+RUN_FLAGS = $(SUT_FLAG) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
+	$(RESUME_FLAG) $(if $(call on,$(FAIL_FAST)),--fail-fast) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
@@ -77,6 +83,8 @@ help: ## this list
 	@echo
 	@echo "  make chaos SCENARIO=founding              the quick first run: six families of scenarios"
 	@echo "  make chaos SCENARIO=node-kill SEED=7      one scenario again"
+	@echo "  make chaos FAIL_FAST=1                    stop at the first failure"
+	@echo "  make chaos RESUME=1                       go on after Ctrl-C or a kill; also for nightly"
 	@echo "  make chaos SUT=nats-server@v2.15.3        the same faults on plain nats-server"
 	@echo "  make chaos NATS=newest                    the daemon with the server that packages have; for every target"
 	@echo "  make chaos FULL=1 PROCS=1                 the whole product, timing figures comparable"
@@ -173,7 +181,7 @@ matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
 	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
-		$(call guards,EXPLORE)$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG)
+		$(call guards,EXPLORE)$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG) $(RESUME_FLAG)
 	@$(if $(filter-out 1/%,$(SHARD)),,GOFLAGS= $(PAIRS))
 
 PAIRS = CGO_ENABLED=0 $(GO_TEST) -trimpath -count=1 -timeout 60m -tags long ./scenarios/simulated \

@@ -36,7 +36,10 @@ func gateCmd(claims gate.Catalogue) *cobra.Command {
 		Long: `Verifies the bundles of one run and applies a policy. The gate passes when every scenario that
 the run planned has passed, and the run included what the policy requires. It judges the
 recorded evidence again, by the claims of this program, not by those in the bundles. It also
-prints what the build costs, as the scenario cost has measured it.
+prints the costs that have changed, as the scenario cost has measured them.
+
+Of a folder with several runs it judges the newest that planned what the policy requires. A later
+failure of the same binary, scenario and settings stops it too.
 
 With --key only bundles that one of the keys signed ('chaos sign') are accepted. With --sign and
 --statement a gate that passes writes a signed statement about the build. Hosts check it with
@@ -95,14 +98,15 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
-	dirs, err := gate.Expand(args)
+	now := time.Now()
+	g := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
+		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName}
+	chosen, err := g.Choose(args)
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
-	now := time.Now()
-	d := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
-		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName,
-		Progress: newVerifyProgress(cmp.Or(f.progress, io.Discard), len(dirs)).begin}.Decide(dirs)
+	g.Progress = newVerifyProgress(cmp.Or(f.progress, io.Discard), len(chosen.Dirs)).begin
+	d := g.DecideOn(chosen)
 	if f.asJSON {
 		err = printJSON(w, d)
 	} else {
@@ -182,9 +186,23 @@ func (f gateFlags) loadPolicy() (gate.Policy, []byte, error) {
 // printDecision ends with the verdict and what it does not cover. The deploy kit logs that line on each host.
 func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 	var b strings.Builder
-	b.WriteString(costTables(d.Costs))
-	for _, x := range d.Findings {
-		fmt.Fprintf(&b, "%-13s %s: %s\n", x.Outcome, x.What, x.Reason)
+	list := func(outcomes ...gate.Outcome) {
+		for _, o := range outcomes {
+			for _, x := range d.Findings {
+				if x.Outcome == o {
+					fmt.Fprintf(&b, "%-13s %s: %s\n", x.Outcome, x.What, x.Reason)
+				}
+			}
+		}
+	}
+	list(gate.BadProof, gate.Failed, gate.Inconclusive)
+	b.WriteString(changedCosts(d.Costs))
+	list(gate.Passed)
+	for _, note := range d.Notes {
+		b.WriteString("\nnote: " + reports.OneLine(note))
+	}
+	for _, command := range d.Resume {
+		b.WriteString("\nto go on: " + reports.OneLine(command))
 	}
 	if policy.Build == "" && d.Outcome == gate.Passed {
 		b.WriteString("\nnote: this is about the binary below; --build compares it with the one you deploy")

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -26,12 +27,12 @@ func (f *gateFlags) resolveBuild(ctx context.Context, args []string) error {
 	if f.buildOf == string(engine.DefaultKind) && otherProgram {
 		return nil
 	}
-	dirs, err := gate.Expand(args)
+	chosen, err := gate.Gate{Policy: policy, CurrentName: scenarios.CurrentName}.Choose(args)
 	if err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintf(f.progress, "building %s, to compare it with the proofs\n", f.buildOf)
-	b, err := program.Resolve(ctx, f.buildOf, targetOf(dirs))
+	b, err := program.Resolve(ctx, f.buildOf, targetOf(chosen.Dirs))
 	if err != nil {
 		return fmt.Errorf("--build-of: %w", err)
 	}

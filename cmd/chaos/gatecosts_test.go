@@ -5,24 +5,25 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/gate"
 )
 
-func TestCostTables(t *testing.T) {
-	got := costTables([]check.CostRow{
-		{Work: "idle", Figure: "syncs", Before: 12, Now: 11, Limit: 20},
-		{Work: "put", Figure: "syncs", Before: 3, Now: 6, Limit: 3.6},
-		{Work: "put", Figure: "latency_us", Before: 21_000, Now: 900, Limit: 42_000},
-		{Work: "leak", Figure: "goroutines", Now: 0.01, Limit: 0.25},
-	})
-	const want = `
-work  syncs                   latency_us
-idle  11 (12)                 -
-put   6.00 (3.00) ABOVE 3.60  900 (21k)
-
-work  goroutines
-leak  0.01
-`
-	if !strings.Contains(got, want) || costTables(nil) != "" {
-		t.Error(got)
+func TestTheGateLeadsWithWhatDecides(t *testing.T) {
+	var out strings.Builder
+	err := printDecision(&out, gate.Decision{
+		Findings: []gate.Finding{{What: "a", Outcome: gate.Passed}, {What: "b", Outcome: gate.Failed, Reason: "lost"}},
+		Costs: []check.CostRow{
+			{Work: "idle", Figure: "syncs", Before: 12, Now: 11, Limit: 20},
+			{Work: "put", Figure: "syncs", Before: 3, Now: 6, Limit: 4},
+			{Work: "put", Figure: "latency_us", Before: 200, Now: 90, Limit: 400},
+			{Work: "leak", Figure: "goroutines", Now: 0.2, Limit: 0.25},
+		}}, gate.Policy{})
+	const want = `fail          b: lost
+cost          put syncs: 6, was 3, may be 4
+cost          put latency_us: 90, was 200, may be 400
+cost          2 of 4 figures have changed; the report of the scenario cost has all
+pass          a:`
+	if !strings.HasPrefix(out.String(), want) || err != nil {
+		t.Error(&out, err)
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -24,7 +23,7 @@ func mergeCmd() *cobra.Command {
 		Short: "Join the shards of a run, or of an exploration, into one folder",
 		Long: `Verifies every bundle of every shard, copies them into DIR (new or empty), and writes one index.
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
-Every planned scenario must have exactly one, or a stalled one and its repeat.
+Every planned scenario must have exactly one, or an inconclusive one and its repeat.
 
 For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
 finding of each cause.
@@ -53,11 +52,24 @@ func merge(w io.Writer, out string, shards []string) error {
 	if isExploration(shards[0]) {
 		return mergeFindings(w, out, shards)
 	}
-	whole, err := reports.Join(shards, scenarios.SetsSync)
-	if err != nil {
+	if err := checkEmpty(out); err != nil {
 		return err
 	}
-	if err := checkEmpty(out); err != nil {
+	return mergeRun(w, out, shards)
+}
+
+// beginRun needs the folder's lock.
+func beginRun(w io.Writer, out string, run reports.Run) error {
+	notes, err := run.Begin(out)
+	for _, note := range notes {
+		_, _ = fmt.Fprintln(printable(w), note)
+	}
+	return err
+}
+
+func mergeRun(w io.Writer, out string, shards []string) error {
+	whole, err := reports.Join(shards, scenarios.SetsSync)
+	if err != nil {
 		return err
 	}
 	lock, err := runner.Lock(out)
@@ -65,9 +77,18 @@ func merge(w io.Writer, out string, shards []string) error {
 		return err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
+	run := reports.Run{Info: whole.Info}
+	for _, dir := range whole.Bundles {
+		p, _ := reports.ReadProof(dir) // Join has verified it
+		ev := p.Evidence
+		run.Plan, run.Scenarios, run.Families = ev.Plan, append(run.Scenarios, ev.Scenario), append(run.Families, ev.Family)
+	}
+	if err := beginRun(w, out, run); err != nil {
+		return err
+	}
 	for _, dir := range whole.Bundles {
 		if err := os.CopyFS(filepath.Join(out, filepath.Base(dir)), os.DirFS(dir)); err != nil {
-			return errors.Join(fmt.Errorf("copy %s: %w", dir, err), os.RemoveAll(out))
+			return fmt.Errorf("copy %s: %w", dir, err)
 		}
 	}
 	if err := reports.WriteIndex(out, whole.Info); err != nil {
@@ -100,7 +121,8 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 
 func checkEmpty(dir string) error {
 	found, err := os.ReadDir(dir)
-	if err == nil && slices.ContainsFunc(found, func(e os.DirEntry) bool { return e.Name() != runner.LockFile }) {
+	counts := func(e os.DirEntry) bool { return e.Name() != runner.LockFile && e.Name() != reports.RunsFolder }
+	if err == nil && slices.ContainsFunc(found, counts) {
 		return fmt.Errorf("%s is not empty", dir)
 	}
 	return nil

@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -31,6 +30,11 @@ type night struct {
 	planFile string
 	plan     []nightly.Column
 	out      io.Writer
+
+	shard    runner.Shard
+	dir      string // of the shard
+	resume   bool
+	progress nightly.Progress
 
 	policyFile string
 	policy     gate.Policy
@@ -62,10 +66,19 @@ one run. 3: a scenario or the exploration is inconclusive, or a scenario was not
 plan does not skip it.`,
 		Example: `  chaos nightly
   chaos nightly --explore 1h              compare with the last build that a night admitted
+  chaos nightly --resume                  go on after Ctrl-C or a kill
   chaos nightly --seed 7 --shard 2/3      on one of three machines
   chaos nightly --report                  with all three in proofs-nightly/shards
   chaos nightly --print-plan > plan.yaml  edit it, and give it to --plan`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := n.locate(); err != nil {
+				return err
+			}
+			if n.resume {
+				if err := n.restore(cmd.Flags()); err != nil {
+					return fmt.Errorf("--resume: %w", err)
+				}
+			}
 			n.out, n.opts.Seeded = cmd.OutOrStdout(), cmd.Flags().Changed("seed")
 			if printPlan {
 				_, err := n.out.Write(nightly.BuiltIn)
@@ -89,7 +102,7 @@ plan does not skip it.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&n.opts.Out, "out", "proofs-nightly", "folder of the night; the bundles of an earlier one are replaced")
+	fl.StringVar(&n.opts.Out, "out", "proofs-nightly", "folder of the night; it keeps the bundles of earlier ones")
 	fl.Uint64Var(&n.opts.Seed, "seed", 0, "seed of all runs, the same for all shards (default a new one)")
 	fl.StringVar(&n.opts.Shard, "shard", "", "run only this part, such as 2/3")
 	fl.IntVar(&n.opts.Procs, "procs", runner.MachineProcs(), "most clusters at once")
@@ -100,6 +113,8 @@ plan does not skip it.`,
 	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
 	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
 	fl.Var(spelling.Flag(&n.exploreFor, 0), "explore", "`duration` of the search against the baseline, in each shard")
+	fl.BoolVar(&n.resume, "resume", false, "go on with the night in --out, by its plan and seed; a failure stays")
+	cmd.MarkFlagsMutuallyExclusive("report", "resume")
 	cmd.MarkFlagsMutuallyExclusive("report", "explore")
 	cmd.MarkFlagsMutuallyExclusive("report", "shard")
 	cmd.MarkFlagsMutuallyExclusive("report", "seed")
@@ -108,7 +123,9 @@ plan does not skip it.`,
 
 func (n *night) readPlan() (err error) {
 	text := nightly.BuiltIn
-	if n.planFile != "" {
+	if n.resume {
+		text = []byte(n.progress.Plan)
+	} else if n.planFile != "" {
 		if info, err := os.Stat(n.planFile); err == nil && (!info.Mode().IsRegular() || info.Size() > maxPlanBytes) {
 			return fmt.Errorf("%s is not a file of up to 1 MiB", n.planFile)
 		}
@@ -116,6 +133,7 @@ func (n *night) readPlan() (err error) {
 			return err
 		}
 	}
+	n.progress.Plan = string(text)
 	n.plan, err = nightly.Parse(text)
 	return err
 }
@@ -130,12 +148,7 @@ func (n *night) readPolicy() (err error) {
 
 // run runs one shard. A night without shards is one of one, and gets its report at once.
 func (n *night) run(ctx context.Context) error {
-	shard, err := runner.ParseShard(cmp.Or(n.opts.Shard, "1/1"), os.Getenv)
-	if err != nil {
-		return err
-	}
-	dir := filepath.Join(n.opts.Out, shardsFolder, fmt.Sprintf("%d-of-%d", shard.Index, shard.Count))
-	runs, err := n.runs(dir)
+	runs, err := n.runs(n.dir)
 	if err != nil {
 		return err
 	}
@@ -150,17 +163,24 @@ func (n *night) run(ctx context.Context) error {
 	if err := n.chooseBaseline(ctx, scratch); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(dir, explorationFolder)); err != nil {
-		return err
-	}
 	n.announce(ctx)
+	return runner.WithLock(n.dir, func() error {
+		if err := n.begin(runs); err != nil {
+			return err
+		}
+		err := n.play(ctx, runs)
+		if ctx.Err() != nil || exitCode(err) == exitInconclusive {
+			n.sayHowToResume()
+		}
+		return err
+	})
+}
+
+func (n *night) play(ctx context.Context, runs []runner.Options) error {
 	var surprises, troubles []error
 	for i, c := range n.plan {
 		_, _ = fmt.Fprintf(n.text(), "\n%s\n", c.Build)
-		if err := removeRun(runs[i].Out); err != nil {
-			return err
-		}
-		proofs, err := runner.Run(ctx, &runs[i], n.out)
+		proofs, err := n.runColumn(ctx, &runs[i])
 		if ctx.Err() != nil || i == 0 && exitCode(err) == exitUsage {
 			return cmp.Or(err, ctx.Err())
 		}
@@ -170,10 +190,14 @@ func (n *night) run(ctx context.Context) error {
 		}
 		surprises = append(surprises, own...)
 	}
-	if shard.Index == 1 {
-		troubles = append(troubles, n.timeFailover(ctx, dir, runs[0].Seed)...)
+	seed := runs[0].Seed
+	if n.shard.Index == 1 {
+		compare := func() error { return worstOf(n.timeFailover(ctx, n.dir, seed)) }
+		if err := n.once(ctx, &n.progress.Compared, compare); err != nil {
+			troubles = append(troubles, err)
+		}
 	}
-	if err := n.explore(ctx, dir, runs[0].Seed); ctx.Err() != nil {
+	if err := n.once(ctx, &n.progress.Explored, func() error { return n.explore(ctx, n.dir, seed) }); ctx.Err() != nil {
 		return cmp.Or(err, ctx.Err())
 	} else if err != nil {
 		troubles = append(troubles, fmt.Errorf("explore against %s: %w", n.baseline, err))
@@ -181,7 +205,7 @@ func (n *night) run(ctx context.Context) error {
 	if n.opts.Shard != "" {
 		return worstOf(append(troubles, surprises...))
 	}
-	return n.report([]string{dir}, troubles)
+	return n.report([]string{n.dir}, troubles)
 }
 
 // runs returns the options for each column. It finds bad input before the first one takes its hours.
@@ -217,14 +241,4 @@ func (n *night) text() io.Writer {
 		return io.Discard
 	}
 	return n.out
-}
-
-// removeRun removes the folder of an earlier run, and leaves any other.
-func removeRun(dir string) error {
-	_, noIndex := os.Stat(filepath.Join(dir, reports.IndexJSON))
-	_, noPage := os.Stat(filepath.Join(dir, reports.IndexHTML))
-	if errors.Join(noIndex, noPage) == nil {
-		return runner.WithLock(dir, func() error { return os.RemoveAll(dir) })
-	}
-	return nil
 }

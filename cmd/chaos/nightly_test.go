@@ -55,6 +55,14 @@ func TestNights(t *testing.T) {
 	if !strings.Contains(first, "the plan skips threads, disk-full; the deploy gate is not applied") {
 		t.Errorf("the night begins with %q", first)
 	}
+	night(known, "--resume", exitUsage)
+	night(known, "--resume --shard 2/2 --seed 3", exitUsage)
+	if out := night(known, "--resume --shard 2/2", exitOK); !strings.Contains(out, "0 of 1 scenario to go") {
+		t.Errorf("a shard that has ended runs again:\n%s", out)
+	}
+	if kept, _ := filepath.Glob(filepath.Join(dir, "shards/1-of-2/*/.runs/1/*/proof.json")); len(kept) != 1 {
+		t.Errorf("of the first night, %q is kept", kept)
+	}
 	night(skips, "--report", exitOK, "NOT RUN", "plan skips it on "+thisPlatform, "gate is not applied")
 	night(more+"  skip_on: {plan9/*: [threads, disk-full]}\n", "--report", exitInconclusive, "2 of 4 proofs are missing")
 	night(known, "--report", exitOK, "FAIL, known", "1 earlier night", ">NEW<",

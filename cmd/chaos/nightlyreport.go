@@ -83,9 +83,9 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 	}
 	_, _ = fmt.Fprintf(n.text(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
 	whole := filepath.Join(n.opts.Out, folder)
-	err := removeRun(whole)
+	err := n.putAway(whole)
 	if err == nil {
-		err = merge(printable(n.text()), whole, parts)
+		err = mergeRun(printable(n.text()), whole, parts)
 	}
 	if err == nil && c.Gate && withoutGate(c, platform) == "" {
 		err = runGate(printable(n.text()), gateFlags{policy: c.Policy}, scenarios.Expected, []string{whole})

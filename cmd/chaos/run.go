@@ -20,7 +20,7 @@ const fileSystemUsage = "of disks that can fail: journaled (default), or posix, 
 	"fsync of its directory"
 
 func runCmd() *cobra.Command {
-	f, file, server := newOptions(), "", ""
+	f, file, server, resume := newOptions(), "", "", false
 	cmd := &cobra.Command{
 		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
@@ -44,6 +44,8 @@ replaces its server.`,
 		Example: `  chaos run founding
   chaos run
   chaos run node-kill --seed 7
+  chaos run --fail-fast
+  chaos run --resume                      go on after Ctrl-C or a kill
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
   chaos run regressions --regressions ours  the fixed bugs, and your own
@@ -58,6 +60,8 @@ replaces its server.`,
 			switch err := fileArgument(cmd, args, f); {
 			case err != nil:
 				return err
+			case resume:
+				return resumeRun(cmd, f)
 			case file != "" && f.Scenarios != "":
 				return errors.New("-f runs the experiment in a file, and no scenario")
 			case file != "":
@@ -83,6 +87,9 @@ replaces its server.`,
 		"build the servers with Go's race detector, and fail on its reports; needs child processes and a C compiler")
 	cmd.Flags().StringVar(&f.Regressions, "regressions", "",
 		"`folder` of your own findings and experiments; they run after the scenarios, on the same build")
+	cmd.Flags().BoolVar(&resume, "resume", false,
+		"go on with the newest run in --out, or with that of --run-id; a failure stays")
+	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", false, "interrupt the run when a scenario fails")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
 	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "file-system", "for",
@@ -90,6 +97,22 @@ replaces its server.`,
 		cmd.MarkFlagsMutuallyExclusive("file", other)
 	}
 	return cmd
+}
+
+// resumeRun takes from the run's record what the command line does not give.
+func resumeRun(cmd *cobra.Command, f *runner.Options) error {
+	given := cmd.Flags().Changed
+	if given("file") || given("server") || given("dry-run") {
+		return errors.New("--resume takes its plan from --out: leave out the file, --server and --dry-run")
+	}
+	if !given("sut") {
+		f.SUT = ""
+	}
+	if !given("procs") {
+		f.Procs = 0
+	}
+	_, err := runner.Resume(cmd.Context(), f, cmd.OutOrStdout())
+	return err
 }
 
 // narrowUsage is the usual usage in 80 columns.
@@ -110,7 +133,7 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 			"a program of that name, or a folder with the source of one")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of targets, schedules and payloads (default a new one, which is printed)")
 	fl.StringVar(&f.Out, "out", "proofs",
-		"folder for the bundles, of one run at a time; bundles of the same scenarios in it are replaced")
+		"folder for the bundles, of one run at a time; those that it replaces move to .runs below it")
 	fl.IntVar(&f.Procs, "procs", runner.MachineProcs(),
 		"most clusters at once; they also queue for the cores, unless UNIBUS_CHAOS_QUEUE is off or a number of clusters")
 	fl.BoolVar(&f.Full, "full", false,

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -90,12 +91,26 @@ Exit code 0: all are signed. 2: a bundle is not valid, or the key cannot be used
 			if err != nil {
 				return fmt.Errorf("sign: %w", err)
 			}
-			return signBundles(printable(cmd.OutOrStdout()), dirs, k)
+			return signBundles(printable(cmd.OutOrStdout()), append(dirs, replacedBundles(args, dirs)...), k)
 		},
 	}
 	cmd.Flags().StringVar(&key, "key", "", "file of the secret key (chaos keygen); only its owner may be able to "+
 		"read it")
 	return cmd
+}
+
+// replacedBundles completes the runs that have a bundle among dirs. The gate may judge any of them.
+func replacedBundles(folders, dirs []string) (more []string) {
+	listed := func(dir string) bool { return slices.Contains(dirs, dir) }
+	for _, folder := range folders {
+		runs, _ := reports.Runs(folder) // the gate reports a record that cannot be read
+		for _, r := range runs {
+			if all := r.Bundles(); slices.ContainsFunc(all, listed) {
+				more = append(more, slices.DeleteFunc(all, listed)...)
+			}
+		}
+	}
+	return more
 }
 
 func signBundles(w io.Writer, dirs []string, k ed25519.PrivateKey) error {
