@@ -31,7 +31,7 @@ type trial struct {
 
 func scenario(recorded func() (record, error)) engine.Scenario {
 	return engine.Scenario{
-		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 60,
+		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 70,
 		Doc: "the build and the previous release do the same work in turn: the build uses no more, leaks nothing, and " +
 			"has the recorded defaults",
 		Needs:   []cluster.Capability{cluster.CapLifecycle},
@@ -77,7 +77,7 @@ func claims(r *engine.Run) []reports.Claim {
 	}
 	for _, c := range churns {
 		cs = append(cs, engine.Claim(c.name, "Goroutines, descriptors and the live heap return to their level after "+
-			c.what+" are removed.", counted(r, c.limits())))
+			c.what+" are removed.", counted(r, c.asRecorded(r).limits())))
 	}
 	return cs
 }

@@ -66,6 +66,18 @@ func TestMissingFigureMustBeDeclared(t *testing.T) {
 	}
 }
 
+func TestOnlyAColdRunMayFillCaches(t *testing.T) {
+	r, consumers := planned(t), churns[0]
+	for _, l := range consumers.limits().Limits {
+		r.Rec.Event(consumers.limits().Event(l.Figure, 0, figures{smallHeap: 4400}[l.Figure]))
+	}
+	cold := verdict(r, consumers.asRecorded(r).limits())
+	r.Note(cachesFilled, "")
+	if warm := verdict(r, consumers.asRecorded(r).limits()); cold != check.Pass || warm != check.Fail {
+		t.Errorf("without the warm-up: %s, with it: %s", cold, warm)
+	}
+}
+
 func TestStallsAddNoLatency(t *testing.T) {
 	waits := []time.Duration{time.Second, time.Millisecond, time.Second, time.Millisecond}
 	got := perOperation(figures{syncs: 12}, 2, waits)

@@ -6,13 +6,13 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/await"
 )
 
 const (
 	mostRounds = 5
-	warmUpWith = 16 // objects of each kind
 
 	// lingers is how long a node may keep what was removed. It sweeps closed connections every 5 s.
 	lingers   = 7 * time.Second
@@ -23,17 +23,34 @@ const (
 type churn struct {
 	name, what string
 	count      int         // objects in a round; a multiple of clients
+	warmUp     int         // objects before the first round; a multiple too
 	clients    int         // at once
 	do         []operation // in turn
 	heap       float64     // bytes that the cluster may keep of each
+	caches     float64     // more bytes, for a run without the note cachesFilled
 }
 
 var churns = []churn{
-	{name: "leak-consumers", what: "consumers", count: 96, clients: 8, do: []operation{consumer, ephemeral}, heap: 4500},
-	{name: "leak-streams", what: "streams", count: 96, clients: 8, do: []operation{stream(replicated), stream(1)},
-		heap: 4500},
-	{name: "leak-users", what: "users", count: 128, clients: 2, do: []operation{user}, heap: 4500},
-	{name: "leak-connections", what: "connections", count: 480, clients: 4, do: []operation{connection}, heap: 1500},
+	{name: "leak-consumers", what: "consumers", count: 96, warmUp: 192, clients: 8,
+		do: []operation{consumer, ephemeral}, heap: 2500, caches: 2000},
+	{name: "leak-streams", what: "streams", count: 96, warmUp: 96, clients: 8,
+		do: []operation{stream(replicated), stream(1)}, heap: 4500},
+	{name: "leak-users", what: "users", count: 128, warmUp: 16, clients: 2, do: []operation{user}, heap: 4500},
+	{name: "leak-connections", what: "connections", count: 480, warmUp: 16, clients: 4, do: []operation{connection},
+		heap: 1500},
+}
+
+// cachesFilled names a note. Runs up to 0.6.0 lack it: their first round also fills the caches.
+const cachesFilled = "the warm-up has filled the caches"
+
+// asRecorded returns the churn by which a run is judged.
+func (c churn) asRecorded(r *engine.Run) churn {
+	r.Rec.Last(func(h *history.History) {
+		if !slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == cachesFilled }) {
+			c.heap += c.caches
+		}
+	})
+	return c
 }
 
 // limits have no ratio: an earlier build's leak excuses none.
@@ -62,16 +79,18 @@ func (l *leakSearch) start(ctx context.Context, r *engine.Run) (err error) {
 	return err
 }
 
-// warmUp fills the pools and tables that a node keeps once it has seen such objects.
+// warmUp fills the pools and tables that a node keeps once it has seen such objects. Those of JetStream take about
+// two rounds.
 func (l *leakSearch) warmUp(ctx context.Context, r *engine.Run) error {
 	if err := l.prepare(ctx, r); err != nil {
 		return err
 	}
 	for _, c := range churns {
-		if err := l.churn(ctx, c, warmUpWith); err != nil {
+		if err := l.churn(ctx, c, c.warmUp); err != nil {
 			r.Note("the warm-up with "+c.what+" failed", err.Error()) // a lasting error ends the rounds
 		}
 	}
+	r.Note(cachesFilled, "")
 	held, err := l.level(ctx)
 	if err == nil {
 		noteMissing(r, held, descriptors)
@@ -130,9 +149,9 @@ func (l *leakSearch) churn(ctx context.Context, c churn, objects int) error {
 	})
 }
 
-// settle waits until the rise of the level is within the limits, or nothing may linger any more.
+// settle waits until the rise of the level is within half of the limits, or nothing may linger any more.
 func (l *leakSearch) settle(ctx context.Context, c churn, before figures) (rise figures, err error) {
-	above := func(limit check.CostLimit) bool { return rise[limit.Figure] > limit.Margin }
+	above := func(limit check.CostLimit) bool { return rise[limit.Figure] > limit.Margin/2 }
 	for {
 		isFinal := time.Now().After(l.settled)
 		if l.last, err = l.level(ctx); err != nil {
