@@ -11,8 +11,10 @@ import (
 	"strings"
 )
 
-// suiteFiles are the files of a run beside its bundles and its index.
-var suiteFiles = []string{JUnitFile, "ginkgo.log"}
+const suiteLog = "ginkgo.log"
+
+// suiteFiles are what a run by Ginkgo writes beside its bundles and its index.
+var suiteFiles = []string{JUnitFile, suiteLog}
 
 // Begin records the run as the newest of an output folder, which the caller has locked. It moves the bundles that the
 // run would replace, and removes earlier runs beyond the limit. The notes tell the user of both.
@@ -26,7 +28,7 @@ func (r Run) Begin(out string) (notes []string, err error) {
 }
 
 func (r Run) begin(out string) (notes []string, _ error) {
-	if err := adopt(out); err != nil {
+	if err := adopt(out, folderNames(r.Scenarios...)); err != nil {
 		return nil, err
 	}
 	earlier, err := readRuns(out)
@@ -72,10 +74,10 @@ func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", plural(len(names), "bundle"), r.Dir()))
 		}
-		if i == 0 {
+		if i == 0 && exists(filepath.Join(out, suiteLog)) {
 			names = append(names, suiteFiles...)
 		}
-		if len(names) == 0 && r.result.Summary != "" {
+		if unchanged := i > 0 && len(names) == 0; unchanged && r.result.Summary != "" {
 			continue
 		}
 		if err := errors.Join(moveAll(names, out, r.Dir()), r.retire()); err != nil {
@@ -118,8 +120,9 @@ func (r Run) retire() error {
 	return errors.Join(page.write(r.Dir()), r.write())
 }
 
-// adopt makes records for the bundles that were written without one.
-func adopt(out string) error {
+// adopt makes records for the bundles that were written without one. A folder that is not named after its scenario may
+// be a user's copy. It is left alone, unless its name is needed.
+func adopt(out string, needed []string) error {
 	known, noRuns := readRuns(out)
 	dirs, noBundles := Bundles(out)
 	if err := cmp.Or(noRuns, noBundles); err != nil {
@@ -129,6 +132,9 @@ func adopt(out string) error {
 	for _, dir := range dirs {
 		ev, _, unsealed := readEvidence(dir)
 		name, id := filepath.Base(dir), ev.Plan.Run
+		if !slices.Contains(folderNames(ev.Scenario), name) && !slices.Contains(needed, name) {
+			continue
+		}
 		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (unsealed != nil || r.Info.ID == id) }) {
 			continue
 		}

@@ -63,7 +63,11 @@ func (n *night) begin(runs []runner.Options) error {
 		}
 	}
 	for _, o := range runs {
-		if err := errors.Join(n.putAway(o.Out), n.putAway(filepath.Join(n.opts.Out, filepath.Base(o.Out)))); err != nil {
+		err := n.putAway(o.Out)
+		if err == nil && n.opts.Shard == "" { // the folder of all shards is left to their report
+			err = n.putAway(filepath.Join(n.opts.Out, filepath.Base(o.Out)))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -174,6 +175,19 @@ func TestAFolderWithoutRecordsKeepsItsRun(t *testing.T) {
 		if got := regexp.MustCompile(`[\w./]+\.html`).FindAllString(string(html), -1); strings.Join(got, " ") != want {
 			t.Errorf("%s links to %q, want %s", page, got, want)
 		}
+	}
+}
+
+func TestAUsersCopiesStayInPlace(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab")
+	f.must(os.CopyFS(filepath.Join(f.dir, "saved"), os.DirFS(filepath.Join(f.dir, "b"))))
+	write(t, "mine", f.dir, reports.JUnitFile)
+	f.run("b")
+	f.gate(exitOK, "run r1, 2 bundles")
+	f.begin("")
+	if left, _ := fs.Glob(os.DirFS(f.dir), "[a-z]*"); !slices.Equal(left, []string{reports.JUnitFile, "saved"}) {
+		t.Errorf("the folder has %q", left)
 	}
 }
 

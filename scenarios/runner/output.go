@@ -103,9 +103,11 @@ func (s *session) checkOut() error {
 	if err := errors.Join(probe.Close(), os.Remove(probe.Name())); err != nil {
 		return fmt.Errorf("write to the folder for proofs: %w", err)
 	}
-	if exists(filepath.Join(s.cfg.OutDir, reports.IndexHTML)) && !exists(filepath.Join(s.cfg.OutDir, reports.IndexJSON)) {
-		return fmt.Errorf("%s holds an %s that this program did not write; name another folder with --out", s.cfg.OutDir,
-			reports.IndexHTML)
+	for _, name := range []string{reports.IndexHTML, reports.IndexMarkdown} {
+		if exists(filepath.Join(s.cfg.OutDir, name)) && !exists(filepath.Join(s.cfg.OutDir, reports.IndexJSON)) {
+			return fmt.Errorf("%s holds a file %s that this program did not write; name another folder with --out",
+				s.cfg.OutDir, name)
+		}
 	}
 	if s.opts.resumed != nil { // it may have been killed before the first file of a bundle
 		return nil

@@ -89,13 +89,16 @@ func (r *resumption) restore(o *Options) error {
 	if o.Backend == backend.Auto {
 		o.Backend = ""
 	}
-	random := o.Random.Flags()
+	seed, random := "", o.Random.Flags()
+	if o.Seeded { // 0 is a seed too
+		seed = fmt.Sprint(o.Seed)
+	}
 	o.Shard, o.Previous, o.Regressions = shard.String(), absolute(o.Previous), absolute(o.Regressions)
 	o.SUT, o.Procs, o.Random = cmp.Or(o.SUT, was.SUT), cmp.Or(o.Procs, was.Procs), was.Random
-	o.RunID, o.Seeded, o.resumed = info.ID, true, r
+	o.RunID, o.Seed, o.Seeded, o.resumed = info.ID, info.Seed, true, r
 	return cmp.Or(
 		inherit("the scenarios", &o.Scenarios, was.Scenarios),
-		inherit("--seed", &o.Seed, info.Seed),
+		inherit("--seed", &seed, fmt.Sprint(info.Seed)),
 		inherit("--shard", &o.Shard, info.Shard),
 		inherit("--backend", &o.Backend, was.Backend),
 		inherit("--previous", &o.Previous, was.Previous),

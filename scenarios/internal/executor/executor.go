@@ -5,6 +5,7 @@ package executor
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"os"
@@ -65,7 +66,7 @@ func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulat
 func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
 	dir := filepath.Join(x.Config.OutDir, s.Name)
 	if reports.IsBundle(dir) {
-		return reports.ReadProof(dir)
+		return x.kept(dir)
 	}
 	if first, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
 		x.repeats, s.Alone = first.EvidenceDigest, true
@@ -90,6 +91,14 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 		return reports.Proof{}, context.Cause(ctx)
 	}
 	return x.execute(ctx, s, progress)
+}
+
+func (x Executor) kept(dir string) (reports.Proof, error) {
+	p, err := reports.ReadProof(dir)
+	if err == nil && p.Evidence.Plan.Run != x.Config.Plan.Run {
+		return reports.Proof{}, fmt.Errorf("%s holds the bundle of another run: move it away", dir)
+	}
+	return p, err
 }
 
 func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof,
