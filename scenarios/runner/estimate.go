@@ -11,7 +11,7 @@ import (
 
 const (
 	// usualPerCore is how many seconds of expected work a core gets done in a second, with the waits in the queue.
-	usualPerCore = 1.3
+	usualPerCore = 1.1
 	// trustAfter is when the measured pace counts as much as the usual one. The first scenarios mostly wait.
 	trustAfter = 10 * time.Minute
 )
