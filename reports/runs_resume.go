@@ -113,5 +113,10 @@ func (p Proof) repeatable() bool {
 }
 
 // accuses reports whether a claim has failed. An error of the harness makes such a proof inconclusive. It can explain
-// an outage, but no crash, loss or wrong answer.
-func (p Proof) accuses() bool { return p.Status == StatusFail || p.gravity() < check.HarmOutage }
+// an outage, and replicas that had no time to catch up. It explains no crash, loss or wrong answer.
+func (p Proof) accuses() bool {
+	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
+		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()
+		return gravityOf(r) < check.HarmOutage && !comparedTooSoon
+	})
+}
