@@ -26,10 +26,11 @@ type batches struct {
 	stream  *stream
 	limited bool // the guard knows the storage limits of its account
 
-	active bool // the stream allows batches
-	open   map[string]*batch
-	queued []growth // of each message in the stream's queue, the latest last
-	bytes  int64    // the sum of queued
+	active  bool // the stream allows batches
+	flooded bool // a batch was forgotten that the server may still have
+	open    map[string]*batch
+	queued  []growth // of each message in the stream's queue, the latest last
+	bytes   int64    // the sum of queued
 }
 
 // A growth is what a message may add to the stream.
@@ -110,13 +111,14 @@ func (b *batches) stage(id string, m seam.Arrival, adds growth) {
 	}
 }
 
-// begin makes room by forgetting the idlest batch. The server has long dropped or refused that one.
+// begin makes room by forgetting the idlest batch. Its commit is then refused.
 func (b *batches) begin(id string) {
 	if len(id) > maxBatchID {
 		return
 	}
 	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.touched) > batchIdle })
 	if len(b.open) >= maxOpenBatches {
+		b.flooded = true
 		delete(b.open, slices.MinFunc(slices.Collect(maps.Keys(b.open)), func(x, y string) int {
 			return b.open[x].touched.Compare(b.open[y].touched)
 		}))
@@ -132,7 +134,7 @@ func (b *batches) commit(id string, m seam.Arrival, config *server.StreamConfig)
 	staged := b.open[id]
 	delete(b.open, id)
 	switch {
-	case staged == nil && b.miscounts(config):
+	case staged == nil && (b.flooded || b.miscounts(config)):
 		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
 	case staged == nil: // the server says what is wrong with it
 	case b.miscounts(config) && b.overfills(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
