@@ -2,18 +2,13 @@ package nightly
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -43,15 +38,9 @@ type Night struct {
 
 // ReadNights returns an empty record if the file does not exist.
 func ReadNights(path string) (n Nights, err error) {
-	text, err := spelling.ReadFile(path, maxNightsBytes)
+	err = readJSON(path, nightsFormat, &n)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Nights{Format: nightsFormat}, nil
-	}
-	if err == nil {
-		err = json.Unmarshal(text, &n)
-	}
-	if err == nil && n.Format != nightsFormat {
-		err = fmt.Errorf("its format is %q, and this version reads %s", n.Format, nightsFormat)
 	}
 	if err != nil {
 		return n, fmt.Errorf("read %s: %w; move it away to begin a new record", path, err)
@@ -74,27 +63,4 @@ func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
 func (n *Nights) Baseline() string { return cmp.Or(n.Admitted, program.LastRelease) }
 
 // Write replaces the file as a whole.
-func (n *Nights) Write(path string) error {
-	text, err := json.Marshal(n)
-	if err != nil {
-		return err
-	}
-	return replaceFile(path, append(text, '\n'))
-}
-
-// replaceFile leaves the old file or the new one, also after a power failure. Others may read it.
-func replaceFile(path string, content []byte) error {
-	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	_ = durable.SyncDir(filepath.Dir(path)) // Windows and some shared folders cannot
-	return nil
-}
+func (n *Nights) Write(path string) error { return writeJSON(path, *n) }

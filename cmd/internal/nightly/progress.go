@@ -1,11 +1,7 @@
 package nightly
 
 import (
-	"encoding/json"
-	"fmt"
 	"path/filepath"
-
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -28,22 +24,12 @@ type Progress struct {
 
 // ReadProgress reads that of a shard.
 func ReadProgress(dir string) (p Progress, _ error) {
-	text, err := spelling.ReadFile(filepath.Join(dir, ProgressFile), maxNightsBytes)
-	if err == nil {
-		err = json.Unmarshal(text, &p)
-	}
-	if err == nil && p.Format != progressFormat {
-		err = fmt.Errorf("%s has the format %q, and this version reads %s", ProgressFile, p.Format, progressFormat)
-	}
+	err := readJSON(filepath.Join(dir, ProgressFile), progressFormat, &p)
 	return p, err
 }
 
 // Write replaces the file as a whole.
 func (p Progress) Write(dir string) error {
 	p.Format = progressFormat
-	text, err := json.Marshal(p)
-	if err != nil {
-		return err
-	}
-	return replaceFile(filepath.Join(dir, ProgressFile), append(text, '\n'))
+	return writeJSON(filepath.Join(dir, ProgressFile), p)
 }

@@ -1,0 +1,52 @@
+package nightly
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// readJSON refuses a file of another format.
+func readJSON[T Nights | Progress](path, format string, into *T) error {
+	text, err := spelling.ReadFile(path, maxNightsBytes)
+	if err != nil {
+		return err
+	}
+	var head struct {
+		Format string `json:"format"`
+	}
+	if json.Unmarshal(text, &head) == nil && head.Format != format {
+		return fmt.Errorf("%s has the format %q, and this version reads %s", filepath.Base(path), head.Format, format)
+	}
+	return json.Unmarshal(text, into)
+}
+
+func writeJSON[T Nights | Progress](path string, content T) error {
+	text, err := json.Marshal(content)
+	if err != nil {
+		return err
+	}
+	return replaceFile(path, append(text, '\n'))
+}
+
+// replaceFile leaves the old file or the new one, also after a power failure. Others may read it.
+func replaceFile(path string, content []byte) error {
+	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	_ = durable.SyncDir(filepath.Dir(path)) // Windows and some shared folders cannot
+	return nil
+}
