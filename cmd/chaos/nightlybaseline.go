@@ -70,7 +70,7 @@ func (n *night) joinExploration(shards []string) (version string, _ error) {
 	if err != nil {
 		return "", err
 	}
-	if err := os.RemoveAll(whole); err != nil {
+	if err := n.removeExploration(whole); err != nil {
 		return "", err
 	}
 	_, _ = fmt.Fprintf(printable(n.text()), "\nexploration against %s\n", s.Against)

@@ -57,10 +57,11 @@ func (n *night) begin(runs []runner.Options) error {
 	if n.resume {
 		return nil
 	}
-	for _, name := range []string{nightly.ProgressFile, explorationFolder} {
-		if err := os.RemoveAll(filepath.Join(n.dir, name)); err != nil {
-			return err
-		}
+	if err := n.removeExploration(filepath.Join(n.dir, explorationFolder)); err != nil {
+		return err
+	}
+	if err := os.RemoveAll(filepath.Join(n.dir, nightly.ProgressFile)); err != nil {
+		return err
 	}
 	for _, o := range runs {
 		err := n.putAway(o.Out)
