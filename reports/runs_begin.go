@@ -44,7 +44,7 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err := r.add(out); err != nil {
 		return notes, err
 	}
-	removed, err := prune(out, keptRuns, keptBytes)
+	removed, err := prune(out)
 	return append(notes, removed...), err
 }
 
@@ -109,7 +109,7 @@ func moveAll(names []string, from, to string) error {
 func (r Run) retire() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
 	r.result = runResult{x.Summary, worstStatus(x.proofs())}
-	if slices.ContainsFunc(x.proofs(), Proof.accuses) {
+	if slices.ContainsFunc(x.proofs(), Proof.Accuses) {
 		r.result.Status = StatusFail
 	}
 	page, err := newIndexPage(x)

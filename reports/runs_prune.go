@@ -17,8 +17,8 @@ const (
 )
 
 // prune removes earlier runs beyond the limits, the oldest first. Runs with a failure go last, and with them those
-// that still have a name at the top: the gate may judge such a run, and must then see the failures since.
-func prune(out string, mostRuns int, mostBytes int64) (notes []string, _ error) {
+// that no later run has superseded: the gate may judge such a run, and must then see the failures since.
+func prune(out string) (notes []string, _ error) {
 	runs, err := readRuns(out)
 	if err != nil {
 		return nil, err
@@ -29,26 +29,34 @@ func prune(out string, mostRuns int, mostBytes int64) (notes []string, _ error) 
 	for _, r := range slices.Backward(runs[1:]) {
 		size := r.size()
 		sizes[r.number], total = size, total+size
-		switch onTop := slices.ContainsFunc(r.Scenarios, r.owns); {
+		switch current := !r.superseded(runs); {
 		case len(r.Scenarios) == 0: // an announcement
-			err = errors.Join(err, r.remove())
-		case onTop && size == 0:
-		case onTop || r.result.Status == StatusFail:
+			err = errors.Join(err, r.remove(runs))
+		case current && size == 0:
+		case current || r.result.Status == StatusFail:
 			last = append(last, r)
 		default:
 			first = append(first, r)
 		}
 	}
 	for queue := slices.Concat(first, last); err == nil && len(queue) > 1; queue = queue[1:] {
-		if len(queue) <= mostRuns && total <= mostBytes {
+		if len(queue) <= keptRuns && total <= keptBytes {
 			break
 		}
 		r := queue[0]
-		total, err = total-sizes[r.number], r.remove()
+		total, err = total-sizes[r.number], r.remove(runs)
 		notes = append(notes, fmt.Sprintf("removed the bundles in %s (%s): a folder keeps %d earlier runs, or %d GiB",
-			r.Dir(), strings.TrimSuffix(r.result.Summary, "."), mostRuns, mostBytes>>30))
+			r.Dir(), strings.TrimSuffix(r.result.Summary, "."), keptRuns, keptBytes>>30))
 	}
 	return notes, err
+}
+
+// superseded reports whether one later run has all of the run's scenarios.
+func (r Run) superseded(runs []Run) bool {
+	return slices.ContainsFunc(runs, func(other Run) bool {
+		lacks := func(scenario string) bool { return !slices.Contains(other.Scenarios, scenario) }
+		return other.number > r.number && !slices.ContainsFunc(r.Scenarios, lacks)
+	})
 }
 
 // size is that of the bundles in the run's folder, as far as they can be read.
@@ -61,9 +69,9 @@ func (r Run) size() (bytes int64) {
 	return bytes
 }
 
-// remove leaves the files that the run has not written. The record stays while the run has a name at the top.
-func (r Run) remove() error {
-	onTop := slices.ContainsFunc(r.Scenarios, r.owns)
+// remove leaves the files that the run has not written. The record stays until the run is superseded, so that the
+// gate does not fall back to an older one.
+func (r Run) remove(runs []Run) error {
 	dirs, err := Bundles(r.Dir())
 	for _, dir := range dirs {
 		err = errors.Join(err, removeBundle(dir))
@@ -71,7 +79,7 @@ func (r Run) remove() error {
 	switch {
 	case err != nil:
 		return err
-	case onTop:
+	case !r.superseded(runs):
 		return r.retire()
 	}
 	defer removeEmpty(r.Dir())

@@ -104,17 +104,17 @@ func (r Run) Resumable() bool {
 
 // unfinished reports whether the scenario could not run, or was interrupted before it had shown harm.
 func (p Proof) unfinished() bool {
-	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.accuses()
+	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
 }
 
 // repeatable reports whether another run may count in the place of this one.
 func (p Proof) repeatable() bool {
-	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.accuses()
+	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
 }
 
-// accuses reports whether a claim has failed. An error of the harness makes such a proof inconclusive. It can explain
+// Accuses reports whether a claim has failed. An error of the harness makes such a proof inconclusive. It can explain
 // an outage, and replicas that had no time to catch up. It explains no crash, loss or wrong answer.
-func (p Proof) accuses() bool {
+func (p Proof) Accuses() bool {
 	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
 		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()
 		return gravityOf(r) < check.HarmOutage && !comparedTooSoon

@@ -212,3 +212,36 @@ func TestFailuresAreKeptLongest(t *testing.T) {
 		t.Errorf("%q is left of the removed runs, and the user's file has %q", left, mine)
 	}
 }
+
+func TestARemovedRunStillHidesOlderOnes(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("abc")
+	f.begin("ab")
+	f.run("a")
+	for range 22 {
+		f.run("b")
+	}
+	f.gate(exitInconclusive, "The run r2 is judged")
+}
+
+func TestLargeRunsAreRemovedSooner(t *testing.T) {
+	f := newProofsFolder(t)
+	var notes []string
+	for range 4 {
+		notes = f.run("a")
+		f.must(os.Truncate(filepath.Join(f.dir, "a", reports.EventsFile), 900<<20)) // sparse
+	}
+	if left, _ := fs.Glob(os.DirFS(f.dir), ".runs/*/a"); !slices.Equal(left, []string{".runs/2/a", ".runs/3/a"}) {
+		t.Errorf("%q are left; the last run said %q", left, notes)
+	}
+}
+
+func TestALaterLossCannotHide(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab")
+	f.run("B", func(ev *reports.Evidence) { ev.Errors, ev.Interrupted = []string{"interrupted"}, true })
+	f.run("b")
+	f.gate(exitFail, "A later run of this binary has failed b")
+	write(t, "{", f.dir, ".runs", "2", "b", reports.ProofFile)
+	f.gate(exitUsage, "may hold a failure")
+}

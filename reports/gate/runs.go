@@ -22,8 +22,9 @@ type Choice struct {
 
 // An otherBundle is of a run that is not judged.
 type otherBundle struct {
-	dir   string
-	since time.Time // when the judged run began
+	dir        string
+	since      time.Time // when the judged run began
+	ofLaterRun bool
 }
 
 // Choose is [Expand] for the gate. Of a folder with several runs it takes the newest that planned what the policy
@@ -59,13 +60,16 @@ func (c *Choice) add(folder string, runs []reports.Run, policy Policy) {
 		c.resume = append(c.resume, run.Resume)
 	}
 	all, _ := reports.Bundles(folder) // with those that were copied in; checkListed has read the folder
-	for _, other := range runs {
-		all = append(all, other.Bundles()...)
+	var later []string
+	for i, other := range runs {
+		if all = append(all, other.Bundles()...); i < chosen {
+			later = append(later, other.Bundles()...)
+		}
 	}
 	slices.Sort(all)
 	for _, dir := range slices.Compact(all) {
 		if !slices.Contains(c.Dirs, dir) {
-			c.others = append(c.others, otherBundle{dir, run.Info.Started})
+			c.others = append(c.others, otherBundle{dir, run.Info.Started, slices.Contains(later, dir)})
 		}
 	}
 }
@@ -93,8 +97,11 @@ func (g Gate) weighOthers(d *Decision, others []otherBundle, proofs map[string]*
 	g.Keys, g.Progress = nil, nil // bad news needs no signature
 	for _, o := range others {
 		p, err := reports.ReadProof(o.dir)
+		if err != nil && o.ofLaterRun {
+			d.add(o.dir, BadProof, "This bundle of a later run may hold a failure: %v", err)
+		}
 		ev := p.Evidence
-		if err != nil || p.Status != reports.StatusFail || ev.Variant != "" {
+		if err != nil || !p.Accuses() || ev.Variant != "" {
 			continue
 		}
 		later, counted := ev.Started.After(o.since), proofs[ev.Scenario]
