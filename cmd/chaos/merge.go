@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -87,7 +88,7 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 		return err
 	}
 	for _, dir := range whole.Bundles {
-		if err := os.CopyFS(filepath.Join(out, filepath.Base(dir)), os.DirFS(dir)); err != nil {
+		if err := copyBundle(dir, filepath.Join(out, filepath.Base(dir))); err != nil {
 			return fmt.Errorf("copy %s: %w", dir, err)
 		}
 	}
@@ -97,6 +98,17 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 	_, err = fmt.Fprintf(w, "%s: %d bundles of %d shards; %s\n", out, len(whole.Bundles), len(shards),
 		filepath.Join(out, reports.IndexHTML))
 	return err
+}
+
+// copyBundle leaves no part of a copy that has failed.
+func copyBundle(from, to string) error {
+	if err := os.Mkdir(to, 0o755); err != nil {
+		return err
+	}
+	if err := os.CopyFS(to, os.DirFS(from)); err != nil {
+		return errors.Join(err, os.RemoveAll(to))
+	}
+	return nil
 }
 
 func mergeFindings(w io.Writer, out string, shards []string) error {
