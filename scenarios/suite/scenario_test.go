@@ -1,6 +1,7 @@
 package suite_test
 
 import (
+	"context"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -19,7 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Ginkgo interrupts a scenario after its timeout. The grace period is for the removal of its cluster.
+// A scenario ends after its timeout. The grace period is for the removal of its cluster.
 const (
 	usualTimeout = 45 * time.Minute // with the time in the queue, as behind the Go tests
 	fullTimeout  = 3 * time.Hour
@@ -72,6 +73,8 @@ func run() *reports.Proof {
 		}
 		ctx, stop := until(spec, gone)
 		defer stop()
+		ctx, cancel := context.WithTimeout(ctx, timeout()) // that of Ginkgo would look like an interrupt
+		defer cancel()
 		var err error
 		*proof, err = harness.Run(ctx, s, narrate())
 		Expect(err).NotTo(HaveOccurred(), "the harness failed")
@@ -82,7 +85,7 @@ func run() *reports.Proof {
 		case proof.Status == reports.StatusNotRun:
 			Skip("NOT RUN: " + proof.Why)
 		}
-	}, NodeTimeout(timeout()), GracePeriod(gracePeriod), Offset(1))
+	}, NodeTimeout(timeout()+gracePeriod), GracePeriod(gracePeriod), Offset(1))
 	It("proves every claim", Label(label.Verdict), Offset(1), func() { Expect(proof).To(Pass()) })
 	return proof
 }
