@@ -40,8 +40,9 @@ func sortByStart(list []engine.Scenario) {
 
 // display returns the display of the run. It sums up the founding families as soon as they have finished.
 func (s *session) display() *display {
-	d := newDisplay(s.out, s.opts.JSON, s.began, s.pending())
-	d.estimate = newEstimate(s.pending(), s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
+	pending := s.pending()
+	d := newDisplay(s.out, s.opts.JSON, s.began, pending)
+	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {
 		if s.opts.FailFast && s.interrupt != nil {
 			s.interrupt(fmt.Errorf("%s has failed, and the run has --fail-fast", scenario))

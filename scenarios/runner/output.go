@@ -50,15 +50,14 @@ func lockAfterKill(ctx context.Context, dir string, note lines) (f *os.File, err
 	ctx, cancel := context.WithTimeout(ctx, childGrace)
 	defer cancel()
 	announce := sync.OnceFunc(func() { note("waiting until a killed run has removed its clusters") })
-	for {
+	await.Until(ctx, redrawEvery, func() bool {
 		if f, err = Lock(dir); !errors.Is(err, errLocked) || !lockerIsDead(dir) {
-			return f, err
+			return true
 		}
 		announce()
-		if !await.Sleep(ctx, redrawEvery) {
-			return nil, err
-		}
-	}
+		return false
+	})
+	return f, err
 }
 
 func lockerIsDead(dir string) bool {
