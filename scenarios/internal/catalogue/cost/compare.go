@@ -40,7 +40,7 @@ func (w work) limits() check.Cost {
 		{Figure: allocations, Ratio: steady, Margin: 1800 / n},
 		{Figure: allocatedBytes, Ratio: loose, Margin: 300e3 / n},
 	}}
-	if w.needsUsers { // nats-server has no time to compare with
+	if w.needsUsers { // it is not timed
 		return c
 	}
 	c.Limits = append(c.Limits, check.CostLimit{Figure: processor, Ratio: timed, Margin: 3e3 / n})
@@ -52,7 +52,7 @@ func (w work) limits() check.Cost {
 
 func (t *trial) prepareBoth(ctx context.Context, r *engine.Run) error {
 	t.build = &site{Cluster: r.Cluster}
-	for _, s := range []*site{t.build, t.reference} {
+	for _, s := range t.sites() {
 		if err := s.prepare(ctx, r); err != nil {
 			return s.blame(err)
 		}
@@ -66,28 +66,28 @@ func (t *trial) prepareBoth(ctx context.Context, r *engine.Run) error {
 
 func (t *trial) compare(w work) engine.Step {
 	return engine.Do("measure "+w.unit, func(ctx context.Context, r *engine.Run) error {
-		sites, byRecord := []*site{t.build, t.reference}, t.reference.plain
-		if w.needsUsers {
-			if err := w.do.once(ctx, t.reference); err != nil { // nats-server has no users, and 0.1.0 deletes none
-				r.Note("the recorded counts stand in for "+w.name, err.Error())
-				sites, byRecord = sites[:1], true
+		if w.needsUsers && t.reference != nil {
+			if err := w.do.once(ctx, t.reference); err != nil { // 0.1.0 deletes none
+				r.Note(notCounted, w.name)
+				r.NotExamined("The cost of " + w.unit + ": " + t.reference.blame(err).Error())
 			}
+		}
+		if len(counted(r, w.limits()).Limits) == 0 {
+			return nil
 		}
 		least, most := leastPasses, mostPasses
 		if w.idle() {
 			least, most = 1, mostIdlePasses
 		}
 		return repeat(r, w.limits(), least, most, func() (before, now figures, _ error) {
-			each, err := w.pass(ctx, sites)
-			if err != nil {
+			switch each, err := w.pass(ctx, t.sites()); {
+			case err != nil:
 				return nil, nil, err
+			case t.reference == nil:
+				return t.recorded.expected(w.name, t.build.idle, each[0][elapsed]), each[0], nil
+			default:
+				return each[1], each[0], nil
 			}
-			if before = each[len(each)-1]; byRecord {
-				background := figures{} // a reference has as much of it, but the record may be of a faster machine
-				background.add(t.build.idle, each[0][elapsed])
-				before = t.recorded.expected(w.name, before, background)
-			}
-			return before, each[0], nil
 		})
 	})
 }

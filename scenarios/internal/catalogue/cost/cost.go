@@ -26,7 +26,14 @@ func Scenario() engine.Scenario { return scenario(readRecord) }
 // A trial gives the same work to two clusters.
 type trial struct {
 	build, reference *site
-	recorded         record
+	recorded         record // if there is no reference
+}
+
+func (t *trial) sites() []*site {
+	if t.reference == nil {
+		return []*site{t.build}
+	}
+	return []*site{t.build, t.reference}
 }
 
 func scenario(recorded func() (record, error)) engine.Scenario {
@@ -73,7 +80,9 @@ func together(name string, parts ...func(context.Context, *engine.Run) error) en
 func claims(r *engine.Run) []reports.Claim {
 	cs := []reports.Claim{engine.Converged(r), defaultsClaim()}
 	for _, w := range works {
-		cs = append(cs, engine.Claim(w.name, "The cluster uses no more than before for "+w.unit+".", counted(r, w.limits())))
+		if c := counted(r, w.limits()); len(c.Limits) > 0 {
+			cs = append(cs, engine.Claim(w.name, "The cluster uses no more than before for "+w.unit+".", c))
+		}
 	}
 	for _, c := range churns {
 		cs = append(cs, engine.Claim(c.name, "Goroutines, descriptors and the live heap return to their level after "+
@@ -82,7 +91,7 @@ func claims(r *engine.Run) []reports.Claim {
 	return cs
 }
 
-// notCounted names the note with the figures that a machine cannot count.
+// notCounted names the note with a figure or a work that the run cannot count, or cannot compare.
 const notCounted = "not counted"
 
 // noteMissing tells the reader and the claims which of the figures a first reading lacks.
@@ -95,12 +104,14 @@ func noteMissing(r *engine.Run, have figures, want ...string) {
 	}
 }
 
-// counted leaves out the limits of figures that the run has declared missing.
+// counted leaves out the limits of the figures and works that the run has declared missing.
 func counted(r *engine.Run, c check.Cost) check.Cost {
 	r.Rec.Last(func(h *history.History) {
 		for _, e := range h.Events {
 			if e.Name == notCounted {
-				c.Limits = slices.DeleteFunc(c.Limits, func(l check.CostLimit) bool { return l.Figure == e.Detail })
+				c.Limits = slices.DeleteFunc(c.Limits, func(l check.CostLimit) bool {
+					return e.Detail == l.Figure || e.Detail == c.Work
+				})
 			}
 		}
 	})

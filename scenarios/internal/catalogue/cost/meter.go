@@ -24,8 +24,6 @@ const (
 	elapsed = "elapsed_s" // of the whole pass; it has no limit
 )
 
-var times = []string{processor, latency}
-
 // figures lack what the machine cannot count.
 type figures map[string]float64
 

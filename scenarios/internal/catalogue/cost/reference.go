@@ -5,6 +5,8 @@ import (
 	_ "embed"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/scenarios/engine"
 )
@@ -12,9 +14,12 @@ import (
 //go:embed recorded.json
 var recordedJSON []byte
 
-// A record has the figures of each work. Times depend on the machine, so it has them as multiples of those of plain
-// nats-server.
+// A record stands in for a previous release. It has no work that varies, and no figure of [ofTheMachine]: those
+// depend on the number of cores.
 type record map[string]figures
+
+// ofTheMachine are the times, and what Go's scheduler and its pools for each core add to.
+var ofTheMachine = []string{processor, latency, syscalls, allocatedBytes}
 
 func readRecord() (rec record, _ error) {
 	if err := json.Unmarshal(recordedJSON, &rec); err != nil {
@@ -23,18 +28,16 @@ func readRecord() (rec record, _ error) {
 	return rec, nil
 }
 
-// expected returns the figures of the recorded build on a machine where nats-server has the figures plain.
-func (rec record) expected(work string, plain, background figures) figures {
+// expected returns the figures of the recorded build for an operation that takes so long. A reference would do as much
+// by itself meanwhile as the idle build, but the record may be of a faster machine.
+func (rec record) expected(work string, idle figures, seconds float64) figures {
 	want := figures{}
 	want.add(rec[work], 1)
-	want.add(background, 1)
-	for _, figure := range times {
-		want[figure] = plain[figure] * max(rec[work][figure], 1) // an advantage may be that of the recording machine
-	}
+	want.add(idle, seconds)
 	return want
 }
 
-// startReference starts a second cluster: of the previous release, or else of plain nats-server.
+// startReference starts a cluster of the previous release, or else reads the record.
 func (t *trial) startReference(ctx context.Context, r *engine.Run, recorded func() (record, error)) (err error) {
 	from, found := r.Settings.Previous[r.Build.Kind]
 	isEarlier := found && from.StandsInFor == ""
@@ -43,10 +46,8 @@ func (t *trial) startReference(ctx context.Context, r *engine.Run, recorded func
 	case found && r.Build.Race:
 		r.NotExamined("Costs beside an earlier build: the recorded counts are not those of the race detector.")
 	default:
-		r.NotExamined("Costs beside the previous release itself: the recorded counts stood in.")
-		from = r.Settings.NATSServer
-	}
-	if t.recorded, err = recorded(); err != nil {
+		noteLimitsOfRecord(r)
+		t.recorded, err = recorded()
 		return err
 	}
 	r.Note("reference", fmt.Sprintf("%s %s, %s", from.Kind, from.Version, from.Digest))
@@ -54,4 +55,18 @@ func (t *trial) startReference(ctx context.Context, r *engine.Run, recorded func
 	spec.Build = from
 	t.reference, err = startSite(ctx, r, "reference", spec)
 	return err
+}
+
+func noteLimitsOfRecord(r *engine.Run) {
+	lacks := slices.Clone(ofTheMachine)
+	for _, w := range works {
+		if w.varies {
+			lacks = append(lacks, w.name)
+		}
+	}
+	for _, name := range lacks {
+		r.Note(notCounted, name)
+	}
+	r.NotExamined("Costs beside the previous release itself: the recorded counts stood in. They lack what depends on " +
+		"the number of cores: " + strings.Join(lacks, ", ") + ".")
 }

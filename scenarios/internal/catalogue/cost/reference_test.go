@@ -22,6 +22,8 @@ const root = "../../../.."
 var recordAgain = flag.Bool("record", false, "measure this source, and write recorded.json")
 
 func TestRecordHasEveryFigure(t *testing.T) {
+	r := planned(t)
+	noteLimitsOfRecord(r)
 	rec, err := readRecord()
 	if *recordAgain {
 		rec, err = measure(t), nil
@@ -30,7 +32,11 @@ func TestRecordHasEveryFigure(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, w := range works {
-		for _, l := range w.limits().Limits {
+		limits := counted(r, w.limits()).Limits
+		if len(limits) < len(rec[w.name]) {
+			t.Errorf("of %s only %v is judged, but the record has %v", w.name, limits, rec[w.name])
+		}
+		for _, l := range limits {
 			if _, ok := rec[w.name][l.Figure]; !ok {
 				t.Fatalf("%s lacks %s: run 'make record-cost' on Linux with FUSE", w.name, l.Figure)
 			}
@@ -44,39 +50,36 @@ func TestRecordHasEveryFigure(t *testing.T) {
 	}
 }
 
-// measure runs the scenario with an empty record. Each work then gets all its passes, and the times before are
-// those of nats-server.
+// measure runs the scenario with an empty record. Each work then gets all its passes.
 func measure(t *testing.T) record {
 	build, noBuild := program.Resolve(t.Context(), string(cluster.Membershipd), program.Options{})
-	plain, noPlain := program.Server(t.Context(), program.LatestServer, program.Options{})
 	disks, noDisks := program.PowerFS(t.Context(), program.Options{})
-	if err := errors.Join(noBuild, noPlain, noDisks); err != nil {
+	if err := errors.Join(noBuild, noDisks); err != nil {
 		t.Fatal(err)
 	}
 	b := process.New(process.Options{PowerFS: disks})
 	p, _, err := engine.Execute(t.Context(), scenario(func() (record, error) { return record{}, nil }), engine.Settings{
-		Backend: b, Build: build, NATSServer: plain, RunID: "record", OutDir: t.TempDir(), Source: root})
+		Backend: b, Build: build, RunID: "record", OutDir: t.TempDir(), Source: root})
 	if err := errors.Join(err, b.Close()); err != nil || p.Status == reports.StatusInconclusive {
 		t.Fatal(err, p.Why)
 	}
 	rec := record{}
 	for _, w := range works {
-		rec[w.name] = figures{}
 		i := slices.IndexFunc(p.Claims, func(c reports.ClaimResult) bool { return c.Claim.ID == w.name })
+		if i < 0 {
+			continue
+		}
+		rec[w.name] = figures{}
 		for _, row := range w.limits().Rows(p.Claims[i].Result) {
-			if slices.Contains(times, row.Figure) {
-				row.Now /= row.Before
-			}
 			rec[w.name][row.Figure] = math.Round(row.Now*100) / 100
 		}
 	}
 	return rec
 }
 
-func TestRecordedTimesFollowTheMachine(t *testing.T) {
-	rec := record{"a": {syncs: 3, processor: 1.5, latency: 0.1}}
-	got := rec.expected("a", figures{syncs: 9, processor: 100, latency: 400}, figures{syncs: 0.5, processor: 7})
-	if want := (figures{syncs: 3.5, processor: 150, latency: 400}); !maps.Equal(got, want) {
+func TestTheRecordAllowsForASlowMachine(t *testing.T) {
+	got := record{"a": {syncs: 3}}.expected("a", figures{syncs: 2}, 0.25)
+	if want := (figures{syncs: 3.5}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
