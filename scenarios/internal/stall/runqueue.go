@@ -15,9 +15,17 @@ const harmless = 8
 // alone miss this: Linux may run the harness at once while all containers queue behind one share of
 // the CPU. A paused or throttled thread is not runnable. The result is 0 without Linux's /proc.
 func overload() float64 {
-	b, _ := os.ReadFile("/proc/loadavg")
-	return overloadOf(string(b), hostCores())
+	f, err := loadavg()
+	if err != nil {
+		return 0
+	}
+	var line [128]byte
+	n, _ := f.ReadAt(line[:], 0) // it is shorter
+	return overloadOf(string(line[:n]), hostCores())
 }
+
+// loadavg stays open: each cluster reads it fifty times a second.
+var loadavg = sync.OnceValues(func() (*os.File, error) { return os.Open("/proc/loadavg") })
 
 func overloadOf(loadavg string, cores int) float64 {
 	var average float64
