@@ -57,7 +57,7 @@ func (p *pod) startPowerFS(ctx context.Context) error {
 		return err
 	}
 	p.Disk, err = host.Start(ctx, host.Options{Binary: p.c.b.opts.PowerFS, Dir: dir, UID: userID,
-		GID: userID, Shared: true, FileSystem: p.c.spec.FileSystem})
+		GID: userID, Shared: true, FileSystem: p.c.spec.FileSystem, CacheDirs: p.c.spec.CacheDirs})
 	if err != nil {
 		return errors.Join(err, os.Remove(dir))
 	}

@@ -40,11 +40,12 @@ func main() {
 
 // settings are the command line.
 type settings struct {
-	dir      string
-	uid, gid uint
-	shared   bool
-	serve    bool
-	kind     cluster.FileSystem
+	dir       string
+	uid, gid  uint
+	shared    bool
+	cacheDirs bool
+	serve     bool
+	kind      cluster.FileSystem
 }
 
 func parse(args []string, stderr io.Writer) (s settings, err error) {
@@ -55,6 +56,7 @@ func parse(args []string, stderr io.Writer) (s settings, err error) {
 	fs.UintVar(&s.gid, "gid", 0, "`group` of the root directory")
 	fs.Var(&s.kind, "file-system", "journaled (default) or posix")
 	fs.BoolVar(&s.shared, "shared", false, "other users may use it")
+	fs.BoolVar(&s.cacheDirs, "cache-dirs", false, "the kernel may cache directories for a moment")
 	fs.BoolVar(&s.serve, "serve", false, "serve in this process, without a watching one")
 	if err := fs.Parse(args); err != nil {
 		return s, err
@@ -93,7 +95,7 @@ const maxRequest = 1 << 16
 func serve(s settings, stdin io.Reader, stdout, stderr io.Writer) (err error) {
 	fs := powerfs.New(powerfs.Owner{UID: uint32(s.uid), GID: uint32(s.gid)}, rootPerm)
 	fs.SetFileSystem(s.kind)
-	m, err := fusemount.New(fs, s.dir, fusemount.Options{Shared: s.shared, Log: stderr})
+	m, err := fusemount.New(fs, s.dir, fusemount.Options{Shared: s.shared, Log: stderr, CacheDirs: s.cacheDirs})
 	if err != nil {
 		return err
 	}

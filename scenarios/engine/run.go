@@ -381,7 +381,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		}
 	}
 	if set.Backend.Capabilities().Missing(cluster.CapPowerFail) == "" {
-		spec.PowerFS, spec.FileSystem = s.PowerFS, s.fileSystem(set)
+		spec.PowerFS, spec.FileSystem, spec.CacheDirs = s.PowerFS, s.fileSystem(set), !s.Metered
 	}
 	users, err := addUsers(&spec, s.accounts(r.Steps))
 	if err != nil {

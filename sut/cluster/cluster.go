@@ -159,6 +159,8 @@ type Spec struct {
 	Flags []string `json:",omitempty"`
 	// FileSystem is what PowerFS behaves like.
 	FileSystem FileSystem `json:",omitempty"`
+	// CacheDirs lets the kernel cache the directories of PowerFS. That is faster, but PowerState.Requests then varies.
+	CacheDirs bool `json:"-"`
 }
 
 // ServerConfig is a user's own configuration of nats-server. Backends add addresses, routes, names,

@@ -27,7 +27,8 @@ func (n *node) mountDisk(ctx context.Context) (err error) {
 		return nil
 	}
 	n.Disk, err = host.Start(ctx, host.Options{Binary: n.cluster.backend.opts.PowerFS, Dir: n.dataDir(),
-		UID: os.Getuid(), GID: os.Getgid(), FileSystem: n.cluster.spec.FileSystem})
+		UID: os.Getuid(), GID: os.Getgid(), FileSystem: n.cluster.spec.FileSystem,
+		CacheDirs: n.cluster.spec.CacheDirs})
 	return err
 }
 

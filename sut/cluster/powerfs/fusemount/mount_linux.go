@@ -3,6 +3,7 @@
 package fusemount
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,9 +11,11 @@ import (
 	"os"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -28,9 +31,16 @@ type Mount struct {
 
 // Options of a mount.
 type Options struct {
-	Shared bool      // lets other users in; needs root, or user_allow_other in /etc/fuse.conf
-	Log    io.Writer // the library's log; nil for none
+	Shared    bool      // lets other users in; needs root, or user_allow_other in /etc/fuse.conf
+	Log       io.Writer // the library's log; nil for none
+	CacheDirs bool      // see [cluster.Spec]
 }
+
+// Without a cache, each part of a path costs two requests.
+const (
+	dirLifetime = 100 * time.Millisecond
+	dirsExpired = dirLifetime + 30*time.Millisecond // the kernel counts in ticks of up to 10 ms
+)
 
 // New mounts fs at dir, an empty directory.
 func New(fs *powerfs.FS, dir string, o Options) (*Mount, error) {
@@ -38,7 +48,7 @@ func New(fs *powerfs.FS, dir string, o Options) (*Mount, error) {
 		o.Log = io.Discard
 	}
 	r := &raw{RawFileSystem: fuse.NewDefaultRawFileSystem(), fs: fs, files: map[uint64]*powerfs.Handle{},
-		dirs: map[uint64][]powerfs.Entry{}}
+		dirs: map[uint64][]powerfs.Entry{}, cacheDirs: o.CacheDirs}
 	s, err := fuse.NewServer(r, dir, &fuse.MountOptions{
 		AllowOther: o.Shared, Options: []string{"default_permissions"}, FsName: host.FSName, Name: "powerfs",
 		MaxWrite:    1 << 20,
@@ -62,7 +72,11 @@ func (m *Mount) Freeze() { m.raw.freeze() }
 // PowerFail drops pending data as powerfs.FS.PowerFail does, and ends a Freeze.
 func (m *Mount) PowerFail(loss cluster.PowerLoss) cluster.Dropped {
 	defer m.raw.thaw()
-	return m.fs.PowerFail(loss)
+	dropped := m.fs.PowerFail(loss)
+	if m.raw.cacheDirs {
+		await.Sleep(context.Background(), dirsExpired)
+	}
+	return dropped
 }
 
 // Thaw ends a Freeze without a power failure.

@@ -13,14 +13,15 @@ import (
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 )
 
-// raw implements FUSE's interface. The kernel caches nothing but the pages of open files, so that
-// it remembers nothing wrong after a power failure.
+// raw implements FUSE's interface. The kernel caches nothing but the pages of open files, and perhaps
+// directories until [dirsExpired]. So it remembers nothing wrong after a power failure.
 type raw struct {
 	fuse.RawFileSystem // answers the other operations with ENOSYS
 	gate
 
-	fs       *powerfs.FS
-	requests atomic.Uint64
+	fs        *powerfs.FS
+	cacheDirs bool
+	requests  atomic.Uint64
 
 	mu    sync.Mutex
 	last  uint64
@@ -73,8 +74,18 @@ func fill(out *fuse.Attr, a powerfs.Attr) {
 	out.SetTimes(&a.Atime, &a.Mtime, &a.Ctime)
 }
 
-func entry(out *fuse.EntryOut, a powerfs.Attr) {
+// lifetime is how long the kernel may cache a name and its attributes.
+func (r *raw) lifetime(a powerfs.Attr) time.Duration {
+	if r.cacheDirs && a.Mode&syscall.S_IFMT == syscall.S_IFDIR {
+		return dirLifetime
+	}
+	return 0
+}
+
+func (r *raw) entry(out *fuse.EntryOut, a powerfs.Attr) {
 	out.NodeId, out.Generation = a.Ino, 1
+	out.SetEntryTimeout(r.lifetime(a))
+	out.SetAttrTimeout(r.lifetime(a))
 	fill(&out.Attr, a)
 }
 
@@ -86,7 +97,7 @@ func (r *raw) Lookup(cancel <-chan struct{}, h *fuse.InHeader, name string, out 
 	if err != nil {
 		return status(err)
 	}
-	entry(out, a)
+	r.entry(out, a)
 	return fuse.OK
 }
 
@@ -97,6 +108,7 @@ func (r *raw) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.Attr
 		return s
 	}
 	a, err := r.fs.Stat(in.NodeId)
+	out.SetTimeout(r.lifetime(a))
 	fill(&out.Attr, a)
 	return status(err)
 }
@@ -144,7 +156,7 @@ func (r *raw) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *
 	if err != nil {
 		return status(err)
 	}
-	entry(out, a)
+	r.entry(out, a)
 	return fuse.OK
 }
 
@@ -156,7 +168,7 @@ func (r *raw) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *
 	if err != nil {
 		return status(err)
 	}
-	entry(out, a)
+	r.entry(out, a)
 	return fuse.OK
 }
 
@@ -195,7 +207,7 @@ func (r *raw) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fu
 	if err != nil {
 		return status(err)
 	}
-	entry(out, a)
+	r.entry(out, a)
 	return fuse.OK
 }
 
@@ -207,7 +219,7 @@ func (r *raw) Symlink(cancel <-chan struct{}, h *fuse.InHeader, target, name str
 	if err != nil {
 		return status(err)
 	}
-	entry(out, a)
+	r.entry(out, a)
 	return fuse.OK
 }
 
@@ -235,7 +247,7 @@ func (r *raw) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out
 		r.fs.Forget(a.Ino, 1)
 		return status(err)
 	}
-	entry(&out.EntryOut, a)
+	r.entry(&out.EntryOut, a)
 	out.Fh = r.keep(h)
 	return fuse.OK
 }

@@ -78,6 +78,7 @@ type Options struct {
 	Shared bool // other users may use it: see Unshared
 
 	FileSystem cluster.FileSystem
+	CacheDirs  bool // see [cluster.Spec]
 }
 
 // Disk is a mounted file system.
@@ -130,6 +131,9 @@ func start(o Options) (*Disk, error) {
 	args := []string{"--dir", o.Dir, "--uid", strconv.Itoa(o.UID), "--gid", strconv.Itoa(o.GID)}
 	if o.FileSystem != "" {
 		args = append(args, "--file-system", string(o.FileSystem))
+	}
+	if o.CacheDirs {
+		args = append(args, "--cache-dirs")
 	}
 	if o.Shared {
 		args = append(args, "--shared")

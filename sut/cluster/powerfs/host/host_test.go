@@ -61,7 +61,8 @@ func mount(t *testing.T) *host.Disk {
 	if why := host.Unavailable(); why != "" {
 		t.Skip(why)
 	}
-	d, err := host.Start(t.Context(), host.Options{Binary: binary, Dir: t.TempDir(), UID: os.Getuid(), GID: os.Getgid()})
+	d, err := host.Start(t.Context(), host.Options{Binary: binary, Dir: t.TempDir(), UID: os.Getuid(), GID: os.Getgid(),
+		CacheDirs: true})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -611,4 +612,17 @@ func serverOf(t *testing.T, dir string) int {
 	}
 	t.Fatal("no process serves the mount")
 	return 0
+}
+
+func TestALostDirectoryLeavesTheKernelsCache(t *testing.T) {
+	d := mount(t)
+	dir := filepath.Join(d.Dir(), "a", "b")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, before := os.Stat(dir)
+	cut(t, d, 0)
+	if _, after := os.Stat(dir); before != nil || !errors.Is(after, fs.ErrNotExist) {
+		t.Errorf("before the power failure: %v, after it: %v", before, after)
+	}
 }
