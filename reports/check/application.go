@@ -92,7 +92,7 @@ func (c Application) judge(h *history.History) (judgement, error) {
 }
 
 func witnessesOf(evidence []conduct.Evidence) (all []Witness) {
-	for _, e := range evidence[:min(len(evidence), MaxWitnesses)] {
+	for _, e := range evidence {
 		all = append(all, Witness{Text: e.Text, At: e.At, Instance: e.Instance, Stream: e.Stream, Message: e.Message})
 	}
 	return all

@@ -125,6 +125,8 @@ type Result struct {
 	Warnings  []Warning `json:"warnings,omitempty"`
 	// Suspects are the faults that destroyed data of its streams while a loss happened, by their names in the record.
 	Suspects []string `json:"suspects,omitempty"`
+	// Further has the occurrences of a Fail beyond Witnesses, to find its cause. They may lack a text. No file has them.
+	Further []Witness `json:"-"`
 }
 
 // Warning is something that a history suggests, and does not prove. It changes no verdict.
@@ -133,6 +135,7 @@ type Warning struct {
 	Reason    string    `json:"reason"`
 	Fix       string    `json:"fix,omitempty"`
 	Witnesses []Witness `json:"witnesses,omitempty"`
+	Further   []Witness `json:"-"` // as in [Result]
 }
 
 // MaxWitnesses is how many witnesses a Result keeps.

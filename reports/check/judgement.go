@@ -23,10 +23,13 @@ type judgement struct {
 
 // result makes a broken promise a Fail, a doubt Inconclusive, and everything else a Pass.
 func (j judgement) result() Result {
-	r := Result{Verdict: Pass, Reason: j.pass, Figures: j.figures, Witnesses: j.seen}
+	r := Result{Verdict: Pass, Reason: j.pass, Figures: j.figures}
+	r.Witnesses, _ = cutWitnesses(j.seen)
 	for _, v := range j.warned {
 		if v.count > 0 {
-			r.Warnings = append(r.Warnings, Warning{Code: v.code, Reason: v.sentence(), Fix: v.fix, Witnesses: v.seen})
+			w := Warning{Code: v.code, Reason: v.sentence(), Fix: v.fix}
+			w.Witnesses, w.Further = cutWitnesses(occurrences(v))
+			r.Warnings = append(r.Warnings, w)
 		}
 	}
 	var occurred []*violation
@@ -48,22 +51,42 @@ func (j judgement) result() Result {
 		}
 		return r
 	}
-	r.Verdict, r.Code, r.Promise, r.Witnesses = Fail, occurred[0].code, occurred[0].promise, nil
-	r.Fix = occurred[0].fix
+	r.Verdict, r.Code, r.Promise, r.Fix = Fail, occurred[0].code, occurred[0].promise, occurred[0].fix
 	var reasons []string
 	for _, v := range occurred {
 		reasons = append(reasons, v.sentence())
 	}
 	r.Reason = strings.Join(reasons, " ")
-	// One witness of each violation comes before a second of any.
-	for i := range MaxWitnesses {
-		for _, v := range occurred {
-			if i < len(v.seen) && len(r.Witnesses) < MaxWitnesses {
-				r.Witnesses = append(r.Witnesses, v.seen[i])
+	r.Witnesses, r.Further = cutWitnesses(occurrences(occurred...))
+	return r
+}
+
+// occurrences lists one witness of each violation before a second of any, and then those without a text.
+func occurrences(violations ...*violation) (all []Witness) {
+	longest := 0
+	for _, v := range violations {
+		longest = max(longest, len(v.seen))
+	}
+	for i := range longest {
+		for _, v := range violations {
+			if i < len(v.seen) {
+				all = append(all, v.seen[i])
 			}
 		}
 	}
-	return r
+	for _, v := range violations {
+		for _, at := range v.later {
+			all = append(all, Witness{At: at})
+		}
+	}
+	return all
+}
+
+func cutWitnesses(all []Witness) (shown, further []Witness) {
+	if len(all) <= MaxWitnesses {
+		return all, nil
+	}
+	return slices.Clone(all[:MaxWitnesses]), all[MaxWitnesses:]
 }
 
 // insufficient is the error of a history that allows no judgement.
@@ -99,7 +122,8 @@ type violation struct {
 	reason        string // replaces the sentence made of these
 	fix           string
 	seen          []Witness
-	delayed       int // occurrences that have delays
+	later         []int64 // the times of the occurrences beyond seen
+	delayed       int     // occurrences that have delays
 	delays        []delay
 }
 
@@ -117,7 +141,7 @@ func (v *violation) sentence() string {
 	return fmt.Sprintf("%d %s.", v.count, v.what)
 }
 
-// add counts a violation. It formats only the witnesses that it keeps: a badly broken history has
+// add counts a violation. It formats only the witnesses that reports show: a badly broken history has
 // as many as operations.
 func (v *violation) add(at moment, witness string, args ...any) {
 	v.count++
@@ -126,6 +150,8 @@ func (v *violation) add(at moment, witness string, args ...any) {
 	}
 	if len(v.seen) < MaxWitnesses {
 		v.seen = append(v.seen, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops})
+	} else {
+		v.later = append(v.later, at.time)
 	}
 }
 

@@ -30,7 +30,7 @@ type Finding struct {
 	What     string // as a heading for the count: "Messages stored twice"
 	Fix      string
 	Count    int
-	Evidence []Evidence // of the first ones
+	Evidence []Evidence // of each occurrence
 }
 
 // Evidence tells of one occurrence.
@@ -67,10 +67,7 @@ func (p Place) in(stream string) Place {
 	return p
 }
 
-const (
-	maxEvidence = 8
-	several     = 5 // times are a habit
-)
+const several = 5 // times are a habit
 
 func (r *Report) proof(code, what, fix string) *Finding {
 	f := r.hint(code, what, fix)
@@ -88,9 +85,8 @@ func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: 
 
 // addAt is for evidence that may explain another failure, or follow from one.
 func (f *Finding) addAt(p Place, format string, args ...any) {
-	if f.Count++; len(f.Evidence) < maxEvidence {
-		f.Evidence = append(f.Evidence, Evidence{p, fmt.Sprintf(format, args...)})
-	}
+	f.Count++
+	f.Evidence = append(f.Evidence, Evidence{p, fmt.Sprintf(format, args...)})
 }
 
 // Times in a record are in ns.

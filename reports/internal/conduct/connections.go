@@ -68,14 +68,14 @@ func (r *Run) Connections(servers int) (rep Report) {
 		}
 		if servers > 1 && len(l.nodes.keys) == 1 && len(l.most) >= stubborn {
 			x := l.most[0]
-			single.add(x.At, "%s dialled %s %d times in vain from %s on, and never one of the other %d servers.",
+			single.addAt(placeOf(x), "%s dialled %s %d times in vain from %s on, and never one of the other %d servers.",
 				x.Instance, x.Node, len(l.most), seconds(x.At), servers-1)
 		}
 	}
 	for _, x := range r.of(history.AppError) {
 		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // faults cause those
 		if x.By == history.ByServer && !isSlowConsumer(x) && !timedOut {
-			refused.add(x.At, "%s to %s: %s", x.Node, x.Instance, x.Text)
+			refused.addAt(placeOf(x), "%s to %s: %s", x.Node, x.Instance, x.Text)
 		}
 	}
 	rep.Examined = broken + single.Count + refused.Count
@@ -114,12 +114,12 @@ func (r *Run) Pace() (rep Report) {
 		case isSlowConsumer(x):
 			dropped.add(x.At, "%s closed the connection of %s: %s.", x.Node, x.Instance, x.Text)
 		case x.By == history.ByHarness:
-			behind.add(x.At, "%s: %s.", x.Instance, x.Text)
+			behind.addAt(placeOf(x), "%s: %s.", x.Instance, x.Text)
 		}
 	}
 	for _, rd := range r.readers().all {
 		if first := rd.missed.first; rd.durable && first != nil && rd.last.At-first.At > usualAckWait {
-			behind.add(rd.last.At, "%s is %s behind at the end: %d messages wait.", rd, seconds(rd.last.At-first.At),
+			behind.addAt(placeOf(rd.last), "%s is %s behind at the end: %d messages wait.", rd, seconds(rd.last.At-first.At),
 				rd.missed.count)
 		}
 	}

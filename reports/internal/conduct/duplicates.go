@@ -98,13 +98,13 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 			if first.MsgID != "" || !first.Reply || first.confirmed() {
 				continue
 			}
-			maybe.add(first.At, "%s", text)
+			maybe.addAt(placeOf(first.traffic), "%s", text)
 		case p.why == redelivery:
 			d.addAbout(again, placeOf(second.traffic), deliveries(p.work.prev),
 				"%s got %s a second time at %s, and published %s again. %s has it as %s.",
 				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
 		case d.absorbed(first):
-			absorbed.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
+			absorbed.addAt(placeOf(first.traffic), "%s %s has it as %s.", text, first.stream, stored)
 		case first.MsgID == "":
 			noID.addAt(placeOf(first.traffic), "%s %s has it as %s.", text, first.stream, stored)
 		default:
@@ -245,11 +245,11 @@ func (d duplicates) byID(rep *Report, messages []*message) {
 		stream := d.streams[m.stream]
 		switch why, _ := d.explain(first, second); {
 		case stream == nil || max(second.At, second.Done)-m.At < stream.Window:
-			forgotten.add(first.At, "%s.", text)
+			forgotten.addAt(placeOf(first), "%s.", text)
 		case why == retry || why == redelivery:
 			late.addAt(placeOf(first), "%s; its window is %s.", text, seconds(stream.Window))
 		default:
-			reused.add(second.At, "%s; its window is %s.", text, seconds(stream.Window))
+			reused.addAt(placeOf(second), "%s; its window is %s.", text, seconds(stream.Window))
 		}
 	}
 }

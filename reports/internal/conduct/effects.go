@@ -62,15 +62,15 @@ func (r *Run) Effects(rule history.Rule) (rep Report) {
 			r.addAbout(repeated, placeOf(c.first).at(c.repeatedAt(last)), deliveries(c.work...),
 				"%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject, max(len(c.work), 1))
 		case have > 0 && acked != nil && c.begun != nil && c.begun.Instance == acked.Instance && acked.answer.At < c.begun.At:
-			early.add(acked.answer.At, "%s acknowledged %s, and published %s only %s later.", acked.Instance, name,
-				c.begun.Subject, seconds(c.begun.At-acked.answer.At))
+			early.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.", acked.Instance,
+				name, c.begun.Subject, seconds(c.begun.At-acked.answer.At))
 		case have > 0 || c.unsure:
 		case acked != nil && r.hadTime(acked.answer.At, r.end) && !e.passedOn(acked):
 			skipped.addAt(placeOf(acked.traffic).at(acked.answer.At),
 				"%s got %s as %s, and acknowledged it at %s. Nothing on %s followed.",
 				acked.Instance, name, acked, seconds(acked.answer.At), rule.LeadsTo)
 		case acked == nil && r.hadTime(c.first.At+usualAckWait, r.end):
-			undone.add(c.first.At, "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
+			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
 				seconds(c.first.At), rule.LeadsTo)
 		}
 	}

@@ -111,7 +111,7 @@ func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 			switch {
 			case w.prev == nil || !w.prev.said(history.SaidAck) || !own(w.traffic):
 			case w.Count == 1 && gone.Overlap(between(w.prev.At, w.At)):
-				replayed.add(w.At, "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
+				replayed.addAt(placeOf(w.traffic), "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
 					w.prev.Instance, w, seconds(w.prev.answer.At), c, seconds(w.At))
 			case w.said(history.SaidAck) && !seen && len(w.Keys) == 0:
 				r.addAbout(unseen, placeOf(w.traffic), deliveries(w.prev), "%s acknowledged %s as %s at %s, and again at %s.",

@@ -31,7 +31,7 @@ func (r *Run) Publishes() (rep Report) {
 		x := m.last()
 		life, newest := r.lifeOf(x), m.twins.messages[len(m.twins.messages)-1]
 		if !x.Reply {
-			blind.add(x.At, "%s", published(x))
+			blind.addAt(placeOf(x).in(m.stream), "%s", published(x))
 		}
 		switch gone, where := r.missing(m); {
 		case confirmed(m.traffic), !x.Reply && !gone:
@@ -44,11 +44,11 @@ func (r *Run) Publishes() (rep Report) {
 			(handed.requests.accepted(x) == nil || !r.hadTime(life.end, r.end)):
 			open++
 		case !gone:
-			unsure.add(x.At, "%s %s", published(x), where)
+			unsure.addAt(placeOf(x).in(m.stream), "%s %s", published(x), where)
 		case handed.over(m) != "":
-			unsure.add(x.At, "%s %s %s", published(x), where, handed.over(m))
+			unsure.addAt(placeOf(x).in(m.stream), "%s %s %s", published(x), where, handed.over(m))
 		case handed.caller(x) != "":
-			unseen.add(x.At, "%s %s Such work comes from %s.", published(x), where, handed.caller(x))
+			unseen.addAt(placeOf(x).in(m.stream), "%s %s Such work comes from %s.", published(x), where, handed.caller(x))
 		default:
 			lost.addAt(placeOf(x).in(m.stream), "%s It was never sent again. %s%s", published(x), where,
 				handed.requests.tell(x))

@@ -181,7 +181,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		if at := max(rd.last.At, first.At); r.disturbed.Overlap(between(rd.last.At, at)) {
 			silent.addAt(placeOf(rd.last).at(r.silencedAt(rd.last, at)), "%s", text)
 		} else {
-			ended.add(at, "%s", text)
+			ended.addAt(placeOf(rd.last).at(at), "%s", text)
 		}
 	}
 	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)

@@ -198,9 +198,7 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 		"Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING.")
 	all, carriers, refused := r.requests(), r.carriers(), 0
 	tell := func(f *Finding, op *history.Op, what string) {
-		if len(f.Evidence) < maxEvidence {
-			what += " " + story(op, carriers[op.Value])
-		}
+		what += " " + story(op, carriers[op.Value])
 		r.addAbout(f, lastSeen(op, carriers[op.Value]), carriers[op.Value], "%s %s", op.Value, what)
 	}
 	rep.Examined = 0
@@ -217,7 +215,9 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 		}
 		rep.Examined++
 		if printed[value] == 0 {
-			missing.Fix = cmp.Or(missing.Fix, fixForMissing(carriers, value))
+			if missing.Fix == "" {
+				missing.Fix = all.fixForMissing(carriers, q.accepted)
+			}
 			tell(missing, q.accepted, "is not there.")
 		}
 	}
@@ -239,16 +239,28 @@ func lastSeen(op *history.Op, carriers []*traffic) Place {
 	return p
 }
 
+// publishesShow reports whether the record has the publishes that the requests of a driver lead to.
+func (all requests) publishesShow(driver string, carriers map[string][]*traffic) bool {
+	for value, q := range all.byValue.all {
+		if xs := carriers[value]; q.first.Client == driver && len(xs) > 0 && xs[0].Kind == history.AppPublish {
+			return true
+		}
+	}
+	return false
+}
+
 // fixForMissing goes by the last message that had the value.
-func fixForMissing(carriers map[string][]*traffic, value string) string {
+func (all requests) fixForMissing(carriers map[string][]*traffic, op *history.Op) string {
 	const (
 		accept  = "Accept a request only after the stream has acknowledged it."
 		consume = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client is away."
 		ack     = "Acknowledge a message only after its work is committed."
 	)
-	switch xs := carriers[value]; {
+	switch xs := carriers[op.Value]; {
 	case len(carriers) == 0: // the messages do not show their values
 		return accept + " " + ack
+	case len(xs) == 0 && all.publishesShow(op.Client, carriers): // so this one was never sent
+		return accept
 	case len(xs) == 0:
 		return accept + " " + consume
 	case xs[len(xs)-1].Kind == history.AppDeliver:

@@ -118,7 +118,7 @@ func (r *Run) AckWait() (rep Report) {
 			case w.next != nil && w.next.At < w.answer.At:
 				redelivered.addAt(placeOf(w.next.traffic), "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
 			default:
-				late.add(w.answer.At, "%s", text)
+				late.addAt(placeOf(w.answer), "%s", text)
 			}
 		}
 	}
