@@ -28,6 +28,7 @@ const (
 	aSize     valueKind = "a size such as 10MB, up to 4096PiB"
 	aBool     valueKind = "true or false"
 	aDuration valueKind = "a duration such as 30s, up to 292y"
+	aTime     valueKind = "a time such as 2030-01-31T18:00:00Z"
 	durations valueKind = "a list of durations"
 	aList     valueKind = "a list"
 	anObject  valueKind = "an object"
@@ -48,12 +49,13 @@ var (
 		anObject:  "placement mirror subject_transform republish consumer_limits metadata",
 	}
 	consumerSchema = schema{
-		aText: "description deliver_policy opt_start_time ack_policy filter_subject replay_policy sample_freq " +
-			"deliver_subject deliver_group pause_until priority_policy",
+		aText: "description deliver_policy ack_policy filter_subject replay_policy sample_freq " +
+			"deliver_subject deliver_group priority_policy",
 		aNumber:   "opt_start_seq max_deliver rate_limit_bps max_waiting max_ack_pending max_batch num_replicas",
 		aSize:     "max_bytes",
 		aBool:     "flow_control headers_only mem_storage",
 		aDuration: "ack_wait max_expires idle_heartbeat inactive_threshold priority_timeout",
+		aTime:     "opt_start_time pause_until",
 		durations: "backoff",
 		aList:     "filter_subjects priority_groups",
 		anObject:  "metadata",
@@ -122,6 +124,9 @@ func (k valueKind) convert(value any) (any, bool) {
 		}
 		if n, err := spelling.ParseSize(v); err == nil && k == aSize {
 			return n, true
+		}
+		if t, err := spelling.ParseTime(v); err == nil && k == aTime {
+			return t, true
 		}
 		return v, k == aText
 	case []any:

@@ -187,3 +187,11 @@ func TestReloadTakesEverySpelling(t *testing.T) {
 		t.Errorf("the changes are %s", got)
 	}
 }
+
+func TestTimeIsSetAsTheServerReportsIt(t *testing.T) {
+	const written = "2030-01-31 18:00:00+00:00"
+	set, err := consumerSchema.read(config{"pause_until": written, "description": written})
+	if err != nil || set["pause_until"] != "2030-01-31T18:00:00Z" || set["description"] != written {
+		t.Errorf("got %v, %v", set, err)
+	}
+}

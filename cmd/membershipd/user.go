@@ -186,10 +186,7 @@ func parseExpiry(s string, now time.Time) (time.Time, error) {
 	if s == "" || s == never {
 		return time.Time{}, nil
 	}
-	at, err := time.Parse(time.DateOnly, s)
-	if err != nil {
-		at, err = time.Parse(time.RFC3339, s)
-	}
+	at, err := spelling.ParseTime(s)
 	if err != nil {
 		var in time.Duration
 		in, err = spelling.ParseDuration(s)

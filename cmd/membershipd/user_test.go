@@ -10,6 +10,7 @@ func TestParseExpiry(t *testing.T) {
 	for text, want := range map[string]time.Time{
 		"": {}, "never": {},
 		"2027-01-31":           time.Date(2027, 1, 31, 0, 0, 0, 0, time.UTC),
+		"2027-01-31 06:00:00Z": time.Date(2027, 1, 31, 6, 0, 0, 0, time.UTC),
 		"2027-01-31T06:00:00Z": time.Date(2027, 1, 31, 6, 0, 0, 0, time.UTC),
 		"2d":                   now.AddDate(0, 0, 2),
 		"1w1d":                 now.AddDate(0, 0, 8),

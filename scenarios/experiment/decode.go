@@ -17,7 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-var durationType = reflect.TypeFor[time.Duration]()
+var (
+	durationType = reflect.TypeFor[time.Duration]()
+	timeType     = reflect.TypeFor[time.Time]()
+)
 
 // decode fills v from a node, and adds what is wrong. It returns the same value for JSON, with only
 // the keys that the node has.
@@ -283,6 +286,11 @@ func scalar(word string, t reflect.Type, foreign bool) (value any, want string) 
 			want = "too large"
 		} else if foreign && isWhole && whole >= int64(time.Millisecond) {
 			value = whole
+		}
+	case t == timeType:
+		want = "a time such as 2030-01-31T18:00:00Z"
+		if at, err := spelling.ParseTime(word); err == nil {
+			value = at.Format(time.RFC3339Nano)
 		}
 	case kind == reflect.String || readsItself(t):
 		value = word

@@ -99,6 +99,9 @@ func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error)
 		if t == durationType && (err == nil || errors.Is(err, spelling.ErrRange)) {
 			return duration, err
 		}
+		if at, _ := scalar(v, t, true); t == timeType && at != nil {
+			return at, nil
+		}
 	}
 	if b, _ := json.Marshal(value); err == nil { // a plain value
 		if wrong := json.Unmarshal(b, reflect.New(t).Interface()); wrong != nil {
@@ -111,6 +114,7 @@ func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error)
 // expected says what a type takes.
 func expected(t reflect.Type, refusal error) string {
 	switch kind := t.Kind(); {
+	case t == timeType:
 	case readsItself(t):
 		return refusal.Error()
 	case kind == reflect.Slice:

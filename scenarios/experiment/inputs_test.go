@@ -137,3 +137,28 @@ func TestLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestTimeWithASpace(t *testing.T) {
+	const stream, start = "streams: [{name: A}]\n", "deliver_policy: by_start_time, opt_start_time: TIME"
+	for _, c := range []struct{ file, input string }{
+		{stream + "consumers: [{stream: A, name: c, " + start + "}]", ""},
+		{stream + "consumers: [input]", `{"stream_name": "A", "config": {"durable_name": "c", "pause_until": "TIME"}}`},
+		{"streams: [{name: A}, input]", resource("Stream", "name: M, mirror: {name: A, optStartTime: TIME}")},
+		{"streams: [{name: A}, {name: B}]\n" +
+			"faults: [{fault: edit-stream, target: B, set: {sources: [{name: A, opt_start_time: 'TIME'}]}}]", ""},
+	} {
+		read := func(at string) (*experiment.File, error) {
+			return readBeside(t, strings.ReplaceAll(c.file, "TIME", at), strings.ReplaceAll(c.input, "TIME", at))
+		}
+		f, err := read("2020-01-31 18:00:00+02:00")
+		if err != nil {
+			t.Fatalf("%v: %v", c, err)
+		}
+		if plan, _ := f.Plan().JSON(); !strings.Contains(string(plan), "2020-01-31T18:00:00+02:00") {
+			t.Errorf("%v: the plan lacks the time: %s", c, plan)
+		}
+		if _, err := read("01/02/2020"); err == nil || !strings.Contains(err.Error(), "a time such as") {
+			t.Errorf("%v: an ambiguous day gives %v", c, err)
+		}
+	}
+}

@@ -1,5 +1,5 @@
-// Package spelling deals with text as people write it: mistyped words, durations, sizes and versions, and
-// files as their editors and shells save them.
+// Package spelling deals with text as people write it: mistyped words, times, durations, sizes and
+// versions, and files as their editors and shells save them.
 package spelling
 
 import (

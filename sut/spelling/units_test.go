@@ -45,3 +45,17 @@ func TestWithoutDays(t *testing.T) {
 		}
 	}
 }
+
+func TestParseTime(t *testing.T) {
+	const utc, east = "2030-01-31T18:00:00Z", "2030-01-31T18:00:00+02:00"
+	holdParser(t, func(text string) (string, error) {
+		at, err := spelling.ParseTime(text)
+		return at.Format(time.RFC3339Nano), err
+	}, map[string]string{
+		utc: utc, "2030-01-31 18:00:00Z": utc, "2030-01-31 18:00": utc, "2030-1-31t18:0:0z": utc,
+		"2030-01-31 18:00:00 UTC": utc, "2030-01-31 18:00:00+00:00": utc, "2030-01-31": "2030-01-31T00:00:00Z",
+		east: east, "2030-01-31 18:00:00+02": east, "2030-01-31 18:00:00 +0200": east,
+		"2030-01-31 18:00:00.000000001-03:30": "2030-01-31T18:00:00.000000001-03:30",
+	}, []string{"", "01/02/2030", "2030-02-30", "2030-01-31 18", "2030-01-31 25:00", "2030-01-31 6:00 PM",
+		"2030-01-31 18:00:00 CET", "2030-01-31 18:00:00+24:00"}, nil)
+}

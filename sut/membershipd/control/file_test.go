@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nkeys"
 
@@ -185,5 +186,14 @@ func TestFileWithBindings(t *testing.T) {
 	}
 	if _, err := control.ParseFile([]byte(ann + ", sso: {sub: x}}")); err == nil {
 		t.Error("a binding without an issuer is accepted")
+	}
+}
+
+func TestFileWithASpaceInATime(t *testing.T) {
+	for _, at := range []string{"2030-01-31 18:00:00Z", `"2030-01-31 19:00:00+01:00"`, "2030-01-31 18:00:00"} {
+		f := parse(t, "users: {ann: {nkey: "+newKey(t)+", role: admin, expires: "+at+"}}")
+		if got := f.Users["ann"].Expires; !got.Equal(time.Date(2030, 1, 31, 18, 0, 0, 0, time.UTC)) {
+			t.Errorf("%s gives %v", at, got)
+		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Limits of a file with its aliases expanded.
@@ -29,7 +31,9 @@ func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
 		return d.decodeMap(n, into)
 	case kind == reflect.Slice:
 		return d.decodeList(n, into)
-	case kind == reflect.Struct && into.Type() != reflect.TypeFor[time.Time]():
+	case into.Type() == reflect.TypeFor[time.Time]():
+		return decodeTime(n, into)
+	case kind == reflect.Struct:
 		return d.decodeStruct(n, into)
 	}
 	return decodeScalar(n, into)
@@ -56,12 +60,19 @@ func decodeScalar(n *yaml.Node, into reflect.Value) error {
 		want, ok = "a whole number", ok && n.Decode(&exact) == nil && exact == float64(into.Int())
 	case into.Kind() == reflect.Bool:
 		want = "true or false"
-	case into.Kind() == reflect.Struct:
-		want = "a time such as 2030-01-31T18:00:00Z"
 	}
 	if !ok {
 		return fmt.Errorf("line %d, column %d: want %s", n.Line, n.Column, want)
 	}
+	return nil
+}
+
+func decodeTime(n *yaml.Node, into reflect.Value) error {
+	t, err := spelling.ParseTime(n.Value)
+	if err != nil { // it repeats the value
+		return fmt.Errorf("line %d, column %d: want a time such as 2030-01-31T18:00:00Z", n.Line, n.Column)
+	}
+	into.Set(reflect.ValueOf(t))
 	return nil
 }
 
