@@ -28,6 +28,9 @@ const (
 // skipped are folders with the files of other people, of tests and of earlier runs.
 var skipped = []string{"node_modules", "vendor", "venv", "testdata", "proofs", "findings"}
 
+// onlyHelm are the extensions of files that count only if they install a chart.
+var onlyHelm = []string{".tf", ".gotmpl"}
+
 // Signs of each kind of file. The parsers decide.
 var (
 	composeSign  = regexp.MustCompile(`(?m)^["']?(services|include)["']? *:`)
@@ -37,7 +40,6 @@ var (
 	exportSign   = regexp.MustCompile(`"(num_replicas|durable_name|max_msgs|max_value_size|ack_policy)"\s*:\s*["\d-]|` +
 		`"subjects"\s*:\s*\[\s*"[^"\s]*[.*>]|"retention"\s*:\s*"(limits|interest|workqueue)"|` +
 		`"bucket"\s*:[^}]*"history"\s*:`)
-	valuesSign = regexp.MustCompile(`(?m)^(config|nats):\n(?:(?:[ #].*)?\n)*? +jetstream:`)
 )
 
 // document is a file with its text.
@@ -49,6 +51,8 @@ type document struct {
 // inventory sorts files by what they seem to be.
 type inventory struct {
 	compose, manifests, objects, configs []document
+
+	helm []string // notes
 }
 
 // AddPath reads a file, or searches a folder.
@@ -99,6 +103,13 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 }
 
 func (all *inventory) sort(doc document) (known bool) {
+	note := helmNote(doc)
+	if note != "" {
+		all.helm = append(all.helm, note)
+	}
+	if slices.Contains(onlyHelm, filepath.Ext(doc.path)) {
+		return note != ""
+	}
 	if composeSign.Match(doc.text) {
 		all.compose = append(all.compose, doc)
 		return true
@@ -109,7 +120,11 @@ func (all *inventory) sort(doc document) (known bool) {
 	if nackSign.Match(doc.text) || !known && exportSign.Match(doc.text) {
 		all.objects, known = append(all.objects, doc), true
 	}
-	return known
+	return known || note != "" && !isConfig(doc.path)
+}
+
+func isConfig(path string) bool {
+	return slices.Contains([]string{".conf", ".cfg", ".config"}, strings.ToLower(filepath.Ext(path)))
 }
 
 func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
@@ -119,23 +134,20 @@ func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
 	}
 	for _, path := range paths {
 		ext := strings.ToLower(filepath.Ext(path))
-		isConfig := slices.Contains([]string{".conf", ".cfg", ".config"}, ext)
+		isData := slices.Contains([]string{".yaml", ".yml", ".json"}, ext) || slices.Contains(onlyHelm, ext)
 		if ext == ".creds" {
 			d.credentials = append(d.credentials, path)
 		}
-		if !isConfig && !slices.Contains([]string{".yaml", ".yml", ".json"}, ext) || ctx.Err() != nil {
+		if !isConfig(path) && !isData || ctx.Err() != nil {
 			continue
 		}
 		switch text, err := spelling.ReadFile(path, maxFileBytes); {
 		case err != nil:
 			d.note(LeftOut, "%v", err)
-		case isConfig:
+		case isConfig(path):
 			all.configs = append(all.configs, document{path, text})
 		default:
-			if known := all.sort(document{path, text}); !known && valuesSign.Match(text) {
-				d.note(LeftOut, "%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s | "+
-					"chaos init --from -'", path)
-			}
+			all.sort(document{path, text})
 		}
 	}
 	return all
@@ -182,6 +194,9 @@ func isSkipped(folder string) bool {
 func (d *Draft) addInventory(ctx context.Context, all inventory) error {
 	if err := d.addComposeFiles(ctx, all.compose); err != nil {
 		return err
+	}
+	for _, note := range all.helm {
+		d.note(LeftOut, "%s", note)
 	}
 	d.addManifests(all.manifests)
 	d.addConfigs(all.configs)

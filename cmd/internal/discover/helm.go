@@ -1,0 +1,131 @@
+package discover
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// This file names what installs NATS with Helm. Only Helm can turn its values into servers.
+
+const (
+	thenInit     = " | chaos init --from -'"
+	renderValues = "save them as values.yaml, and run 'helm template nats nats/nats -f values.yaml" + thenInit
+)
+
+var (
+	helmWord  = regexp.MustCompile(`HelmRelease|OCIRepository|helmCharts|\bchart["']? *:`)
+	natsChart = regexp.MustCompile(`(^|/)nats(-[\d.]+\.tgz|[:@][^/]*)?/?$`)
+	// chartSign is for templates, for Terraform, and for the tools that [installers] lacks.
+	chartSign = regexp.MustCompile(
+		`(?m)^[ \t-]*(chart|chart_ref|remoteChart)[ \t]*[:=][ \t]*["']?(\S*/)?nats["']?[ \t]*(#.*)?$`)
+	valuesSign = regexp.MustCompile(`(?m)^(config|nats):\n(?:(?:[ #].*)?\n)*? +jetstream:`)
+)
+
+// installers have the keys that may name the chart. In their advice, FILE and FOLDER are those of the document.
+var installers = []struct{ kind, keys, what, advice string }{
+	{"HelmRelease", "spec.chart.spec.chart spec.chart.name spec.chartRef.name spec.releaseName metadata.name",
+		"a Flux HelmRelease", renderValues},
+	{"OCIRepository", "spec.url", "the source of a Flux HelmRelease", renderValues},
+	{"Application", "spec.source.chart spec.sources.chart", "an Argo CD Application", renderValues},
+	{"ApplicationSet", "spec.template.spec.source.chart spec.template.spec.sources.chart",
+		"an Argo CD ApplicationSet", renderValues},
+	{"HelmChart", "spec.chart", "a HelmChart", renderValues},
+	{"", "helmCharts.name", "a Kustomization with a chart", "run 'kustomize build --enable-helm FOLDER" + thenInit},
+	{"", "releases.chart", "a Helmfile", "run 'helmfile -f FILE template" + thenInit},
+}
+
+// helmNote returns what to say about a file that installs NATS with Helm or has values for that, or else "".
+func helmNote(doc document) string {
+	if !bytes.Contains(doc.text, []byte("jetstream")) && !bytes.Contains(doc.text, []byte("nats")) {
+		return ""
+	}
+	const unread = "%s: %s for NATS, whose values are not read; %s"
+	if dir, what := chartAround(doc.path); what != "" {
+		return fmt.Sprintf(unread, filepath.Join(dir, "Chart.yaml"), what,
+			"run 'helm template --dependency-update "+dir+thenInit)
+	}
+	places := strings.NewReplacer("FILE", doc.path, "FOLDER", filepath.Dir(doc.path))
+	var trees []cluster.Settings
+	var broken error
+	if helmWord.Match(doc.text) || filepath.Base(doc.path) == "Chart.yaml" { // other files may be large
+		trees, broken = treesOf(doc.text)
+	}
+	for _, tree := range trees {
+		for _, i := range installers {
+			if (i.kind == "" || tree["kind"] == i.kind) && namesNATS(tree, i.keys) {
+				return fmt.Sprintf(unread, doc.path, i.what, places.Replace(i.advice))
+			}
+		}
+	}
+	switch {
+	case workloadSign.Match(doc.text), composeSign.Match(doc.text): // a label may name a chart
+	case chartSign.Match(doc.text):
+		return fmt.Sprintf(unread, doc.path, "a Helm release", renderValues)
+	case broken != nil && !bytes.Contains(doc.text, []byte("{{")):
+		return fmt.Sprintf("%s, which may install NATS with Helm: %v", doc.path, broken)
+	case valuesSign.Match(doc.text):
+		return fmt.Sprintf("%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s%s", doc.path, thenInit)
+	}
+	return ""
+}
+
+// chartAround finds a chart with NATS in the folder of a file, or in the one above. what is "" if there is none.
+func chartAround(file string) (dir, what string) {
+	if file == standardInput {
+		return "", ""
+	}
+	dir = filepath.Dir(file)
+	if !isFile(filepath.Join(dir, "Chart.yaml")) {
+		dir = filepath.Dir(dir)
+	}
+	has := func(name, keys string) bool {
+		path := filepath.Join(dir, name)
+		if !isFile(path) {
+			return false
+		}
+		text, _ := spelling.ReadFile(path, maxFileBytes) // then it names nothing
+		trees, _ := treesOf(text)                        // the search names a broken chart
+		return slices.ContainsFunc(trees, func(tree cluster.Settings) bool { return namesNATS(tree, keys) })
+	}
+	switch {
+	case !isFile(filepath.Join(dir, "Chart.yaml")):
+	case has("Chart.yaml", "dependencies.name"), has("requirements.yaml", "dependencies.name"):
+		return dir, "a wrapper chart"
+	case has("Chart.yaml", "name"), has("values.yaml", "image image.repository nats.image nats.image.repository"):
+		return dir, "a Helm chart"
+	}
+	return "", ""
+}
+
+// treesOf returns the documents of YAML or JSON up to the first that is no mapping, and the items of a List.
+func treesOf(text []byte) (trees []cluster.Settings, err error) {
+	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
+		var doc struct {
+			Items []cluster.Settings
+			Rest  cluster.Settings `yaml:",inline"`
+		}
+		if err := decoder.Decode(&doc); errors.Is(err, io.EOF) {
+			return trees, nil
+		} else if err != nil {
+			return trees, err
+		}
+		trees = append(append(trees, doc.Rest), doc.Items...)
+	}
+}
+
+func namesNATS(tree cluster.Settings, keys string) bool {
+	return slices.ContainsFunc(strings.Fields(keys), func(key string) bool {
+		return slices.ContainsFunc(valuesAt(tree, strings.Split(key, ".")), natsChart.MatchString)
+	})
+}
