@@ -26,8 +26,10 @@ type composeKeys struct {
 }
 
 type app struct {
-	Name string `yaml:"name"`
-	Go   string `yaml:"go"`
+	Name    string `yaml:"name,omitempty"`
+	Go      string `yaml:"go,omitempty"`
+	Run     string `yaml:"run,omitempty"`
+	Restart string `yaml:"restart,omitempty"`
 }
 
 func (d *Draft) addApplications(p *project) {
@@ -65,9 +67,11 @@ func (d *Draft) addApplications(p *project) {
 		d.noteClients(p)
 		return
 	}
-	if len(p.others) > 0 || slices.ContainsFunc(all, func(s source) bool { return !s.readsURL }) {
+	hasServices := slices.ContainsFunc(p.others, func(s service) bool { return !s.isApart() })
+	if hasServices || slices.ContainsFunc(all, func(s source) bool { return !s.readsURL }) {
 		d.application.Compose = d.composeKeys(p)
 	}
+	all = append(all, p.otherSources(d.application.Compose)...)
 	d.application.drafts = d.draftDrive(all) + draftVerify(p.others)
 }
 
@@ -108,6 +112,7 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 	if len(keys.Profiles) > 0 {
 		d.note(Found, "the profiles to start: %s", some(keys.Profiles))
 	}
+	d.noteRestarts(p)
 	d.override(p, keys)
 	return keys
 }

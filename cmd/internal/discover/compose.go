@@ -21,6 +21,7 @@ type service struct {
 
 	protocols []protocol // for which it has the address of a server
 	role      role
+	apart     []string // the servers that it uses or forms a cluster with, if none of them is tested
 	inputs
 }
 
@@ -32,6 +33,7 @@ type composeSource interface {
 	Assumed(name string) (value string, ok bool)
 	Sample(file string) string
 	Advice(file string, names []string) string
+	Restart(types.ServiceConfig) string
 	HostRisk(service string) string
 	Override(services, servers []string) (file string, open, settled []string)
 }
@@ -102,21 +104,27 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 		d.note(LeftOut, "%s: their profiles are not active", some(p.DisabledServiceNames()))
 	}
 	var servers []*server
+	services := map[*server]service{}
 	for _, s := range p.servers {
 		if err := p.awaitValues(&s, written.Services[s.name]); err != nil {
 			return err
 		}
 		for range min(s.spec.GetScale(), maxReplicas) {
 			found := d.serverIn(s.container, s.hosts...)
-			d.referToAwaited(p, found, s)
-			d.checkStore(p.Project, s, found)
-			servers = append(servers, found)
+			servers, services[found] = append(servers, found), s
 		}
 	}
-	d.adopt(strings.Join(p.ComposeFiles, ", ")+": ", group(servers, linked))
+	unlinked := d.adoptLinked(strings.Join(p.ComposeFiles, ", ")+": ", p.byClients(group(servers, linked)))
+	for _, s := range d.servers() {
+		d.referToAwaited(p, s, services[s])
+		d.checkStore(p.Project, services[s], s)
+	}
+	p.setApart(d.servers(), unlinked)
 	if d.App == "" {
 		d.addApplications(p)
 	}
+	d.restarts = p.clientPolicies()
+	d.noteApart(p, unlinked)
 	d.awaitVariables(p)
 	return nil
 }

@@ -74,6 +74,7 @@ type Draft struct {
 	sites       []*site // the first is the main cluster
 	objects     []objectFile
 	application applicationSection
+	restarts    policies // of the clients that App stands for
 	credentials []string // files
 	notes       []Note
 	code        codeIndex

@@ -32,6 +32,8 @@ func must[T any](value T, err error) T {
 
 // expected is the head of an archive in testdata.
 type expected struct {
+	App    string         // the flag
+	Drafts []string       // parts of the experiment's comments
 	Says   []string       // parts of the report
 	Omits  []string       // what the report must not have
 	Writes map[string]any // keys of the experiment
@@ -55,6 +57,9 @@ func TestFolders(t *testing.T) {
 				if err := os.CopyFS(".", must(txtar.FS(archive))); err != nil {
 					t.Fatal(err)
 				}
+				var head expected
+				_ = yaml.Unmarshal(archive.Comment, &head) // compare reports it
+				d.App = head.App
 				if err := d.AddPath(t.Context(), "."); err != nil {
 					t.Fatal(err)
 				}
@@ -98,6 +103,11 @@ func compare(t *testing.T, d *discover.Draft, expectation string) {
 			t.Errorf("the report has %q:\n%s", part, text)
 		}
 	}
+	for _, part := range want.Drafts {
+		if file := string(must(os.ReadFile("chaos.yaml"))); !strings.Contains(file, part) {
+			t.Errorf("the experiment lacks %q:\n%s", part, file)
+		}
+	}
 	for key, value := range want.Writes {
 		if !reflect.DeepEqual(got[key], value) {
 			t.Errorf("%s is\n%v, want\n%v", key, got[key], value)
@@ -137,6 +147,7 @@ func TestSourceWithoutUseIsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "has no servers or streams",
 		"services: {db: {image: postgres}}": "a service with nats-server",
+		"{kind: HelmRelease, metadata: {name: nats}}":       "a Flux HelmRelease",
 		`{"name": "A", "subjects": ["a.>"], "replicas": 3}`: `did you mean "num_replicas"?`,
 		strings.Repeat(" ", 4<<20+1):                        "limit of 4 MiB",
 	} {

@@ -5,8 +5,11 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"path"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -19,13 +22,17 @@ type source struct {
 	route, subject string // the first that takes a POST, and the first that it subscribes to
 	ticks          bool   // it publishes in a file with a timer
 	readsURL       bool
-	sure           bool // it is surely part of the application
+	sure           bool   // it is surely part of the application
+	exposed        string // a port that it only declares
+	aside          bool   // nothing shows that its requests lead to NATS
 }
 
 var (
 	sourceFile = regexp.MustCompile(`\.(go|py|[cm]?[jt]s|rb|rs|java|kt|scala|[cf]s|php|exs?|c|cpp|zig|swift|dart)$`)
 	testFile   = regexp.MustCompile(`[._](test|spec)\.\w+$`)
 	postRoute  = regexp.MustCompile(`(?:"POST |(?i:post(?:mapping)?)\(["'])(/[\w/-]*)["']`)
+	sendsPost  = regexp.MustCompile(`(?i)(\b(axios|requests|httpx?|ky|session)|client|\$)\.post\(`)
+	loginRoute = regexp.MustCompile(`/[\w/-]*\b(log-?(in|out)|sign-?(in|out))["']`) // for 'setup'
 	subscribes = regexp.MustCompile(`(?i)(?:subscribe\w*\(|filter_?subject\W+)["']([\w.-]+)["']`)
 	publishes  = regexp.MustCompile(`(?i)\.publish\w*\(`)
 	repeats    = regexp.MustCompile(`(?i)\.tick\(|ticker|interval\(|periodictimer|@scheduled`)
@@ -51,8 +58,8 @@ func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 	}
 }
 
-// notHTTP are the usual ports of TLS, gRPC and debuggers.
-var notHTTP = []uint32{443, 8443, 50051, 2345, 5005, 9229}
+// notHTTP are the usual ports of TLS, gRPC, debuggers and metrics.
+var notHTTP = []uint32{443, 8443, 50051, 2345, 5005, 9229, 6060, 2112, 9464}
 
 func (p *project) sourceOf(s service) source {
 	found := readSource(s.name, p.codePaths(s)...)
@@ -62,12 +69,76 @@ func (p *project) sourceOf(s service) source {
 			found.port = cmp.Or(found.port, fmt.Sprint(port.Target))
 		}
 	}
+	declared := slices.Clone(s.spec.Expose)
+	if s.spec.Build != nil {
+		declared = append(declared, exposedBy(dockerfileOf(s.spec.Build))...)
+	}
+	for _, text := range declared {
+		port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16)
+		if err == nil && !slices.Contains(notHTTP, uint32(port)) {
+			found.exposed = cmp.Or(found.exposed, fmt.Sprint(port))
+		}
+	}
 	return found
+}
+
+// otherSources lists the project's own services that take requests and use no NATS, such as an API with an outbox.
+func (p *project) otherSources(keys *composeKeys) (all []source) {
+	clients := p.applications()
+	for _, s := range p.started(keys) {
+		if s.role != noSign || !p.isOwn(s) {
+			continue
+		}
+		found := p.sourceOf(s)
+		found.subject, found.ticks = "", false // of another library
+		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.addressesIn(c.texts()...) != nil })
+		found.aside = (isCalled || found.route == "") && !p.sharesDatabase(s, clients)
+		if found.takesRequests() {
+			all = append(all, found)
+		}
+	}
+	return all
+}
+
+// isOwn reports whether the project has the code of a service, or takes its image from where a client's is.
+func (p *project) isOwn(s service) bool {
+	if s.spec.Build != nil || p.codeOf(s).found {
+		return true
+	}
+	owner := path.Dir(s.spec.Image)
+	return slices.ContainsFunc(p.applications(), func(c service) bool {
+		return c.spec.Image != "" && path.Dir(c.spec.Image) == owner
+	})
+}
+
+func (p *project) sharesDatabase(s service, clients []service) bool {
+	return slices.ContainsFunc(p.others, func(db service) bool {
+		return db.isDatabase() && s.needs(db) && slices.ContainsFunc(clients, func(c service) bool { return c.needs(db) })
+	})
+}
+
+func (s source) takesRequests() bool { return s.route+s.port != "" }
+
+func (s source) request() string {
+	return "POST http://" + s.host + ":" + cmp.Or(s.port, s.exposed, "PORT") + cmp.Or(s.route, "/PATH")
+}
+
+// rank is highest where work most likely enters the application.
+func (s source) rank() int {
+	if s.aside {
+		return -1
+	}
+	n := 8*min(len(s.route), 1) + 4*min(len(s.port), 1) + 2*min(len(s.subject), 1)
+	if s.sure {
+		n++
+	}
+	return n
 }
 
 func readSource(host string, paths ...string) source {
 	s := source{host: host}
 	for _, text := range sourceFiles(paths...) {
+		text = loginRoute.ReplaceAll(sendsPost.ReplaceAll(text, nil), nil)
 		first := func(pattern *regexp.Regexp) string { return string(append(pattern.FindSubmatch(text), nil, nil)[1]) }
 		s.route, s.subject = cmp.Or(s.route, first(postRoute)), cmp.Or(s.subject, first(subscribes))
 		s.ticks = s.ticks || publishes.Match(text) && repeats.Match(text)
@@ -76,22 +147,27 @@ func readSource(host string, paths ...string) source {
 	return s
 }
 
+// draftDrive takes the likeliest source, and lists the others that take requests.
 func (d *Draft) draftDrive(all []source) string {
+	slices.SortStableFunc(all, func(a, b source) int { return b.rank() - a.rank() })
+	draft := d.draftDriver(all[0], slices.ContainsFunc(all, func(s source) bool { return s.ticks }))
+	for _, s := range all[1:] {
+		onlySharesCode := s.port == "" && all[0].port != "" && s.route == all[0].route
+		if s.takesRequests() && !onlySharesCode {
+			draft += "\n# Work may also enter with: " + s.request()
+		}
+	}
+	return draft
+}
+
+func (d *Draft) draftDriver(s source, ticks bool) string {
 	const draft = "\n# Give it work. ${ID} is a UUID of each request's own, and ${NUMBER} the same as a number:\n" +
 		`# drive: {%s: %q, body: '{"id": "${ID}"}'}`
-	rank := func(s source) int {
-		n := 8*min(len(s.route), 1) + 4*min(len(s.port), 1) + 2*min(len(s.subject), 1)
-		if s.sure {
-			n++
-		}
-		return n
-	}
-	s := slices.MaxFunc(all, func(a, b source) int { return rank(a) - rank(b) })
-	if s.route+s.port != "" {
+	if s.takesRequests() {
 		d.note(ToDo, "give the application work: complete 'drive' with a request that %s accepts", s.host)
-		return fmt.Sprintf(draft, "http", "POST http://"+s.host+":"+cmp.Or(s.port, "PORT")+cmp.Or(s.route, "/PATH"))
+		return fmt.Sprintf(draft, "http", s.request())
 	}
-	if slices.ContainsFunc(all, func(s source) bool { return s.ticks }) {
+	if ticks {
 		d.note(Guessed, "the application makes its own work; if not, complete 'drive'")
 	} else {
 		d.note(ToDo, "give the application work: complete 'drive', unless it makes its own")

@@ -39,14 +39,15 @@ func (p *project) readClientCode() (c clientCode) {
 		c.names = append(c.names, strings.TrimSuffix(filepath.Base(file), filepath.Ext(file)))
 		for dir := file; dir != p.codeRoot(); {
 			dir = filepath.Dir(dir)
-			c.names, c.ports = append(c.names, filepath.Base(dir)), append(c.ports, exposedIn(dir)...)
+			c.names = append(c.names, filepath.Base(dir))
+			c.ports = append(c.ports, exposedBy(filepath.Join(dir, "Dockerfile"))...)
 		}
 	}
 	return c
 }
 
-func exposedIn(dir string) (ports []string) {
-	if file := filepath.Join(dir, "Dockerfile"); isFile(file) {
+func exposedBy(file string) (ports []string) {
+	if isFile(file) {
 		text, _ := spelling.ReadFile(file, maxFileBytes) // then it shows no port
 		for _, m := range exposes.FindAllSubmatch(text, -1) {
 			ports = append(ports, string(m[1]))

@@ -98,6 +98,7 @@ func (d *Draft) addManifests(docs []document) {
 	}
 	if len(servers) > 0 {
 		d.adopt(source+": ", group(servers, routed))
+		d.restarts = all.clientPolicies(d.servers())
 	}
 }
 

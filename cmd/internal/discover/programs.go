@@ -45,8 +45,9 @@ func (d *Draft) addPrograms(p *project) (all []source) {
 			slices.ContainsFunc(p.others, func(s service) bool { return plain(s.name) == name }) {
 			name = fmt.Sprint("app", i+1)
 		}
-		d.application.Apps = append(d.application.Apps, app{name, d.rel(main)})
 		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
+		restart := d.inherit(name, p.programPolicies(main))
+		d.application.Apps = append(d.application.Apps, app{Name: name, Go: d.rel(main), Restart: restart})
 		all = append(all, readSource("localhost", main))
 	}
 	if len(all) > 1 {
@@ -90,6 +91,12 @@ func (d *Draft) noteClients(p *project) {
 func (d *Draft) composeLine(p *project) string {
 	keys := d.projectKeys(p)
 	usual := len(p.servers) == 1 && serverImage.MatchString(p.servers[0].spec.Image) && keys.NATS[0] == p.servers[0].name
+	for _, s := range p.spare() {
+		if s.isApart() {
+			keys.Without = append(keys.Without, s.name)
+		}
+	}
+	usual = usual && !slices.ContainsFunc(p.others, service.isApart)
 	if usual && len(keys.Files) == 1 && len(keys.Profiles) == 0 {
 		return section("compose", keys.Files[0])
 	}

@@ -17,12 +17,13 @@ func (c *site) any(is func(*server) bool) bool { return slices.ContainsFunc(c.se
 func (c *site) isLeaf() bool                   { return c.any(func(s *server) bool { return s.leaf }) }
 func (c *site) hasGateway() bool               { return c.any(func(s *server) bool { return s.gateway }) }
 
-func (c *site) names() string {
-	var names []string
+func (c *site) names() string { return some(c.members()) }
+
+func (c *site) members() (names []string) {
 	for _, s := range c.servers {
 		names = append(names, s.name)
 	}
-	return some(slices.Compact(names))
+	return slices.Compact(names)
 }
 
 // routed reports whether two servers belong to one cluster.
@@ -61,7 +62,10 @@ func group(servers []*server, joined func(a, b *server) bool) (sites []*site) {
 }
 
 // adopt takes the largest cluster that is no leaf, and the sites that are linked to it.
-func (d *Draft) adopt(source string, sites []*site) {
+func (d *Draft) adopt(source string, sites []*site) { d.noteUnlinked(d.adoptLinked(source, sites)) }
+
+// adoptLinked is [Draft.adopt] for a caller that reports the other sites itself.
+func (d *Draft) adoptLinked(source string, sites []*site) (unlinked []*site) {
 	weight := func(c *site) int {
 		if c.isLeaf() {
 			return 0
@@ -69,7 +73,6 @@ func (d *Draft) adopt(source string, sites []*site) {
 		return len(c.servers)
 	}
 	slices.SortStableFunc(sites, func(a, b *site) int { return weight(b) - weight(a) })
-	var unlinked []string
 	for i, c := range sites {
 		switch {
 		case i == 0 && len(c.servers) == 1:
@@ -81,14 +84,22 @@ func (d *Draft) adopt(source string, sites []*site) {
 		case c.hasGateway() && sites[0].hasGateway():
 			d.addSite(source, count(len(c.servers), "node")+" behind a gateway", c)
 		default:
-			unlinked = append(unlinked, c.names())
+			unlinked = append(unlinked, c)
 		}
-	}
-	if len(unlinked) > 0 {
-		d.note(LeftOut, "%s: not linked to %s", some(unlinked), sites[0].names())
 	}
 	if sites[0].isLeaf() {
 		d.note(NotFound, "the hub of %s, which is tested without its leaf links", sites[0].names())
+	}
+	return unlinked
+}
+
+func (d *Draft) noteUnlinked(sites []*site) {
+	var names []string
+	for _, c := range sites {
+		names = append(names, c.names())
+	}
+	if len(names) > 0 {
+		d.note(LeftOut, "%s: not linked to %s", some(names), d.sites[0].names())
 	}
 }
 

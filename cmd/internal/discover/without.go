@@ -7,12 +7,13 @@ import (
 
 // This file chooses the services of a test, so that a run refuses none. It never writes 'compose.allow'.
 
-// leaveOut names the services that only watch, belong to NATS Streaming or reach the host, unless a service that
-// stays needs them.
-func (d *Draft) leaveOut(p *project) (without []string) {
-	var kept, spare []service
+// spare lists the services that a test does without, because no service that stays needs them. A server that stays
+// keeps its clients: they may answer requests.
+func (p *project) spare() (spare []service) {
+	var kept []service
 	for _, s := range p.others {
-		if s.isMonitor() || streamingImage.MatchString(s.image) || !s.isClient() && p.source.HostRisk(s.name) != "" {
+		reachesHost := !s.isClient() && p.source.HostRisk(s.name) != ""
+		if s.isMonitor() || streamingImage.MatchString(s.image) || s.isApart() || reachesHost {
 			spare = append(spare, s)
 		} else {
 			kept = append(kept, s)
@@ -20,17 +21,23 @@ func (d *Draft) leaveOut(p *project) (without []string) {
 	}
 	for i := 0; i < len(kept); i++ {
 		spare = slices.DeleteFunc(spare, func(s service) bool {
-			needed := kept[i].needs(s)
+			needed := kept[i].needs(s) || overlap(kept[i].apart, s.apart)
 			if needed {
 				kept = append(kept, s)
 			}
 			return needed
 		})
 	}
+	return spare
+}
+
+// leaveOut names the spare services, and reports why.
+func (d *Draft) leaveOut(p *project) (without []string) {
 	var monitors []string
-	for _, s := range spare {
+	for _, s := range p.spare() {
 		without = append(without, s.name)
 		switch {
+		case s.isApart(): // see [Draft.noteApart]
 		case s.isMonitor():
 			monitors = append(monitors, s.name)
 		case streamingImage.MatchString(s.image):

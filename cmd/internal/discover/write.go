@@ -106,6 +106,11 @@ func (d *Draft) sections() experiment.Yours {
 	if d.App == "" && d.hasApps() {
 		y.Apps, y.Unjudged = encode(d.application)+d.application.drafts, strings.Join(d.application.idle, ", ")
 	}
+	if d.App != "" {
+		if policy := d.inherit("the application", d.restarts); policy != "" {
+			y.Apps = section("app", app{Run: d.App, Restart: policy})
+		}
+	}
 	if objects := d.objectsSection(); len(objects.Streams) > 0 {
 		y.Objects = encode(objects)
 	}
