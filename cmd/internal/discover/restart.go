@@ -50,29 +50,21 @@ func deployPolicy(s types.ServiceConfig) *types.RestartPolicy {
 
 func statesPolicy(s types.ServiceConfig) bool { return s.Restart != "" || deployPolicy(s) != nil }
 
-// limitsRestarts reports whether a policy has more than its condition.
-func limitsRestarts(s types.ServiceConfig) bool {
-	if policy := deployPolicy(s); policy != nil {
-		return policy.MaxAttempts != nil || policy.Delay != nil
-	}
-	return strings.Contains(s.Restart, ":")
-}
-
 // noteRestarts says what a run does when a service of the application exits, if the project has a policy.
 func (d *Draft) noteRestarts(p *project) {
 	all := policies{}
-	var limited []string
+	var delayed []string
 	for _, s := range p.applications() {
 		all.add(p.source.Restart(s.spec), s.name)
-		if limitsRestarts(s.spec) {
-			limited = append(limited, s.name)
+		if policy := deployPolicy(s.spec); policy != nil && policy.Delay != nil {
+			delayed = append(delayed, s.name)
 		}
 	}
 	if len(p.clientPolicies()) > 0 {
 		d.note(Found, "restart after an exit: %s", all)
 	}
-	if len(limited) > 0 {
-		d.note(LeftOut, "the delay and the limit of restarts for %s: a run follows only the condition", some(limited))
+	if len(delayed) > 0 {
+		d.note(LeftOut, "the delay before a restart of %s: a run has its own", some(delayed))
 	}
 }
 
