@@ -8,22 +8,31 @@ import (
 	"github.com/unibus/unibus/reports/internal/advice"
 )
 
-// advise adds what the facts of the run suggest to the failed claims about the cluster. A checker's own
+// advise adds what the facts of the run suggest to the failures and warnings about the cluster. A checker's own
 // advice stays.
 func (p *Proof) advise(h *history.History) {
 	for i, r := range p.Claims {
-		g := gravityOf(r)
-		if g >= check.HarmFault || r.Result.Fix != "" || r.Claim.aboutApp() {
-			continue
+		if f, ok := p.toAdvise(r, h); ok {
+			p.Claims[i].Result.Fix, p.Claims[i].Result.Suspects = f.Fix(), f.Suspects()
 		}
-		f := advice.Failure{Spec: r.Claim.Spec, Result: r.Result, At: Diagnosis{Evidence: r.Result.Witnesses}.at(),
-			Loss: g == check.HarmLost, Outage: g == check.HarmOutage || g == check.HarmSlow, History: h,
-			Sync: strings.ToLower(p.Evidence.Build.Sync)}
-		if b := p.Evidence.Build; b.Kind == "nats-server" {
-			f.Release = b.Version
+		for k, w := range r.Result.Warnings {
+			if f, ok := p.toAdvise(r.Claim.failedWith(w), h); ok {
+				r.Result.Warnings[k].Fix = f.Fix()
+			}
 		}
-		p.Claims[i].Result.Fix, p.Claims[i].Result.Suspects = f.Fix(), f.Suspects()
 	}
+}
+
+// toAdvise returns false for a result that needs no advice.
+func (p Proof) toAdvise(r ClaimResult, h *history.History) (advice.Failure, bool) {
+	g := gravityOf(r)
+	f := advice.Failure{Spec: r.Claim.Spec, Result: r.Result, At: newDiagnosis(r).at(),
+		Loss: g == check.HarmLost, Outage: g == check.HarmOutage || g == check.HarmSlow, History: h,
+		Sync: strings.ToLower(p.Evidence.Build.Sync)}
+	if b := p.Evidence.Build; b.Kind == "nats-server" {
+		f.Release = b.Version
+	}
+	return f, g < check.HarmFault && r.Result.Fix == "" && !r.Claim.aboutApp()
 }
 
 // appAdvice is for the claims about an application whose failure says by itself what to do.

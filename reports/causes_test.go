@@ -1,7 +1,10 @@
 package reports_test
 
 import (
+	"encoding/json"
+	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -27,8 +30,10 @@ func newTillRun() *tillRun {
 }
 
 func (r *tillRun) fault(name string, times ...int64) {
+	_, victim, _ := strings.Cut(strings.TrimSuffix(name, "]"), "[")
 	for i, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing} {
-		r.Events = append(r.Events, history.Event{At: times[i] * second, Kind: "fault", Name: name, Stage: stage})
+		r.Events = append(r.Events, history.Event{At: times[i] * second, Kind: "fault", Name: name, Stage: stage,
+			Nodes: []string{victim}})
 	}
 }
 
@@ -40,6 +45,29 @@ func (r *tillRun) add(at int64, instance string, x history.Traffic) {
 func (r *tillRun) sell(at int64, fault string) {
 	r.add(at, "till", history.Traffic{Kind: history.AppPublish, Subject: "sales", Stream: "SALES", Seq: uint64(at),
 		Digest: uint64(at), Reply: true, Outcome: history.OK, Done: at*second + 1, Fault: fault})
+}
+
+// deliver gives the clerk what the till sold at an earlier time.
+func (r *tillRun) deliver(at int64, sold uint64) {
+	r.add(at, "clerk", history.Traffic{Kind: history.AppDeliver, Subject: "sales", Stream: "SALES", Digest: sold})
+}
+
+func (r *tillRun) loseAck(at int64) {
+	r.fault("deliver-twice[clerk]", at, at, at)
+	r.add(at, "clerk", history.Traffic{Kind: history.AppAck, Text: history.SaidAck, Fault: "deliver-twice"})
+}
+
+func (r *tillRun) accept(at int64, value string) {
+	r.Ops = append(r.Ops, history.Op{ID: int64(len(r.Ops) + 1), Kind: history.Call, Target: history.TargetDriven,
+		Value: value, Invoke: at * second, Complete: at * second, Outcome: history.OK})
+}
+
+// neverSends accepts two requests, of which the till publishes only the second.
+func (r *tillRun) neverSends(at, overtaken int64) reports.ClaimResult {
+	r.accept(at, "a")
+	r.accept(overtaken, "b")
+	r.add(overtaken, "till", history.Traffic{Kind: history.AppPublish, Values: []string{"b"}})
+	return appMistake("accepted-not-sent", check.Witness{At: at * second, Message: "a"})
 }
 
 // exits ends an instance, and returns the failure that counts it.
@@ -61,8 +89,9 @@ func (r *tillRun) measured(id string, at int64, instances ...string) reports.Cla
 }
 
 func madeUp(id string, c check.Checker, code string, evidence ...check.Witness) reports.ClaimResult {
-	return reports.ClaimResult{Claim: positive(id, "", c),
-		Result: check.Result{Verdict: check.Fail, Code: code, Witnesses: evidence, Fix: "Mend " + id + "."}}
+	shown := min(len(evidence), check.MaxWitnesses)
+	return reports.ClaimResult{Claim: positive(id, "", c), Result: check.Result{Verdict: check.Fail, Code: code,
+		Witnesses: evidence[:shown], Further: evidence[shown:], Fix: "Mend " + id + "."}}
 }
 
 func appMistake(code string, evidence ...check.Witness) reports.ClaimResult {
@@ -75,6 +104,13 @@ func seenAt(at int64, instance, stream string) check.Witness {
 
 func ofMessage(at int64, message string) check.Witness {
 	return check.Witness{At: at * second, Instance: "till", Message: message}
+}
+
+func manyMessages(n int) (all []check.Witness) {
+	for i := range n {
+		all = append(all, ofMessage(42, strconv.Itoa(i)))
+	}
+	return all
 }
 
 func salesLost(code string) reports.ClaimResult {
@@ -179,6 +215,124 @@ var chains = map[string]struct {
 	"long after the faults": {"publish-lost", "none", func(*tillRun) results {
 		return results{appMistake("publish-lost", seenAt(60, "till", "SALES"))}
 	}},
+
+	"the same messages in another order": {"publish-lost >effect-missing", "restart", func(*tillRun) results {
+		lost, missing := manyMessages(20_000), manyMessages(20_000)
+		slices.Reverse(missing)
+		return results{appMistake("effect-missing", missing...), appMistake("publish-lost", lost...)}
+	}},
+	"one more message beyond the witnesses": {"publish-lost effect-missing", "restart", func(*tillRun) results {
+		missing := manyMessages(20)
+		missing[0].At -= second
+		return results{appMistake("effect-missing", missing...), appMistake("publish-lost", manyMessages(19)...)}
+	}},
+
+	"a fault on another instance": {"stays-silent", "none", func(*tillRun) results {
+		return results{appMistake("stays-silent", seenAt(11, "clerk", "SALES"))}
+	}},
+	"a server's fault before that on another instance": {"stays-silent", "kill", func(r *tillRun) results {
+		r.fault("cut-app[till]", 24, 25, 26)
+		return results{appMistake("stays-silent", seenAt(27, "clerk", "SALES"))}
+	}},
+	"a fault on an instance before a panic": {"panic", "none", func(*tillRun) results {
+		return results{madeUp("panic", check.Exits{}, check.CodePanicked, seenAt(11, "", ""))}
+	}},
+	"an exit after a fault on another instance": {"exits", "none", func(r *tillRun) results {
+		r.sell(10, "drop-publish-ack")
+		r.deliver(10, 10)
+		return results{r.exits(11, "clerk")}
+	}},
+	"an exit at the copy that such a fault made": {"exits", "drop", func(r *tillRun) results {
+		r.sell(10, "drop-publish-ack")
+		r.deliver(10, 10)
+		r.deliver(12, 10)
+		return results{r.exits(12, "clerk")}
+	}},
+	"an exit at a lost ack": {"exits", "deliver-twice", func(r *tillRun) results {
+		r.loseAck(8)
+		r.deliver(11, 11)
+		return results{r.exits(12, "clerk")}
+	}},
+	"an exit after it got over a lost ack": {"exits", "none", func(r *tillRun) results {
+		r.loseAck(8)
+		r.add(9, "clerk", history.Traffic{Kind: history.AppAck, Text: history.SaidAck})
+		return results{r.exits(12, "clerk")}
+	}},
+	"the subscriber was away": {"effect-missing", "cut-app[clerk]", func(r *tillRun) results {
+		r.fault("cut-app[clerk]", 60, 61, 65)
+		r.add(62, "till", history.Traffic{Kind: history.AppPublish, Subject: "sales", Values: []string{"a"}})
+		return results{appMistake("effect-missing", ofMessage(62, "a"))}
+	}},
+	"another instance had the message before": {"effect-repeated", "kill-app[clerk]", func(r *tillRun) results {
+		r.fault("kill-app[clerk]", 60, 61, 62)
+		r.add(59, "clerk", history.Traffic{Kind: history.AppDeliver, Values: []string{"a"}})
+		r.add(63, "till", history.Traffic{Kind: history.AppDeliver, Values: []string{"a"}})
+		return results{appMistake("effect-repeated", ofMessage(63, "a"))}
+	}},
+	"a request waits in an outbox": {"accepted-not-sent", "drop", func(r *tillRun) results {
+		r.loseAck(6)
+		return results{r.neverSends(7, 11)}
+	}},
+	"a request was overtaken before the fault": {"accepted-not-sent", "none", func(r *tillRun) results {
+		r.loseAck(6)
+		return results{r.neverSends(7, 9)}
+	}},
+}
+
+func TestAWarningLeadsOnlyTheHarmThatItSuggests(t *testing.T) {
+	reset, unsure := salesLost(check.CodeStreamReset), appMistake("publish-not-repeated", ofMessage(21, "a"))
+	skips := func(stream string, at int64) reports.ClaimResult {
+		return madeUp("read", check.ConsumerDelivery{Target: stream}, check.CodeNotDelivered, seenAt(at, "", ""))
+	}
+	gap := madeUp("gap", check.Availability{Targets: []string{"SALES"}}, check.CodeGapTooLong, seenAt(40, "", ""))
+	for name, c := range map[string]struct {
+		warning, failure reports.ClaimResult
+		leads            bool
+	}{
+		"skipped after a reset":   {reset, skips("SALES", 41), true},
+		"skipped before it":       {reset, skips("SALES", 5), false},
+		"skipped elsewhere":       {reset, skips("TIPS", 41), false},
+		"a later write gap":       {reset, gap, false},
+		"a silent reader":         {reset, appMistake("stays-silent", seenAt(31, "clerk", "SALES")), true},
+		"the message is gone":     {unsure, appMistake("effect-missing", ofMessage(21, "a")), true},
+		"it was seen later":       {unsure, appMistake("effect-missing", ofMessage(22, "a")), false},
+		"another message is gone": {unsure, appMistake("effect-missing", ofMessage(21, "b")), false},
+	} {
+		w := check.Warning{Code: c.warning.Result.Code, Reason: "Beware.", Fix: "Heed it.",
+			Witnesses: c.warning.Result.Witnesses}
+		c.warning.Result, c.warning.Satisfied = check.Result{Verdict: check.Pass, Warnings: []check.Warning{w}}, true
+		stored, err := json.Marshal(reports.Traced(&newTillRun().History, c.failure, c.warning))
+		var p reports.Proof
+		if err := errors.Join(err, json.Unmarshal(stored, &p)); err != nil {
+			t.Fatal(err)
+		}
+		failure, warning := p.Failures()[0], p.Warnings()[0]
+		signs := []bool{strings.HasPrefix(failure.Observed, w.Reason), strings.Contains(p.Why, w.Reason),
+			failure.Fix == w.Fix && failure.Fault == warning.Fault, slices.Contains(warning.Consequences, failure.Claim)}
+		if slices.Contains(signs, !c.leads) {
+			t.Errorf("%s: want that the warning leads: %t, got:\n%s\n%s", name, c.leads, failure, warning)
+		}
+	}
+}
+
+func TestCausesAreLinkedBeyondTheWitnesses(t *testing.T) {
+	r := newTillRun()
+	const orders = 3 * check.MaxWitnesses
+	for i := range orders { // the till publishes the last order first
+		r.accept(19, strconv.Itoa(i))
+		r.add(21, "till", history.Traffic{Kind: history.AppPublish, Subject: "sales", Reply: true, Digest: uint64(100 + i),
+			Outcome: history.Failed, Values: []string{strconv.Itoa(orders - 1 - i)}})
+	}
+	r.add(89, "", history.Traffic{Kind: history.AppEffect, Subject: "ls", Values: []string{"another"}, Count: 1})
+	r.add(89, "", history.Traffic{Kind: history.AppVerified, Subject: "ls", Outcome: history.OK})
+	judged := func(c check.Application) reports.ClaimResult {
+		return reports.ClaimResult{Claim: positive("app-"+string(c.Aspect), "", c), Result: check.Judge(c, &r.History)}
+	}
+	p := reports.Traced(&r.History, judged(check.Application{Aspect: check.AppEffects, Of: "ls", Expect: "once"}),
+		judged(check.Application{Aspect: check.AppPublishes}))
+	if d := p.Failures(); len(d) != 2 || d[1].Follows != "app-publishes" || len(d[0].Evidence) != check.MaxWitnesses {
+		t.Errorf("got %s\n%s", d, p.Why)
+	}
 }
 
 func TestTheCauseOfTheGravestHarmLeads(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/cause"
 	"github.com/unibus/unibus/reports/internal/semantics"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -43,7 +44,7 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 		return p.Diagnoses[i]
 	}
 	d := newDiagnosis(r)
-	d.Fault = p.faultOf(r, d.at())
+	d.Fault = p.faultOf(r, p.anyFault(r))
 	return d
 }
 
@@ -52,8 +53,8 @@ func newDiagnosis(r ClaimResult) Diagnosis {
 		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])}
 }
 
-// faultOf names the suspects of a failure, or else the faults near the time at which it began; 0 if that is unknown.
-func (p Proof) faultOf(r ClaimResult, at int64) string {
+// faultOf names the suspects of a failure, or else the faults near the time at which it began.
+func (p Proof) faultOf(r ClaimResult, x cause.Exposure) string {
 	if suspects := p.oneOf(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
 		return suspects
 	}
@@ -65,19 +66,19 @@ func (p Proof) faultOf(r ClaimResult, at int64) string {
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		ahead = 2 * time.Second
 	}
-	if at == 0 || r.Claim.aboutApp() && p.calmAgain(at, ahead) {
+	if x.At == 0 || r.Claim.aboutApp() && calmAgain(x, ahead) {
 		return noFaultTied
 	}
-	return faultsNear(p.Faults, at, ahead) + newDiagnosis(r).alsoStruck(p.Faults)
+	return p.nameFaults(newDiagnosis(r), x, ahead)
 }
 
 // calmAgain reports whether the faults before a time were long over, and the next one was further ahead than that.
-func (p Proof) calmAgain(at int64, ahead time.Duration) (calm bool) {
-	for _, f := range p.Faults {
-		if f.Decided > at+int64(ahead) {
+func calmAgain(x cause.Exposure, ahead time.Duration) (calm bool) {
+	for _, f := range x.Faults {
+		if f.Decided > x.At+int64(ahead) {
 			continue
 		}
-		if neverHealed := !f.Action && f.Healing == 0; neverHealed || at <= f.Until()+semantics.AppAftermath {
+		if neverHealed := !f.Action && f.Healing == 0; neverHealed || x.At <= f.Until()+semantics.AppAftermath {
 			return false
 		}
 		calm = true
@@ -98,17 +99,52 @@ func (p Proof) oneOf(names []string) string {
 
 // Warnings explains what the history suggests, and does not prove.
 func (p Proof) Warnings() (all []Diagnosis) {
+	if len(p.Warned) > 0 {
+		return slices.Clone(p.Warned)
+	}
+	for _, r := range p.warningResults() {
+		all = append(all, p.diagnoseWarning(r, p.anyFault(r)))
+	}
+	return all
+}
+
+// warningResults has each warning as if its claim had failed with it.
+func (p Proof) warningResults() (all []ClaimResult) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
-			d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
-			d.Fault = noFaultTied
-			if !p.calmAgain(d.at(), inFlight) {
-				d.Fault = faultsNear(p.Faults, d.at(), inFlight) + d.alsoStruck(p.Faults)
-			}
-			all = append(all, d)
+			all = append(all, r.Claim.failedWith(w))
 		}
 	}
 	return all
+}
+
+func (c Claim) failedWith(w check.Warning) ClaimResult {
+	return ClaimResult{Claim: c, Result: check.Result{Verdict: check.Fail, Code: w.Code, Reason: w.Reason, Fix: w.Fix,
+		Witnesses: w.Witnesses, Further: w.Further}}
+}
+
+func (p Proof) diagnoseWarning(r ClaimResult, x cause.Exposure) Diagnosis {
+	w := r.Result
+	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
+	d.Fault = noFaultTied
+	if !calmAgain(x, inFlight) {
+		d.Fault = p.nameFaults(d, x, inFlight)
+	}
+	return d
+}
+
+// anyFault is the exposure of a result whose record is not at hand.
+func (p Proof) anyFault(r ClaimResult) cause.Exposure {
+	return cause.Exposure{Faults: p.Faults, At: newDiagnosis(r).at()}
+}
+
+// nameFaults is [Diagnosis.Fault] for evidence whose time says something about its fault.
+func (p Proof) nameFaults(d Diagnosis, x cause.Exposure, ahead time.Duration) string {
+	near := faultsNear(x.Faults, x.At, ahead)
+	if none := near == "" || near == noFaultBefore; none && near != faultsNear(p.Faults, x.At, ahead) {
+		near = noFaultTied // they all touched something else
+	}
+	return near + d.alsoStruck(p.Faults)
 }
 
 // at is the time of the first evidence that has one, or 0.

@@ -74,7 +74,7 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 		}
 	}
 	p.advise(h)
-	p.Diagnoses = p.trace(h)
+	p.trace(h)
 	p.Status, p.Why = conclude(p)
 	if p.Status == StatusPass && ev.EachObject {
 		p.SelfTests = append(p.SelfTests, testObjects(p, h)...)

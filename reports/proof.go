@@ -180,6 +180,8 @@ type Proof struct {
 	Stopped string `json:"stopped,omitempty"`
 	// Diagnoses explain the failed claims. Proofs of earlier versions have none, so read [Proof.Failures].
 	Diagnoses []Diagnosis `json:"failures,omitempty"`
+	// Warned does the same for warnings. Read [Proof.Warnings].
+	Warned []Diagnosis `json:"warnings,omitempty"`
 	// EvidenceDigest is the sha256 of the manifest as it was sealed. It ties the proof to its
 	// evidence.
 	EvidenceDigest string `json:"evidence_digest"`

@@ -16,49 +16,53 @@ import (
 
 const never = math.MaxInt64
 
-// event is one thing that went wrong: a witness of a failure, or an exit.
+// event is one thing that went wrong: a witness of a finding, or an exit.
 type event struct {
 	kind      kind
 	at        int64          // when it was seen; never if the record does not say
 	lasts     semantics.Span // in which it may have had consequences
-	disturbed int64          // see [Chain.Disturbed]
+	disturbed int64          // see [Exposure.At]
 
 	// What it concerns, as far as that is known.
 	instances, streams []string
 	message            string
 
 	exit    *conduct.Exit
-	failure int // its index, unless the event is an exit
+	finding int // its index, unless the event is an exit
+	witness check.Witness
+
+	cause *event // nil if none explains it
 }
 
 // timeline is what a failed run saw.
 type timeline struct {
 	history  *history.History
 	faults   []history.FaultRun
-	failures []Failure
+	findings []Finding
 	flows    flows
 	streams  map[string]*ledger.Stream // by target
 	events   []*event                  // in the order of time
-	shown    [][]*event                // by each failure: at least one, in the order of its evidence
+	shown    [][]*event                // by each finding: at least one, in the order of its evidence
 }
 
-func newTimeline(h *history.History, failures []Failure) *timeline {
-	t := &timeline{history: h, faults: history.Faults(h), failures: failures, flows: flowsOf(h),
-		streams: ledger.New(h).Streams, shown: make([][]*event, len(failures))}
-	for i, f := range failures {
-		for _, w := range f.Result.Witnesses {
+func newTimeline(h *history.History, findings []Finding) *timeline {
+	t := &timeline{history: h, faults: history.Faults(h), findings: findings, flows: flowsOf(h),
+		streams: ledger.New(h).Streams, shown: make([][]*event, len(findings))}
+	for i, f := range findings {
+		streams := t.namesOf(streamsOf(f.Spec))
+		for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
 			if w.At > 0 {
-				t.shown[i] = append(t.shown[i], t.witnessed(i, w))
+				t.shown[i] = append(t.shown[i], t.witnessed(i, streams, w))
 			}
 		}
 		if len(t.shown[i]) == 0 {
-			t.shown[i] = []*event{t.witnessed(i, check.Witness{})}
+			t.shown[i] = []*event{t.witnessed(i, streams, check.Witness{})}
 		}
 	}
 	t.events = slices.Concat(t.shown...)
 	exits := t.exits()
-	for i, f := range failures {
-		if f.ID == ClaimExits {
+	for i, f := range findings {
+		if f.ID == ClaimExits && !f.Warning {
 			t.shown[i] = countedExits(t.shown[i], exits)
 		}
 	}
@@ -67,26 +71,27 @@ func newTimeline(h *history.History, failures []Failure) *timeline {
 	return t
 }
 
-func (t *timeline) witnessed(failure int, w check.Witness) *event {
-	f := t.failures[failure]
-	e := &event{kind: kindOf(f), at: cmp.Or(w.At, never), failure: failure, message: w.Message,
-		instances: t.instancesOf(f, w)}
+func (t *timeline) isFailure(e *event) bool { return e.exit == nil && !t.findings[e.finding].Warning }
+func (t *timeline) isWarning(e *event) bool { return e.exit == nil && t.findings[e.finding].Warning }
+
+// witnessed makes an event of a finding whose claim names these streams.
+func (t *timeline) witnessed(finding int, streams []string, w check.Witness) *event {
+	f := t.findings[finding]
+	e := &event{kind: kindOf(f), at: cmp.Or(w.At, never), finding: finding, witness: w, message: w.Message,
+		instances: t.instancesOf(f, w), disturbed: w.At}
 	e.lasts = semantics.Between(e.at, never)
 	if !f.OfApp {
-		e.streams = t.namesOf(streamsOf(f.Spec))
+		e.streams = streams
 	} else if w.Stream != "" {
 		e.streams = []string{w.Stream}
 	}
 	if e.kind == streamLost {
 		e.lasts.From = t.lostFrom(f, e.at)
 	}
-	if t.showsItsFault(f, w.At) {
-		e.disturbed = w.At
-	}
 	return e
 }
 
-func (t *timeline) instancesOf(f Failure, w check.Witness) (names []string) {
+func (t *timeline) instancesOf(f Finding, w check.Witness) (names []string) {
 	switch {
 	case w.Instance != "":
 		return []string{w.Instance}
@@ -134,7 +139,9 @@ func (t *timeline) namesOf(targets []string) (names []string) {
 func (t *timeline) exits() (all []*event) {
 	var names []string
 	for _, e := range t.events {
-		names = append(names, e.instances...)
+		if t.isFailure(e) {
+			names = append(names, e.instances...)
+		}
 	}
 	slices.Sort(names)
 	run := conduct.New(t.history, 0)
@@ -168,7 +175,7 @@ func (e *event) forGood() bool { return e.lasts.To == never }
 
 // lostFrom is the earliest time at which a stream may have vanished: at the first suspect, or else at the last
 // fault before the stream was missed.
-func (t *timeline) lostFrom(f Failure, missed int64) int64 {
+func (t *timeline) lostFrom(f Finding, missed int64) int64 {
 	from := missed
 	for _, fault := range t.faults {
 		if fault.Decided > missed {
@@ -183,7 +190,7 @@ func (t *timeline) lostFrom(f Failure, missed int64) int64 {
 }
 
 // showsItsFault reports whether the time of some evidence says which fault led to it.
-func (t *timeline) showsItsFault(f Failure, at int64) bool {
+func (t *timeline) showsItsFault(f Finding, at int64) bool {
 	if slices.Contains(needNoFault, f.Result.Code) {
 		return false
 	}
@@ -192,7 +199,7 @@ func (t *timeline) showsItsFault(f Failure, at int64) bool {
 }
 
 // isInspection reports whether evidence has the time at which the test looked, and not that of the harm.
-func (t *timeline) isInspection(f Failure, at int64) bool {
+func (t *timeline) isInspection(f Finding, at int64) bool {
 	h := t.history
 	described := func(e history.Event) bool {
 		if e.At != at {

@@ -29,6 +29,9 @@ const (
 	appFailed // in any other way
 )
 
+// ofOneMessage reports whether an event explains only what became of its own message.
+func (k kind) ofOneMessage() bool { return k == unsent || k == undone || k == repeated }
+
 var kinds = map[string]kind{
 	check.CodePanicked: serverCrashed, check.CodeExited: serverCrashed,
 	check.CodeStreamGone: streamLost, check.CodeStreamReset: streamLost,
@@ -42,12 +45,20 @@ var kinds = map[string]kind{
 	"ack-wait-exceeded": repeated,
 	"effect-missing":    effectMissing,
 	"effect-repeated":   effectRepeated, "repeated-effect": effectRepeated,
+
+	// Warnings:
+	"stopped-reading": stuck, "publish-not-repeated": unsent, "id-with-other-content": undone,
+	"maybe-stored-twice": repeated, "id-forgotten": repeated, "consumer-deleted": repeated,
 }
+
+// bySequence are the failures of consumers and copies that a sequence which is given out again can lead to.
+var bySequence = []string{check.CodeNotDelivered, check.CodeSkipped, check.CodeRedelivered, check.CodeDelivDiffers,
+	check.CodeOutOfOrder, check.CodeBehind, check.CodeSilent}
 
 // needNoFault are the failures whose time says nothing about a fault: a slow program, and a command at the end.
 var needNoFault = []string{"ack-wait-exceeded", "slow-consumer", "verify-failed"}
 
-func kindOf(f Failure) kind {
+func kindOf(f Finding) kind {
 	switch k, known := kinds[f.Result.Code]; {
 	case known:
 		return k
@@ -69,6 +80,9 @@ func (e *event) during(cause *event) bool {
 }
 
 func (t *timeline) explains(cause, e *event) bool {
+	if t.isWarning(cause) && !t.confirms(e, cause) {
+		return false
+	}
 	switch cause.kind {
 	case serverCrashed:
 		return e.during(cause) && t.isClusterOutage(e)
@@ -86,11 +100,30 @@ func (t *timeline) explains(cause, e *event) bool {
 	return false
 }
 
+// confirms reports whether e is the very harm that a warning suggests. A warning proves none, so it explains less than
+// a failure of its kind.
+func (t *timeline) confirms(e, warning *event) bool {
+	if !t.isFailure(e) {
+		return false
+	}
+	switch f := t.findings[e.finding]; warning.kind {
+	case streamLost: // it took no message, but its readers are ahead of it
+		ofReader := slices.Contains(bySequence, f.Result.Code) || f.Spec.Checker == check.DeliveryGap{}.Name()
+		ofInstance := e.kind == stuck || e.awaitsReader()
+		return (ofReader || ofInstance) && e.during(warning) && shareStream(warning.streams, e.streams)
+	case stuck:
+		return e.awaitsReader() && shareStream(warning.streams, e.streams)
+	case unsent: // the message was not seen after that publish
+		return sameInstance(warning, e) && e.at <= warning.at
+	}
+	return true
+}
+
 func (t *timeline) isClusterOutage(e *event) bool {
 	if e.kind != clusterFailed {
 		return false
 	}
-	harm := t.failures[e.failure].Harm
+	harm := t.findings[e.finding].Harm
 	return harm == check.HarmOutage || harm == check.HarmSlow
 }
 
@@ -99,7 +132,7 @@ func (t *timeline) lacksStream(lost, e *event) bool {
 	onStream := shareStream(lost.streams, e.streams)
 	switch e.kind {
 	case storedLost, clusterFailed:
-		datedByItsWrite := t.failures[e.failure].Harm.ToData()
+		datedByItsWrite := t.findings[e.finding].Harm.ToData()
 		return onStream && (datedByItsWrite || e.during(lost))
 	case exited:
 		return t.outlived(lost, e) && !t.wasAimedAt(e) && t.flows.use(e.instances, lost.streams)
@@ -110,7 +143,7 @@ func (t *timeline) lacksStream(lost, e *event) bool {
 		if !e.during(lost) {
 			return false
 		}
-		if t.failures[lost.failure].Result.Code == check.CodeStreamReset && t.wasAimedAt(e) {
+		if t.findings[lost.finding].Result.Code == check.CodeStreamReset && t.wasAimedAt(e) {
 			return false // the stream was there again
 		}
 		return onStream || len(e.streams) == 0 && t.flows.use(e.instances, lost.streams)

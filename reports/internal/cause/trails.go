@@ -1,0 +1,105 @@
+package cause
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// This file follows one message through the traffic. Each function reads all of it, so none is for every witness.
+
+// records returns some of the traffic, in the order of time.
+func (t *timeline) records(wanted func(*history.Traffic) bool) (all []*history.Traffic) {
+	for _, x := range t.history.Traffic {
+		if wanted(x) {
+			all = append(all, x)
+		}
+	}
+	slices.SortStableFunc(all, inOrder)
+	return all
+}
+
+func inOrder(a, b *history.Traffic) int { return cmp.Compare(a.At, b.At) }
+
+// trailOf returns the records of the messages with a unique value, or with the key of a rule.
+func (t *timeline) trailOf(message string) []*history.Traffic {
+	if message == "" {
+		return nil
+	}
+	return t.trail(func(x *history.Traffic) bool {
+		return slices.Contains(x.Values, message) ||
+			slices.ContainsFunc(x.Keys, func(k history.Key) bool { return k.Value == message })
+	})
+}
+
+// trail returns some publishes and deliveries, with the acks for them.
+func (t *timeline) trail(wanted func(*history.Traffic) bool) []*history.Traffic {
+	all := t.records(func(x *history.Traffic) bool {
+		return (x.Kind == history.AppPublish || x.Kind == history.AppDeliver) && wanted(x)
+	})
+	type place struct {
+		stream string
+		seq    uint64
+	}
+	places := map[place]bool{}
+	for _, x := range all {
+		places[place{x.Stream, x.Seq}] = true
+	}
+	acks := t.records(func(x *history.Traffic) bool { return x.Kind == history.AppAck && places[place{x.Stream, x.Seq}] })
+	return append(all, acks...)
+}
+
+// earlierCopies returns the trail of a delivery that repeats one earlier delivery of its consumer, and otherwise nil.
+// Content that came more often does not tell messages apart.
+func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
+	if delivery == nil {
+		return nil
+	}
+	trail := t.trail(func(x *history.Traffic) bool {
+		return x.At < delivery.At && x.Subject == delivery.Subject && x.Digest == delivery.Digest
+	})
+	earlier := 0
+	for _, x := range trail {
+		if x.Kind == history.AppDeliver && x.Consumer == delivery.Consumer {
+			earlier++
+		}
+	}
+	if earlier != 1 {
+		return nil
+	}
+	return trail
+}
+
+// sendersOf returns the instances that should have published a request: those that were the first to publish others
+// of its driver. overtaken is when they published a later one, or never.
+func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
+	ops := t.history.Ops
+	i := slices.IndexFunc(ops, func(op history.Op) bool { return op.Kind == history.Call && op.Value == value })
+	if value == "" || i < 0 {
+		return nil, never
+	}
+	unseen := map[string]int64{} // when each request was made
+	for _, op := range ops {
+		if op.Kind == history.Call && op.Client == ops[i].Client {
+			unseen[op.Value] = op.Invoke
+		}
+	}
+	overtaken = never
+	for _, x := range t.trail(func(x *history.Traffic) bool { return len(x.Values) > 0 }) {
+		for _, v := range x.Values {
+			made, first := unseen[v]
+			delete(unseen, v)
+			if !first || x.Kind != history.AppPublish {
+				continue
+			}
+			if !slices.Contains(names, x.Instance) {
+				names = append(names, x.Instance)
+			}
+			if made > ops[i].Complete {
+				overtaken = min(overtaken, x.At)
+			}
+		}
+	}
+	return names, overtaken
+}
