@@ -208,7 +208,7 @@ func (h highlights) Loss() string {
 		counted = append(counted, "messages")
 	}
 	if h.Keys {
-		counted = append(counted, "key-value writes")
+		counted = append(counted, "bucket writes")
 	}
 	whose := "test clients' "
 	if h.App { // its messages count too

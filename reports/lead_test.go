@@ -117,7 +117,7 @@ func TestLostRevisionsAreCountedAndLead(t *testing.T) {
 	wantInOrder(t, all, "kv-durable", "write-gap")
 	delete(all, "why")
 	delete(all, "junit")
-	wantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and key-value writes)")
+	wantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and bucket writes)")
 }
 
 func TestReusedRevisionCountsAsLost(t *testing.T) {
