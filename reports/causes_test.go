@@ -370,3 +370,19 @@ func TestEveryReportLeadsWithTheExit(t *testing.T) {
 	delete(all, "why")
 	wantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "repeat it")
 }
+
+func TestARequestThatWasNeverSentBlamesNoConsumer(t *testing.T) {
+	// If the record shows only the deliveries of other requests, this one may have been sent too.
+	for seen, blames := range map[history.TrafficKind]bool{history.AppPublish: false, history.AppDeliver: true} {
+		r := newTillRun()
+		r.accept(7, "a")
+		r.accept(8, "b")
+		r.add(8, "till", history.Traffic{Kind: seen, Values: []string{"b"}})
+		r.add(89, "", history.Traffic{Kind: history.AppEffect, Subject: "ls", Values: []string{"b"}, Count: 1})
+		r.add(89, "", history.Traffic{Kind: history.AppVerified, Subject: "ls", Outcome: history.OK})
+		got := check.Judge(check.Application{Aspect: check.AppEffects, Of: "ls", Expect: "once"}, &r.History)
+		if got.Verdict != check.Fail || strings.Contains(got.Fix, "consumer") != blames {
+			t.Errorf("after a %s: %s with the fix %q", seen, got.Verdict, got.Fix)
+		}
+	}
+}
