@@ -74,7 +74,7 @@ func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg 
 	for i, m := range requests {
 		sent := make(chan struct{})
 		wg.Go(func() {
-			a.exchange(ctx, m, answerWithin, func() { close(sent) }, func(answer *nats.Msg) bool {
+			_ = a.exchange(ctx, m, answerWithin, func() { close(sent) }, func(answer *nats.Msg) bool {
 				answers[i] = answer
 				return false
 			})
@@ -87,12 +87,12 @@ func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg 
 
 // gather sends a request that has several answers. It passes each to more, until that returns false.
 func (a *actor) gather(ctx context.Context, m *nats.Msg, within time.Duration, more func(*nats.Msg) bool) {
-	a.exchange(ctx, m, within, func() {}, more)
+	_ = a.exchange(ctx, m, within, func() {}, more)
 }
 
-// exchange is gather, and calls sent once the request is on its way or has failed.
+// exchange is gather, and calls sent once the request is on its way or has failed. The record has its error too.
 func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration, sent func(),
-	more func(*nats.Msg) bool) {
+	more func(*nats.Msg) bool) (failure error) {
 	op := a.op(history.Sent, m)
 	a.client.Do(ctx, op, within, func(ctx context.Context) error {
 		m.Reply = a.conn().NewInbox()
@@ -109,8 +109,10 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 				}
 			}
 		}
+		failure = err
 		return err
 	})
+	return failure
 }
 
 // send publishes a message that has no answer.

@@ -35,6 +35,7 @@ type Player struct {
 
 	mu         sync.Mutex
 	deliveries map[script.Delivery]string // the latest reply subject
+	received   map[string][]*nats.Msg     // by the subject of a subscription
 	backups    map[string]backup          // by stream
 }
 
@@ -42,7 +43,8 @@ type Player struct {
 func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
 	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}), clients: map[script.Client]*actor{},
 		subscriptions: map[string][]func(context.Context){}, fastBatches: map[string]*nats.Subscription{},
-		deliveries: map[script.Delivery]string{}, backups: map[string]backup{}, steps: s.Steps}
+		deliveries: map[script.Delivery]string{}, backups: map[string]backup{}, steps: s.Steps,
+		received: map[string][]*nats.Msg{}}
 	p.world.scripted = true
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
 		if p.clients[step.Client] != nil {
@@ -71,8 +73,8 @@ func (p *Player) AwaitClients(ctx context.Context) {
 	}
 }
 
-// Play takes the n-th step, which is one of a client.
-func (p *Player) Play(ctx context.Context, n int, s script.Step) {
+// Play takes the n-th step, which is one of a client. It passes the answers to a plain request to answered.
+func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
 	client := p.clients[s.Client]
 	a, m := p.sender(n, s)
 	if s.Call().API == script.Ack {
@@ -86,7 +88,16 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 	case s.Do == script.Subscribe:
 		p.subscriptions[s.Subject] = append(ends, a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
 			p.receive(ctx, client, m)
+			p.ack(ctx, a, s, m)()
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.received[s.Subject] = append(p.received[s.Subject], m)
 		}))
+		await.Sleep(ctx, s.Spreads())
+	case s.Do == script.Received:
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		answered(p.received[s.Subject])
 	case s.Do == script.Unsubscribe:
 		if len(ends) > 0 {
 			ends[0](ctx)
@@ -98,26 +109,14 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 		a.send(ctx, m)
 	case s.Async:
 		sent := make(chan struct{})
-		p.running.Go(func() { p.request(ctx, a, s, m, func() { close(sent) }) })
+		p.running.Go(func() { answered(p.request(ctx, a, s, m, func() { close(sent) })) })
 		<-sent
 	default:
-		p.request(ctx, a, s, m, func() {})
+		answered(p.request(ctx, a, s, m, func() {}))
 		if n == len(p.steps) || p.steps[n].Do != script.Wait { // or the script sets the pace
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
-}
-
-// Ask takes the n-th step, which reads, and returns the gist of its answers.
-func (p *Player) Ask(ctx context.Context, n int, s script.Step) string {
-	a, m := p.sender(n, s)
-	within, more := script.Awaits(m)
-	var answers []*nats.Msg
-	a.exchange(ctx, m, within, func() {}, func(answer *nats.Msg) bool {
-		answers = append(answers, answer)
-		return more(answer)
-	})
-	return script.Gist(answers...)
 }
 
 func (p *Player) sender(n int, s script.Step) (*actor, *nats.Msg) {
@@ -127,23 +126,46 @@ func (p *Player) sender(n int, s script.Step) (*actor, *nats.Msg) {
 	return a, script.Message(s.Subject, s.Header, s.Data, s.Padding)
 }
 
-func (p *Player) request(ctx context.Context, a *actor, s script.Step, m *nats.Msg, sent func()) {
+func (p *Player) request(ctx context.Context, a *actor, s script.Step, m *nats.Msg, sent func()) (answers []*nats.Msg) {
 	call := s.Call()
 	switch call.API {
 	case script.Snapshot, script.Restore:
 		sent()
 		p.transfer(ctx, a, s)
-		return
+		return nil
 	case script.CreateStream:
 		a.remember(stream{StreamConfig: config{Name: call.Stream}})
-	case script.CreateConsumer:
+	case script.CreateConsumer, script.CreateDurable:
 		p.consumer(call.Stream, call.Consumer)
 	}
 	within, more := script.Awaits(m)
-	a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
+	if s.Timeout > 0 {
+		within += time.Duration(s.Timeout) - script.AnswerWithin
+	}
+	var confirmations []func()
+	err := a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
 		p.delivered(answer)
+		answers, confirmations = append(answers, answer), append(confirmations, p.ack(ctx, a, s, answer))
 		return more(answer)
 	})
+	for _, wait := range confirmations {
+		wait()
+	}
+	return script.WithStatus(answers, err)
+}
+
+// ack answers a delivery, if its step does that. It returns once the ack is sent.
+func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) (awaitConfirmation func()) {
+	var confirmed sync.WaitGroup
+	if s.Ack != "" && script.ParseDelivery(m.Reply).Seq > 0 {
+		sent, within := make(chan struct{}), cmp.Or(time.Duration(s.Timeout), answerWithin)
+		confirmed.Go(func() {
+			_ = a.exchange(ctx, &nats.Msg{Subject: m.Reply, Data: []byte(s.Ack)}, within, func() { close(sent) },
+				func(*nats.Msg) bool { return false })
+		})
+		<-sent
+	}
+	return confirmed.Wait
 }
 
 // sendFast gives each fast batch an inbox of its own.

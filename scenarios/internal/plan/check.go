@@ -292,7 +292,7 @@ func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]
 	var ms Mistakes
 	for i, s := range p.possible() {
 		part := InSteps
-		if i >= len(p.Steps) {
+		if p.Script == nil && i >= len(p.Steps) {
 			part = InRandom
 		}
 		if why := have.Missing(needs(s)...); why != "" {

@@ -41,12 +41,17 @@ func (r *Random) verbs() []string {
 	return []string{"kill", "stop", "pause", "restart"}
 }
 
-// possible lists the steps, and then one of each verb that may be drawn.
-func (p Plan) possible() []engine.StepSpec {
+// given lists the steps, or the faults of the script.
+func (p Plan) given() []engine.StepSpec {
 	if p.Script != nil {
 		return p.Script.Faults()
 	}
-	all := slices.Clone(p.Steps)
+	return slices.Clone(p.Steps)
+}
+
+// possible lists the steps, and then one of each verb that may be drawn.
+func (p Plan) possible() []engine.StepSpec {
+	all := p.given()
 	for _, verb := range p.Random.verbs() {
 		all = append(all, engine.StepSpec{Verb: verb})
 	}
@@ -101,7 +106,7 @@ func (p Plan) builds() (all []string) {
 	for _, n := range p.Topology.Nodes() {
 		all = append(all, n.Build)
 	}
-	for _, s := range p.Steps {
+	for _, s := range p.given() {
 		all = append(all, requires(s).Builds...)
 	}
 	return distinct(all)

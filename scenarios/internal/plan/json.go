@@ -57,7 +57,7 @@ func (p Plan) Files() (map[string][]byte, error) {
 	for _, c := range p.configs() {
 		paths = append(slices.AppendSeq(paths, maps.Values(c.Logins)), c.Credentials)
 	}
-	for _, s := range p.Steps {
+	for _, s := range p.given() {
 		paths = append(paths, pathsOf(s)...)
 	}
 	files := map[string][]byte{}
@@ -105,11 +105,21 @@ func (p Plan) Public() Plan {
 			}
 		}
 	}
-	for i, s := range p.Steps {
-		var keys []string
-		p.Steps[i], keys = s.Public()
+	public := func(s engine.StepSpec) engine.StepSpec {
+		s, keys := s.Public()
 		for _, key := range keys {
 			withhold(fmt.Sprintf("'%s' of %s", key, s.Verb))
+		}
+		return s
+	}
+	for i, s := range p.Steps {
+		p.Steps[i] = public(s)
+	}
+	if p.Script != nil {
+		p.Script = new(*p.Script)
+		p.Script.Steps = slices.Clone(p.Script.Steps)
+		for i, s := range p.Script.Steps {
+			p.Script.Steps[i].Fault = public(s.Fault)
 		}
 	}
 	if p.App != nil {

@@ -65,7 +65,7 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	if p.Script != nil {
 		s.Replicas = min(s.Size, cluster.DefaultSize)
-		return Scripted(s, p.Script)
+		return Scripted(s, p.Script, p.keepScript())
 	}
 	return s
 }

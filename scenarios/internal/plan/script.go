@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -44,11 +46,13 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 	s.Claims = func(r *engine.Run) (cs []reports.Claim) {
 		if r.Scenario.OutsideFaults { // otherwise the engine adds it
 			cs = append(cs, engine.NoUnplannedExit(r))
+		} else {
+			cs = append(cs, Played())
 		}
 		if len(sc.Faults()) > 0 {
 			r.NotExamined(Unprobed)
 		}
-		cs = append(cs, WantedAnswers("wanted-answers", *sc)...)
+		cs = slices.Concat(cs, WantedAnswers(claimAnswers, *sc), wantedFields(*sc))
 		return append(append(cs, engine.Converged(r), load.ModelAllows(r)), replicas.Files{Generated: true}.Claims(r)...)
 	}
 	return s
@@ -58,7 +62,28 @@ func (p Plan) checkScript() error {
 	if len(p.Objects)+len(p.Workloads)+len(p.Steps) > 0 || p.Random != nil || p.App != nil {
 		return errors.New("a plan with a script has no objects, workloads, steps or application besides it")
 	}
+	for i, s := range p.Script.Steps {
+		if s.Line == 0 { // a finding's accounts are those of its variant
+			continue
+		}
+		if err := cmp.Or(p.checkAccount(s.Account), p.checkRequired(s.Fault)); err != nil {
+			return &script.StepError{Number: i + 1, Line: s.Line, Err: err}
+		}
+	}
 	return p.Script.Check(p.Layout())
+}
+
+// ScriptFile is the plan of a script among the logs of its bundle, without secrets.
+const ScriptFile = "script.json"
+
+func (p Plan) keepScript() engine.Step {
+	return engine.Do("keep the script", func(_ context.Context, r *engine.Run) error {
+		text, err := p.Public().JSON()
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(filepath.Join(r.LogDir(), ScriptFile), text, 0o644) //nolint:gosec // a report
+	})
 }
 
 // A performance is one run of a script.
@@ -98,10 +123,12 @@ func (p *performance) play(ctx context.Context) (err error) {
 }
 
 func (p *performance) takeAll(ctx context.Context, _ *engine.Run) (err error) {
-	for i := 0; i < len(p.Steps) && err == nil; i++ {
-		err = cmp.Or(p.take(ctx, i+1, p.Steps[i]), ctx.Err())
+	taken := 0
+	for ; taken < len(p.Steps) && err == nil; taken++ {
+		err = cmp.Or(p.take(ctx, taken+1, p.Steps[taken]), ctx.Err())
 	}
 	p.clients.Pause(ctx)
+	p.countRefused(taken)
 	p.actions.Wait()
 	for _, label := range slices.Sorted(maps.Keys(p.inForce)) { // only after an error
 		err = errors.Join(err, p.heal(context.WithoutCancel(ctx), label))
@@ -125,11 +152,7 @@ func (p *performance) take(ctx context.Context, n int, s script.Step) error {
 	case script.Fault:
 		return p.fault(ctx, s)
 	default:
-		if s.Want == "" {
-			p.clients.Play(ctx, n, s)
-		} else {
-			p.awaitAnswer(ctx, n, s)
-		}
+		p.ask(ctx, n, s)
 	}
 	return nil
 }

@@ -23,19 +23,86 @@ const wantedWithin, askEvery = 20 * time.Second, 500 * time.Millisecond
 // Figures of the measurement of an answer.
 const answered, wanted = "the answer", "the wanted one"
 
+// Other measurements, and their figures.
+const (
+	wantIn             = "the want in "
+	requests, refusals = "requests of the scripts", "refused"
+)
+
+// The claims about [script.Step.Want] and [script.Step.Expect].
+const claimAnswers, claimFields = "wanted-answers", "as-wanted"
+
+// IsWant reports whether a claim is about the answers that a script wants.
+func IsWant(claim string) bool { return claim == claimAnswers || claim == claimFields }
+
 func answerTo(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
-// awaitAnswer records nothing after a request that was refused: the wanted answer may depend on it.
-func (p *performance) awaitAnswer(ctx context.Context, n int, s script.Step) {
-	got := p.clients.Ask(ctx, n, s)
-	for end := time.Now().Add(wantedWithin); got != s.Want && time.Now().Before(end) && await.Sleep(ctx, askEvery); {
-		got = p.clients.Ask(ctx, n, s)
+// ask takes the n-th step, which is one of a client. It repeats only a read.
+func (p *performance) ask(ctx context.Context, n int, s script.Step) {
+	began := p.r.Rec.Now()
+	if !s.Reads() || s.Async {
+		p.clients.Play(ctx, n, s, func(answers script.Answers) { p.judge(ctx, n, began, answers) })
+		return
 	}
-	var refused []string
-	p.r.Rec.Last(func(h *history.History) { refused = script.Script{Steps: p.Steps[:n-1]}.Refused(h) })
-	if len(refused) == 0 || got == s.Want {
-		p.r.Measure(answerTo(s), "", map[string]any{answered: got, wanted: s.Want})
+	var last script.Answers
+	await.Until(ctx, askEvery, func() bool {
+		asked := time.Duration(p.r.Rec.Now() - began)
+		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
+		if s.Expect != nil {
+			return s.Expect.Settled(last.To(s), asked)
+		}
+		return s.Want == "" || last.Gist() == s.Want || asked >= wantedWithin
+	})
+	p.judge(ctx, n, began, last)
+}
+
+// judge records no wrong answer after a request that was refused: the wanted one may depend on it.
+func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers) {
+	s := p.Steps[n-1]
+	switch {
+	case ctx.Err() != nil:
+	case s.Expect != nil:
+		p.judgeFields(n, began, answers.To(s))
+	case s.Want != "" && (answers.Gist() == s.Want || len(p.refused(n)) == 0):
+		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})
 	}
+}
+
+func (p *performance) judgeFields(n int, began int64, r script.Reply) {
+	s := p.Steps[n-1]
+	difference, err := s.Expect.Compare(r)
+	if err != nil {
+		p.missed(fmt.Errorf("%s: %w", s.Place(n), err))
+		return
+	}
+	if difference != "" && len(p.refused(n)) > 0 {
+		return
+	}
+	figures := map[string]any{check.FigureFailed: difference != ""}
+	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
+		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
+	}
+	p.r.Measure(wantIn+s.Place(n), difference, figures)
+}
+
+// refused is [script.Script.Refused] for the first steps.
+func (p *performance) refused(steps int) (lines []string) {
+	p.r.Rec.Last(func(h *history.History) { lines = script.Script{Steps: p.Steps[:steps]}.Refused(h) })
+	return lines
+}
+
+// countRefused makes the measurement of [Played].
+func (p *performance) countRefused(steps int) {
+	const shown = 3
+	if lines := p.refused(steps); !p.r.Scenario.OutsideFaults {
+		p.r.Measure(requests, strings.Join(lines[:min(len(lines), shown)], "; "), map[string]any{refusals: len(lines)})
+	}
+}
+
+// Played is the claim that keeps a script from passing without its requests.
+func Played() reports.Claim {
+	return engine.Claim("scripts-played", "The cluster took each request that a script needs to reach its bug.",
+		check.Measured{Names: []string{requests}, Needs: []check.Bound{check.Exactly(refusals, 0)}})
 }
 
 // lookForHealings takes a [script.Intact] step. It records nothing if a node cannot tell.
@@ -76,4 +143,18 @@ func WantedAnswers(id string, sc script.Script) []reports.Claim {
 		return nil
 	}
 	return []reports.Claim{engine.Claim(id, "Each read of the script gets the answer that it wants.", c)}
+}
+
+// wantedFields returns the claim about [script.Step.Expect], if the script has such steps.
+func wantedFields(sc script.Script) []reports.Claim {
+	c := check.Measured{Names: []string{wantIn}, Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
+	for _, s := range sc.Steps {
+		if s.Expect != nil {
+			c.Min++
+		}
+	}
+	if c.Min == 0 {
+		return nil
+	}
+	return []reports.Claim{engine.Claim(claimFields, "Each step of the script gets the answer that it wants.", c)}
 }

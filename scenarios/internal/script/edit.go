@@ -57,6 +57,9 @@ func (s Step) config() object {
 	return nil
 }
 
+// WithoutDefaults shortens the configuration that a step sends.
+func (s Step) WithoutDefaults() Step { return s.withConfig(object.withoutZeros) }
+
 func (s Step) withConfig(change func(object) object) Step {
 	switch config := s.config(); {
 	case config == nil:

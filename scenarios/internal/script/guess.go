@@ -19,7 +19,7 @@ func (s Script) Guesses(stream string, round int) [][]Step {
 	own := s.about(stream)
 	// Without the faults, requests would take effect that had none.
 	served := tidy(without(own, func(i int) bool {
-		return own[i].Got == NoAnswer && !own[i].creates() || own[i].refused() && !own[i].reads()
+		return own[i].Got == NoAnswer && !own[i].creates() || own[i].refused() && !own[i].Reads()
 	}))
 	calm := tidy(without(served, func(i int) bool { return served[i].Do == Fault || served[i].Do == Converge }))
 	if round > 0 {

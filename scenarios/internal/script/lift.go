@@ -180,24 +180,28 @@ func stepOf(op *history.Op, start time.Time) Step {
 	case Restore:
 		s.Data = ""
 	}
-	return s.withConfig(object.withoutZeros).answered(op)
+	return s.WithoutDefaults().answered(op)
 }
 
 // answered notes what an operation got.
 func (s Step) answered(op *history.Op) Step {
-	if s.Do != Request {
+	if s.Do != Request || s.acksWith(op) {
 		return s
 	}
-	var answers []*nats.Msg
-	for _, a := range op.Wire.Answers {
-		answers = append(answers, &nats.Msg{Subject: a.Subject, Reply: a.Reply, Header: a.Header, Data: []byte(a.Data)})
-	}
+	answers := answersOf(op)
 	s.Got = Gist(answers...)
 	var ack nats.PubAck
 	if s.Call().API == Publish && len(answers) > 0 && json.Unmarshal(answers[0].Data, &ack) == nil && !ack.Duplicate {
 		s.Seq = ack.Sequence
 	}
 	return s
+}
+
+func answersOf(op *history.Op) (answers []*nats.Msg) {
+	for _, a := range op.Wire.Answers {
+		answers = append(answers, &nats.Msg{Subject: a.Subject, Reply: a.Reply, Header: a.Header, Data: []byte(a.Data)})
+	}
+	return answers
 }
 
 // Answered returns the script with what it got in a run. There, the Prev of a request is the number of its
@@ -223,7 +227,7 @@ func (s Script) Answered(h *history.History, witnesses []int64) Script {
 	audit := requests(h, witnesses, func(op *history.Op) bool {
 		return audited && op.Invoke >= began && op.Invoke <= last
 	})
-	audit = slices.DeleteFunc(audit, func(t timed) bool { return t.reads() && !t.Witness })
+	audit = slices.DeleteFunc(audit, func(t timed) bool { return t.Reads() && !t.Witness })
 	for i := range audit {
 		audit[i].Node = ""
 	}

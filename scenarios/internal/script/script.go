@@ -5,7 +5,6 @@
 package script
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,12 +13,11 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
-// maxSteps and maxPadding limit a script that a person has edited.
+// MaxSteps and maxPadding limit a script that a person has edited.
 const (
-	maxSteps   = 20_000
+	MaxSteps   = 20_000
 	maxPadding = 8 << 20
 	maxWait    = faults.Duration(10 * time.Minute)
 )
@@ -44,6 +42,7 @@ const (
 	Send        Kind = "send" // a message that gets no answer
 	Subscribe   Kind = "subscribe"
 	Unsubscribe Kind = "unsubscribe"
+	Received    Kind = "received" // its answer is what the subscriptions of Subject have got so far
 	Wait        Kind = "wait"
 	Converge    Kind = "converge" // does nothing while a fault is in force
 	// Intact wants that no node of membershipd has healed its replica of Stream since it started. A healing would
@@ -60,6 +59,7 @@ type Step struct {
 	For   faults.Duration `json:"for,omitempty"`   // of a Wait
 	Fault engine.StepSpec `json:"fault,omitzero"`  // a Heal has only its label
 	Async bool            `json:"async,omitempty"` // the next step does not wait for this one
+	Line  int             `json:"line,omitempty"`  // in the experiment that it comes from
 
 	Client
 	// Subject is $JS.ACK.STREAM.CONSUMER for an ack of the latest delivery of Seq.
@@ -71,9 +71,15 @@ type Step struct {
 	Padding int                 `json:"padding,omitempty"` // dots before Data
 	Stream  string              `json:"stream,omitempty"`  // that the step is about
 	Seq     uint64              `json:"seq,omitempty"`     // that an ack is for, or that a publish got
+	Ack     string              `json:"ack,omitempty"`     // answers each delivery to a pull or a subscription
 
-	// Want is the [Gist] that a read must get, where the model allows others too. It is repeated until it does.
+	Timeout  faults.Duration `json:"timeout,omitempty"`  // in the place of [AnswerWithin]
+	Optional bool            `json:"optional,omitempty"` // later steps do not depend on its success
+
+	// Want is the [Gist] that a request must get, where the model allows others too. A read is repeated until it does.
 	Want string `json:"want,omitempty"`
+	// Expect is the same for single fields.
+	Expect *Expectation `json:"expect,omitempty"`
 
 	Got     string `json:"got,omitempty"`     // the [Gist] of the answers in the run that failed
 	Witness bool   `json:"witness,omitempty"` // the violation names this request
@@ -96,6 +102,15 @@ const (
 	Restore        = "STREAM.RESTORE" // of the stream's latest snapshot
 	DeleteMessage  = "STREAM.MSG.DELETE"
 	CreateConsumer = "CONSUMER.CREATE"
+	CreateDurable  = "CONSUMER.DURABLE.CREATE"
+	DeleteConsumer = "CONSUMER.DELETE"
+	PauseConsumer  = "CONSUMER.PAUSE"
+	ConsumerInfo   = "CONSUMER.INFO"
+	Pull           = "CONSUMER.MSG.NEXT"
+	StreamInfo     = "STREAM.INFO"
+	Purge          = "STREAM.PURGE"
+	Get            = "STREAM.MSG.GET"
+	DirectGet      = "DIRECT.GET"
 )
 
 // Call reads the subject of a request. Any other step has none.
@@ -106,10 +121,29 @@ func (s Step) Call() history.APICall {
 	return history.ParseAPICall(s.Subject)
 }
 
-// reads reports whether a step asks without changing anything.
-func (s Step) reads() bool {
-	return slices.Contains([]string{"INFO", "STREAM.INFO", "STREAM.NAMES", "STREAM.LIST", "STREAM.MSG.GET", "DIRECT.GET",
-		"CONSUMER.INFO", "CONSUMER.NAMES", "CONSUMER.LIST"}, s.Call().API)
+// Reads reports whether a step asks without changing anything.
+func (s Step) Reads() bool {
+	return s.Do == Received || slices.Contains([]string{"INFO", StreamInfo, "STREAM.NAMES", "STREAM.LIST", Get, DirectGet,
+		ConsumerInfo, "CONSUMER.NAMES", "CONSUMER.LIST"}, s.Call().API)
+}
+
+// Wants reports whether the script says which answer the step must get.
+func (s Step) Wants() bool { return s.Want != "" || s.Expect != nil }
+
+// Spreads is how long the step after a subscription waits until other nodes know of it. A finding has its own pace.
+func (s Step) Spreads() time.Duration {
+	if s.Line == 0 {
+		return 0
+	}
+	return 200 * time.Millisecond
+}
+
+// Place tells a reader where the n-th step stands.
+func (s Step) Place(n int) string {
+	if s.Line > 0 {
+		return fmt.Sprint("line ", s.Line)
+	}
+	return fmt.Sprint("step ", n)
 }
 
 // refused reports whether the server has answered with an error.
@@ -141,60 +175,4 @@ func (s Script) Consumed() bool {
 		retention, set := step.config()["retention"]
 		return set && string(retention) != `"limits"`
 	})
-}
-
-// Check returns why a script cannot run on a topology.
-func (s Script) Check(t cluster.Topology) error {
-	if n := len(s.Steps); n == 0 || n+len(s.Audit) > maxSteps {
-		return fmt.Errorf("a script has 1 to %d steps", maxSteps)
-	}
-	inForce := map[string]bool{}
-	for i, step := range slices.Concat(s.Steps, s.Audit) {
-		if err := step.check(t, inForce); err != nil {
-			return fmt.Errorf("step %d of the script: %w", i+1, err)
-		}
-	}
-	return nil
-}
-
-func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
-	if s.Want != "" && (s.Do != Request || s.Async || !s.reads()) {
-		return errors.New("'want' is for a request that changes nothing, and is not async")
-	}
-	label := s.Fault.Label
-	switch s.Do {
-	case Request, Send, Subscribe, Unsubscribe:
-		if _, exists := t.Node(cluster.NodeID(s.Node)); s.Node != "" && !exists {
-			return fmt.Errorf("no node is called %q", s.Node)
-		}
-		if s.Subject == "" || s.Padding < 0 || s.Padding > maxPadding {
-			return fmt.Errorf("it needs a subject, and at most %d bytes of padding", maxPadding)
-		}
-	case Wait, Converge:
-		if s.For < 0 || s.For > maxWait {
-			return fmt.Errorf("a wait lasts up to %v", maxWait)
-		}
-	case Intact:
-		if s.Stream == "" {
-			return errors.New("it needs a stream")
-		}
-	case Fault:
-		d, known := faults.Lookup(s.Fault.Verb)
-		if _, taken := inForce[label]; !known || taken || label == "" {
-			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own", s.Fault.Verb)
-		}
-		if s.Fault.At != nil || s.Fault.For != 0 || s.Fault.Of != "" {
-			return errors.New("a fault in a script has no 'at', 'for' or 'of': use the steps wait and heal")
-		}
-		inForce[label] = !d.Has(faults.Instant)
-		return d.Check(s.Fault.Target, s.Fault.Args, t)
-	case Heal:
-		if !inForce[label] {
-			return fmt.Errorf("no fault with the label %q is in force", label)
-		}
-		inForce[label] = false
-	default:
-		return fmt.Errorf("%q is no kind of step", s.Do)
-	}
-	return nil
 }

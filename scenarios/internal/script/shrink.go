@@ -36,7 +36,7 @@ func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
 	if len(s.steps) > detailed*effort {
 		return s.steps, s.err
 	}
-	s.parts = maxSteps
+	s.parts = MaxSteps
 	s.removeEach(func(step Step) bool { return step.Do != Wait })
 	s.simplifyPace()
 	s.removeEach(func(step Step) bool { return step.Do == Wait })
@@ -51,7 +51,7 @@ func (s Step) idle() string {
 	switch {
 	case s.Witness || s.Do != Request && s.Do != Send:
 		return ""
-	case s.reads():
+	case s.Reads():
 		return "reads"
 	case s.refused():
 		return "is refused"

@@ -14,6 +14,11 @@ import (
 //go:embed wire.go
 var Wire string
 
+// Expecting is the same for [Expectation].
+//
+//go:embed expect.go
+var Expecting string
+
 // Lines has one line for each step, and for each request of the audit that shows the failure.
 func (s Script) Lines() (lines []string) {
 	for i, step := range s.Steps {
@@ -45,13 +50,17 @@ func (s Script) Describe(step Step) string {
 		}
 	case Request, Send:
 		words = step.request()
-	case Converge, Subscribe, Unsubscribe:
+	case Converge, Subscribe, Unsubscribe, Received:
 	}
+	words = append(words, labelIf(step.Ack != "", "and "+step.Ack))
 	words = append(words, labelIf(step.Account != "", "in "+step.Account), labelIf(step.Node != "", "at "+step.Node),
 		labelIf(step.Async, "&"))
 	if plain := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
 		(!plain || step.refused()) {
 		words = append(words, "->", step.Got)
+	}
+	if step.Expect != nil {
+		words = append(words, "[want "+step.Expect.String()+"]")
 	}
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }

@@ -6,10 +6,8 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
@@ -126,17 +124,3 @@ func interleave(lists [][]Step) (merged []Step) {
 	}
 	return merged
 }
-
-// Refused describes the requests that a run has turned away, and the script does not expect that. Without them the
-// script may miss its bug.
-func (s Script) Refused(h *history.History) (lines []string) {
-	turnedAway := func(step Step) bool { return step.refused() || strings.HasPrefix(step.Got, noResponders) }
-	for i, step := range s.Answered(h, nil).Steps {
-		if turnedAway(step) && !turnedAway(s.Steps[i]) {
-			lines = append(lines, s.Describe(step))
-		}
-	}
-	return lines
-}
-
-const noResponders = "status 503"

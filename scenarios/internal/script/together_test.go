@@ -38,14 +38,14 @@ func TestTogether(t *testing.T) {
 }
 
 func TestRefused(t *testing.T) {
-	const refusal = `{"error":{"err_code":10005}}`
+	const refusal = `{"error":{"err_code":10005,"description":"no peers"}}`
 	h := record("taken", "", `{"seq":1}`, "expected", "", refusal, "needed", "", refusal)
 	var s script.Script
 	for i, got := range []string{"", "error 10052", ""} {
 		h.Ops[i].Prev = uint64(i + 1)
 		s.Steps = append(s.Steps, script.Step{Do: script.Request, Subject: h.Ops[i].Key, Got: got})
 	}
-	if got := s.Refused(h); !slices.Equal(got, []string{"publish needed -> error 10005"}) {
+	if got := s.Refused(h); !slices.Equal(got, []string{"step 3, publish needed: error 10005 (no peers)"}) {
 		t.Errorf("refused: %q", got)
 	}
 }

@@ -85,8 +85,8 @@ func ParseDelivery(reply string) Delivery {
 // NoAnswer is the Gist of none.
 const NoAnswer = "no answer"
 
-// refusal begins the Gist of an error.
-const refusal = "error "
+// These begin the Gist of an error, and of a status.
+const refusal, onlyStatus = "error ", "status "
 
 // Gist is what answers say, without times and names of nodes.
 func Gist(answers ...*nats.Msg) string {
@@ -95,7 +95,7 @@ func Gist(answers ...*nats.Msg) string {
 		switch status, seq := m.Header.Get("Status"), ParseDelivery(m.Reply).Seq; {
 		case status == "100": // a heartbeat
 		case status != "":
-			parts = append(parts, "status "+status)
+			parts = append(parts, onlyStatus+status)
 		case seq > 0:
 			parts = append(parts, fmt.Sprint("message ", seq, " on ", m.Subject))
 		case m.Header.Get("Nats-Sequence") != "":

@@ -14,7 +14,6 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/replicas"
@@ -129,24 +128,12 @@ func (c shared) scenario() engine.Scenario {
 	return s
 }
 
-// The measurement of the requests that the cluster has turned away.
-const (
-	requests = "requests of the scripts"
-	refused  = "refused"
-)
-
 func (c shared) steps(p *engine.Plan) []engine.Step {
 	if _, err := readScripts(); err != nil {
 		return []engine.Step{engine.Do("read the scripts", func(context.Context, *engine.Run) error { return err })}
 	}
 	joined := c.script()
-	count := engine.Do("count the refused requests", func(_ context.Context, r *engine.Run) error {
-		var lines []string
-		r.Rec.Last(func(h *history.History) { lines = joined.Refused(h) })
-		r.Measure(requests, strings.Join(lines, "; "), map[string]any{refused: len(lines)})
-		return nil
-	})
-	return append(plan.Scripted(engine.Scenario{}, &joined, listing(c.scripts())).Steps(p), count)
+	return plan.Scripted(engine.Scenario{}, &joined, listing(c.scripts())).Steps(p)
 }
 
 func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
@@ -165,7 +152,5 @@ func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
 	}
 	return append(append(listed(r, cs),
 		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),
-		engine.Claim("scripts-played", "The cluster took each request that a script needs to reach its bug.",
-			check.Measured{Names: []string{requests}, Needs: []check.Bound{check.Exactly(refused, 0)}}),
-		engine.Converged(r)), replicas.Files{Generated: true}.Claims(r)...)
+		plan.Played(), engine.Converged(r)), replicas.Files{Generated: true}.Claims(r)...)
 }

@@ -1,0 +1,107 @@
+package script
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// A StepError is why one step cannot run.
+type StepError struct {
+	Number, Line int
+	Err          error
+}
+
+func (e *StepError) Error() string { return fmt.Sprintf("step %d of the script: %v", e.Number, e.Err) }
+func (e *StepError) Unwrap() error { return e.Err }
+
+// Check returns why a script cannot run on a topology.
+func (s Script) Check(t cluster.Topology) error {
+	if n := len(s.Steps); n == 0 || n+len(s.Audit) > MaxSteps {
+		return fmt.Errorf("a script has 1 to %d steps", MaxSteps)
+	}
+	inForce := map[string]bool{}
+	for i, step := range slices.Concat(s.Steps, s.Audit) {
+		if err := step.check(t, inForce); err != nil {
+			return &StepError{i + 1, step.Line, err}
+		}
+	}
+	return nil
+}
+
+func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
+	if err := s.checkWant(); err != nil {
+		return err
+	}
+	label := s.Fault.Label
+	switch s.Do {
+	case Request, Send, Subscribe, Unsubscribe, Received:
+		if within, _ := Awaits(Message(s.Subject, nil, s.Data, 0)); s.Line > 0 && within > time.Duration(maxWait) {
+			return fmt.Errorf("a request waits less than %v", maxWait)
+		}
+		if _, exists := t.Node(cluster.NodeID(s.Node)); s.Node != "" && !exists {
+			return fmt.Errorf("no node is called %q", s.Node)
+		}
+		if s.Subject == "" || s.Padding < 0 || s.Padding > maxPadding {
+			return fmt.Errorf("it needs a subject, and at most %d bytes of padding", maxPadding)
+		}
+	case Wait, Converge:
+		if s.For < 0 || s.For > maxWait {
+			return fmt.Errorf("a wait lasts up to %v", maxWait)
+		}
+	case Intact:
+		if s.Stream == "" {
+			return errors.New("it needs a stream")
+		}
+	case Fault:
+		d, known := faults.Lookup(s.Fault.Verb)
+		if _, taken := inForce[label]; !known || taken || label == "" {
+			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own", s.Fault.Verb)
+		}
+		if s.Fault.At != nil || s.Fault.For != 0 || s.Fault.Of != "" {
+			return errors.New("a fault in a script has no 'at', 'for' or 'of': use the steps wait and heal")
+		}
+		inForce[label] = !d.Has(faults.Instant)
+		return d.Check(s.Fault.Target, s.Fault.Args, t)
+	case Heal:
+		if !inForce[label] {
+			return fmt.Errorf("no fault with the label %q is in force", label)
+		}
+		inForce[label] = false
+	default:
+		return fmt.Errorf("%q is no kind of step", s.Do)
+	}
+	return nil
+}
+
+func (s Step) checkWant() error {
+	transfers := s.Call().API == Snapshot || s.Call().API == Restore
+	hasAnswer := s.Do == Request && s.Reply == "" && !transfers
+	switch {
+	case s.Do == Received && s.Expect == nil:
+		return errors.New("'received' needs a 'want'")
+	case s.Wants() && !hasAnswer && s.Do != Received:
+		return errors.New("'want' is for a request with a plain answer, and this step has none")
+	case s.Wants() && s.Async && s.Reads():
+		return errors.New("a read with 'want' cannot be async")
+	case s.Expect == nil:
+		return nil
+	case s.Want != "":
+		return errors.New("a step has 'want' or 'expect', not both")
+	case s.Expect.Within > time.Duration(maxWait):
+		return fmt.Errorf("'within' is up to %v", maxWait)
+	}
+	for _, f := range s.Expect.Fields {
+		_, noNumber := strconv.ParseFloat(f.Value, 64)
+		bounds := (f.Test == AtLeast || f.Test == AtMost) && noNumber == nil
+		if f.Test != "" && f.Test != Not && !bounds {
+			return fmt.Errorf("%s cannot be %s %s: at_least and at_most take a number", f.Path, f.Test, f.Value)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,41 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Entries groups the steps that come from one line of an experiment. Any other step is alone.
+func (s Script) Entries() (all [][]Step) {
+	for i, step := range s.Steps {
+		if i == 0 || step.Line == 0 || step.Line != s.Steps[i-1].Line {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], step)
+	}
+	return all
+}
+
+// Sum describes one of the script's entries.
+func (s Script) Sum(entry []Step) string {
+	if entry[0].Subject == "" || len(entry) == 1 {
+		return s.Describe(entry[0])
+	}
+	return fmt.Sprintf("%d requests, the last: %s", len(entry), s.Describe(entry[len(entry)-1]))
+}
+
+// Lacks reports whether a part of a script names a stream or a consumer that only the whole creates.
+func (s Script) Lacks(whole Script) bool {
+	created := func(in Script, stream, consumer string) bool {
+		return slices.ContainsFunc(in.Steps, func(o Step) bool {
+			return o.creates() && o.Call().Stream == stream && o.Call().Consumer == consumer
+		})
+	}
+	lacks := func(stream, consumer string) bool {
+		return stream != "" && created(whole, stream, consumer) && !created(s, stream, consumer)
+	}
+	return slices.ContainsFunc(s.Steps, func(step Step) bool {
+		call, t := step.Call(), step.Fault.Target
+		return lacks(call.Stream, "") || lacks(call.Stream, call.Consumer) || lacks(t.Stream, t.Consumer)
+	})
+}

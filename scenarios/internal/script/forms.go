@@ -1,0 +1,130 @@
+package script
+
+import (
+	"reflect"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// A Form has the fields of a call, so that a misspelt one is refused before the run. A type is nil if it is unknown.
+type Form struct{ Request, Answer reflect.Type }
+
+// Parts of forms, for packages that have no client.
+type (
+	StreamConfig   = jetstream.StreamConfig
+	ConsumerConfig = jetstream.ConsumerConfig
+	PubAck         = jetstream.PubAck
+)
+
+// FormOf returns that of a call of the JetStream API.
+func FormOf(api string) Form {
+	switch api {
+	case CreateStream, UpdateStream:
+		return form(jetstream.StreamConfig{}, jetstream.StreamInfo{})
+	case StreamInfo:
+		return form(infoRequest{}, jetstream.StreamInfo{})
+	case CreateConsumer, CreateDurable:
+		return form(consumerRequest{}, jetstream.ConsumerInfo{})
+	case ConsumerInfo:
+		return form(struct{}{}, jetstream.ConsumerInfo{})
+	case PauseConsumer:
+		return form(pauseRequest{}, jetstream.ConsumerPauseResponse{})
+	case Pull:
+		return form(pullRequest{}, MessageFields{})
+	case Get, DirectGet:
+		return form(getRequest{}, MessageFields{})
+	case Purge:
+		return form(jetstream.StreamPurgeRequest{}, purgeAnswer{})
+	case DeleteMessage:
+		return form(deleteRequest{}, success{})
+	case DeleteStream, DeleteConsumer:
+		return form(struct{}{}, success{})
+	case "STREAM.NAMES", "CONSUMER.NAMES":
+		return form(namesRequest{}, namesAnswer{})
+	case "INFO":
+		return form(struct{}{}, jetstream.AccountInfo{})
+	case Ack:
+		return Form{Answer: reflect.TypeFor[struct{}]()}
+	}
+	return Form{}
+}
+
+func form[Request, Answer any](Request, Answer) Form {
+	return Form{reflect.TypeFor[Request](), reflect.TypeFor[Answer]()}
+}
+
+// MessageFields are those of [Messages].
+type MessageFields struct {
+	Messages  int                 `json:"messages"`
+	Found     bool                `json:"found"` // the last one is no marker of a deletion
+	Seq       []uint64            `json:"seq"`
+	Subject   []string            `json:"subject"`
+	Data      []string            `json:"data"`
+	Headers   map[string][]string `json:"headers"`
+	Delivered []int               `json:"delivered"`
+	Pending   []int               `json:"pending"`
+}
+
+// nats.go does not export these.
+type (
+	infoRequest struct {
+		Offset   int    `json:"offset"`
+		Deleted  bool   `json:"deleted_details"`
+		Subjects string `json:"subjects_filter"`
+	}
+	consumerRequest struct {
+		Stream   string                   `json:"stream_name"`
+		Config   jetstream.ConsumerConfig `json:"config"`
+		Action   string                   `json:"action"`
+		Pedantic bool                     `json:"pedantic"`
+	}
+	pauseRequest struct {
+		Until string `json:"pause_until"`
+	}
+	pullRequest struct {
+		Batch         int           `json:"batch"`
+		MaxBytes      int           `json:"max_bytes"`
+		Expires       time.Duration `json:"expires"`
+		NoWait        bool          `json:"no_wait"`
+		Heartbeat     time.Duration `json:"idle_heartbeat"`
+		Group         string        `json:"group"`
+		ID            string        `json:"id"`
+		MinPending    int           `json:"min_pending"`
+		MinAckPending int           `json:"min_ack_pending"`
+		Priority      int           `json:"priority"`
+	}
+	getRequest struct {
+		Seq       uint64   `json:"seq"`
+		Last      string   `json:"last_by_subj"`
+		Next      string   `json:"next_by_subj"`
+		Batch     int      `json:"batch"`
+		MaxBytes  int      `json:"max_bytes"`
+		Start     string   `json:"start_time"`
+		MultiLast []string `json:"multi_last"`
+		UpToSeq   uint64   `json:"up_to_seq"`
+		UpToTime  string   `json:"up_to_time"`
+		NoHeaders bool     `json:"no_hdr"`
+	}
+	deleteRequest struct {
+		Seq     uint64 `json:"seq"`
+		NoErase bool   `json:"no_erase"`
+	}
+	namesRequest struct {
+		Offset  int    `json:"offset"`
+		Subject string `json:"subject"`
+	}
+	namesAnswer struct {
+		Total     int      `json:"total"`
+		Streams   []string `json:"streams"`
+		Consumers []string `json:"consumers"`
+	}
+	success struct {
+		Success bool `json:"success"`
+	}
+	purgeAnswer struct {
+		success
+
+		Purged uint64 `json:"purged"`
+	}
+)
