@@ -43,6 +43,8 @@ type File struct {
 
 	Setup []setupStep `yaml:"setup,single" doc:"steps that run once before the drivers, such as a login"`
 
+	Script []scriptStep `yaml:"script" doc:"exact calls and faults, with the answers that you expect"`
+
 	found
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"slices"
 	"strconv"
@@ -37,7 +36,7 @@ func Read(path string) (*File, error) {
 	if len(docs) > 0 {
 		doc := docs[0].Content[0]
 		p.applyEnvFiles(doc)
-		p.decode(doc, reflect.ValueOf(f).Elem(), field{name: "the experiment"})
+		p.decodeWithScript(doc, f)
 	}
 	f.Source, f.Dir, f.remarks = path, filepath.Dir(path), p.renamed
 	if f.Name == "" {
@@ -65,7 +64,7 @@ func syntaxError(path string, err error) error {
 // one before it for granted.
 func (f *File) complete(p *Problems) {
 	stages := []func(*Problems){f.readCluster, f.readCertificates, f.emptyStores, f.readObjects, f.readReloads}
-	if len(f.Load) == 0 {
+	if len(f.Load) == 0 && f.Script == nil {
 		f.Load, stages = []Load{{Do: load.Publish, To: ownStream}}, append(stages, f.addDefaultLoad)
 	}
 	for _, stage := range append(stages, f.check, f.noteLoad, f.noteIdleRestart) {

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -50,8 +51,15 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 		made.Workloads = append(made.Workloads, f.workload(l))
 	}
 	var lines []int
-	made.Steps, lines = f.steps(p, made.Topology)
-	for i, s := range made.Steps {
+	var specs []engine.StepSpec
+	if f.Script == nil {
+		specs, lines = f.steps(p, made.Topology)
+		made.Steps = specs
+	} else {
+		made.Script, made.Objects = f.script(p, made.Topology), nil
+		specs, lines = made.Script.Faults(), linesOfFaults(made.Script)
+	}
+	for i, s := range specs {
 		if d, ok := faults.Lookup(s.Verb); ok {
 			for _, name := range d.Requires(s.Target, s.Args).Builds {
 				f.checkServer(p, lines[i], name)
@@ -121,7 +129,9 @@ func (f *File) Locate(err error) error {
 
 func (f *File) locate(p *Problems, err error) {
 	var mistakes plan.Mistakes
-	if !errors.As(err, &mistakes) && err != nil {
+	if ofStep, ok := errors.AsType[*script.StepError](err); ok {
+		p.at(ofStep.Line, "%v", ofStep.Err)
+	} else if !errors.As(err, &mistakes) && err != nil {
 		p.at(1, "%v", err)
 	}
 	_, steps := f.plan(&Problems{})

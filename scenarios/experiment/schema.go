@@ -38,6 +38,8 @@ func schemaOf(t reflect.Type, f field) object {
 	case f.file != "":
 		f.file = ""
 		return anyOf(ofType("string"), schemaOf(t, f))
+	case t == reflect.TypeFor[scriptStep]():
+		return schemaOfStep()
 	case kind == reflect.Pointer:
 		return schemaOf(t.Elem(), f)
 	case kind == reflect.Interface:
@@ -125,12 +127,15 @@ func mapping(keys []field) object {
 	return object{"type": "object", "properties": properties, "required": need, "additionalProperties": false}
 }
 
-// schema allows words that look like numbers as numbers too.
+// schema allows words that look like numbers or booleans as those too.
 func (v vocabulary) schema() object {
 	var words []any
 	for _, w := range v.words {
 		if n, err := strconv.Atoi(w); err == nil {
 			words = append(words, n)
+		}
+		if w == "true" || w == "false" {
+			words = append(words, w == "true")
 		}
 		words = append(words, w)
 	}

@@ -2,6 +2,7 @@ package experiment
 
 import (
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -52,6 +53,7 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},
 		"traffic":   {words: app.TrafficClaimIDs()},
 		"expect":    {words: []string{app.Once, app.AtLeastOnce, app.ExitZero}},
+		"ack":       {words: slices.Sorted(maps.Keys(acks))},
 		"lost":      {words: []string{"0", anyLoss}},
 	}[tag]
 	return v, ok
@@ -100,22 +102,28 @@ func (v vocabulary) instead(word string) string {
 
 // synonyms are what NATS, its tools and other test tools call the keys and words of a file.
 var synonyms = map[string]string{
-	"server":      "version release build image",
-	"size":        "nodes servers count",
-	"gateways":    "clusters supercluster",
-	"leafs":       "leaves leafnodes leaf_nodes",
-	"hub":         "remote remotes upstream",
-	"cluster":     "domain topology",
-	"stream":      "stream_name",
-	"load":        "workload workloads clients traffic",
-	"faults":      "steps actions events",
-	"checks":      "expect assert",
-	"for":         "duration",
-	"from":        "at via connect",
-	"edit-stream": "scale scale-stream update-stream",
-	"rollout":     "rolling-restart rolling-update",
-	"upgrade":     "downgrade rolling-upgrade",
-	"peer-remove": "remove-node remove-peer",
+	"server":       "version release build image",
+	"size":         "nodes servers count",
+	"gateways":     "clusters supercluster",
+	"leafs":        "leaves leafnodes leaf_nodes",
+	"hub":          "remote remotes upstream",
+	"cluster":      "domain topology",
+	"stream":       "stream_name",
+	"load":         "workload workloads clients traffic",
+	"faults":       "steps actions events",
+	"checks":       "expect assert",
+	"want":         "expect assert",
+	"wait":         "sleep",
+	"fetch":        "pull next",
+	"consumer":     "create-consumer",
+	"target":       "stream consumer",
+	"num_replicas": "replicas",
+	"for":          "duration",
+	"from":         "at via connect",
+	"edit-stream":  "scale scale-stream update-stream",
+	"rollout":      "rolling-restart rolling-update",
+	"upgrade":      "downgrade rolling-upgrade",
+	"peer-remove":  "remove-node remove-peer",
 }
 
 // suggest names the closest word, if there is one.

@@ -117,6 +117,9 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	if err != nil {
 		return b, err
 	}
+	if x.Script != nil {
+		return b, fmt.Errorf("%s has a script, which leaves nothing to explore: use 'chaos run'", s.Experiment)
+	}
 	if err := x.AskServers(ctx, "", opts.Log); err != nil {
 		return b, err
 	}

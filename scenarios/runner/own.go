@@ -97,7 +97,7 @@ func (s *session) addOwn(ctx context.Context, path string) error {
 
 // isBlank reports whether an experiment runs as an empty file does. A part without a line is a default.
 func isBlank(f *experiment.File) bool {
-	hasFaults := len(f.Faults) > 0 || f.Random != nil
+	hasFaults := len(f.Faults) > 0 || f.Random != nil || f.Script != nil
 	hasSetup := f.Cluster.Line > 0 || len(f.Objects) > 0
 	hasClients := f.Plan().App != nil || slices.ContainsFunc(f.Load, func(l experiment.Load) bool { return l.Line > 0 })
 	return !hasFaults && !hasSetup && !hasClients

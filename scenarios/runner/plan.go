@@ -94,6 +94,9 @@ func (s *session) printPlans() error {
 		}
 		p.Plan = s.publicPlan(sc, engine.NewPlan(sc, own, o.Seed, o.Full, o.Random))
 		errs = append(errs, p.print(w, o.JSON))
+		if script := p.Plan.Script; script != nil && !o.JSON {
+			_, _ = fmt.Fprintln(w, reports.Printable("the script:\n"+strings.Join(script.Lines(), "\n")))
+		}
 	}
 	if own := s.experiment.plan; own != nil && len(own.Steps) > 0 && !o.JSON {
 		say(w, "waits: ", waitKeys)

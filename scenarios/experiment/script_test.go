@@ -1,0 +1,118 @@
+package experiment_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/script"
+)
+
+// readScript puts the steps from line 4 on.
+func readScript(t *testing.T, steps ...string) (*experiment.File, error) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "chaos.yaml")
+	text := "streams: [{name: S, subjects: [s]}]\nconsumers: [{stream: S, name: c}]\nscript:\n- " +
+		strings.Join(steps, "\n- ")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return experiment.Read(path)
+}
+
+func TestASlipInAScriptIsRefusedWithItsLine(t *testing.T) {
+	for step, want := range map[string]string{
+		"pubish: s":                                                  `did you mean "publish"`,
+		"publish":                                                    `needs the key "subject"`,
+		"publish: {subject: s, cont: 2}":                             `did you mean "count"`,
+		"publish: {subject: s, count: 0}":                            "count is 1 to",
+		"publish: {subject: s, count: 20000}":                        "up to 20000",
+		"{publish: s, count: 2}":                                     "put it inside",
+		"{publish: s, from: n9}":                                     "no node",
+		"{publish: s, account: X}":                                   "no account",
+		"{info: S, wants: {messages: 0}}":                            `did you mean "want"`,
+		"{info: S, want: {mesages: 0}}":                              `did you mean "messages"`,
+		"{info: c, want: {messages: 0}}":                             "has no field",
+		"{info: S, want: {config: {maxage: 0}}}":                     `did you mean "max_age"`,
+		"{info: S, want: {messages: {min: 1}}}":                      "at_least",
+		"{info: S, want: {messages: many}}":                          "a whole number",
+		"{info: S, want: {messages: }}":                              "needs a single value",
+		"{info: S, want: {within: 5s}}":                              "names no field",
+		"{info: S, want: }":                                          "keys with values",
+		"{info: T, want: {error: true}}":                             `not created "T"`,
+		"{fetch: c, want: {data: {at_most: x}}}":                     "take a number",
+		"{fetch: c, want: {seq: 1, within: 9s}}":                     "sent once",
+		"{kill: n1, want: {messages: 0}}":                            "no answer",
+		"{subscribe: s, want: {messages: 0}}":                        "has none",
+		"kill: leader of T":                                          `not created "T"`,
+		"kill: {target: n1, at: 1s}":                                 "follow one another",
+		"heal: never":                                                "no fault with the label",
+		"put: key":                                                   "no bucket",
+		"received: s":                                                "no earlier step",
+		"edit-stream: S":                                             `needs the key "set"`,
+		"edit-stream: {target: S, set: {max_mgs: 1}}":                `did you mean "max_msgs"`,
+		"request: {subject: $JS.API.STREAM.PURGE.S, body: {kep: 1}}": `did you mean "keep"`,
+	} {
+		_, err := readScript(t, step)
+		if got := fmt.Sprint(err); !strings.Contains(got, "chaos.yaml:4: ") || !strings.Contains(got, want) {
+			t.Errorf("%s: %s; want %s", step, got, want)
+		}
+	}
+	if _, err := readScript(t, "publish: s\nfaults: [{fault: kill}]"); err == nil {
+		t.Error("faults beside a script are dropped without a word")
+	}
+}
+
+func TestWantAgainstAnswers(t *testing.T) {
+	const (
+		info    = `{"config":{"max_age":60000000000},"state":{"messages":3,"deleted":[2,5],"subjects":{"a.b":1}}}`
+		refusal = `{"error":{"code":404,"err_code":10059,"description":"stream not found"}}`
+	)
+	for _, c := range []struct{ want, answer, differs string }{
+		{"messages: 3, config.max_age: 1m, deleted: [2, 5], subjects: {a.b: 1, c: 0}, config.sealed: false", info, ""},
+		{"messages: {at_least: 3, at_most: 3, not: 4}, sources.count: 0, mirror: none", info, ""},
+		{"messages: 0", info, "wanted {state.messages: 0}, and got {state.messages: 3}"},
+		{"messages: {at_least: 4}", info, "at least 4"},
+		{"messages: {at_most: 2}", info, "at most 2"},
+		{"messages: {not: 3}", info, "not 3"},
+		{"deleted: [2]", info, "2, 5"},
+		{"config.sealed: true", info, "false"},
+		{"mirror.lag: 0", info, "none"},
+		{"sources.0.lag: 0", info, "none"},
+		{"error: true", info, "got no error"},
+		{"messages: 0", refusal, "error 10059 (stream not found)"},
+		{"error: false", refusal, "10059"},
+		{"error: 10014", refusal, "10059"},
+		{"error: 10059", refusal, ""},
+		{"error: Not Found", refusal, ""},
+	} {
+		f, err := readScript(t, "{info: S, want: {"+c.want+"}}")
+		if err != nil {
+			t.Fatal(err)
+		}
+		step := f.Plan().Script.Steps[2]
+		got, err := step.Expect.Compare(script.ReplyTo(step.Subject, []*nats.Msg{{Data: []byte(c.answer)}}))
+		if err != nil || !strings.Contains(got, c.differs) || (got == "") != (c.differs == "") {
+			t.Errorf("%s: %q, %v; want %q", c.want, got, err, c.differs)
+		}
+	}
+}
+
+func TestAFaultInAScriptHasItsUsualCourse(t *testing.T) {
+	f, err := readScript(t, "kill: {leader: S}", "stop: {target: n2, label: x}", "pause: {target: n3, for: 1s}", "heal: x")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(strings.Fields(strings.Join(f.Plan().Script.Lines()[2:], " ")), " ")
+	want := `^3 kill on leader of S 4 wait 5s 5 heal .* 6 converge 7 stop on n2 8 pause on n3 9 wait 1s 10 heal .*n3 ` +
+		`11 heal .*n2 12 converge$`
+	if !regexp.MustCompile(want).MatchString(got) {
+		t.Error(got)
+	}
+}
