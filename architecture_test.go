@@ -178,6 +178,7 @@ var floors = []string{
 	"scenarios/natstest",
 	"scenarios/simulated",
 	"scenarios/regress",
+	"scenarios/internal/planfile",
 	"scenarios/experiment",
 	"scenarios",
 	"scenarios/internal/catalogue/nodes",

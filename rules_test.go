@@ -152,17 +152,17 @@ func isKind(x ast.Expr) bool {
 
 func TestKindsAreNotCompared(t *testing.T) {
 	holdRule(t, "ask cluster.Server for what differs between the programs", compares(isKind), map[string]exception{
-		"sut/cluster/server.go":              {1, "it describes the programs"},
-		"sut/cluster/cluster.go":             {1, "it prints the name of a build"},
-		"sut/cluster/program/program.go":     {8, "it builds the programs"},
-		"sut/cluster/launch/render.go":       {5, "it writes their command lines"},
-		"sut/cluster/launch/nats.go":         {1, "old releases of nats-server lack a setting"},
-		"scenarios/experiment/config.go":     {1, "only nats-server takes a configuration file"},
-		"scenarios/runner/file.go":           {1, "only the daemon has seeded bugs"},
-		"scenarios/runner/runner.go":         {1, "only the daemon is built from source"},
-		"scenarios/runner/report.go":         {2, "a command leaves out the default of --sut"},
-		"scenarios/trackrecord/published.go": {1, "only a clone can build the daemon"},
-		"cmd/chaos/compat.go":                {2, "a former flag named the daemon's file"},
+		"sut/cluster/server.go":                   {1, "it describes the programs"},
+		"sut/cluster/cluster.go":                  {1, "it prints the name of a build"},
+		"sut/cluster/program/program.go":          {8, "it builds the programs"},
+		"sut/cluster/launch/render.go":            {5, "it writes their command lines"},
+		"sut/cluster/launch/nats.go":              {1, "old releases of nats-server lack a setting"},
+		"scenarios/experiment/config.go":          {1, "only nats-server takes a configuration file"},
+		"scenarios/internal/planfile/planfile.go": {1, "only the daemon has seeded bugs"},
+		"scenarios/runner/runner.go":              {1, "only the daemon is built from source"},
+		"scenarios/runner/report.go":              {2, "a command leaves out the default of --sut"},
+		"scenarios/trackrecord/published.go":      {1, "only a clone can build the daemon"},
+		"cmd/chaos/compat.go":                     {2, "a former flag named the daemon's file"},
 	})
 }
 

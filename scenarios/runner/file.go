@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
@@ -16,8 +15,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planfile"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
@@ -66,7 +65,7 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 
 // newExperiment checks a plan, and fits it to the server and the backend of the options.
 func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string) (Experiment, error) {
-	p, err := withServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
+	p, err := planfile.WithServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
 	if err := cmp.Or(err, p.Check()); err != nil {
 		return Experiment{}, err
 	}
@@ -90,30 +89,6 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 		return Experiment{}, err
 	}
 	return x, nil
-}
-
-// withServer returns the plan for a server, which may be another one than its own.
-func withServer(p plan.Plan, server string) (plan.Plan, error) {
-	if server == p.Server {
-		return p, nil
-	}
-	if p.Server, p.Kind = server, kindOf(server); p.Kind == cluster.NATSServer {
-		p.Mutant = ""
-		return p, nil
-	}
-	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.Unconfigured()) {
-		return p, fmt.Errorf("--server: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
-	}
-	p.Config = nil
-	return p, nil
-}
-
-// kindOf is the program that a name of a server stands for.
-func kindOf(server string) cluster.Kind {
-	if kind, _, err := program.Parse(server); err == nil {
-		return kind
-	}
-	return cluster.NATSServer
 }
 
 // playable returns the steps of an experiment that a backend cannot play.

@@ -2,17 +2,14 @@ package runner
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
-	"strings"
 
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/scenarios/internal/planfile"
 )
 
 // A planFile is an experiment, a finding of exploration, or a plan as JSON.
@@ -30,7 +27,7 @@ func readPlanFile(ctx context.Context, path, server string) (planFile, error) {
 		found, p, err := readFinding(path)
 		return planFile{path: path, plan: p, notes: p.LeftOut, finding: &found}, err
 	}
-	if p, isPlan, err := readJSON(path); err != nil || isPlan {
+	if p, isPlan, err := planfile.ReadJSON(path); err != nil || isPlan {
 		return planFile{path: path, plan: p, notes: p.LeftOut}, err
 	}
 	x, err := experiment.Read(path)
@@ -41,33 +38,6 @@ func readPlanFile(ctx context.Context, path, server string) (planFile, error) {
 		return planFile{}, err
 	}
 	return planFile{path: path, plan: x.Plan(), notes: x.Notes(), experiment: x}, nil
-}
-
-// readJSON reads a plan, unless the file is an experiment.
-func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
-	content, err := spelling.ReadFile(path, plan.MaxBytes)
-	if err != nil && strings.HasSuffix(path, ".json") { // else experiment.Read reports it
-		return p, true, err
-	}
-	var head struct {
-		Format string          `json:"format"`
-		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
-	}
-	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") {
-		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
-	}
-	switch {
-	case head.Format != "":
-	case head.Plan != nil:
-		content = head.Plan
-	default:
-		return p, false, nil
-	}
-	if p, err = plan.Parse(content); err != nil {
-		return p, true, fmt.Errorf("%s: %w", path, err)
-	}
-	p.Command = plan.RunCommand(path)
-	return p, true, nil
 }
 
 // locate gives an error the line that caused it, if the file is an experiment.

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,9 +14,9 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planfile"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -32,7 +31,7 @@ func Shrink(ctx context.Context, o *Options, file string, tries int, out io.Writ
 	if tries < 1 {
 		return fmt.Errorf("--tries is %d; it must be at least 1", tries)
 	}
-	s := &shrinker{opts: o, tries: tries, out: out}
+	s := &shrinker{opts: o, tries: tries, out: out, unit: "faults"}
 	if file == "" {
 		return s.randomFaults(ctx)
 	}
@@ -46,6 +45,7 @@ type shrinker struct {
 	out    io.Writer
 	claims []string // that failed in the first run
 	runs   int
+	unit   string // what it removes
 }
 
 // randomFaults ends with a command, which can only leave faults out.
@@ -121,24 +121,15 @@ func commas(ns []int) string { return strings.ReplaceAll(strings.Trim(fmt.Sprint
 
 // file writes the smallest plan beside the file.
 func (s *shrinker) file(ctx context.Context, path string) error {
-	p, isPlan, err := readJSON(path)
-	if !isPlan {
-		var x *experiment.File
-		if x, err = experiment.Read(path); err == nil {
-			p = x.Plan()
-		}
-	}
-	if err == nil {
-		p, err = withServer(p, cmp.Or(s.opts.SUT, p.Server, string(engine.DefaultKind)))
-	}
-	if err == nil {
-		err = p.Check()
-	}
+	p, err := planfile.Read(path, s.opts.SUT)
 	if err != nil {
 		return err
 	}
 	again := "chaos shrink " + fileArguments{path, s.opts.SUT}.String() // no file has the plan of a try
-	p = s.opts.fixed(p)
+	if p = s.opts.fixed(p); p.Script != nil {
+		p.Command = again
+		return WithLock(s.opts.Out, func() error { return s.script(ctx, p, path) })
+	}
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p
 		if next.Steps, next.Command = steps, again; next.Check() != nil {
@@ -159,16 +150,22 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 		if p.App != nil { // a plan in JSON has none
 			return s.report(whole, faultLines(p.Steps), "leave only these faults in "+path)
 		}
-		to := strings.TrimSuffix(path, filepath.Ext(path)) + ".small.json"
-		b, err := p.JSON()
-		if err == nil {
-			err = os.WriteFile(to, b, 0o600) // it has the configuration, with its passwords
-		}
+		run, err := s.save(p, path)
 		if err != nil {
 			return err
 		}
-		return s.report(whole, faultLines(p.Steps), plan.RunCommand(to)+s.opts.backendFlag())
+		return s.report(whole, faultLines(p.Steps), run)
 	})
+}
+
+// save writes a plan beside the file that it comes from, and returns the command that runs it.
+func (s *shrinker) save(p plan.Plan, path string) (string, error) {
+	to := strings.TrimSuffix(path, filepath.Ext(path)) + ".small.json"
+	b, err := p.JSON()
+	if err == nil {
+		err = os.WriteFile(to, b, 0o600) // it has the configuration, with its passwords
+	}
+	return plan.RunCommand(to) + s.opts.backendFlag(), err
 }
 
 // fixed leaves nothing of a plan to the seed that would change when steps are removed. It draws the
@@ -203,20 +200,10 @@ func faultLines(steps []engine.StepSpec) (lines []string) {
 // fails runs a plan until it fails as the first one did, at most tries times.
 func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([]reports.Proof, error)) (bool, error) {
 	for range s.tries {
-		s.runs++
-		one := *s.opts
-		one.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
-		_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
-		proofs, err := run(&one)
-		if ctx.Err() != nil {
-			return false, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)
-		}
-		if len(proofs) == 0 {
+		p, err := s.try(ctx, what, run)
+		if err != nil {
 			return false, err
 		}
-		p := proofs[0]
-		s.opts.Backend = p.Evidence.Env.Backend // for the later tries, and the command at the end
-		_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
 		if p.Status != reports.StatusFail {
 			continue
 		}
@@ -229,6 +216,25 @@ func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([
 		}
 	}
 	return false, nil
+}
+
+func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]reports.Proof, error)) (
+	p reports.Proof, _ error) {
+	s.runs++
+	one := *s.opts
+	one.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
+	_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
+	proofs, err := run(&one)
+	if ctx.Err() != nil {
+		return p, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)
+	}
+	if len(proofs) == 0 {
+		return p, err
+	}
+	p = proofs[0]
+	s.opts.Backend = p.Evidence.Env.Backend // for the later tries, and the command at the end
+	_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
+	return p, nil
 }
 
 func failedClaims(p reports.Proof) (ids []string) {
@@ -245,13 +251,13 @@ func (s *shrinker) passes(faults int, err error) error {
 	if err != nil {
 		return err
 	}
-	return reports.StatusInconclusive.Errorf("the whole plan of %d faults did not fail in %d runs: there is nothing to "+
-		"reduce", faults, s.runs)
+	return reports.StatusInconclusive.Errorf("the whole plan of %d %s did not fail in %d runs: there is nothing to "+
+		"reduce", faults, s.unit, s.runs)
 }
 
 func (s *shrinker) report(whole int, left []string, again string) error {
-	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d faults, after %d runs; failing: %s\n%s\n\n"+
-		"run it again: %s\n", len(left), whole, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
+	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d %s, after %d runs; failing: %s\n%s\n\n"+
+		"run it again: %s\n", len(left), whole, s.unit, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
 		again); err != nil {
 		return fmt.Errorf("print result: %w", err)
 	}
