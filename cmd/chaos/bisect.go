@@ -9,17 +9,18 @@ import (
 func bisectCmd() *cobra.Command {
 	o := &bisect.Options{Options: *newOptions()}
 	cmd := &cobra.Command{
-		Use: "bisect SCENARIO|BUG --good VERSION --bad VERSION", Args: cobra.ExactArgs(1),
+		Use: "bisect SCENARIO|BUG|FILE --good VERSION --bad VERSION", Args: cobra.ExactArgs(1),
 		Short: "Find the commit of nats-server that broke or fixed something",
 		Long: `bisect runs a scenario on releases of nats-server between a good and a bad one, until two
 neighbours are left. Then it goes on with release candidates, and with commits if git can clone the
-repository. If --good is the newer version, it finds the fix.
+repository. If --good is the newer version, it finds the fix. FILE is an experiment or a plan.
 
 A version is bad if the scenario fails with any of the --tries seeds; with --claim, if that claim
 fails. For a published bug of 'chaos track-record --list' it is bad if it shows the bug.
 
 Exit codes: 0 found, 2 bad input, 3 not found or interrupted.`,
 		Example: `  chaos bisect 6888 --good v2.10.24 --bad v2.10.22
+  chaos bisect chaos.yaml --good v2.10.24 --bad v2.10.18 --claim as-wanted
   chaos bisect node-kill --claim stream-intact --good v2.12.4 --bad v2.12.1`,
 		ValidArgsFunction: completeScenarios,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -16,6 +16,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planfile"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -53,10 +55,11 @@ type bisector struct {
 	note     func(format string, a ...any)
 	releases runner.Releases
 	bug      regress.PublishedBug // or a scenario of the catalogue, without signatures
+	plan     *plan.Plan           // of a file; nil for none
 }
 
-// Run finds the neighbouring versions between which the scenario or the published bug of that name
-// changes its result.
+// Run finds the neighbouring versions between which the scenario, the published bug or the experiment
+// of that name changes its result.
 func Run(ctx context.Context, o *Options, name string, out io.Writer) error {
 	b := &bisector{Options: o, w: out, note: o.Notes(out)}
 	if err := b.choose(name); err != nil {
@@ -80,7 +83,16 @@ func (b *bisector) choose(name string) error {
 	if b.Tries < 1 || b.Good == b.Bad {
 		return errors.New("--tries must be at least 1, and --good another version than --bad")
 	}
-	if bugs, err := regress.SelectPublished(regress.PublishedBugs(), name); err == nil {
+	if slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name))) {
+		p, err := planfile.Read(name, b.Bad)
+		if err != nil {
+			return err
+		}
+		if p.App != nil {
+			return fmt.Errorf("%s has an application, which bisect does not start: use 'chaos run --server'", name)
+		}
+		b.plan, b.bug = &p, regress.PublishedBug{ID: p.Name, Scenario: p.Scenario()}
+	} else if bugs, err := regress.SelectPublished(regress.PublishedBugs(), name); err == nil {
 		b.bug = bugs[0]
 	} else {
 		list, err := scenarios.Select(scenarios.All(), name, false)
@@ -223,7 +235,7 @@ func (b *bisector) judge(ctx context.Context, version string) (s bisected, err e
 func (b *bisector) try(ctx context.Context, release string, s *bisected) error {
 	good := 0
 	for seed := b.Seed; seed < b.Seed+uint64(b.Tries); seed++ {
-		p, err := b.releases.Run(ctx, release, b.bug.Scenario, seed, b.bug.Sync, filepath.Join(b.Out, b.bug.ID+"-"+release))
+		p, err := b.runOnce(ctx, release, seed)
 		if errors.Is(err, program.ErrUnavailable) {
 			s.Why = err.Error()
 			return nil
@@ -245,6 +257,16 @@ func (b *bisector) try(ctx context.Context, release string, s *bisected) error {
 		}
 	}
 	return nil
+}
+
+func (b *bisector) runOnce(ctx context.Context, release string, seed uint64) (reports.Proof, error) {
+	out := filepath.Join(b.Out, b.bug.ID+"-"+release)
+	if b.plan == nil {
+		return b.releases.Run(ctx, release, b.bug.Scenario, seed, b.bug.Sync, out)
+	}
+	p := *b.plan
+	p.Server, p.Command = release, p.Command+" --server "+release
+	return b.releases.RunPlan(ctx, p, seed, out)
 }
 
 // verdict tells what one run shows.
