@@ -14,7 +14,7 @@ import (
 
 func exportCmd() *cobra.Command {
 	return &cobra.Command{
-		Use:   "export BUNDLE [DIR] | FINDING [FILE | DIR/]",
+		Use:   "export BUNDLE|SCRIPT [DIR] | FINDING [FILE | DIR/]",
 		Short: "Make a reproduction for people without this program",
 		Args:  cobra.RangeArgs(1, 2),
 		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that needs
@@ -22,7 +22,7 @@ nothing but Go: the servers' configuration, a test that starts the release and r
 and a README with the steps and what the run has shown. It fits into an issue.
 
 A plain test cannot make every fault, and no report contains your configuration. export lists what
-is missing.
+is missing. An experiment with a script needs no run first: its test checks each 'want'.
 
 A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
 on standard output. Shrink it first. If that has made a script of it, export also writes a Go test
@@ -44,7 +44,25 @@ nats-server, and exported if both fail. The daemon may still be to blame: it gua
 // notInFolder matches what would lead to another folder, or what a shell reads.
 var notInFolder = regexp.MustCompile(`[^\pL\pN_.@+-]`)
 
+func exportFolder(args []string, scenario string) string {
+	if len(args) > 1 {
+		return args[1]
+	}
+	return "reproduce-" + notInFolder.ReplaceAllString(scenario, "-")
+}
+
 func runExport(cmd *cobra.Command, args []string) error {
+	switch test, isScript, err := export.ReadScript(args[0]); {
+	case err != nil:
+		return err
+	case isScript:
+		dir := exportFolder(args, test.Plan.Name)
+		missing, err := test.Write(dir)
+		if err != nil {
+			return fmt.Errorf("write the reproduction: %w", err)
+		}
+		return printExported(cmd.OutOrStdout(), dir, missing)
+	}
 	proof, err := reports.ReadProof(args[0])
 	if err != nil {
 		return err
@@ -57,10 +75,7 @@ func runExport(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	dir := "reproduce-" + notInFolder.ReplaceAllString(proof.Evidence.Scenario, "-")
-	if len(args) > 1 {
-		dir = args[1]
-	}
+	dir := exportFolder(args, proof.Evidence.Scenario)
 	if err := r.Write(dir); err != nil {
 		return fmt.Errorf("write the reproduction: %w", err)
 	}

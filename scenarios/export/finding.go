@@ -38,6 +38,9 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	}
 	w := &testWriter{ScriptTest: t, script: script{heals: map[string]string{}}}
 	w.lay(top)
+	for _, what := range t.Plan.Withheld {
+		w.lack(what)
+	}
 	w.translate()
 	var readme bytes.Buffer
 	_, _ = fmt.Fprintf(&readme, "```\n%s\n```\n\nThis installs the release of nats-server below, and starts it on this "+
@@ -52,7 +55,8 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	}
 	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
 		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers,
-		"wire_test.go": []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
+		"wire_test.go":   []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1)),
+		"expect_test.go": []byte(strings.Replace(steps.Expecting, "package script", "package reproduce", 1))}
 	if all["go.mod"], err = render("go.mod", t); err != nil {
 		return nil, err
 	}
@@ -116,6 +120,7 @@ func (w *testWriter) translate() {
 		w.recover()
 	case judged && !s.Unseen:
 		w.add("c.judge(violation)")
+	case slices.ContainsFunc(s.Steps, steps.Step.Wants):
 	default:
 		w.lack("the check: the failure shows in no answer to a request")
 	}
@@ -149,7 +154,10 @@ func (w *testWriter) step(n int, s steps.Step) {
 		w.add("%s", w.heals[s.Fault.Label])
 		delete(w.heals, s.Fault.Label)
 	case steps.Subscribe:
-		w.add("c.subscribe(%q, %q, %q, %q)", s.Node, s.Account, s.Subject, s.Queue)
+		w.add("c.subscribe(%q, %q, %q, %q, %q)", s.Node, s.Account, s.Subject, s.Queue, s.Ack)
+		w.step(n, steps.Step{Do: steps.Wait, For: faults.Duration(s.Spreads())})
+	case steps.Received:
+		w.add("c.expectReceived(request{%s})", field("subject: %q", s.Subject)+wantOf(s))
 	case steps.Unsubscribe:
 		w.add("c.unsubscribe(%q)", s.Subject)
 	case steps.Request, steps.Send:
@@ -162,6 +170,10 @@ func (w *testWriter) inject(n int, s steps.Step) {
 	code, plain := signals[f.Verb]
 	group := strings.TrimSuffix(f.Target.Stream+"/"+f.Target.Consumer, "/")
 	switch role := f.Target.Role; {
+	case f.Verb == "step-down" && group != "" && len(f.Args) == 0:
+		w.add("c.stepDown(%q)", group)
+		w.recover()
+		return
 	case plain && len(f.Target.Nodes) > 0:
 		victims = literals(f.Target.Nodes)
 	case plain && role == faults.RoleAll:
@@ -191,7 +203,7 @@ func (w *testWriter) request(s steps.Step) {
 	case steps.Publish:
 		s.Seq = 0
 	}
-	if s.Do == steps.Request {
+	if s.Do == steps.Request && s.Line == 0 {
 		s.Got = cmp.Or(s.Got, steps.NoAnswer)
 	}
 	var header string
@@ -201,7 +213,25 @@ func (w *testWriter) request(s steps.Step) {
 	w.add("c.do(request{%s})", field("subject: %q", s.Subject)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
 		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("node: %q", s.Node)+
 		field("account: %q", s.Account)+field("noReply: %t", s.Do == steps.Send)+field("async: %t", s.Async)+
-		field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness))
+		field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness)+field("ack: %q", s.Ack)+wantOf(s))
+}
+
+// wantOf returns the fields of a request that say what its author expects.
+func wantOf(s steps.Step) string {
+	if !s.Wants() {
+		return field("needed: %t", s.Line > 0 && !s.Optional)
+	}
+	code := field("line: %d", s.Line) + field("reads: %t", s.Reads()) + field("gist: %q", s.Want)
+	if s.Expect == nil {
+		return code
+	}
+	var fields string
+	for _, f := range s.Expect.Fields {
+		fields += "{" + field("Path: %q", f.Path) + field("Test: %q", f.Test) + field("Value: %q", f.Value) +
+			field("Zero: %q", f.Zero) + field("In: %q", f.In) + "}, "
+	}
+	return code + "\nwant: &Expectation{" + field("Fields: []Field{%s}", fields) + field("Error: %q", s.Expect.Error) +
+		field("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
 }
 
 // field returns "" for a zero value.

@@ -1,0 +1,82 @@
+//go:build long
+
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+const oneStream = "cluster: {size: 1}\nstreams: [{name: S, subjects: [s], storage: memory}]\nscript:\n"
+
+// simulateScript returns the folder of the proofs.
+func simulateScript(t *testing.T, verb, file string, code int, says string) string {
+	t.Helper()
+	program.NeedSimulation(t)
+	out := t.TempDir()
+	r := executeWithin(t, runBound, ".", binary(t), nil, verb, file, "--backend=simulation", "--seed=1", "--out", out)
+	if r.code != code || !strings.Contains(strings.Join(strings.Fields(r.out+r.err), " "), says) {
+		t.Fatalf("exit %d, want %d with %q:\n%s%s", r.code, code, says, r.out, r.err)
+	}
+	return out
+}
+
+func TestEveryStepOfAScript(t *testing.T) {
+	t.Parallel()
+	simulateScript(t, "run", "../../scenarios/experiment/testdata/every-step.yaml", exitOK, "PASS as-wanted")
+}
+
+func TestVerdictsOnScripts(t *testing.T) {
+	t.Parallel()
+	const wantOne = "\n- {info: S, want: {messages: 1}}"
+	for _, c := range []struct {
+		steps string
+		code  int
+		says  string
+	}{
+		{"- {publish: s, want: {seq: 2, within: 5s}}", exitFail, "line 4 failed: wanted {seq: 2} within 5s, and got {seq: 1}"},
+		{"- publish: {subject: s, ttl: 1m}" + wantOne, exitInconclusive, "per-message TTL is disabled"},
+		{"- publish: elsewhere" + wantOne, exitInconclusive, "line 4, publish elsewhere: no"},
+		{"- consumer: {stream: S, name: c}\n- ack: {consumer: c, seq: 1}", exitInconclusive, "was not delivered"},
+		{"- {request: $JS.API.STREAM.LIST, want: {totl: 0}}", exitInconclusive, "has no field totl"},
+	} {
+		simulateScript(t, "run", write(t, oneStream+c.steps, t.TempDir(), "chaos.yaml"), c.code, c.says)
+	}
+}
+
+// The model excuses the loss of a stream in memory. Without the publish, the want would fail for another reason.
+const lostByKill = oneStream + "- publish: s\n- info: S\n- kill: {target: n1, for: 0s}\n- {info: S, want: {messages: 1}}\n"
+
+func TestAShrunkScriptKeepsWhatItsWantNeeds(t *testing.T) {
+	t.Parallel()
+	simulateScript(t, "shrink", write(t, lostByKill, t.TempDir(), "chaos.yaml"), exitOK,
+		"line 4 publish s line 6 kill on n1 line 7 STREAM.INFO")
+}
+
+func TestAnExportedScriptChecksItsWants(t *testing.T) {
+	t.Parallel()
+	proofs := simulateScript(t, "run", write(t, lostByKill, t.TempDir(), "chaos.yaml"), exitFail, "FAIL as-wanted")
+	server, err := program.Server(t.Context(), program.LatestServer, program.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for from, want := range map[string]string{
+		filepath.Join(proofs, "chaos"): "BUG: line 7",
+		write(t, oneStream+"- {publish: s, want: {seq: 1}}", t.TempDir(), "good.yaml"): "--- PASS",
+	} {
+		dir := filepath.Join(t.TempDir(), "issue")
+		if r := executeWithin(t, runBound, ".", binary(t), nil, "export", from, dir); r.code != exitOK {
+			t.Fatalf("%+v", r)
+		}
+		files, _ := filepath.Glob(filepath.Join(dir, "*.go")) // named one by one, they use this module's client
+		r := executeWithin(t, runBound, ".", "go", append(os.Environ(), "CGO_ENABLED=0", "NATS_SERVER="+server.Path),
+			append([]string{"test", "-v", "-trimpath", "-vet=off"}, files...)...)
+		if !strings.Contains(r.out, want) {
+			t.Errorf("want %q:\n%s%s", want, r.out, r.err)
+		}
+	}
+}
