@@ -7,10 +7,12 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/script"
 )
 
@@ -114,5 +116,19 @@ func TestAFaultInAScriptHasItsUsualCourse(t *testing.T) {
 		`11 heal .*n2 12 converge$`
 	if !regexp.MustCompile(want).MatchString(got) {
 		t.Error(got)
+	}
+}
+
+func TestATimeWithASpaceInABodyAndInAPlan(t *testing.T) {
+	const strict = "2030-01-31T18:00:00Z"
+	f, noFile := readScript(t, "request: {subject: $JS.API.CONSUMER.PAUSE.S.c, body: {pause_until: 2030-01-31 18:00}}")
+	p, noPlan := plan.Parse([]byte(`{"format": "unibus-plan/1",
+		"objects": [{"ConsumerConfig": {"opt_start_time": "2030-01-31 18:00:00Z"}}]}`))
+	if noFile != nil || noPlan != nil {
+		t.Fatal(noFile, noPlan)
+	}
+	body, start := f.Plan().Script.Steps[2].Data, p.Objects[0].ConsumerConfig.OptStartTime
+	if !strings.Contains(body, strict) || start.Format(time.RFC3339) != strict {
+		t.Error(body, start)
 	}
 }

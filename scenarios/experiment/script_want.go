@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -123,6 +124,12 @@ func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, name string) string
 }
 
 func textOf(v reflect.Value) string {
+	if v.Kind() == reflect.Pointer && !v.IsNil() {
+		v = v.Elem()
+	}
+	if at, ok := reflect.TypeAssert[time.Time](v); ok {
+		return at.UTC().Format(time.RFC3339Nano)
+	}
 	encoded, _ := json.Marshal(v.Interface()) // a plain value
 	text := string(encoded)
 	_ = json.Unmarshal(encoded, &text) // a number stays as it is

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -37,7 +39,7 @@ func Parse(content []byte) (p Plan, err error) {
 	if head.Format != Format {
 		return p, fmt.Errorf("read the plan: its format is %q, and this version reads %q", head.Format, Format)
 	}
-	d := json.NewDecoder(bytes.NewReader(content))
+	d := json.NewDecoder(bytes.NewReader(withStrictTimes(content)))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&p); err != nil {
 		return p, fmt.Errorf("read the plan: %w", err)
@@ -48,6 +50,20 @@ func Parse(content []byte) (p Plan, err error) {
 		}
 	}
 	return p, nil
+}
+
+var timeSetting = regexp.MustCompile(`("(?:opt_start_time|pause_until)"\s*:\s*")([^"]+)`)
+
+// withStrictTimes writes the times of streams and consumers as the types of nats.go demand.
+func withStrictTimes(content []byte) []byte {
+	return timeSetting.ReplaceAllFunc(content, func(setting []byte) []byte {
+		m := timeSetting.FindSubmatch(setting)
+		at, err := spelling.ParseTime(string(m[2]))
+		if err != nil {
+			return setting // the decoder reports it
+		}
+		return at.AppendFormat(slices.Clone(m[1]), time.RFC3339Nano)
+	})
 }
 
 // Files reads the credentials that the plan names, by their paths. A harness in the simulation

@@ -80,7 +80,7 @@ type (
 		Pedantic bool                     `json:"pedantic"`
 	}
 	pauseRequest struct {
-		Until string `json:"pause_until"`
+		Until time.Time `json:"pause_until"`
 	}
 	pullRequest struct {
 		Batch         int           `json:"batch"`
@@ -95,16 +95,16 @@ type (
 		Priority      int           `json:"priority"`
 	}
 	getRequest struct {
-		Seq       uint64   `json:"seq"`
-		Last      string   `json:"last_by_subj"`
-		Next      string   `json:"next_by_subj"`
-		Batch     int      `json:"batch"`
-		MaxBytes  int      `json:"max_bytes"`
-		Start     string   `json:"start_time"`
-		MultiLast []string `json:"multi_last"`
-		UpToSeq   uint64   `json:"up_to_seq"`
-		UpToTime  string   `json:"up_to_time"`
-		NoHeaders bool     `json:"no_hdr"`
+		Seq       uint64    `json:"seq"`
+		Last      string    `json:"last_by_subj"`
+		Next      string    `json:"next_by_subj"`
+		Batch     int       `json:"batch"`
+		MaxBytes  int       `json:"max_bytes"`
+		Start     time.Time `json:"start_time"`
+		MultiLast []string  `json:"multi_last"`
+		UpToSeq   uint64    `json:"up_to_seq"`
+		UpToTime  time.Time `json:"up_to_time"`
+		NoHeaders bool      `json:"no_hdr"`
 	}
 	deleteRequest struct {
 		Seq     uint64 `json:"seq"`
