@@ -40,7 +40,7 @@ func TestVerdictsOnScripts(t *testing.T) {
 	}{
 		{"- {publish: s, want: {seq: 2, within: 5s}}", exitFail, "line 4 failed: wanted {seq: 2} within 5s, and got {seq: 1}"},
 		{"- publish: {subject: s, ttl: 1m}" + wantOne, exitInconclusive, "per-message TTL is disabled"},
-		{"- publish: elsewhere" + wantOne, exitInconclusive, "line 4, publish elsewhere: no"},
+		{"- publish: elsewhere" + wantOne, exitInconclusive, `line 4, publish elsewhere "m-2": no`},
 		{"- consumer: {stream: S, name: c}\n- ack: {consumer: c, seq: 1}", exitInconclusive, "was not delivered"},
 		{"- {request: $JS.API.STREAM.LIST, want: {totl: 0}}", exitInconclusive, "has no field totl"},
 	} {
@@ -54,7 +54,7 @@ const lostByKill = oneStream + "- publish: s\n- info: S\n- kill: {target: n1, fo
 func TestAShrunkScriptKeepsWhatItsWantNeeds(t *testing.T) {
 	t.Parallel()
 	simulateScript(t, "shrink", write(t, lostByKill, t.TempDir(), "chaos.yaml"), exitOK,
-		"line 4 publish s line 6 kill on n1 line 7 STREAM.INFO")
+		`line 4 publish s "m-2" line 6 kill on n1 line 7 STREAM.INFO`)
 }
 
 func TestAnExportedScriptChecksItsWants(t *testing.T) {

@@ -90,6 +90,9 @@ func (p *Problems) decodeStep(n *yaml.Node, f *File) (s scriptStep, _ error) {
 	if args.Tag == "!!null" {
 		args = &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	}
+	if _, misplaced := cutKey(args, "want"); misplaced != nil {
+		return s, fmt.Errorf("'want' stands beside %s, not inside it", word)
+	}
 	if calls[word] == nil {
 		if len(common.Content) > 0 || s.want != nil {
 			return s, fmt.Errorf("%s has no client and no answer, so it takes no key beside it", word)
@@ -116,12 +119,14 @@ func wordOf(n *yaml.Node) (word string, _ error) {
 	for i := 0; n.Kind == yaml.MappingNode && i < len(n.Content); i += 2 {
 		switch key := n.Content[i].Value; {
 		case slices.Contains(common, key):
+		case key == "within":
+			return "", errors.New("'within' belongs inside 'want'")
 		case word != "":
 			return "", fmt.Errorf("%q cannot stand beside %s: put it inside, or begin a new step with '-'%s", key, word,
 				suggest(key, []string{"want", "from", "async", "optional"}))
 		case !slices.Contains(words, key):
 			return "", fmt.Errorf("a script has no step %q%s", key, cmp.Or(suggest(key, words),
-				"; use a fault, as in 'kill: n1', or "+strings.Join(slices.Sorted(maps.Keys(calls)), ", ")))
+				"; use a fault, as in 'kill: n1', or wait, heal, converge, "+strings.Join(slices.Sorted(maps.Keys(calls)), ", ")))
 		default:
 			word = key
 		}

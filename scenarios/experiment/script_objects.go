@@ -125,6 +125,14 @@ func (c *compiler) only(fits func(target string) bool) (target string, ok bool) 
 	return cmp.Or(found...), len(found) == 1
 }
 
+// objectNamed prefers a stream to a consumer.
+func (c *compiler) objectNamed(name string) (string, error) {
+	if c.known(name) == nil {
+		return name, nil
+	}
+	return c.consumerNamed(name)
+}
+
 // consumerNamed returns STREAM/consumer.
 func (c *compiler) consumerNamed(name string) (string, error) {
 	if strings.Contains(name, "/") {

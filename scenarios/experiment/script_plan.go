@@ -66,13 +66,17 @@ func (c *compiler) report(err error) {
 	}
 }
 
-// call gives the 'want' of an entry to its last request.
+// call gives the 'want' of an entry to its last request. If that is an error, those before may meet it too.
 func (c *compiler) call() error {
+	first := len(c.out)
 	if err := c.entry.call.compile(c); err != nil || c.entry.want == nil {
 		return err
 	}
 	if c.entry.Optional {
 		return errors.New("a step with 'want' cannot be optional")
+	}
+	for i := first; i < len(c.out)-1; i++ {
+		c.out[i].Optional = wantsError(c.entry.want)
 	}
 	last := &c.out[len(c.out)-1]
 	last.Expect = c.problems.decodeWant(c.entry.want, answerOf(c.entry.call, *last))
@@ -111,11 +115,15 @@ func (c *compiler) fault(i int) error {
 		return err
 	case x.At != nil || x.Between != nil:
 		return errors.New("the steps of a script follow one another: use 'label', 'wait' and 'heal' for 'at' and 'between'")
+	case x.Label != "" && c.healedAt(i) == 0:
+		return fmt.Errorf("no later step heals this fault: add '- heal: %s'", x.Label)
 	case isFault(x) && spec.Of != "":
 		return errors.New("in a script only 'heal' takes a label as its target")
 	}
-	if t := spec.Target; t.Stream != "" {
-		c.report(c.known(strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/")))
+	if t := &spec.Target; t.Stream != "" {
+		name, err := c.objectNamed(strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/"))
+		c.report(err)
+		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
 	}
 	targets := []faults.Target{spec.Target}
 	if d, _ := faults.Lookup(x.Fault); spec.Target.Role == faults.RoleEach && !d.Has(faults.Instant) {

@@ -113,7 +113,7 @@ func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, name string) string
 		p.add(n, "%s needs a single value", name)
 		return ""
 	case t == nil || n.Value == script.None && zeroOf(t) == script.None:
-		return cmp.Or(n.Value, script.Empty)
+		return script.Text(n.Value)
 	}
 	if name == "bytes" {
 		name = "size"
@@ -133,7 +133,7 @@ func textOf(v reflect.Value) string {
 	encoded, _ := json.Marshal(v.Interface()) // a plain value
 	text := string(encoded)
 	_ = json.Unmarshal(encoded, &text) // a number stays as it is
-	return cmp.Or(text, script.Empty)
+	return script.Text(text)
 }
 
 func zeroOf(t reflect.Type) string {

@@ -25,7 +25,8 @@ const answered, wanted = "the answer", "the wanted one"
 
 // Other measurements, and their figures.
 const (
-	wantIn             = "the want in "
+	wantIn             = "the step in "
+	judged             = "ok"
 	requests, refusals = "requests of the scripts", "refused"
 )
 
@@ -56,7 +57,7 @@ func (p *performance) ask(ctx context.Context, n int, s script.Step) {
 	p.judge(ctx, n, began, last)
 }
 
-// judge records no wrong answer after a request that was refused: the wanted one may depend on it.
+// judge lets no answer fail after a request that was refused: the wanted one may depend on it.
 func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers) {
 	s := p.Steps[n-1]
 	switch {
@@ -75,10 +76,11 @@ func (p *performance) judgeFields(n int, began int64, r script.Reply) {
 		p.missed(fmt.Errorf("%s: %w", s.Place(n), err))
 		return
 	}
-	if difference != "" && len(p.refused(n)) > 0 {
-		return
+	unfounded := difference != "" && len(p.refused(n)) > 0
+	if unfounded {
+		difference += ", but that may follow from a refused request"
 	}
-	figures := map[string]any{check.FigureFailed: difference != ""}
+	figures := map[string]any{check.FigureFailed: difference != "" && !unfounded, judged: !unfounded}
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
 		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
 	}
@@ -147,7 +149,8 @@ func WantedAnswers(id string, sc script.Script) []reports.Claim {
 
 // wantedFields returns the claim about [script.Step.Expect], if the script has such steps.
 func wantedFields(sc script.Script) []reports.Claim {
-	c := check.Measured{Names: []string{wantIn}, Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
+	c := check.Measured{Names: []string{wantIn}, Needs: []check.Bound{check.Exactly(judged, 1)},
+		Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
 	for _, s := range sc.Steps {
 		if s.Expect != nil {
 			c.Min++

@@ -43,7 +43,8 @@ const (
 
 	AnyError = "true"
 	None     = "none" // the value of an empty list, and of what is absent
-	Empty    = `""`   // that of an empty text
+
+	separator = ", "
 )
 
 // LeaderWithin is how long a read is repeated while the cluster cannot answer it.
@@ -126,7 +127,7 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 // Messages has their number, and a list for each of their properties. A status is an error only without a message.
 func Messages(all []*nats.Msg) (r Reply) {
 	lists, found := map[string][]string{}, false
-	add := func(path, value string) { lists[path] = append(lists[path], cmp.Or(value, Empty)) }
+	add := func(path, value string) { lists[path] = append(lists[path], Text(value)) }
 	for _, m := range all {
 		if status, err := strconv.Atoi(m.Header.Get("Status")); err == nil && len(m.Data) == 0 {
 			if status >= 400 {
@@ -161,7 +162,15 @@ func Messages(all []*nats.Msg) (r Reply) {
 }
 
 // List is the value of one.
-func List(items []string) string { return cmp.Or(strings.Join(items, ", "), None) }
+func List(items []string) string { return cmp.Or(strings.Join(items, separator), None) }
+
+// Text is the value of one. It is quoted where it could be taken for a list.
+func Text(text string) string {
+	if text == "" || strings.Contains(text, separator) {
+		return strings.ReplaceAll(strconv.Quote(text), separator, `,\ `)
+	}
+	return text
+}
 
 // Join makes the path of a field in an object.
 func Join(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }
@@ -187,8 +196,9 @@ func (r Reply) flatten(path string, value json.RawMessage) {
 		text, r.Fields[Join(path, "count")] = List(items), strconv.Itoa(len(list))
 	default:
 		_ = json.Unmarshal(value, &text) // a number stays as it is
+		text = Text(text)
 	}
-	r.Fields[path] = cmp.Or(text, Empty)
+	r.Fields[path] = text
 }
 
 // Compare says how a reply differs, or returns "". An error means that a field may be misspelt.
@@ -235,18 +245,24 @@ func (e Expectation) matchesError(r Reply) bool {
 	return strings.Contains(strings.ToLower(r.Error), strings.ToLower(e.Error))
 }
 
+// holds applies a test to each item of a list.
 func (f Field) holds(value string) bool {
-	got, err := strconv.ParseFloat(value, 64)
+	if f.Test == "" {
+		return value == f.Value
+	}
+	return !slices.ContainsFunc(strings.Split(value, separator), f.excludes)
+}
+
+func (f Field) excludes(item string) bool {
+	got, err := strconv.ParseFloat(item, 64)
 	bound, _ := strconv.ParseFloat(f.Value, 64) // a script with another bound is refused
 	switch f.Test {
 	case AtLeast:
-		return err == nil && got >= bound
+		return err != nil || got < bound
 	case AtMost:
-		return err == nil && got <= bound
-	case Not:
-		return value != f.Value
+		return err != nil || got > bound
 	}
-	return value == f.Value
+	return slices.Contains(strings.Split(f.Value, separator), item)
 }
 
 // Settled reports whether a read that was first sent some time ago need not be repeated.

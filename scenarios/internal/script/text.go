@@ -77,7 +77,7 @@ func (s Step) request() []string {
 		return []string{call.API, name, call.Rest, cmp.Or(parse(s.Data).plain(), strings.TrimPrefix(s.Data, "{}"))}
 	}
 	words := []string{"publish", s.Subject, labelIf(s.Padding > 0, fmt.Sprint(s.Padding+len(s.Data), " bytes")),
-		labelIf(s.Reply != "", "in a fast batch")}
+		labelIf(s.Line > 0, fmt.Sprintf("%.40q", s.Data)), labelIf(s.Reply != "", "in a fast batch")}
 	for _, key := range slices.Sorted(maps.Keys(s.Header)) {
 		words = append(words, "["+key+":", strings.Join(s.Header[key], ", ")+"]")
 	}
