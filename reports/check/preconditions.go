@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -21,6 +22,7 @@ type Preconditions struct {
 	Targets   []string `json:"targets,omitempty"`                  // whose operations count; empty means all
 	Marks     []string `json:"marks,omitempty"`                    // that the record must have
 	Drained   []string `json:"drained,omitempty"`                  // targets with a complete drain
+	Accepted  bool     `json:"accepted,omitempty"`                 // the record has no [history.Refusal]
 }
 
 // Name implements Checker.
@@ -29,6 +31,7 @@ func (Preconditions) Name() string { return "preconditions" }
 func (c Preconditions) judge(h *history.History) (judgement, error) {
 	t := c.tally(h)
 	doubt := cmp.Or(
+		c.refusal(h),
 		tooFew(CodeTooFewOps, t.ops, cmp.Or(c.MinOps, 1), "operations are in the record"),
 		tooFew(CodeTooFewBefore, t.before, c.MinBefore, "operations were acked before the first fault"),
 		tooFew(CodeTooFewDuring, t.during, c.MinDuring, "operations were invoked while a fault was in force"),
@@ -49,6 +52,29 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		pass: fmt.Sprintf("The record has %d operations (%d before, %d during, %d after %d faults), %d marks and %d "+
 			"complete drains.", t.ops, t.before, t.during, t.after, t.faults, len(c.Marks), len(c.Drained)),
 	}, nil
+}
+
+// codeCallRefused is Inconclusive: what the test could not do proves nothing.
+const codeCallRefused = "call-refused"
+
+// refusal quotes the first few answers that differ.
+func (c Preconditions) refusal(h *history.History) error {
+	const most = 3
+	if !c.Accepted {
+		return nil
+	}
+	var answers, sentences []string
+	for _, r := range history.Refusals(h) {
+		if len(answers) < most && !slices.Contains(answers, r.Answer) {
+			answers = append(answers, r.Answer)
+			sentences = append(sentences, fmt.Sprintf("The server refused the test client %s (%s): %s.", r.Client,
+				strings.TrimPrefix(r.Target+": "+r.Call, ": "), r.Answer))
+		}
+	}
+	if len(sentences) == 0 {
+		return nil
+	}
+	return inconclusive(codeCallRefused, "%s Change that setting, or the load.", strings.Join(sentences, " "))
 }
 
 type tally struct{ ops, ok, before, during, after, faults int }

@@ -46,6 +46,7 @@ type Client struct {
 	// repeats makes a publish or a get one call of package client, which may send it several times.
 	repeats bool
 	noRetry bool // a stock client does without the retries of nats.go
+	calls   calls
 
 	mu        sync.Mutex
 	node      string             // the node that it is connected to; "" for none
@@ -178,9 +179,8 @@ func (c *Client) handlers() []nats.Option {
 		nats.ReconnectHandler(func(nc *nats.Conn) { c.onConnect(nc, "reconnected") }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.onDisconnect("disconnected", err) }),
 		nats.ClosedHandler(func(nc *nats.Conn) { c.onDisconnect("closed", nc.LastError()) }),
-		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) {
-			c.env.Logger().Debug("client error", "client", c.Name, "err", err)
-		}),
+		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { c.needs(callConnect, "", err) }),
+		nats.ErrorHandler(c.onError),
 	}
 }
 
@@ -190,6 +190,7 @@ func (c *Client) onConnect(nc *nats.Conn, state string) {
 	c.node = node
 	c.mu.Unlock()
 	c.env.Recorder.Conn(history.Conn{Client: c.Name, State: state, Node: node})
+	c.needs(callConnect, "", nil)
 	c.once.Do(func() { close(c.first) })
 }
 
@@ -250,6 +251,7 @@ func (c *Client) Do(ctx context.Context, op *history.Op, timeout time.Duration,
 		err = context.Cause(ctx)
 	}
 	op.Outcome, op.Err = classify(op, err)
+	c.needsOp(op, err)
 	if errors.Is(err, ErrBadAnswer) || errors.Is(err, jetstream.ErrInvalidJSAck) {
 		op.Answer = Shorten(err.Error())
 	}

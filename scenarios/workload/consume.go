@@ -273,10 +273,11 @@ func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Cons
 	for m := range batch.Messages() {
 		handle(m, asked)
 	}
-	if err := batch.Error(); err != nil && ctx.Err() == nil {
-		return err
+	if ctx.Err() == nil {
+		err = batch.Error()
 	}
-	return nil
+	c.needs(callPull, w.Target, err)
+	return err
 }
 
 func (w *PullConsumer) delivery(c *Client, m jetstream.Msg) history.Delivery {

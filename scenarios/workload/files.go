@@ -127,6 +127,7 @@ func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore,
 // leader agrees: the replica may have an older state. A destroyed object counts as missing.
 func (w *Files) read(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) error {
 	b, err := store.GetBytes(ctx, op.Key)
+	c.needs(callDownload, w.Target, err) // it takes a consumer, unlike the read of a missing object
 	if errors.Is(err, jetstream.ErrDigestMismatch) && w.destroyed(ctx, c, op.Key) {
 		return nil
 	}

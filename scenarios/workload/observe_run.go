@@ -228,6 +228,7 @@ func (o *observer) probe(ctx context.Context, subjects []string) []string {
 }
 
 func (o *observer) refusal(ctx context.Context, to string) error {
+	o.c.mayBeDenied(to)
 	m, err := o.c.nc.RequestMsgWithContext(ctx,
 		&nats.Msg{Subject: to, Header: nats.Header{jetstream.ExpectedStreamHeader: {probeToken}}})
 	if denied := o.c.nc.LastError(); err != nil && errors.Is(denied, nats.ErrPermissionViolation) {

@@ -199,6 +199,7 @@ func (r *reader) run(ctx context.Context) {
 		case info.config.Subject == "":
 			for err == nil && ctx.Err() == nil {
 				err = r.pull(ctx, info)
+				r.c.needs(callPull, cmp.Or(r.Target, r.Stream), err)
 			}
 		case r.first || info.config.Queue != "":
 			err = r.subscribe(ctx, info)
@@ -221,6 +222,7 @@ func (r *reader) find(ctx context.Context) (consumerInfo, error) {
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)
 		defer cancel()
 		_, refused := r.c.JS.CreateOrUpdateConsumer(ctx, r.Stream, *r.Ephemeral)
+		r.c.needs(callCreateConsumer, cmp.Or(r.Target, r.Stream), refused)
 		return info, errors.Join(err, refused)
 	case err == nil && r.lost > 0:
 		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerRenewed,

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/promise"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 )
 
@@ -66,14 +67,14 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
 	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })
-	return Numbered(append(cs, p.enoughTraffic(served)))
+	return promise.UnlessRefused(r, Numbered(append(cs, p.enoughTraffic(served))))
 }
 
 // DataClaims are about what the cluster stores and delivers, whatever the faults were.
 func (p Plan) DataClaims(r *engine.Run) []reports.Claim {
 	loads, _ := p.loads(r.Plan.Kind) // the steps report it
 	p.Checks.LongestDeliveryGap = 0
-	return Numbered(p.dataClaims(r, loads))
+	return promise.UnlessRefused(r, Numbered(p.dataClaims(r, loads)))
 }
 
 func (p Plan) dataClaims(r *engine.Run, loads load.Set) []reports.Claim {
