@@ -15,7 +15,7 @@ import (
 const promiseFlow = "The plan: a consumer with readers does not stand still while messages wait."
 
 // DeliveryGap measures the longest time in which a consumer delivered nothing, although messages waited
-// for their first delivery.
+// for their first delivery. It also measures how long a message waited that was due again.
 type DeliveryGap struct {
 	Consumers  map[string][]string `json:"consumers"`             // that had readers all the time, by their stream
 	MaxSeconds float64             `json:"max_seconds,omitempty"` // 0 means any
@@ -31,7 +31,7 @@ func (DeliveryGap) headline(r Result) Headline {
 
 func (c DeliveryGap) judge(h *history.History) (judgement, error) {
 	long := newViolation(CodeGapTooLong, promiseFlow,
-		"consumers delivered nothing for more than %g s while messages waited", c.MaxSeconds)
+		"consumers kept messages waiting for more than %g s", c.MaxSeconds)
 	j, longest := judgement{broken: []*violation{long}, pass: "No message waited for a consumer."}, int64(0)
 	for _, target := range sortedKeys(c.Consumers) {
 		s, err := ledgerOf(h, target)
@@ -45,12 +45,18 @@ func (c DeliveryGap) judge(h *history.History) (judgement, error) {
 			}
 			gap, length := m.LongestGap()
 			what := fmt.Sprintf("%s/%s delivered nothing for %.1f s while messages waited", s.Name, name, seconds(length))
+			fix := heldUp(m.Configs.Latest(), c.MaxSeconds)
+			if e, due, late := m.LatestRedelivery(); late > length {
+				gap, length, fix = due, late, ""
+				what = fmt.Sprintf("%s/%s did not deliver sequence %d for %.1f s while it was due again", s.Name, name, e.Seq,
+					seconds(late))
+			}
 			if length > longest {
 				longest, j.pass = length, what+"."
 			}
 			if c.MaxSeconds > 0 && length > nanos(c.MaxSeconds) {
 				long.add(moment{time: gap.From, delays: []delay{{Span(gap), length - nanos(c.MaxSeconds)}}}, "%s", what)
-				long.fix = cmp.Or(long.fix, heldUp(m.Configs.Latest(), c.MaxSeconds))
+				long.fix = cmp.Or(long.fix, fix)
 			}
 		}
 	}

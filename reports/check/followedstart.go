@@ -94,20 +94,18 @@ func (s *selection) of(client string, items []history.Item) (owed []history.Item
 // skipped tells the messages that a consumer skips if it is created when the stream ends with last, and
 // onTime is the first sequence after opt_start_time.
 func (s *selection) skipped(known []history.Item, last, onTime uint64) func(seq uint64, subject string) bool {
-	newest, ofSubject := uint64(0), map[string]uint64{}
+	backlog := semantics.NewBacklog(&s.ConsumerConfig)
 	for _, it := range known {
 		if it.Seq <= last {
-			newest, ofSubject[it.Key] = max(newest, it.Seq), max(ofSubject[it.Key], it.Seq)
+			backlog.Add(it.Seq, it.Key)
 		}
 	}
 	return func(seq uint64, subject string) bool {
 		switch s.DeliverPolicy {
 		case "new":
 			return seq <= last
-		case semantics.DeliverLast:
-			return seq < newest
-		case semantics.DeliverLastPerSubject:
-			return seq < ofSubject[subject]
+		case semantics.DeliverLast, semantics.DeliverLastPerSubject:
+			return backlog.Supersedes(seq, subject)
 		case semantics.DeliverByTime:
 			return seq <= last && seq < onTime
 		}

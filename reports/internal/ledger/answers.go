@@ -34,12 +34,9 @@ func (s *Stream) findAnswers() {
 		if consumerOf(d) == "" || !s.isReadAs(d.Target) {
 			continue
 		}
-		c, e := s.consumer(consumerOf(d)), s.At(d.Value, d.Seq)
-		if e == nil {
-			e = s.storedAt(d.Seq, d.At)
-		}
+		c, e := s.consumer(consumerOf(d)), s.delivered(d)
 		c.arrive(e, d.Seq, d.At)
-		if d.Ack != history.Failed && semantics.Settles(cmp.Or(d.Said, history.SaidAck)) {
+		if maySettle(d) {
 			c.settle(e, d.Seq, d.Acked)
 		} else {
 			c.refused = max(c.refused, d.At)
@@ -56,6 +53,19 @@ func (s *Stream) findAnswers() {
 			s.consumer(x.Consumer).asked = true
 		}
 	}
+}
+
+// delivered returns the entry of a delivery to a test client, or nil.
+func (s *Stream) delivered(d *history.Delivery) *Entry {
+	if e := s.At(d.Value, d.Seq); e != nil {
+		return e
+	}
+	return s.storedAt(d.Seq, d.At)
+}
+
+// maySettle reports whether an ack or a term of a delivery may have reached the server.
+func maySettle(d *history.Delivery) bool {
+	return d.Ack != history.Failed && semantics.Settles(cmp.Or(d.Said, history.SaidAck))
 }
 
 // isReadAs reports whether what is read from a target is read from this stream.
@@ -167,7 +177,7 @@ func (c *Consumer) startedWith(e *Entry) bool {
 	case semantics.DeliverAll:
 		return true
 	case semantics.DeliverLastPerSubject:
-		return false
+		return c.beginsWith(e, forever)
 	}
 	return c.lowest > 0 && e.Seq > c.lowest // it has delivered an older one
 }

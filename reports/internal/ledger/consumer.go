@@ -30,7 +30,8 @@ type Consumer struct {
 	Deliveries []Delivered // in order of arrival
 	ByEntry    map[*Entry][]*history.Delivery
 	ByValue    map[string]bool
-	passed     map[*Entry]Span // for one that did not arrive: when the consumer went past it
+	passed     map[*Entry]Span             // for one that did not arrive: when the consumer went past it
+	backlogs   map[int64]semantics.Backlog // see backlog
 
 	asked           bool              // the application has made a request about it
 	refused         int64             // when a test client last left a message to come again
@@ -59,7 +60,7 @@ func (s *Stream) consumer(name string) *Consumer {
 		return c
 	}
 	c := &Consumer{Stream: s, name: name, Read: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
-		End: s.Last.At, answers: map[*Entry]answer{}}
+		End: s.Last.At, answers: map[*Entry]answer{}, backlogs: map[int64]semantics.Backlog{}}
 	s.Consumers[name] = c
 	start := s.First
 	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
@@ -69,7 +70,7 @@ func (s *Stream) consumer(name string) *Consumer {
 	}
 	first := cmp.Or(stateOf(start, name), &history.ConsumerState{})
 	c.Configs.replace(Span{}, parseConsumer(first.Config))
-	for _, change := range inOrder(s.changes, s.ofConsumers[name]) {
+	for _, change := range inOrder(s.changes, s.withoutRedeclarations(s.ofConsumers[name])) {
 		switch effect := s.effect(change); {
 		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
 			if change.Kind == history.ChangeCreated {
@@ -91,6 +92,34 @@ func (s *Stream) consumer(name string) *Consumer {
 	}
 	c.findRenewals()
 	return c
+}
+
+// withoutRedeclarations leaves out the deletions of a consumer that cannot have happened. The application's traffic has
+// one, with an edit of the same times, whenever a server reports another time of creation. But a server also does that
+// for a consumer that was only declared again before a restart. A client's deletion is a change of its own.
+func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history.Change) {
+	for i, c := range changes {
+		if c.Kind == history.ChangeDeleted && s.answered[c] && 0 < i && i+1 < len(changes) {
+			next := changes[i+1]
+			inferred := next.Kind == history.ChangeEdited && next.From == c.From && next.To == c.To
+			if inferred && s.mustLast(parseConsumer(changes[i-1].After), c.To) {
+				continue
+			}
+		}
+		kept = append(kept, c)
+	}
+	return kept
+}
+
+// mustLast reports whether only a client can have removed a consumer by a time.
+func (s *Stream) mustLast(cfg *consumerConfig, until int64) bool {
+	if cfg == nil || cfg.Memory || s.Configs.Latest().Storage == "memory" {
+		return false
+	}
+	if cfg.Inactive > 0 {
+		return s.trouble.Expires(0, cfg.Inactive) > until
+	}
+	return cfg.Durable != ""
 }
 
 // findRenewals adds the times in which an ephemeral consumer may have been gone.
@@ -172,10 +201,9 @@ func (c *Consumer) MayWant(subject string, during Span) bool {
 // time.
 func (c *Consumer) Wants(e *Entry, until int64) bool {
 	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
-	policy := c.Configs.Latest().DeliverPolicy
 	createdMeanwhile := e.From <= created && created < until
-	readsBacklog := policy == "all" || policy == "by_start_sequence"
-	if createdMeanwhile && readsBacklog && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
+	readsBacklog := createdMeanwhile && c.beginsWith(e, c.choseStartBy(created))
+	if readsBacklog && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
 		from = created + 1 // a new consumer begins with what the stream has
 	}
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
@@ -267,7 +295,10 @@ func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
 
 // remembers reports whether no crash can make the consumer begin anew behind an entry.
 func (c *Consumer) remembers(cfg *consumerConfig, e *Entry) bool {
-	return c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From))
+	if c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From)) {
+		return true
+	}
+	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.beginsWith(e, c.choseStartBy(c.created))
 }
 
 // durable reports whether the consumer's state outlasts the crash of a node.

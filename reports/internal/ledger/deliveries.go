@@ -91,8 +91,13 @@ func (c *Consumer) Abandoned(e *Entry) bool {
 	if len(all) == 0 || c.mayBeDone(e) || c.State == nil || e.Kept <= c.End || c.Unfinished() != "" {
 		return false
 	}
-	last, cfg := all[len(all)-1], c.Configs.Latest()
-	// A delivery that is lost on its way counts towards max_deliver. A pull that just expires loses one too.
-	left := !cfg.GivesUp() || last.Count+1 < uint64(cfg.MaxDeliver) && !c.Stream.Troubled(since(last.At))
-	return left && c.Wants(e, c.End) && c.Repeats(e)
+	last := all[len(all)-1]
+	return !c.mayHaveGivenUp(last.Count, last.At) && c.Wants(e, c.End) && c.Repeats(e)
+}
+
+// mayHaveGivenUp reports whether a message may have reached max_deliver after its last arrival. A delivery that is
+// lost on its way counts too. A pull that just expires loses one.
+func (c *Consumer) mayHaveGivenUp(count uint64, at int64) bool {
+	cfg := c.Configs.Latest()
+	return cfg.GivesUp() && (!Allows(cfg, count+2) || c.Stream.Troubled(since(at)))
 }
