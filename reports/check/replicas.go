@@ -47,10 +47,11 @@ type agreement struct {
 	targets, replicas        int
 	fewest                   int // replicas that a target must have
 
-	history *history.History
-	lags    map[string]lag // by target
-	lagging int            // replicas that were not compared by their content
-	excused ledger.Excuses
+	history  *history.History
+	lags     map[string]lag // by target
+	lagging  int            // replicas that were not compared by their content
+	excused  ledger.Excuses
+	cutShort bool
 }
 
 // Name implements Checker.
@@ -67,7 +68,7 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		damaged: newViolation(CodeReplicaDamaged, promiseReplicas, "replicas are damaged or lack sequences"),
 		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "replicas differ from the others"),
 		missing: newViolation(CodeReplicaMissing, promiseReplicas, "replicas are missing"),
-		history: h, lags: c.lagsOf(h), excused: ledger.Excuses{},
+		history: h, lags: c.lagsOf(h), excused: ledger.Excuses{}, cutShort: c.cutShort(h),
 	}
 	for _, source := range c.sources() {
 		set := newReplicaSet(h, source)
@@ -179,12 +180,33 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		readable = append(readable, r)
 	}
 	a.replicas += len(readable)
+	if a.cutShort && (present < want || !atSamePoint(readable)) {
+		a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnsettled, "The run ended before the replicas of %s had the time to "+
+			"catch up after a fault.", target))
+		return
+	}
 	if lack := want - present; lack > 0 && len(set.newest) >= want {
 		a.missing.add(moment{}, "%s has %d replicas on %d nodes (%s), %d are needed", target, present, len(set.newest),
 			set.source, want)
 		a.missing.count += lack - 1
 	}
 	compareReplicas(a.lags[target].current(readable, a), a.differ)
+}
+
+// cutShort reports whether the run did not wait for the cluster after its last fault. A wait in vain excuses
+// nothing.
+func (c ReplicaAgreement) cutShort(h *history.History) bool {
+	for _, e := range slices.Backward(h.Events) {
+		if wait, ok := e.Convergence(); ok {
+			return c.Configured && wait.OK && semantics.TroubleOf(h).Have(semantics.Forever)
+		}
+	}
+	return false
+}
+
+// atSamePoint reports whether none of the replicas can be behind another.
+func atSamePoint(rs []history.Replica) bool {
+	return !slices.ContainsFunc(rs, func(r history.Replica) bool { return !sameSize(r, rs[0]) })
 }
 
 // hasSoundTwin reports whether a replica without any damage has the same messages.
@@ -271,6 +293,9 @@ func sameReplica(a, b history.Replica) bool {
 }
 
 func (c ReplicaAgreement) dropMessage(h *history.History, rng *rand.Rand) string {
+	if c.cutShort(h) {
+		return ""
+	}
 	judged, lags := c.judged(h), c.lagsOf(h)
 	replicated := func(r *history.Replica) bool {
 		return judged(r) && c.wanted(h, r.Target) > 1 && lags[r.Target].stoodStill(newReplicaSet(h, r.Source).last[r.Target])
@@ -294,6 +319,9 @@ func (c ReplicaAgreement) damageReplica(h *history.History, rng *rand.Rand) stri
 // dropReplica removes a node's replica of one stream, if the node reported other streams. A node
 // that reported nothing is no evidence.
 func (c ReplicaAgreement) dropReplica(h *history.History, rng *rand.Rand) string {
+	if c.cutShort(h) {
+		return ""
+	}
 	judged := c.judged(h)
 	i := pick(rng, h.Replicas, func(r *history.Replica) bool {
 		nodes, others := map[string]bool{}, false
