@@ -59,11 +59,12 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	outrun := newViolation(codeNotCopied, "", "messages of %s are not in its copy %s. The origin may have removed them "+
 		"before the copy could get them", origins, c.Target)
 	outrun.count = excused[ledger.NotCopied]
+	twice, afterCrash := judgeRecopies(s)
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
 			firstMissed(s)),
-		warned: []*violation{outrun},
-		broken: slices.Concat([]*violation{skipped}, judgeCopies(s), []*violation{behind, holes}),
+		warned: []*violation{outrun, afterCrash},
+		broken: slices.Concat([]*violation{skipped}, judgeCopies(s, twice), []*violation{behind, holes}),
 		doubt:  doubt,
 		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.",
 			c.Target, origins, copied, rest),
@@ -101,12 +102,26 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 	return skipped, behind
 }
 
+// judgeRecopies judges what came again after the copy had removed it.
+func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
+	twice = newViolation(CodeDuplicated, promiseCopy, "messages were seen at two sequences of %s", s.Target)
+	afterCrash = newViolation(CodeDuplicated, "", "messages were seen at two sequences of %s. A node that loses its "+
+		"state may copy again what the stream no longer has", s.Target)
+	for _, r := range s.Recopies() {
+		v := twice
+		if r.Crashed {
+			v = afterCrash
+		}
+		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.First, r.Again)
+	}
+	return twice, afterCrash
+}
+
 // judgeCopies judges what was read back.
-func judgeCopies(s *ledger.Stream) []*violation {
+func judgeCopies(s *ledger.Stream, twice *violation) []*violation {
 	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
 	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than it must give them",
 		s.Target)
-	twice := newViolation(CodeDuplicated, promiseCopy, "messages are in %s twice", s.Target)
 	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in another order than their origin", s.Target)
 	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have another sequence than their origin",
 		s.Target)

@@ -46,6 +46,12 @@ func (l *accounts) mayBeRemoved(a publish) bool {
 	return !e.Present && !l.config.Lost(e)
 }
 
+// cameAgain reports whether a removed message is at another sequence, although nothing else can have stored it.
+func (l *accounts) cameAgain(a publish) bool {
+	s := l.config
+	return a.seq != 0 && s.At(a.Value, a.Seq).Once && s.At(a.Value, a.seq).Unasked && !s.MayHold(a.Value)
+}
+
 // givenUp ends the witness of a lost message that had used up its deliveries.
 func (l *accounts) givenUp(a publish) string {
 	if l.config == nil || len(l.missing.seen) == MaxWitnesses {

@@ -14,7 +14,7 @@ import (
 // What an outage takes from a node, by the traits that do so.
 const (
 	losesMemory  = history.FaultEndsProcess | history.FaultFailsDisk
-	losesBuffers = history.FaultKills | history.FaultFailsDisk
+	losesBuffers = semantics.LosesBuffers
 	losesCache   = history.FaultLosesUnsynced
 	losesDisk    = history.FaultLosesData
 )

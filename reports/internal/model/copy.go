@@ -371,9 +371,7 @@ func (l *link) configured(during Span) bool {
 
 // crashes reports whether a node may have stopped during a span without saving its state.
 func (m *model) crashes(during Span) bool {
-	return slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool {
-		return f.Traits.Has(losesBuffers) && during.Overlaps(span(f.Decided, semantics.Recovered(m.h, f.Until())))
-	})
+	return semantics.FaultsWith(m.h, losesBuffers).Overlap(during)
 }
 
 func (l *link) judgeStep(last, at position, e *entry, exact bool) {

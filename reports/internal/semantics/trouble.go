@@ -96,3 +96,16 @@ func Restarts(h *history.History) (all []*history.Event) {
 	}
 	return all
 }
+
+// LosesBuffers are the traits of the faults in which a node may stop without saving its state.
+const LosesBuffers = history.FaultKills | history.FaultFailsDisk
+
+// FaultsWith returns the times of the faults that have one of some traits, with their aftermath.
+func FaultsWith(h *history.History, traits history.FaultTraits) (all Spans) {
+	for _, f := range history.Faults(h) {
+		if f.Traits.Has(traits) {
+			all = append(all, Span{f.Decided, Recovered(h, f.Until())})
+		}
+	}
+	return all.Merged()
+}

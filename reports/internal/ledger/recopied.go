@@ -1,0 +1,109 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file finds the messages that a copy has stored twice, although it never held both at the end.
+
+// A Recopy is a message that clients saw at two sequences of a copy.
+type Recopy struct {
+	Value        string
+	First, Again uint64
+	At           int64 // when the second one was seen
+	// Crashed says that a node may have lost its position in the origin meanwhile.
+	Crashed bool
+}
+
+// A sight is a message that a client saw in the stream.
+type sight struct {
+	placement
+	at int64
+}
+
+// sights has the reads, the deliveries and the read-backs of the whole record, in order.
+func (s *Stream) sights() (all []sight) {
+	h := s.History
+	for i := range h.Ops {
+		op := &h.Ops[i]
+		reads := op.Kind == history.Get || op.Kind == history.Lookup
+		if reads && op.Target == s.Target && op.Outcome == history.OK {
+			all = append(all, sight{placement{op.Value, op.Seq}, op.Complete})
+		}
+	}
+	for i := range h.Deliveries {
+		if d := &h.Deliveries[i]; d.Target == s.Target {
+			all = append(all, sight{placement{d.Value, d.Seq}, d.At})
+		}
+	}
+	for _, it := range h.Items {
+		if it.Target == s.Target {
+			all = append(all, sight{placement{it.Value, it.Seq}, s.Drain.At})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b sight) int { return cmp.Compare(a.at, b.at) })
+	return all
+}
+
+// Recopies leaves out what an operator has caused, and what the last read-back shows by itself.
+func (s *Stream) Recopies() (all []Recopy) {
+	first, judged := map[string]uint64{}, map[string]bool{}
+	crashes := s.crashes()
+	for _, x := range s.sights() {
+		seq := cmp.Or(first[x.value], x.seq)
+		if first[x.value] = seq; x.seq <= seq || judged[x.value] {
+			continue
+		}
+		judged[x.value] = true
+		explained := without(s.ByValue[x.value], func(e *Entry) bool { return e.Unasked })
+		holdsBoth := s.item(seq).Value == x.value && s.item(x.seq).Value == x.value
+		if len(explained) != 1 || holdsBoth {
+			continue
+		}
+		e := explained[0]
+		if during := span(e.From, x.at); e.Link != nil && e.Once && !s.mayStartOver(e, during) {
+			all = append(all, Recopy{x.value, seq, x.seq, x.at, crashes.Overlap(during)})
+		}
+	}
+	return all
+}
+
+// mayStartOver reports whether a link on the way of an entry may have been made anew within a span.
+func (s *Stream) mayStartOver(e *Entry, during Span) bool {
+	l := e.Link
+	if l == nil {
+		return false
+	}
+	unedited := func(src semantics.Source) bool {
+		return l.same(src) && src.StartSeq == l.StartSeq && src.StartTime == l.StartTime
+	}
+	hasLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), unedited) }
+	added := slices.IndexFunc(s.Configs, func(v version[streamConfig]) bool {
+		return v.config != nil && hasLink(v.config)
+	})
+	return !s.Configs[added:].Always(during, hasLink) || l.Origin.mayStartOver(e.Origin, during)
+}
+
+// crashes returns the times in which a node may have forgotten what the stream, or a copy that feeds it, had copied.
+func (s *Stream) crashes() semantics.Spans {
+	forgets := semantics.LosesBuffers | history.FaultLosesData
+	for _, o := range s.Streams {
+		feeds := o == s || len(o.Links) > 0 && s.reaches(o, len(s.Streams))
+		if feeds && o.Configs.Latest().Storage == "memory" {
+			forgets |= history.FaultEndsProcess
+		}
+	}
+	all := semantics.FaultsWith(s.History, forgets)
+	for _, e := range s.History.Events {
+		abrupt := e.Name == semantics.NodeKilled || e.Name == semantics.NodeWiped
+		emptied := e.Name == semantics.NodeStarted && forgets.Has(history.FaultEndsProcess)
+		if e.Kind == "node" && (abrupt || emptied) {
+			all = append(all, span(e.At, e.At))
+		}
+	}
+	return all.Merged()
+}
