@@ -86,6 +86,10 @@ load: [{do: publish, to: JOBS, clients: 1, rate: 5}, {do: consume, to: JOBS/work
 	}{
 		"a ttl that is not reached excuses no loss": {bucket + `
 faults: [{fault: damage, target: n1, stream: KV_sessions, how: truncate, position: 10}]`, reports.StatusFail, "kv-"},
+		"a refused reader": {alone + `
+streams: [{name: S, subjects: [s], max_consumers: 1}]
+load: [{do: publish, to: S}, {do: ordered-consumer, to: S}]
+faults: [{fault: wait, for: 1s}]`, reports.StatusInconclusive, "maximum consumers limit reached"},
 		"a limit that is reached later hides no loss": {alone + `
 streams: [{name: S, subjects: [s], max_age: 15s}]
 load: [{do: publish, to: S}]

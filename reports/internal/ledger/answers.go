@@ -177,7 +177,7 @@ func (c *Consumer) startedWith(e *Entry) bool {
 	case semantics.DeliverAll:
 		return true
 	case semantics.DeliverLastPerSubject:
-		return c.beginsWith(e, forever)
+		return c.beginsWith(e)
 	}
 	return c.lowest > 0 && e.Seq > c.lowest // it has delivered an older one
 }

@@ -30,8 +30,7 @@ type Consumer struct {
 	Deliveries []Delivered // in order of arrival
 	ByEntry    map[*Entry][]*history.Delivery
 	ByValue    map[string]bool
-	passed     map[*Entry]Span             // for one that did not arrive: when the consumer went past it
-	backlogs   map[int64]semantics.Backlog // see backlog
+	passed     map[*Entry]Span // for one that did not arrive: when the consumer went past it
 
 	asked           bool              // the application has made a request about it
 	refused         int64             // when a test client last left a message to come again
@@ -39,6 +38,8 @@ type Consumer struct {
 	arrivals        []int64
 	lowest, highest uint64 // the sequences that arrived
 	settledTo       uint64 // the highest sequence that was settled
+
+	backlog semantics.Backlog // for the policies last and last_per_subject
 }
 
 // Delivered is a delivery with its message, which is nil if the record does not show which it is.
@@ -60,7 +61,7 @@ func (s *Stream) consumer(name string) *Consumer {
 		return c
 	}
 	c := &Consumer{Stream: s, name: name, Read: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
-		End: s.Last.At, answers: map[*Entry]answer{}, backlogs: map[int64]semantics.Backlog{}}
+		End: s.Last.At, answers: map[*Entry]answer{}}
 	s.Consumers[name] = c
 	start := s.First
 	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
@@ -202,7 +203,7 @@ func (c *Consumer) MayWant(subject string, during Span) bool {
 func (c *Consumer) Wants(e *Entry, until int64) bool {
 	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
 	createdMeanwhile := e.From <= created && created < until
-	readsBacklog := createdMeanwhile && c.beginsWith(e, c.choseStartBy(created))
+	readsBacklog := createdMeanwhile && c.beginsWith(e)
 	if readsBacklog && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
 		from = created + 1 // a new consumer begins with what the stream has
 	}
@@ -298,7 +299,7 @@ func (c *Consumer) remembers(cfg *consumerConfig, e *Entry) bool {
 	if c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From)) {
 		return true
 	}
-	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.beginsWith(e, c.choseStartBy(c.created))
+	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.beginsWith(e)
 }
 
 // durable reports whether the consumer's state outlasts the crash of a node.

@@ -87,6 +87,9 @@ func (s *Stream) Load(read Reader) error {
 	}
 	s.sortEntries()
 	s.findAnswers()
+	for _, c := range s.Consumers {
+		c.findBacklog()
+	}
 	s.findRemovals()
 	s.findAbsences()
 	return nil

@@ -9,9 +9,9 @@ import (
 
 // This file says which of a stream's earlier messages a new consumer begins with.
 
-// beginsWith reports whether the deliver policy includes an entry, if the consumer chooses its start by a time.
+// beginsWith reports whether the deliver policy includes an entry, whenever the consumer chose its start.
 // The caller compares the filters, opt_start_seq and opt_start_time.
-func (c *Consumer) beginsWith(e *Entry, by int64) bool {
+func (c *Consumer) beginsWith(e *Entry) bool {
 	s, cfg := c.Stream, c.Configs.Latest()
 	switch cfg.DeliverPolicy {
 	case semantics.DeliverAll, semantics.DeliverBySequence:
@@ -23,30 +23,29 @@ func (c *Consumer) beginsWith(e *Entry, by int64) bool {
 			return !slices.Equal(other.Subjects(), cfg.Subjects())
 		})
 		placed := e.Subject != "" && e.unseen == 0 && s.ordered(e) && e.Epoch == len(s.resets())
-		return placed && !edited && !c.backlog(by).Supersedes(e.Seq, e.Subject)
+		return placed && !edited && !c.backlog.Supersedes(e.Seq, e.Subject)
 	}
 	return false
 }
 
-// backlog has all that the last stream of its name may have stored by a time.
-func (c *Consumer) backlog(by int64) semantics.Backlog {
-	b, known := c.backlogs[by]
-	if known {
-		return b
+// findBacklog collects all that the last stream of its name may have had when the consumer chose its start.
+func (c *Consumer) findBacklog() {
+	cfg := c.Configs.Latest()
+	if cfg.DeliverPolicy != semantics.DeliverLast && cfg.DeliverPolicy != semantics.DeliverLastPerSubject {
+		return
 	}
-	b, epoch := semantics.NewBacklog(c.Configs.Latest()), len(c.Stream.resets())
+	c.backlog = semantics.NewBacklog(cfg)
+	by, epoch := c.choseStartBy(), len(c.Stream.resets())
 	for _, e := range c.Stream.Entries {
-		if e.From <= by && e.Epoch == epoch && c.MayWant(e.Subject, since(0)) {
-			b.Add(e.Seq, e.Subject)
+		if e.From <= by && e.Epoch == epoch && cfg.MaySelect(e.Subject) {
+			c.backlog.Add(e.Seq, e.Subject)
 		}
 	}
-	c.backlogs[by] = b
-	return b
 }
 
 // choseStartBy returns when a consumer has certainly chosen its start. After a fault it may choose again.
-func (c *Consumer) choseStartBy(created int64) int64 {
-	s := c.Stream
+func (c *Consumer) choseStartBy() int64 {
+	s, created := c.Stream, max(c.created, c.Renewed)
 	laterFault := slices.ContainsFunc(s.faults, func(f history.FaultRun) bool { return f.Until() > created })
 	if created == 0 || laterFault || len(s.trouble.From(created)) > 1 {
 		return forever
