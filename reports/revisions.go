@@ -50,6 +50,17 @@ var revisions = []revision{{
 	checkers: []check.Checker{check.JetStream{}, check.StreamAccounting{}},
 	changed:  "Settings alone excuse neither a gap in a full copy, nor what a replica with TTLs lacks.",
 	concerns: mayExcuseRemovals,
+}, {
+	number: 7,
+	checkers: []check.Checker{check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{}, check.StreamAccounting{},
+		check.DeliveryGap{}, check.ReplicaAgreement{}},
+	changed: "A late redelivery is a gap, and a removed message must not come again. A late consumer owes its backlog. " +
+		"A replica needs the time to catch up.",
+	concerns: mayExcuseRemovals,
+}, {
+	number:   8,
+	checkers: []check.Checker{check.Application{}},
+	changed:  "A reader that its program has ended is owed nothing. A duplicate without an effect is a warning.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].
@@ -88,5 +99,7 @@ func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
 		}
 		explained = true
 	}
-	return explained
+	// A revised rule may notice a planted loss, for lack of which the run was inconclusive.
+	wasUnjudged := s.Evidence.EachObject && said.Status == StatusInconclusive && now.Status == StatusPass
+	return explained || wasUnjudged && slices.ContainsFunc(s.Evidence.Claims, func(c Claim) bool { return revised(c, s) })
 }

@@ -41,3 +41,16 @@ func TestRevisionsAreNumberedAndExplained(t *testing.T) {
 		}
 	}
 }
+
+func TestARunThatEarlierRulesLeftUnjudgedStaysValid(t *testing.T) {
+	claims := []Claim{{Spec: check.Of(check.ConsumerDelivery{})}}
+	old := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: 6}}
+	today := &Sealed{Evidence: Evidence{EachObject: true, Claims: claims, Rules: rulesRevision}}
+	unjudged, passed := Proof{Status: StatusInconclusive}, Proof{Status: StatusPass}
+	if !onlyRulesDiffer(unjudged, passed, old) {
+		t.Error("the old bundle is invalid")
+	}
+	if onlyRulesDiffer(passed, unjudged, old) || onlyRulesDiffer(unjudged, passed, today) {
+		t.Error("a changed status is accepted")
+	}
+}
