@@ -65,6 +65,8 @@ func (p Proof) faultOf(r ClaimResult, x cause.Exposure) string {
 		ahead = time.Hour
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		ahead = 2 * time.Second
+	case isMeasured(r) && !r.Claim.aboutApp(): // its step was over
+		ahead = 0
 	}
 	if x.At == 0 || r.Claim.aboutApp() && calmAgain(x, ahead) {
 		return noFaultTied

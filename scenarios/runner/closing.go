@@ -10,8 +10,9 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
-// closingField is how many characters a field of the closing has, so that all fit on the last screen.
-const closingField = 240
+// closingField is how many characters a field of the closing has, so that all fit on the last screen. A fix may name
+// several known bugs.
+const closingField, closingFix = 240, 600
 
 // closingLines is how many lines of output the closing has, and how many consequences.
 const closingLines = 3
@@ -24,11 +25,12 @@ func (s *session) printClosing(proofs []reports.Proof) {
 	}
 	failures := p.Failures()
 	d := failures[0]
-	field := func(label, value string) {
+	upTo := func(length int, label, value string) {
 		if value != "" {
-			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), closingField))
+			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), length))
 		}
 	}
+	field := func(label, value string) { upTo(closingField, label, value) }
 	_, _ = fmt.Fprintln(s.out)
 	say(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+d.Claim+":"))
 	field("What", d.Observed)
@@ -44,7 +46,7 @@ func (s *session) printClosing(proofs []reports.Proof) {
 			field("Led to", next.Claim+": "+next.Observed)
 		}
 	}
-	field("Fix", d.Fix)
+	upTo(closingFix, "Fix", d.Fix)
 	if next := s.nextCommand(p); next != "" {
 		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // on one line, to be copied
 	}
