@@ -43,13 +43,9 @@ func (l *links) add(x *traffic) {
 
 // Connections finds clients that gave up, or that know only one of several servers.
 func (r *Run) Connections(servers int) (rep Report) {
-	gone := rep.proof("never-reconnected", "Connections that never came back",
-		"Let the client reconnect for ever: MaxReconnects(-1) in Go, max_reconnect_attempts=-1 in Python. "+
-			"Or exit when the connection closes, so that the process is started again.")
-	single := rep.proof("one-server", "Instances that know only one server",
-		"Give the client all addresses in NATS_URL, and let it use those that the cluster advertises.")
-	refused := rep.hint("server-error", "Errors that a server sent to the application",
-		"Look at the permissions and limits of the application's user.")
+	gone := rep.proof("never-reconnected", "Connections that never came back", fixReconnect)
+	single := rep.proof("one-server", "Instances that know only one server", fixAllServers)
+	refused := rep.hint("server-error", "Errors that a server sent to the application", lookAtPermissions)
 	var all groups[*life, links]
 	broken := 0
 	for _, x := range r.of(history.AppDisconnect, history.AppDial, history.AppConnect) {
@@ -101,9 +97,9 @@ func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Co
 // Pace finds slow consumers. A client library drops messages after it has read them, so only its log
 // shows that.
 func (r *Run) Pace() (rep Report) {
-	const fix = "Move slow work out of the message handler, add instances to a queue group, or use a pull consumer."
-	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow", fix)
-	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fix)
+	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow",
+		fixSlowConsumer)
+	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fixSlowConsumer)
 	paused := r.paused(semantics.AppAftermath)
 	for _, x := range r.of(history.AppError, history.AppLog) {
 		switch {

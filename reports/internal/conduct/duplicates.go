@@ -7,8 +7,6 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-const fixRedelivery = "Derive the Nats-Msg-Id of the result from the message that causes it, such as its order number."
-
 // reason is why an application may have sent the same content again.
 type reason int
 
@@ -75,11 +73,9 @@ func (r *Run) unheard() (cutOff, late spansBy) {
 }
 
 func (d duplicates) byContent(rep *Report, messages []*message) {
-	const fixID = "Give each message a Nats-Msg-Id, and send the same one with every retry."
 	again := rep.proof("repeated-effect", "Results stored twice, because a redelivery repeated the work", fixRedelivery)
 	noID := rep.proof("retry-without-id", "Messages stored twice, because they were repeated without an id", fixID)
-	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id",
-		"Make the Nats-Msg-Id once for a message, outside of the loop that retries it.")
+	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id", fixSameID)
 	maybe := rep.hint("maybe-stored-twice", "Equal messages without an id that may be retries", fixID)
 	absorbed := rep.hint("duplicate-absorbed", "Messages stored twice, whose second copy the consumer recognised", fixID)
 
@@ -229,12 +225,10 @@ func (d duplicates) explainKnown(first, second *traffic) (reason, *work) {
 func (w *work) mayCause(x *traffic) bool { return w.Instance == x.Instance && w.held().Has(x.At) }
 
 func (d duplicates) byID(rep *Report, messages []*message) {
-	const fix = "Make the stream's duplicate_window longer than all retries and redeliveries of a message can take."
 	late := rep.proof("retry-after-window", "Messages stored twice, because they were repeated after the duplicate window",
-		fix)
-	reused := rep.hint("id-reused", "Ids that were used again after the duplicate window", fix)
-	forgotten := rep.hint("id-forgotten", "Messages stored twice in spite of their id",
-		"A server that restarts forgets the ids of removed messages. Let consumers recognise a message that they have seen.")
+		fixWindow)
+	reused := rep.hint("id-reused", "Ids that were used again after the duplicate window", fixWindow)
+	forgotten := rep.hint("id-forgotten", "Messages stored twice in spite of their id", fixForgottenID)
 	for _, m := range messages {
 		if len(m.seqs) < 2 || len(m.attempts) < 2 {
 			continue

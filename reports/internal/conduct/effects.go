@@ -42,12 +42,11 @@ type effects struct {
 
 // Effects holds an application to a rule: each cause that it acknowledges has one effect.
 func (r *Run) Effects(rule history.Rule) (rep Report) {
-	const fix = "Acknowledge a message only after the stream has acknowledged its result."
-	skipped := rep.proof("acked-without-work", "Messages acknowledged although their work was not done", fix)
+	skipped := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
+		fixAckAfterResult)
 	repeated := rep.proof("repeated-effect", "Messages whose effect happened twice", fixRedelivery)
-	early := rep.hint("ack-before-work", "Messages acknowledged before their work was done", fix)
-	undone := rep.hint("no-effect", "Messages without an ack that led to nothing",
-		"Look at max_deliver, and at what the application gives up with Term. Core NATS repeats nothing.")
+	early := rep.hint("ack-before-work", "Messages acknowledged before their work was done", fixAckAfterResult)
+	undone := rep.hint("no-effect", "Messages without an ack that led to nothing", lookAtGivenUp)
 
 	e := &effects{Run: r, rule: rule, unfinished: map[string]bool{}}
 	e.findCauses()

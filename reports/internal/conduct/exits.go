@@ -48,7 +48,7 @@ func (r *Run) Exits(instance string) (all []Exit) {
 // exit describes x by the records of its life, and by the later ones of its instance.
 func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 	e := Exit{Evidence: Evidence{Place: placeOf(x)}, Back: math.MaxInt64, Output: output(life),
-		Fix: "Look in its output for why it ended."}
+		Fix: lookAtExit}
 	then := "never worked again"
 	if i := slices.IndexFunc(later, r.showsReturn); i >= 0 {
 		e.Back, then = later[i].At, "was started again"
@@ -68,10 +68,10 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 		}
 	case s.Kind == history.AppPublish:
 		e.Setback, e.Disturbed = Evidence{placeOf(s), published(s)}, s.At
-		e.Fix = "Do not end at a publish that fails or times out: repeat it with the same Nats-Msg-Id."
+		e.Fix = fixExitAtPublish
 	default:
 		e.Setback, e.Disturbed = Evidence{placeOf(s), disconnected(s)}, s.At
-		e.Fix = "Do not end at a lost connection: reconnect for ever, and repeat the calls that failed meanwhile."
+		e.Fix = fixExitAtDisconnect
 	}
 	return e
 }

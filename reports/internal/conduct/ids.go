@@ -12,9 +12,9 @@ import (
 // since a repeat may have a new timestamp. It takes another key, or a process that goes again through
 // the ids that an earlier one had long finished.
 func (d duplicates) discarded(rep *Report, messages []*message) {
-	const fix = "Make the Nats-Msg-Id unique across restarts and instances: derive it from the order, not from a counter."
-	proven := rep.proof("id-collision", "New messages discarded, because an earlier one had their id", fix)
-	likely := rep.hint("id-with-other-content", "Messages discarded as duplicates, although their content differs", fix)
+	proven := rep.proof("id-collision", "New messages discarded, because an earlier one had their id", fixUniqueID)
+	likely := rep.hint("id-with-other-content", "Messages discarded as duplicates, although their content differs",
+		fixUniqueID)
 	type collision struct{ first, later *traffic }
 	var byLife groups[*life, []collision]
 	for _, m := range messages {
@@ -83,8 +83,8 @@ func (d duplicates) surplus(rep *Report, messages []*message) {
 				continue
 			}
 			f := rep.hint("result-for-each-delivery", "Messages that stored a new result with each delivery",
-				fmt.Sprintf("%s To have it judged, name a field that both have: follows: [{each: %q, leads_to: %q, by: FIELD}]",
-					fixRedelivery, again[0].Family(), family))
+				fmt.Sprintf("%s %s follows: [{each: %q, leads_to: %q, by: FIELD}]",
+					fixRedelivery, fixAddRule, again[0].Family(), family))
 			for _, w := range again {
 				if causing([]*work{w.prev, w}, *stored) == 2 {
 					d.addAbout(f, placeOf(w.traffic), deliveries(w.prev),

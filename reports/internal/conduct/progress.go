@@ -45,8 +45,7 @@ func (r *Run) Works(instances []string) (rep Report) {
 
 // unfinished finds consumers that got messages until the end, and finished none from some time on.
 func (r *Run) unfinished(rep *Report, own func(*traffic) bool) {
-	f := rep.proof("finishes-nothing", "Consumers that finish no message",
-		"Look in the log for why the handler refuses its messages, or forgets their ack.")
+	f := rep.proof("finishes-nothing", "Consumers that finish no message", lookAtHandler)
 	for c, works := range byConsumer(r.work).all {
 		if r.ackWait(c) == 0 {
 			continue
@@ -71,8 +70,7 @@ func (r *Run) unfinished(rep *Report, own func(*traffic) bool) {
 
 // hanging finds subjects whose steady publishes end for good with one that got no answer.
 func (r *Run) hanging(rep *Report, own func(*traffic) bool) {
-	f := rep.proof("publisher-hangs", "Publishers that stop at a lost ack",
-		"Give each publish a timeout of a few seconds, and repeat it with the same Nats-Msg-Id.")
+	f := rep.proof("publisher-hangs", "Publishers that stop at a lost ack", fixTimeout)
 	var families groups[string, []*traffic]
 	for _, x := range r.of(history.AppPublish) {
 		if own(x) {
@@ -95,9 +93,8 @@ func (r *Run) hanging(rep *Report, own func(*traffic) bool) {
 // handledTwice names messages that were acknowledged twice, where nothing shows what their work did.
 func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 	replayed := rep.hint("consumer-deleted", "Acknowledged messages that came again, because their consumer was deleted",
-		"Create the durable consumer first, and bind to it: Drain and Unsubscribe delete one that Subscribe has created.")
-	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen",
-		"If the work writes to a database, let 'drive' send unique values and 'verify' print them.")
+		fixBind)
+	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen", fixAddVerify)
 	deleted := map[consumer]spans{}
 	for _, x := range r.of(history.AppChange) {
 		if c := x.Change; c != nil && c.Kind == history.ChangeDeleted {

@@ -10,14 +10,10 @@ import (
 
 // Publishes finds messages for streams that got no ack, and that the application did not repeat.
 func (r *Run) Publishes() (rep Report) {
-	const fix = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +
-		"Nats-Msg-Id until the ack comes."
-	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fix)
-	unsure := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fix)
-	unseen := rep.hint("caller-unseen", "Lost publishes whose caller may have got the error",
-		"Only 'drive' can tell: let it send these requests, so that the test sees their answers.")
-	blind := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack",
-		"Publish through the JetStream API if the message must not be lost.")
+	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fixRepeat)
+	unsure := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fixRepeat)
+	unseen := rep.hint("caller-unseen", "Lost publishes whose caller may have got the error", fixDriveRequests)
+	blind := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack", fixAskForAck)
 
 	messages := r.messages()
 	handed, overwritten := r.handovers(messages), map[string]int64{}
@@ -55,10 +51,10 @@ func (r *Run) Publishes() (rep Report) {
 		}
 	}
 	if len(handed.requests.pending) == 0 {
-		lost.Fix += " If the application passes the error on to a caller, let 'drive' be that caller."
+		lost.Fix += " " + fixDriveAsCaller
 	}
 	r.unsent(rep.proof("accepted-not-sent", "Requests that were accepted, although their message was never sent",
-		"Answer a request only after the stream has acknowledged its message."), handed.requests)
+		fixAnswerLast), handed.requests)
 	rep.Examined = len(messages)
 	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were repeated.",
 		len(messages), repeated)

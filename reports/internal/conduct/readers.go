@@ -142,10 +142,10 @@ func (rd *reader) findMissed(writes []*traffic) {
 // recovered, although messages for them were published. With mustReceive, it vouches only for those that
 // got a message after the last fault.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
-	const fix = "Treat errors of Fetch, Next and watchers as passing: try again, and create the consumer again if it " +
-		"is gone. Subscribe again on each new connection that you open yourself."
-	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault", fix)
-	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault", fix)
+	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault",
+		fixReadAgain)
+	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault",
+		fixReadAgain)
 	if r.full {
 		return rep
 	}

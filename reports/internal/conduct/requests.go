@@ -164,7 +164,7 @@ const (
 
 // Verified compares what a user's command has printed with the requests of one driver, or of all for "".
 func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
-	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", "Its output is in the report's logs.")
+	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", lookAtVerify)
 	var end *traffic
 	printed := map[string]uint64{}
 	for _, x := range r.of(history.AppEffect, history.AppVerified) {
@@ -194,8 +194,7 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 
 func (r *Run) account(rep *Report, printed map[string]uint64, driver string, expect Expect) {
 	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
-	twice := rep.proof("effect-repeated", "Requests whose effect happened twice",
-		"Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING.")
+	twice := rep.proof("effect-repeated", "Requests whose effect happened twice", fixIdempotent)
 	all, carriers, refused := r.requests(), r.carriers(), 0
 	tell := func(f *Finding, op *history.Op, what string) {
 		what += " " + story(op, carriers[op.Value])
@@ -251,22 +250,17 @@ func (all requests) publishesShow(driver string, carriers map[string][]*traffic)
 
 // fixForMissing goes by the last message that had the value.
 func (all requests) fixForMissing(carriers map[string][]*traffic, op *history.Op) string {
-	const (
-		accept  = "Accept a request only after the stream has acknowledged it."
-		consume = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client is away."
-		ack     = "Acknowledge a message only after its work is committed."
-	)
 	switch xs := carriers[op.Value]; {
 	case len(carriers) == 0: // the messages do not show their values
-		return accept + " " + ack
+		return fixAcceptLast + " " + fixAckAfterCommit
 	case len(xs) == 0 && all.publishesShow(op.Client, carriers): // so this one was never sent
-		return accept
+		return fixAcceptLast
 	case len(xs) == 0:
-		return accept + " " + consume
+		return fixAcceptLast + " " + fixDurable
 	case xs[len(xs)-1].Kind == history.AppDeliver:
-		return ack
+		return fixAckAfterCommit
 	case xs[len(xs)-1].Seq > 0:
-		return consume
+		return fixDurable
 	}
-	return accept
+	return fixAcceptLast
 }

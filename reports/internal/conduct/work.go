@@ -90,10 +90,9 @@ func (r *Run) ackWait(c consumer) int64 {
 // AckWait finds work that takes longer than its consumer waits. Faults delay all work, so it must
 // happen without one, or nearly always.
 func (r *Run) AckWait() (rep Report) {
-	const fix = "Call InProgress while the work goes on, fetch fewer messages at once, or raise AckWait."
 	redelivered := rep.proof("ack-wait-exceeded", "Messages delivered again because their work took longer than AckWait",
-		fix)
-	late := rep.hint("ack-late", "Messages acknowledged after AckWait had passed", fix)
+		fixAckWait)
+	late := rep.hint("ack-late", "Messages acknowledged after AckWait had passed", fixAckWait)
 	var all groups[consumer, struct {
 		acked int
 		slow  []*work

@@ -1,0 +1,54 @@
+package conduct
+
+// What to change in an application or its experiment.
+const (
+	fixReconnect = "Let the client reconnect for ever: MaxReconnects(-1) in Go, max_reconnect_attempts=-1 in " +
+		"Python. Or exit when the connection closes, so that the process is started again."
+	fixAllServers = "Give the client all addresses in NATS_URL, and let it use those that the cluster " +
+		"advertises."
+	fixSlowConsumer = "Move slow work out of the message handler, add instances to a queue group, or use a pull " +
+		"consumer."
+	fixRedelivery = "Derive the Nats-Msg-Id of the result from the message that causes it, such as its order " +
+		"number."
+	fixID     = "Give each message a Nats-Msg-Id, and send the same one with every retry."
+	fixSameID = "Make the Nats-Msg-Id once for a message, outside of the loop that retries it."
+	fixWindow = "Make the stream's duplicate_window longer than all retries and redeliveries of a message " +
+		"can take."
+	fixForgottenID = "A server that restarts forgets the ids of removed messages. Let consumers recognise a " +
+		"message that they have seen."
+	fixUniqueID = "Make the Nats-Msg-Id unique across restarts and instances: derive it from the order, not " +
+		"from a counter."
+	fixAddRule          = "To have it judged, name a field that both have:"
+	fixAckAfterResult   = "Acknowledge a message only after the stream has acknowledged its result."
+	fixExitAtPublish    = "Do not end at a publish that fails or times out: repeat it with the same Nats-Msg-Id."
+	fixExitAtDisconnect = "Do not end at a lost connection: reconnect for ever, and repeat the calls that failed " +
+		"meanwhile."
+	fixTimeout = "Give each publish a timeout of a few seconds, and repeat it with the same Nats-Msg-Id."
+	fixBind    = "Create the durable consumer first, and bind to it: Drain and Unsubscribe delete one that " +
+		"Subscribe has created."
+	fixAddVerify = "If the work writes to a database, let 'drive' send unique values and 'verify' print them."
+	fixRepeat    = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +
+		"Nats-Msg-Id until the ack comes."
+	fixDriveRequests = "Only 'drive' can tell: let it send these requests, so that the test sees their answers."
+	fixAskForAck     = "Publish through the JetStream API if the message must not be lost."
+	fixDriveAsCaller = "If the application passes the error on to a caller, let 'drive' be that caller."
+	fixAnswerLast    = "Answer a request only after the stream has acknowledged its message."
+	fixReadAgain     = "Treat errors of Fetch, Next and watchers as passing: try again, and create the consumer " +
+		"again if it is gone. Subscribe again on each new connection that you open yourself."
+	fixIdempotent = "Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING."
+	fixAcceptLast = "Accept a request only after the stream has acknowledged it."
+	fixDurable    = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client " +
+		"is away."
+	fixAckAfterCommit = "Acknowledge a message only after its work is committed."
+	fixAckWait        = "Call InProgress while the work goes on, fetch fewer messages at once, or raise AckWait."
+)
+
+// Where to look, if the record does not show what to change.
+const (
+	lookAtPermissions = "Look at the permissions and limits of the application's user."
+	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS repeats " +
+		"nothing."
+	lookAtExit    = "Look in its output for why it ended."
+	lookAtHandler = "Look in the log for why the handler refuses its messages, or forgets their ack."
+	lookAtVerify  = "Its output is in the report's logs."
+)
