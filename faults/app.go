@@ -24,6 +24,7 @@ func applicationFaults() []Definition {
 		define("cut-before-ack", "cuts the connection between a delivery and its ack", byProxy, Instant),
 		define("deliver-twice", "drops an ack, and lets the server deliver the message again at once", byProxy, Instant),
 		define("kill-after-ack", "kills the instance right after an ack, and starts it again", byProxy, Instant),
+		define("kill-at-publish", "drops a publish to a stream, kills the instance, and starts it again", byProxy, Instant),
 		define("cut-app", "closes its connections, and refuses new ones", byProxy, 0),
 		define("kill-app", "ends it with SIGKILL; healing starts it again", byGroup, 0),
 		define("stop-app", "ends it with SIGTERM; healing starts it again", byGroup, 0),

@@ -15,9 +15,9 @@ func TestStepsAroundTheApplication(t *testing.T) {
 		"app: {run: x}\naim: false\nfaults: [{fault: kill}]\nchecks: {app_start: 2m}": {
 			"wait up to 2m0s until the application is connected\nmark faults\n",
 			"watch the application\nevery client recovers", "1m0s until the application works again\nmark faults-end"},
-		"app: {run: x}": {"connected\ndeliver-twice\n", "cut-app for 12s\nmark faults\n"},
+		"app: {run: x}": {"connected\nkill each client", "publish\ndeliver-twice\n", "cut-app for 12s\nmark faults\n"},
 		follows + "apps: [{name: a, run: x}, {name: b, run: x, restart: never}]": {
-			"kill-after-ack on a\ndeliver-twice"},
+			"kill-after-ack on a\nkill each client"},
 		"app: {name: a, run: x, instances: 2}\nfaults: [{fault: kill-app, target: a-2}]": {"kill-app on a-2 for 5s"},
 	} {
 		f, err := experiment.Read(write(t, file))

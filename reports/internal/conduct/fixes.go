@@ -29,6 +29,8 @@ const (
 	fixAddVerify = "If the work writes to a database, let 'drive' send unique values and 'verify' print them."
 	fixRepeat    = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +
 		"Nats-Msg-Id until the ack comes."
+	fixOutliveCrash = "An accepted request must also outlive a crash: answer it only after the ack, or keep it " +
+		"in an outbox until the ack."
 	fixDriveRequests = "Only 'drive' can tell: let it send these requests, so that the test sees their answers."
 	fixAskForAck     = "Publish through the JetStream API if the message must not be lost."
 	fixDriveAsCaller = "If the application passes the error on to a caller, let 'drive' be that caller."

@@ -48,6 +48,9 @@ func (r *Run) Publishes() (rep Report) {
 		default:
 			lost.addAt(placeOf(x).in(m.stream), "%s It was never sent again. %s%s", published(x), where,
 				handed.requests.tell(x))
+			if handed.requests.accepted(x) != nil {
+				lost.Fix = fixRepeat + " " + fixOutliveCrash
+			}
 		}
 	}
 	if len(handed.requests.pending) == 0 {

@@ -40,6 +40,7 @@ type instance struct {
 	watch    watch
 	aside    bool        // see [instance.isClient]
 	finished atomic.Bool // its last life ended by itself, and without an error
+	killed   atomic.Bool // by some fault
 
 	starts, failures int
 	excused          bool          // an exit was

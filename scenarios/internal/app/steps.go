@@ -72,8 +72,7 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 		return ctx.Err()
 	})...)
 	if g.Aim {
-		aimed, _ := engine.Compile(g.weakMoments()) // they are valid
-		before = append(before, aimed...)
+		before = append(before, g.weakMoments()...)
 	}
 	return before, watching, after
 }

@@ -184,3 +184,14 @@ func TestLastLineOfAFloodIsRecorded(t *testing.T) {
 		t.Errorf("the last line is %q", all[len(all)-1].Text)
 	}
 }
+
+func TestClientThatCannotBeKilledIsNamed(t *testing.T) {
+	for restart, want := range map[string]string{"never": "a crash of application", "always": "application did not run"} {
+		s := newStage(t)
+		s.app.Specs[0].Restart = restart
+		s.must(s.app.killClients(t.Context()))
+		if got := judge(t, s.app, s.env, Checks{}).unexamined; !strings.Contains(got, want) {
+			t.Errorf("restart %s: not examined: %s", restart, got)
+		}
+	}
+}

@@ -29,30 +29,7 @@ const (
 	aimFor    = 15 * time.Second // for the messages of streams and consumers that are in use
 	glanceFor = 2 * time.Second  // if none is
 	returnFor = 10 * time.Second // for an instance to connect again, before the next step
-	// usualOutage outlasts a few reconnects, and is far shorter than what client libraries bear by default.
-	usualOutage = 12 * time.Second
 )
-
-// weakMoments are the steps of [Config.Aim]. A kill comes first, because it excuses all retries that
-// it interrupts. Only a rule or a command can tell what it has cost.
-func (c Config) weakMoments() (steps []engine.StepSpec) {
-	for _, s := range c.Specs {
-		if len(c.Follows)+len(c.Verify) > 0 && s.Restart != "never" && s.Service == "" {
-			steps = append(steps, engine.StepSpec{Verb: tap.KillAfterAck, Target: faults.Target{App: s.Name}})
-		}
-	}
-	if len(c.Follows)+len(c.Verify) > 0 && c.Compose != nil {
-		steps = []engine.StepSpec{{Verb: tap.KillAfterAck}} // which services consume is not known yet
-	}
-	for _, verb := range []string{tap.DeliverTwice, tap.DropPublishAck, tap.DropPublish, tap.CutBeforeAck} {
-		steps = append(steps, engine.StepSpec{Verb: verb})
-	}
-	steps = append(steps, engine.StepSpec{Verb: cutApp, For: faults.Duration(usualOutage)})
-	for i := range steps {
-		steps[i].Label = fmt.Sprintf("aim-%d", i+1)
-	}
-	return steps
-}
 
 // Strike makes a fault on applications, and returns when it is over. One that finds nothing to hit is
 // named as not examined. Labels must differ.
@@ -63,7 +40,7 @@ func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
 	}
 	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
 	victims := g.some(func(in *instance) bool {
-		spared := s.Verb == tap.KillAfterAck && g.Compose != nil && in.spec.Service == "" && in.spec.Restart == "never"
+		spared := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
 		return slices.Contains(names, in.name) && (!all || in.isClient() && !spared)
 	})
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) {
@@ -76,12 +53,17 @@ func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
 	})
 }
 
-func (g *Guest) aim(ctx context.Context, s engine.StepSpec, victims []*instance) {
-	var lines []*tap.Instance
-	for _, in := range victims {
+func killsAtMessage(verb string) bool { return verb == tap.KillAfterAck || verb == tap.KillAtPublish }
+
+func linesOf(instances []*instance) (lines []*tap.Instance) {
+	for _, in := range instances {
 		lines = append(lines, in.line)
 	}
-	wait := glanceFor
+	return lines
+}
+
+func (g *Guest) aim(ctx context.Context, s engine.StepSpec, victims []*instance) {
+	lines, wait := linesOf(victims), glanceFor
 	if g.tap.Expects(s.Verb, lines...) {
 		wait = aimFor
 	}
@@ -132,12 +114,12 @@ func (in *instance) sufferHit(ctx context.Context, s engine.StepSpec, hit tap.Hi
 	f := in.begin(s, hit.At, "its messages pass")
 	f.reach(hit.At, history.StageInForce, true, hit.Text)
 	undo := func() {}
-	if s.Verb == tap.KillAfterAck {
+	if killsAtMessage(s.Verb) {
 		undo = in.takeDown(ctx, true)
 		in.line.Restore(s.Verb)
 	}
 	f.heal(undo, "later messages pass")
-	in.awaitReturn(ctx)
+	in.awaitReturn(ctx, returnFor)
 }
 
 // suffer takes an instance through a fault that lasts.
@@ -164,7 +146,7 @@ func (in *instance) suffer(ctx context.Context, s engine.StepSpec) {
 	f.reach(0, history.StageInForce, silent, fmt.Sprintf("%d connections are open; it is silent: %v", before.Open, silent))
 	await.Sleep(ctx, time.Duration(s.For))
 	f.heal(undo, "it may run and connect again")
-	in.awaitReturn(ctx)
+	in.awaitReturn(ctx, returnFor)
 }
 
 // fallsSilent waits for a moment in which the instance sends nothing.
@@ -192,6 +174,7 @@ func (in *instance) takeDown(ctx context.Context, kill bool) (release func()) {
 	if in.held++; in.process != nil {
 		if kill {
 			in.process.signal(syscall.SIGKILL)
+			in.killed.Store(true)
 		}
 		in.endLife()
 	}
@@ -205,8 +188,8 @@ func (in *instance) takeDown(ctx context.Context, kill bool) (release func()) {
 }
 
 // awaitReturn gives the instance some time to connect. Claims judge one that does not.
-func (in *instance) awaitReturn(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, returnFor)
+func (in *instance) awaitReturn(ctx context.Context, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	before := in.line.Activity()
 	await.Until(ctx, watchEvery, func() bool {

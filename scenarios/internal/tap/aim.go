@@ -3,6 +3,7 @@ package tap
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	DeliverTwice   = "deliver-twice"
 	// KillAfterAck cuts the instance off behind an ack. The caller kills it, and calls [Instance.Restore].
 	KillAfterAck = "kill-after-ack"
+	// KillAtPublish does the same at a publish, which it drops.
+	KillAtPublish = "kill-at-publish"
 )
 
 const (
@@ -47,7 +50,7 @@ type aim struct {
 func (t *Tap) Aim(ctx context.Context, fault string, at ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := &aim{fault: fault, at: at, left: t.lanes(fault, at), hits: make(chan Hit, maxHits)}
+	a := &aim{fault: fault, at: at, left: t.lanes(fault, at, inUse), hits: make(chan Hit, maxHits)}
 	t.aims = append(t.aims, a)
 	context.AfterFunc(ctx, func() {
 		t.mu.Lock()
@@ -61,14 +64,21 @@ func (t *Tap) Aim(ctx context.Context, fault string, at ...*Instance) <-chan Hit
 func (t *Tap) Expects(fault string, at ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.lanes(fault, at)) > 0
+	return len(t.lanes(fault, at, inUse)) > 0
 }
 
-func (t *Tap) lanes(fault string, at []*Instance) map[lane]bool {
-	lanes, atPublish := map[lane]bool{}, fault == DropPublish || fault == DropPublishAck
+// HasSent is [Tap.Expects] for the whole run.
+func (t *Tap) HasSent(fault string, at ...*Instance) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return len(t.lanes(fault, at, math.MaxInt64)) > 0
+}
+
+func (t *Tap) lanes(fault string, at []*Instance, within time.Duration) map[lane]bool {
+	lanes, atPublish := map[lane]bool{}, fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
 	for _, in := range at {
 		for l, last := range in.used {
-			if atPublish == (l.consumer == "") && t.opts.Recorder.Now()-last < int64(inUse) {
+			if atPublish == (l.consumer == "") && t.opts.Recorder.Now()-last < int64(within) {
 				lanes[l] = true
 			}
 		}
@@ -99,14 +109,24 @@ func (c *conn) strike(fault string, l lane, x *history.Traffic) bool {
 	return false
 }
 
+// dropsPublish reports whether a fault keeps a publish from the servers.
+func (c *conn) dropsPublish(x *history.Traffic) bool {
+	stream := c.tap.streams[x.Family()]
+	if stream == "" {
+		return false
+	}
+	if c.strike(KillAtPublish, lane{stream: stream}, x) {
+		c.Instance.cut(KillAtPublish)
+		return true
+	}
+	return c.strikePublish(DropPublish, x, stream)
+}
+
 // strikePublish spares the repeat of a message that was struck: one retry must be enough.
 func (c *conn) strikePublish(fault string, x *history.Traffic, stream string) bool {
 	l := lane{stream: stream}
 	if last, ok := c.struck[l]; ok && last.MsgID == x.MsgID && (x.MsgID != "" || contentOf(last) == contentOf(x)) {
 		delete(c.struck, l)
-		return false
-	}
-	if stream == "" {
 		return false
 	}
 	if !c.strike(fault, l, x) {
@@ -139,6 +159,8 @@ func whatHappened(x *history.Traffic) string {
 	switch x.Fault {
 	case DropPublish:
 		return fmt.Sprintf("a publish of %s to %s reached no server", x.Instance, x.Subject)
+	case KillAtPublish:
+		return fmt.Sprintf("%s was killed at a publish to %s, which reached no server", x.Instance, x.Subject)
 	case DropPublishAck:
 		return fmt.Sprintf("%s stored a publish of %s as #%d, and the ack was lost", x.Stream, x.Instance, x.Seq)
 	case DeliverTwice:

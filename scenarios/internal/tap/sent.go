@@ -97,7 +97,7 @@ func (c *conn) publishMessage(x *history.Traffic, f *frame) {
 		c.tap.complete(x)
 		return
 	}
-	if c.strikePublish(DropPublish, x, c.tap.streams[x.Family()]) {
+	if c.dropsPublish(x) {
 		x.Outcome, x.Done, x.Text = history.Failed, x.At, "it reached no server"
 		f.drop()
 	}

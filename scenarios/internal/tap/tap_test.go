@@ -189,6 +189,19 @@ func TestFaultsAtPublishes(t *testing.T) {
 	}
 }
 
+func TestNothingPassesAfterAKillAtAPublish(t *testing.T) {
+	s, js, direct := withOrders(t)
+	hits := s.tap.Aim(s.ctx, tap.KillAtPublish, s.in)
+	must(js.PublishAsync("orders.2", nil))
+	_ = js.Conn().Publish("orders.3", nil) // the connection may be cut already
+	<-hits
+	await.Until(s.ctx, time.Millisecond, func() bool { return s.server.NumClients() == 1 })
+	if stored, x := must(direct.Info(s.ctx)).State.Msgs, s.nth(2, history.AppPublish); stored != 1 ||
+		x.Outcome != history.Failed {
+		t.Errorf("%d messages are stored after %+v", stored, x)
+	}
+}
+
 func TestFaultsAtAcks(t *testing.T) {
 	for fault, unacked := range map[string]int{tap.DeliverTwice: 1, tap.CutBeforeAck: 1, tap.KillAfterAck: 0} {
 		s, js, direct := withOrders(t)
