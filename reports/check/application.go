@@ -23,6 +23,7 @@ const (
 	AppKeepsUp    Aspect = "keeps-up"
 	AppWorks      Aspect = "works"
 	AppEffects    Aspect = "effects"
+	AppExits      Aspect = "exits"
 )
 
 // FigureRedeliveries counts the redeliveries that faults have caused, and that have not arrived yet.
@@ -39,14 +40,16 @@ var appPromises = map[Aspect]string{
 	AppKeepsUp:    "NATS drops the messages, or the connection, of a subscriber that does not keep up.",
 	AppWorks:      "JetStream repeats a message until it is acknowledged, and does not repeat a lost publish ack.",
 	AppEffects:    "JetStream delivers at least once. The application must make each effect happen once.",
+	AppExits:      "Calls and connections fail during a fault. A client must go on, or be started again.",
 }
 
 // Application judges one aspect of a user's application by its traffic. What the traffic proves is
 // a Fail, and what it suggests is a warning. With nothing to judge the code is [CodeNoOps].
 type Application struct {
-	Aspect  Aspect        `json:"aspect"`
-	Rule    *history.Rule `json:"rule,omitempty"`    // for AppFollows
-	Servers int           `json:"servers,omitempty"` // that each instance was given, for AppReconnects
+	Aspect   Aspect        `json:"aspect"`
+	Rule     *history.Rule `json:"rule,omitempty"`     // for AppFollows
+	Servers  int           `json:"servers,omitempty"`  // that each instance was given, for AppReconnects
+	Failures int           `json:"failures,omitempty"` // that each instance may have, for AppExits
 	// PatienceSeconds is the time without a fault that it gets to repeat a publish, to finish its work
 	// or to reconnect.
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
@@ -116,6 +119,8 @@ func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
 		return run.Works(strings.Fields(c.Of)), nil
 	case AppEffects:
 		return run.Verified(c.Of, c.Driver, conduct.Expect(c.Expect)), nil
+	case AppExits:
+		return run.Restarts(c.Failures), nil
 	case AppFollows:
 		if c.Rule != nil {
 			return run.Effects(*c.Rule), nil

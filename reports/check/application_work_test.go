@@ -191,3 +191,42 @@ func TestEvidenceNamesOnlyTheFaultThatStruckItsMessage(t *testing.T) {
 		}
 	}
 }
+
+func (s *shopRun) crash() {
+	s.add(history.Traffic{Kind: history.AppExit, By: history.ByApplication, Outcome: history.Failed})
+	s.add(history.Traffic{Kind: history.AppStart})
+}
+
+// spared moves the fault to another instance.
+func (s *shopRun) spared() *shopRun {
+	s.Events[0].Nodes = []string{"other"}
+	s.add(history.Traffic{Kind: history.AppStart}).Instance = "other"
+	return s
+}
+
+func (example) AppExits() (check.Checker, history.History) {
+	return appClaim(check.AppExits), shopHistory(func(s *shopRun) { s.crash(); s.sell(1) })
+}
+
+func TestApplicationExits(t *testing.T) {
+	const fails, warns = check.CodeOutOfBounds, "?exited-under-fault"
+	atWork := func(s *shopRun) { s.sell(1); s.crash(); s.sell(2) }
+	judgeShops(t, check.AppExits, []appCase{
+		{"under a fault", warns, atWork},
+		{"until the fault is over", warns, func(s *shopRun) { s.crash(); s.at(14).crash(); s.at(16).sell(1) }},
+		{"after a long timeout", warns, func(s *shopRun) { s.at(40).crash(); s.sell(1) }},
+		{"it lacks another service", warns, func(s *shopRun) { atWork(s.spared()) }},
+		{"that service is back", fails, func(s *shopRun) { atWork(s.spared().at(17)) }},
+		{"before the fault", fails, func(s *shopRun) { atWork(s.at(8)) }},
+		{"long after it", fails, func(s *shopRun) { atWork(s.at(40)) }},
+		{"with and without a fault", fails + warns, func(s *shopRun) { atWork(s); atWork(s.at(40)) }},
+		{"no work follows", fails, (*shopRun).crash},
+		{"always at one message", fails, func(s *shopRun) {
+			order := s.order(1)
+			for n := range uint64(3) {
+				s.deliver(order, n+1)
+				s.crash()
+			}
+		}},
+	})
+}

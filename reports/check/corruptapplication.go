@@ -19,6 +19,8 @@ func (c Application) corruptions() []Corruption {
 	switch c.Aspect {
 	case AppWorks:
 		return []Corruption{{"add-finishes-nothing", Fail, "finishes-nothing", "a fault with time after it", c.nakAll}}
+	case AppExits:
+		return []Corruption{{"add-exits", Fail, CodeOutOfBounds, "a bound that a record can exceed", c.exitForGood}}
 	case AppEffects:
 		if c.Expect == "" {
 			return []Corruption{{"fail-command", Fail, "verify-failed", "a command that ended", c.failCommand}}
@@ -131,6 +133,16 @@ func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
 		h.Traffic = append(h.Traffic, new(x), new(then(x, 1, history.AppAck, history.SaidNak)))
 	}
 	return "added a consumer that naks every message"
+}
+
+func (c Application) exitForGood(h *history.History, _ *rand.Rand) string {
+	if c.Failures < 0 || c.Failures > len(h.Traffic) {
+		return ""
+	}
+	exit := &history.Traffic{At: h.End(), Kind: history.AppExit, Instance: neverSent, By: history.ByApplication,
+		Outcome: history.Failed}
+	h.Traffic = slices.Concat(h.Traffic, slices.Repeat([]*history.Traffic{exit}, c.Failures+1))
+	return "added an instance that ends too often, and does no work"
 }
 
 func (c Application) failCommand(h *history.History, _ *rand.Rand) string {

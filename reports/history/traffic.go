@@ -14,7 +14,7 @@ const (
 	// The life of an instance.
 
 	AppStart TrafficKind = "start"
-	AppExit  TrafficKind = "exit" // Text; By is the application or the harness
+	AppExit  TrafficKind = "exit" // Text; By is the application or the harness; Outcome is Failed if that counts
 	AppLog   TrafficKind = "log"  // Text is a line of its output
 
 	// Its connections. All have Conn and Node.

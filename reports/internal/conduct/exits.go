@@ -53,7 +53,7 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 	if i := slices.IndexFunc(later, r.showsReturn); i >= 0 {
 		e.Back, then = later[i].At, "was started again"
 	}
-	e.Text = fmt.Sprintf("%s ended by itself at %s (%s), and %s.", x.Instance, seconds(x.At), x.Text, then)
+	e.Text = fmt.Sprintf("%s, and %s.", endedByItself(x), then)
 
 	worked := r.lifeOf(x).start
 	for _, y := range life {
@@ -73,7 +73,15 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 		e.Setback, e.Disturbed = Evidence{placeOf(s), disconnected(s)}, s.At
 		e.Fix = fixExitAtDisconnect
 	}
+	restarted := slices.ContainsFunc(later, func(y *traffic) bool { return y.Kind == history.AppStart })
+	if e.Setback.At > 0 && !restarted {
+		e.Fix += " " + fixRestart
+	}
 	return e
+}
+
+func endedByItself(x *traffic) string {
+	return fmt.Sprintf("%s ended by itself at %s (%s)", x.Instance, seconds(x.At), x.Text)
 }
 
 // showsReturn reports whether an instance is back: it gets work done, or it starts and stays. A delivery shows

@@ -3,7 +3,7 @@ package conduct
 // What to change in an application or its experiment.
 const (
 	fixReconnect = "Let the client reconnect for ever: MaxReconnects(-1) in Go, max_reconnect_attempts=-1 in " +
-		"Python. Or exit when the connection closes, so that the process is started again."
+		"Python. Or exit with an error when the connection closes, and let a restart policy start it again."
 	fixAllServers = "Give the client all addresses in NATS_URL, and let it use those that the cluster " +
 		"advertises."
 	fixSlowConsumer = "Move slow work out of the message handler, add instances to a queue group, or use a pull " +
@@ -23,8 +23,10 @@ const (
 	fixExitAtPublish    = "Do not end at a publish that fails or times out: repeat it with the same Nats-Msg-Id."
 	fixExitAtDisconnect = "Do not end at a lost connection: reconnect for ever, and repeat the calls that failed " +
 		"meanwhile."
-	fixTimeout = "Give each publish a timeout of a few seconds, and repeat it with the same Nats-Msg-Id."
-	fixBind    = "Create the durable consumer first, and bind to it: Drain and Unsubscribe delete one that " +
+	fixRestart        = "Or give it the policy 'restart: always'."
+	fixKeepRestarting = "Keep the restart policy wherever the application runs."
+	fixTimeout        = "Give each publish a timeout of a few seconds, and repeat it with the same Nats-Msg-Id."
+	fixBind           = "Create the durable consumer first, and bind to it: Drain and Unsubscribe delete one that " +
 		"Subscribe has created."
 	fixAddVerify = "If the work writes to a database, let 'drive' send unique values and 'verify' print them."
 	fixRepeat    = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +

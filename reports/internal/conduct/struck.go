@@ -3,6 +3,8 @@ package conduct
 import (
 	"fmt"
 	"slices"
+
+	"github.com/unibus/unibus/reports/history"
 )
 
 // addAbout adds evidence about a message with these records. Reports name the fault at the time of the evidence.
@@ -26,4 +28,16 @@ func deliveries(works ...*work) (all []*traffic) {
 		all = append(all, w.traffic)
 	}
 	return all
+}
+
+// touching returns the times of the faults on an instance or on the cluster, and some time after them.
+func (r *Run) touching(instance string, after int64) (times spans) {
+	isInstance := func(name string) bool { return r.lives[name] != nil }
+	for _, f := range history.Faults(r.history) {
+		onOthers := slices.ContainsFunc(f.Nodes, isInstance) && !slices.Contains(f.Nodes, instance)
+		if !onOthers && !f.Noop {
+			times = append(times, between(f.Decided, f.Until()+after))
+		}
+	}
+	return times.Merged()
 }

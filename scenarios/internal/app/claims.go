@@ -46,10 +46,20 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 		r.NotExamined("Whether the application works after the last fault: the file says 'app_recovery: any'.")
 	}
 	cs = append(cs, c.workClaims(r, h)...)
-	cs = append(cs, engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
-		c.Checks.Failures), check.Measured{Names: []string{appTarget},
-		Bounds: []check.Bound{check.AtMost("failures", float64(c.Checks.Failures))}}))
+	cs = append(cs, c.exitsClaim(h))
 	return append(cs, c.reportedClaims(r, window)...)
+}
+
+// exitsClaim is a plain count, unless the traffic excuses some exit.
+func (c Config) exitsClaim(h *history.History) reports.Claim {
+	const id = "app-exits"
+	text := fmt.Sprintf("The application ends with an error at most %d times", c.Checks.Failures)
+	byTraffic := check.Application{Aspect: check.AppExits, Failures: c.Checks.Failures}
+	if len(check.Judge(byTraffic, h).Warnings) > 0 {
+		return engine.Claim(id, text+", except for restarts under a fault.", byTraffic)
+	}
+	return engine.Claim(id, text+".", check.Measured{Names: []string{appTarget},
+		Bounds: []check.Bound{check.AtMost("failures", float64(c.Checks.Failures))}})
 }
 
 // workClaims has one for each application that used NATS under the faults, or that waited for messages

@@ -57,8 +57,9 @@ type Spec struct {
 	Restart   string            `json:"restart,omitempty"`   // always, never, or else on failure
 	Health    string            `json:"health,omitempty"`    // a URL
 
-	Service  string `json:"-"` // its name in the Compose project
-	Optional bool   `json:"-"` // the project's files do not show that it uses NATS
+	Service     string `json:"-"` // its name in the Compose project
+	Optional    bool   `json:"-"` // the project's files do not show that it uses NATS
+	MaxRestarts int    `json:"-"` // after failures; 0 for any number
 }
 
 // Checks are bounds. A zero value means the default.

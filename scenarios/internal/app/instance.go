@@ -98,12 +98,21 @@ func (in *instance) run(ctx context.Context) error {
 			in.setEnded(err.Error())
 			return err
 		}
-		if how != "" && (in.spec.Restart == "never" || in.spec.Restart != "always" && !failed) {
+		if how != "" && !in.restartsAfter(failed) {
 			in.setEnded(how)
 			<-ctx.Done()
 		}
 	}
 	return nil
+}
+
+// restartsAfter applies the policy to an instance that has ended by itself.
+func (in *instance) restartsAfter(failure bool) bool {
+	usedUp := in.spec.MaxRestarts > 0 && in.failures > in.spec.MaxRestarts
+	if in.spec.Restart == "never" || usedUp {
+		return false
+	}
+	return failure || in.spec.Restart == "always"
 }
 
 // start returns no process while a fault keeps the instance down.
@@ -160,7 +169,7 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 			"SIGTERM, and was killed.", in.guest.grace))
 	}
 	if failed {
-		in.countFailure(exit.At, how)
+		in.countFailure(&exit)
 	}
 	rec.Traffic(exit)
 	in.mu.Lock()
@@ -171,10 +180,11 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 
 // countFailure holds an exit with an error against the application, unless it is a driver's. That may crash
 // whenever its requests fail.
-func (in *instance) countFailure(at int64, how string) {
-	switch {
+func (in *instance) countFailure(exit *history.Traffic) {
+	switch at, how := exit.At, exit.Text; {
 	case in.line != nil && in.hadItsChance():
 		in.failures++
+		exit.Outcome = history.Failed
 		in.failure.At, in.failure.Detail = cmp.Or(in.failure.At, at), cmp.Or(in.failure.Detail, in.about(how))
 	case !in.excused:
 		in.excused = true

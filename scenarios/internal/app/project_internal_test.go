@@ -52,7 +52,7 @@ func TestServiceThatCrashesAtItsStartIsNoJob(t *testing.T) {
 		s := newStage(t)
 		s.short()
 		s.app.Compose, s.in.spec.Restart = &Compose{}, restart
-		s.in.countFailure(2, "exit status 1")
+		s.in.countFailure(&history.Traffic{At: 2, Text: "exit status 1"})
 		h := &history.History{
 			Events: []history.Event{{At: s.in.failure.At, Name: appTarget, Detail: s.in.failure.Detail},
 				history.Event{At: 3, Name: "f", Stage: history.StageDecided}.OfFault("kill", 0)},
@@ -63,6 +63,15 @@ func TestServiceThatCrashesAtItsStartIsNoJob(t *testing.T) {
 		Config{Specs: []Spec{{Name: "early", Service: "early"}}}.workClaims(r, h)
 		if job := strings.Contains(r.Unexamined()[0], "a job"); s.in.failures != failures || job != (failures == 0) {
 			t.Errorf("restart %s: %d failures; not examined: %q", restart, s.in.failures, r.Unexamined())
+		}
+	}
+}
+
+func TestRestartsEndAtTheLimitOfThePolicy(t *testing.T) {
+	for failures, want := range map[int]bool{3: true, 4: false} {
+		in := &instance{spec: Spec{Restart: "on-failure", MaxRestarts: 3}, failures: failures}
+		if got := in.restartsAfter(true); got != want {
+			t.Errorf("after %d failures it restarts: %t", failures, got)
 		}
 	}
 }

@@ -140,9 +140,13 @@ func (p *Project) withFreeName(spec app.Spec) app.Spec {
 func (p *Project) spec(s types.ServiceConfig) app.Spec {
 	spec := app.Spec{Name: plainName(s.Name), Service: s.Name, Restart: "never"}
 	spec.Instances = min(s.GetScale(), app.MaxInstances+1) // enough to be refused
-	policy, _, _ := strings.Cut(s.Restart, ":")
+	policy, attempts, _ := strings.Cut(s.Restart, ":")
+	spec.MaxRestarts, _ = strconv.Atoi(attempts) // without a number there is no limit
 	if s.Deploy != nil && s.Deploy.RestartPolicy != nil {
 		policy = cmp.Or(s.Deploy.RestartPolicy.Condition, "any")
+		if n := s.Deploy.RestartPolicy.MaxAttempts; n != nil {
+			spec.MaxRestarts = int(*n)
+		}
 	}
 	switch policy {
 	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped, "any":
