@@ -366,6 +366,51 @@ func TestApplicationReads(t *testing.T) {
 	})
 }
 
+func TestReaderThatItsProgramEnded(t *testing.T) {
+	const silent = "stays-silent"
+	create := func(s *shopRun, name string) {
+		s.add(history.Traffic{Kind: history.AppConsumer, Stream: "KV_A", Consumer: name,
+			State: &history.State{Subjects: []string{">"}}})
+	}
+	deletes := func(s *shopRun) {
+		s.add(history.Traffic{Kind: history.AppRequest, Subject: "$JS.API.CONSUMER.DELETE.KV_A.w"})
+	}
+	leaves := func(s *shopRun, stream, consumer string) {
+		s.add(history.Traffic{Kind: history.AppUnsubscribe, Stream: stream, Consumer: consumer})
+	}
+	closes := func(s *shopRun) { s.add(history.Traffic{Kind: history.AppDisconnect, By: history.ByApplication}) }
+	// watch has one writer before the fault, and one after it.
+	watch := func(before, after string, stop func(*shopRun)) func(*shopRun) {
+		return func(s *shopRun) {
+			create(s.at(5), "w")
+			for _, at := range []float64{6, 8} {
+				put := s.at(at).publish("kv_a", 1, "")
+				put.Instance, s.deliver(put, 1).Consumer = before, "w"
+			}
+			stop(s.at(12))
+			s.at(20).publish("kv_a", 1, "").Instance = after
+		}
+	}
+	watchOther := func(stop func(*shopRun)) func(*shopRun) { return watch("other", "other", stop) }
+	judgeShops(t, check.AppReads, []appCase{
+		{"it deletes its watcher", "", watchOther(func(s *shopRun) { deletes(s.spared()) })},
+		{"it unsubscribes", "", watchOther(func(s *shopRun) { leaves(s.spared(), "KV_A", "w") })},
+		{"it closes that connection", "", watchOther(func(s *shopRun) { closes(s.at(9)) })},
+		{"it stops another one", silent, watchOther(func(s *shopRun) { leaves(s.spared(), "KV_A", "x") })},
+		{"its next one is silent", silent, watchOther(func(s *shopRun) { create(s.spared(), "x"); deletes(s) })},
+		{"it gives up under a fault", silent, watchOther(deletes)},
+		{"it closes under a fault", silent, watchOther(closes)},
+		{"it takes a lease over under a fault", "", watch("other", "shop", deletes)},
+		{"it has always written", silent, watch("shop", "shop", deletes)},
+		{"a durable consumer", "", func(s *shopRun) { leaves(s.at(8), "ORDERS", "billing"); s.at(20).order(1) }},
+		{"the same after an error", silent, func(s *shopRun) {
+			s.at(16).sell(2)
+			leaves(s, "ORDERS", "billing")
+			s.at(20).order(1)
+		}},
+	})
+}
+
 func TestApplicationKeepsUp(t *testing.T) {
 	tells := func(kind history.TrafficKind, by, text string) func(*shopRun) {
 		return func(s *shopRun) { s.add(history.Traffic{Kind: kind, By: by, Text: text}) }

@@ -27,7 +27,7 @@ const (
 	// What passes through a connection.
 
 	AppSubscribe   TrafficKind = "subscribe"   // Subject, Queue
-	AppUnsubscribe TrafficKind = "unsubscribe" // Subject, Queue
+	AppUnsubscribe TrafficKind = "unsubscribe" // Subject, Queue; or Stream and Consumer, which would deliver more
 	// AppPublish has Subject, MsgID, Digest and Keys. With Reply it also has an Outcome: OK with Done,
 	// and with Stream and Seq if a stream answered, or Failed with Done and Text. The outcome is the
 	// servers'. If Fault is set, the application has not seen it.

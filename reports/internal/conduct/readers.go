@@ -161,7 +161,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 	}
 	for _, rd := range r.readers().all {
 		first, c := rd.missed.first, consumerOf(rd.last)
-		blameless := first == nil || r.excusesSilence(rd, holding[c])
+		blameless := first == nil || r.excusesSilence(rd, holding[c]) || r.stoppedOnPurpose(rd)
 		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
 			if rd.durable || rd.follows() {
 				rep.Untested = append(rep.Untested, Evidence{placeOf(rd.last),

@@ -132,6 +132,7 @@ func (c *conn) answerRequest(x *history.Traffic, f *frame) {
 	case json.Unmarshal(f.payload, &consumer) == nil && consumer.Name != "":
 		c.record(consumerState(c.traffic(history.AppConsumer), &consumer))
 		c.tap.seeConsumer(&consumer)
+		c.expectPushes(consumer.Config.DeliverSubject, lane{consumer.Stream, consumer.Name})
 	case json.Unmarshal(f.payload, &stream) == nil && stream.Config.Name != "":
 		c.tap.seeStream(&stream)
 	}

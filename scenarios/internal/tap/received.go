@@ -27,6 +27,7 @@ func (c *conn) received(f *frame) {
 			c.activity.Received++
 		}
 		if len(waiting) == 0 {
+			c.arrived(f)
 			c.deliver(f)
 			return
 		}

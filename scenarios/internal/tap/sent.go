@@ -27,6 +27,7 @@ func (c *conn) sent(f *frame) {
 	case "UNSUB":
 		if args := f.args(); len(args) > 0 {
 			c.recordSubscription(history.AppUnsubscribe, c.subs[args[0]])
+			c.closeInbox(c.subs[args[0]].subject)
 			delete(c.subs, args[0]) // also with a count: it is not meant to last
 		}
 	case "PUB":
@@ -50,6 +51,7 @@ func (c *conn) subscribe(args []string) {
 	if last := len(args) - 1; last > 0 {
 		c.logIn()
 		c.subs[args[last]] = subscription{args[0], strings.Join(args[1:last], " ")}
+		c.openInbox(args[0])
 		c.recordSubscription(history.AppSubscribe, c.subs[args[last]])
 	}
 }
@@ -121,6 +123,7 @@ func (c *conn) request(call string, f *frame) {
 	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
 	if pulls {
 		x.Stream, x.Consumer, _ = strings.Cut(consumer, ".")
+		c.expectPulled(&x, f)
 	}
 	if x.IsWork() {
 		c.activity.Sent++

@@ -154,6 +154,7 @@ type Instance struct {
 	// Inboxes outlive connections.
 	awaited map[string][]*history.Traffic // its requests, by their reply subjects
 	owed    map[string]*history.Traffic   // requests to it
+	inboxes map[string]*inbox             // by the subjects of its subscriptions
 }
 
 // Activity counts what an instance has done.
@@ -179,7 +180,7 @@ func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
 func (t *Tap) InstanceAt(name string, nodes func() []Node, addrs map[string]string) *Instance {
 	in := &Instance{Name: name, tap: t, nodes: nodes, fixed: true, ports: addrs, used: map[lane]int64{},
 		awaited: map[string][]*history.Traffic{}, owed: map[string]*history.Traffic{},
-		struck: map[lane]*history.Traffic{}}
+		struck: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()

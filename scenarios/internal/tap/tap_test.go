@@ -226,6 +226,25 @@ func TestFaultsAtAcks(t *testing.T) {
 	}
 }
 
+func TestOnlyAStopEndsAReader(t *testing.T) {
+	s, js, _ := withOrders(t)
+	consumer := func(name string) jetstream.Consumer {
+		return must(js.CreateConsumer(s.ctx, "ORDERS", jetstream.ConsumerConfig{Name: name, InactiveThreshold: bound}))
+	}
+	must(consumer("full-batch").Next())
+	for m := range must(consumer("short-batch").FetchNoWait(5)).Messages() {
+		s.ok(m.Ack())
+	}
+	messages := must(consumer("pull").Messages(jetstream.PullExpiry(bound)))
+	must(messages.Next())
+	messages.Stop()
+	first := s.nth(1, history.AppUnsubscribe)
+	s.ok(must(must(js.Conn().JetStream()).SubscribeSync("orders.*", nats.ConsumerName("push"))).Unsubscribe())
+	if second := s.nth(2, history.AppUnsubscribe); first.Consumer != "pull" || second.Consumer != "push" {
+		t.Errorf("it has stopped %q and %q", first.Consumer, second.Consumer)
+	}
+}
+
 // reader reads streams around the tap.
 func (s *tapped) reader() tap.Reader {
 	js := must(jetstream.New(s.connect(s.server.ClientURL())))
