@@ -230,3 +230,41 @@ func TestApplicationExits(t *testing.T) {
 		}},
 	})
 }
+
+func TestDuplicateThatVerifyShowsHarmless(t *testing.T) {
+	const fails, warns = "retry-without-id", "?duplicate-absorbed"
+	// twice stores an order twice. Each consumer acknowledges some copies, and each command prints some rows.
+	twice := func(id string, acks []int, rows ...uint64) func(*shopRun) {
+		return func(s *shopRun) {
+			values := s.ask(history.OK)
+			copies := []*history.Traffic{s.plain("orders", 1, id), s.at(20).plain("orders", 1, id)}
+			copies[0].Fault, copies[0].Values, copies[1].Values = lostOnTheWay, values, values
+			for i, n := range acks {
+				for _, x := range copies[:n] {
+					d := s.deliver(x, 1)
+					d.Consumer = []string{"billing", "mail"}[i]
+					s.say(history.SaidAck, d)
+				}
+			}
+			for i, n := range rows {
+				s.add(history.Traffic{Kind: history.AppEffect, Subject: strconv.Itoa(i), Values: values, Count: n})
+				s.add(history.Traffic{Kind: history.AppVerified, Subject: strconv.Itoa(i), Outcome: history.OK})
+			}
+		}
+	}
+	judgeShops(t, check.AppDuplicates, []appCase{
+		{"one row", warns, twice("", []int{2}, 1)},
+		{"after the window", warns, twice("a", []int{2}, 1)},
+		{"two rows", fails, twice("", []int{2}, 2)},
+		{"two rows after the window", "retry-after-window", twice("a", []int{2}, 2)},
+		{"two rows in another table", fails, twice("", []int{2}, 1, 2)},
+		{"no command", fails, twice("", []int{2})},
+		{"the copy still waits", fails, twice("", []int{1}, 1)},
+		{"one command for two consumers", fails, twice("", []int{2, 2}, 1)},
+		{"one for each", warns, twice("", []int{2, 2}, 1, 1)},
+		{"the command fails", fails, func(s *shopRun) {
+			twice("", []int{2}, 1)(s)
+			s.Traffic[len(s.Traffic)-1].Outcome = history.Failed
+		}},
+	})
+}

@@ -77,7 +77,7 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 	noID := rep.proof("retry-without-id", "Messages stored twice, because they were repeated without an id", fixID)
 	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id", fixSameID)
 	maybe := rep.hint("maybe-stored-twice", "Equal messages without an id that may be retries", fixID)
-	absorbed := rep.hint("duplicate-absorbed", "Messages stored twice, whose second copy the consumer recognised", fixID)
+	absorbed := rep.absorbed(fixID)
 
 	repeats, habitual := d.repeats(messages)
 	reported := map[*twins]bool{}
@@ -95,11 +95,11 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 				continue
 			}
 			maybe.addAt(placeOf(first.traffic), "%s", text)
-		case p.why == redelivery:
+		case p.why == redelivery && !d.verifiedOnce(first, stored):
 			d.addAbout(again, placeOf(second.traffic), deliveries(p.work.prev),
 				"%s got %s a second time at %s, and published %s again. %s has it as %s.",
 				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
-		case d.absorbed(first):
+		case d.followedOnce(first) || d.verifiedOnce(first, stored):
 			absorbed.addAt(placeOf(first.traffic), "%s %s has it as %s.", text, first.stream, stored)
 		case first.MsgID == "":
 			noID.addAt(placeOf(first.traffic), "%s %s has it as %s.", text, first.stream, stored)
@@ -109,37 +109,6 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 		}
 		reported[first.twins] = true
 	}
-}
-
-// absorbed reports whether a rule shows that the copies of m did no harm: the only consumer acknowledged
-// them all, and began their effect once.
-func (d duplicates) absorbed(m *message) bool {
-	if len(m.Keys) == 0 {
-		return false
-	}
-	var acked sequences
-	var last *work
-	for _, w := range d.work {
-		if w.Stream == m.stream && slices.Contains(m.twins.seqs, w.Seq) && w.said(history.SaidAck) {
-			acked.add(w.Seq)
-			last = w
-		}
-	}
-	if len(acked) < len(m.twins.seqs) {
-		return false
-	}
-	for c, state := range d.consumers {
-		if c.stream == m.stream && c != consumerOf(last.traffic) && matchesAny(state.Subjects, m.Subject) {
-			return false
-		}
-	}
-	effects := 0
-	for _, x := range d.of(history.AppPublish) {
-		if x.Subject != m.Subject && x.At > m.At && len(x.Keys) > 0 && x.Keys[0].Value == m.Keys[0].Value && confirmed(x) {
-			effects++
-		}
-	}
-	return effects == 1
 }
 
 // repeats lists those with a cause, and the families of subjects that have others too.
@@ -228,6 +197,7 @@ func (d duplicates) byID(rep *Report, messages []*message) {
 	late := rep.proof("retry-after-window", "Messages stored twice, because they were repeated after the duplicate window",
 		fixWindow)
 	reused := rep.hint("id-reused", "Ids that were used again after the duplicate window", fixWindow)
+	absorbed := rep.absorbed(fixWindow)
 	forgotten := rep.hint("id-forgotten", "Messages stored twice in spite of their id", fixForgottenID)
 	for _, m := range messages {
 		if len(m.seqs) < 2 || len(m.attempts) < 2 {
@@ -240,6 +210,8 @@ func (d duplicates) byID(rep *Report, messages []*message) {
 		switch why, _ := d.explain(first, second); {
 		case stream == nil || max(second.At, second.Done)-m.At < stream.Window:
 			forgotten.addAt(placeOf(first), "%s.", text)
+		case (why == retry || why == redelivery) && d.verifiedOnce(m, m.seqs):
+			absorbed.addAt(placeOf(first), "%s; its window is %s.", text, seconds(stream.Window))
 		case why == retry || why == redelivery:
 			late.addAt(placeOf(first), "%s; its window is %s.", text, seconds(stream.Window))
 		default:
