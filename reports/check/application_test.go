@@ -398,6 +398,7 @@ func TestReaderThatItsProgramEnded(t *testing.T) {
 		{"it closes that connection", "", watchOther(func(s *shopRun) { closes(s.at(9)) })},
 		{"it stops another one", silent, watchOther(func(s *shopRun) { leaves(s.spared(), "KV_A", "x") })},
 		{"its next one is silent", silent, watchOther(func(s *shopRun) { create(s.spared(), "x"); deletes(s) })},
+		{"it was silent before", silent, watchOther(func(s *shopRun) { deletes(s.spared().at(30)) })},
 		{"it gives up under a fault", silent, watchOther(deletes)},
 		{"it closes under a fault", silent, watchOther(closes)},
 		{"it takes a lease over under a fault", "", watch("other", "shop", deletes)},

@@ -8,18 +8,20 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// stoppedOnPurpose reports whether a program ended a reader that worked. One that gives up at an error cleans up
-// with the same calls, so no fault must have come in between.
+// stoppedOnPurpose reports whether a program ended a reader before the messages that it missed. One that gives
+// up at an error cleans up with the same calls, so no fault must have come in between.
 func (r *Run) stoppedOnPurpose(rd *reader) bool {
 	stop := r.stopOf(rd)
 	if stop == nil {
 		return false
 	}
 	quiet := between(min(rd.last.At, stop.At), stop.At)
+	wasSilent := stop.At-max(rd.last.At, rd.missed.first.At) > semantics.AppLastMessages
+	worked := func(after int64) bool { return !wasSilent && !r.touching(stop.Instance, after).Overlap(quiet) }
 	if rd.durable || stop.Kind == history.AppDisconnect { // an error of any other call may have led to that
-		return !r.touching(stop.Instance, semantics.AppAftermath).Overlap(quiet)
+		return worked(semantics.AppAftermath)
 	}
-	return !r.touching(stop.Instance, 0).Overlap(quiet) || r.tookOver(rd, stop)
+	return worked(0) || r.tookOver(rd, stop)
 }
 
 // stopOf returns the record by which a program ended a reader, or nil. An attempt to read on undoes a stop.
