@@ -132,7 +132,8 @@ func judgeShops(t *testing.T, a check.Aspect, cases []appCase) {
 		for _, w := range r.Warnings {
 			got += "?" + w.Code
 		}
-		if got != c.want || r.Verdict == check.Fail && (r.Fix == "" || len(r.Witnesses) == 0) {
+		lacksFix := r.Fix == "" && a != check.AppExits // the report advises on each exit
+		if got != c.want || r.Verdict == check.Fail && (lacksFix || len(r.Witnesses) == 0) {
 			t.Errorf("%s: %q, want %q: %+v", c.name, got, c.want, r)
 		}
 	}
