@@ -99,7 +99,7 @@ func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Co
 func (r *Run) Pace() (rep Report) {
 	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow",
 		fixSlowConsumer)
-	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fixSlowConsumer)
+	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fixBacklog)
 	paused := r.paused(semantics.AppAftermath)
 	for _, x := range r.of(history.AppError, history.AppLog) {
 		switch {

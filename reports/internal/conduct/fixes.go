@@ -1,6 +1,7 @@
 package conduct
 
-// What to change in an application or its experiment.
+// What to change in an application or its experiment. Each alternative has an example that turns green with it, in
+// scenarios/simulated/fixes_test.go.
 const (
 	fixReconnect = "Let the client reconnect for ever: MaxReconnects(-1) in Go, max_reconnect_attempts=-1 in " +
 		"Python. Or exit with an error when the connection closes, and let a restart policy start it again."
@@ -8,6 +9,7 @@ const (
 		"advertises."
 	fixSlowConsumer = "Move slow work out of the message handler, add instances to a queue group, or use a pull " +
 		"consumer."
+	fixBacklog    = "Work on several messages at once, or add instances."
 	fixRedelivery = "Derive the Nats-Msg-Id of the result from the message that causes it, such as its order " +
 		"number."
 	fixID     = "Give each message a Nats-Msg-Id, and send the same one with every retry."
@@ -44,7 +46,8 @@ const (
 	fixDurable    = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client " +
 		"is away."
 	fixAckAfterCommit = "Acknowledge a message only after its work is committed."
-	fixAckWait        = "Call InProgress while the work goes on, fetch fewer messages at once, or raise AckWait."
+	fixAckWait        = "Call InProgress for each message that you hold, or raise AckWait. If messages wait for " +
+		"each other, fetch fewer at once."
 )
 
 // Where to look, if the record does not show what to change.
