@@ -90,6 +90,14 @@ func TestAnswersToDriversCount(t *testing.T) {
 		{"a hidden one", "publish-lost", loses(history.OK)},
 		{"the error of another request", "publish-lost", func(s *shopRun) { s.ask(history.Unknown); loses(history.OK)(s) }},
 		{"accepted, and killed", "publish-lost", func(s *shopRun) { loses(history.OK)(s); s.restart() }},
+		{"asked over NATS, and never sent", "accepted-not-sent", func(s *shopRun) {
+			for n := range 6 {
+				asked := s.at(4.5 + float64(n)).add(history.Traffic{Kind: history.AppDeliver, Values: s.ask(history.OK)})
+				if s.add(history.Traffic{Kind: history.AppRespond, Since: asked.At}); n < 5 {
+					s.order(n).Values = asked.Values
+				}
+			}
+		}},
 		{"never sent", "accepted-not-sent", func(s *shopRun) {
 			for n := range 5 {
 				s.at(6 + float64(n)/10).order(n).Values = s.ask(history.OK)

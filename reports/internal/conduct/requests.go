@@ -93,12 +93,18 @@ func answered(op *history.Op) string {
 	return fmt.Sprintf("%s was accepted at %s.", op.Key, seconds(op.Complete))
 }
 
-// carriers returns the publishes and deliveries of each unique value.
+// carriers returns the publishes and deliveries of each unique value, without the request that brought it.
 func (r *Run) carriers() map[string][]*traffic {
-	by := map[string][]*traffic{}
+	by, answered := map[string][]*traffic{}, map[Place]bool{}
+	for _, x := range r.of(history.AppRespond) {
+		answered[Place{At: x.Since, Instance: x.Instance}] = true
+	}
 	for _, x := range r.of(history.AppPublish, history.AppDeliver) {
+		isRequest := x.Kind == history.AppDeliver && x.Stream == "" && answered[Place{At: x.At, Instance: x.Instance}]
 		for _, value := range x.Values {
-			by[value] = append(by[value], x)
+			if !isRequest || len(by[value]) > 0 {
+				by[value] = append(by[value], x)
+			}
 		}
 	}
 	return by
