@@ -3,6 +3,7 @@ package conduct
 import (
 	"cmp"
 	"fmt"
+	"hash/fnv"
 	"slices"
 	"strconv"
 
@@ -19,12 +20,21 @@ type chain struct {
 	unsure  bool                     // one more may have happened
 }
 
-func keyOf(x *traffic, filter, by string) (value string, matches bool) {
+// keyOf returns the value by which the rule matches x. The record has only the digest of a payload, so a value that
+// is compared with one becomes a digest too.
+func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bool) {
 	if !history.Matches(filter, x.Subject) {
 		return "", false
 	}
 	if i := slices.IndexFunc(x.Keys, func(k history.Key) bool { return k.By == by }); i >= 0 {
 		value = x.Keys[i].Value
+	}
+	const payload = "payload"
+	meetsPayload := e.rule.By == payload || e.rule.As == payload
+	if meetsPayload && by != payload && value != "" {
+		digest := fnv.New64a()
+		_, _ = digest.Write([]byte(value)) // a hash takes every write
+		value = strconv.FormatUint(digest.Sum64(), 16)
 	}
 	return value, true
 }
@@ -111,7 +121,7 @@ func (e *effects) doubt(done int) string {
 
 func (e *effects) findCauses() {
 	for i, x := range e.of(history.AppDeliver) {
-		value, matches := keyOf(x, e.rule.Each, e.rule.By)
+		value, matches := e.keyOf(x, e.rule.Each, e.rule.By)
 		if value == "" {
 			if matches {
 				e.keylessCauses++
@@ -129,7 +139,7 @@ func (e *effects) findCauses() {
 		if w.next == nil && !w.settled() && e.ackWait(consumerOf(w.traffic)) > 0 {
 			e.unfinished[place(w.traffic)] = true
 		}
-		if value, _ := keyOf(w.traffic, e.rule.Each, e.rule.By); value != "" &&
+		if value, _ := e.keyOf(w.traffic, e.rule.Each, e.rule.By); value != "" &&
 			(w.answer != nil || e.consumers[consumerOf(w.traffic)] == nil || e.ackWait(consumerOf(w.traffic)) > 0) {
 			c, reached := e.chains.at(value), e.reached.at(consumerOf(w.traffic))
 			c.work, *reached = append(c.work, w), max(*reached, w.Seq)
@@ -142,7 +152,7 @@ func place(x *traffic) string { return x.Stream + " " + strconv.FormatUint(x.Seq
 func (e *effects) findEffects() {
 	streamOf, homes := e.streamFinder(), map[string]bool{}
 	for i, x := range slices.Concat(e.of(history.AppPublish), e.of(history.AppDeliver), e.of(history.AppStored)) {
-		value, matches := keyOf(x, e.rule.LeadsTo, cmp.Or(e.rule.As, e.rule.By))
+		value, matches := e.keyOf(x, e.rule.LeadsTo, cmp.Or(e.rule.As, e.rule.By))
 		if matches && value == "" {
 			e.keylessEffects++
 		}
