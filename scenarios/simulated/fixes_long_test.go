@@ -48,7 +48,7 @@ var tillSettings = map[string]map[string]string{
 	"+short-start":  {"start": "1s"},
 	"+short-window": {"window": "1s"},
 	"+three-nodes":  {"size": "3", "faults": "faults: [{fault: kill, target: n1, for: 12s}]"},
-	"+stop":         {"faults": "faults: [{fault: stop-app, for: 1s}]"},
+	"+stop":         {"aim": "false", "faults": "faults: [{fault: stop-app, for: 1s}]"},
 	"+only-kill":    {"aim": "false", "faults": "faults: [{fault: wait, for: 5s}, {fault: kill-app, for: 1s}]"},
 	"+no-faults":    {"aim": "false"},
 }
