@@ -38,7 +38,8 @@ func TestVerdictsOnScripts(t *testing.T) {
 		code  int
 		says  string
 	}{
-		{"- {publish: s, want: {seq: 2, within: 5s}}", exitFail, "line 4 failed: wanted {seq: 2} within 5s, and got {seq: 1}"},
+		{"- {publish: s, want: {seq: 2, within: 5s}}", exitFail,
+			"line 4 failed: wanted {seq: 2} within 5s, and got {seq: 1}"},
 		{"- publish: {subject: s, ttl: 1m}" + wantOne, exitInconclusive, "per-message TTL is disabled"},
 		{"- publish: elsewhere" + wantOne, exitInconclusive, `line 4, publish elsewhere "m-2": no`},
 		{"- consumer: {stream: S, name: c}\n- ack: {consumer: c, seq: 1}", exitInconclusive, "was not delivered"},
@@ -49,7 +50,8 @@ func TestVerdictsOnScripts(t *testing.T) {
 }
 
 // The model excuses the loss of a stream in memory. Without the publish, the want would fail for another reason.
-const lostByKill = oneStream + "- publish: s\n- info: S\n- kill: {target: n1, for: 0s}\n- {info: S, want: {messages: 1}}\n"
+const lostByKill = oneStream +
+	"- publish: s\n- info: S\n- kill: {target: n1, for: 0s}\n- {info: S, want: {messages: 1}}\n"
 
 func TestAShrunkScriptKeepsWhatItsWantNeeds(t *testing.T) {
 	t.Parallel()

@@ -47,7 +47,8 @@ func cutKey(n *yaml.Node, key string) (rest, value *yaml.Node) {
 // withKey returns a mapping with one more key.
 func withKey(n *yaml.Node, key, value string) *yaml.Node {
 	word := func(text string) *yaml.Node { return &yaml.Node{Kind: yaml.ScalarNode, Value: text, Line: n.Line} }
-	return &yaml.Node{Kind: yaml.MappingNode, Line: n.Line, Content: append(slices.Clip(n.Content), word(key), word(value))}
+	return &yaml.Node{Kind: yaml.MappingNode, Line: n.Line,
+		Content: append(slices.Clip(n.Content), word(key), word(value))}
 }
 
 // decodeWithScript reads a file. The faults of its script become File.Faults.

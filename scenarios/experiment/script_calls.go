@@ -247,7 +247,8 @@ func (r *received) compile(c *compiler) error    { return r.use(c, script.Receiv
 func (u *unsubscribe) compile(c *compiler) error { return u.use(c, script.Unsubscribe) }
 
 func (s subscription) use(c *compiler, do script.Kind) error {
-	if !slices.ContainsFunc(c.out, func(o script.Step) bool { return o.Do == script.Subscribe && o.Subject == s.Subject }) {
+	subscribes := func(o script.Step) bool { return o.Do == script.Subscribe && o.Subject == s.Subject }
+	if !slices.ContainsFunc(c.out, subscribes) {
 		return fmt.Errorf("no earlier step subscribes to %s", s.Subject)
 	}
 	c.send(script.Step{Do: do, Subject: s.Subject})

@@ -39,7 +39,9 @@ type Field struct {
 
 // Words of an expectation.
 const (
-	AtLeast, AtMost, Not = "at_least", "at_most", "not"
+	AtLeast = "at_least"
+	AtMost  = "at_most"
+	Not     = "not"
 
 	AnyError = "true"
 	None     = "none" // the value of an empty list, and of what is absent

@@ -10,11 +10,13 @@ import (
 // A Form has the fields of a call, so that a misspelt one is refused before the run. A type is nil if it is unknown.
 type Form struct{ Request, Answer reflect.Type }
 
-// Parts of forms, for packages that have no client.
 type (
-	StreamConfig   = jetstream.StreamConfig
+	// StreamConfig is for packages that may import no client.
+	StreamConfig = jetstream.StreamConfig
+	// ConsumerConfig is for them too.
 	ConsumerConfig = jetstream.ConsumerConfig
-	PubAck         = jetstream.PubAck
+	// PubAck is the answer to a publish.
+	PubAck = jetstream.PubAck
 )
 
 // FormOf returns that of a call of the JetStream API.
