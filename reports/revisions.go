@@ -60,7 +60,8 @@ var revisions = []revision{{
 }, {
 	number:   8,
 	checkers: []check.Checker{check.Application{}},
-	changed:  "A reader that its program has ended is owed nothing. A duplicate without an effect is a warning.",
+	changed: "A reader that its program has ended is owed nothing. A duplicate without an effect is a warning. " +
+		"A request over NATS is not its own result, and a payload can match a field.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].
