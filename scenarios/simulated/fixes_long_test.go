@@ -61,7 +61,9 @@ func TestEachFixTurnsItsExampleGreen(t *testing.T) {
 	}
 	variants := map[variant]bool{}
 	for _, r := range remedies {
-		variants[r.mended] = true
+		if *allFixes || !r.mended.needsRealTime() {
+			variants[r.mended] = true
+		}
 		if *allFixes && r.mistaken != unplayed {
 			variants[r.mistaken] = true
 		}
@@ -85,18 +87,17 @@ func TestEachFixTurnsItsExampleGreen(t *testing.T) {
 	}
 }
 
+// needsRealTime knows that a simulated machine keeps its writes to itself, and runs no command.
+func (v variant) needsRealTime() bool { return slices.Contains(strings.Fields(string(v)), "+verify") }
+
 func (v variant) play(t *testing.T) reports.Proof {
 	t.Helper()
 	source, err := filepath.Abs("testdata/till")
 	must(t, err)
-	// A simulated machine keeps its writes to itself, and runs no command.
 	words, home, backend := strings.Fields(string(v)), t.TempDir(), inside.Name
 	values := maps.Clone(tillSettings[""])
 	values["go"], values["dir"] = strconv.Quote(source), strconv.Quote(source)
-	if slices.Contains(words, "+verify") {
-		if !*allFixes {
-			t.Skip("needs -all-fixes")
-		}
+	if v.needsRealTime() {
 		values["dir"], backend = ".", "process"
 	}
 	for _, word := range words {
