@@ -98,6 +98,13 @@ func TestAnswersToDriversCount(t *testing.T) {
 				}
 			}
 		}},
+		{"it still waited in a slow outbox", "accepted-not-sent", func(s *shopRun) {
+			for n := range 5 {
+				values := s.at(4 + float64(n)/10).ask(history.OK)
+				s.at(7 + float64(n)/10).order(n).Values = values
+			}
+			s.at(8).ask(history.OK)
+		}},
 		{"never sent", "accepted-not-sent", func(s *shopRun) {
 			for n := range 5 {
 				s.at(6 + float64(n)/10).order(n).Values = s.ask(history.OK)

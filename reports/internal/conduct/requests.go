@@ -120,13 +120,19 @@ func (r *Run) unsent(f *Finding, all requests) {
 		early, stored int
 		unsent        []*history.Op
 	}]
-	carriers := r.carriers()
+	carriers, firstFault := r.carriers(), r.faults[0].From
+	lags := all.lagsBefore(firstFault, carriers)
 	for value, q := range all.byValue.all {
 		if q.accepted == nil {
 			continue
 		}
-		switch d, xs := drivers.at(q.accepted.Client), carriers[value]; {
-		case q.accepted.Complete < r.faults[0].From-second:
+		d, xs := drivers.at(q.accepted.Client), carriers[value]
+		due := q.accepted.Complete + lags[q.accepted.Client]
+		if len(xs) > 0 {
+			due = max(q.accepted.Complete, xs[0].At)
+		}
+		switch {
+		case due < firstFault-second:
 			d.early++
 			if len(xs) > 0 && xs[0].Kind == history.AppPublish && xs[0].Seq > 0 {
 				d.stored++
@@ -142,6 +148,17 @@ func (r *Run) unsent(f *Finding, all requests) {
 			}
 		}
 	}
+}
+
+// lagsBefore returns the longest time from an answer to its message, by driver. An outbox may take seconds.
+func (all requests) lagsBefore(end int64, carriers map[string][]*traffic) map[string]int64 {
+	lags := map[string]int64{}
+	for value, q := range all.byValue.all {
+		if xs := carriers[value]; q.accepted != nil && len(xs) > 0 && xs[0].At < end {
+			lags[q.accepted.Client] = max(lags[q.accepted.Client], xs[0].At-q.accepted.Complete)
+		}
+	}
+	return lags
 }
 
 // story tells of a request and its first messages.

@@ -35,7 +35,7 @@ func (t till) answer(m *nats.Msg) {
 	case has("outbox"):
 		err = os.WriteFile("outbox/"+order, nil, 0o600)
 	case has("answer-first"):
-		time.AfterFunc(3*tick/2, func() { _ = t.store(order) })
+		time.AfterFunc(3*tick, func() { _ = t.store(order) })
 	default:
 		err = t.store(order)
 	}
