@@ -1,7 +1,9 @@
 package script
 
 import (
+	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
@@ -21,9 +23,13 @@ func (s Script) Refused(h *history.History) (lines []string) {
 			problems[at] = s.Steps[at].problemOf(op)
 		}
 	}
+	denials := history.Refusals(h)
 	for i, step := range s.Steps {
-		if !sent[i] && step.Got == "" && !step.Async {
+		if awaited := step.Do == Request && !step.Async; awaited && !sent[i] && step.Got == "" {
 			problems[i] = unsent[step.Call().API]
+		}
+		if step.Line > 0 && step.Subject != "" && !step.Wants() {
+			problems[i] = cmp.Or(denialOf(step.Subject, denials), problems[i])
 		}
 		if problems[i] != "" && !step.mayFail() {
 			step.Got, step.Expect = "", nil
@@ -31,6 +37,16 @@ func (s Script) Refused(h *history.History) (lines []string) {
 		}
 	}
 	return lines
+}
+
+// denialOf finds a missing permission. The server tells of it apart from any answer, and only names the subject.
+func denialOf(subject string, all []history.Refusal) string {
+	for _, r := range all {
+		if strings.Contains(r.Answer, strconv.Quote(subject)) {
+			return r.Answer
+		}
+	}
+	return ""
 }
 
 // unsent says why a player has left out a call.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/sut/cluster"
@@ -46,6 +47,16 @@ func TestRefused(t *testing.T) {
 		s.Steps = append(s.Steps, script.Step{Do: script.Request, Subject: h.Ops[i].Key, Got: got})
 	}
 	if got := s.Refused(h); !slices.Equal(got, []string{"step 3, publish needed: error 10005 (no peers)"}) {
+		t.Errorf("refused: %q", got)
+	}
+}
+
+func TestADeniedSubscriptionIsRefused(t *testing.T) {
+	denial := history.Refusal{Answer: `Permissions Violation for Subscription to "secret"`}
+	s := script.Script{Steps: []script.Step{{Do: script.Subscribe, Subject: "open", Line: 1},
+		{Do: script.Subscribe, Subject: "secret", Line: 2}}}
+	got := s.Refused(&history.History{Events: []history.Event{denial.Event()}})
+	if !slices.Equal(got, []string{"line 2, subscribe secret: " + denial.Answer}) {
 		t.Errorf("refused: %q", got)
 	}
 }
