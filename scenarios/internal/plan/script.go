@@ -53,9 +53,23 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 			r.NotExamined(Unprobed)
 		}
 		cs = slices.Concat(cs, WantedAnswers(claimAnswers, *sc), wantedFields(*sc))
-		return append(append(cs, engine.Converged(r), load.ModelAllows(r)), replicas.Files{Generated: true}.Claims(r)...)
+		return slices.Concat(append(cs, engine.Converged(r)), modelClaims(r, *sc), replicas.Files{Generated: true}.Claims(r))
 	}
 	return s
+}
+
+// modelClaims lets a script stand on its wants if the model has a rule for none of its calls, as without a stream.
+func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
+	claim := load.ModelAllows(r)
+	var result check.Result
+	if slices.ContainsFunc(sc.Steps, script.Step.Wants) {
+		r.Rec.Last(func(h *history.History) { result, _ = claim.Spec.Run(h) }) // after an error the claim stays
+	}
+	if result.Code == check.CodeTooFewOps {
+		r.NotExamined("Anything but the wanted answers: the model has no rule for these calls.")
+		return nil
+	}
+	return []reports.Claim{claim}
 }
 
 func (p Plan) checkScript() error {
