@@ -62,6 +62,10 @@ var revisions = []revision{{
 	checkers: []check.Checker{check.Application{}},
 	changed: "A reader that its program has ended is owed nothing. A duplicate without an effect is a warning. " +
 		"A request over NATS is not its own result, and a payload can match a field.",
+}, {
+	number:   9,
+	checkers: []check.Checker{check.JetStream{}},
+	changed:  "A consumer at its max_ack_pending, or after a nak with a delay, has not stalled before a message is due.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].

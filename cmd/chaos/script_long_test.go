@@ -41,12 +41,24 @@ func TestVerdictsOnScripts(t *testing.T) {
 		{"- {publish: s, want: {seq: 2, within: 5s}}", exitFail,
 			"line 4 failed: wanted {seq: 2} within 5s, and got {seq: 1}"},
 		{"- publish: {subject: s, ttl: 1m}" + wantOne, exitInconclusive, "per-message TTL is disabled"},
+		{`- publish: {subject: s, count: 2}
+- consumer: {stream: S, name: full, max_ack_pending: 1, ack_wait: 1h}
+- fetch: full
+- consumer: {stream: S, name: delayed, ack_wait: 1s}
+- fetch: delayed
+- ack: {consumer: delayed, seq: 1, as: nak, delay: 1h}`, exitOK, "PASS model-allows"},
 		{"- publish: elsewhere" + wantOne, exitInconclusive, `line 4, publish elsewhere "m-2": no`},
 		{"- consumer: {stream: S, name: c}\n- ack: {consumer: c, seq: 1}", exitInconclusive, "was not delivered"},
 		{"- {request: $JS.API.STREAM.LIST, want: {totl: 0}}", exitInconclusive, "has no field totl"},
 	} {
 		simulateScript(t, "run", write(t, oneStream+c.steps, t.TempDir(), "chaos.yaml"), c.code, c.says)
 	}
+}
+
+func TestAScriptNeedsNoStream(t *testing.T) {
+	t.Parallel()
+	const core = "cluster: {size: 1}\nscript: [subscribe: a, publish: a, {received: a, want: {messages: 1, within: 1s}}]"
+	simulateScript(t, "run", write(t, core, t.TempDir(), "chaos.yaml"), exitOK, "PASS as-wanted")
 }
 
 // The model excuses the loss of a stream in memory. Without the publish, the want would fail for another reason.

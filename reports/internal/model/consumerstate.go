@@ -250,18 +250,33 @@ func (c *consumer) judgeProgress() {
 	if n := len(c.deliveries); n > 0 {
 		quiet = max(quiet, c.deliveries[n-1].sent.To)
 	}
-	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < semantics.WireStall, ops(last.call),
-		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	// Flow control leaves redelivery to the client. A stream that began anew lacks the messages.
-	overdue := last.Config.AwaitsAcks() && !c.stream.inherits && last.AckPending > 0 && last.Pending == 0 &&
-		last.Invoke-quiet >= semantics.WireStall
-	if _, wait := last.Config.Waits(); overdue && last.Invoke-quiet < wait+semantics.WireStall/2 {
+	idle := last.Invoke-quiet >= semantics.WireStall
+	// Flow control leaves redelivery to the client.
+	awaits := last.Config.AwaitsAcks() && last.AckPending > 0
+	windowFull := last.Config.MaxAckPending > 0 && last.AckPending >= last.Config.MaxAckPending
+	onlyRedelivers := awaits && (last.Pending == 0 || windowFull)
+	if idle && onlyRedelivers && last.Invoke < c.redeliversBy(last.Config, quiet)+semantics.WireStall/2 {
 		c.report.NotExamined = append(c.report.NotExamined,
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
 		return
 	}
+	c.demand(consumerStalled, last.Pending == 0 || !idle, ops(last.call),
+		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
+	overdue := idle && awaits && last.Pending == 0 && !c.stream.inherits // one that began anew lacks the messages
 	c.demand(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
+}
+
+// redeliversBy returns when all that was delivered by a time is due again.
+func (c *consumer) redeliversBy(config *consumerConfig, delivered int64) int64 {
+	_, wait := config.Waits()
+	due := delivered + wait
+	for _, acks := range c.acks {
+		if asked := acks[len(acks)-1].redelivery(); asked != forever {
+			due = max(due, asked)
+		}
+	}
+	return due
 }
 
 // judgePartition compares the filters of two consumers of a work queue.
