@@ -158,6 +158,14 @@ func consumerExamples() []example {
 			s.wait(ifElse(broken, time.Minute, time.Second))
 			s.reports("", progress{pending: 3})
 		}),
+		consumed("at max_ack_pending", consumerStalled, "", longWait+`,"max_ack_pending":1`, func(s story, broken bool) {
+			s.pulls(1)
+			s.audits()
+			for range 2 {
+				s.reports(longWait+`,"max_ack_pending":1`, progress{delivered: 1, ackPending: 1, pending: 2})
+				s.wait(ifElse(broken, 40*time.Second, 12*time.Second))
+			}
+		}),
 		consumed("no redelivery", consumerStalled, "", longWait, func(s story, broken bool) {
 			for seq := 1; seq <= 3; seq++ {
 				s.pulls(seq)
