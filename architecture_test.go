@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"golang.org/x/tools/go/packages"
 )
 
 const module = "github.com/unibus/unibus/"
@@ -389,6 +391,22 @@ var movesOrHolds = regexp.MustCompile(
 	`server\.RaftNode\)\.(SetObserver|StepDown|Campaign\w*|(Pause|Resume)Apply|DrainAndReplaySnapshot)$|` +
 		`server\.Server\)\.(LameDuckShutdown|JetStreamStepdown\w+)$|streams\.Client\)\.StepDown$|` +
 		`seam\.(Raft\)\.(StepDown|Campaign)|Member\)\.\w+DirectGets|Pauses\)\.[A-Z]\w*|HoldFollower|StopRaft)$`)
+
+// loadTyped returns the production code of a pattern, with its types.
+func loadTyped(t *testing.T, pattern string) []*packages.Package {
+	t.Helper()
+	// With the flags of 'make test', all of it is in the build cache.
+	config := &packages.Config{Mode: packages.LoadSyntax, Fset: token.NewFileSet(), BuildFlags: []string{"-trimpath"},
+		Env: append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")}
+	loaded, err := packages.Load(config, pattern)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if packages.PrintErrors(loaded) > 0 {
+		t.Fatal("the packages do not compile")
+	}
+	return loaded
+}
 
 func TestOnlyLeadershipMovesLeadersAndHoldsReplicas(t *testing.T) {
 	t.Parallel()

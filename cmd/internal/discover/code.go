@@ -42,8 +42,6 @@ type codeIndex struct {
 }
 
 // at returns what a file or a folder shows.
-//
-//effect:cache
 func (x codeIndex) at(path string) code {
 	c, known := x.read[path]
 	switch {

@@ -217,8 +217,6 @@ func (d *Driver) ask(ctx context.Context, m *nats.Msg, a *answer) error {
 }
 
 // isStored asks until a stream has the subject: the application may create one late.
-//
-//effect:cache
 func (d *Driver) isStored(ctx context.Context, subject string) bool {
 	if !d.toStream.Load() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
