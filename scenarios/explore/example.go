@@ -34,10 +34,8 @@ func (e *explorer) handOn(r Result, first []Failure) error {
 		found := e.Finding(r, f)
 		cause := f.Name() + " " + found.Cause
 		kept := e.examples[cause]
-		if !found.SetAside() {
-			if added := kept.add(r, f); added {
-				e.examples[cause], to = kept, e.opts.Example
-			}
+		if !found.SetAside() && kept.add(r, f) {
+			e.examples[cause], to = kept, e.opts.Example
 		}
 		if found.example = !slices.Contains(first, f); !found.example {
 			to = e.opts.Found

@@ -88,7 +88,7 @@ func meet(ctx context.Context, ask asker) (node, error) {
 	}
 	n.Routes, n.Leaves = links.Routes, links.Leaves
 	js := new(jsz)
-	if told := read("jsz", js); told && !js.Disabled {
+	if read("jsz", js) && !js.Disabled {
 		n.JS = js
 	}
 	return n, nil

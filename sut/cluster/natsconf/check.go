@@ -36,11 +36,9 @@ func (r *reader) check() error {
 			place, reason = r.place(path), m[2]
 		}
 		isUnknown := strings.HasPrefix(strings.ToLower(reason), "unknown field")
-		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() {
-			if removed := remove(r.settings, "", path); removed {
-				again = true // it defined a variable, in a block that has no schema
-				continue
-			}
+		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() && remove(r.settings, "", path) {
+			again = true // it defined a variable, in a block that has no schema
+			continue
 		}
 		if r.decides(isUnknown) {
 			reasons = append(reasons, place+": "+explained(reason, path))

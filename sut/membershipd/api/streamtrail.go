@@ -96,10 +96,8 @@ func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, change
 			if !ok {
 				continue
 			}
-			if r.What == deleteConsumer {
-				if temporary := s.forget(r.Name); temporary {
-					continue
-				}
+			if r.What == deleteConsumer && s.forget(r.Name) {
+				continue // it was a temporary one
 			}
 			changes <- streamChange{r, id}
 		}

@@ -54,7 +54,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	if t.unsynced += n; t.unsynced < syncEvery {
 		return n, err
 	}
-	if started := t.syncs.TryGo(t.sync); started {
+	if t.syncs.TryGo(t.sync) {
 		t.unsynced = 0
 	}
 	return n, err

@@ -50,7 +50,7 @@ func (c *Conn) refuse(why error) error {
 	if c.log == nil {
 		return why
 	}
-	if already := c.refused.Swap(true); already {
+	if c.refused.Swap(true) {
 		return why
 	}
 	c.log.Warn("close a client's connection", "address", c.Client().String(), "reason", why)

@@ -184,7 +184,7 @@ func (w *watch) protect(ctx context.Context, b *watched) {
 
 func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 	file, err := b.Open(last)
-	if ok := w.canWatch(err); !ok || file == nil {
+	if !w.canWatch(err) || file == nil {
 		return false
 	}
 	return w.canWatch(w.gates.Shut(ctx, file, gate.Keeper{

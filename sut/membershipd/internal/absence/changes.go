@@ -32,10 +32,7 @@ func (r *Record) changed(msgs int64, seq uint64, subject string) {
 }
 
 func (r *Record) removedOne(seq uint64, subject string) {
-	explained := r.applies()
-	if !explained {
-		explained = r.limitsExplain(seq, subject)
-	}
+	explained := r.applies() || r.limitsExplain(seq, subject)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if explained {

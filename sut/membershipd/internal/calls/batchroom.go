@@ -64,7 +64,7 @@ func (b *batches) fits(config *server.StreamConfig, bytes int64) bool {
 	// A writer may wait for the queue, which is locked now, so this cannot wait for ever.
 	ctx, cancel := context.WithTimeout(context.Background(), writeEnds)
 	defer cancel()
-	if locked := await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock); locked {
+	if await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock) {
 		defer b.stream.isolation.RUnlock()
 	}
 	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.room(config.Storage) //nolint:gosec // as above

@@ -131,10 +131,7 @@ func (m *mender) admit(ctx context.Context, a seam.Asset) {
 	if !own.Joining || own.LastIndex == 0 || !m.set.On(workaround.StrayVoters) {
 		return
 	}
-	if !m.allYield(ctx, a.Group, a.Peers, own) {
-		return
-	}
-	if admitted := m.raft.Admit(node, own); admitted {
+	if m.allYield(ctx, a.Group, a.Peers, own) && m.raft.Admit(node, own) {
 		m.set.Count(workaround.StrayVoters)
 		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
 			"stream", a.Stream, "consumer", a.ConsumerName)

@@ -126,7 +126,7 @@ func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule
 			c.Proceed()
 			return
 		}
-		if queued := b.enqueue(ctx, t, edit{c, matters, risky}); !queued {
+		if !b.enqueue(ctx, t, edit{c, matters, risky}) {
 			c.Proceed()
 		}
 	})

@@ -15,10 +15,7 @@ func (e *elector) hastenCatchup(node server.RaftNode, s seam.RaftStatus, v view)
 	if mayConflict(s) {
 		e.conflicts.Send()
 	}
-	if !e.catchups.due(node.Group(), e.self, s, v) {
-		return
-	}
-	if expired := e.raft.ExpireCatchup(node, s); expired {
+	if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
 		e.workarounds.Count(workaround.SlowCatchUp)
 		e.catchups[node.Group()] = s.LastIndex
 	}

@@ -69,7 +69,7 @@ func (g *group) finish(ack seam.Ack, job uint64) error {
 
 // apply makes a change. One that cannot wait for the group's sync follows it, and gets its own from the server.
 func (g *group) apply(do func(), foresee func() (_ seam.Change, known bool)) error {
-	if joined := g.join(foresee); !joined {
+	if !g.join(foresee) {
 		if err := g.commit(); err != nil {
 			return err
 		}
@@ -86,7 +86,7 @@ func (g *group) join(foresee func() (seam.Change, bool)) bool {
 		return false
 	}
 	if g.deferral == nil {
-		if begun := g.begin(); !begun {
+		if !g.begin() {
 			return false
 		}
 	}

@@ -100,7 +100,7 @@ func (t *Tracker) answer(req pullsRequest) pullsResponse {
 
 // goAlone starts f, unless an earlier one is still busy. A group that waits for its disk holds up no other.
 func goAlone(tasks *sync.WaitGroup, busy *atomic.Bool, f func()) {
-	if was := busy.Swap(true); !was {
+	if !busy.Swap(true) {
 		tasks.Go(func() {
 			defer busy.Store(false)
 			f()

@@ -66,7 +66,7 @@ func (o *Owner) LeaveToServer(m seam.Member, why Reason) {
 
 // Replay is Release for a paused replica that must first apply its snapshot. If it cannot, it stays held.
 func (o *Owner) Replay(m seam.Member, why Reason) error {
-	if replays := m.Node.DrainAndReplaySnapshot(); !replays {
+	if !m.Node.DrainAndReplaySnapshot() {
 		return errors.New("the replica cannot read its snapshot; restart this node")
 	}
 	if m.IsStream() {

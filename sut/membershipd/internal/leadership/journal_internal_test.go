@@ -37,7 +37,7 @@ func TestOnlyRealMovesCount(t *testing.T) {
 	})
 
 	o, m = c.find("", leads)
-	if led := o.StepDown(m.Node, Damage); !led || o.Moves()[Damage] != 1 {
+	if !o.StepDown(m.Node, Damage) || o.Moves()[Damage] != 1 {
 		t.Errorf("after the step-down of a leader: %v", o.Moves())
 	}
 	o, _ = c.find("", leads)

@@ -88,7 +88,7 @@ func (o *Owner) Resign(why Reason) []server.RaftNode {
 // Stopping must precede a stop in which the server itself gives up the lead of all groups. The first reason counts.
 func (o *Owner) Stopping(why Reason) {
 	defer o.flush(namesWithinAtStop) // the process may end before the timer
-	if already := o.stopping.Swap(true); already {
+	if o.stopping.Swap(true) {
 		return
 	}
 	for _, node := range o.groups() {

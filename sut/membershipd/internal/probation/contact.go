@@ -66,7 +66,7 @@ func (w *Watch) checkContact() {
 	}
 	frozen := !w.contact.looked.IsZero() && gap > silence
 	defer func() { w.contact.looked = time.Now() }()
-	if silent := w.metaSilent(); !silent && !frozen {
+	if !w.metaSilent() && !frozen {
 		return
 	}
 	for m := range w.exposed {

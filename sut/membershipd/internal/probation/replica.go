@@ -102,7 +102,7 @@ func (r *replica) mute() {
 		if r.ending {
 			return
 		}
-		if already := r.muted.Swap(true); !already {
+		if !r.muted.Swap(true) {
 			r.expiry.Hold()
 			r.withhold(r.reads)
 		}

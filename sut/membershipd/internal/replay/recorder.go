@@ -259,7 +259,7 @@ func (r *recorder) flushIfIdle() {
 	if r == nil {
 		return
 	}
-	if free := r.mu.TryLock(); !free {
+	if !r.mu.TryLock() {
 		return
 	}
 	defer r.mu.Unlock()

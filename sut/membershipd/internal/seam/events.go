@@ -116,10 +116,8 @@ func (e *Events) Tracef(format string, v ...any) { e.log.Debug(renderLine(format
 // Debugf implements server.Logger.
 func (e *Events) Debugf(format string, v ...any) {
 	event := matchLine(atDebug, format, v)
-	if event.Kind == ConsumerOrphaned {
-		if wasCue := e.Cues.hear(event.Stream); wasCue {
-			return
-		}
+	if event.Kind == ConsumerOrphaned && e.Cues.hear(event.Stream) {
+		return
 	}
 	if e.debug {
 		e.log.Info(renderLine(format, v), "debug", true)

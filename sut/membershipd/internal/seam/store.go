@@ -110,10 +110,7 @@ func (e *Expiry) Before(f func()) {
 	e.lock.Lock()
 	defer e.lock.Unlock()
 	own := *e.timer
-	if own == nil || own == e.wrapped {
-		return
-	}
-	if stopped := own.Stop(); !stopped {
+	if own == nil || own == e.wrapped || !own.Stop() {
 		return
 	}
 	e.wrapped = time.AfterFunc(0, func() { // the store then sets the next time

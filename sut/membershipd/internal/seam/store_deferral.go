@@ -62,11 +62,11 @@ type Deferral struct {
 // Defer returns nil while the server is at one of those tasks, has closed the last block, or has had an error.
 func (a *Appender) Defer() *Deferral {
 	d := &Deferral{store: a.store}
-	if free := filesSyncLock.of(a.store).TryLock(); !free {
+	if !filesSyncLock.of(a.store).TryLock() {
 		return nil
 	}
-	if free := filesIndexLock.of(a.store).TryLock(); free {
-		if begun := d.begin(); begun {
+	if filesIndexLock.of(a.store).TryLock() {
+		if d.begin() {
 			return d
 		}
 		filesIndexLock.of(a.store).Unlock()
