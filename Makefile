@@ -121,7 +121,7 @@ SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/membershipd/internal/calls ./scena
 	./sut/ecosystem ./sut/store ./sut/membershipd/internal/failover ./sut/membershipd/repair ./sut/cluster/simulation
 
 # The long tests are those in files with the build tag 'long'. tiers_test.go checks these lists.
-LONG_FILES = $(shell grep -rl '^//go:build long' --include='*_test.go' *_test.go cmd docker faults reports scenarios sut)
+LONG_FILES = $(shell grep -rl '^//go:build long' --include='*_test.go' cmd docker faults reports scenarios sut)
 LONG_TESTS = $(shell sed -nE 's/^func ((Test|Fuzz|Example)[A-Za-z0-9_]*).*/\1/p' $(LONG_FILES))
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
 space := $() $()

@@ -1,6 +1,6 @@
 //go:build long
 
-package unibus_test
+package repository_test
 
 import (
 	"errors"
@@ -49,7 +49,7 @@ func TestRecipes(t *testing.T) {
 // need a cluster.
 func applyRecipe(t *testing.T, tree, heading string) (commands []string) {
 	t.Helper()
-	page, err := os.ReadFile("CONTRIBUTING.md")
+	page, err := fs.ReadFile(checkout, "CONTRIBUTING.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -131,7 +131,7 @@ func copyCheckout(t *testing.T) string {
 		if within(name, []string{"sut/deploy"}) && filepath.Ext(name) != ".go" {
 			return nil
 		}
-		content, err := os.ReadFile(name)
+		content, err := fs.ReadFile(checkout, name)
 		if err != nil {
 			return err
 		}
@@ -142,8 +142,8 @@ func copyCheckout(t *testing.T) string {
 		return os.WriteFile(to, content, 0o644)
 	}
 	tops := []string{"go.mod", "go.sum", "source.go", "cmd", "docker", "faults", "reports", "scenarios", "sut"}
-	for _, top := range append(tops, glob(t, "*.md")...) {
-		if err := filepath.WalkDir(top, copyFile); err != nil {
+	for _, top := range append(tops, glob(t, checkout, "*.md")...) {
+		if err := fs.WalkDir(checkout, top, copyFile); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -1,4 +1,4 @@
-package unibus_test
+package repository_test
 
 import (
 	"errors"
@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -29,7 +28,7 @@ func TestOnlyTheSeamReachesIntoTheServer(t *testing.T) {
 			filepath.Dir(name) == seamDir+"/seamtest" {
 			return err
 		}
-		source, err := os.ReadFile(name)
+		source, err := fs.ReadFile(checkout, name)
 		for _, breach := range breaches(t, name, string(source)) {
 			t.Errorf("%s has %s: use a typed function of %s", name, breach, seamDir)
 		}
@@ -41,7 +40,7 @@ func TestOnlyTheSeamReachesIntoTheServer(t *testing.T) {
 		}
 		return err
 	}
-	err := errors.Join(filepath.WalkDir("sut/membershipd", visit), filepath.WalkDir("cmd/membershipd", visit))
+	err := errors.Join(fs.WalkDir(checkout, "sut/membershipd", visit), fs.WalkDir(checkout, "cmd/membershipd", visit))
 	if err != nil {
 		t.Fatal(err)
 	}

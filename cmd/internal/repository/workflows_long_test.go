@@ -1,6 +1,6 @@
 //go:build long
 
-package unibus_test
+package repository_test
 
 import (
 	"os/exec"
@@ -15,8 +15,9 @@ func TestWorkflowsPassActionlint(t *testing.T) {
 	}
 	t.Parallel()
 	files, _ := workflows(t)
-	args := append([]string{"run", "-trimpath", actionlint}, files...)
-	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
+	cmd := exec.CommandContext(t.Context(), "go", append([]string{"run", "-trimpath", actionlint}, files...)...)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%v:\n%s", err, out)
 	}
 }

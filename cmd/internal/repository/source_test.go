@@ -1,9 +1,7 @@
-package unibus_test
+package repository_test
 
 import (
 	"io/fs"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,26 +9,13 @@ import (
 	"github.com/unibus/unibus"
 )
 
-func output(t *testing.T, dir string, env []string, args ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
-	var stderr strings.Builder
-	cmd.Stderr = &stderr
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("%v: %v\n%s", args, err, &stderr)
-	}
-	return strings.TrimSpace(string(out))
-}
-
 // TestSourceIsComplete: chaos contains every file of the programs that it builds, and no secrets.
 func TestSourceIsComplete(t *testing.T) {
 	const format = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}
 		{{range .SFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .EmbedFiles}}{{$.ImportPath}}/{{.}} {{end}}{{end}}`
-	names := output(t, ".", []string{"GOOS=linux", "CGO_ENABLED=0"}, "go", "list", "-deps", "-f", format,
+	names := output(t, root, []string{"GOOS=linux", "CGO_ENABLED=0"}, "go", "list", "-deps", "-f", format,
 		"./cmd/membershipd", "./cmd/faultd", "./cmd/powerfs", "./docker/pause") + " " +
-		output(t, ".", []string{"GOOS=wasip1", "GOARCH=wasm"}, "go", "list", "-deps", "-f", format,
+		output(t, root, []string{"GOOS=wasip1", "GOARCH=wasm"}, "go", "list", "-deps", "-f", format,
 			"./cmd/membershipd", "./scenarios/simulated/harness", "./scenarios/explore/checker")
 	if n := len(strings.Fields(names)); n < 300 {
 		t.Fatalf("the programs have only %d files", n)
@@ -44,7 +29,7 @@ func TestSourceIsComplete(t *testing.T) {
 		if err == nil && !d.IsDir() && strings.HasPrefix(name, "sut/deploy/") && filepath.Ext(name) != ".go" {
 			t.Errorf("chaos contains %s, from the folder in which operators keep their secrets", name)
 		}
-		there, _ := fs.Glob(os.DirFS("."), name+"/[a-z]*.go") // the pattern is well-formed
+		there, _ := fs.Glob(checkout, name+"/[a-z]*.go") // the pattern is well-formed
 		if has, _ := fs.Glob(unibus.Source, name+"/[a-z]*.go"); name != "." && len(has) != len(there) {
 			t.Errorf("chaos would take its own clone for another, because it lacks files of %s", name)
 		}

@@ -1,4 +1,4 @@
-package unibus_test
+package repository_test
 
 import (
 	"fmt"
@@ -55,17 +55,17 @@ func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Nod
 	t.Helper()
 	found, files := offences{}, token.NewFileSet()
 	for _, folder := range folders {
-		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
+		err := fs.WalkDir(checkout, folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
-			file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
+			file, err := parser.ParseFile(files, filepath.Join(root, path), nil, parser.SkipObjectResolution)
 			if err != nil {
 				return err
 			}
 			for n := range ast.Preorder(file) {
 				if breaks(n) {
-					found.add(path, files.Position(n.Pos()).Line)
+					found[path] = append(found[path], files.Position(n.Pos()).Line)
 				}
 			}
 			return nil
@@ -79,11 +79,6 @@ func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Nod
 
 // offences has, for each file, the lines that break a rule.
 type offences map[string][]int
-
-func (b offences) add(path string, line int) {
-	path = filepath.ToSlash(path)
-	b[path] = append(b[path], line)
-}
 
 func (b offences) hold(t *testing.T, rule string, exceptions map[string]exception) {
 	t.Helper()

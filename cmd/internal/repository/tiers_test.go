@@ -1,7 +1,7 @@
-package unibus_test
+package repository_test
 
 import (
-	"os"
+	"io/fs"
 	"os/exec"
 	"path"
 	"regexp"
@@ -18,9 +18,10 @@ func testsWith(t *testing.T, tags string) map[string][]string {
 	const format = `{{range .TestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}
 		{{range .XTestGoFiles}}{{$.ImportPath}}/{{.}} {{end}}`
 	tests := map[string][]string{}
-	for file := range strings.FieldsSeq(output(t, ".", nil, "go", "list", "-find", "-tags="+tags, "-f", format, "./...")) {
+	files := output(t, root, nil, "go", "list", "-find", "-tags="+tags, "-f", format, "./...")
+	for file := range strings.FieldsSeq(files) {
 		file = strings.TrimPrefix(file, module)
-		source, err := os.ReadFile(file)
+		source, err := fs.ReadFile(checkout, file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +41,7 @@ func longTier(t *testing.T) (names *regexp.Regexp, folders []string) {
 		t.Skip("make is not installed")
 	}
 	var pattern string
-	for command := range strings.Lines(output(t, ".", nil, "make", "-sn", "test-long", "NATS=")) {
+	for command := range strings.Lines(output(t, root, nil, "make", "-sn", "test-long", "NATS=")) {
 		_, arguments, _ := strings.Cut(command, " -run '")
 		pattern, arguments, _ = strings.Cut(arguments, "'")
 		for folder := range strings.FieldsSeq(arguments) {

@@ -1,4 +1,4 @@
-package unibus_test
+package repository_test
 
 import (
 	"encoding/json"
@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"io"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,8 +18,6 @@ import (
 
 	"golang.org/x/tools/go/packages"
 )
-
-const module = "github.com/unibus/unibus/"
 
 // pkg is what 'go list' says of a package.
 type pkg struct {
@@ -33,7 +32,7 @@ type pkg struct {
 func list(t *testing.T, args ...string) []pkg {
 	t.Helper()
 	cmd := exec.Command("go", append([]string{"list", "-json=ImportPath,Dir,Standard,Imports,Deps,GoFiles"}, args...)...)
-	cmd.Stderr = os.Stderr
+	cmd.Dir, cmd.Stderr = root, os.Stderr
 	out, err := cmd.Output()
 	if err != nil {
 		t.Fatalf("go list: %v", err)
@@ -397,7 +396,7 @@ func loadTyped(t *testing.T, pattern string) []*packages.Package {
 	t.Helper()
 	// With the flags of 'make test', all of it is in the build cache.
 	config := &packages.Config{Mode: packages.LoadSyntax, Fset: token.NewFileSet(), BuildFlags: []string{"-trimpath"},
-		Env: append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")}
+		Dir: root, Env: append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")}
 	loaded, err := packages.Load(config, pattern)
 	if err != nil {
 		t.Fatal(err)
@@ -461,7 +460,7 @@ var writtenByRelease = regexp.MustCompile(`(^|/)testdata/[0-9a-f]{7,8}/`)
 // TestNothingBuiltIsCommitted looks at what git tracks: a binary there is downloaded by everybody
 // for ever.
 func TestNothingBuiltIsCommitted(t *testing.T) {
-	out, err := exec.Command("git", "--git-dir=.git", "ls-files", "-z").Output()
+	out, err := exec.Command("git", "-C", root, "--git-dir=.git", "ls-files", "-z").Output()
 	if err != nil {
 		t.Skipf("not a git checkout: %v", err)
 	}
@@ -470,7 +469,7 @@ func TestNothingBuiltIsCommitted(t *testing.T) {
 		t.Fatalf("git ls-files names %d files", len(names))
 	}
 	for _, name := range names {
-		b, err := os.ReadFile(name)
+		b, err := fs.ReadFile(checkout, name)
 		if errors.Is(err, os.ErrNotExist) {
 			continue // deleted and not committed yet
 		}

@@ -1,8 +1,7 @@
-package unibus_test
+package repository_test
 
 import (
-	"os"
-	"path/filepath"
+	"io/fs"
 	"slices"
 	"strings"
 	"testing"
@@ -34,21 +33,18 @@ type workflow struct {
 }
 
 func workflows(t *testing.T) (files []string, all map[string]workflow) {
-	files, _ = filepath.Glob(".github/workflows/*.yml")
-	if len(files) == 0 {
-		t.Fatal("there is no workflow")
-	}
+	files = glob(t, checkout, ".github/workflows/*.yml")
 	all = map[string]workflow{}
 	for _, file := range files {
 		var w workflow
-		text, err := os.ReadFile(file)
+		text, err := fs.ReadFile(checkout, file)
 		if err == nil {
 			err = yaml.Unmarshal(text, &w)
 		}
 		if err != nil || w.Permissions == nil {
 			t.Fatalf("%s must state its permissions: %v", file, err)
 		}
-		all["./"+filepath.ToSlash(file)] = w
+		all["./"+file] = w
 	}
 	return files, all
 }

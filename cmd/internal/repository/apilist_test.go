@@ -1,4 +1,4 @@
-package unibus_test
+package repository_test
 
 import (
 	"cmp"

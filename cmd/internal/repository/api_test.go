@@ -1,4 +1,4 @@
-package unibus_test
+package repository_test
 
 import (
 	"flag"
@@ -13,14 +13,14 @@ import (
 // The exported Go API of each release is stored in testdata/RELEASE/api, and is never rewritten. To
 // add a release, run this in a checkout of it and commit the new folder:
 //
-//	go test . -run TestReleasedGoAPIIsKept -record-api RELEASE
+//	go test ./cmd/internal/repository -run TestReleasedGoAPIIsKept -record-api RELEASE
 //
 // When a name that was lost is back, this takes it off the list of exceptions:
 //
-//	go test . -run TestReleasedGoAPIIsKept -prune-api
+//	go test ./cmd/internal/repository -run TestReleasedGoAPIIsKept -prune-api
 var (
 	recordAPI = flag.String("record-api", "", "store the exported Go API as that of this `release`")
-	recordDir = flag.String("record-dir", ".", "the checkout that -record-api reads")
+	recordDir = flag.String("record-dir", root, "the checkout that -record-api reads")
 	pruneAPI  = flag.Bool("prune-api", false, "remove the exceptions that are not needed any more")
 )
 
@@ -33,11 +33,11 @@ func TestReleasedGoAPIIsKept(t *testing.T) {
 		storeAPI(t, *recordAPI, loadAPI(t, *recordDir))
 		return
 	}
-	today := loadAPI(t, ".")
-	released := map[string]bool{}
-	for _, folder := range glob(t, "testdata/*/api") {
+	today := loadAPI(t, root)
+	here, released := os.DirFS("."), map[string]bool{}
+	for _, folder := range glob(t, here, "testdata/*/api") {
 		var stored []string
-		for _, file := range glob(t, folder+"/*.txt") {
+		for _, file := range glob(t, here, folder+"/*.txt") {
 			stored = append(stored, readLines(t, file)...)
 		}
 		for _, line := range stored {
@@ -98,15 +98,6 @@ func storeAPI(t *testing.T, release string, a *api) {
 	for top, lines := range files {
 		writeLines(t, filepath.Join(folder, top+".txt"), slices.Sorted(slices.Values(lines)))
 	}
-}
-
-func glob(t *testing.T, pattern string) []string {
-	t.Helper()
-	found, err := filepath.Glob(pattern)
-	if len(found) == 0 {
-		t.Fatalf("nothing matches %s (%v)", pattern, err)
-	}
-	return found
 }
 
 func readLines(t *testing.T, file string) []string {

@@ -1,6 +1,6 @@
 //go:build long
 
-package unibus_test
+package repository_test
 
 import (
 	"archive/zip"
@@ -44,9 +44,9 @@ func TestInstalled(t *testing.T) {
 		t.Skip("builds programs")
 	}
 	clone, bin, proxy := t.TempDir(), t.TempDir(), t.TempDir()
-	root, err := os.ReadFile("source.go")
+	embeds, err := fs.ReadFile(checkout, "source.go")
 	if err := errors.Join(err, os.CopyFS(clone, unibus.Source), os.Mkdir(filepath.Join(clone, "cmd", "probe"), 0o755),
-		os.WriteFile(filepath.Join(clone, "source.go"), root, 0o644),
+		os.WriteFile(filepath.Join(clone, "source.go"), embeds, 0o644),
 		os.WriteFile(filepath.Join(clone, "cmd", "probe", "main.go"), []byte(probe), 0o644)); err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestInstalled(t *testing.T) {
 
 	install(clone, "clone", "./cmd/probe")
 	publish(t, clone, proxy)
-	downloads := filepath.Join(output(t, ".", nil, "go", "env", "GOMODCACHE"), "cache", "download")
+	downloads := filepath.Join(output(t, root, nil, "go", "env", "GOMODCACHE"), "cache", "download")
 	install(bin, "proxy", module+"cmd/probe@v0.1.0", "GOPROXY=file://"+proxy+",file://"+downloads,
 		"GOMODCACHE="+t.TempDir(), "GOSUMDB=off", "GOPRIVATE=", "GONOPROXY=")
 
