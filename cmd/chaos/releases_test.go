@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/unibus/unibus/cmd/internal/manual"
 	"github.com/unibus/unibus/cmd/internal/surface"
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios"
@@ -69,11 +70,11 @@ func shorthands(cmd *cobra.Command) (lines []string) {
 // offeredByMake lists the targets, and the variables that are used for more than a warning.
 func offeredByMake(t *testing.T) (lines []string) {
 	t.Helper()
-	b, err := os.ReadFile("../../Makefile")
+	makefile, err := manual.Makefile(os.DirFS("../.."))
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := regexp.MustCompile(`(?m)^(#.*|.*\$\(warning .*)$`).ReplaceAllString(string(b), "")
+	text := regexp.MustCompile(`(?m)^.*\$\(warning .*$`).ReplaceAllString(makefile, "")
 	for kind, pattern := range map[string]string{"target": `(?m)^([a-z-]+):`, "variable": `\$\(([A-Z_]+)\)`} {
 		for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
 			lines = append(lines, kind+" "+m[1])

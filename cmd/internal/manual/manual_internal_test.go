@@ -69,7 +69,8 @@ func checkPage(page string) error {
 	repo := fstest.MapFS{
 		"README.md": {Data: []byte(page)},
 		"sut/A.md":  {Data: []byte("# The `gate`\n```\n# comment\n```\n## The gate\n[up](../README.md)")},
-		"Makefile":  {Data: []byte("# $(OLD)\nchaos:\n\trun $(SEED)\n")},
+		"Makefile":  {Data: []byte("# $(OLD)\nchaos:\ninclude more.mk\n")},
+		"more.mk":   {Data: []byte("FLAGS = $(SEED)\n")},
 	}
 	pages, err := Read(repo)
 	return errors.Join(err, pages.CheckCommands(root), checkMake(repo, pages), checkLinks(repo, pages))
@@ -77,11 +78,10 @@ func checkPage(page string) error {
 
 // checkMake requires a rule for each target, and a use of each variable.
 func checkMake(repo fs.FS, pages Pages) error {
-	b, err := fs.ReadFile(repo, "Makefile")
+	makefile, err := Makefile(repo)
 	if err != nil {
 		return err
 	}
-	makefile := comment.ReplaceAllString(string(b), "")
 	return pages.calls("make", func(args []string) error {
 		for _, arg := range args {
 			if variable, _, ok := strings.Cut(arg, "="); ok && !strings.Contains(makefile, "$("+variable+")") {

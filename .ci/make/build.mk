@@ -1,0 +1,36 @@
+.PHONY: bin/chaos build daemon release-tools packages release test-packages clean
+
+##@ Build and release
+
+# Scenarios and tests build programs with the same flags, so that each package is compiled once.
+# GOGC trades memory for the compiler's time.
+bin/chaos:
+	@CGO_ENABLED=0 GOGC=400 GOMEMLIMIT=1500MiB sh cmd/chaos/build.sh $(GO) build -v -trimpath -ldflags "-s -w" -o $@ ./cmd/chaos
+
+# With NATS, the gate compares the proofs with that daemon.
+gate: $(if $(NATS),daemon)
+
+build: daemon ## static binaries in bin/
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o bin/ ./cmd/chaos ./cmd/faultd
+
+# With the flags of chaos and of the packages, so that the binary has the digest that its proofs name.
+DAEMON = bin/membershipd
+DAEMON_VERSION = $(or $(shell sh cmd/membershipd/version.sh),$(error cannot tell the daemon's version))
+daemon:
+	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(DAEMON_VERSION)" -o "$(DAEMON)" ./cmd/membershipd
+
+release-tools: ## install what 'make packages' needs
+	$(GO) install github.com/goreleaser/goreleaser/v2@v2.17.0
+	$(GO) install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
+
+packages: ## archives, deb and rpm packages of this commit in dist/, and container images; publishes nothing
+	goreleaser release --snapshot --clean
+
+release: ## build the same for a tagged commit, and publish it
+	goreleaser release --clean
+
+test-packages: ## install the deb packages of dist/ on Debian hosts in containers
+	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
+
+clean: ## binaries, packages and proofs
+	rm -rf bin dist proofs proofs-simulated proofs-suite

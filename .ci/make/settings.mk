@@ -1,0 +1,77 @@
+# The variables that several targets share, and the choice of the embedded server.
+
+SHELL := /bin/sh
+GO ?= go
+
+# Parameters of 'make chaos' and 'make matrix'.
+SCENARIO ?=
+SEED ?=
+SUT ?= membershipd
+OUT ?= proofs
+PROCS ?=
+FULL ?=
+BACKEND ?= auto
+SHARD ?=
+RUN_ID ?=
+REGRESSIONS ?=
+PREVIOUS ?=
+EXPLORE ?=
+RESUME ?=
+FAIL_FAST ?=
+# The policy of 'make gate' and 'make nightly'. Only the command line sets it.
+POLICY =
+# Random faults (SCENARIO=random-faults) and the soak.
+FOR ?=
+ALLOW_QUORUM_LOSS ?= $(ANY)
+ONLY_FAULTS ?= $(KEEP)
+N ?= 20
+RUNS ?= 1000
+FUZZTIME ?= 10s
+SUTS ?= membershipd,nats-server@v2.15.3
+
+# Former names.
+$(if $(ANY),$(warning ANY is now called ALLOW_QUORUM_LOSS))
+$(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
+
+CHAOS = bin/chaos
+# What is switched on by any word but these.
+on = $(filter-out 0 no false,$(1))
+# Without these variables a target checks less. One that is given must have a value.
+guards = $(strip $(foreach v,$(1),$(if $(strip $($(v)))$(filter file undefined,$(origin $(v))),,\
+	$(error $(v) is empty: give it a value, or leave it out))))
+
+# NATS selects the nats-server that the daemon embeds, for every target: a version that sut/internal/pins has,
+# or 'newest'. The default is the server in go.mod. What ships, and the night that proves it, have the newest.
+# Only the command line sets it: in the environment that name is often the URL of a server.
+NATS = $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
+CHOOSE = GOFLAGS= GOOS= GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./sut/internal/pins/choose
+export GOFLAGS := $(shell $(GO) env GOFLAGS)
+# An unpacked archive may lie within another repository, which says nothing about it.
+override GOFLAGS += $(if $(wildcard .git),,-buildvcs=false)
+ifneq ($(NATS),)
+ifeq ($(MAKECMDGOALS),seam)
+unpinned := -unpinned $(if $(call on,$(PIN)),,-folder)
+endif
+chosen := $(or $(shell $(CHOOSE) $(unpinned) -- "$(NATS)"),$(error cannot build with NATS=$(NATS)))
+chosen_dir := $(wordlist 3,$(words $(chosen)),$(chosen))
+# The overlay replaces go.mod and go.sum of this tree alone. Programs that build others read EMBEDDED_NATS.
+override GOFLAGS += "-overlay=$(chosen_dir)/overlay.json"
+export EMBEDDED_NATS := $(or $(filter-out -,$(word 1,$(chosen))),$(chosen_dir))
+ifneq ($(word 2,$(chosen)),-)
+override GOTOOLCHAIN := $(word 2,$(chosen))
+export GOTOOLCHAIN
+endif
+endif
+
+PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
+POLICY_FLAG = $(call guards,POLICY)$(if $(POLICY),--policy "$(POLICY)")
+RESUME_FLAG = $(if $(call on,$(RESUME)),--resume)
+# A resumed run knows its system under test.
+SUT_FLAG = $(if $(and $(RESUME_FLAG),$(filter file,$(origin SUT))),,--sut $(SUT))
+RUN_FLAGS = $(SUT_FLAG) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
+	$(RESUME_FLAG) $(if $(call on,$(FAIL_FAST)),--fail-fast) \
+	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
+	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
+	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
+	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)") \
+	$(call guards,REGRESSIONS PREVIOUS)
