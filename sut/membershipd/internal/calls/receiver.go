@@ -83,7 +83,6 @@ func (m *mender) missedRestore(a seam.Asset) bool {
 		return false
 	}
 	if m.js.Replica(a).Running {
-		m.endWait(a.Group)
 		return false
 	}
 	node := m.nodeOf(streamName{a.Account, a.Stream})
