@@ -27,10 +27,7 @@ func failure(version, code, config, consumer, steps string) Failure {
 		Sync: "always"}
 	events := map[string]history.Event{
 		"scale":    history.Change{Stream: "S", Before: "{}", After: m.Config}.Event(),
-		"refilter": history.Change{Stream: "S", Consumer: "c", Before: "{}", After: "{}"}.Event(),
 		"recreate": history.Change{Stream: "O", Kind: history.ChangeCreated}.Event(),
-		"leaf":     {Data: map[string]any{"topology": `{"clusters":[{},{"leaf_of":"a"}]}`}},
-		"sites":    {Data: map[string]any{"topology": `{"clusters":[{},{},{"leaf_of":"a"}]}`}},
 	}
 	for step := range strings.SplitSeq(steps, ", ") {
 		switch kind, rest, _ := strings.Cut(step, " "); {
@@ -46,13 +43,19 @@ func failure(version, code, config, consumer, steps string) Failure {
 		case rest == "":
 			h.Events = append(h.Events, events[kind])
 		default:
-			for i, stage := range []history.Stage{history.StageInForce, history.StageHealing} {
-				h.Events = append(h.Events, history.Event{Kind: "fault", Name: "power-failure-wipe " + kind + "[" + rest + "]",
-					Stage: stage, At: 10e9 + int64(i)*8e9, Nodes: strings.Fields(rest)})
-			}
+			h.Events = append(h.Events, faultEvents(kind, strings.Fields(rest))...)
 		}
 	}
 	return f
+}
+
+// faultEvents record a fault from 10 s to 18 s. Its label has the names of other faults, which must not count.
+func faultEvents(kind string, nodes []string) []history.Event {
+	name := "power-failure-wipe " + kind + "[" + strings.Join(nodes, " ") + "]"
+	return []history.Event{
+		{Kind: "fault", Name: name, Stage: history.StageInForce, At: 10e9, Nodes: nodes},
+		{Kind: "fault", Name: name, Stage: history.StageHealing, At: 18e9, Nodes: nodes},
+	}
 }
 
 const (
@@ -132,7 +135,6 @@ func TestBugsWithoutAFixAreNamed(t *testing.T) {
 }
 
 func TestSymptomsUseKnownWords(t *testing.T) {
-	facts := failure("", "", "", "", "scale").streams()[0].facts
 	for _, symptom := range knownbugs.Symptoms() {
 		for id, more := range symptom.Bugs {
 			b := knownbugs.Find(id)
@@ -140,8 +142,8 @@ func TestSymptomsUseKnownWords(t *testing.T) {
 				t.Errorf("no release has the bug %s", id)
 			}
 			for _, word := range slices.Concat(b.Needs, more) {
-				_, isFact := facts[word]
-				if d, _ := faults.Lookup(word); !isFact && d.Name != word {
+				_, isFeature := knownbugs.Features[word]
+				if d, _ := faults.Lookup(word); !isFeature && facts[word] == nil && d.Name != word {
 					t.Errorf("%s needs %q, which no run has", id, word)
 				}
 			}

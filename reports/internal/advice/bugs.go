@@ -72,7 +72,7 @@ func (f Failure) withoutLaterSteps() Failure {
 func (s *stream) fit(b knownbugs.Bug, more []string) int {
 	fit := min(len(b.Shown), 1)
 	for _, word := range slices.Concat(b.Needs, more) {
-		if !s.facts[word] {
+		if !s.has(word) {
 			return 0
 		}
 		switch word {
@@ -84,46 +84,6 @@ func (s *stream) fit(b knownbugs.Bug, more []string) int {
 		}
 	}
 	return fit
-}
-
-// addFacts enters the features of the stream and its servers, and what happened to them.
-func (f Failure) addFacts(s *stream) {
-	h := f.History
-	add := s.add
-	for word, feature := range knownbugs.Features {
-		add(word, feature.In(&s.Stream))
-	}
-	f.addFaults(s)
-	s.addLastState(h)
-	add("jetstream", true)
-	add("operator", s.facts["push-account"])
-	add("sync-always", f.Sync == "always")
-	add("unsynced", f.Sync != "" && f.Sync != "always")
-	add("one-replica", s.Replicas == 1)
-	add("mirror-transform", s.Mirror != nil && len(s.Mirror.Transforms) > 0)
-	add("consumers", slices.ContainsFunc(h.Deliveries, func(d history.Delivery) bool { return s.is(d.Target) }))
-	add("cas", slices.ContainsFunc(h.Ops, func(op history.Op) bool {
-		return (op.Kind == history.Update || op.Kind == history.Create) && s.is(op.Target)
-	}))
-	add("expected-id", slices.ContainsFunc(h.Ops, func(op history.Op) bool {
-		return (op.After != "" || op.Err == wrongLastID) && op.Outcome != history.OK && s.is(op.Target)
-	}))
-	add("per-subject", s.facts["cas"])
-	hubs, leafs := sites(h)
-	add("gateways", hubs > 1)
-	add("leafnodes", leafs > 0)
-	for _, c := range history.Changes(h) {
-		if !s.is(c.Stream) && !slices.ContainsFunc(s.Sources, func(o knownbugs.Origin) bool { return o.Name == c.Stream }) {
-			continue
-		}
-		var before, after knownbugs.Stream
-		edited := json.Unmarshal([]byte(c.Before), &before) == nil && json.Unmarshal([]byte(c.After), &after) == nil
-		add("edited", edited && c.Consumer == "")
-		add("scaled", edited && c.Consumer == "" && before.Replicas != after.Replicas)
-		add("consumer-edited", edited && c.Consumer != "")
-		add("recreated", c.Kind == history.ChangeCreated && c.Consumer == "")
-		add("purged", c.Kind == history.ChangePurged)
-	}
 }
 
 // sites counts the clusters of a run.

@@ -22,7 +22,9 @@ type stream struct {
 	nodes  []string // that may have had its replicas
 	spare  int      // how many of them had none, if the record does not tell which
 	faults []history.FaultRun
-	facts  map[string]bool // the words of the table of bugs that hold
+
+	run       Failure
+	clustered bool
 }
 
 // parameters are those of checkers that tell about their streams.
@@ -58,7 +60,7 @@ func (f Failure) streams() (all []*stream) {
 }
 
 func (f Failure) stream(target string, p parameters, described []history.Metadata) *stream {
-	s := &stream{name: path.Base(target), facts: map[string]bool{}}
+	s := &stream{name: path.Base(target), run: f}
 	s.Storage = "file" // as the streams of test clients have, which no record describes
 	s.faults = slices.DeleteFunc(history.Faults(f.History), func(x history.FaultRun) bool {
 		return x.Noop || x.InForce == 0
@@ -88,7 +90,6 @@ func (f Failure) stream(target string, p parameters, described []history.Metadat
 	}
 	s.place(f.History, group)
 	s.narrow(f.History)
-	f.addFacts(s)
 	return s
 }
 
@@ -106,7 +107,7 @@ func (s *stream) place(h *history.History, group string) {
 		}
 	}
 	all = once(all)
-	s.facts["cluster"] = len(all) > 1
+	s.clustered = len(all) > 1
 	for _, r := range h.Replicas {
 		if r.Target == group || group == "" && s.is(path.Base(r.Target)) {
 			s.nodes, s.Replicas = append(s.nodes, r.Node), cmp.Or(s.Replicas, r.Replicas)

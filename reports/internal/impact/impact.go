@@ -18,21 +18,28 @@ const (
 	TakesThreads                     // it can start no thread
 	TakesMemory                      // it can allocate no memory
 	ReplacesServer                   // another release may run afterwards
+	EmptiesDisk                      // it starts again without any data
+	CutsRoutes                       // it loses its routes to some other servers, or to all
+	EntersLameDuck                   // it sends its clients away before it stops
+	MovesLeader                      // a Raft group elects another leader, and no node stops
 
 	none Set = 0
 )
 
 // byKind has a row for each fault and operator action on nodes. One that only hits the network, moves a
-// clock or fails a disk needs none. Stored records are judged by these rows too.
+// clock or fails a disk may have none. Stored records are judged by these rows too.
 var byKind = map[string]Set{
 	"kill":    none,
 	"stop":    none,
 	"restart": none,
 	"pause":   Freezes | DelaysStop,
-	"isolate": Isolates,
 
-	"wipe":          none,
-	"kill-and-wipe": none,
+	"isolate":    Isolates | CutsRoutes,
+	"partition":  CutsRoutes,
+	"cut-routes": CutsRoutes,
+
+	"wipe":          EmptiesDisk,
+	"kill-and-wipe": EmptiesDisk,
 	"power-failure": none,
 	"crash":         none,
 	"torn-write":    DamagesFiles,
@@ -49,9 +56,10 @@ var byKind = map[string]Set{
 
 	"add-node":    none,
 	"reload":      none,
-	"lame-duck":   AsksToLeave,
+	"step-down":   MovesLeader,
+	"lame-duck":   AsksToLeave | EntersLameDuck,
 	"peer-remove": AsksToLeave,
-	"rollout":     AsksToLeave | ReplacesServer,
+	"rollout":     AsksToLeave | EntersLameDuck | ReplacesServer,
 	"upgrade":     AsksToLeave | ReplacesServer,
 }
 

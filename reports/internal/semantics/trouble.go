@@ -20,6 +20,7 @@ type Trouble struct {
 // Names of the events of nodes that package engine records.
 const (
 	NodeStarted = "started"
+	NodeStopped = "stopped with SIGTERM"
 	NodeKilled  = "stopped with SIGKILL"
 	NodeWiped   = "wiped"
 )
