@@ -130,10 +130,10 @@ type inventory struct {
 	Last    uint64   `json:"last_seq"`
 	Deleted []uint64 `json:"deleted"`
 
-	by *call
+	call *call // that asked for it
 }
 
-func (v inventory) has(seq uint64) bool {
+func (v inventory) contains(seq uint64) bool {
 	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
 }
 
@@ -144,7 +144,7 @@ func (s *stream) inventory() inventory {
 			continue
 		}
 		if info, ok := answer[struct{ State inventory }](c); ok {
-			info.State.by = c
+			info.State.call = c
 			return info.State
 		}
 	}
@@ -272,7 +272,7 @@ func (l *link) beginning() position {
 }
 
 func (l *link) judgeMirror() {
-	s, from, has := l.copy, l.beginning(), l.copy.inventory()
+	s, from, final := l.copy, l.beginning(), l.copy.inventory()
 	for _, e := range s.entries {
 		if e.Subject != "" {
 			if at := l.trace(e, e.seq); from.origin == nil && len(l.lives) == 1 {
@@ -280,29 +280,29 @@ func (l *link) judgeMirror() {
 			}
 		}
 	}
-	if from.origin == nil || has.by == nil {
+	if from.origin == nil || final.call == nil {
 		return
 	}
-	l.judgeMirrorGaps(from, has)
-	l.judgeEnd(position{from.origin, max(from.seq, has.Last)}, has)
+	l.judgeMirrorGaps(from, final)
+	l.judgeEnd(position{from.origin, max(from.seq, final.Last)}, final)
 }
 
 // judgeMirrorGaps demands that a mirror has the messages of its origin, from a position up to its own
 // last sequence.
-func (l *link) judgeMirrorGaps(from position, has inventory) {
+func (l *link) judgeMirrorGaps(from position, final inventory) {
 	s := l.copy
 	if s.thins() || s.skipsRefused() || s.configs.ever(always, (*streamConfig).Consumes) {
 		return // the mirror may have made a gap itself
 	}
 	for _, o := range from.origin.entries {
-		if o.seq <= from.seq || o.seq > has.Last {
+		if o.seq <= from.seq || o.seq > final.Last {
 			continue
 		}
-		mayBeTrimmed := o.seq <= has.First && s.trims()
-		if mayBeTrimmed || !l.owes(from.origin, o, has.by.answered) {
+		mayBeTrimmed := o.seq <= final.First && s.trims()
+		if mayBeTrimmed || !l.owes(from.origin, o, final.call.answered) {
 			continue
 		}
-		if !s.demand(copySkipped, has.has(o.seq), ops(o.by, has.by),
+		if !s.demand(copySkipped, final.contains(o.seq), ops(o.by, final.call),
 			"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
 			return
 		}
@@ -312,15 +312,15 @@ func (l *link) judgeMirrorGaps(from position, has inventory) {
 // judgeSource follows the entries of one source. Behind an entry that no client saw, it no longer
 // knows what was copied last.
 func (l *link) judgeSource() {
-	s, has := l.copy, l.copy.inventory()
+	s, final := l.copy, l.copy.inventory()
 	var last position
 	var lastEntry *entry
-	exact := has.by != nil && has.First <= 1 // a stream that lacks its first message starts a source by time
+	exact := final.call != nil && final.First <= 1 // a stream that lacks its first message starts a source by time
 	if exact {
 		last = l.beginning()
 	}
 	for _, e := range s.entries {
-		if has.by != nil && e.seq > has.Last {
+		if final.call != nil && e.seq > final.Last {
 			break
 		}
 		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
@@ -334,19 +334,19 @@ func (l *link) judgeSource() {
 		}
 		last, lastEntry, exact = at, e, true
 	}
-	if !exact || last.origin == nil || has.by == nil {
+	if !exact || last.origin == nil || final.call == nil {
 		return
 	}
-	endIsKnown := has.Last == 0 || s.entry(has.Last) != nil
-	if l.remembers(lastEntry, has.by.answered) && endIsKnown {
-		l.judgeEnd(last, has)
+	endIsKnown := final.Last == 0 || s.entry(final.Last) != nil
+	if l.remembers(lastEntry, final.call.answered) && endIsKnown {
+		l.judgeEnd(last, final)
 	}
 }
 
 // storedBy returns a time by which an entry was stored. Its timestamp may tell an earlier one than
 // the clients do.
 func (s *stream) storedBy(e *entry) int64 {
-	if e.time == 0 || s.clocks != never {
+	if e.time == 0 || s.hadWrongClock() {
 		return e.stored.To
 	}
 	return min(e.stored.To, e.time-s.h.Start.UnixNano()+clockSlack)
@@ -386,14 +386,14 @@ func (l *link) judgeStep(last, at position, e *entry, exact bool) {
 }
 
 // judgeEnd demands that the copy had caught up in the audit.
-func (l *link) judgeEnd(last position, has inventory) {
-	s, now := l.copy, has.by.window()
+func (l *link) judgeEnd(last position, final inventory) {
+	s, now := l.copy, final.call.window()
 	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
 	if s.refuses() || !last.origin.exists(span(s.audit, now.To)) || !l.configured(now) ||
 		last.origin.configs.ever(always, limitsAcks) {
 		return
 	}
 	o := l.firstOwed(last, forever, now.To)
-	s.demand(copyStalled, o == nil, ops(has.by),
+	s.demand(copyStalled, o == nil, ops(final.call),
 		"%v had not copied sequence %d of its origin after the faults. %v had it.", s, cmp.Or(o, &entry{}).seq, last.origin)
 }

@@ -79,8 +79,8 @@ func canSum(sum int64, terms []int64, n int64) bool {
 
 // judgeSum compares a counter that has only sources with their values in the audit.
 func (s *stream) judgeSum() {
-	has := s.inventory()
-	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || has.by == nil || s.inherits ||
+	final := s.inventory()
+	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || final.call == nil || s.inherits ||
 		s.refuses() {
 		return
 	}
@@ -115,7 +115,7 @@ func (s *stream) judgeSum() {
 	}
 	for _, e := range slices.Backward(s.entries) {
 		var got struct{ Val string }
-		if e.seq > has.Last || !has.has(e.seq) {
+		if e.seq > final.Last || !final.contains(e.seq) {
 			continue
 		}
 		if json.Unmarshal([]byte(e.Data), &got) != nil {

@@ -27,10 +27,11 @@ func (s *stream) exposedToRollUps() map[*entry]int64 {
 // judgeMarkers demands a delete marker for each subject that only expiry can have emptied. A marker expires
 // too, but its sequence stays used.
 func (s *stream) judgeMarkers() {
-	has := s.inventory()
-	if has.by == nil || !has.by.calm || s.inherits || s.refuses() || !s.configs.always(always, func(c *streamConfig) bool {
+	final := s.inventory()
+	onlyExpires := func(c *streamConfig) bool {
 		return c.MarkerTTL > 0 && !c.Copies() && !c.Consumes() && c.MaxMsgs <= 0 && c.MaxBytes <= 0
-	}) {
+	}
+	if final.call == nil || !final.call.calm || s.inherits || s.refuses() || !s.configs.always(always, onlyExpires) {
 		return
 	}
 	removals := int64(0) // until when a client may have removed messages
@@ -41,12 +42,12 @@ func (s *stream) judgeMarkers() {
 	}
 	for i, e := range s.entries {
 		stays := func(o *entry) bool { return o.mayMatch(e.Subject) && o.expires.To > e.expires.To }
-		if e.by == nil || e.by.interpreted || e.stored.From < removals || e.expires.To >= has.by.Invoke ||
-			has.has(e.seq) || s.troubled(span(e.stored.From, e.expires.To)) || slices.ContainsFunc(s.entries[:i], stays) {
+		if e.by == nil || e.by.interpreted || e.stored.From < removals || e.expires.To >= final.call.Invoke ||
+			final.contains(e.seq) || s.troubled(span(e.stored.From, e.expires.To)) || slices.ContainsFunc(s.entries[:i], stays) {
 			continue
 		}
 		followed := slices.ContainsFunc(s.entries[i+1:], func(o *entry) bool { return o.mayMatch(e.Subject) })
-		if !s.demand(markerMissing, followed, ops(e.by, has.by),
+		if !s.demand(markerMissing, followed, ops(e.by, final.call),
 			"%v stored no delete marker when sequence %d, the last of its subject, expired.", s, e.seq) {
 			return
 		}

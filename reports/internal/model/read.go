@@ -233,7 +233,7 @@ func (s *stream) lacking(r *read, f func(*entry)) {
 	for _, a := range r.lacks {
 		for _, e := range s.between(a.first, a.last) {
 			reachedNode := a.passed || recent && e.stored.Before(stored)
-			afterStartTime := a.from == 0 || e.time >= a.from && s.clocks == never
+			afterStartTime := a.from == 0 || e.time >= a.from && !s.hadWrongClock()
 			if reachedNode && e.matches(a.filter) && afterStartTime {
 				f(e)
 			}

@@ -32,53 +32,82 @@ func (m *model) markInterpreted() {
 	}
 }
 
+// A schedule is a publish with Nats-Schedule, and what became of it.
+type schedule struct {
+	publish    *call
+	due        time.Time // zero if it repeats
+	firings    []*entry
+	successors []*call // the publishes that may have replaced or cancelled it
+}
+
 func (s *stream) judgeSchedules() {
 	if s.inherits || !s.configs.ever(always, func(c *streamConfig) bool { return c.AllowSchedule }) {
 		return
 	}
-	fired, ends := map[string][]*entry{}, map[string][]*call{} // by payload, and by the subject of a schedule
+	final := s.inventory()
+	firingsKnown := s.readAll(final)
+	for _, sch := range s.schedules() {
+		for _, e := range sch.firings {
+			s.judgeFiring(sch, e)
+		}
+		if repeats := sch.due.IsZero(); !repeats {
+			s.judgeAtMostOnce(sch)
+			s.judgeAtLeastOnce(sch, final, firingsKnown)
+		}
+	}
+}
+
+func (s *stream) schedules() (all []schedule) {
+	firings := map[string][]*entry{} // by payload
 	for _, e := range s.entries {
 		if e.Get(schedulerHeader) != "" {
-			fired[e.Data] = append(fired[e.Data], e)
+			firings[e.Data] = append(firings[e.Data], e)
 		}
 	}
+	writes := map[string][]*call{} // by the subject of the schedule that they would replace or cancel
 	for _, c := range s.all() {
 		if c.api == apiPublish && c.effect != no {
-			ends[c.Key] = append(ends[c.Key], c)
-			ends[c.Wire.Get(schedulerHeader)] = append(ends[c.Wire.Get(schedulerHeader)], c)
+			cancelled := c.Wire.Get(schedulerHeader)
+			writes[c.Key] = append(writes[c.Key], c)
+			writes[cancelled] = append(writes[cancelled], c)
 		}
 	}
-	has := s.inventory()
-	complete := s.readAll(has)
 	for _, c := range s.calls {
-		if c.Wire.Get(scheduleHeader) == "" {
+		when := c.Wire.Get(scheduleHeader)
+		if when == "" {
 			continue
 		}
-		firings := fired[c.Wire.Data]
-		successors := slices.DeleteFunc(slices.Clone(ends[c.Key]), func(o *call) bool {
-			return o == c || o.effect == yes && o.ack.Seq < c.ack.Seq
+		due, _ := time.Parse(time.RFC3339, strings.TrimPrefix(when, "@at ")) // any other form repeats
+		successors := slices.DeleteFunc(slices.Clone(writes[c.Key]), func(o *call) bool {
+			cameEarlier := o.effect == yes && o.ack.Seq < c.ack.Seq
+			return o == c || cameEarlier
 		})
-		at, err := time.Parse(time.RFC3339, strings.TrimPrefix(c.Wire.Get(scheduleHeader), "@at "))
-		for _, e := range firings {
-			s.judgeFiring(c, e, at, successors)
-		}
-		if err != nil { // it repeats
-			continue
-		}
-		if len(firings) > 0 {
-			s.demand(scheduleTwice, len(firings) == 1, append(ops(c), seenBy(firings[len(firings)-1])...),
-				"%v fired the schedule %q %d times.%s", s, c.Wire.Data, len(firings), s.interrupted(firings[0]))
-		}
-		if c.effect != yes || has.by == nil || s.refuses() || s.clocks != never {
-			continue
-		}
-		if has.has(c.ack.Seq) {
-			s.demand(scheduleLost, has.by.Invoke < max(int64(at.Sub(s.h.Start)), s.audit)+semantics.WireSchedule, ops(c, has.by),
-				"%v still has the schedule at sequence %d, long after its time and the faults.", s, c.ack.Seq)
-		} else if complete && len(successors) == 0 {
-			s.demand(scheduleLost, len(firings) > 0, ops(c, has.by),
-				"%v lost the schedule at sequence %d without firing it.", s, c.ack.Seq)
-		}
+		all = append(all, schedule{publish: c, due: due, firings: firings[c.Wire.Data], successors: successors})
+	}
+	return all
+}
+
+func (s *stream) judgeAtMostOnce(sch schedule) {
+	if n := len(sch.firings); n > 0 {
+		s.demand(scheduleTwice, n == 1, append(ops(sch.publish), seenBy(sch.firings[n-1])...),
+			"%v fired the schedule %q %d times.%s", s, sch.publish.Wire.Data, n, s.interrupted(sch.firings[0]))
+	}
+}
+
+// judgeAtLeastOnce knows that a stream removes a schedule when it fires.
+func (s *stream) judgeAtLeastOnce(sch schedule, final inventory, firingsKnown bool) {
+	if sch.publish.effect != yes || final.call == nil || s.refuses() || s.hadWrongClock() {
+		return
+	}
+	seq, evidence := sch.publish.ack.Seq, ops(sch.publish, final.call)
+	switch {
+	case final.contains(seq):
+		deadline := max(int64(sch.due.Sub(s.h.Start)), s.audit) + semantics.WireSchedule
+		s.demand(scheduleLost, final.call.Invoke < deadline, evidence,
+			"%v still has the schedule at sequence %d, long after its time and the faults.", s, seq)
+	case firingsKnown && len(sch.successors) == 0:
+		s.demand(scheduleLost, len(sch.firings) > 0, evidence,
+			"%v lost the schedule at sequence %d without firing it.", s, seq)
 	}
 }
 
@@ -93,28 +122,29 @@ func (s *stream) interrupted(e *entry) string {
 
 // readAll reports whether clients have read every message that the stream ever stored, but for
 // schedules.
-func (s *stream) readAll(has inventory) bool {
-	for seq := has.First; seq <= has.Last; seq++ {
-		if e := s.entry(seq); has.has(seq) && (e == nil || e.Subject == "") {
+func (s *stream) readAll(final inventory) bool {
+	for seq := final.First; seq <= final.Last; seq++ {
+		if e := s.entry(seq); final.contains(seq) && (e == nil || e.Subject == "") {
 			return false
 		}
 	}
 	return !s.trims() && !s.thins() && !s.configs.ever(always, (*streamConfig).Consumes)
 }
 
-// judgeFiring judges one message of a schedule. The time is zero if that repeats.
-func (s *stream) judgeFiring(c *call, e *entry, at time.Time, successors []*call) {
+// judgeFiring judges the target and the time of one message of a schedule.
+func (s *stream) judgeFiring(sch schedule, e *entry) {
+	c := sch.publish
 	evidence := append(ops(c), seenBy(e)...)
 	s.demand(scheduleWrong, c.effect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
 		"%v fired the schedule %q to %s, which no stored schedule asked for.", s, c.Wire.Data, e.Subject)
 	i := slices.IndexFunc(e.seen, func(x sighting) bool { return x.time != 0 })
-	if i < 0 || s.clocks != never {
+	if i < 0 || s.hadWrongClock() {
 		return
 	}
 	stamp := time.Unix(0, e.seen[i].time)
-	s.demand(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(at), evidence,
-		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, at.Sub(stamp))
-	for _, end := range successors {
+	s.demand(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
+		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, sch.due.Sub(stamp))
+	for _, end := range sch.successors {
 		if c.effect != yes || end.effect != yes {
 			continue
 		}

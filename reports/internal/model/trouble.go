@@ -87,3 +87,6 @@ func (m *model) settled(t int64) int64 {
 	}
 	return end
 }
+
+// hadWrongClock reports whether a fault has moved the clock of some node.
+func (m *model) hadWrongClock() bool { return m.clocks != never }
