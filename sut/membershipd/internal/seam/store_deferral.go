@@ -5,18 +5,9 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
-)
-
-const (
-	// TombstoneSize is that of a record without a subject or a body, in bytes.
-	TombstoneSize = 30
-	// compactMinimum is the size above which a removal may rewrite a block.
-	compactMinimum = 2 << 20
 )
 
 // SyncsEachWrite reports whether the server syncs this store after each message and each removal.
@@ -49,11 +40,21 @@ func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) 
 // A Deferral keeps the writes to such a store in the cache of its last block. Meanwhile nothing expires, and the
 // server neither compacts blocks in the background nor writes its index. Whatever else writes the cache out also
 // syncs it, as always.
+//
+// It takes these locks, from the top down:
+//
+//	                            Defer      writes      sync      Commit
+//	syncMu (filesSyncLock)      [=====================================]    no background sync or compaction
+//	wfsmu  (filesIndexLock)     [=====================================]    no index of unsynced messages
+//	Deferral.syncing                                 [======]  [======]    one sync at a time
+//	mu     (filesLock)          [===]     [] [] []   [=]  [=]  [=]  [=]    free while the disk syncs
+//
+// From Defer to Commit it also clears the store's flag to flush each write in place, and holds its expiry.
 type Deferral struct {
 	store   *fileStore
 	expires bool // the store had a timer for that
 
-	syncing sync.Mutex // comes before the store's lock, and guards the rest
+	syncing sync.Mutex // guards the rest
 	changes int        // of the store, at the beginning or the last sync
 	ended   bool
 	err     error
@@ -154,14 +155,22 @@ func (d *Deferral) resumeExpiry() {
 
 // writeLast hands the cache of the last block to the kernel. It needs the store's lock, and its result does not.
 func writeLast(store *fileStore) (syncFile func() error) {
+	err := flushWithoutSync(store)
+	file, path := lastFile(store)
+	return func() error { return cmp.Or(err, syncBlock(file, path)) }
+}
+
+// flushWithoutSync needs the store's lock. The server syncs a block at each flush while syncAlways is set, so that is
+// off for a moment. Consumers read both flags without the lock, and sync their own files while either is set. So
+// syncOnFlush is set first, and restored last.
+func flushWithoutSync(store *fileStore) error {
 	always, onFlush := filesSyncAlways.of(store), filesSyncOnFlush.of(store)
-	wasOnFlush := onFlush.Swap(true) // consumers sync their files while either is set
+	wasOnFlush := onFlush.Swap(true)
 	wasAlways := always.Swap(false)
 	err := flushLastBlock(store)
 	always.Store(wasAlways)
 	onFlush.Store(wasOnFlush)
-	file, path := lastFile(store)
-	return func() error { return cmp.Or(err, syncBlock(file, path)) }
+	return err
 }
 
 // lastFile needs the store's lock. The file is nil if the server has closed it.
@@ -176,10 +185,13 @@ func lastFile(store *fileStore) (_ *os.File, path string) {
 	return *blockFile.of(last), *blockPath.of(last)
 }
 
-// syncBlock also takes a file that the server has closed, or has deleted with its stream.
+// syncBlock opens the block again if the server has closed its file, or closes it meanwhile. A block that the server
+// has deleted with its stream needs no sync.
 func syncBlock(file *os.File, path string) error {
-	if err := file.Sync(); file != nil && !errors.Is(err, fs.ErrClosed) {
-		return err
+	if file != nil {
+		if err := file.Sync(); !errors.Is(err, fs.ErrClosed) {
+			return err
+		}
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY, 0) //nolint:gosec // the server's own path
 	if errors.Is(err, fs.ErrNotExist) {
@@ -199,73 +211,6 @@ func keepWriteErr(store *fileStore, err error) error {
 		*filesChanges.of(store) = 0 // an index would list messages that the disk may lack
 	}
 	return *first
-}
-
-// A Change is what one publish or ack is about to do to a store.
-type Change struct {
-	Stores  bool   // a message
-	Appends uint64 // bytes, at most
-	Removes []Removal
-}
-
-// A Removal is that of one message.
-type Removal struct {
-	Seq, Size uint64
-	Oldest    bool // no message of the stream is left before it
-}
-
-// RecordSize returns the bytes of a message in a block.
-func RecordSize(subject string, header, body []byte) uint64 {
-	const headerLength = 4
-	size := TombstoneSize + len(subject) + len(body)
-	if len(header) > 0 {
-		size += headerLength + len(header)
-	}
-	return uint64(size) //nolint:gosec // lengths
-}
-
-// OnlyAppends reports whether a change leaves the other files alone: it begins no block, and neither empties nor
-// compacts one. The server does those at once, so they could outlast the deferred writes that are their reason.
-func (a *Appender) OnlyAppends(c Change) bool {
-	filesLock.of(a.store).RLock()
-	defer filesLock.of(a.store).RUnlock()
-	if !a.writable() {
-		return false
-	}
-	blocks := *filesBlocks.of(a.store)
-	last := blocks[len(blocks)-1]
-	if blockFileSize.under(blockLock, last)+c.Appends > filesConfig.of(a.store).BlockSize {
-		return false
-	}
-	for _, r := range c.Removes {
-		i, _ := slices.BinarySearchFunc(blocks, r.Seq, func(b *msgBlock, seq uint64) int {
-			return cmp.Compare(atomic.LoadUint64(blockLast.of(b)), seq)
-		})
-		if i == len(blocks) || !c.spares(blocks[i], blocks[i] == last) {
-			return false
-		}
-	}
-	return true
-}
-
-// spares reports whether the file of a block outlasts the change.
-func (c Change) spares(b *msgBlock, last bool) bool {
-	blockLock.of(b).RLock()
-	defer blockLock.of(b).RUnlock()
-	msgs, bytes, leavesGap := *blockMsgs.of(b), *blockBytes.of(b), false
-	if last && c.Stores {
-		msgs++
-	}
-	for _, r := range c.Removes {
-		if first := atomic.LoadUint64(blockFirst.of(b)); first <= r.Seq && r.Seq <= atomic.LoadUint64(blockLast.of(b)) {
-			msgs, bytes = msgs-min(msgs, 1), bytes-min(bytes, r.Size)
-			leavesGap = leavesGap || !r.Oldest && r.Seq != first
-		}
-	}
-	size := *blockFileSize.of(b)
-	sparse := size > compactMinimum && 2*bytes < min(size, cmp.Or(*blockCompacted.of(b), size))
-	compacts := sparse && leavesGap && !last
-	return msgs > 0 && !compacts
 }
 
 // betweenDeferrals waits for the end of a [Deferral], and keeps the next one from beginning.
