@@ -20,19 +20,29 @@ func Available() int64 {
 	return slices.Min(append(groupLimits(os.DirFS("/")), cmp.Or(sysmem.Memory(), assumed), debug.SetMemoryLimit(-1)))
 }
 
-// groupLimits reads cgroups v1 and v2, from the process's group up to the root. A missing file sets no limit.
+// groupLimits reads cgroups v1 and v2.
 func groupLimits(root fs.FS) (limits []int64) {
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // without it there are none
 	for line := range strings.Lines(string(groups)) {
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
-		controller, group, _ := strings.Cut(line, ":")
-		file, more := map[string]string{"": "memory.max", "memory": "memory.limit_in_bytes"}[controller]
-		for ; more; group, more = path.Dir(group), group != path.Dir(group) {
-			text, _ := fs.ReadFile(root, path.Join("sys/fs/cgroup", controller, group, file))
-			if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
-				limits = append(limits, limit)
-			}
+		switch controller, group, _ := strings.Cut(line, ":"); controller {
+		case "": // v2
+			limits = append(limits, limitsUpFrom(root, "sys/fs/cgroup", group, "memory.max")...)
+		case "memory":
+			limits = append(limits, limitsUpFrom(root, "sys/fs/cgroup/memory", group, "memory.limit_in_bytes")...)
 		}
+	}
+	return limits
+}
+
+// limitsUpFrom reads a file in a group, and in each group above it. A missing file and the word "max" set no limit.
+func limitsUpFrom(root fs.FS, mount, group, file string) (limits []int64) {
+	text, _ := fs.ReadFile(root, path.Join(mount, group, file))
+	if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {
+		limits = append(limits, limit)
+	}
+	if parent := path.Dir(group); parent != group {
+		return append(limits, limitsUpFrom(root, mount, parent, file)...)
 	}
 	return limits
 }
