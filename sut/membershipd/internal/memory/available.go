@@ -28,6 +28,7 @@ func groupLimits(root fs.FS) (limits []int64) {
 		switch controller, group, _ := strings.Cut(line, ":"); controller {
 		case "": // v2
 			limits = append(limits, limitsUpFrom(root, "sys/fs/cgroup", group, "memory.max")...)
+			limits = append(limits, limitsUpFrom(root, "sys/fs/cgroup", group, "memory.high")...) // systemd's MemoryHigh
 		case "memory":
 			limits = append(limits, limitsUpFrom(root, "sys/fs/cgroup/memory", group, "memory.limit_in_bytes")...)
 		}

@@ -68,8 +68,9 @@ func TestGroupLimits(t *testing.T) {
 		"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte("100\n")},
 		"sys/fs/cgroup/a/b/memory.max":               {Data: []byte("max\n")},
 		"sys/fs/cgroup/a/memory.max":                 {Data: []byte("200\n")},
+		"sys/fs/cgroup/a/b/memory.high":              {Data: []byte("150\n")},
 	})
-	if !slices.Equal(got, []int64{100, 200}) {
+	if !slices.Equal(got, []int64{100, 200, 150}) {
 		t.Errorf("got the limits %v", got)
 	}
 }
