@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
+	"os"
 	"os/exec"
 	"runtime"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -16,10 +19,11 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// finding is one line of 'chaos doctor'.
+// finding is one line of 'chaos doctor --all'.
 type finding struct {
 	What string `json:"what"`
 	OK   bool   `json:"ok"`
@@ -27,39 +31,73 @@ type finding struct {
 	How  string `json:"mechanism,omitempty"` // what makes a fault here
 }
 
+// An ability is a fault or a scenario.
+type ability struct {
+	finding
+
+	name        string
+	lack        string // the same for all that lack the same; "" for none
+	onProcesses bool   // a run plays it on child processes instead
+}
+
+// An examination is what this machine can do.
+type examination struct {
+	backend           string
+	machine           []finding
+	faults, scenarios []ability
+}
+
 func doctorCmd() *cobra.Command {
-	var asJSON bool
+	var asJSON, all bool
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Say what this machine can do: tools, engine, kernel, each fault and each scenario",
+		Use: "doctor", Short: "Say what this machine can do, what it lacks, and how to get that",
 		Args:    cobra.NoArgs,
-		Example: "  chaos doctor\n  chaos doctor --json",
+		Example: "  chaos doctor\n  chaos doctor --all\n  chaos doctor --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			fs := examine(cmd.Context())
-			if asJSON {
-				return json.NewEncoder(cmd.OutOrStdout()).Encode(fs)
+			x := examine(cmd.Context())
+			switch out := cmd.OutOrStdout(); {
+			case asJSON:
+				return json.NewEncoder(out).Encode(x.findings())
+			case all:
+				return x.printAll(out)
+			default:
+				return x.printAnswer(out)
 			}
-			tw := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 2, 2, ' ', 0)
-			for _, f := range fs {
-				note := f.Note
-				if f.How != "" {
-					note += " [" + f.How + "]"
-				}
-				_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\n", map[bool]string{true: "ok", false: "NO"}[f.OK], f.What, note)
-			}
-			return tw.Flush()
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, with each fault and scenario")
+	cmd.Flags().BoolVar(&all, "all", false, "list each fault with its mechanism, and each scenario")
 	return cmd
 }
 
-func examine(ctx context.Context) []finding {
-	source := tree()
-	fs := []finding{toolchain(), source}
+func examine(ctx context.Context) examination {
+	backend, have := runner.AutoBackend(ctx)
+	x := examination{backend: backend, machine: examineMachine(ctx, backend)}
+	for _, e := range faults.Definitions() {
+		why := have.Missing(e.Needs()...)
+		a := ability{finding: canRun("fault "+e.Name, e.Doc, why), name: e.Name, lack: why}
+		if a.OK && !runner.Simulated(backend) {
+			a.How = e.Mechanism
+		}
+		x.faults = append(x.faults, a)
+	}
+	for _, s := range scenarios.All() {
+		why := runner.Cannot(backend, s)
+		a := ability{finding: canRun("scenario "+s.Name+" ("+backend+")", s.Doc, why), name: s.Name}
+		if !a.OK {
+			a.lack = cmp.Or(have.Missing(s.Needs...), why)
+			a.onProcesses = backend == docker.Name && runtime.GOOS == "linux" && runner.Cannot(process.Name, s) == ""
+		}
+		x.scenarios = append(x.scenarios, a)
+	}
+	return x
+}
+
+func examineMachine(ctx context.Context, backend string) []finding {
+	fs := []finding{toolchain(), tree()}
 	if err := program.CheckSimulation(ctx); err != nil {
 		fs = append(fs, line("simulation", false, err.Error()))
 	}
-	backend, have := runner.AutoBackend(ctx)
 	instead := "; scenarios run as child processes"
 	if runner.Simulated(backend) {
 		instead = "; scenarios run in the simulation"
@@ -69,31 +107,39 @@ func examine(ctx context.Context) []finding {
 		err = docker.Available(ctx)
 	}
 	if err != nil {
-		fs = append(fs, line("Docker engine", false, err.Error()+instead))
+		fs = append(fs, line("Docker engine", false, err.Error()+instead+toGetEngine(ctx, err)))
 	} else {
 		fs = append(fs, line("Docker engine", true, engine), owned())
 	}
-	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
+	return append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
-	for _, e := range faults.Definitions() {
-		why := have.Missing(e.Needs()...)
-		f := finding{What: "fault " + e.Name, OK: why == "", Note: e.Doc}
-		if why != "" {
-			f.Note = "NOT RUN here: " + why
-		} else if !runner.Simulated(backend) {
-			f.How = e.Mechanism
-		}
-		fs = append(fs, f)
+}
+
+// toGetEngine names the command that provides the usual engine of Linux, unless the user has chosen another.
+func toGetEngine(ctx context.Context, lack error) string {
+	chosen := os.Getenv("DOCKER_HOST")+os.Getenv("DOCKER_CONTEXT") != ""
+	if runtime.GOOS != "linux" || chosen || !errors.Is(lack, docker.ErrNoEngine) {
+		return ""
 	}
-	for _, s := range scenarios.All() {
-		why := runner.Cannot(backend, s)
-		note := s.Doc
-		if why != "" {
-			note = "NOT RUN here: " + why
-		}
-		fs = append(fs, line("scenario "+s.Name+" ("+backend+")", why == "", note))
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", "/var/run/docker.sock")
+	if err == nil {
+		_ = conn.Close() // nothing was sent
+		return ""
 	}
-	return fs
+	if errors.Is(err, os.ErrPermission) {
+		return `; run this, and log in again: sudo usermod -aG docker "$USER"`
+	}
+	if _, err := exec.LookPath("dockerd"); err == nil {
+		return "; to start the engine: sudo systemctl start docker"
+	}
+	return "; to install one: sudo apt-get install docker.io"
+}
+
+func canRun(what, doc, whyNot string) finding {
+	if whyNot != "" {
+		return line(what, false, notRunHere+whyNot)
+	}
+	return line(what, true, doc)
 }
 
 func line(what string, ok bool, note string) finding { return finding{What: what, OK: ok, Note: note} }
@@ -101,7 +147,8 @@ func line(what string, ok bool, note string) finding { return finding{What: what
 func toolchain() finding {
 	path, err := exec.LookPath("go")
 	if err != nil {
-		return line("Go toolchain", false, "'go' is not on PATH; it builds other versions of nats-server")
+		return line("Go toolchain", false, "'go' is not on PATH; it builds other versions of nats-server; "+
+			"to install it, see https://go.dev/doc/install")
 	}
 	return line("Go toolchain", true, path)
 }

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestDoctorAnswersFirstAndNamesEachLackOnce(t *testing.T) {
+	const noFUSE = "FUSE cannot be used here; to allow it: sudo chmod a+rw /dev/fuse"
+	works := ability{finding: finding{OK: true}}
+	x := examination{
+		backend: "docker",
+		machine: []finding{line("processors", false, "1"), line("Go toolchain", true, "/usr/bin/go")},
+		faults:  []ability{works, {name: "crash", lack: noFUSE}, {name: "disk-full", lack: noFUSE}},
+		scenarios: []ability{works, {name: "threads", lack: "no cgroups"}, {name: "disk-eio", lack: noFUSE},
+			{name: "torn-writes", lack: noFUSE, onProcesses: true}},
+	}
+	const want = `This machine can run 2 of 4 scenarios and 1 of 3 faults. Its backend is docker.
+
+ok  Go toolchain   /usr/bin/go
+NO  processors     1
+
+NO  NOT RUN here: FUSE cannot be used here; to allow it:
+      sudo chmod a+rw /dev/fuse
+    faults: crash, disk-full
+    scenarios: disk-eio
+    on child processes instead: torn-writes
+
+NO  NOT RUN here: no cgroups
+    scenarios: threads
+
+'chaos doctor --all' lists each fault and scenario.
+`
+	var got strings.Builder
+	if err := x.printAnswer(&got); err != nil || got.String() != want {
+		t.Errorf("got %v and:\n%s", err, &got)
+	}
+}
