@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -126,8 +127,11 @@ func system(ctx context.Context) (string, error) {
 
 // Unavailable returns why this user cannot build or administer a host, or "".
 func Unavailable() string {
-	if Cached() || commands("", "") != nil {
+	if Cached() {
 		return lackingProgram()
+	}
+	if commands("", "") != nil {
+		return cmp.Or(lackingProgram(), lackingNamespace())
 	}
 	if runtime.GOOS != "linux" {
 		return "the system of a host can be built on Linux only"
