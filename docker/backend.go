@@ -5,6 +5,16 @@
 //	faultd   the fault agent; joins both namespaces, and is controlled through its standard input
 //
 // An agent in the daemon's own namespaces would lose them, and its faults, at the first restart.
+//
+// testcontainers finds the engine, and creates containers and networks. The engine's own client does the rest: a
+// node must stay dead after a kill, and start again as the same container. [Sweep] removes what a dead run has left.
+//
+// # Your own containers
+//
+// Importing this package changes nothing. But its first connection to an engine turns off the reaper and the log of
+// testcontainers, which has one setting of each for the whole process. The reaper needs an image from a registry,
+// and this package works without one. To keep the reaper, call [testcontainers.ReadConfig] before that connection;
+// it then watches the clusters too. Child processes always keep theirs.
 package docker
 
 import (
@@ -12,8 +22,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"log"
 	"log/slog"
 	"net"
 	"os"
@@ -69,21 +77,24 @@ type Backend struct {
 
 var _ cluster.Backend = (*Backend)(nil)
 
-// configureTestcontainers turns off the reaper, whose image cannot be had offline, and the log.
-// [Sweep] replaces the reaper. Both settings are global, so they are made once.
+// configureTestcontainers turns off the reaper and the log; see the package's comment. testcontainers reads its
+// variables once, so that of the reaper is set only for that moment.
 var configureTestcontainers = sync.OnceValue(func() error {
-	if err := os.Setenv("TESTCONTAINERS_RYUK_DISABLED", "true"); err != nil {
-		return fmt.Errorf("set up testcontainers: %w", err)
+	const noReaper = "TESTCONTAINERS_RYUK_DISABLED"
+	before := variables{noReaper: os.Getenv(noReaper)}
+	if err := (variables{noReaper: "true"}).export(); err != nil {
+		return err
 	}
-	tclog.SetDefault(log.New(io.Discard, "", 0))
-	return nil
+	testcontainers.ReadConfig()
+	tclog.SetDefault(tclog.NewNoopLogger())
+	return before.export()
 })
 
 func newProvider() (*testcontainers.DockerProvider, error) {
 	if err := configureTestcontainers(); err != nil {
 		return nil, err
 	}
-	p, err := testcontainers.NewDockerProvider(testcontainers.WithLogger(log.New(io.Discard, "", 0)))
+	p, err := testcontainers.NewDockerProvider(testcontainers.WithLogger(tclog.NewNoopLogger()))
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrNoEngine, err)
 	}
