@@ -17,10 +17,7 @@ jobs:
         with: { fetch-depth: 0 } # for the last release and the baseline
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
-      - name: Provide FUSE for containers, and the tools that build Debian hosts
-        run: |
-          sudo apt-get update && sudo apt-get install -y fuse3 mmdebstrap uidmap debian-archive-keyring
-          echo user_allow_other | sudo tee -a /etc/fuse.conf
+      - run: .ci/prepare-runner
       # The record names the baseline: the last build that a night admitted.
       - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}", restore-keys: nights- }

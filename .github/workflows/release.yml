@@ -2,6 +2,7 @@ name: release
 on:
   push:
     tags: ["v*"]
+  workflow_dispatch: # a rehearsal: it builds and proves all, and publishes nothing
 permissions:
   contents: read
 jobs:
@@ -24,18 +25,19 @@ jobs:
         with: { fetch-depth: 0 }
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
-      - name: Provide FUSE for containers, and the tools that build Debian hosts
-        run: |
-          sudo apt-get update && sudo apt-get install -y fuse3 mmdebstrap uidmap debian-archive-keyring
-          echo user_allow_other | sudo tee -a /etc/fuse.conf
+      - run: .ci/prepare-runner
       - run: make release-tools packages
       - run: dpkg-deb --extract dist/membershipd_*_amd64.deb bin/package
+      - run: dpkg-deb --extract dist/membershipd_*_arm64.deb bin/package-arm64
+      - run: qemu-aarch64 bin/package-arm64/usr/bin/membershipd version
       - run: make chaos NATS=newest
       - run: bin/chaos gate --build bin/package/usr/bin/membershipd proofs
       - run: make chaos NATS=newest SCENARIO=deploy-rehearsal OUT=proofs-rehearsal
-      - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
+      - if: github.event_name == 'push'
+        run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
         env: { GITHUB_TOKEN: "${{ github.token }}" }
-      - run: make release
+      - if: github.event_name == 'push'
+        run: make release
         env: { GITHUB_TOKEN: "${{ github.token }}" }
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -16,6 +16,7 @@ type condition struct {
 }
 
 type workflow struct {
+	On          map[string]yaml.Node
 	Permissions map[string]string
 	Jobs        map[string]struct {
 		condition `yaml:",inline"`
@@ -27,7 +28,7 @@ type workflow struct {
 			condition `yaml:",inline"`
 
 			Uses, Run string
-			With      map[string]string
+			With, Env map[string]string
 		}
 	}
 }
@@ -91,13 +92,17 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 	}
 }
 
+// onlyForATag is the condition of the steps that publish.
+var onlyForATag = condition{If: "github.event_name == 'push'"}
+
 func TestAReleaseIsProvedBeforeItIsPublished(t *testing.T) {
 	_, all := workflows(t)
 	jobs := all["./.github/workflows/release.yml"].Jobs
 	var script string
 	for _, name := range []string{jobs["release"].Needs.Value, "release"} {
 		for _, step := range jobs[name].Steps {
-			if jobs[name].condition == (condition{}) && step.condition == (condition{}) {
+			runsForATag := step.condition == (condition{}) || step.condition == onlyForATag
+			if jobs[name].condition == (condition{}) && runsForATag {
 				script += step.Run + "\n"
 			}
 		}
@@ -107,6 +112,23 @@ func TestAReleaseIsProvedBeforeItIsPublished(t *testing.T) {
 		"chaos gate --build bin/package/usr/bin/membershipd"} {
 		if !publishes || !strings.Contains(before, command) {
 			t.Errorf("'make release' does not depend on %q", command)
+		}
+	}
+}
+
+// Each step that publishes needs the token.
+func TestAReleaseByHandPublishesNothing(t *testing.T) {
+	_, all := workflows(t)
+	release := all["./.github/workflows/release.yml"]
+	if _, ok := release.On["workflow_dispatch"]; !ok {
+		t.Error("a release cannot be started by hand")
+	}
+	for _, job := range release.Jobs {
+		for _, step := range job.Steps {
+			if hasToken := step.Env["GITHUB_TOKEN"] != ""; hasToken != (step.condition == onlyForATag) {
+				t.Errorf("%q has the condition %+v; those steps that get the token, and no others, need a tag", step.Run,
+					step.condition)
+			}
 		}
 	}
 }
