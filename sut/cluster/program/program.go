@@ -165,9 +165,9 @@ func Mutant(ctx context.Context, bug string, o Options) (cluster.Build, error) {
 // selects another. It is tested where none is named.
 const LatestServer = "v2.15.3"
 
-// PreviousServer is the release of nats-server from which upgrades start: the last one of the
-// previous minor version. It writes an older format of the store.
-const PreviousServer = "v2.14.9"
+// PreviousServer is the release of nats-server from which upgrades start: the last one of the previous minor version
+// that the Go of go.mod can build. It writes an older format of the store.
+const PreviousServer = "v2.14.10"
 
 // PreviousEmbedded is the oldest release that the daemon accepts. See [Previous].
 const PreviousEmbedded = LatestServer
