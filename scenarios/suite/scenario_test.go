@@ -44,11 +44,15 @@ func scenario(name string) []any {
 	}
 	decorators := []any{Ordered, ContinueOnFailure, Label(label.Of(s)...), SpecPriority(priority)}
 	// Ginkgo runs serial specs last. The Go tests come early, so the queue keeps the others away from them.
-	setting, _ := queue.ReadSetting() // the run has checked it
-	if byQueue := label.IsEarly(s) && !setting.Off; s.Alone && !byQueue {
+	if byQueue := label.IsEarly(s) && hasQueue(); s.Alone && !byQueue {
 		return append(decorators, Serial)
 	}
 	return decorators
+}
+
+func hasQueue() bool {
+	setting, _ := queue.ReadSetting() // the run has checked it
+	return !setting.Off
 }
 
 func scenarioOf(spec SpecReport) (engine.Scenario, bool) {
@@ -73,10 +77,8 @@ func run() *reports.Proof {
 		}
 		ctx, stop := until(spec, gone)
 		defer stop()
-		ctx, cancel := context.WithTimeout(ctx, timeout()) // that of Ginkgo would look like an interrupt
-		defer cancel()
 		var err error
-		*proof, err = harness.Run(ctx, s, narrate())
+		*proof, err = play(ctx, s)
 		Expect(err).NotTo(HaveOccurred(), "the harness failed")
 		AddReportEntry("proof", filepath.Join(harness.Config.OutDir, s.Name), ReportEntryVisibilityFailureOrVerbose)
 		switch {
@@ -85,9 +87,32 @@ func run() *reports.Proof {
 		case proof.Status == reports.StatusNotRun:
 			Skip("NOT RUN: " + proof.Why)
 		}
-	}, NodeTimeout(timeout()+gracePeriod), GracePeriod(gracePeriod), Offset(1))
+	}, NodeTimeout(2*timeout()+gracePeriod), GracePeriod(gracePeriod), Offset(1))
 	It("proves every claim", Label(label.Verdict), Offset(1), func() { Expect(proof).To(Pass()) })
 	return proof
+}
+
+// play repeats a scenario in which the machine stalled, so that its specs read the run that counts. The timeout of
+// each run is its own: that of Ginkgo would look like an interrupt.
+func play(ctx context.Context, s engine.Scenario) (reports.Proof, error) {
+	first, cancel := context.WithTimeout(ctx, timeout())
+	defer cancel()
+	proof, err := harness.Run(first, s, narrate())
+	specs, _ := GinkgoConfiguration()
+	canBeAlone := hasQueue() || specs.ParallelTotal == 1 || CurrentSpecReport().IsSerial
+	if err != nil || !proof.Stalled() || !canBeAlone {
+		return proof, err
+	}
+	second, cancel := context.WithTimeout(ctx, timeout())
+	defer cancel()
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	runtime.SetDefaultGOMAXPROCS()
+	repeat, err := harness.Repeat(second, s, narrate())
+	if repeat == nil {
+		return proof, err
+	}
+	AddReportEntry("repeated", "the machine stalled in the first run: "+proof.Why)
+	return *repeat, err
 }
 
 func timeout() time.Duration {

@@ -111,24 +111,31 @@ func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(
 	return p, errors.Join(err, set.Backend.Close())
 }
 
-// RepeatStalled runs each scenario of the catalogue once more, alone, in which the machine stalled. An
-// experiment is not repeated: the user's programs and commands run only once.
+// Repeat runs a scenario once more, alone, if the machine stalled in it. The proof is nil if there was nothing to repeat.
+func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (*reports.Proof,
+	error) {
+	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
+	if err != nil || !first.Stalled() || ctx.Err() != nil {
+		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
+	}
+	set, err := x.open(ctx, &s, progress)
+	if err != nil {
+		return nil, err
+	}
+	p, err := suite.Repeat(ctx, s, set)
+	return p, errors.Join(err, set.Backend.Close())
+}
+
+// RepeatStalled is [Executor.Repeat] for each scenario of the catalogue. An experiment is not repeated: the user's
+// programs and commands run only once.
 func (x Executor) RepeatStalled(ctx context.Context, progress func(engine.Progress)) (all []reports.Proof, _ error) {
 	list, errs := x.Config.Select()
 	for _, s := range list {
-		first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
-		if err != nil || !first.Stalled() || ctx.Err() != nil {
-			continue // the report names a missing proof, and an interrupt
-		}
-		set, err := x.open(ctx, &s, progress)
-		if err != nil {
-			return all, errors.Join(errs, err)
-		}
-		p, err := suite.Repeat(ctx, s, set)
+		p, err := x.Repeat(ctx, s, progress)
 		if p != nil && err == nil {
 			all = append(all, *p)
 		}
-		errs = errors.Join(errs, err, set.Backend.Close())
+		errs = errors.Join(errs, err)
 	}
 	return all, errs
 }
