@@ -1,9 +1,12 @@
 package suite_test
 
 import (
+	"errors"
 	"maps"
+	"os"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -22,6 +25,7 @@ var _ = Describe("The rest of the catalogue", func() {
 	}
 })
 
+// Without the queue, only a serial spec is alone. Otherwise [run] has repeated them.
 var _ = Describe("a cluster of three", func() {
 	It("scenarios in which the machine stalled run once more, alone", Serial, GracePeriod(gracePeriod),
 		func(spec SpecContext) {
@@ -58,5 +62,26 @@ func TestEachLabelSelectsInTheCommandToo(t *testing.T) {
 				t.Error(err)
 			}
 		}
+	}
+}
+
+func TestFocusFindsEachScenarioByItsName(t *testing.T) {
+	for _, spec := range PreviewSpecs(title).SpecReports {
+		if s, ok := scenarioOf(spec); ok && !strings.Contains(spec.FullText(), s.Name) {
+			t.Errorf("--focus=%s does not select %q", s.Name, spec.FullText())
+		}
+	}
+}
+
+func TestTheReadmeShowsARealSpec(t *testing.T) {
+	g := NewWithT(t)
+	readme, noReadme := os.ReadFile("../../README.md")
+	spec, noSpec := os.ReadFile("quorumloss_test.go")
+	g.Expect(errors.Join(noReadme, noSpec)).To(Succeed())
+	_, shown, _ := strings.Cut(string(readme), "quorumloss_test.go):\n\n```go\n")
+	shown, _, _ = strings.Cut(shown, "```")
+	g.Expect(shown).To(ContainSubstring("Play("))
+	for line := range strings.Lines(strings.ReplaceAll(shown, "// ...", "")) {
+		g.Expect(string(spec)).To(ContainSubstring(strings.TrimSpace(line)))
 	}
 }

@@ -6,9 +6,12 @@ import (
 )
 
 var _ = Describe("A client", func() {
-	promise := func() {
-		proof := run()
+	promise := func(fault string) {
+		proof := run() // the steps of ../clientfailover.go, with eight kinds of clients
 
+		It("loses a follower of its stream, and then the leader", func() {
+			Expect(proof).To(Play(fault+" follower of BUS/ORDERS", "wait 1s", "heal", fault+" leader of BUS/ORDERS"))
+		})
 		It("is served again in time", func() {
 			Expect(proof).To(Prove("*-served"))
 		})
@@ -23,6 +26,6 @@ var _ = Describe("A client", func() {
 		})
 	}
 
-	When("its node is killed", scenario("dataplane-kill"), promise)
-	When("its node freezes", scenario("dataplane-pause"), promise)
+	When("its node is killed (dataplane-kill)", scenario("dataplane-kill"), func() { promise("kill") })
+	When("its node freezes (dataplane-pause)", scenario("dataplane-pause"), func() { promise("pause") })
 })

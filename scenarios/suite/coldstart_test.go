@@ -6,9 +6,15 @@ import (
 )
 
 var _ = Describe("A cluster that starts cold", func() {
-	When("its nodes come up in any order, after a stop, a kill or a lost disk", scenario("cold-start"), func() {
-		proof := run()
+	const anyStart = "its nodes come up in any order, after a stop, a kill or a lost disk"
+	When(anyStart+" (cold-start)", scenario("cold-start"), func() {
+		proof := run() // the steps of ../coldstart.go, while clients write
 
+		It("is stopped as a whole in three ways, and started node by node", func() {
+			Expect(proof).To(Play("stop all nodes with SIGTERM", "start *, * apart"))
+			Expect(proof).To(Play("stop all nodes with SIGKILL", "start *, * apart"))
+			Expect(proof).To(Play("stop all nodes with SIGTERM", "wipe the disk of *", "start *, * apart"))
+		})
 		It("converges every time", func() {
 			Expect(proof).To(Prove("converged"))
 		})
@@ -17,9 +23,12 @@ var _ = Describe("A cluster that starts cold", func() {
 		})
 	})
 
-	When("two of its three disks are empty", scenario("wiped-majority"), func() {
+	When("two of its three disks are empty (wiped-majority)", scenario("wiped-majority"), func() {
 		proof := run()
 
+		It("is stopped, loses the disks, and starts node by node", func() {
+			Expect(proof).To(Play("stop all nodes with SIGTERM", "wipe the disks of *, *", "start *, 5s apart"))
+		})
 		It("converges", func() {
 			Expect(proof).To(Prove("converged"))
 		})

@@ -9,6 +9,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -30,8 +31,8 @@ var underCommand = sync.OnceValues(func() (*suite.Config, error) {
 	return &cfg, nil
 })
 
-// writeJUnit leaves out the specs that are not of this run. The case that stands for a whole scenario is named
-// after the catalogue, not after its spec: CI systems follow cases by name.
+// writeJUnit leaves out the specs that are not of this run. CI systems follow cases by name. So the case that stands
+// for a whole scenario is named after the catalogue, and the others lack the name that is there for --focus.
 func writeJUnit(report Report, cfg *suite.Config) error {
 	const container = "a cluster of three"
 	specs := report.SpecReports
@@ -44,6 +45,11 @@ func writeJUnit(report Report, cfg *suite.Config) error {
 		case slices.Contains(spec.LeafNodeLabels, label.Verdict):
 			spec.ContainerHierarchyTexts, spec.ContainerHierarchyLabels = []string{container}, nil
 			spec.LeafNodeText, spec.LeafNodeLabels = s.Name+": "+s.Doc, []string{s.Family}
+		case ofScenario:
+			spec.ContainerHierarchyTexts = slices.Clone(spec.ContainerHierarchyTexts)
+			for i, text := range spec.ContainerHierarchyTexts {
+				spec.ContainerHierarchyTexts[i] = strings.TrimSuffix(text, " ("+s.Name+")")
+			}
 		}
 		report.SpecReports = append(report.SpecReports, spec)
 	}

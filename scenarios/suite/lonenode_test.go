@@ -7,9 +7,16 @@ import (
 
 var _ = Describe("A lone node", func() {
 	for _, node := range []string{"n1", "n2", "n3"} {
-		When(node+" starts alone, or outlives its peers", scenario("lone-node-"+node), func() {
-			proof := run()
+		When(node+" starts alone, or outlives its peers (lone-node-"+node+")", scenario("lone-node-"+node), func() {
+			proof := run() // the steps of ../lonenode.go, while clients write
 
+			It("starts alone on an empty store, and again after the cluster has run", func() {
+				Expect(proof).To(Play("start "+node, "wait until * answers", "wait 10s", "start *", "wait until * answers"))
+				Expect(proof).To(Play("stop all nodes with SIGTERM", "start "+node, "wait until * answers", "wait 10s"))
+			})
+			It("loses both peers to SIGKILL", func() {
+				Expect(proof).To(Play("kill n?,n?", "wait 20s", "heal"))
+			})
 			It("is not ready", func() {
 				Expect(proof).To(Prove("never-ready-*"))
 			})
@@ -28,9 +35,12 @@ var _ = Describe("A lone node", func() {
 		})
 	}
 
-	When("it was the meta leader", scenario("lone-node-leader"), func() {
+	When("it was the meta leader (lone-node-leader)", scenario("lone-node-leader"), func() {
 		proof := run()
 
+		It("loses both peers to SIGKILL", func() {
+			Expect(proof).To(Play("choose the survivor: leader of meta", "kill all nodes but survivor", "wait 20s"))
+		})
 		It("is not ready", func() {
 			Expect(proof).To(Prove("never-ready-*"))
 		})
@@ -39,9 +49,12 @@ var _ = Describe("A lone node", func() {
 		})
 	})
 
-	When("its peers freeze with their connections open", scenario("lone-node-frozen"), func() {
+	When("its peers freeze with their connections open (lone-node-frozen)", scenario("lone-node-frozen"), func() {
 		proof := run()
 
+		It("is the meta leader, and hears nothing from them", func() {
+			Expect(proof).To(Play("choose the survivor: leader of meta", "pause all nodes but survivor", "wait 12s"))
+		})
 		It("is not ready", func() {
 			Expect(proof).To(Prove("never-ready-*"))
 		})

@@ -7,9 +7,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-var _ = Describe("A cluster whose leaders and followers are killed in turn", scenario("node-kill"), func() {
-	proof := run()
+var _ = Describe("A cluster whose leaders and followers are killed in turn (node-kill)", scenario("node-kill"), func() {
+	proof := run() // the steps of ../nodekill.go, while clients write and consume
 
+	DescribeTable("loses a node to SIGKILL, once at rest and once in a row of kills", func(victim string) {
+		Expect(proof).To(Play("kill "+victim, "wait 1s", "heal"))
+		Expect(proof).To(Play("kill "+victim, "wait 3s", "heal"))
+	},
+		Entry("the leader of a stream", "leader of BUS/ORDERS"),
+		Entry("a follower of that stream", "follower of BUS/ORDERS"),
+		Entry("the meta leader", "leader of meta"),
+	)
 	It("loses no acknowledged write", func() {
 		Expect(proof).To(Prove("stream-intact", "kv-durable", "replicas-agree"))
 	})

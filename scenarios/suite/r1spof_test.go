@@ -6,9 +6,13 @@ import (
 )
 
 var _ = Describe("A control plane with one replica", func() {
-	When("its node is lost", scenario("r1-spof"), func() {
-		proof := run()
+	When("its node is lost (r1-spof)", scenario("r1-spof"), func() {
+		proof := run() // the steps of ../r1spof.go, while clients write settings
 
+		It("loses the node with its settings to SIGKILL, and later that node's disk", func() {
+			Expect(proof).To(Play("kill the nodes of holder", "wait 200ms", "wait 10s", "heal"))
+			Expect(proof).To(Play("kill-and-wipe replica of CONTROL/KV_UNIBUS_settings", "wait 3s", "heal"))
+		})
 		It("is a single point of failure", func() {
 			Expect(proof).To(Refute("r1-available", "r1-durable"))
 		})
@@ -20,9 +24,12 @@ var _ = Describe("A control plane with one replica", func() {
 		})
 	})
 
-	When("it grows to three replicas", scenario("r1-to-r3"), func() {
+	When("it grows to three replicas (r1-to-r3)", scenario("r1-to-r3"), func() {
 		proof := run()
 
+		It("loses all nodes to SIGKILL, and then the one that had the only replica", func() {
+			Expect(proof).To(Play("scale the buckets to R3", "kill all nodes", "heal", "kill the nodes of holder", "heal"))
+		})
 		It("takes writes meanwhile", func() {
 			Expect(proof).To(Prove("scales-under-load"))
 		})

@@ -19,7 +19,6 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/executor"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/scenarios/suite"
-	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 const title = "unibus chaos"
@@ -58,8 +57,8 @@ func TestScenarios(t *testing.T) {
 	runSpecs(t)
 }
 
-// runSpecs runs what the command or a filter selects. With neither, it runs the six founding promises in the
-// simulation. Ginkgo allows one run in a process.
+// runSpecs runs what the command or a filter selects. With neither, it runs the six founding promises.
+// Ginkgo allows one run in a process.
 func runSpecs(t *testing.T) {
 	if selected != nil {
 		t.Skip("the specs have run")
@@ -78,8 +77,6 @@ func runSpecs(t *testing.T) {
 		t.Skip("runs clusters")
 	case specs.LabelFilter == "" && len(specs.FocusStrings)+len(specs.FocusFiles) == 0:
 		specs.LabelFilter = "founding && !nightly"
-		program.NeedSimulation(t)
-		setDefaults(t, map[string]string{"backend": "simulation", "seed": "1", "out": t.TempDir()})
 	}
 	for _, spec := range PreviewSpecs(title, specs, reporter).SpecReports {
 		if s, ok := scenarioOf(spec); ok && spec.State != types.SpecStateSkipped {
@@ -91,16 +88,6 @@ func runSpecs(t *testing.T) {
 	}
 	RegisterFailHandler(Fail)
 	RunSpecs(t, title, specs, reporter)
-}
-
-// setDefaults sets the flags that were not given.
-func setDefaults(t *testing.T, values map[string]string) {
-	flag.Visit(func(f *flag.Flag) { delete(values, f.Name) })
-	for name, value := range values {
-		if err := flag.Set(name, value); err != nil {
-			t.Fatal(err)
-		}
-	}
 }
 
 var _ = SynchronizedBeforeSuite(func(ctx SpecContext) []byte {

@@ -1,0 +1,75 @@
+package suite_test
+
+import (
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	. "github.com/onsi/gomega"
+	"github.com/onsi/gomega/types"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
+)
+
+// Play matches a proof whose run took these steps, one right after the other. A step may have a *. Only what is done
+// to the nodes counts, not the clients' steps or the waits for a condition.
+func Play(steps ...string) types.GomegaMatcher {
+	return objecting(func(p *reports.Proof) []string {
+		h, err := reports.ReadHistory(filepath.Join(harness.Config.OutDir, p.Evidence.Scenario))
+		if err != nil {
+			return []string{err.Error()}
+		}
+		if played := stepsOf(h); !hasInARow(played, steps) {
+			return []string{"the run lacks: " + strings.Join(steps, "; "), "it has: " + strings.Join(played, "; ")}
+		}
+		return nil
+	})
+}
+
+func stepsOf(h *history.History) (steps []string) {
+	for _, e := range h.Events {
+		step, ok := engine.RecordedStep(e)
+		if !ok {
+			continue
+		}
+		switch step.Verb {
+		case "kill", "kill-and-wipe", "pause":
+			_, victims, _ := strings.Cut(e.Name, " on ")
+			steps = append(steps, step.Verb+" "+strings.TrimPrefix(victims, "nodes "))
+		case verb.Wait:
+			steps = append(steps, "wait "+step.For.String())
+		case verb.Heal:
+			steps = append(steps, step.Verb)
+		case verb.Start, verb.StopAll, verb.KillAll, verb.Choose, "": // the last is a scenario's own
+			steps = append(steps, e.Name)
+		}
+	}
+	return steps
+}
+
+func hasInARow(steps, patterns []string) bool {
+	matches := func(step, pattern string) bool {
+		ok, _ := path.Match(pattern, step) // a bad pattern matches nothing
+		return ok
+	}
+	for i := range len(steps) - len(patterns) + 1 {
+		if slices.EqualFunc(steps[i:i+len(patterns)], patterns, matches) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestStepsMustFollowOneAnother(t *testing.T) {
+	g, steps := NewWithT(t), []string{"kill n1", "wait 3s", "heal", "kill n2"}
+	g.Expect(hasInARow(steps, steps)).To(BeTrue())
+	g.Expect(hasInARow(steps, []string{"heal", "kill *"})).To(BeTrue())
+	for _, wrong := range [][]string{{"kill n1", "heal"}, {"heal", "wait 3s"}, {"wait 30s"}, append(steps, "heal")} {
+		g.Expect(hasInARow(steps, wrong)).To(BeFalse(), "%q", wrong)
+	}
+}
