@@ -117,7 +117,8 @@ func limitWords(node, limit string) (what, remedy string) {
 	case health.LimitStreams:
 		return "the store for all replicas of the users' streams", "delete messages, or raise --max-store on all nodes"
 	case health.LimitDisk:
-		return "the disk of " + node, "at its reserve the node steps out, or writes stop; free space, or enlarge it"
+		return "the disk of " + node,
+			"below its reserve writes can stop, and below half of that the node steps out; free space, or enlarge it"
 	}
 	return "the " + limit + " of " + node, "delete messages, or raise --max-" + limit
 }
