@@ -111,8 +111,8 @@ var table = [...]Workaround{
 	},
 	UpdateCrash: {
 		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
-		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream, or from 2.15.4 the consumer.",
-		Kept: "An older server may have left the store so.",
+		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
+		Kept: "An older server may have left the store so. 2.15.4 would then hide a consumer too.",
 	},
 	FalseTombstone: {
 		Name: "false-tombstone", Harm: Loss, FixedIn: "2.15.4",
