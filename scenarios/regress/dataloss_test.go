@@ -73,11 +73,15 @@ func remains(name string) bool {
 	return slices.ContainsFunc(remaining, func(r remainingLoss) bool { return r.name == name })
 }
 
+// excused is an open finding with the code of a loss that no server could avoid. The model counts it wrongly.
+const excused = "removed-and-restarted"
+
 // losesData reports whether the code of a failure means lost or altered data.
 func losesData(code string) bool { return check.Spec{}.Harm(check.Result{Code: code}).ToData() }
 
 func TestPageListsTheLosses(t *testing.T) {
 	var unfixed, fixed []knownbugs.Bug
+	workarounds := workaroundTable(t)
 	for _, b := range knownBugs(t) {
 		if !b.Loses {
 			continue
@@ -85,10 +89,11 @@ func TestPageListsTheLosses(t *testing.T) {
 		if slices.Contains(inherited, b.ID) && !remains(b.ID) {
 			t.Errorf("membershipd has the bug %s too: add it to the table remaining", b.ID)
 		}
-		if lastFix(b) == "" {
-			unfixed = append(unfixed, b)
-		} else {
+		describedAbove := remains(b.ID) || strings.Contains(workarounds, "| `"+b.ID+"`")
+		if lastFix(b) != "" {
 			fixed = append(fixed, b)
+		} else if !describedAbove {
+			unfixed = append(unfixed, b)
 		}
 	}
 	slices.SortStableFunc(fixed, func(a, b knownbugs.Bug) int { return semver.Compare(lastFix(b), lastFix(a)) })
@@ -96,7 +101,7 @@ func TestPageListsTheLosses(t *testing.T) {
 	page := readPage(t, lossPage)
 	want := page
 	for name, table := range map[string]string{
-		"remaining": remainingTable(), "open": openTable(t), "workarounds": workaroundTable(t),
+		"remaining": remainingTable(), "open": openTable(t), "workarounds": workarounds,
 		"unfixed": serverTable(unfixed), "fixed": serverTable(fixed),
 	} {
 		begin, end := "<!-- generated: "+name+" -->\n", "<!-- end -->"
@@ -135,7 +140,7 @@ func openTable(t *testing.T) string {
 	page, table := readPage(t, "OPEN.md"), tableHead("finding", "what happens")
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
-		if remains(name) || !losesData(codeOf(t, file)) {
+		if remains(name) || name == excused || !losesData(codeOf(t, file)) {
 			continue
 		}
 		row := regexp.MustCompile(`\| \[` + name + `\]\S+ \| ([^|]+) \|`).FindStringSubmatch(page)
@@ -241,9 +246,13 @@ func serverTable(all []knownbugs.Bug) string {
 	return table
 }
 
+// releasesOf gives no range for a bug without a fix, because older releases were not tried.
 func releasesOf(b knownbugs.Bug) string {
 	if len(b.Releases) == 0 {
 		return "seen on " + strings.Join(b.Shown, ", ")
+	}
+	if first := b.Releases[0]; first.Until == "" {
+		return "seen on " + strings.Join(slices.Compact(append([]string{first.From}, b.Shown...)), ", ")
 	}
 	var spans []string
 	for _, s := range b.Releases {
