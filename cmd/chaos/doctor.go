@@ -19,7 +19,6 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -86,7 +85,7 @@ func examine(ctx context.Context) examination {
 		a := ability{finding: canRun("scenario "+s.Name+" ("+backend+")", s.Doc, why), name: s.Name}
 		if !a.OK {
 			a.lack = cmp.Or(have.Missing(s.Needs...), why)
-			a.onProcesses = backend == docker.Name && runtime.GOOS == "linux" && runner.Cannot(process.Name, s) == ""
+			a.onProcesses = runner.ProcessesStandIn(backend, s)
 		}
 		x.scenarios = append(x.scenarios, a)
 	}

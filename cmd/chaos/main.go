@@ -103,7 +103,7 @@ It records what every client saw, and writes a proof that anyone can check from 
 Exit codes: 0 pass, 1 fail, 2 bad input or an invalid proof, 3 inconclusive or not run.`,
 		Example: `  chaos check nats://192.0.2.1:4222       what will hurt your own cluster; changes nothing
   chaos init; chaos run chaos.yaml        what your configuration and streams survive
-  chaos run founding                      the six main families of scenarios, on membershipd
+  chaos run founding                      the main scenarios, on membershipd
   chaos run node-kill --seed 7            one scenario, see 'chaos list'
   chaos run --sut nats-server@v2.15.3     the default scenarios on plain nats-server
   chaos verify proofs/node-kill           check a proof again`,

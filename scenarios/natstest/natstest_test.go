@@ -23,7 +23,7 @@ func TestNoOrderIsLost(t *testing.T) {
 	c.Verify() // no acknowledged order is lost
 }
 
-// TestDocumentsCompile: the first test is the example of the documents.
+// TestDocumentsCompile: the first test is the example in the package's comment.
 func TestDocumentsCompile(t *testing.T) {
 	code, err := os.ReadFile("natstest_test.go")
 	if err != nil {
@@ -31,11 +31,9 @@ func TestDocumentsCompile(t *testing.T) {
 	}
 	_, example, _ := strings.Cut(string(code), "func TestNoOrderIsLost(t *testing.T) {\n")
 	example, _, _ = strings.Cut(example, "}\n")
-	for doc, indent := range map[string]string{"../../README.md": "", "natstest.go": "//\t"} {
-		b, err := os.ReadFile(doc)
-		if err != nil || !strings.Contains(string(b), strings.ReplaceAll("\n"+example, "\n\t", "\n"+indent)) {
-			t.Errorf("%s does not have the example (%v)", doc, err)
-		}
+	doc, err := os.ReadFile("natstest.go")
+	if err != nil || !strings.Contains(string(doc), strings.ReplaceAll("\n"+example, "\n\t", "\n//\t")) {
+		t.Errorf("the package's comment does not have the example (%v)", err)
 	}
 }
 

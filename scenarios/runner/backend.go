@@ -142,6 +142,12 @@ func Cannot(name string, sc engine.Scenario) string {
 	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
 }
 
+// ProcessesStandIn reports whether child processes can play a scenario that the containers of a backend cannot.
+func ProcessesStandIn(name string, sc engine.Scenario) bool {
+	b := backend.Named(name)
+	return b.NoHosts != nil && b.GOOS == runtime.GOOS && Cannot(backend.Processes().Name, sc) == ""
+}
+
 // meetNeeds says before anything is built what containers lack on this host. Unless they were asked for, a
 // scenario that child processes can play runs on those.
 func (s *session) meetNeeds() {
@@ -155,7 +161,7 @@ func (s *session) meetNeeds() {
 		if why == "" {
 			continue
 		}
-		if s.opts.Backend == backend.Auto && b.GOOS == runtime.GOOS && Cannot(processes.Name, sc) == "" {
+		if s.opts.Backend == backend.Auto && ProcessesStandIn(b.Name, sc) {
 			s.cfg.OnProcesses, fate = append(s.cfg.OnProcesses, sc.Name), "on "+processes.Nodes
 		}
 		note := fate + ", because " + cmp.Or(b.Missing().Missing(sc.Needs...), why)
