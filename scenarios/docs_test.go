@@ -34,6 +34,20 @@ func TestReadmeShowsTheCoverage(t *testing.T) {
 	}
 }
 
+func TestTheFirstPageShowsARealSpec(t *testing.T) {
+	_, shown, _ := strings.Cut(read(t, "../README.md"), "quorumloss_test.go):\n\n```go\n")
+	shown, _, _ = strings.Cut(shown, "```")
+	if shown == "" {
+		t.Fatal("the README shows no spec")
+	}
+	spec := read(t, "suite/quorumloss_test.go")
+	for line := range strings.Lines(strings.ReplaceAll(shown, "// ...", "")) {
+		if !strings.Contains(spec, strings.TrimSpace(line)) {
+			t.Errorf("the spec lacks this line of the README: %s", line)
+		}
+	}
+}
+
 // The map at the top of README.md has every folder, and no folder or file that does not exist.
 func TestReadmeMapsTheFolder(t *testing.T) {
 	code := regexp.MustCompile("(?s)```.*?```")

@@ -1,9 +1,7 @@
 package suite_test
 
 import (
-	"errors"
 	"maps"
-	"os"
 	"runtime"
 	"slices"
 	"strings"
@@ -70,18 +68,5 @@ func TestFocusFindsEachScenarioByItsName(t *testing.T) {
 		if s, ok := scenarioOf(spec); ok && !strings.Contains(spec.FullText(), s.Name) {
 			t.Errorf("--focus=%s does not select %q", s.Name, spec.FullText())
 		}
-	}
-}
-
-func TestTheReadmeShowsARealSpec(t *testing.T) {
-	g := NewWithT(t)
-	readme, noReadme := os.ReadFile("../../README.md")
-	spec, noSpec := os.ReadFile("quorumloss_test.go")
-	g.Expect(errors.Join(noReadme, noSpec)).To(Succeed())
-	_, shown, _ := strings.Cut(string(readme), "quorumloss_test.go):\n\n```go\n")
-	shown, _, _ = strings.Cut(shown, "```")
-	g.Expect(shown).To(ContainSubstring("Play("))
-	for line := range strings.Lines(strings.ReplaceAll(shown, "// ...", "")) {
-		g.Expect(string(spec)).To(ContainSubstring(strings.TrimSpace(line)))
 	}
 }
