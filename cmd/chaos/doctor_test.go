@@ -17,8 +17,8 @@ func TestDoctorAnswersFirstAndNamesEachLackOnce(t *testing.T) {
 	}
 	const want = `This machine can run 2 of 4 scenarios and 1 of 3 faults. Its backend is docker.
 
-ok  Go toolchain   /usr/bin/go
-NO  processors     1
+ok  Go toolchain: /usr/bin/go
+NO  processors: 1
 
 NO  NOT RUN here: FUSE cannot be used here; to allow it:
       sudo chmod a+rw /dev/fuse

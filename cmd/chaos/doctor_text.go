@@ -46,7 +46,7 @@ func (x examination) printAnswer(w io.Writer) error {
 	for _, ok := range []bool{true, false} {
 		for _, f := range x.machine {
 			if f.OK == ok {
-				page += withCommand(fmt.Sprintf("%s  %-13s  ", f.mark(), f.What), f.Note, columns)
+				page += withCommand(f.mark()+"  ", f.What+": "+f.Note, columns)
 			}
 		}
 	}

@@ -130,7 +130,7 @@ func TestInAContainerWithTheSocket(t *testing.T) {
 	})
 	t.Run("without a network", func(t *testing.T) {
 		j := newJob(t, dir, "none")
-		j.sh(0, "docker exec $JOB /chaos doctor", "NO Docker engine cannot reach the engine's containers")
+		j.sh(0, "docker exec $JOB /chaos doctor", "NO Docker engine: cannot reach the engine's containers")
 		if j.sh(exitUsage, run, "cannot reach the engine's containers", "run chaos on"); j.leftovers() != "" {
 			t.Errorf("the probe has left %s", j.leftovers())
 		}
