@@ -117,8 +117,9 @@ func truncate(owner string) part { return damaged(owner, 100, 50) }
 
 func damaged(owner string, sizeBefore, size float64) part {
 	return func(x *trial) {
+		probe := map[string]any{"n1." + owner: 1.0, "n1.size_before": sizeBefore, "n1.size": size}
 		x.record(history.Event{At: 5e9, Kind: "fault", Name: "x damage[n1]", Nodes: []string{"n1"},
-			Stage: history.StageInForce, Data: map[string]any{"n1." + owner: 1.0, "n1.size_before": sizeBefore, "n1.size": size}})
+			Stage: history.StageInForce, Data: probe})
 	}
 }
 

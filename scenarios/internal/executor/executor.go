@@ -111,7 +111,7 @@ func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(
 	return p, errors.Join(err, set.Backend.Close())
 }
 
-// Repeat runs a scenario once more, alone, if the machine stalled in it. The proof is nil if there was nothing to repeat.
+// Repeat runs a scenario once more, alone, if the machine stalled in it. Otherwise the proof is nil.
 func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (*reports.Proof,
 	error) {
 	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
