@@ -291,6 +291,11 @@ func TestApplicationAckWait(t *testing.T) {
 	judgeShops(t, check.AppAckWait, []appCase{
 		{"delivered again", "ack-wait-exceeded", slow(40, again)},
 		{"during a fault", "", slow(11, again)},
+		{"long after that fault", "?ack-late", func(s *shopRun) {
+			d := s.at(11).deliver(s.order(1), 1)
+			again(s.at(12.5), d)
+			s.at(45).say(history.SaidAck, d)
+		}},
 		{"a stream does not answer", "", slow(40, func(s *shopRun, d *history.Traffic) {
 			s.unstored("invoices", 1, "", history.Unknown)
 			again(s, d)

@@ -88,7 +88,7 @@ func (r *Run) ackWait(c consumer) int64 {
 }
 
 // AckWait finds work that takes longer than its consumer waits. Faults delay all work, so it must
-// happen without one, or nearly always.
+// happen without one, or nearly always. Work that met a fault, and is too slow even without that time, is a warning.
 func (r *Run) AckWait() (rep Report) {
 	redelivered := rep.proof("ack-wait-exceeded", "Messages delivered again because their work took longer than AckWait",
 		fixAckWait)
@@ -108,12 +108,16 @@ func (r *Run) AckWait() (rep Report) {
 	}
 	unserved := r.unserved()
 	for name, c := range all.all {
-		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked)
+		always, wait := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked), r.ackWait(name)
 		for _, w := range c.slow {
 			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", w.Instance, w,
-				seconds(w.silence.To-w.silence.From), name, seconds(r.ackWait(name)))
+				seconds(w.silence.To-w.silence.From), name, seconds(wait))
 			switch {
-			case !always && (r.disturbed.Overlap(w.silence) || unserved[w.Instance].Overlap(w.silence)):
+			case !always && unserved[w.Instance].Overlap(w.silence):
+			case !always && r.disturbed.Overlap(w.silence):
+				if r.disturbed.Outside(w.silence.From, w.silence.To) > wait {
+					late.addAt(placeOf(w.answer), "%s", text)
+				}
 			case w.next != nil && w.next.At < w.answer.At:
 				redelivered.addAt(placeOf(w.next.traffic), "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
 			default:
