@@ -10,6 +10,7 @@ import (
 	. "github.com/onsi/gomega"
 	"github.com/onsi/gomega/types"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -31,21 +32,24 @@ func Play(steps ...string) types.GomegaMatcher {
 	})
 }
 
+// aside has the verbs that do nothing to a node. [Play] sees all others, also one that is added later.
+var aside = []string{verb.WaitOps, verb.WaitHealthy, verb.WaitReady, verb.WaitEvidence, verb.Converge, verb.Settle,
+	verb.Mark, verb.Inspect, verb.StartClients, verb.PauseClients, verb.ResumeClients, verb.ReadBack}
+
 func stepsOf(h *history.History) (steps []string) {
 	for _, e := range h.Events {
 		step, ok := engine.RecordedStep(e)
-		if !ok {
-			continue
-		}
-		switch step.Verb {
-		case "kill", "kill-and-wipe", "pause":
-			_, victims, _ := strings.Cut(e.Name, " on ")
-			steps = append(steps, step.Verb+" "+strings.TrimPrefix(victims, "nodes "))
-		case verb.Wait:
+		_, isFault := faults.Lookup(step.Verb)
+		switch {
+		case !ok || slices.Contains(aside, step.Verb):
+		case isFault:
+			_, victims, _ := strings.Cut(e.Name, " on ") // a scenario's own selector is only in the name
+			steps = append(steps, strings.TrimSpace(step.Verb+" "+strings.TrimPrefix(victims, "nodes ")))
+		case step.Verb == verb.Wait:
 			steps = append(steps, "wait "+step.For.String())
-		case verb.Heal:
+		case step.Verb == verb.Heal:
 			steps = append(steps, step.Verb)
-		case verb.Start, verb.StopAll, verb.KillAll, verb.Choose, "": // the last is a scenario's own
+		default:
 			steps = append(steps, e.Name)
 		}
 	}
@@ -71,5 +75,15 @@ func TestStepsMustFollowOneAnother(t *testing.T) {
 	g.Expect(hasInARow(steps, []string{"heal", "kill *"})).To(BeTrue())
 	for _, wrong := range [][]string{{"kill n1", "heal"}, {"heal", "wait 3s"}, {"wait 30s"}, append(steps, "heal")} {
 		g.Expect(hasInARow(steps, wrong)).To(BeFalse(), "%q", wrong)
+	}
+}
+
+func TestPlaySeesEveryFault(t *testing.T) {
+	for _, fault := range faults.Definitions() {
+		h := history.History{Events: []history.Event{
+			{Kind: "phase", Name: "inject it on nodes n1", Data: map[string]any{"step": `{"verb":"` + fault.Name + `"}`}},
+			{Kind: "phase", Name: "pause the clients", Data: map[string]any{"step": `{"verb":"pause-clients"}`}},
+		}}
+		NewWithT(t).Expect(stepsOf(&h)).To(Equal([]string{fault.Name + " n1"}))
 	}
 }
