@@ -35,7 +35,8 @@ func (m *model) markInterpreted() {
 // A schedule is a publish with Nats-Schedule, and what became of it.
 type schedule struct {
 	publish    *call
-	due        time.Time // zero if it repeats
+	once       bool      // it has the form "@at TIME"; any other repeats
+	due        time.Time // that time
 	firings    []*entry
 	successors []*call // the publishes that may have replaced or cancelled it
 }
@@ -50,7 +51,7 @@ func (s *stream) judgeSchedules() {
 		for _, e := range sch.firings {
 			s.judgeFiring(sch, e)
 		}
-		if repeats := sch.due.IsZero(); !repeats {
+		if sch.once {
 			s.judgeAtMostOnce(sch)
 			s.judgeAtLeastOnce(sch, final, firingsKnown)
 		}
@@ -77,12 +78,13 @@ func (s *stream) schedules() (all []schedule) {
 		if when == "" {
 			continue
 		}
-		due, _ := time.Parse(time.RFC3339, strings.TrimPrefix(when, "@at ")) // any other form repeats
+		due, err := time.Parse(time.RFC3339, strings.TrimPrefix(when, "@at "))
 		successors := slices.DeleteFunc(slices.Clone(writes[c.Key]), func(o *call) bool {
 			cameEarlier := o.effect == yes && o.ack.Seq < c.ack.Seq
 			return o == c || cameEarlier
 		})
-		all = append(all, schedule{publish: c, due: due, firings: firings[c.Wire.Data], successors: successors})
+		all = append(all, schedule{publish: c, once: err == nil, due: due, firings: firings[c.Wire.Data],
+			successors: successors})
 	}
 	return all
 }

@@ -3,9 +3,11 @@ package model
 import "time"
 
 // scheduleIn creates the stream T with one schedule.
-func (s *script) scheduleIn(d time.Duration) {
+func (s *script) scheduleIn(d time.Duration) { s.scheduleAt(s.clock(d)) }
+
+func (s *script) scheduleAt(when string) {
 	s.createWith("T", `"subjects":["T.>"],"allow_msg_schedules":true`)
-	s.acked("T.at", 1, withHeaders("m", "Nats-Schedule: @at "+s.clock(d), "Nats-Schedule-Target: T.fired"))
+	s.acked("T.at", 1, withHeaders("m", "Nats-Schedule: @at "+when, "Nats-Schedule-Target: T.fired"))
 }
 
 func (s *script) fired(seq int) {
@@ -26,6 +28,12 @@ func scheduleExamples() []example {
 		}},
 		{"again", scheduleTwice, func(s *script, broken bool) {
 			s.scheduleIn(0)
+			if s.fired(2); broken {
+				s.fired(3)
+			}
+		}},
+		{"again, with Go's zero time", scheduleTwice, func(s *script, broken bool) {
+			s.scheduleAt("0001-01-01T00:00:00Z")
 			if s.fired(2); broken {
 				s.fired(3)
 			}
