@@ -136,7 +136,7 @@ func toGetEngine(ctx context.Context, lack error) string {
 
 func canRun(what, doc, whyNot string) finding {
 	if whyNot != "" {
-		return line(what, false, notRunHere+whyNot)
+		return line(what, false, "NOT RUN here: "+whyNot)
 	}
 	return line(what, true, doc)
 }

@@ -20,14 +20,14 @@ func TestDoctorAnswersFirstAndNamesEachLackOnce(t *testing.T) {
 ok  Go toolchain: /usr/bin/go
 NO  processors: 1
 
-NO  NOT RUN here: FUSE cannot be used here; to allow it:
+NO  FUSE cannot be used here; to allow it:
       sudo chmod a+rw /dev/fuse
-    faults: crash, disk-full
-    scenarios: disk-eio
-    on child processes instead: torn-writes
+    faults not run: crash, disk-full
+    scenarios not run: disk-eio
+    scenarios run on child processes instead: torn-writes
 
-NO  NOT RUN here: no cgroups
-    scenarios: threads
+NO  no cgroups
+    scenarios not run: threads
 
 'chaos doctor --all' lists each fault and scenario.
 `

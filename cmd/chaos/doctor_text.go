@@ -10,8 +10,6 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-const notRunHere = "NOT RUN here: "
-
 func (f finding) mark() string {
 	if f.OK {
 		return "ok"
@@ -51,14 +49,14 @@ func (x examination) printAnswer(w io.Writer) error {
 		}
 	}
 	for _, lack := range x.lacks() {
-		page += "\n" + withCommand("NO  ", notRunHere+lack, columns)
+		page += "\n" + withCommand("NO  ", lack, columns)
 		for _, row := range []struct {
 			title string
 			names []string
 		}{
-			{"faults: ", lacking(x.faults, lack, false)},
-			{"scenarios: ", lacking(x.scenarios, lack, false)},
-			{"on child processes instead: ", lacking(x.scenarios, lack, true)},
+			{"faults not run: ", lacking(x.faults, lack, false)},
+			{"scenarios not run: ", lacking(x.scenarios, lack, false)},
+			{"scenarios run on child processes instead: ", lacking(x.scenarios, lack, true)},
 		} {
 			if len(row.names) > 0 {
 				page += text.Wrap("    ", row.title+strings.Join(row.names, ", "), columns)

@@ -104,7 +104,7 @@ func TestInAContainerWithTheSocket(t *testing.T) {
 	dir := t.TempDir() // the jobs share their builds
 	t.Run("passes", func(t *testing.T) {
 		j := newJob(t, dir, "bridge")
-		j.sh(0, "docker exec $JOB /chaos doctor", "ok Docker engine", "NOT RUN here: chaos runs in a container")
+		j.sh(0, "docker exec $JOB /chaos doctor", "ok Docker engine", "NO chaos runs in a container")
 		if j.sh(0, run); j.leftovers() != "" {
 			t.Errorf("the run has left %s", j.leftovers())
 		}
