@@ -53,7 +53,7 @@ func holdRule(t *testing.T, rule string, breaks func(ast.Node) bool, exceptions 
 func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Node) bool,
 	exceptions map[string]exception) {
 	t.Helper()
-	found, files := offences{}, token.NewFileSet()
+	found, files := map[string][]int{}, token.NewFileSet() // the lines that break it, by file
 	for _, folder := range folders {
 		err := fs.WalkDir(checkout, folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
@@ -74,22 +74,14 @@ func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Nod
 			t.Fatal(err)
 		}
 	}
-	found.hold(t, rule, exceptions)
-}
-
-// offences has, for each file, the lines that break a rule.
-type offences map[string][]int
-
-func (b offences) hold(t *testing.T, rule string, exceptions map[string]exception) {
-	t.Helper()
-	for path, lines := range b {
+	for path, lines := range found {
 		if allowed := exceptions[path].times; len(lines) > allowed {
 			t.Errorf("%s breaks a rule in the lines %v, and %d are allowed: %s", path, lines, allowed, rule)
 		}
 	}
 	for path, e := range exceptions {
-		if len(b[path]) < e.times {
-			t.Errorf("%s needs %d of its %d exceptions (%s): shrink the list", path, len(b[path]), e.times, e.why)
+		if len(found[path]) < e.times {
+			t.Errorf("%s needs %d of its %d exceptions (%s): shrink the list", path, len(found[path]), e.times, e.why)
 		}
 	}
 }
