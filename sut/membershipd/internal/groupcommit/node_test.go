@@ -103,6 +103,8 @@ func (n *node) fetchAcks(count int) (acks []*nats.Msg) {
 	worker, err := n.stream.CreateConsumer(n.Context(),
 		jetstream.ConsumerConfig{Durable: "worker", AckWait: servertest.Patience})
 	n.must(err)
+	// The server answers the call before its pause ends. Until then no group would form.
+	servertest.Until(n.T, "the pause has ended", func() bool { return !n.streams.Paused(n.replica) })
 	n.streams.Tend(n.replica)
 	for range count {
 		job, err := servertest.Next(worker)

@@ -1,0 +1,9 @@
+package groupcommit
+
+import "github.com/unibus/unibus/sut/membershipd/internal/seam"
+
+// Paused reports whether the stream syncs each write, for [Streams.Pause] or a call of the API.
+func (s *Streams) Paused(m seam.Machine) bool {
+	c := s.find(m)
+	return c != nil && c.pauses.Load() > 0
+}
