@@ -39,7 +39,8 @@ var _ = Describe("A lone node", func() {
 		proof := run()
 
 		It("loses both peers to SIGKILL", func() {
-			Expect(proof).To(Play("choose the survivor: leader of meta", "kill all nodes but survivor", "wait 20s"))
+			Expect(proof).To(Play("choose the survivor: leader of meta", "make the node of survivor the leader of ORDERS",
+				"kill all nodes but survivor", "wait 20s"))
 		})
 		It("is not ready", func() {
 			Expect(proof).To(Prove("never-ready-*"))
