@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -24,6 +25,7 @@ const (
 	diskGap    = 25
 	slowSync   = 250 * time.Millisecond
 	slowJitter = 100 * time.Millisecond
+	slowAck    = time.Minute // longer than the fault, also if it waits for evidence
 )
 
 // Faults are disks that fail, are slow, or lie.
@@ -102,6 +104,7 @@ func slowDisk() engine.Scenario {
 	phase := catalogue.Phase("slow-disk", faults.SlowFsync(slowSync, slowJitter, 1), catalogue.OrdersLeader())
 	s := onDisk(phase, "every fsync of the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
 	claims := s.Claims
+	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, patientWriters(p)) }
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return append(claims(r), engine.Claim("some-writes", "Some writes succeed. The longest gap is reported.",
 			check.Availability{Window: phase.Window(), Kinds: []string{string(history.Publish)},
@@ -110,14 +113,28 @@ func slowDisk() engine.Scenario {
 	return s
 }
 
+// patientWriters wait for late acks. A leader with a slow disk falls ever further behind, so with the usual timeout
+// no publish of that time would be acknowledged, and none could show a loss.
+func patientWriters(p *engine.Plan) []workload.Workload {
+	writers := traffic.Writers(p)
+	for _, w := range writers {
+		if publishers, ok := w.(*workload.Streams); ok {
+			publishers.Timeout = slowAck
+		}
+	}
+	return writers
+}
+
+func diskSteps(phase catalogue.FaultPhase, clients []workload.Workload) []engine.Step {
+	return catalogue.UnderLoad(clients, append([]engine.Step{engine.Supervise()},
+		phase.Steps(engine.Hold("the disk fails", diskFor))...)...)
+}
+
 func onDisk(phase catalogue.FaultPhase, doc string) engine.Scenario {
 	return engine.Scenario{
 		Name: phase.Name, Family: "disk-fault", Nightly: true, Seconds: 30, PowerFS: true, Doc: doc,
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults},
-		Steps: func(p *engine.Plan) []engine.Step {
-			return catalogue.UnderLoad(traffic.Writers(p), append([]engine.Step{engine.Supervise()},
-				phase.Steps(engine.Hold("the disk fails", diskFor))...)...)
-		},
+		Steps: func(p *engine.Plan) []engine.Step { return diskSteps(phase, traffic.Writers(p)) },
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(traffic.WriterClaims(r, 200, 60,
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 50, MinAfter: 20}), traffic.NoFalseReady())
