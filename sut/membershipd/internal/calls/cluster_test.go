@@ -42,6 +42,7 @@ type cluster struct {
 	onStart        func(*server.Server) // nil, or called before the next server starts
 	firstSnapshots *sync.Map            // by Raft group: the last sequence in the snapshot of its first leader
 	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
+	beforeApply    *sync.Map            // by Raft group and node: a func(server.RaftNode) that holds up its log
 	warnings       *sync.Map            // by seam.Kind
 	js             jetstream.JetStream
 	apiWait        time.Duration
@@ -51,7 +52,8 @@ func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, gu
 
 func clusterOf(t *testing.T, size int, guarded bool) *cluster {
 	t.Parallel()
-	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), warnings: new(sync.Map)}
+	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), beforeApply: new(sync.Map),
+		warnings: new(sync.Map)}
 	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.Patience
 	t.Cleanup(c.stop)
 	c.start(guarded)
@@ -81,6 +83,11 @@ func (c *cluster) listen(srv *server.Server) *seam.Events {
 	warnings := slog.NewTextHandler(c.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})
 	events := seam.NewEvents(slog.New(warnings).With("node", srv.Name()))
 	events.On(seam.StreamLeads, func(e seam.Event) { c.noteElection(srv, e.Stream) })
+	events.On(seam.StreamStarts, func(e seam.Event) {
+		if call, ok := c.beforeApply.LoadAndDelete(e.Group + srv.Name()); ok {
+			call.(func(server.RaftNode))(seam.RaftNode(srv, e.Group))
+		}
+	})
 	for _, kind := range []seam.Kind{seam.ConsumerRetried, seam.ConsumerFailed} {
 		events.On(kind, func(seam.Event) { c.warnings.Store(kind, true) })
 	}

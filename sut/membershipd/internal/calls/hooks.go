@@ -37,6 +37,7 @@ func (g *Guard) hooks() []hook {
 		// Before a replay, the server finds the window for duplicates by time.
 		{seam.StreamOpened, workaround.BlockTimes, g.ofStream((*stream).orderTimes)},
 		{seam.StreamFailed, workaround.UnstartedLog, byName(g.keepLog)},
+		{seam.StreamStarts, workaround.RestoreReceiver, g.leadOrStop},
 		{seam.StreamAwaits, workaround.InterestMoved, byName(func(name streamName) { g.standIn(name) })},
 		{seam.StreamLeads, workaround.RestoreCommit, byName(g.endRestore)},
 		{seam.StreamLeads, workaround.RestoreReceiver, byName(g.releaseLog)},

@@ -2,22 +2,15 @@ package calls
 
 import (
 	"bytes"
-	"cmp"
-	"context"
 	"encoding/json"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
-
-// applyWait is how long the server may take from the commit of an assignment to the start of its Raft group.
-const applyWait = 10 * time.Second
 
 // expectRestore notes an assignment by which this node is to receive a replicated restore. It does not block.
 //
@@ -25,9 +18,7 @@ const applyWait = 10 * time.Second
 // node leads first, it waits for ever, or panics at an entry.
 func (g *Guard) expectRestore(assignment []byte, self string) {
 	var a struct {
-		Client server.ClientInfo     `json:"client"`
-		Config struct{ Name string } `json:"stream"`
-		Group  struct {
+		Group struct {
 			Name, Preferred string
 			Peers           []string
 		} `json:"group"`
@@ -38,28 +29,23 @@ func (g *Guard) expectRestore(assignment []byte, self string) {
 	}
 	waits := new(atomic.Bool)
 	waits.Store(true)
-	if _, known := g.receives.LoadOrStore(a.Group.Name, waits); !known {
-		go g.leadOrStop(streamName{cmp.Or(a.Client.Service, a.Client.Account), a.Config.Name}, a.Group.Name, waits)
-	}
+	g.receives.LoadOrStore(a.Group.Name, waits)
 }
 
-// leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits.
-func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
-	js := g.assignments()
-	if js == nil {
+// leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits for a restore.
+// It runs in the goroutine that applies the log, and ends it if such an entry is there already.
+func (g *Guard) leadOrStop(e seam.Event) {
+	waits, receives := g.receives.Load(e.Group)
+	if !receives {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), applyWait)
-	defer cancel()
-	await.Until(ctx, restorePoll, func() (started bool) {
-		js.With(name.Account, name.Stream, func(a seam.Assignment) {
-			started = a.Group == group && a.Node() != nil
-			if started && a.Restores() {
-				seam.StopAsFollower(a.Node(), waits)
-			}
-		})
-		return started
-	})
+	js, node := g.assignments(), seam.RaftNode(g.srv, e.Group)
+	if js == nil || node == nil || js.Replica(seam.Asset{Account: e.Account, Stream: e.Stream}).Running {
+		return
+	}
+	if stopped := seam.StopAsFollower(node, waits.(*atomic.Bool)); stopped {
+		e.Abort()
+	}
 }
 
 // endWait takes a group whose restore begins here, or whose replica runs.

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // A snapshot of the meta group does not say which call has made an assignment.
@@ -97,6 +98,21 @@ func TestARestoredConsumerStaysDeleted(t *testing.T) {
 
 //workaround:test restore-receiver
 func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
+	missRestore(t, func(server.RaftNode) {})
+}
+
+// The member of a group runs a moment before the server begins to apply its log.
+func TestAnotherLeadersEntriesWaitForTheReceiverOfARestore(t *testing.T) {
+	missRestore(t, func(member server.RaftNode) {
+		servertest.Eventually(func() bool {
+			_, commit, _ := member.Progress()
+			return commit > 0 || member.State() == server.Closed
+		})
+	})
+}
+
+// missRestore lets another node lead a stream before the receiver of its restore has the assignment.
+func missRestore(t *testing.T, beforeApply func(member server.RaftNode)) {
 	c := newCluster(t, true)
 	i := slices.IndexFunc(c.servers[1:], func(srv *server.Server) bool { return !srv.JetStreamIsLeader() })
 	receiver, other := c.servers[1+i], c.servers[0]
@@ -119,6 +135,7 @@ func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 	c.publish(name, "a")
 	m, _ := seam.MachineOf(other, "BUS", name)
 	c.check(node.SendSnapshot(node.Term(), m.State())) // without a stream, the server panics at it
+	c.beforeApply.Store(assigned.Group+receiver.Name(), beforeApply)
 	meta.ResumeApply()
 	c.publish(name, "b")
 	c.holds(name, 2, 2)

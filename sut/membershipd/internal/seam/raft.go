@@ -213,16 +213,23 @@ func HoldFollower(node server.RaftNode) {
 }
 
 // StopAsFollower stops a member of a group before it applies an entry as a follower, as long as armed is true. Its
-// log stays.
-func StopAsFollower(node server.RaftNode, armed *atomic.Bool) {
-	var stopped bool
+// log stays. Call it before the server applies anything. If it returns true, the member has stopped with such entries
+// in its queue, and the caller must keep the server from reading them.
+func StopAsFollower(node server.RaftNode, armed *atomic.Bool) (stopped bool) {
+	mustStop := func() bool { return armed.Load() && node.State() != server.Leader }
+	var refuses bool
 	applyQueue.sieve(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry) bool {
-		if !stopped && committed != nil && armed.Load() && node.State() != server.Leader {
-			stopped = true
+		if !refuses && committed != nil && mustStop() {
+			refuses = true
 			go node.Stop()
 		}
-		return stopped
+		return refuses
 	})
+	if _, commit, _ := node.Progress(); commit == 0 || !mustStop() {
+		return false
+	}
+	node.Stop()
+	return true
 }
 
 // Drained reports whether a leader has applied all that it has proposed.
