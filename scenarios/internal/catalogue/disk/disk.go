@@ -2,6 +2,7 @@
 package disk
 
 import (
+	"context"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -26,6 +27,9 @@ const (
 	slowSync   = 250 * time.Millisecond
 	slowJitter = 100 * time.Millisecond
 	slowAck    = time.Minute // longer than the fault, also if it waits for evidence
+
+	hastyPublishers = 3 // one at each node
+	hastyRate       = 1 // low, because each repetition adds to the leader's backlog
 )
 
 // Faults are disks that fail, are slow, or lie.
@@ -104,7 +108,7 @@ func slowDisk() engine.Scenario {
 	phase := catalogue.Phase("slow-disk", faults.SlowFsync(slowSync, slowJitter, 1), catalogue.OrdersLeader())
 	s := onDisk(phase, "every fsync of the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
 	claims := s.Claims
-	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, patientWriters(p)) }
+	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, slowDiskWriters(p)) }
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return append(claims(r), engine.Claim("some-writes", "Some writes succeed. The longest gap is reported.",
 			check.Availability{Window: phase.Window(), Kinds: []string{string(history.Publish)},
@@ -113,17 +117,25 @@ func slowDisk() engine.Scenario {
 	return s
 }
 
-// patientWriters wait for late acks. A leader with a slow disk falls ever further behind, so with the usual timeout
-// no publish of that time would be acknowledged, and none could show a loss.
-func patientWriters(p *engine.Plan) []workload.Workload {
+// slowDiskWriters wait for late acks. A leader with a slow disk falls ever further behind, so with the usual timeout
+// no publish of that time would be acknowledged, and none could show a loss. A few publishers keep that timeout,
+// so that repetitions of messages which are still on their way are tested too.
+func slowDiskWriters(p *engine.Plan) []workload.Workload {
 	writers := traffic.Writers(p)
 	for _, w := range writers {
 		if publishers, ok := w.(*workload.Streams); ok {
 			publishers.Timeout = slowAck
 		}
 	}
-	return writers
+	hasty := traffic.Orders()
+	hasty.Label, hasty.Publishers, hasty.Rate = "hasty", hastyPublishers, hastyRate
+	return append(writers, publishOnly{hasty})
 }
+
+// publishOnly shares a stream with other publishers, which read it back.
+type publishOnly struct{ *workload.Streams }
+
+func (publishOnly) Drain(context.Context, *workload.Env) error { return nil }
 
 func diskSteps(phase catalogue.FaultPhase, clients []workload.Workload) []engine.Step {
 	return catalogue.UnderLoad(clients, append([]engine.Step{engine.Supervise()},
