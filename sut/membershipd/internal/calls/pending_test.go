@@ -78,6 +78,7 @@ func TestLastPerSubjectCountsAllLaterMessages(t *testing.T) {
 	c := newCluster(t, true)
 	c.create(name, "")
 	c.publish(name, "aa")
+	c.holds(name, 2, 2) // the consumer chooses its start on the node that leads it
 	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":"last.>"`))
 	if _, seq := c.next(name); seq != 2 {
 		t.Fatalf("the consumer begins at %d", seq)
