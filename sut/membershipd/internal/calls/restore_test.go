@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -103,12 +104,16 @@ func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 
 // The member of a group runs a moment before the server begins to apply its log.
 func TestAnotherLeadersEntriesWaitForTheReceiverOfARestore(t *testing.T) {
+	var queued atomic.Bool
 	missRestore(t, func(member server.RaftNode) {
-		servertest.Eventually(func() bool {
+		queued.Store(servertest.Eventually(func() bool {
 			_, commit, _ := member.Progress()
-			return commit > 0 || member.State() == server.Closed
-		})
+			return commit > 0
+		}))
 	})
+	if !queued.Load() {
+		t.Error("no entry came before the server began to apply the log")
+	}
 }
 
 // missRestore lets another node lead a stream before the receiver of its restore has the assignment.
