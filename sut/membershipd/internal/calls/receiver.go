@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// expectRestore notes an assignment by which this node is to receive a replicated restore. It does not block.
+// expectRestore notes an assignment by which this node is to receive a replicated restore.
 //
 // The server begins that restore once it leads the group, and until then applies the log to no stream. If another
 // node leads first, it waits for ever, or panics at an entry.
