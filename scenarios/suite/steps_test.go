@@ -39,9 +39,10 @@ var aside = []string{verb.WaitOps, verb.WaitHealthy, verb.WaitReady, verb.WaitEv
 func stepsOf(h *history.History) (steps []string) {
 	for _, e := range h.Events {
 		step, ok := engine.RecordedStep(e)
-		_, isFault := faults.Lookup(step.Verb)
-		switch {
-		case !ok || slices.Contains(aside, step.Verb):
+		if !ok || slices.Contains(aside, step.Verb) {
+			continue
+		}
+		switch _, isFault := faults.Lookup(step.Verb); {
 		case isFault:
 			_, victims, _ := strings.Cut(e.Name, " on ") // a scenario's own selector is only in the name
 			steps = append(steps, strings.TrimSpace(step.Verb+" "+strings.TrimPrefix(victims, "nodes ")))
