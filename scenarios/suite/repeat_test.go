@@ -2,7 +2,6 @@ package suite_test
 
 import (
 	"context"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -63,7 +62,7 @@ func TestOnlyAStalledRunIsRepeatedAndOnlyOnce(t *testing.T) {
 				g.Expect(reports.ReadProof(dir + reports.StalledSuffix)).To(HaveField("EvidenceDigest", first.EvidenceDigest))
 			}
 			g.Expect(suite.Repeat(t.Context(), s, set)).To(BeNil())
-			g.Expect(reports.ReadProof(filepath.Join(set.OutDir, s.Name))).To(HaveField("Status", c.want))
+			g.Expect(reports.ReadProof(dir)).To(HaveField("Status", c.want))
 		})
 	}
 }
