@@ -37,7 +37,7 @@ func TestReleasesKeepWorking(t *testing.T) {
 			have = append(have, "variable status "+name)
 		}
 	}
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2"} {
+	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
 		missing, err := surface.Missing("testdata/"+release+"/commands.txt", have)
 		if err != nil {
 			t.Fatal(err)

@@ -18,7 +18,7 @@ import (
 )
 
 // releases have a list each in testdata, of what their daemon offered.
-var releases = []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2"}
+var releases = []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"}
 
 // promised returns the lines of one kind in the list of a release, without the kind.
 func promised(t *testing.T, release, kind string) (lines []string) {
@@ -53,7 +53,7 @@ func wantKept(t *testing.T, release, kind string, have []string) {
 func TestReleasesKeepTheirAlerts(t *testing.T) {
 	current, former := readRules(t), readRuleFile(t, "../deploy/alerts/former-names/unibus.rules.yml")
 	for release, rules := range map[string][]rule{"5da7d72": former, "a09a63c": current, "6e58a22c": current,
-		"f3fc52bb": current, "cb3bef2b": current, "531ec4e2": current} {
+		"f3fc52bb": current, "cb3bef2b": current, "531ec4e2": current, "77cd8d2a": current} {
 		var have []string
 		for _, r := range rules {
 			have = append(have, r.Alert+" "+r.Labels["severity"])
