@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/export"
 )
 
 func noError(t *testing.T, err error) {
@@ -143,12 +144,69 @@ func TestStoredFailoversPassTheGate(t *testing.T) {
 }
 
 func TestStoredQuickFailoverPassesTheGate(t *testing.T) {
-	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2"} {
+	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
 		run := storedRun(t, release)
 		key := filepath.Join(run, "key.pub")
 		proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
 		proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy", "testdata/" + release + "/policy.yaml", run},
 			"gate pass")
+	}
+}
+
+// TestStoredRunRecordsOpen reads an output folder with two runs of one scenario. The first run was interrupted, and
+// the second run moved the first run's bundle to .runs/1.
+func TestStoredRunRecordsOpen(t *testing.T) {
+	out := storedRun(t, "77cd8d2a")
+	runs, err := reports.Runs(out)
+	if err != nil || len(runs) != 2 {
+		t.Fatalf("got %d runs, want 2: %v", len(runs), err)
+	}
+	scenario := []string{"dataplane-kill"}
+	for i, want := range []struct {
+		id, bundle, verdict string
+		seed                uint64
+		resumable           bool
+	}{
+		{"r20270104t082643-056112-19270", "dataplane-kill", ": pass.", 7, false},
+		{"r20270104t082632-065254-18018", ".runs/1/dataplane-kill", ": inconclusive.", 6, true},
+	} {
+		run := runs[i]
+		if run.Info.ID != want.id || run.Info.Seed != want.seed || run.Resumable() != want.resumable {
+			t.Errorf("got %+v with resumable %t, want %+v", run.Info, run.Resumable(), want)
+		}
+		if !slices.Equal(run.Scenarios, scenario) || !slices.Equal(run.Plan.Scenarios, scenario) ||
+			!slices.Equal(run.Families, []string{"dataplane-failover"}) {
+			t.Errorf("run %s has the scenarios %q of %q, and the plan %+v", want.id, run.Scenarios, run.Families, run.Plan)
+		}
+		if !strings.HasSuffix(run.Resume, "RUN_ID="+want.id) || !bytes.Contains(run.Request, []byte(`"membershipd"`)) {
+			t.Errorf("run %s has the resume command %q, and the request %s", want.id, run.Resume, run.Request)
+		}
+		bundle := filepath.Join(out, want.bundle)
+		if !slices.Equal(run.Bundles(), []string{bundle}) {
+			t.Errorf("run %s has the bundles %q, want %s", want.id, run.Bundles(), bundle)
+		}
+		proofCommand(t, exitOK, []string{"verify", bundle}, want.verdict)
+	}
+}
+
+// TestStoredScriptBundleOpens reads the bundle of a script that publishes one message, and then wants two.
+func TestStoredScriptBundleOpens(t *testing.T) {
+	bundle := filepath.Join(storedRun(t, "77cd8d2a/script"), "jobs")
+	proofCommand(t, exitOK, []string{"verify", bundle}, ": fail.")
+	test, hasScript, err := export.ReadScript(bundle)
+	if err != nil || !hasScript {
+		t.Fatalf("has a script: %t, %v", hasScript, err)
+	}
+	var subjects []string
+	for _, step := range test.Plan.Script.Steps {
+		subjects = append(subjects, step.Subject)
+	}
+	if want := []string{"$JS.API.STREAM.CREATE.JOBS", "jobs", "$JS.API.STREAM.INFO.JOBS"}; !slices.Equal(subjects, want) {
+		t.Errorf("the script sends to %q, want %q", subjects, want)
+	}
+	const failure = "wanted {state.messages: 2}, and got {state.messages: 1}"
+	if test.Release != "v2.15.3" || !strings.Contains(test.Defect.Observed, failure) {
+		t.Errorf("the failure on %s is %q", test.Release, test.Defect.Observed)
 	}
 }
 
@@ -221,7 +279,7 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 }
 
 func TestStoredPoliciesOpen(t *testing.T) {
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2"} {
+	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
 		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
 		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
 			t.Errorf("%s: %v: %+v", release, err, p)

@@ -1,17 +1,21 @@
 package experiment_test
 
 import (
+	"encoding/json"
 	"fmt"
+	"os"
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/script"
 )
 
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
 func TestStoredExperimentOpens(t *testing.T) {
 	for release, rate := range map[string]string{"a09a63c": "10", "6e58a22c": "10", "f3fc52bb": "0", "cb3bef2b": "0",
-		"531ec4e2": "0"} {
+		"531ec4e2": "0", "77cd8d2a": "0"} {
 		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml", rate) })
 	}
 }
@@ -36,6 +40,44 @@ func checkStored(t *testing.T, file, rate string) {
 		t.Errorf("the experiment is\n%s, want\n%s", got, want)
 	}
 	enginetest.Check(t, f.Scenario())
+}
+
+// TestStoredScriptKeepsItsMeaning reads an experiment with a script. script.json is the plan that the release derived
+// from that experiment, so today's plan must have the same requests, faults and expected answers.
+func TestStoredScriptKeepsItsMeaning(t *testing.T) {
+	f, err := experiment.Read("testdata/77cd8d2a/script.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text, err := os.ReadFile("testdata/77cd8d2a/script.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored, err := plan.Parse(text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := stored.Check(); err != nil {
+		t.Error(err)
+	}
+	got, want := f.Plan().Script.Steps, stored.Script.Steps
+	if len(got) != len(want) {
+		t.Fatalf("the script has %d steps, want %d", len(got), len(want))
+	}
+	for i := range want {
+		if is, was := encodeStep(t, got[i]), encodeStep(t, want[i]); is != was {
+			t.Errorf("step %d is\n%s, want\n%s", i+1, is, was)
+		}
+	}
+}
+
+func encodeStep(t *testing.T, step script.Step) string {
+	t.Helper()
+	text, err := json.Marshal(step)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
 }
 
 // Release a09a63c took these.

@@ -3,6 +3,7 @@ package nightly_test
 import (
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -28,6 +29,21 @@ func TestStoredNightsKeepTheirBaseline(t *testing.T) {
 	}
 	if n.Admitted != "membershipd@22567a43e601" || n.Nights[0].Outcomes[0].Status != reports.StatusPass {
 		t.Errorf("%+v", n)
+	}
+}
+
+func TestStoredProgressOpens(t *testing.T) {
+	want := nightly.Progress{
+		Format:   "unibus-night/1",
+		Harness:  "sha256:debeddde854f2f7954b80412b6b86ba96a2d272bbc88b7d4c5eefd70c1f0e9ef",
+		Flags:    map[string]string{"backend": "docker", "explore": "0s", "plan": "plan.yaml", "policy": "", "seed": "7"},
+		Plan:     "- build: membershipd\n  only: [restart-kill]\n",
+		Compared: true,
+		Explored: true,
+	}
+	got, err := nightly.ReadProgress("testdata/77cd8d2a")
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
 }
 

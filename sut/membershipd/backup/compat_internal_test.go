@@ -3,7 +3,7 @@ package backup
 import "testing"
 
 func TestStoredFactsOpen(t *testing.T) {
-	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2"} {
+	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
 		b := sure(Open(t.Context(), "testdata/"+release+"/backup.tar"))
 		defer b.Close() //nolint:errcheck // only read
 		if f := b.Streams[0].facts; f.Redelivered["worker"] != 1 {
