@@ -14,7 +14,7 @@ import (
 )
 
 // lastRelease is the newest commit in the table of CHANGELOG.md. Users name it by the alias.
-const lastRelease, lastReleaseAlias = "531ec4e2", "last-release"
+const lastRelease, lastReleaseAlias = "77cd8d2a", "last-release"
 
 // LastRelease names the daemon of the last release, for [Resolve].
 const LastRelease = string(cluster.Membershipd) + "@" + lastReleaseAlias
