@@ -2,13 +2,18 @@ package seam
 
 import (
 	"cmp"
+	"errors"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"slices"
 	"sort"
 	"strings"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // Blocks tells which blocks a running server has of a stream.
@@ -51,6 +56,18 @@ func (b *Blocks) remove(block *msgBlock) error {
 }
 
 func keyPath(block string) string { return strings.TrimSuffix(block, "blk") + "key" }
+
+func (b *Blocks) indexPath() string {
+	return filepath.Join(filesConfig.of(b.store).StoreDir, "msgs", "index.db")
+}
+
+// syncBlockDir makes it durable that the files of blocks were created, replaced or deleted.
+func (b *Blocks) syncBlockDir() error {
+	if err := durable.SyncDir(filepath.Dir(b.indexPath())); !errors.Is(err, fs.ErrNotExist) { // a purge moves it
+		return err
+	}
+	return nil
+}
 
 // Between lists the blocks with sequences between two others, in order.
 func (b *Blocks) Between(after, before uint64) (numbers []uint32) {

@@ -2,14 +2,10 @@ package seam
 
 import (
 	"errors"
-	"io/fs"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 // A Cleanup reduces the blocks before a store's last one to their live messages. The server's own compaction keeps
@@ -119,7 +115,7 @@ func (c *Cleanup) dropIndex() error {
 	if written.IsZero() || outdated {
 		return nil
 	}
-	return os.Remove(c.indexPath())
+	return os.Remove(c.end.indexPath())
 }
 
 // cleanNext needs the store's lock.
@@ -169,17 +165,12 @@ func (c *Cleanup) sync(paths []string) error {
 			return err
 		}
 	}
-	if err := durable.SyncDir(filepath.Dir(c.indexPath())); !errors.Is(err, fs.ErrNotExist) { // a purge moves it
-		return err
-	}
-	return nil
+	return c.end.syncBlockDir()
 }
-
-func (c *Cleanup) indexPath() string { return filepath.Join(c.end.Dir(), "msgs", "index.db") }
 
 // indexTime is when the server wrote its index; zero if there is none.
 func (c *Cleanup) indexTime() time.Time {
-	info, err := os.Stat(c.indexPath())
+	info, err := os.Stat(c.end.indexPath())
 	if err != nil {
 		return time.Time{}
 	}
