@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,4 +95,39 @@ func (c *inProcess) restartFrom(images []map[string]string) {
 		c.t.Fatal(err)
 	}
 	c.startAll()
+}
+
+// atRest reports whether each stream has a leader, and all its replicas have applied the same whole log.
+func (c *inProcess) atRest(all []*drawnStream) bool {
+	for _, s := range all {
+		var indexes []uint64
+		led := false
+		for node := range c.nodes {
+			m, ok := c.machine(node, s.cfg.Name)
+			if !ok || m.Node() == nil {
+				return false
+			}
+			last, _, applied := m.Node().Progress()
+			indexes, led = append(indexes, last, applied), led || m.Node().Leader()
+		}
+		if !led || len(slices.Compact(indexes)) > 1 {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *inProcess) messagesOf(all []*drawnStream, node int) (lists []string) {
+	for _, s := range all {
+		m, _ := c.machine(node, s.cfg.Name)
+		state := m.Store().State()
+		list := []string{fmt.Sprintf("%d up to %d:", state.Msgs, state.LastSeq)}
+		for seq := range state.LastSeq {
+			if msg, err := seam.Read(m.Store().LoadMsg(seq+1, nil)); err == nil {
+				list = append(list, fmt.Sprint(msg.Seq, ":", msg.Subject))
+			}
+		}
+		lists = append(lists, strings.Join(list, " "))
+	}
+	return lists
 }

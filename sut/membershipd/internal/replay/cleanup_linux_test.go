@@ -31,7 +31,9 @@ func TestPowerFailsAtEachWriteOfACleanup(t *testing.T) {
 	t.Parallel()
 	for name, x := range agings {
 		t.Run(name, func(t *testing.T) {
-			disk, dir := mountDisk(t)
+			disk := emptyDisk()
+			disk.SetFileSystem(cluster.POSIX)
+			dir := mount(t, disk)
 			srv, a := x.open(t, dir)
 			x.fill(a)
 			must(t, a.keeper.Checkpoint(a.replica))
@@ -87,15 +89,19 @@ func (x aging) recovered(t *testing.T, disk *powerfs.FS) string {
 	return a.contents()
 }
 
-func mountDisk(t *testing.T) (_ *powerfs.FS, dir string) {
-	disk, dir := powerfs.New(powerfs.Owner{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}, 0o700), t.TempDir()
-	disk.SetFileSystem(cluster.POSIX)
-	mount, err := fusemount.New(disk, dir, fusemount.Options{})
+func emptyDisk() *powerfs.FS {
+	return powerfs.New(powerfs.Owner{UID: uint32(os.Getuid()), GID: uint32(os.Getgid())}, 0o700)
+}
+
+// mount serves a disk in a new directory until the test ends.
+func mount(t *testing.T, disk *powerfs.FS) (dir string) {
+	dir = t.TempDir()
+	mounted, err := fusemount.New(disk, dir, fusemount.Options{})
 	if err != nil {
 		t.Skip("needs FUSE:", err)
 	}
-	t.Cleanup(func() { must(t, mount.Close()) })
-	return disk, dir
+	t.Cleanup(func() { must(t, mounted.Close()) })
+	return dir
 }
 
 // beforeEachWrite returns copies of a disk from before each change or sync that work makes, and from its end.
