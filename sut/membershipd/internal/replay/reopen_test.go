@@ -138,3 +138,29 @@ func TestSourcePositionOutlivesItsMessage(t *testing.T) {
 		t.Errorf("the positions are %+v", got)
 	}
 }
+
+// TestSyncKeepsADeletionInACompressedBlock is TestPeriodicSyncKeepsADeletion with a block whose compressed file is
+// smaller than its live messages, although it still has the deleted one.
+func TestSyncKeepsADeletionInACompressedBlock(t *testing.T) {
+	t.Parallel()
+	srv, store := logged(t, `"max_bytes":127000,"compression":"s2"`)
+	stream := followed(t, srv)
+	reliesOnLog(t, store).Store(false) // or each new block is synced
+	write := func(body []byte) { _, _, err := store.StoreMsg("S", nil, body, 0); must(t, err) }
+	remove := func(seq uint64) { _, err := store.RemoveMsg(seq); must(t, err) }
+	zeros, noise := make([]byte, 15_000), make([]byte, 15_000) // two fill a block
+	_, err := rand.NewChaCha8([32]byte{}).Read(noise)
+	must(t, err)
+	for _, body := range [][]byte{zeros, zeros, zeros, zeros, noise, zeros[:10]} {
+		write(body)
+	}
+	remove(3)
+	write(make([]byte, 20_000))
+	remove(5)
+	stream.awaitCompression()
+	reliesOnLog(t, store).Store(true)
+	must(t, stream.keeper.Checkpoint(stream.replica))
+	if got := sequences(reopened(t, srv, store)); !slices.Equal(got, []uint64{1, 2, 4, 6, 7}) {
+		t.Errorf("the files have %d", got)
+	}
+}

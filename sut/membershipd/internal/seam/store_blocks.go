@@ -57,6 +57,12 @@ func (b *Blocks) remove(block *msgBlock) error {
 
 func keyPath(block string) string { return strings.TrimSuffix(block, "blk") + "key" }
 
+// mayExceed reports whether a block's file may contain more than the given bytes of records. The size of a compressed
+// file does not tell. It needs the locks of the store and of the block, and the file's size: see sizeBlock.
+func (b *Blocks) mayExceed(block *msgBlock, bytes uint64) bool {
+	return *blockFileSize.of(block) != bytes || filesStream.of(b.store).Compression != server.NoCompression
+}
+
 func (b *Blocks) indexPath() string {
 	return filepath.Join(filesConfig.of(b.store).StoreDir, "msgs", "index.db")
 }

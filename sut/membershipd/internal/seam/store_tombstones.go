@@ -37,7 +37,9 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 	filesLock.of(a.store).RLock()
 	blocks, first := slices.Clone(*filesBlocks.of(a.store)), filesState.of(a.store).FirstSeq
 	filesLock.of(a.store).RUnlock()
-	for i := 1; i < len(blocks)-1; i++ { // the last block is never compacted
+	// The last block is never compacted. Go from the newest block to the oldest: a compaction can decompress an
+	// earlier block, which may then be large enough for the sync to compact it too.
+	for i := len(blocks) - 2; i > 0; i-- {
 		var due []uint64
 		a.withBlock(blocks[i], func(block *msgBlock) {
 			idle := *blockNoCompact.of(block) && !*filesFirstMoved.of(a.store)
@@ -59,7 +61,7 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 			a.withBlock(blocks[next], func(block *msgBlock) {
 				live := *blockBytes.of(block)
 				sized := sizeBlock(block) == nil
-				if sized && live < *blockFileSize.of(block) && live != *blockCompacted.of(block) {
+				if sized && a.mayExceed(block, live) && live != *blockCompacted.of(block) {
 					compacted, err = true, errors.Join(err, compactBlock(block, 0, nil))
 				}
 			})
