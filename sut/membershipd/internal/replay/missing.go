@@ -48,7 +48,9 @@ func (t *tail) missing(messages server.StreamStore, files *seam.Appender, cfg se
 
 // removed returns what the tail has removed by sequence, and up to where it has removed by subject or by count.
 func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
-	upTo = t.rolledUp
+	if len(t.rollups) > 0 {
+		upTo = t.rollups[len(t.rollups)-1]
+	}
 	for _, s := range t.steps {
 		for _, r := range s.removals {
 			switch {

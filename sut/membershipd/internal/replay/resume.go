@@ -70,6 +70,9 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *re
 	if err := (store.Stream{Dir: files.end.Dir()}).SyncEnd(); err != nil {
 		return 0, err
 	}
+	if err := t.repeatRollups(m.Store(), m.Config(), files.end.Dir()); err != nil {
+		return 0, err
+	}
 	removals := []removal{{snapshot: &t.snapshot}} // a crash may have interrupted them, or a power failure undone
 	for _, s := range applied {
 		removals = append(removals, s.removals...)
@@ -87,6 +90,23 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *re
 	}
 	files.set.Count(workaround.ReplayApplied)
 	return len(applied), nil
+}
+
+// repeatRollups removes what the stored roll-ups of the tail replace. If a crash has brought such messages back and
+// the replica kept them, a resync could copy them to the other replicas.
+//
+// A mirror, or a stream with sources, also stores roll-ups while its configuration ignores them. After a configuration
+// update it is unknown which of them took effect, so none is repeated.
+func (t *tail) repeatRollups(messages server.StreamStore, cfg server.StreamConfig, dir string) error {
+	if (cfg.Mirror != nil || len(cfg.Sources) > 0) && t.editedSince(dir) {
+		return nil
+	}
+	for _, seq := range t.rollups {
+		if err := repeatAll(messages, cfg, seq, nil); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // applied returns the steps up to the last one whose messages the store has got; at least one. The store may

@@ -17,9 +17,9 @@ type tail struct {
 	base      store.Entry // the last one that the snapshot replaces
 	alone     bool        // the group had one member then
 	steps     []step
-	committed uint64 // the last index that the log itself shows to be committed
-	crashed   bool   // the node
-	rolledUp  uint64 // the last message that replaces others
+	committed uint64   // the last index that the log itself shows to be committed
+	crashed   bool     // the node
+	rollups   []uint64 // the messages that replace earlier ones, in order
 
 	// What the server counts while it applies entries:
 	last   uint64       // sequence
@@ -114,7 +114,7 @@ func (t *tail) publish(p *seam.Publish, s *step) error {
 	}
 	t.batch = append(t.batch, seam.MsgID{ID: seam.Header(p.Header, server.JSMsgId), Seq: seq, Time: p.Time})
 	if seam.Header(p.Header, server.JSMsgRollup) != "" || seam.Header(p.Header, server.JSScheduler) != "" {
-		t.rolledUp = seq
+		t.rollups = append(t.rollups, seq)
 	}
 	if p.Staged {
 		return nil
