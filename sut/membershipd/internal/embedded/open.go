@@ -123,6 +123,7 @@ func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
 		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream)) // limits come back when no removed message counts
 		s.cfg.Guard.Recovered(e.Account, e.Stream)
 		s.cfg.Fail(opened.Finish(s.NATS, e.Account, e.Stream))
+		s.Keeper.RewriteEmptiedBlocks(e.Account, e.Stream)
 	})
 	return err
 }

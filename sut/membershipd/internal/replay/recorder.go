@@ -26,6 +26,7 @@ type recorder struct {
 
 	mu        sync.Mutex
 	mark      mark.Mark
+	emptied   *seam.EmptiedBlocks
 	appended  bool        // since the start: the server will not cut the store back any more
 	stored    uint64      // the last message of which the store has told
 	seen      seam.Extent // after the last change
@@ -40,7 +41,7 @@ func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)
 	end := seam.OpenAppender(store)
 	now := end.Extent()
 	r := &recorder{store: store, end: end, set: set, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
-		unmarked: true, caughtUp: now.Msgs == 0}
+		emptied: end.EmptiedBlocks(), unmarked: true, caughtUp: now.Msgs == 0}
 	if !r.records() {
 		err = r.forget() // a mark that does not follow the store can become untrue
 	}
@@ -108,6 +109,11 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 	evicted := now.LastSeq > r.stored // the store reports a new message after those that it replaces
 	r.evicted = r.evicted || evicted && seq < now.FirstSeq
 	switch {
+	case !evicted && (seq == 0 || r.emptiedBlock(seq, now)):
+		if err := r.catchUp(); err != nil {
+			return true, err
+		}
+		return true, r.recordEmptiedBlocks(seq, now)
 	case seq == 0 || !evicted && (now.Last != r.seen.Last || now.Size != r.seen.Size): // the server has recorded it
 		return true, r.catchUp()
 	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:

@@ -54,6 +54,7 @@ const (
 	LimitForgotten
 	TombstoneDropped
 	BlockForgotten
+	BlockKept
 	PurgedCounted
 	TTLForgotten
 	SourceForgotten
@@ -293,6 +294,12 @@ var table = [...]Workaround{
 		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
 			"crash.",
 		Kept: "An older server may have left an index without that block.",
+	},
+	BlockKept: {
+		Name: "block-kept", Harm: Wrong, FixedIn: "2.15.4", Needs: []ID{LimitForgotten},
+		Bug: "A purge or a deletion that empties a block writes no tombstones, even if the block's file stays. " +
+			"The messages return after a crash.",
+		Kept: "An older server may have left such a block, and a power failure can bring a deleted block back.",
 	},
 	PurgedCounted: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},

@@ -1,0 +1,145 @@
+package seam
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"sort"
+	"sync/atomic"
+)
+
+// tombstoneSize is the number of bytes that a tombstone takes in a block's file.
+const tombstoneSize = 30
+
+// EmptiedBlocks finishes the removal of blocks whose last message was removed.
+//
+// When a purge or a deletion empties a block, nats-server writes no tombstones for those messages, because it expects
+// to delete the block's file. That goes wrong in two ways:
+//
+//   - The server keeps the file if it contains a tombstone for a message in an earlier block. The file then still has
+//     the records of the removed messages, and a start after a crash finds them.
+//   - The server deletes the file but does not sync the directory, so a power failure can bring the file back.
+//
+// For example, block 1 has the messages 1 and 2, and block 2 has the message 3 and the tombstone of message 2. A purge
+// of message 3 empties block 2. The file has to stay, or message 2 would return. But now message 3 returns, unless
+// the file is rewritten with only the tombstone.
+//
+// It is not safe for concurrent use.
+type EmptiedBlocks struct {
+	end       *Appender
+	rewritten map[blockVersion]bool // the emptied blocks whose files are known to have only tombstones
+}
+
+// EmptiedBlocks returns a value that has not looked at any block yet.
+func (a *Appender) EmptiedBlocks() *EmptiedBlocks { return &EmptiedBlocks{end: a} }
+
+// MayContain reports whether the record of a removed message may be in the file of an emptied block.
+func (e *EmptiedBlocks) MayContain(seq uint64) bool {
+	filesLock.of(e.end.store).RLock()
+	defer filesLock.of(e.end.store).RUnlock()
+	blocks := *filesBlocks.of(e.end.store)
+	// An emptied block begins after its last sequence, so it is the first block that begins after seq.
+	i := sort.Search(len(blocks), func(i int) bool { return atomic.LoadUint64(blockFirst.of(blocks[i])) > seq })
+	if i >= len(blocks)-1 || i > 0 && atomic.LoadUint64(blockLast.of(blocks[i-1])) >= seq {
+		return false
+	}
+	return isEmptied(blocks[i])
+}
+
+func isEmptied(block *msgBlock) bool {
+	return atomic.LoadUint64(blockFirst.of(block)) > atomic.LoadUint64(blockLast.of(block))
+}
+
+// FinishPurge makes a purge durable for the blocks that it has emptied. deleted tells whether the server has deleted
+// a block's file. FinishPurge does nothing if the purge emptied no block, because tombstones record such a purge.
+func (e *EmptiedBlocks) FinishPurge(deleted bool) (rewrote bool, err error) {
+	store := e.end.store
+	filesLock.of(store).Lock()
+	defer filesLock.of(store).Unlock()
+	if !e.end.writable() {
+		return false, nil
+	}
+	due := e.due()
+	if len(due) == 0 && !deleted {
+		return false, nil
+	}
+	// Sync the last block first. It may have the roll-up that caused the purge, and a power failure must not take
+	// that message after the messages that it replaces are gone.
+	if err := keepWriteErr(store, writeLast(store)()); err != nil {
+		return false, err
+	}
+	// A start trusts the index if the last block has not changed, and this purge may have written nothing there.
+	*filesChanges.of(store)++ // so the server writes a new index
+	if err := os.Remove(e.end.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return false, err
+	}
+	if rewrote, err = e.rewrite(due); err != nil {
+		return rewrote, err
+	}
+	return rewrote, e.end.syncBlockDir()
+}
+
+// RewriteAll rewrites every emptied block that still has records of messages. It leaves the index alone: in a store
+// that was written without FinishPurge, only the index knows that these messages were removed.
+func (e *EmptiedBlocks) RewriteAll() (rewrote bool, err error) {
+	filesLock.of(e.end.store).Lock()
+	defer filesLock.of(e.end.store).Unlock()
+	if !e.end.writable() {
+		return false, nil
+	}
+	return e.rewrite(e.due())
+}
+
+// due lists the emptied blocks that have not been rewritten yet, and forgets the blocks that are gone. It needs the
+// store's lock. The last block is never due: the server begins a new block when it empties the last one.
+func (e *EmptiedBlocks) due() (due []*msgBlock) {
+	blocks := *filesBlocks.of(e.end.store)
+	rewritten := make(map[blockVersion]bool, len(e.rewritten))
+	for _, block := range blocks[:len(blocks)-1] {
+		if !isEmptied(block) {
+			continue
+		}
+		blockLock.of(block).RLock()
+		version := versionOf(block)
+		blockLock.of(block).RUnlock()
+		if e.rewritten[version] {
+			rewritten[version] = true
+		} else {
+			due = append(due, block)
+		}
+	}
+	e.rewritten = rewritten
+	return due
+}
+
+// rewrite needs the store's lock.
+func (e *EmptiedBlocks) rewrite(blocks []*msgBlock) (rewrote bool, _ error) {
+	syncs := filesSyncOnFlush.of(e.end.store) // with it, the server syncs the new file before it replaces the old one
+	defer syncs.Store(syncs.Swap(true))
+	for _, block := range blocks {
+		changed, err := e.keepOnlyTombstones(block)
+		if err != nil {
+			return rewrote, err
+		}
+		rewrote = rewrote || changed
+	}
+	return rewrote, nil
+}
+
+func (e *EmptiedBlocks) keepOnlyTombstones(block *msgBlock) (changed bool, err error) {
+	blockLock.of(block).Lock()
+	defer blockLock.of(block).Unlock()
+	if err := sizeBlock(block); err != nil {
+		return false, err
+	}
+	needed := uint64(len(tombstones(block))) * tombstoneSize
+	if changed = needed > 0 && e.end.mayExceed(block, needed); changed {
+		endTime := *blockLastTime.of(block)
+		if err := compactBlock(block, 0, nil); err != nil {
+			return false, err
+		}
+		*blockLastTime.of(block) = endTime // the compaction has set it to zero: see [Blocks.OrderTimes]
+	}
+	e.rewritten[versionOf(block)] = true
+	return changed, nil
+}
