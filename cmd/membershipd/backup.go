@@ -194,7 +194,16 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 	deleted, err := f.Restore(withProgress(ctx, c), client, choice, nil, func(change string) {
 		result.Changes = append(result.Changes, change)
 	})
+	note := func(text string) { _, _ = fmt.Fprintln(c.ErrOrStderr(), text) } // only the result counts
+	warn := func() {
+		for _, effect := range result.Warnings {
+			note("warning: " + effect)
+		}
+	}
 	if err != nil {
+		if _, ok := errors.AsType[*backup.UnfinishedError](err); ok {
+			warn() // a rerun does not repeat the warnings for the streams that are back
+		}
 		return err
 	}
 	if t.json {
@@ -207,10 +216,7 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 			return nil
 		})
 	}
-	note := func(text string) { _, _ = fmt.Fprintln(c.ErrOrStderr(), text) } // only the result counts
-	for _, effect := range result.Warnings {
-		note("warning: " + effect)
-	}
+	warn()
 	for _, what := range result.Unchecked {
 		note("not checked: " + what)
 	}
@@ -232,14 +238,18 @@ func newRestore(getenv func(string) string) *cobra.Command {
 		Long: `Bring access and streams back from a backup, into a running cluster. Without --stream and
 --access, everything in the file is restored.
 
-The file is checked first. After an error, everything is as before: also if a node fails meanwhile,
-and returns too late.
+The file is checked first. A stream accepts publishes only once it has been read back, and from
+then on it stays. After an error or Ctrl-C, the command names the streams that are restored and
+those that are not. Run the same command again to continue, also after a kill: it leaves the
+restored streams as they are. Until then, the directory FILE.restoring lists them.
 
-If a stream exists, nothing is changed, unless --replace names the stream. It is then saved beside the
-backup, as replaced-TIME.tar, and deleted. Stop its publishers first: what they store meanwhile is
-lost. Before anything is deleted, both copies are restored in a trial, as by "backup verify". The
-cluster must also take an empty stream of the same kind, which exists for a moment. --dry-run makes
-the trial of the backup, and names what it cannot check.
+If a stream exists, nothing is changed, unless --replace names the stream. It then stops accepting
+publishes, is saved beside the backup as replaced-TIME.tar, and is deleted. If its replacement
+fails, it is put back.
+
+Before anything is deleted, both copies are restored in a trial, as by "backup verify". The cluster
+must also take an empty stream of the same kind, which exists for a moment. --dry-run makes the
+trial of the backup, and names what it cannot check.
 
 An incomplete backup restores what it has, and names the rest. What it lacks stays as it is.
 

@@ -10,11 +10,16 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
 // explain returns an error in one line, with what to do about it. A list keeps its lines.
 func explain(err error) string {
+	if _, ok := errors.AsType[*backup.UnfinishedError](err); ok {
+		// It has its own advice. The hint for its cause could claim that nothing was changed.
+		return strings.Join(strings.Fields(err.Error()), " ")
+	}
 	var list interface{ Lines() []string }
 	if errors.As(err, &list) {
 		return strings.Join(list.Lines(), "\n  ")

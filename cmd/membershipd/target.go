@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
@@ -98,7 +99,15 @@ func errorDocument(err error) any {
 	if !errors.As(err, &e) {
 		e = &control.Error{Message: err.Error()}
 	}
-	return map[string]*control.Error{"error": e}
+	document := struct {
+		Error       *control.Error `json:"error"`
+		Restored    []string       `json:"restored,omitempty"`
+		NotRestored []string       `json:"not_restored,omitempty"`
+	}{Error: e}
+	if unfinished, ok := errors.AsType[*backup.UnfinishedError](err); ok {
+		document.Restored, document.NotRestored = unfinished.Restored, unfinished.NotRestored
+	}
+	return document
 }
 
 func printJSON(w io.Writer, v any) error {

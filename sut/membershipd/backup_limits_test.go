@@ -191,7 +191,7 @@ func (l backupLab) testLimits(t *testing.T) {
 			interrupt()
 		}
 	}, names...)
-	if err == nil || !strings.Contains(err.Error(), "everything is as before") {
+	if err == nil || !strings.Contains(err.Error(), "the previous stream SEALED was put back") {
 		t.Errorf("an interrupted restore: %v", err)
 	}
 	if got := l.content(t, names...); !slices.Equal(got, want) {

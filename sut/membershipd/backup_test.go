@@ -138,7 +138,7 @@ func (c *testCluster) testBackup(t *testing.T) {
 			}
 		}
 		_, err = f.Restore(limited, admin, all, copied, func(s string) { t.Errorf("an interrupted restore did: %s", s) })
-		if err == nil || !strings.Contains(err.Error(), "everything is as before") {
+		if err == nil || !strings.Contains(err.Error(), "the previous stream ORDERS was put back") {
 			t.Errorf("an interrupted restore: %v", err)
 		}
 		if got := messages(ctx, t, js, saved.Last+1); !slices.Equal(got, newer) {

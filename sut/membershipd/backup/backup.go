@@ -149,6 +149,8 @@ type Stream struct {
 	// does not bring them back.
 	Expired uint64 `json:"expired,omitempty"`
 
+	digest string // of its parts in the file; "" if it is not of a file
+
 	meta  meta
 	facts facts
 	data  *io.SectionReader
@@ -275,6 +277,7 @@ func (b *File) read(ctx context.Context, known checked) error {
 			return fmt.Errorf("stream %s has %d messages, but %d were saved", s.Name, s.Messages, saved)
 		}
 		b.Streams[i].counted = counted
+		b.Streams[i].digest = found[streamsDir+s.Name+metaPart] + found[streamsDir+s.Name+dataPart]
 	}
 	slices.SortFunc(b.Streams, func(a, b Stream) int { return strings.Compare(a.Name, b.Name) })
 	return nil

@@ -26,7 +26,8 @@ type cargo struct {
 	consumers []*reader
 	sources   []source
 	packed    time.Time
-	notes     []string // what will be different
+	created   []time.Time // of the stream at the target, as reported by its leaders during the verification
+	notes     []string    // what will be different
 }
 
 func (c *cargo) note(format string, args ...any) {

@@ -167,7 +167,8 @@ func TestRestoreResumesASource(t *testing.T) {
 			}
 			f := sure(Save(ctx, a.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true, Wait: 1}, nil))
 			defer f.Close() //nolint:errcheck // only read
-			r := restoration{c: a.c, streams: f.Streams}
+			r := f.newRestoration(a.c, Choice{}, nil)
+			r.streams = f.Streams
 			switch name {
 			case "alone":
 				r.streams = r.streams[1:]

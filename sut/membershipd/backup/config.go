@@ -12,6 +12,7 @@ import (
 // config has the settings of a stream that decide whether nats-server restores it.
 type config struct {
 	Name         string               `json:"name"`
+	Description  string               `json:"description"`
 	Subjects     []string             `json:"subjects"`
 	Storage      string               `json:"storage"`
 	Retention    string               `json:"retention"`
@@ -99,11 +100,13 @@ func (c config) takes(subject string) bool {
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return server.SubjectsCollide(s, subject) })
 }
 
-// hinderedBy reports whether nats-server may refuse the stream while the other one exists.
+// hinderedBy reports whether nats-server may refuse the stream while the other one exists, even if
+// the other one is fenced.
 func (c config) hinderedBy(other config) bool {
-	return slices.ContainsFunc(other.Subjects, c.takes) || c.copies(other) ||
-		len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
+	return c.copies(other) || len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
 }
+
+func (c config) relatedTo(other config) bool { return c.hinderedBy(other) || other.hinderedBy(c) }
 
 // removesMessages reports whether messages can disappear without a request of an administrator.
 func (c config) removesMessages() bool {

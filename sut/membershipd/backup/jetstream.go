@@ -83,8 +83,8 @@ func final(err error) bool {
 		return e.Code < http.StatusInternalServerError && !doubtful(err) || hasCode(err, server.JSStreamInvalidConfigF)
 	}
 	e, ok := errors.AsType[*control.Error](err)
-	return ok && e.Code != control.Unavailable && e.Code != control.Unknown || errors.Is(err, errPosition) ||
-		errors.Is(err, errDiffers)
+	refusedByDaemon := ok && e.Code != control.Unavailable && e.Code != control.Unknown
+	return refusedByDaemon || errors.Is(err, errPosition) || errors.Is(err, errDiffers) || errors.Is(err, errKept)
 }
 
 // doubtful reports whether a refusal may have a passing cause, but needs a person if it lasts. For
@@ -120,7 +120,7 @@ func deleteStream(ctx context.Context, c *control.Client, name string) error {
 	return call(ctx, c, "STREAM.DELETE."+name, nil, nil)
 }
 
-// remove makes sure that there is no such stream. Nodes may fail meanwhile.
+// remove makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a [disposal].
 func remove(ctx context.Context, c *control.Client, name string) error {
 	if err := insist(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
 		return err

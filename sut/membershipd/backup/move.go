@@ -80,6 +80,7 @@ type transfer struct {
 	source, target *site // as the plan found them; target may be nil
 	copy           *spool
 	killed         string    // the run that has left it fenced
+	uploaded       bool      // this run may have created a copy at the target
 	spreading      time.Time // by when the other replicas have begun to copy it
 	done           int64     // bytes of the present pass
 }
@@ -130,6 +131,10 @@ func (r *moving) run(ctx context.Context) error {
 		}
 		if e := r.takeBack(context.WithoutCancel(ctx), r.fresh); e != nil {
 			return fmt.Errorf("%w\n%w\nrun the command again, or with --undo", err, e)
+		}
+		if len(r.result.Earlier) > 0 {
+			return fmt.Errorf("%w\nthese streams have moved, and serve at the target: %s\nthe move of the others was "+
+				"taken back, and they serve at the source", err, strings.Join(r.result.Earlier, ", "))
 		}
 		return fmt.Errorf("%w\nthe move was taken back, and the source serves as before", err)
 	}
@@ -207,8 +212,9 @@ func (r *moving) takeBack(ctx context.Context, all []*transfer) error {
 	if r.To == nil {
 		return nil
 	}
+	r.Replace = false // the copies of an earlier move are no longer in the way
 	if err := eachTransfer(ctx, all, r.discard); err != nil {
-		return fmt.Errorf("the source serves as before, but a fenced copy stays at the target: %w", err)
+		return fmt.Errorf("the source serves again, but a copy stays at the target: %w", err)
 	}
 	return nil
 }
@@ -216,7 +222,6 @@ func (r *moving) takeBack(ctx context.Context, all []*transfer) error {
 // Undo lifts the fence at the source, and deletes the unfinished copies. It refuses a stream that is
 // open at the target. With a nil To it lifts every fence. It returns the names of the streams.
 func (m Move) Undo(ctx context.Context) (names []string, _ error) {
-	m.Replace = false
 	r := m.begin()
 	all, err := r.survey(ctx)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 
 var errUnfenced = errors.New("its fence was changed: stop clients that update the stream, and other moves")
 
-var errExposed = errors.New("a client has lifted the fence of its copy at the target, which may have messages of " +
-	"its own: save them and delete it there, or leave it out with --skip")
+var errExposed = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; save them and delete it "+
+	"there, or leave it out with --skip", errKept)
 
 func (r *moving) stamp(s stage) stamp { return stamp{s, r.id, r.fenced} }
 
@@ -163,39 +163,43 @@ func (r *moving) unfence(ctx context.Context, t *transfer) error {
 	return s.update(ctx, r.From, s.stamped(stamp{}))
 }
 
-// discard deletes the copy at the target, but never a stream that serves.
+// errNotOurs marks a stream at the target that the move has no reason to delete.
+var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errKept)
+
+// discard deletes the copy at the target and, with Replace, the stream that an earlier move has left there.
 func (r *moving) discard(ctx context.Context, t *transfer) error {
-	abandoned, err := r.awaitAbandoned(ctx, t)
-	if err != nil {
-		return err
+	killedUpload := t.killed != "" && !t.target.is(left) && r.To.Conn().ConnectedClusterName() != ""
+	if killedUpload {
+		names, err := StreamNames(ctx, r.To)
+		if err == nil && slices.Contains(names, t.name()) {
+			err = awaitAbandoned(ctx, r.began)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	s, err := visit(ctx, r.To, t.name())
-	switch {
-	case notFound(err) && abandoned:
-	case notFound(err):
-		return nil
-	case err != nil:
-		return err
-	case s.is(left) && (!r.Replace || s.exposed):
-		return nil
-	case s.exposed:
-		return errExposed
-	case s.is(serving), s.is(leaving), !r.owns(s, t.target) && s.stamp.id != t.killed:
+	err := disposal{client: r.To, name: t.name(), check: func(s *site) (uint64, error) { return r.checkDiscard(t, s) },
+		uploaded: t.uploaded || killedUpload, fenceSubject: t.source.config.fenceSubject(arriving)}.run(ctx)
+	if errors.Is(err, errNotOurs) {
 		return nil
 	}
-	return remove(ctx, r.To, t.name())
+	return err
 }
 
-// awaitAbandoned reports whether a killed run has begun to restore the stream in a cluster, and waits
-// until that has given up. The name then stays taken, although the stream may not be found.
-func (r *moving) awaitAbandoned(ctx context.Context, t *transfer) (bool, error) {
-	if t.killed == "" || r.To.Conn().ConnectedClusterName() == "" {
-		return false, nil
+// checkDiscard is the check of the [disposal] of s, which is the stream at the target.
+func (r *moving) checkDiscard(t *transfer, s *site) (saved uint64, _ error) {
+	ours := r.owns(s, t.target) || s.stamp.id == t.killed
+	switch {
+	case s.is(left) && (!r.Replace || !ours || t.target == nil):
+		return 0, errNotOurs
+	case s.exposed, s.is(serving) && t.uploaded:
+		return 0, errExposed
+	case s.is(left):
+		return t.target.State.Last, nil // the plan has compared that message with the source
+	case !s.is(arriving) || !ours:
+		return 0, errNotOurs
+	case t.copy != nil:
+		return max(t.copy.state.Last, t.source.State.Last), nil
 	}
-	names, err := StreamNames(ctx, r.To)
-	if err != nil || !slices.Contains(names, t.name()) {
-		return false, err
-	}
-	await.Sleep(ctx, time.Until(r.began.Add(stall+time.Second)))
-	return true, ctx.Err()
+	return t.source.State.Last, nil
 }

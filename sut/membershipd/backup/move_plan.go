@@ -85,6 +85,8 @@ func (r *moving) classify(t *transfer, all []*transfer) error {
 		return o.source.is(left) && o.source.stamp.id == from.id
 	})
 	switch {
+	case from.stage.ofRestore(), t.target != nil && t.target.stamp.stage.ofRestore():
+		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
 	case from.stage == arriving, t.target.is(leaving):
 		return errors.New("a move in the other direction is unfinished: complete it, or take it back with --undo")
 	case from.stage == left && t.target.is(serving):

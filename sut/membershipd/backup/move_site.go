@@ -40,7 +40,7 @@ func peerOf(c *control.Client) peer {
 
 func (c peer) runs(line string) bool { return release.AtLeast(c.version, line) }
 
-// stage is how far a stream has come in a [Move].
+// stage is how far a stream has come in a [Move] or a restore. In every stage but serving it is fenced.
 type stage string
 
 const (
@@ -48,25 +48,61 @@ const (
 	leaving  stage = "leaving"
 	left     stage = "left"
 	arriving stage = "arriving"
+
+	restoring stage = "restoring" // uploaded from a backup, and not yet verified
+	replacing stage = "replacing" // about to be deleted by restore --replace
 )
 
-// fencePrefix precedes the subjects of a stream that is not serving, so that no publisher reaches it.
+func (s stage) ofRestore() bool { return s == restoring || s == replacing }
+
+// fencePrefix precedes the subjects of a stream that a move has fenced.
 const fencePrefix = "_MOVE."
 
-// stamp ends the description of such a stream. Releases before 2.10 have no metadata.
+// prefix returns what precedes a stream's subjects in this stage, so that no publisher reaches the stream.
+// The stages of a restore differ, because a new stream may have the subjects of another replaced stream.
+func (s stage) prefix() string {
+	switch s {
+	case serving:
+		return ""
+	case restoring:
+		return "_RESTORE.NEW."
+	case replacing:
+		return "_RESTORE.OLD."
+	default:
+		return fencePrefix
+	}
+}
+
+// stamp ends the description of a fenced stream. Releases before 2.10 have no metadata.
 type stamp struct {
 	stage stage
 	id    string    // of the run
 	since time.Time // the first fence
 }
 
-var stampForm = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving): membershipd move (\w+) at (\S+)\]$`)
+var stampForm = regexp.MustCompile(
+	`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): membershipd (?:move|restore) (\w+) at (\S+)\]$`)
 
 func (s stamp) String() string {
 	if s.stage == serving {
 		return ""
 	}
-	return fmt.Sprintf("[%s: membershipd move %s at %s]", s.stage, s.id, s.since.UTC().Format("2006-01-02T15:04:05.000Z"))
+	command := "move"
+	if s.stage.ofRestore() {
+		command = "restore"
+	}
+	return fmt.Sprintf("[%s: membershipd %s %s at %s]", s.stage, command, s.id,
+		s.since.UTC().Format("2006-01-02T15:04:05.000Z"))
+}
+
+// cutStamp returns a stream's description without its stamp, and the stamp.
+func cutStamp(description string) (string, stamp) {
+	m := stampForm.FindStringSubmatch(description)
+	if m == nil {
+		return description, stamp{}
+	}
+	since, _ := time.Parse(time.RFC3339, m[4]) // it only measures the pause
+	return m[1], stamp{stage(m[2]), m[3], since}
 }
 
 // site is a stream in one of the two clusters.
@@ -78,10 +114,12 @@ type site struct {
 	Sources []server.StreamSourceInfo  `json:"sources"`
 	Created time.Time                  `json:"created"`
 
-	config config // without the fence
+	config config // without the fence and the stamp
 	more   struct {
-		Description string `json:"description"` // without the stamp
-		NoAck       bool   `json:"no_ack"`
+		NoAck          bool          `json:"no_ack"`
+		AllowSchedules bool          `json:"allow_msg_schedules"`
+		AllowCounter   bool          `json:"allow_msg_counter"`
+		MarkerTTL      time.Duration `json:"subject_delete_marker_ttl"`
 	}
 	stamp   stamp
 	exposed bool // a subject is not fenced
@@ -116,32 +154,44 @@ func glimpse(ctx context.Context, c *control.Client, name string) (*site, error)
 	if !led(s.Cluster) {
 		return nil, errNoLeader
 	}
-	if err := errors.Join(json.Unmarshal(s.Raw, &s.config), json.Unmarshal(s.Raw, &s.more)); err != nil {
-		return nil, fmt.Errorf("read its settings: %w", err)
-	}
-	if m := stampForm.FindStringSubmatch(s.more.Description); m != nil {
-		since, _ := time.Parse(time.RFC3339, m[4]) // it only measures the pause
-		s.more.Description, s.stamp = m[1], stamp{stage(m[2]), m[3], since}
-		for i, subject := range s.config.Subjects {
-			s.config.Subjects[i] = strings.TrimPrefix(subject, fencePrefix)
-			s.exposed = s.exposed || s.config.Subjects[i] == subject
-		}
+	if err := s.parse(); err != nil {
+		return nil, err
 	}
 	return s, nil
+}
+
+// parseSettings reads s.Raw as it is, with any fence.
+func (s *site) parseSettings() error {
+	if err := errors.Join(json.Unmarshal(s.Raw, &s.config), json.Unmarshal(s.Raw, &s.more)); err != nil {
+		return fmt.Errorf("read its settings: %w", err)
+	}
+	return nil
+}
+
+// parse reads s.Raw, and separates the fence from the settings.
+func (s *site) parse() error {
+	if err := s.parseSettings(); err != nil {
+		return err
+	}
+	s.config.Description, s.stamp = cutStamp(s.config.Description)
+	for i, subject := range s.config.Subjects {
+		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.prefix())
+		s.config.Subjects[i] = unfenced
+		s.exposed = s.exposed || !fenced
+	}
+	return nil
 }
 
 // stamped returns the settings that put the stream into a stage.
 func (s *site) stamped(st stamp) fields {
 	var subjects []string
 	for _, subject := range s.config.Subjects {
-		if st.stage != serving {
-			subject = fencePrefix + subject
-		}
+		subject = st.stage.prefix() + subject
 		if !slices.Contains(subjects, subject) { // a client may have added it beside the fenced one
 			subjects = append(subjects, subject)
 		}
 	}
-	return fields{"subjects": subjects, "description": s.more.Description + st.String()}
+	return fields{"subjects": subjects, "description": s.config.Description + st.String()}
 }
 
 func (s *site) update(ctx context.Context, c *control.Client, changes fields) error {

@@ -99,7 +99,11 @@ func (r *moving) write(ctx context.Context, t *transfer) error {
 	s.data = io.NewSectionReader(f, 0, size)
 	began := time.Now()
 	tell, unpacked := r.meter(t), float64(s.state.Bytes)/float64(size)
-	if err := s.bringBack(ctx, r.To, false, func(_ string, n int64) { tell(int64(unpacked * float64(n))) }); err != nil {
+	t.uploaded = true
+	err = s.bringBack(ctx, r.To, func() error { return r.discard(ctx, t) },
+		func(_ string, n int64) { tell(int64(unpacked * float64(n))) })
+	t.uploaded = !errors.As(err, new(notBegun))
+	if err != nil {
 		return fmt.Errorf("restore it at the target: %w", err)
 	}
 	t.spreading = time.Now().Add(min(spreadSoon+time.Since(began), spreadLate))

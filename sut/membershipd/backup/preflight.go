@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
@@ -25,8 +26,14 @@ const probePrefix = "UNIBUS_RESTORE_PROBE_"
 
 // live is a stream that the cluster has.
 type live struct {
-	Config config `json:"config"`
-	State  state  `json:"state"`
+	Config  config    `json:"config"`
+	State   state     `json:"state"`
+	Created time.Time `json:"created"`
+}
+
+func (l live) stage() stage {
+	_, st := cutStamp(l.Config.Description)
+	return st.stage
 }
 
 func describe(ctx context.Context, c *control.Client, name string) (l live, err error) {
@@ -131,7 +138,7 @@ func (r *restoration) checkSubjects(ctx context.Context, s config) error {
 			return err
 		}
 		for _, name := range names {
-			if _, goes := r.existing[name]; !goes {
+			if _, goes := r.occupant(name); !goes {
 				return fmt.Errorf("its subject %s overlaps with stream %s: change or delete that stream first",
 					subject, name)
 			}
@@ -220,10 +227,11 @@ func (r *restoration) checkStorage(ctx context.Context, nodes int) error {
 	}
 	limit, used := account.Limits.MaxStore, int64(account.Store)
 	for _, s := range r.streams {
-		if old, exists := r.existing[s.Name]; exists && !old.Config.inMemory() {
+		if old, exists := r.occupant(s.Name); exists && !old.Config.inMemory() {
 			n := int64(old.Config.Replicas)
 			used, reserved = used-n*old.State.Bytes, reserved-n*max(old.Config.MaxBytes, 0)
-			if limit > 0 && (used+old.State.Bytes > limit || reserved+n*old.State.Bytes > limit) {
+			_, replaces := r.existing[s.Name]
+			if replaces && limit > 0 && (used+old.State.Bytes > limit || reserved+n*old.State.Bytes > limit) {
 				return fmt.Errorf("the store is too full to bring the present stream %s back after an error: free "+
 					"some storage or raise --max-store first", s.Name)
 			}
@@ -270,7 +278,7 @@ func (s Stream) probe(ctx context.Context, c *control.Client, storage int64) err
 		return err
 	}
 	p.data = io.NewSectionReader(bytes.NewReader(data.Bytes()), 0, int64(data.Len()))
-	err := p.bringBack(ctx, c, false, func(string, int64) {})
+	err := p.bringBack(ctx, c, func() error { return remove(ctx, c, name) }, func(string, int64) {})
 	if denied(err) {
 		return err
 	}

@@ -2,35 +2,73 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"maps"
 	"os"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// restoration is one restore of a backup:
+// A restoration is one run of a restore. Applications may be running, and no message that a stream has
+// acknowledged to them may be deleted by a retry or a cleanup. So each stream is fenced for as long as
+// it might have to be deleted, and is never deleted once it is open:
 //
-//	preflight -> trial -> probe -> save what is replaced -> its trial -> streams -> access -> verify
-//	                                                after an error: take everything back
+//	preflight -> trial -> probe -> fence and save the replaced streams -> their trial
+//	for each stream: delete the replaced stream -> upload, fenced -> verify -> journal -> open
+//	access
+//
+// After an error the open streams stay, fenced copies are deleted, and replaced streams whose
+// replacement is not open are put back. The next run skips the streams in the [journal]. Access is not
+// rolled back either, because that would also undo what clients have changed meanwhile.
 type restoration struct {
 	b        *File
 	c        *control.Client
+	to       peer // c, for reading streams back
 	choice   Choice
 	progress Progress
+	journal  journal
+	id       string
+	began    time.Time
 	changes  []string
 
-	streams     []Stream         // in the order of their restore
-	existing    map[string]live  // those that are replaced
-	probed      map[string]int64 // the storage that the cluster has granted, by kind of stream
-	begun       []string         // streams that may have changed
-	restored    []*cargo
-	access, had control.File      // wanted, and what the cluster had
+	streams    []Stream         // to restore, in that order
+	earlier    []Stream         // chosen, but already restored by an earlier run
+	existing   map[string]live  // the streams that are replaced
+	unfinished map[string]live  // the fenced copies of an earlier run; zero if no node answers for the copy
+	probed     map[string]int64 // the storage that the cluster has granted, by kind of stream
+	saved      *File            // has the streams that are replaced; nil before they are saved
+	copies     sync.Map         // has the names under which an uploaded copy may exist
+	displaced  sync.Map         // has the names of the replaced streams whose deletion has begun
+
+	access      control.File
 	settings    []control.Setting // to write
-	hadSettings []control.Setting // those that are overwritten
 	deleted     []string          // users of the backup who were deleted since
+	accessBegun bool
+
+	mu         sync.Mutex        // guards the fields below
+	restored   map[string]string // the streams that are open, with the paths of their journal entries
+	notes      []string          // how the verified streams differ from the backup
+	journalErr error
+}
+
+func (b *File) newRestoration(c *control.Client, choice Choice, progress Progress) *restoration {
+	return &restoration{b: b, c: c, to: peerOf(c), choice: choice, progress: progress, journal: readJournal(b),
+		id: rand.Text()[:8], began: time.Now(), existing: map[string]live{}, unfinished: map[string]live{},
+		probed: map[string]int64{}, restored: map[string]string{}}
+}
+
+// occupant returns the stream that is deleted to make room for the named stream.
+func (r *restoration) occupant(name string) (live, bool) {
+	if old, exists := r.existing[name]; exists {
+		return old, true
+	}
+	old, exists := r.unfinished[name]
+	return old, exists
 }
 
 // plan finds out what must change, and whether it can.
@@ -42,6 +80,9 @@ func (r *restoration) plan(ctx context.Context) error {
 		if err := try(ctx, r.streams, nil); err != nil {
 			return fmt.Errorf("the trial in %s failed: %w", os.TempDir(), err)
 		}
+	}
+	for _, s := range r.earlier {
+		r.changes = append(r.changes, fmt.Sprintf("= stream %s: restored by an earlier run", s.Name))
 	}
 	for _, s := range r.streams {
 		if s.ignoredTTLs > 0 {
@@ -60,7 +101,8 @@ func (r *restoration) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if r.had, err = r.c.Export(ctx); err != nil {
+	had, err := r.c.Export(ctx)
+	if err != nil {
 		return err
 	}
 	deleted := map[string]bool{}
@@ -75,7 +117,7 @@ func (r *restoration) plan(ctx context.Context) error {
 			}
 		}
 	}
-	r.access = mergeAccess(r.b.Access, r.had, deleted)
+	r.access = mergeAccess(r.b.Access, had, deleted)
 	return r.c.ApplyFile(ctx, r.access, control.ApplyOptions{DryRun: true}, func(s control.Step) {
 		r.changes = append(r.changes, s.Text)
 	})
@@ -91,12 +133,8 @@ func (r *restoration) planSettings(ctx context.Context) error {
 		have[s.Name] = s
 	}
 	for _, s := range r.b.Settings {
-		old, exists := have[s.Name]
-		if exists && old.Value == s.Value {
+		if old, exists := have[s.Name]; exists && old.Value == s.Value {
 			continue
-		}
-		if exists {
-			r.hadSettings = append(r.hadSettings, old)
 		}
 		r.settings = append(r.settings, s)
 		r.changes = append(r.changes, fmt.Sprintf("~ setting %s: %s", s.Name, s.Value))
@@ -133,22 +171,35 @@ func mergeAccess(saved, have control.File, deleted map[string]bool) control.File
 	return out
 }
 
-// secure saves the streams that are replaced. It fails unless the cluster takes the new streams, and
-// would take the saved ones back.
-func (r *restoration) secure(ctx context.Context) (*File, error) {
+// probeAll fails unless the cluster takes the new streams.
+func (r *restoration) probeAll(ctx context.Context) error {
 	for _, s := range r.streams {
 		storage := s.footprint()
-		if old, exists := r.existing[s.Name]; exists && old.Config.Storage == s.config.Storage {
+		if old, exists := r.occupant(s.Name); exists && old.Config.Storage == s.config.Storage {
 			storage -= max(old.State.Bytes, old.Config.MaxBytes)
 		}
 		if err := r.probe(ctx, s, storage); err != nil {
-			return nil, fmt.Errorf("the cluster does not take stream %s: %w", s.Name, err)
+			return fmt.Errorf("the cluster does not take stream %s: %w", s.Name, err)
 		}
 	}
+	return nil
+}
+
+// saveReplaced saves the streams that are replaced. It fences them first, so that the file has every
+// message that they have acknowledged. It fails unless the cluster would take the saved streams back.
+func (r *restoration) saveReplaced(ctx context.Context) error {
 	names := slices.Sorted(maps.Keys(r.existing))
+	for _, name := range names {
+		if len(r.existing[name].Config.Subjects) == 0 {
+			continue
+		}
+		if err := r.setFence(ctx, name, r.stamp(replacing)); err != nil {
+			return fmt.Errorf("the present stream %s cannot be fenced: %w", name, err)
+		}
+	}
 	saved, err := Create(ctx, r.c, r.choice.Replaced, names, r.b.recipients, r.progress)
 	if err != nil {
-		return nil, fmt.Errorf("the present streams cannot be saved: %w", err)
+		return fmt.Errorf("the present streams cannot be saved: %w", err)
 	}
 	err = try(ctx, saved.Streams, nil)
 	for _, s := range saved.Streams {
@@ -159,10 +210,11 @@ func (r *restoration) secure(ctx context.Context) (*File, error) {
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("the present streams could not be brought back after an error: %w", err),
+		return errors.Join(fmt.Errorf("the present streams could not be brought back after an error: %w", err),
 			saved.Close())
 	}
-	return saved, nil
+	r.saved = saved
+	return nil
 }
 
 // probe asks the cluster whether it takes the stream, unless it has taken one that demands as much.
@@ -176,122 +228,44 @@ func (r *restoration) probe(ctx context.Context, s Stream, storage int64) error 
 }
 
 func (r *restoration) run(ctx context.Context) error {
-	var saved *File
+	defer func() { r.warn(r.notes...) }()
+	if len(r.unfinished) > 0 {
+		if err := awaitAbandoned(ctx, r.began); err != nil {
+			return fmt.Errorf("nothing was changed: %w%s", err, r.fencedNote())
+		}
+	}
+	for name := range r.unfinished {
+		r.copies.Store(name, nil)
+	}
 	if len(r.existing) > 0 {
-		var err error
-		if saved, err = r.secure(ctx); err != nil {
-			return fmt.Errorf("nothing was changed, because %w", err)
+		if err := r.probeAll(ctx); err != nil {
+			return fmt.Errorf("nothing was changed, because %w%s", err, r.fencedNote())
 		}
-		defer saved.Close() //nolint:errcheck // only read
+		if err := r.saveReplaced(ctx); err != nil {
+			return r.fail(ctx, err)
+		}
+		defer r.saved.Close() //nolint:errcheck // only read
 	}
-	err := r.change(ctx)
-	for attempt := 1; err == nil; attempt++ { // a leader that fails too soon takes the messages along
-		if err = r.verify(ctx, r.restored); err == nil {
-			return nil
-		}
-		if r.serves(context.WithoutCancel(ctx)) {
-			return fmt.Errorf("restored, but not verified: %w; the streams stay, because they may have new messages", err)
-		}
-		if attempt < copyAttempts && ctx.Err() == nil {
-			if err = r.removeBegun(ctx); err == nil {
-				err = r.change(ctx)
-			}
+	if err := r.restoreStreams(ctx); err != nil {
+		return r.fail(ctx, err)
+	}
+	if r.choice.Access {
+		if err := r.restoreAccess(ctx); err != nil {
+			return r.fail(ctx, err)
 		}
 	}
-	if e := r.takeBack(context.WithoutCancel(ctx), saved); e != nil {
-		err = fmt.Errorf("%w; not everything could be taken back: %w", err, e)
-		if saved != nil {
-			err = fmt.Errorf("%w; the replaced streams are in %s", err, r.choice.Replaced)
-		}
-		return err
-	}
-	return fmt.Errorf("everything is as before: %w", err)
-}
-
-func (r *restoration) change(ctx context.Context) error {
-	pass := beginPass(ctx, "restoring", sizeOf(r.streams), r.progress)
-	r.restored = nil
-	for i, s := range r.streams {
-		if err := r.clear(ctx, s, r.streams[i+1:]); err != nil {
-			return err
-		}
-		_, exists := r.existing[s.Name]
-		c, err := r.unload(ctx, s, r.streams, exists, pass)
-		r.restored = append(r.restored, c)
-		if exists || c != nil && !inUse(err) && !denied(err) { // otherwise another client has just created it, or nobody
-			r.begun = append(r.begun, s.Name)
-		}
-		if err != nil {
-			return fmt.Errorf("stream %s: %w", s.Name, err)
-		}
-	}
-	if !r.choice.Access {
-		return nil
-	}
-	if err := r.apply(ctx, r.access, control.ApplyOptions{}); err != nil {
-		return err
-	}
-	return r.put(ctx, r.settings)
-}
-
-// clear deletes early those of the later streams that stand in the way of s.
-func (r *restoration) clear(ctx context.Context, s Stream, later []Stream) error {
-	for _, next := range later {
-		old, exists := r.existing[next.Name]
-		if !exists || !s.config.hinderedBy(old.Config) || slices.Contains(r.begun, next.Name) {
-			continue
-		}
-		r.begun = append(r.begun, next.Name)
-		if err := remove(ctx, r.c, next.Name); err != nil {
-			return fmt.Errorf("stream %s: delete it: %w", next.Name, err)
-		}
-	}
+	r.journal.remove(slices.Collect(maps.Values(r.restored)))
 	return nil
 }
 
-func (r *restoration) removeBegun(ctx context.Context) (err error) {
-	slices.Sort(r.begun)
-	r.begun = slices.Compact(r.begun)
-	for _, name := range r.begun {
-		if e := remove(ctx, r.c, name); e != nil {
-			err = errors.Join(err, fmt.Errorf("stream %s: %w", name, e))
-		}
+func (r *restoration) restoreAccess(ctx context.Context) error {
+	r.accessBegun = true
+	if err := insist(ctx, func() error {
+		return r.c.ApplyFile(ctx, r.access, control.ApplyOptions{}, func(control.Step) {})
+	}); err != nil {
+		return err
 	}
-	return err
-}
-
-// takeBack returns the cluster to what it had. Only settings that it did not have stay.
-func (r *restoration) takeBack(ctx context.Context, saved *File) error {
-	all := []error{r.removeBegun(ctx)} // all go first: they may have each other's subjects
-	if saved != nil {
-		changed := slices.DeleteFunc(inOrder(saved.Streams), func(s Stream) bool {
-			_, begun := slices.BinarySearch(r.begun, s.Name)
-			return !begun
-		})
-		pass := beginPass(ctx, "restoring", sizeOf(changed), r.progress)
-		var back []*cargo
-		for _, s := range changed {
-			if c, err := r.unload(ctx, s, changed, true, pass); err != nil {
-				all = append(all, fmt.Errorf("stream %s: %w", s.Name, err))
-			} else {
-				back = append(back, c)
-			}
-		}
-		all = append(all, r.verify(ctx, back))
-	}
-	if r.choice.Access {
-		all = append(all, r.put(ctx, r.hadSettings),
-			r.apply(ctx, r.had, control.ApplyOptions{Prune: true, Among: &r.access}))
-	}
-	return errors.Join(all...)
-}
-
-func (r *restoration) apply(ctx context.Context, f control.File, o control.ApplyOptions) error {
-	return insist(ctx, func() error { return r.c.ApplyFile(ctx, f, o, func(control.Step) {}) })
-}
-
-func (r *restoration) put(ctx context.Context, settings []control.Setting) error {
-	for _, s := range settings {
+	for _, s := range r.settings {
 		if err := insist(ctx, func() error {
 			_, err := r.c.Put(ctx, s.Name, s.Value, nil)
 			return err
@@ -300,4 +274,12 @@ func (r *restoration) put(ctx context.Context, settings []control.Setting) error
 		}
 	}
 	return nil
+}
+
+func (r *restoration) warn(effects ...string) {
+	for _, effect := range effects {
+		if r.choice.Warn != nil {
+			r.choice.Warn(effect)
+		}
+	}
 }

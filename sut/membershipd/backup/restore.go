@@ -33,7 +33,8 @@ type Choice struct {
 	DryRun  bool     // only find out what would change
 	// DeletedUsers restores also users who were deleted since.
 	DeletedUsers bool
-	// Replaced is the path of a new backup with the streams that are replaced. It stays.
+	// Replaced is the path of a new backup with the streams that are replaced. It stays. A file at that
+	// path is overwritten, so give each run its own path, as [ReplacedPath] does.
 	Replaced string
 	// Unchecked, unless nil, is told what a dry run cannot find out without a change to the cluster.
 	Unchecked func(what string)
@@ -41,30 +42,28 @@ type Choice struct {
 	Warn func(effect string)
 }
 
-// Restore gives the cluster everything that was chosen, or leaves it as it was: after an error it
-// takes its changes back. It calls done with each change at the end.
+// Restore gives the cluster everything that was chosen. It calls done with each change at the end, and
+// returns the names of the users who stay deleted.
 //
-// It returns when the replicas have the streams, and it has read them back. If that fails while clients
-// already publish to them, the streams stay.
+// A stream accepts publishes only once its replicas have it and it has been read back. From then on it
+// stays, whatever happens to the other streams. After an error, Restore returns an [*UnfinishedError]
+// unless it has changed nothing. Calling it again continues the restore, also after the process was
+// killed. For that it keeps a directory beside the backup until it has succeeded.
 //
 // It deletes a stream only after the replacement and a copy of the stream have loaded in a trial, as
 // in [File.Try]. A dry run makes the trial, too.
-//
-// It returns the names of the users who stay deleted.
 func (b *File) Restore(ctx context.Context, c *control.Client, choice Choice, progress Progress,
 	done func(change string)) (deleted []string, err error) {
 	streams, err := b.choose(choice)
 	if err != nil {
 		return nil, err
 	}
-	existing, err := present(ctx, c, streams, choice.Replace)
-	if err != nil {
+	r := b.newRestoration(c, choice, progress)
+	if err := r.survey(ctx, streams); err != nil {
 		return nil, err
 	}
-	r := restoration{b: b, c: c, choice: choice, progress: progress, streams: inOrder(streams), existing: existing,
-		probed: map[string]int64{}}
 	if err := r.plan(ctx); err != nil {
-		return nil, fmt.Errorf("nothing was changed: %w", err)
+		return nil, fmt.Errorf("nothing was changed: %w%s", err, r.fencedNote())
 	}
 	if !choice.DryRun {
 		if err := r.run(ctx); err != nil {
@@ -77,28 +76,71 @@ func (b *File) Restore(ctx context.Context, c *control.Client, choice Choice, pr
 	return r.deleted, nil
 }
 
-// present returns the streams that exist. It fails if one of them may not be replaced.
-func present(ctx context.Context, c *control.Client, streams []Stream, replace []string) (map[string]live, error) {
-	existing := map[string]live{}
+// survey sorts the chosen streams by what the cluster has under their names. It fails if a stream exists
+// that neither an earlier run has left, nor may be replaced.
+func (r *restoration) survey(ctx context.Context, chosen []Stream) error {
 	var inTheWay []string
-	for _, s := range streams {
-		info, err := describe(ctx, c, s.Name)
+	for _, s := range inOrder(chosen) {
+		now, err := describe(ctx, r.c, s.Name)
+		replaces := slices.Contains(r.choice.Replace, s.Name)
+		entry, restored := r.journal.find(s, now.Created, replaces)
 		switch {
-		case notFound(err):
-			continue
 		case err != nil:
-			return nil, fmt.Errorf("look for stream %s: %w", s.Name, err)
-		}
-		existing[s.Name] = info
-		if !slices.Contains(replace, s.Name) {
+			if err := r.findFailedUpload(ctx, s, err); err != nil {
+				return fmt.Errorf("look for stream %s: %w", s.Name, err)
+			}
+		case now.stage() == restoring:
+			r.unfinished[s.Name] = now
+		case restored && now.stage() != replacing:
+			r.earlier = append(r.earlier, s)
+			r.restored[s.Name] = entry
+			continue
+		case replaces:
+			r.existing[s.Name] = now
+		default:
 			inTheWay = append(inTheWay, s.Name)
 		}
+		r.streams = append(r.streams, s)
 	}
 	if len(inTheWay) > 0 {
-		return nil, fmt.Errorf("nothing was changed, because these streams exist: %s; --replace NAME overwrites one, "+
+		slices.Sort(inTheWay)
+		return fmt.Errorf("nothing was changed, because these streams exist: %s; --replace NAME overwrites one, "+
 			"--stream NAME and --access restore only what they name", strings.Join(inTheWay, ", "))
 	}
-	return existing, nil
+	return nil
+}
+
+// findFailedUpload looks for a killed run's upload of a stream whose info request has failed with infoErr.
+// It returns nil if there is such an upload, or if the stream does not exist.
+func (r *restoration) findFailedUpload(ctx context.Context, s Stream, infoErr error) error {
+	subject := s.config.fenceSubject(restoring)
+	if subject == "" && !notFound(infoErr) {
+		return infoErr // nothing tells an upload from another stream that has no leader
+	}
+	assigned, err := assignedWith(ctx, r.c, s.Name, subject)
+	switch {
+	case err != nil:
+		return err
+	case assigned:
+		r.unfinished[s.Name] = live{}
+	case !notFound(infoErr):
+		return infoErr
+	}
+	return nil
+}
+
+// fencedNote names the streams that an earlier run has left fenced, for the end of an error.
+func (r *restoration) fencedNote() string {
+	var names []string
+	for _, s := range r.streams {
+		if _, unfinished := r.unfinished[s.Name]; unfinished || r.existing[s.Name].stage() == replacing {
+			names = append(names, s.Name)
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return "; an earlier run has left these streams fenced: " + strings.Join(names, ", ")
 }
 
 // inOrder returns the streams in the order of their restore. A mirror or source follows its origin, so
@@ -168,23 +210,29 @@ func (b *File) choose(choice Choice) ([]Stream, error) {
 	return all, nil
 }
 
-// bringBack creates the stream, in place of the one that exists. Nodes may fail meanwhile.
-func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, progress Progress) error {
+// bringBack creates the stream. Nodes may fail meanwhile: before it tries again, it calls discard to
+// delete what the last attempt has left. The caller must do that after an error other than [notBegun].
+func (s Stream) bringBack(ctx context.Context, c *control.Client, discard func() error, progress Progress) error {
+	begun := false
 	return insist(ctx, func() error {
-		if exists {
-			if err := deleteStream(ctx, c, s.Name); err != nil && !notFound(err) {
-				return fmt.Errorf("delete it: %w", err)
+		if begun {
+			if err := discard(); err != nil {
+				return fmt.Errorf("delete its unfinished copy: %w", err)
 			}
 		}
-		deleted := exists
 		err := piped(s.content, func(data io.Reader) error {
 			return s.restore(ctx, c, data, func(n int64) { progress(s.Name, min(n, s.data.Size())) })
 		})
-		// From here on, what exists is a part of this copy.
-		exists = exists || !errors.As(err, new(notBegun))
-		if deleted && inUse(err) { // the server has just finished an attempt that was interrupted
-			return again{err}
+		refusal, refused := errors.AsType[notBegun](err)
+		switch {
+		case refused && !begun:
+			return err
+		case refused && inUse(err): // the server has just finished an attempt that was interrupted
+			return again{refusal.error}
+		case refused:
+			return refusal.error
 		}
+		begun = true
 		if err != nil {
 			return err
 		}

@@ -28,9 +28,15 @@ func NewPath(dir string, now time.Time, encrypted bool) string {
 	return filepath.Join(dir, name)
 }
 
-// ReplacedPath returns where a restore of that backup saves the streams that it replaces.
+// ReplacedPath returns where a restore of that backup saves the streams that it replaces. It skips names
+// that are taken, because the file of an earlier run may be the only copy of a stream.
 func ReplacedPath(path string, now time.Time) string {
-	return filepath.Join(filepath.Dir(path), now.UTC().Format("replaced-20060102T150405Z.tar"))
+	for ; ; now = now.Add(time.Second) {
+		replaced := filepath.Join(filepath.Dir(path), now.UTC().Format("replaced-20060102T150405Z.tar"))
+		if _, err := os.Lstat(replaced); err != nil {
+			return replaced
+		}
+	}
 }
 
 // incompletePath returns where an incomplete backup goes that was meant for the path. It must not

@@ -183,6 +183,9 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, list
 		return err
 	}
 	defer snap.close()
+	if snap.meta.Config, err = withFence(snap.meta.Config, stamp{}); err != nil { // a restore may be replacing it
+		return err
+	}
 	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.tell(name, n) }) }
 	if ownConsumers {
 		content = withConsumers(content, consumers)

@@ -170,8 +170,8 @@ func (s Stream) lower(ctx context.Context, c *control.Client) error {
 	return nil
 }
 
-// restore sends data to nats-server, which then creates the stream with lifted limits. If that
-// fails, no part of the stream stays.
+// restore sends data to nats-server, which then creates the stream with lifted limits. After an error
+// other than [notBegun], a part of the stream or all of it may exist.
 func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, progress func(copied int64)) error {
 	config, err := s.lifted().set(s.meta.Config)
 	if err != nil {
@@ -185,16 +185,13 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 	if refused(err) {
 		return notBegun{err}
 	}
-	if err == nil {
-		if err = upload(ctx, c, to.Subject, data, progress); err == nil {
-			return nil
-		}
+	if err != nil {
+		return err
+	}
+	if err = upload(ctx, c, to.Subject, data, progress); err != nil {
 		end(ctx, c, to.Subject)
 	}
-	if e := deleteStream(context.WithoutCancel(ctx), c, s.Name); e != nil && !notFound(e) {
-		return fmt.Errorf("%w; the incomplete stream could not be deleted: %w; delete it", err, e)
-	}
-	return fmt.Errorf("%w; the incomplete stream is deleted", err)
+	return err
 }
 
 // notBegun is the error of a restore that has created nothing.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -15,9 +14,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// unload restores one of the streams, in place of the one that exists.
-func (r *restoration) unload(ctx context.Context, s Stream, along []Stream, exists bool,
-	pass Progress) (*cargo, error) {
+// prepare returns the stream as it must be uploaded, and the cargo with which to verify it.
+func (r *restoration) prepare(ctx context.Context, s Stream, along []Stream) (Stream, *cargo, error) {
 	c, err := s.cargo()
 	if err == nil {
 		err = cmp.Or(c.findFailed(ctx), c.resume(ctx, resumption{at: r.c, reached: s.facts.Positions, along: along}))
@@ -25,8 +23,11 @@ func (r *restoration) unload(ctx context.Context, s Stream, along []Stream, exis
 	if err == nil {
 		s.meta.Config, err = c.withStarts(s.meta.Config)
 	}
+	if err == nil {
+		s.meta.Config, err = withFence(s.meta.Config, r.stamp(restoring))
+	}
 	if err != nil {
-		return nil, err
+		return s, nil, err
 	}
 	s.largest, s.edit = s.largest+c.growth(), func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
@@ -35,7 +36,7 @@ func (r *restoration) unload(ctx context.Context, s Stream, along []Stream, exis
 		}
 		return cmp.Or(err, add(c.adapt(e)))
 	}
-	return c, s.bringBack(ctx, r.c, exists, pass)
+	return s, c, nil
 }
 
 func (s Stream) cargo() (*cargo, error) {
@@ -82,37 +83,4 @@ func (s Stream) content(w io.Writer) error {
 		return saved(w)
 	}
 	return edited(saved, s.edit)(w)
-}
-
-// verify reads the restored streams back. Clients can already use them.
-func (r *restoration) verify(ctx context.Context, all []*cargo) error {
-	to, spreading := peerOf(r.c), time.Now().Add(spreadSoon)
-	err := abreast(all, func(c *cargo) error {
-		if _, err := c.verify(ctx, to, spreading, func(int64) {}); err != nil {
-			return fmt.Errorf("stream %s: %w", c.config.Name, err)
-		}
-		return nil
-	})
-	for _, c := range all {
-		if err == nil {
-			r.warn(c.notes...)
-		}
-	}
-	return err
-}
-
-func (r *restoration) warn(effects ...string) {
-	for _, effect := range effects {
-		if r.choice.Warn != nil {
-			r.choice.Warn(effect)
-		}
-	}
-}
-
-// serves reports whether a restored stream may have acknowledged a new message.
-func (r *restoration) serves(ctx context.Context) bool {
-	return slices.ContainsFunc(r.streams, func(s Stream) bool {
-		now, err := describe(ctx, r.c, s.Name)
-		return len(s.config.Subjects) > 0 && !notFound(err) && (err != nil || now.State.Last > s.Last)
-	})
 }

@@ -26,7 +26,7 @@ var errDiffers = errors.New("the target differs")
 // verify waits until the target has settled, and compares every message and consumer with it. It returns
 // how many of the messages the target has.
 func (c *cargo) verify(ctx context.Context, to peer, spreading time.Time, tell func(int64)) (uint64, error) {
-	if err := handOver(ctx, to.Client, c.config.Name, spreading); err != nil {
+	if err := c.handOver(ctx, to.Client, spreading); err != nil {
 		return 0, fmt.Errorf("wait for its replicas at the target: %w", err)
 	}
 	caughtUp(ctx, to.Client, c.config.Name, false)
@@ -50,12 +50,17 @@ func (c *cargo) verify(ctx context.Context, to peer, spreading time.Time, tell f
 
 // handOver waits for the replicas, and lets another one lead. A restore gives the messages to the
 // leader alone, so only another node can show that they survive its failure.
-func handOver(ctx context.Context, c *control.Client, name string, due time.Time) error {
+func (c *cargo) handOver(ctx context.Context, to *control.Client, due time.Time) error {
+	name := c.config.Name
+	c.created = nil
 	first, lag, steppedDown := "", uint64(0), false
 	for moved := time.Now(); time.Since(moved) < 2*silence && await.Sleep(ctx, settlePoll); {
-		s, err := visit(ctx, c, name)
+		s, err := visit(ctx, to, name)
 		if err != nil || s.config.Replicas <= 1 || s.Cluster == nil {
 			return err
+		}
+		if !slices.ContainsFunc(c.created, s.Created.Equal) {
+			c.created = append(c.created, s.Created)
 		}
 		first = cmp.Or(first, s.Cluster.Leader)
 		switch done, behind := s.replicated(); {
@@ -64,7 +69,7 @@ func handOver(ctx context.Context, c *control.Client, name string, due time.Time
 		case steppedDown:
 			steppedDown, due = false, time.Now().Add(stall+spreadLate)
 		case done && time.Now().After(due):
-			if err := callWithin(ctx, glance, c, "STREAM.LEADER.STEPDOWN."+name, nil, nil); denied(err) {
+			if err := callWithin(ctx, glance, to, "STREAM.LEADER.STEPDOWN."+name, nil, nil); denied(err) {
 				return err
 			}
 			steppedDown = true
