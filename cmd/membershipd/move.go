@@ -23,7 +23,7 @@ target. Publishes fail meanwhile, for a time that grows with the data. Then poin
 the target. The source keeps its data, fenced. TMPDIR needs three times the size of the streams.
 
 An error or Ctrl-C lifts the fence again. After a kill, run the same command again, or add --undo.
-A stream that serves at the target is never overwritten.
+A stream that serves at the target, or has taken new messages there, is never deleted.
 
 --dry-run reads every stream, and lets the target judge empty ones of the same kind, which exist
 for a moment. It changes nothing else.`

@@ -137,7 +137,7 @@ func (l backupLab) deleteAll(t *testing.T, want ...string) {
 	}
 }
 
-// testLimits replaces streams with messages above max_payload and max_msg_size, and takes that back.
+// testLimits replaces streams with messages above max_payload and max_msg_size, and interrupts that.
 func (l backupLab) testLimits(t *testing.T) {
 	raw, err := net.Dial("tcp", l.configs[0].ClientListen)
 	if err != nil {
@@ -195,7 +195,7 @@ func (l backupLab) testLimits(t *testing.T) {
 		t.Errorf("an interrupted restore: %v", err)
 	}
 	if got := l.content(t, names...); !slices.Equal(got, want) {
-		t.Errorf("took back\n%s\nwant\n%s", got, want)
+		t.Errorf("after the interrupt\n%s\nwant\n%s", got, want)
 	}
 	l.deleteAll(t, "BIG", "COPY", "MIRROR", "SEALED")
 }

@@ -152,7 +152,9 @@ func (r *moving) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	for range copyAttempts {
-		if err = r.copyAll(ctx); err == nil || ctx.Err() != nil || denied(err) || errors.Is(err, errUnfenced) {
+		err = r.copyAll(ctx)
+		hopeless := denied(err) || errors.Is(err, errUnfenced) || errors.Is(err, errKept)
+		if err == nil || ctx.Err() != nil || hopeless {
 			break
 		}
 		r.step("", "the attempt failed: "+strings.ReplaceAll(err.Error(), "\n", "; "))

@@ -14,8 +14,10 @@ import (
 
 var errUnfenced = errors.New("its fence was changed: stop clients that update the stream, and other moves")
 
-var errExposed = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; save them and delete it "+
-	"there, or leave it out with --skip", errKept)
+// keptAdvice ends the errors about a stream at the target that is not deleted.
+const keptAdvice = "save them and delete the stream at the target, or leave it out with --skip"
+
+var errExposed = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errKept, keptAdvice)
 
 func (r *moving) stamp(s stage) stamp { return stamp{s, r.id, r.fenced} }
 
@@ -180,8 +182,11 @@ func (r *moving) discard(ctx context.Context, t *transfer) error {
 	}
 	err := disposal{client: r.To, name: t.name(), check: func(s *site) (uint64, error) { return r.checkDiscard(t, s) },
 		uploaded: t.uploaded || killedUpload, fenceSubject: t.source.config.fenceSubject(arriving)}.run(ctx)
-	if errors.Is(err, errNotOurs) {
+	switch {
+	case errors.Is(err, errNotOurs):
 		return nil
+	case errors.Is(err, errKept) && !errors.Is(err, errExposed):
+		return fmt.Errorf("at the target: %w; %s", err, keptAdvice)
 	}
 	return err
 }

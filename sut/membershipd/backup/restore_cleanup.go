@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -48,8 +49,11 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		}
 		e.NotRestored = append(e.NotRestored, s.Name)
 		err := r.cleanUp(ctx, s)
-		if err != nil {
-			note("the name %s is held by a stream that may be fenced or incomplete: %v", s.Name, err)
+		if errors.Is(err, errKept) {
+			note("a stream %s exists, and may be incomplete: %v; if the next run refuses it too, back it up and "+
+				"delete it", s.Name, err)
+		} else if err != nil {
+			note("stream %s may be left fenced: %v", s.Name, err)
 		}
 		switch _, displaced := r.displaced.Load(s.Name); {
 		case displaced && err == nil:
