@@ -109,6 +109,8 @@ var tests = []tested{
 		test{daemon, "TestReplayExpiresInTime"}},
 	{Entry{"restore-commit", "A crash leaves no part of a restore."},
 		test{calls, "TestRestartDropsAnUnfinishedRestore"}},
+	{Entry{"restore-keeps-new", "A failed restore keeps what its finished streams have acknowledged, and can go on."},
+		test{backup, "TestFailedRestoreKeepsNewMessages"}},
 	{Entry{"restore-receiver", "The node that receives a restore survives another leader."},
 		test{calls, "TestAnotherNodeLeadsBeforeARestoreBegins"}},
 	{Entry{"restored-regroups", "A restored stream can shrink to one replica and grow again."},
