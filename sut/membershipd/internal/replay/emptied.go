@@ -13,13 +13,13 @@ import (
 func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 	m, _ := seam.MachineOf(k.Server, account, stream)
 	f := k.find(m)
-	if f == nil || f.files == nil || !k.Workarounds.On(workaround.BlockKept) {
+	if f == nil || !f.files.records() {
 		return
 	}
 	f.files.mu.Lock()
 	defer f.files.mu.Unlock()
 	rewrote, err := f.files.emptied.RewriteAll()
-	k.Workarounds.CountIf(rewrote, workaround.BlockKept)
+	k.Workarounds.CountIf(rewrote, workaround.LimitForgotten)
 	if err != nil {
 		k.Log.Error("cannot drop the records of removed messages, which a crash could bring back", "account", account,
 			"stream", stream, "error", err)
@@ -44,17 +44,14 @@ func (r *recorder) blocksChanged(now seam.Extent) bool {
 // server does not tell which messages a purge has removed, so the files of the emptied blocks are rewritten instead.
 func (r *recorder) recordEmptiedBlocks(seq uint64, now seam.Extent) error {
 	switch {
-	case !r.set.On(workaround.BlockKept):
-		return nil
 	case seq == 0:
 		rewrote, err := r.emptied.FinishPurge(r.blocksChanged(now))
-		r.set.CountIf(rewrote, workaround.BlockKept)
+		r.set.CountIf(rewrote, workaround.LimitForgotten)
 		return err
 	case seq == now.LastSeq: // the server has written this tombstone, to remember the last sequence
 		return nil
 	}
-	r.set.Count(workaround.BlockKept)
-	if err := r.end.Tombstone(seq); err != nil {
+	if err := r.tombstone(seq); err != nil {
 		return err
 	}
 	return r.end.Flush()

@@ -18,7 +18,7 @@ import (
 // TestRemovedMessagesStayRemoved runs random operations on a stream with many small blocks, and kills the server at
 // random points. After every operation and every restart, the stream must contain exactly what a model predicts.
 //
-//workaround:test block-kept
+//workaround:test limit-forgotten
 func TestRemovedMessagesStayRemoved(t *testing.T) {
 	t.Parallel()
 	checkAgainstModel(t, func(t *testing.T) disk { return killedDisk(t.TempDir()) })

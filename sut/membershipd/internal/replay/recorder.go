@@ -114,7 +114,7 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 			return true, err
 		}
 		return true, r.recordEmptiedBlocks(seq, now)
-	case seq == 0 || !evicted && (now.Last != r.seen.Last || now.Size != r.seen.Size): // the server has recorded it
+	case seq == 0, !evicted && now.Size != r.seen.Size: // a limit took whole blocks, or the server wrote a tombstone
 		return true, r.catchUp()
 	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:
 		r.unflushed = true

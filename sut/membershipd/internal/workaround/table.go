@@ -54,7 +54,6 @@ const (
 	LimitForgotten
 	TombstoneDropped
 	BlockForgotten
-	BlockKept
 	PurgedCounted
 	TTLForgotten
 	SourceForgotten
@@ -283,7 +282,8 @@ var table = [...]Workaround{
 	},
 	LimitForgotten: {
 		Name: "limit-forgotten", Harm: Wrong, BugIDs: []string{"limit-forgotten", "purged-return"},
-		Bug: "Limits write no tombstones, so evicted messages return after a crash.",
+		Bug: "Limits write no tombstones, and neither does a purge or a deletion that empties a block. These " +
+			"messages can return after a crash.",
 	},
 	TombstoneDropped: {
 		Name: "tombstone-dropped", Harm: Wrong, BugIDs: []string{"tombstone-dropped"},
@@ -294,12 +294,6 @@ var table = [...]Workaround{
 		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
 			"crash.",
 		Kept: "An older server may have left an index without that block.",
-	},
-	BlockKept: {
-		Name: "block-kept", Harm: Wrong, FixedIn: "2.15.4", Needs: []ID{LimitForgotten},
-		Bug: "A purge or a deletion that empties a block writes no tombstones, even if the block's file stays. " +
-			"The messages return after a crash.",
-		Kept: "An older server may have left such a block, and a power failure can bring a deleted block back.",
 	},
 	PurgedCounted: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
