@@ -58,15 +58,28 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 			if seq < first || next == 0 || next == i || atomic.LoadUint64(blockLast.of(blocks[next-1])) >= seq {
 				continue
 			}
-			a.withBlock(blocks[next], func(block *msgBlock) {
-				live := *blockBytes.of(block)
-				sized := sizeBlock(block) == nil
-				if sized && a.mayExceed(block, live) && live != *blockCompacted.of(block) {
-					compacted, err = true, errors.Join(err, compactBlock(block, 0, nil))
+			// An emptied block may begin at the same sequence as the next block, which then has the message.
+			for _, block := range blocks[next:i] {
+				changed, errBlock := a.compactIfDirty(block)
+				compacted, err = compacted || changed, errors.Join(err, errBlock)
+				if !isEmptied(block) {
+					break
 				}
-			})
+			}
 		}
 	}
+	return compacted, err
+}
+
+// compactIfDirty compacts a block whose file may have a message that was removed since its last compaction.
+func (a *Appender) compactIfDirty(block *msgBlock) (compacted bool, err error) {
+	a.withBlock(block, func(block *msgBlock) {
+		live := *blockBytes.of(block)
+		sized := sizeBlock(block) == nil
+		if sized && a.mayExceed(block, live) && live != *blockCompacted.of(block) {
+			compacted, err = true, compactBlock(block, 0, nil)
+		}
+	})
 	return compacted, err
 }
 
