@@ -29,12 +29,12 @@ func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 // emptiedBlock reports whether the removal of one message may have emptied the message's block. now is the store
 // after that removal.
 func (r *recorder) emptiedBlock(seq uint64, now seam.Extent) bool {
-	return r.blocksChanged(now) || r.emptied.MayContain(seq)
+	return blocksDiffer(r.seen, now) || r.emptied.MayContain(seq)
 }
 
-// blocksChanged reports whether the server may have deleted a block since the last change of the store.
-func (r *recorder) blocksChanged(now seam.Extent) bool {
-	return now.Last != r.seen.Last || now.Blocks != r.seen.Blocks
+// blocksDiffer reports whether the server has added or deleted a block between two states of a store.
+func blocksDiffer(before, after seam.Extent) bool {
+	return after.Last != before.Last || after.Blocks != before.Blocks
 }
 
 // recordEmptiedBlocks makes a removal durable that the server may not have recorded, because it emptied a block.
@@ -45,7 +45,7 @@ func (r *recorder) blocksChanged(now seam.Extent) bool {
 func (r *recorder) recordEmptiedBlocks(seq uint64, now seam.Extent) error {
 	switch {
 	case seq == 0:
-		rewrote, err := r.emptied.FinishPurge(r.blocksChanged(now))
+		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.seen, now))
 		r.set.CountIf(rewrote, workaround.LimitForgotten)
 		return err
 	case seq == now.LastSeq: // the server has written this tombstone, to remember the last sequence

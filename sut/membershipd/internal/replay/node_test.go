@@ -134,8 +134,7 @@ func (n *node) expire() {
 // sync does what the store's timer does every two minutes: it compacts the blocks, and syncs them.
 func (n *node) sync() {
 	if n.keeper != nil {
-		_, err := seam.OpenAppender(n.store).CompactHeads()
-		must(n.t, err)
+		must(n.t, n.keeper.BeforePeriodicSync(n.replica))
 	}
 	syncsOnFlush := reliesOnLog(n.t, n.store)
 	defer syncsOnFlush.Store(syncsOnFlush.Swap(true))

@@ -14,7 +14,8 @@ import (
 // which were not synced.
 func TestRemovedMessagesStayRemovedAfterPowerFailures(t *testing.T) {
 	t.Parallel()
-	checkAgainstModel(t, func(t *testing.T) disk { return mountVolatile(t, emptyDisk()) })
+	// The seeds 6, 10 and 20 need a synced mark. Seed 15 needs the compaction of a block that follows an adopted one.
+	checkAgainstModel(t, func(t *testing.T) disk { return mountVolatile(t, emptyDisk()) }, 6, 10, 15, 20)
 }
 
 // A volatileDisk loses all, half or none of its unsynced writes in a crash.

@@ -48,8 +48,12 @@ func (d killedDisk) crash(t *testing.T, _ uint64) disk {
 // checkAgainstModel runs each seed on plain nats-server and on the daemon. The daemon must survive every crash, so
 // it never does worse than plain nats-server. The plain run shows that the model describes nats-server itself, and
 // tells whether a failure is the daemon's own.
-func checkAgainstModel(t *testing.T, newDisk func(*testing.T) disk) {
+func checkAgainstModel(t *testing.T, newDisk func(*testing.T) disk, hardSeeds ...uint64) {
+	all := slices.Clone(hardSeeds)
 	for seed := range *seeds {
+		all = append(all, seed)
+	}
+	for _, seed := range slices.Compact(slices.Sorted(slices.Values(all))) {
 		t.Run(fmt.Sprint("S", seed), func(t *testing.T) {
 			t.Parallel()
 			plain := runTrial(t, seed, newDisk(t), false)

@@ -26,12 +26,14 @@ type recorder struct {
 
 	mu        sync.Mutex
 	mark      mark.Mark
+	synced    uint64 // the first sequence in the mark, when this recorder last synced it
 	emptied   *seam.EmptiedBlocks
 	appended  bool        // since the start: the server will not cut the store back any more
 	stored    uint64      // the last message of which the store has told
 	seen      seam.Extent // after the last change
 	unmarked  bool        // first messages were removed without tombstones
 	evicted   bool        // first messages, since the mark was synced
+	trimmed   bool        // first messages went by a lower limit or by max_age, since the mark was synced
 	unflushed bool
 	caughtUp  bool // see catchUp
 	active    bool // since the last sweep
@@ -49,7 +51,7 @@ func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)
 		end.KeepSubjectsCurrent(store, func() { set.Count(workaround.SubjectSpin) })
 	}
 	if set.On(workaround.TombstoneDropped) {
-		end.BeforePeriodicSync(func() { warn(r.compactHeads()) })
+		end.BeforePeriodicSync(func() { warn(r.beforePeriodicSync()) })
 	}
 	return r, err
 }
@@ -86,16 +88,39 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 	// The server removes or rewrites an old block at once. That can outlast the unsynced messages before it,
 	// whose replay would then find room, and evict less. It also drops the tombstones of evictions with a block.
 	ahead := room && r.evicted && (seq == 0 || seq > r.seen.FirstSeq)
-	if err != nil || !stale && !ahead {
+	// The server deletes an emptied block even if it has tombstones for the start of the first block.
+	deletedBlock := msgs < 0 && blocksDiffer(before, r.seen) && (seq == 0 || seq > r.seen.FirstSeq)
+	// A start applies a lower limit again, but would remove less once there is room.
+	needsMark := deletedBlock || room && r.trimmed
+	mustSync := ahead || needsMark && r.markLagsOnDisk()
+	if err != nil || !stale && !mustSync {
 		return err
 	}
-	return r.moveMark(ahead)
+	return r.moveMark(mustSync)
+}
+
+// markLagsOnDisk reports whether a power failure could leave a mark with an earlier first sequence. The server drops
+// tombstones that are below the first sequence, although the first block may still have their messages. From then on
+// only the mark keeps those messages away.
+func (r *recorder) markLagsOnDisk() bool { return r.seen.FirstSeq > max(r.synced, 1) }
+
+// beforePeriodicSync makes the tombstones unnecessary that the sync is going to drop.
+func (r *recorder) beforePeriodicSync() error {
+	if err := r.compactHeads(); err != nil || !r.records() {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.markLagsOnDisk() {
+		return nil
+	}
+	return r.moveMark(true)
 }
 
 // markIsStale reports whether the mark must move after a change. room is the result of [recorder.removed].
 func (r *recorder) markIsStale(before seam.Extent, room bool) bool {
 	switch {
-	case r.seen.Last != before.Last, r.seen.Blocks != before.Blocks: // a block has come or gone
+	case blocksDiffer(before, r.seen):
 		return true
 	case room && r.unmarked: // messages without tombstones could return
 		return true
@@ -120,7 +145,7 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 		r.unflushed = true
 		return false, r.tombstone(seq)
 	}
-	r.unmarked = true
+	r.unmarked, r.trimmed = true, r.trimmed || !evicted
 	return false, nil
 }
 
@@ -165,7 +190,7 @@ func (r *recorder) moveMark(sync bool) error {
 			return err
 		}
 	}
-	r.unmarked, r.evicted = false, r.evicted && !sync
+	r.unmarked, r.evicted, r.trimmed = false, r.evicted && !sync, r.trimmed && !sync
 	return r.setMark(next, sync)
 }
 
@@ -180,6 +205,9 @@ func (r *recorder) setMark(next mark.Mark, sync bool) error {
 		return err
 	}
 	r.mark = next
+	if sync || next.First < r.synced {
+		r.synced = next.First
+	}
 	return nil
 }
 
