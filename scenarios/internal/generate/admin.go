@@ -54,10 +54,6 @@ func (a *actor) purge(ctx context.Context, s stream) {
 
 // deleteRun deletes n messages in a row, forwards or backwards.
 func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
-	type request struct {
-		Seq     uint64 `json:"seq"`
-		NoErase bool   `json:"no_erase,omitempty"`
-	}
 	first, noErase, backwards := a.sequence(s), !a.oneIn(3), a.oneIn(2)
 	if n > 1 && s.last >= n {
 		first = min(first, s.last-n+1)
@@ -69,10 +65,18 @@ func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
 		if first+i > s.last && !a.on("delete_ahead") {
 			continue
 		}
-		if transient(a.api(ctx, "STREAM.MSG.DELETE."+s.Name, encode(request{first + i, noErase}))) {
+		if transient(a.deleteMessage(ctx, s, first+i, noErase)) {
 			return
 		}
 	}
+}
+
+func (a *actor) deleteMessage(ctx context.Context, s stream, seq uint64, noErase bool) error {
+	type request struct {
+		Seq     uint64 `json:"seq"`
+		NoErase bool   `json:"no_erase,omitempty"`
+	}
+	return a.api(ctx, "STREAM.MSG.DELETE."+s.Name, encode(request{seq, noErase}))
 }
 
 // editStream sets or unsets one option, and lets the other areas change theirs.
