@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"sync"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
@@ -35,13 +36,30 @@ func (o *Owner) Hold(m seam.Member, why Reason) (err error) {
 	return err
 }
 
-// Extend pauses a new consumer at once, if its stream's deliveries are withheld.
+// Extend pauses a consumer that is about to lead, if its stream's deliveries are withheld.
+//
+// Taking the lead undoes one part of the pause (see seam.Pauses), and the server has no hook after that step. So
+// Extend renews the pause several times within the next second.
 func (o *Owner) Extend(stream seam.Member, consumer string) {
-	o.each(stream, []effect{deliveries}, func(h *hold) {
-		if len(h.reasons) > 0 {
-			h.pauses.Begin(stream, consumer)
+	if !o.pause(stream, consumer) {
+		return
+	}
+	go func() {
+		for delay := 100 * time.Microsecond; delay < time.Second; delay *= 2 {
+			<-time.After(delay)
+			if !o.pause(stream, consumer) {
+				return
+			}
 		}
+	}()
+}
+
+// pause pauses the consumer if its stream's deliveries are withheld, and reports whether the consumer is paused.
+func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
+	o.each(stream, []effect{deliveries}, func(h *hold) {
+		paused = len(h.reasons) > 0 && h.pauses.Begin(stream, consumer)
 	})
+	return paused
 }
 
 // Release takes a reason back, if the replica has it.

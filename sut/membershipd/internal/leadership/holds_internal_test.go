@@ -156,6 +156,31 @@ func (c *cluster) overlapAtOnce() {
 	}
 }
 
+// The server overwrites a consumer's local configuration whenever it applies the consumer's assignment.
+func TestAnUpdateDoesNotResumeAHeldConsumer(t *testing.T) {
+	c := newCluster(t)
+	servertest.Ask(t, "a message is stored", func(ctx context.Context) bool {
+		_, err := c.js.Publish(ctx, "S", nil)
+		return err == nil
+	})
+	fetch := func(ctx context.Context) bool {
+		consumer, err := c.js.Consumer(ctx, "S", "single")
+		if err != nil {
+			return false
+		}
+		_, err = consumer.Next(jetstream.FetchMaxWait(time.Second))
+		return err == nil
+	}
+	o, m := c.find("", hasSingle)
+	c.must(o.Hold(m, Outvoted))
+	c.addConsumer(jetstream.ConsumerConfig{Durable: "single", Replicas: 1})
+	if fetch(t.Context()) {
+		t.Fatal("the consumer delivers although deliveries are withheld")
+	}
+	o.Release(m, Outvoted)
+	servertest.Ask(t, "the released consumer delivers", fetch)
+}
+
 func TestTheServerKeepsItsOwnState(t *testing.T) {
 	c := newCluster(t)
 	o, m := c.find("c", follows)

@@ -35,8 +35,9 @@ func (w *Watch) Attach(events *seam.Events) {
 		}
 	})
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
-		if r := w.starting(e); r != nil && r.muted.Load() {
-			r.whileHeld(func() { w.Leadership.Extend(r.reads, e.Consumer) })
+		w.starting(e)
+		if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
+			w.Leadership.Extend(m.Member(), e.Consumer) // also if only a fence withholds deliveries
 		}
 	})
 }

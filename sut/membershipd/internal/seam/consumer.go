@@ -211,7 +211,7 @@ func (l Ledger) replicated() bool {
 // Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
 // a reset is on its way: after that, the stores would take it for a delivery, and pass the messages before it.
 func (l Ledger) Postpone(delivery, seq uint64, until int64) {
-	if countResets(l.c) == 0 {
+	if !resetIsPending(l.c) {
 		updateDelivered(l.c, delivery, seq, 1, until)
 	}
 }

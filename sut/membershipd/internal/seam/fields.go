@@ -90,10 +90,32 @@ func copier[S any](names ...string) func(to, from *S) {
 	}
 }
 
-// counter returns len for a map of any type.
-func counter[S any](name string) func(*S) int {
-	f := locate[S](name, func(t reflect.Type) bool { return t.Kind() == reflect.Map })
-	return func(p *S) int { return valueOf(p, f).Len() }
+// keys gives access to the keys of a map in the server's struct S. The keys are strings, and the values have any type.
+type keys[S any] struct{ field reflect.StructField }
+
+func findKeys[S any](name string) keys[S] {
+	return keys[S]{locate[S](name, func(t reflect.Type) bool {
+		return t.Kind() == reflect.Map && t.Key() == reflect.TypeFor[string]()
+	})}
+}
+
+func (k keys[S]) len(p *S) int { return valueOf(p, k.field).Len() }
+
+func (k keys[S]) has(p *S, key string) bool {
+	return valueOf(p, k.field).MapIndex(reflect.ValueOf(key)).IsValid()
+}
+
+// set adds the key with a zero value, or deletes it.
+func (k keys[S]) set(p *S, key string, present bool) {
+	m := valueOf(p, k.field)
+	if !present {
+		m.SetMapIndex(reflect.ValueOf(key), reflect.Value{})
+		return
+	}
+	if m.IsNil() {
+		m.Set(reflect.MakeMap(m.Type()))
+	}
+	m.SetMapIndex(reflect.ValueOf(key), reflect.Zero(m.Type().Elem()))
 }
 
 // mirrors requires that the server's S has just these fields, with the types of those of M.

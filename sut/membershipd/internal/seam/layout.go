@@ -301,7 +301,7 @@ var (
 	consumerAcks          = find[consumer, *ipQueue[*jsAckMsg]]("ackMsgs")
 	consumerPulls         = find[consumer, *ipQueue[*nextMsgReq]]("nextMsgReqs")
 	consumerPullSub       = find[consumer, *subscription]("reqSub")
-	countResets           = counter[consumer]("rsm") // that are proposed, and not yet applied
+	consumerResets        = findKeys[consumer]("rsm") // reply subjects of resets that are not yet applied
 
 	stateLock   = find[consumerFileStore, sync.Mutex]("mu")
 	stateCipher = find[consumerFileStore, cipher.AEAD]("aek")

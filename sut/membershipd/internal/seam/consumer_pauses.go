@@ -1,0 +1,90 @@
+package seam
+
+import (
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// This file pauses consumers on one server, without a change to their replicated configuration.
+//
+// A pause has two parts, because the server undoes each part at a different moment:
+//
+//   - PauseUntil in the consumer's local configuration. The server overwrites it whenever it applies the consumer's
+//     assignment: after a client's update, and at each step of a scale or a move.
+//   - A placeholder among the consumer's pending resets, since a consumer delivers nothing while a reset is pending.
+//     The server drops pending resets when the consumer's leader changes.
+
+// pauseMarker is the placeholder's reply subject. It contains spaces, so no real reset has this subject.
+const pauseMarker = "paused by the daemon"
+
+// Pauses records the paused consumers of one stream replica.
+type Pauses map[*consumer]pauseUntil
+
+// pauseUntil holds a consumer's configured PauseUntil, and the value that replaces it during the pause.
+type pauseUntil struct{ configured, imposed *time.Time }
+
+// Set pauses or resumes the consumers of a stream replica that have no replica on another server. A paused consumer
+// stays paused if it gains replicas. Repeat the call to renew the pause: PauseUntil is only a minute ahead, because a
+// backup may copy it.
+func (p Pauses) Set(m Member, pause bool) {
+	for _, c := range consumersOf(m.stream) {
+		p.set(c, pause)
+	}
+}
+
+// Begin is Set for a single consumer. It reports whether the consumer is paused.
+func (p Pauses) Begin(m Member, consumer string) bool {
+	c := lookupConsumer(m.stream, consumer)
+	return c != nil && p.set(c, true)
+}
+
+func (p Pauses) set(c *consumer, pause bool) bool {
+	previous, wasPaused := p[c]
+	if !wasPaused && (!pause || hasOtherReplicas(c)) {
+		return false
+	}
+	consumerLock.of(c).Lock()
+	defer consumerLock.of(c).Unlock()
+	cfg := consumerConfig.of(c)
+	if wasPaused && cfg.PauseUntil == previous.imposed {
+		cfg.PauseUntil = previous.configured
+	}
+	consumerResets.set(c, pauseMarker, pause)
+	if !pause {
+		delete(p, c)
+		signalNewMessages(c)
+		return false
+	}
+	configured := cfg.PauseUntil
+	if until := time.Now().Add(time.Minute).UTC(); configured == nil || configured.Before(until) {
+		cfg.PauseUntil = &until
+	}
+	p[c] = pauseUntil{configured: configured, imposed: cfg.PauseUntil}
+	return true
+}
+
+func hasOtherReplicas(c *consumer) bool {
+	node := consumerNode(c)
+	return node != nil && !OnlyVoter(node)
+}
+
+// OnlyVoter reports whether a Raft member is the only voter of its group. A stream or consumer with one replica has
+// such a group when it begins to scale or move.
+func OnlyVoter(node server.RaftNode) bool {
+	if node.ClusterSize() > 1 {
+		return false
+	}
+	voters := node.VotingPeerNames()
+	return len(voters) == 1 && voters[0] == node.ID()
+}
+
+// resetIsPending reports whether the consumer has proposed a reset and not yet applied it. The caller must hold the
+// consumer's lock.
+func resetIsPending(c *consumer) bool {
+	resets := consumerResets.len(c)
+	if consumerResets.has(c, pauseMarker) {
+		resets--
+	}
+	return resets > 0
+}
