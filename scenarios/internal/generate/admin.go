@@ -109,7 +109,7 @@ func (a *actor) seal(ctx context.Context, s stream) {
 func (a *actor) replenish(ctx context.Context) {
 	const mostSealed = 2
 	if a.count(stream.open) < a.initial && a.count(stream.plain) < a.initial+mostSealed {
-		_ = a.createDrawn(ctx, a.drawStream())
+		_ = a.createDrawn(ctx, stream{StreamConfig: a.drawStream()})
 	}
 }
 
@@ -134,7 +134,7 @@ func (a *actor) recreate(ctx context.Context, s stream) {
 		_ = a.deleteStream(ctx, s.Name)
 	}
 	if s.Sealed = false; s.plain() && len(s.Sources) == 0 && a.oneIn(2) {
-		_ = a.createDrawn(ctx, a.drawNamed(s.Name))
+		_ = a.createDrawn(ctx, stream{StreamConfig: a.drawNamed(s.Name)})
 		return
 	}
 	_ = a.create(ctx, s)

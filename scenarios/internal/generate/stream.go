@@ -39,7 +39,7 @@ func setUpStreams(ctx context.Context, a *actor) error {
 	var filled []stream
 	for i := range n {
 		c := a.drawStream()
-		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, c) }) // a limit may refuse it
+		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, stream{StreamConfig: c}) }) // a limit may refuse it
 		a.learn(c.Name, func(s *stream) { s.lasting = i == 0 && n > 1 })
 		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initial && a.uses("prefill") {
 			filled = append(filled, s)
@@ -105,15 +105,15 @@ func (a *actor) concludeCreation(ctx context.Context, s stream, err error) {
 
 // createDrawn is create, with small blocks if the run wants them. Only max_bytes at the creation can
 // bring those about, so an update may lift that limit again.
-func (a *actor) createDrawn(ctx context.Context, c config) error {
-	if !a.on("blocks") || c.Storage != jetstream.FileStorage || c.MaxBytes > 0 {
-		return a.create(ctx, stream{StreamConfig: c})
+func (a *actor) createDrawn(ctx context.Context, s stream) error {
+	if !a.on("blocks") || s.Storage != jetstream.FileStorage || s.MaxBytes > 0 {
+		return a.create(ctx, s)
 	}
-	small := c
+	small := s
 	small.MaxBytes = smallBlocks
-	err := a.create(ctx, stream{StreamConfig: small})
+	err := a.create(ctx, small)
 	if err == nil && !a.oneIn(4) {
-		_ = a.update(ctx, c)
+		_ = a.update(ctx, s.StreamConfig)
 	}
 	return err
 }
