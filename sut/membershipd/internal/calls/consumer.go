@@ -176,12 +176,28 @@ func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
 }
 
 // scan handles the removals from before this term. It returns false until a message has been pending.
+//
+// A paused consumer is scanned when it resumes. Its replica may have lost a pending message that a resync brings
+// back, and the scan would count that message as acknowledged. Only parked messages cannot wait; see parkInherited.
 func (l *leader) scan(s *stream) bool {
-	if !l.scanned && len(l.Pending()) > 0 {
+	if l.scanned || len(l.Pending()) == 0 {
+		return l.scanned
+	}
+	if !l.Paused() || hasParked(l.Pending()) {
 		l.scanned = true
 		s.removed(l.Ledger, 0)
 	}
-	return l.scanned
+	return true
+}
+
+func hasParked(pending map[uint64]*server.Pending) bool {
+	parkedAfter := time.Now().Add(parkFor / 2).UnixNano()
+	for _, p := range pending {
+		if p.Timestamp > parkedAfter {
+			return true
+		}
+	}
+	return false
 }
 
 func (l *leader) tend(s *stream) {

@@ -79,6 +79,12 @@ func OnlyVoter(node server.RaftNode) bool {
 	return len(voters) == 1 && voters[0] == node.ID()
 }
 
+// Paused reports whether the daemon or a user has paused the consumer.
+func (l Ledger) Paused() bool {
+	until := l.Config().PauseUntil
+	return consumerResets.has(l.c, pauseMarker) || until != nil && time.Now().Before(*until)
+}
+
 // resetIsPending reports whether the consumer has proposed a reset and not yet applied it. The caller must hold the
 // consumer's lock.
 func resetIsPending(c *consumer) bool {
