@@ -52,7 +52,8 @@ const (
 var membership = []string{"peer-remove", "add-node", "move-stream"}
 
 // singleCopies are the generator's features with streams or consumers that have one replica.
-var singleCopies = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale", "ephemeral"}
+var singleCopies = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale", "ephemeral",
+	"churn"}
 
 // A recipe is a start, and how the faults of its runs are drawn.
 type recipe struct {

@@ -34,17 +34,27 @@ func bucketArea() area {
 		},
 		setup: func(ctx context.Context, a *actor) error {
 			if a.on("kv") {
-				a.establish(ctx, a.drawBucket())
+				a.establishBucket(ctx, a.drawBucket())
 			}
 			if a.on("objects") {
 				s := a.drawStore("OBJ_")
 				bucket := "$O." + strings.TrimPrefix(s.Name, "OBJ_")
 				s.Subjects = []string{bucket + ".C.>", bucket + ".M.>"}
-				a.establish(ctx, s)
+				a.establishBucket(ctx, s)
 			}
 			return ctx.Err()
 		},
 	}
+}
+
+// establishBucket gives a bucket small blocks only with churn. With "blocks" alone, that would change the requests
+// of stored findings.
+func (a *actor) establishBucket(ctx context.Context, s stream) {
+	if !a.on(churn) {
+		a.establish(ctx, s)
+		return
+	}
+	_ = a.insist(ctx, func() error { return a.createDrawn(ctx, s) }) // a limit may refuse it
 }
 
 func isBucket(s stream) bool { return strings.HasPrefix(s.Name, "KV_") }
@@ -61,6 +71,9 @@ func (a *actor) drawBucket() stream {
 	s := a.drawStore("KV_")
 	s.Subjects = []string{"$KV." + strings.TrimPrefix(s.Name, "KV_") + ".>"}
 	s.DenyDelete, s.MaxMsgsPerSubject = true, among[int64](a, 1, 1, 2, 10)
+	if a.on(churn) {
+		s.MaxMsgsPerSubject = a.churnLimit()
+	}
 	if a.on("kv_ttl") {
 		s.AllowMsgTTL, s.SubjectDeleteMarkerTTL, s.MaxAge = true, time.Second, among(a, 0, 3*time.Second)
 	}
@@ -68,6 +81,9 @@ func (a *actor) drawBucket() stream {
 }
 
 func (a *actor) key(s stream) string {
+	if a.picksHot() {
+		return subjectOf(s, hotKey)
+	}
 	return strings.TrimSuffix(s.Subjects[0], ">") + choose(a, []string{"a.1", "a.2", "b.1", "c.1"})
 }
 

@@ -62,6 +62,7 @@ func areas() []area {
 		streams(),
 		consumerArea(),
 		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(), monitoringArea(),
+		churnArea(),
 	}
 }
 

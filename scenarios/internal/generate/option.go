@@ -25,7 +25,8 @@ const (
 	v210, v211, v212, v215 = "v2.10.0", "v2.11.0", "v2.12.0", "v2.15.0"
 	// smallBlocks is the largest max_bytes with which a file store gets blocks of 32 kB. It keeps them
 	// until it restarts.
-	smallBlocks = 127_000
+	smallBlocks    = 127_000
+	smallBlockSize = 32_000
 )
 
 func streamOptions() []option { return append(limitOptions(), otherOptions()...) }

@@ -13,6 +13,10 @@ func (a *actor) payload() []byte {
 	switch {
 	case a.on("bulk") && a.oneIn(6):
 		return padded(a.id(), among(a, 70_000, 140_000, 300_000))
+	case a.on(churn):
+		// Blocks fill only in bursts. membershipd compacts a replicated store whenever it starts a block, so steady
+		// large messages would leave a crash no time to find an emptied block.
+		return []byte(a.id())
 	case a.on("blocks"):
 		return padded(a.id(), among(a, 0, 3000, 6000, 11000))
 	case a.on("max_bytes"), a.on("max_msg_size"), a.on("compression"):

@@ -149,6 +149,9 @@ func (a *actor) pattern(s stream) string {
 
 // subject picks one such as S1.a.2.
 func (a *actor) subject(s stream) string {
+	if len(s.Subjects) > 0 && a.picksHot() {
+		return subjectOf(s, hotKey)
+	}
 	keys := 2
 	if a.on("many_subjects") {
 		keys = 100

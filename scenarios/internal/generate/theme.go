@@ -10,10 +10,10 @@ import (
 // states groups the features by the state of the server that they touch. A feature may be in several groups.
 var states = []struct{ name, features string }{
 	{"blocks", `blocks prefill bulk compression first_seq purge purge_keep delete_msg delete_ahead rollup max_msgs
-		max_bytes max_age max_msgs_per_subject persist_async edit seal snapshot restore`},
+		max_bytes max_age max_msgs_per_subject persist_async edit seal snapshot restore churn`},
 	{"index of subjects", `many_subjects max_msgs_per_subject discard_new_per_subject rollup purge purge_keep delete_msg kv
 		objects subject_transform subjects expected_subject expected_filter allow_direct direct_batch filter_subject
-		filter_subjects deliver_policy blocks memory`},
+		filter_subjects deliver_policy blocks memory churn`},
 	{"timers", `max_age msg_ttl delete_markers kv_ttl schedules schedule_repeats rollup purge max_msgs_per_subject edit
 		stepdown memory`},
 	{"proposals", `msg_id duplicate_window expected expected_msg_id expected_subject expected_filter bursts discard_new

@@ -57,10 +57,17 @@ func newWorld(e *workload.Env, g *Generator) *world {
 	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas(),
 		initial: g.Streams}
 	if w.features == nil {
-		w.features = Draw(rand.New(rand.NewPCG(e.Seed, workload.Hash(Target))), w.version)
+		w.features = featuresOfSeed(e.Seed, w.version)
 	}
 	w.features = withNeeded(w.features)
 	return w
+}
+
+// featuresOfSeed draws the features of a workload that names none. A stored plan must keep the features that its seed
+// had in release 0.7.0, so later features are left out. They come last in [Features], and shift no random number.
+func featuresOfSeed(seed uint64, version string) []string {
+	drawn := Draw(rand.New(rand.NewPCG(seed, workload.Hash(Target))), version)
+	return slices.DeleteFunc(drawn, func(name string) bool { return name == churn })
 }
 
 // on reports whether the run uses a feature.
