@@ -19,31 +19,44 @@ import (
 const pauseMarker = "paused by the daemon"
 
 // Pauses records the paused consumers of one stream replica.
-type Pauses map[*consumer]pauseUntil
+type Pauses map[*consumer]pausedConsumer
 
-// pauseUntil holds a consumer's configured PauseUntil, and the value that replaces it during the pause.
-type pauseUntil struct{ configured, imposed *time.Time }
+type pausedConsumer struct {
+	configured, imposed *time.Time // the consumer's PauseUntil, and the value that replaces it during the pause
+	saved               savedState
+}
 
 // Set pauses or resumes the consumers of a stream replica that have no replica on another server. A paused consumer
 // stays paused if it gains replicas. Repeat the call to renew the pause: PauseUntil is only a minute ahead, because a
 // backup may copy it.
 func (p Pauses) Set(m Member, pause bool) {
 	for _, c := range consumersOf(m.stream) {
-		p.set(c, pause)
+		p.set(m, c, pause)
 	}
 }
 
 // Begin is Set for a single consumer. It reports whether the consumer is paused.
 func (p Pauses) Begin(m Member, consumer string) bool {
 	c := lookupConsumer(m.stream, consumer)
-	return c != nil && p.set(c, true)
+	return c != nil && p.set(m, c, true)
 }
 
-func (p Pauses) set(c *consumer, pause bool) bool {
+func (p Pauses) set(m Member, c *consumer, pause bool) bool {
 	previous, wasPaused := p[c]
 	if !wasPaused && (!pause || hasOtherReplicas(c)) {
 		return false
 	}
+	saved := previous.saved
+	if !wasPaused {
+		saved = saveState(c, streamState(m.stream).FirstSeq)
+	}
+	Ledger{c}.Locked(func(l Ledger) {
+		saved.restoreStore(l)
+		if !pause {
+			saved.restoreLeader(l)
+		}
+	})
+
 	consumerLock.of(c).Lock()
 	defer consumerLock.of(c).Unlock()
 	cfg := consumerConfig.of(c)
@@ -60,7 +73,7 @@ func (p Pauses) set(c *consumer, pause bool) bool {
 	if until := time.Now().Add(time.Minute).UTC(); configured == nil || configured.Before(until) {
 		cfg.PauseUntil = &until
 	}
-	p[c] = pauseUntil{configured: configured, imposed: cfg.PauseUntil}
+	p[c] = pausedConsumer{configured: configured, imposed: cfg.PauseUntil, saved: saved}
 	return true
 }
 
