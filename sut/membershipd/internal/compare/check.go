@@ -22,7 +22,8 @@ type finding struct {
 	what      string
 	waits     string // why it is not healed yet
 	fenced    bool   // another replica is better
-	decided   bool
+	decided   bool   // by the latest round
+	outvoted  bool   // fenced, and some round has decided it; a replica that falls silent or joins does not undo that
 	doubt     doubt
 	tolerated bool // by /healthz, because only the rest of an upgrade can decide it
 }
@@ -151,6 +152,7 @@ func (c *Comparer) setFinding(r *replica, f *finding) {
 		if r.finding == nil {
 			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.what)
 		}
+		f.outvoted = f.fenced && (f.decided || r.finding != nil && r.finding.outvoted)
 		r.finding = f
 	})
 	c.fenceAll()

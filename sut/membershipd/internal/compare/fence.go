@@ -23,12 +23,12 @@ type fence struct {
 func (c *Comparer) fenceAll() {
 	c.fencer.Lock()
 	defer c.fencer.Unlock()
-	wanted := map[*replica]bool{} // whether the verdict is decided
+	wanted := map[*replica]bool{} // whether it is outvoted
 	c.update(func() {
 		for _, r := range c.replicas {
 			for _, cause := range []*replica{r, r.stream} {
 				if cause != nil && cause.finding != nil && cause.finding.fenced {
-					wanted[r] = cause.finding.decided
+					wanted[r] = cause.finding.outvoted
 				}
 			}
 		}
@@ -41,12 +41,12 @@ func (c *Comparer) fenceAll() {
 			c.withhold(r, leadership.Differs, false)
 		}
 	}
-	for r, decided := range wanted {
+	for r, outvoted := range wanted {
 		if c.fences[r] == nil {
 			c.fences[r] = &fence{hopeful: time.Now()}
 		}
 		c.withhold(r, leadership.Differs, true)
-		c.withhold(r, leadership.Outvoted, decided)
+		c.withhold(r, leadership.Outvoted, outvoted)
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
