@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
@@ -76,6 +77,9 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 	}
 	at := o.outvoted(o.own)
 	if len(at) > 0 && known == nil {
+		if r.stream == nil { // the others do answer, so a probation must wait for the confirmation
+			c.Probation.Compared(r.Machine(), time.Now(), probation.Pending)
+		}
 		end := o.surveys[o.own].End
 		await.Sleep(ctx, confirmAfter)
 		if o, err = c.compare(ctx, r, at.Sample(), false); err != nil {

@@ -23,6 +23,7 @@ func TestAReplicaWaitsWhileTheQueueMoves(t *testing.T) {
 		"no answer for any": {Unanswered, inTurn(Unanswered), answerLimit},
 		"no result for any": {Pending, inTurn(Pending), compareLimit},
 		"no answer for one": {Unanswered, inTurn(Agrees), queued*time.Second + answerLimit},
+		"the others differ": {Unanswered, inTurn(Differs), queued*time.Second + answerLimit},
 		"no result for one": {Pending, inTurn(Agrees), queued*time.Second + compareLimit},
 		"later probations": {Unanswered, func(w *Watch, _ []*replica, _ int) {
 			w.unproven.Add(1)

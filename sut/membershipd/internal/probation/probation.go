@@ -68,7 +68,7 @@ type Watch struct {
 	returned atomic.Bool // the node has had the current settings since its start
 	compare  atomic.Pointer[func(group string) bool]
 	contact  contact
-	unproven atomic.Int64 // probations, also past ones, in which the replica has never agreed: giving up is no progress
+	unproven atomic.Int64 // probations, also past ones, that never had a verdict: giving up is no progress
 
 	mu   sync.Mutex // never held while calling the server
 	held map[seam.Machine]*replica

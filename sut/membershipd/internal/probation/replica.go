@@ -240,7 +240,7 @@ func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
 
 func (w *Watch) take(r *replica, began time.Time, result Result) {
 	r.record(began, result)
-	if r.result() == Agrees {
+	if result := r.result(); result == Agrees || result == Differs {
 		r.proven.Do(func() { w.unproven.Add(-1) })
 	}
 	w.wake.Send()
