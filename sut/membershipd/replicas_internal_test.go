@@ -26,6 +26,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
@@ -67,6 +68,7 @@ func TestReplicasAreComparedAndHealed(t *testing.T) {
 	run(&cases, jetstream.StreamConfig{Name: "skipped"}, (*comparedStream).healsConsumer)
 	run(&cases, jetstream.StreamConfig{Name: "fenced", AllowDirect: true}, (*comparedStream).fences)
 	run(&cases, jetstream.StreamConfig{Name: "stranded"}, (*comparedStream).catchesUpWithoutLeader)
+	run(&cases, jetstream.StreamConfig{Name: "donor"}, (*comparedStream).catchesUpFromFencedReplica)
 	run(&cases, jetstream.StreamConfig{Name: "gone", Storage: jetstream.MemoryStorage},
 		(*comparedStream).givesUpLostMemory)
 	run(&cases, jetstream.StreamConfig{Name: "markers", SubjectDeleteMarkerTTL: time.Second},
@@ -442,10 +444,10 @@ func (s *comparedStream) strand(last [3]uint64) {
 		s.publish(ctx)
 		return s.sent == 11
 	})
-	s.awaitEqual()
 }
 
 func (s *comparedStream) holds(msgs uint64) {
+	s.awaitEqual()
 	if state := s.member(healingNode, "").Store().State(); state.Msgs != msgs || state.LastSeq != 11 {
 		s.Errorf("it has %d messages up to %d, want %d up to 11", state.Msgs, state.LastSeq, msgs)
 	}
@@ -455,6 +457,15 @@ func (s *comparedStream) catchesUpWithoutLeader() {
 	s.remove(5, 0, 1, 2)
 	s.strand([3]uint64{7, 2, 10})
 	s.holds(10)
+}
+
+// catchesUpFromFencedReplica leaves the latest messages only on a replica that differs in an older one. That replica
+// cannot be resynced without a leader, and there is no leader until the others have caught up.
+func (s *comparedStream) catchesUpFromFencedReplica() {
+	s.remove(5, haltingNode)
+	untilTrue(s, "the replica is fenced", s.member(haltingNode, "").Node.IsObserver)
+	s.strand([3]uint64{7, 7, 10})
+	s.awaitHeld(seqset.Range(1, 11), 0, healingNode)
 }
 
 func (s *comparedStream) givesUpLostMemory() {

@@ -98,10 +98,16 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 }
 
 // fetch returns the first messages of a request. Those up to End that it leaves out were removed.
+//
+// A replica that differs answers too: it cannot be resynced without a leader, and the election waits for this
+// catch-up. But it stops at the first message that it lacks, because that message may be lost rather than removed.
 func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
-	var differs bool
-	c.update(func() { differs = r.finding != nil })
-	if now := c.js.Replica(r.asset); differs || now.Node != r.Node || now.Err != nil || !now.Running {
+	var differs, otherHistory bool
+	c.update(func() {
+		differs = r.finding != nil
+		otherHistory = differs && (r.finding.doubt == forked || r.lineage.forked.Load())
+	})
+	if now := c.js.Replica(r.asset); otherHistory || now.Node != r.Node || now.Err != nil || !now.Running {
 		return a, errNotCurrent
 	}
 	informed := c.raft.CommitUpTo(r.Node, q.Snapshot)
@@ -112,6 +118,12 @@ func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
 		m, err := load(seq)
 		if err != nil {
 			return a, err
+		}
+		if m == nil && differs {
+			if a.End == 0 {
+				return a, fmt.Errorf("it differs from the other replicas, and lacks message %d", seq)
+			}
+			break
 		}
 		if m != nil {
 			command := m.Command()
