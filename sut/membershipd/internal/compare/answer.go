@@ -46,8 +46,10 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
 		behind := slices.ContainsFunc(c.logs(r), q.After.lacksAcks)
+		migrated, hadConsumers := r.Migrating(), c.hasAllConsumers(r)
 		a, err = c.read(r, q)
-		a.AcksBehind = behind
+		a.AcksBehind, a.Migrating = behind, migrated || r.Migrating()
+		a.KnowsAcks = a.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
 	case evictions:
 		a = c.evictionsOf(r, q.Spans)
 	case lend:
@@ -83,7 +85,8 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 func (c *Comparer) current(r *replica) bool {
 	now := c.js.Replica(r.asset)
 	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && follows(now) && !r.healing.Load() &&
-		!r.lineage.forked.Load() && !r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
+		!r.lineage.forked.Load() && !r.Node.MembershipChangeInProgress() && r.Node.Healthy() &&
+		slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
 func follows(l seam.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }

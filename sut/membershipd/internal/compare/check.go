@@ -37,6 +37,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}
+	migrating := r.Migrating()
 	defer c.wake.Send()
 	c.update(func() {
 		concluded := err == nil && o.decided() || errors.Is(err, errAlone)
@@ -50,6 +51,9 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		limit := maxRetry
 		if err == nil && r.finding == nil { // the replica that is away checks itself when it returns
 			limit = checkInterval
+		}
+		if migrating && c.Heal && r.finding != nil && r.finding.doubt == certain {
+			limit = migrationRetry
 		}
 		r.retry = min(max(2*r.retry, hurry), limit)
 		r.due, r.notBefore = true, time.Now().Add(r.retry)
@@ -98,6 +102,8 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 			return nil, err
 		case len(jobs) > 0:
 			c.setFinding(r, &finding{what: inMessages(jobs), doubt: awaited, waits: r.advice(awaited)})
+		case known != nil && known.fenced && !r.replaced && len(o.unproven.Within(suspected)) > 0:
+			// The difference is still there, and counts again when the migration has ended.
 		default:
 			c.clear(r, o, suspected)
 		}

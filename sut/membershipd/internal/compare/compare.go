@@ -10,6 +10,7 @@
 //	  no replica is complete ──> a follower collects the messages of all             merge.go
 //	  nothing explains why a message must go ──> the operator decides                resolve.go
 //	its log has committed entries that its leader lacks                              fork.go
+//	the group is being scaled or moved ──> only a held replica asks                  migration.go
 //
 //	its leader is lost during a catch-up ──> it copies from the followers            stranded.go
 package compare

@@ -71,8 +71,10 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		}
 		f.waived = waived
 	}
-	c.withhold(r, leadership.Fence, !f.waived)
-	if !f.waived {
+	// A consumer's only voter must lead to hand over its state. It is paused if its stream is outvoted.
+	held := !f.waived && (r.stream == nil || !seam.OnlyVoter(r.Node))
+	c.withhold(r, leadership.Fence, held)
+	if held {
 		c.Leadership.StepDown(r.Node, leadership.Fence)
 	}
 }

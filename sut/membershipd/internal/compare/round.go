@@ -39,14 +39,21 @@ type round struct {
 	outlived  seqset.Set   // those of them that this replica has, and a majority has evicted
 	putOff    bool         // this replica is to get some of them back later
 	settled   seqset.Set   // what all replicas have reached, and lack
-	partial   bool         // some replica has not applied all acks
+	partial   bool         // some replica may not have applied all acks
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
+
+	lossesOnly bool       // a work queue or interest stream is being scaled or moved; see migration.go
+	knowsAcks  []bool     // by replica, at the latest read
+	unproven   seqset.Set // the differences that did not count because of lossesOnly
 }
 
 // begin surveys the replicas. It fails unless this one and another answer. A brief survey has no sequences.
 func (c *Comparer) begin(ctx context.Context, r *replica, brief bool) (*round, error) {
 	if !c.current(r) {
 		return nil, errNotCurrent
+	}
+	if r.Migrating() && !c.needsVerdict(r) {
+		return nil, errMigrating
 	}
 	nodes, up := slices.Sorted(slices.Values(r.Node.VotingPeerNames())), c.Up()
 	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
@@ -180,6 +187,8 @@ func (o *round) count(seq uint64, sums []uint64, said testimonies) {
 	lost := said.give(absence.Lost)
 	live := !slices.Contains(sums, moot) && !slices.Contains(sums, acked)
 	switch {
+	case o.lossesOnly:
+		o.countLoss(seq, sums, said)
 	case o.partial && !lost: // an ack may explain it
 	case live && o.evicted.Has(seq):
 	case live:
@@ -217,10 +226,15 @@ func (o *round) read(ctx context.Context, at *seqset.Set, testify bool,
 		return 0, err
 	}
 	n, sums := pageCost, make([]uint64, o.voters)
+	o.knowsAcks = make([]bool, o.voters)
 	for i, a := range answers {
+		o.knowsAcks[i] = a.KnowsAcks
 		n, cost = min(n, len(a.Sums)/sumSize), max(cost, a.Cost)
 		o.untold = o.untold || testify && len(a.Testimonies) == 0
 		o.partial = o.partial || a.AcksBehind && o.r.StreamConfig().Retention == server.InterestPolicy
+		if a.Migrating && o.r.stream == nil && o.r.StreamConfig().Retention != server.LimitsPolicy {
+			o.lossesOnly, o.partial = true, true
+		}
 		if a.End >= o.end {
 			sums[i] = present
 		}

@@ -69,6 +69,8 @@ type answer struct {
 	Lent        []diverged.Line `json:"lent,omitempty"`
 	Bound       *seam.Position  `json:"bound,omitempty"`
 	AcksBehind  bool            `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
+	Migrating   bool            `json:"migrating,omitempty"`   // it is being scaled or moved
+	KnowsAcks   bool            `json:"knows_acks,omitempty"`  // it migrates, and has the acks of all consumers
 	Chosen      bool            `json:"chosen,omitempty"`      // by an operator
 	Differs     bool            `json:"differs,omitempty"`
 	Doubts      bool            `json:"doubts,omitempty"` // it waits for an operator

@@ -36,6 +36,12 @@ func (o *Owner) Hold(m seam.Member, why Reason) (err error) {
 	return err
 }
 
+// Holds reports whether a replica is held for this reason.
+func (o *Owner) Holds(m seam.Member, why Reason) (held bool) {
+	o.each(m, reasons[why].withholds, func(h *hold) { held = held || h.reasons[why] })
+	return held
+}
+
 // Extend pauses a consumer that is about to lead, if its stream's deliveries are withheld.
 //
 // Taking the lead undoes one part of the pause (see seam.Pauses), and the server has no hook after that step. So

@@ -91,8 +91,9 @@ func (w *Watch) MissesEdit(account string, m seam.Machine) {
 		r, _ = w.hold(account, m)
 	}
 	for _, consumer := range r.reads.Consumers() {
-		r.keepFromLeading(consumer)
-		w.Leadership.StepDown(consumer.Node, leadership.MissedEdit)
+		if r.keepFromLeading(consumer) {
+			w.Leadership.StepDown(consumer.Node, leadership.MissedEdit)
+		}
 	}
 	r.mute()
 }

@@ -46,7 +46,7 @@ type replica struct {
 	since     time.Time // what was found earlier does not count
 	ending    bool      // its release has begun
 	released  bool
-	consumers []seam.Member // that may not lead
+	consumers []*heldConsumer
 }
 
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
@@ -123,14 +123,6 @@ func (r *replica) withhold(m seam.Member) {
 	_ = r.owner.Hold(m, leadership.Probation) // only the pause of a log can fail
 }
 
-// keepFromLeading lets a consumer that leads go on.
-func (r *replica) keepFromLeading(consumer seam.Member) {
-	r.whileHeld(func() {
-		r.withhold(consumer)
-		r.consumers = append(r.consumers, consumer)
-	})
-}
-
 // advance reports whether a probation is over.
 func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 	if !v.assigned {
@@ -143,6 +135,7 @@ func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
 	if r.muted.Load() {
 		r.whileHeld(func() { r.withhold(r.reads) })
 	}
+	r.reviewConsumers()
 	led := w.hears(node)
 	log := w.js.Replica(r.asset)
 	if !r.applies && (v.informed && r.foresees(log, v) || time.Since(v.led) > settingsLimit) {
@@ -212,7 +205,7 @@ func (w *Watch) release(r *replica) {
 	r.whileHeld(func() {
 		r.released = true
 		for _, consumer := range r.consumers {
-			r.owner.Release(consumer, leadership.Probation)
+			r.owner.Release(consumer.Member, leadership.Probation)
 			if w.Campaigns && consumer.Node.Leaderless() {
 				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // or its timer expires
 			}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -28,12 +27,7 @@ func (w *Watch) Attach(events *seam.Events) {
 			w.awaitSettings(r)
 		}
 	})
-	events.On(seam.ConsumerStarts, func(e seam.Event) {
-		if r, node := w.starting(e), seam.RaftNode(w.Server, e.Group); r != nil && node != nil {
-			r.keepFromLeading(r.machine.ConsumerMember(e.Consumer, node))
-			w.Leadership.StepDown(node, leadership.Probation) // the preferred leader of a new group may have won already
-		}
-	})
+	events.On(seam.ConsumerStarts, w.consumerStarts)
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
 		w.starting(e)
 		if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
@@ -46,7 +40,11 @@ func (w *Watch) Attach(events *seam.Events) {
 // while it returns: they were in memory, or on a disk that is gone.
 func (w *Watch) starting(e seam.Event) *replica {
 	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
-	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
+	if !ok || w.returned.Load() {
+		return w.find(m)
+	}
+	// During a scale-down or a move, a stream that is configured with one replica still has a Raft group.
+	if m.Config().Replicas < 2 && m.Group() == nil {
 		return w.find(m)
 	}
 	r, _ := w.hold(e.Account, m)

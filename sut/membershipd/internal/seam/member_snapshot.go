@@ -46,7 +46,7 @@ func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
 // and all later entries. It returns false unless the follower is idle, knows the snapshot's last entry
 // to be committed, and has applied no later one.
 func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
-	if m.Migrating() {
+	if m.Node.MembershipChangeInProgress() { // the snapshot could cover that entry, and the member would never apply it
 		return false, nil
 	}
 	n := raftOf(m.Node)
