@@ -71,7 +71,16 @@ func TestAThousandMovesShareALine(t *testing.T) {
 }
 
 func TestTheArchitectureListsTheReasons(t *testing.T) {
-	table := "|---|\n"
+	page, err := os.ReadFile("../../../../ARCHITECTURE.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "| withholds | ends when |\n|---|---|---|---|---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := strings.Split(table, "\n")
+	if len(rows) != len(reasons) {
+		t.Fatalf("ARCHITECTURE.md lists %d reasons, want %d", len(rows), len(reasons))
+	}
 	for why, r := range reasons {
 		var withheld []string
 		for _, e := range r.withholds {
@@ -81,9 +90,9 @@ func TestTheArchitectureListsTheReasons(t *testing.T) {
 		if _, counted := (*Owner)(nil).Moves()[Reason(why)]; counted {
 			moves = "yes"
 		}
-		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", r.name, r.why, moves, strings.Join(withheld, ", "))
-	}
-	if page, err := os.ReadFile("../../../../ARCHITECTURE.md"); !strings.Contains(string(page), table+"\n") {
-		t.Errorf("ARCHITECTURE.md lacks these rows (%v):\n%s", err, table)
+		want := fmt.Sprintf("| `%s` | %s | %s | %s |", r.name, r.why, moves, strings.Join(withheld, ", "))
+		if endsWhen, ok := strings.CutPrefix(rows[why], want); !ok || strings.Trim(endsWhen, " |") == "" {
+			t.Errorf("ARCHITECTURE.md has the row\n%s\nwant this, followed by what ends the reason:\n%s", rows[why], want)
+		}
 	}
 }
