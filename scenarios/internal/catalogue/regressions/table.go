@@ -49,6 +49,8 @@ var tests = []tested{
 		test{internal + "groupcommit", "TestWaitingWritesShareASync"}},
 	{Entry{"healed-replica-relapses", "A healed replica keeps and delivers the messages that it got back."},
 		test{daemon, "TestAHealedReplicaDeliversAll"}},
+	{Entry{"held-move", "A scale-down ends while a replica differs, and no consumer reads from that replica."},
+		test{daemon, "TestAMoveEndsWhileAReplicaDiffers/probation"}},
 	{Entry{"index-ahead", "A message that the index lists and no block has counts as lost, not deleted."},
 		test{repair, "TestIndexAhead"}},
 	{Entry{"interest-failed-jobs", "An interest stream keeps messages that have used up max_deliver."},
