@@ -87,9 +87,6 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	if s.set.On(workaround.DuplicateWindow) {
 		s.ids.Delay(keepIDsFor, func() { s.set.Count(workaround.DuplicateWindow) })
 	}
-	if s.bucket != nil {
-		s.bucket.Tend()
-	}
 	s.shareStart()
 	s.orderTimes()
 	rests := s.atRest()

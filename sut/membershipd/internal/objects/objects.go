@@ -1,108 +1,127 @@
-// Package objects keeps an object readable through any Put: afterwards its bucket has the old version or the new one.
+// Package objects keeps an object readable through any Put: afterwards the bucket has the old or the new version.
 //
-// To nats-server a bucket is an ordinary stream, and a Put is three steps of the client:
+// To nats-server, an object store is an ordinary stream, and a Put is three steps of the client:
 //
-//  1. It publishes chunks to $O.BUCKET.C.NUID, with a new NUID. nats.go does not wait for their acks.
-//  2. It publishes a record to $O.BUCKET.M.NAME, which names the chunks and replaces the old record.
-//  3. It purges the old chunks. After any error it purges the new ones, although their record may be stored.
+//  1. It publishes the chunks to $O.BUCKET.C.NUID, with a new NUID. nats.go does not wait for their acks.
+//  2. It publishes a record to $O.BUCKET.M.NAME. The record names the chunks and replaces the old record.
+//  3. It purges the old chunks. After an error it purges the new chunks instead, although the record may be stored.
 //
-// So the bucket's leader stores a record only if its chunks are whole (publish.go), and purges chunks only if no
-// record names them (purge.go). It decides from the store, so a new leader needs nothing from the former one.
+// A Put therefore destroys both versions if a chunk is lost in step 1, or if the ack of step 2 is lost. The stream
+// leader prevents both with two rules:
+//
+//   - A record is stored only if the stored chunks have the record's size and digest (verify.go).
+//   - Chunks are purged only if no current record names them (purge.go).
+//
+// # Why this is sound
+//
+// Each rule reads the store and then lets a write through, so it holds only if no conflicting write is on its way.
+// Records and purges therefore wait in a queue, and a single goroutine decides them in rounds (leader.go):
+//
+//  1. It waits until the stream has applied all earlier publishes. A chunk that is missing then is lost, not late.
+//  2. It decides the waiting records. A record is refused if a purge of its chunks is on its way.
+//  3. It waits until the stream has applied those records, and decides the waiting purges.
+//
+// All requests of a round share these waits, so the cost of a request does not depend on how many others wait.
+//
+// What the goroutine remembers (index.go, digest.go) only saves reading the store again, and is dropped when the Raft
+// term changes. A new leader has applied all writes of earlier terms, so it needs nothing from its predecessor.
 package objects
 
 import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
-	// A Put counts as over so long after its last chunk. That bounds the search for its record.
-	putOverAfter = time.Hour
-
-	// Bytes of the records and purges that wait in one bucket, and what each counts for beside its own size.
-	maxWaiting, waiterSize = 64 << 20, 8 << 10
-
-	firstPoll, longestPoll = 200 * time.Microsecond, 50 * time.Millisecond
+	// maxWaitingBytes limits the records and purges that wait in one bucket. Each request counts with its size plus
+	// requestOverhead, so about 100,000 requests of a stock client fit.
+	maxWaitingBytes = 256 << 20
+	requestOverhead = 2 << 10
 )
 
 // A Bucket guards this node's replica of an object store.
 type Bucket struct {
-	replica seam.Machine
-	store   server.StreamStore
-	set     *workaround.Set
+	replica     seam.Machine
+	store       server.StreamStore
+	workarounds *workaround.Set
 
 	chunkPrefix, recordPrefix string
 
-	arrivals atomic.Int64 // messages that have entered the stream's queue
-	waiting  atomic.Int64 // see maxWaiting
-	latest   sync.Map     // subject -> chan struct{} that closes when its latest record is released or refused
-	uploads  uploads
+	arrivals     atomic.Int64 // messages that have entered the stream's queue
+	waitingBytes atomic.Int64 // see maxWaitingBytes
+	requested    tick.Signal  // the queue has grown
+	storeChanged tick.Signal
+
+	mu      sync.Mutex
+	queue   requests
+	running bool // the goroutine that serves the queue exists
 }
 
-// Guard returns nil unless the stream is an object store. Call it once, before the replica takes publishes.
-func Guard(replica seam.Machine, set *workaround.Set) *Bucket {
-	name, isBucket := strings.CutPrefix(replica.Config().Name, "OBJ_") // the protocol has no other mark
-	if !isBucket || !set.On(workaround.ObjectDestroyed) {
+// Guard starts guarding a replica, and returns nil unless the stream is an object store. Call it once, before the
+// replica takes publishes.
+func Guard(replica seam.Machine, workarounds *workaround.Set) *Bucket {
+	name, isBucket := strings.CutPrefix(replica.Config().Name, "OBJ_") // only the name marks a stream as a bucket
+	if !isBucket || !workarounds.On(workaround.ObjectDestroyed) {
 		return nil
 	}
-	b := &Bucket{replica: replica, store: replica.Store(), set: set, uploads: uploads{open: map[string]*upload{}},
-		chunkPrefix: "$O." + name + ".C.", recordPrefix: "$O." + name + ".M."}
-	seam.AfterUpdates(b.store, func(_ int64, _ uint64, subject string) { b.uploads.wake(subject) })
+	b := &Bucket{
+		replica: replica, store: replica.Store(), workarounds: workarounds,
+		chunkPrefix: "$O." + name + ".C.", recordPrefix: "$O." + name + ".M.",
+		requested: tick.NewSignal(), storeChanged: tick.NewSignal(),
+	}
+	seam.AfterUpdates(b.store, func(int64, uint64, string) { b.storeChanged.Send() })
 	replica.OnArrivals(b.arrive)
 	return b
 }
 
-// Tend forgets abandoned uploads. Call it now and then.
-func (b *Bucket) Tend() { b.uploads.forgetIdle(time.Now()) }
+// arrive sees each publish before the stream does. It runs in the publisher's connection and must not block.
+func (b *Bucket) arrive(m seam.Arrival) {
+	b.arrivals.Add(1)
+	switch {
+	case m.Refused(), !b.keepsChunks():
+	case b.isChunkSubject(m.Subject):
+		b.sampleChunk(m)
+	case strings.HasPrefix(m.Subject, b.recordPrefix):
+		b.holdRecord(m)
+	}
+}
 
-// ordinary reports whether the stream keeps chunks under their subject until a client purges them.
-func (b *Bucket) ordinary() bool {
+// keepsChunks reports whether the stream keeps chunks under their subject until a client purges them. The guard
+// leaves other streams alone.
+func (b *Bucket) keepsChunks() bool {
 	c := b.replica.Config()
 	return c.Retention == server.LimitsPolicy && c.SubjectTransform == nil && !c.DenyPurge
 }
 
-// admit makes room for a request that has to wait. If there is room, the caller must call leave.
-func (b *Bucket) admit(size int64) (leave func(), ok bool) {
-	size += waiterSize
-	leave = func() { b.waiting.Add(-size) }
-	if b.waiting.Add(size) > maxWaiting {
-		leave()
-		return nil, false
+// reserve counts a request against maxWaitingBytes. If it returns nil, call unreserve once the request is decided.
+func (b *Bucket) reserve(size int64) *server.ApiError {
+	if b.waitingBytes.Add(size+requestOverhead) <= maxWaitingBytes {
+		return nil
 	}
-	return leave, true
+	b.unreserve(size)
+	refusal := *server.NewJSStreamTooManyRequestsError()
+	refusal.Description += ": the bucket's queue of puts, renames and deletes is full; retry with fewer at a time"
+	return &refusal
 }
 
-// await polls done, also whenever the chunks of u change. It returns false once this replica does not lead.
-func (b *Bucket) await(u *upload, done func() bool) bool {
-	for pause := firstPoll; b.leads(); pause = min(2*pause, longestPoll) {
-		if done() {
-			return true
-		}
-		select {
-		case <-u.changed:
-		case <-time.After(pause):
-		}
-	}
-	return false
-}
+func (b *Bucket) unreserve(size int64) { b.waitingBytes.Add(-size - requestOverhead) }
 
-func (b *Bucket) leads() bool { return !b.replica.Closed() && b.replica.Leads() }
-
+// count returns how many messages the store has on a subject.
 func (b *Bucket) count(subject string) uint64 { return b.store.SubjectsTotals(subject)[subject] }
 
-// last returns nil if the subject has no message.
+// last returns the last message on a subject, or nil.
 func (b *Bucket) last(subject string) (*seam.Message, error) {
 	return seam.ReadIfPresent(b.store.LoadLastMsg(subject, nil))
 }
 
-// next returns the first message of a filter from a sequence on, or nil. buffer may be nil.
+// next returns the first message that matches a filter at or after a sequence, or nil. buffer may be nil.
 func (b *Bucket) next(filter string, from uint64, buffer *server.StoreMsg) (*seam.Message, error) {
 	m, _, err := b.store.LoadNextMsg(filter, !server.IsValidLiteralSubject(filter), from, buffer)
 	return seam.ReadIfPresent(m, err)

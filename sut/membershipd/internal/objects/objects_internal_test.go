@@ -1,9 +1,17 @@
 package objects
 
 import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +23,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
+// The tests with several replicas and elections are in the package calls.
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -22,24 +32,133 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// newBucket guards the publishes to the bucket "b".
-func newBucket(t *testing.T) (*Bucket, jetstream.JetStream, jetstream.ObjectStore) {
-	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
-	js := servertest.JetStream(t, servertest.Connect(t, srv))
-	store, err := js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "b"})
-	must(t, err)
-	replica, _ := seam.MachineOf(srv, server.DEFAULT_GLOBAL_ACCOUNT, "OBJ_b")
-	return Guard(replica, nil), js, store
+// countingStore counts the guard's reads. onChunk, if set, is called before each search for a chunk.
+type countingStore struct {
+	server.StreamStore
+
+	reads, bytes atomic.Int64
+	onChunk      func()
 }
 
-func (b *Bucket) remembered() int {
-	b.uploads.mu.Lock()
-	defer b.uploads.mu.Unlock()
-	return len(b.uploads.open)
+func (s *countingStore) note(loaded *server.StoreMsg) {
+	s.reads.Add(1)
+	if m, _ := seam.Read(loaded, nil); m != nil {
+		s.bytes.Add(int64(len(m.Body)))
+	}
+}
+
+func (s *countingStore) LoadLastMsg(subject string, buffer *server.StoreMsg) (*server.StoreMsg, error) {
+	m, err := s.StreamStore.LoadLastMsg(subject, buffer)
+	s.note(m)
+	return m, err
+}
+
+func (s *countingStore) LoadNextMsg(filter string, wildcard bool, from uint64,
+	buffer *server.StoreMsg) (*server.StoreMsg, uint64, error) {
+	if s.onChunk != nil && !wildcard {
+		s.onChunk()
+	}
+	m, seq, err := s.StreamStore.LoadNextMsg(filter, wildcard, from, buffer)
+	s.note(m)
+	return m, seq, err
+}
+
+// fixture is the bucket "b" on a single server.
+type fixture struct {
+	*testing.T
+
+	srv     *server.Server
+	replica seam.Machine
+	js      jetstream.JetStream
+	objects jetstream.ObjectStore
+	stream  jetstream.Stream
+
+	bucket  *Bucket // nil until guard is called
+	counted *countingStore
+}
+
+// newFixture returns a bucket without a guard. To a guard that starts later, the stored objects look like the work of
+// an earlier leader.
+func newFixture(t *testing.T) *fixture {
+	t.Parallel()
+	f := &fixture{T: t, srv: servertest.Start(t, servertest.Standalone(t.TempDir()))}
+	f.js = servertest.JetStream(t, servertest.Connect(t, f.srv))
+	var err error
+	f.objects, err = f.js.CreateObjectStore(t.Context(), jetstream.ObjectStoreConfig{Bucket: "b"})
+	must(t, err)
+	f.stream, err = f.js.Stream(t.Context(), "OBJ_b")
+	must(t, err)
+	f.replica, _ = seam.MachineOf(f.srv, server.DEFAULT_GLOBAL_ACCOUNT, "OBJ_b")
+	return f
+}
+
+func (f *fixture) guard() *fixture {
+	f.bucket = Guard(f.replica, nil)
+	f.counted = &countingStore{StreamStore: f.bucket.store}
+	f.bucket.store = f.counted
+	must(f.T, seam.Intercept(f.srv, server.JSApiStreamPurge, f.bucket.Purge))
+	return f
+}
+
+func (f *fixture) purge(subject string) error {
+	return f.stream.Purge(f.Context(), jetstream.WithPurgeSubject(subject))
+}
+
+func (f *fixture) publishRecord(info jetstream.ObjectInfo) error {
+	body, err := json.Marshal(info)
+	if err != nil {
+		return err
+	}
+	_, err = f.js.PublishMsg(f.Context(), &nats.Msg{Subject: recordSubject(info.Name), Data: body,
+		Header: nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}})
+	return err
+}
+
+func recordSubject(name string) string {
+	return "$O.b.M." + base64.URLEncoding.EncodeToString([]byte(name))
+}
+
+// upload publishes one chunk and waits for the ack, as all clients but nats.go do. It returns the matching record.
+func (f *fixture) upload(name, nuid string) (jetstream.ObjectInfo, error) {
+	hash := sha256.New()
+	hash.Write([]byte(nuid))
+	_, err := f.js.Publish(f.Context(), "$O.b.C."+nuid, []byte(nuid))
+	return jetstream.ObjectInfo{ObjectMeta: jetstream.ObjectMeta{Name: name}, Bucket: "b", NUID: nuid,
+		Size: uint64(len(nuid)), Chunks: 1, Digest: jetstream.GetObjectDigestValue(hash)}, err
+}
+
+func (f *fixture) renameLikeGo(name string) error {
+	return f.objects.UpdateMeta(f.Context(), name, jetstream.ObjectMeta{Name: name + "-renamed"})
+}
+
+func (f *fixture) renameLikeRust(name string) error {
+	info, err := f.objects.GetInfo(f.Context(), name)
+	if err != nil {
+		return err
+	}
+	if err := f.purge(recordSubject(name)); err != nil {
+		return err
+	}
+	info.Name += "-renamed"
+	return f.publishRecord(*info)
+}
+
+// atOnce calls do for the numbers below count concurrently, in a seeded random order.
+func (f *fixture) atOnce(count int, do func(i int) error) {
+	f.Helper()
+	errs := make([]error, count)
+	var running sync.WaitGroup
+	for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(count) {
+		running.Go(func() { errs[i] = do(i) })
+	}
+	running.Wait()
+	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) > 0 {
+		f.Fatalf("%d of %d operations failed: %v", len(errs), count, errs[0])
+	}
 }
 
 func TestRecordsOfAnyClient(t *testing.T) {
-	_, js, _ := newBucket(t)
+	js := newFixture(t).guard().js
 	const abc = "ungWv48Bz-pBQUDeXa4iI7ADYaOWF3qctBD_YfIAFa0"
 	for i, c := range []struct {
 		fields  string
@@ -71,57 +190,242 @@ func TestRecordsOfAnyClient(t *testing.T) {
 	}
 }
 
-func TestAbandonedUploadsAreBounded(t *testing.T) {
-	b, js, store := newBucket(t)
-	for i := range 2 * maxIdle {
-		must(t, js.Conn().Publish(fmt.Sprint("$O.b.C.", i), nil))
+// Each operation must cost a few store reads, however many objects the bucket has and whoever stored them.
+func TestStoreReadsPerOperationAreConstant(t *testing.T) {
+	const objects, maxReadsEach = 500, 8
+	operations := map[string]func(f *fixture, name string) error{
+		"put": func(f *fixture, name string) error {
+			_, err := f.objects.PutString(f.Context(), name+"-new", name)
+			return err
+		},
+		"replace": func(f *fixture, name string) error {
+			_, err := f.objects.PutString(f.Context(), name, name)
+			return err
+		},
+		"describe": func(f *fixture, name string) error {
+			return f.objects.UpdateMeta(f.Context(), name, jetstream.ObjectMeta{Name: name, Description: "edited"})
+		},
+		"renameLikeGo":   (*fixture).renameLikeGo,
+		"renameLikeRust": (*fixture).renameLikeRust,
+		"delete":         func(f *fixture, name string) error { return f.objects.Delete(f.Context(), name) },
+		"cleanUpAfterFailure": func(f *fixture, name string) error {
+			return f.purge("$O.b.C.abandoned" + name)
+		},
+		"cleanUpAfterLostAck": func(f *fixture, name string) error {
+			if err := f.purge("$O.b.C.stored" + name); err == nil || !strings.Contains(err.Error(), errInUse.Error()) {
+				return fmt.Errorf("the purge of a stored object's chunks returned %w", err)
+			}
+			return nil
+		},
 	}
-	_, err := store.PutBytes(t.Context(), "beyond the limit", make([]byte, 3*readAheadEvery))
-	must(t, err)
-	servertest.Until(t, "only the limit is remembered", func() bool { return b.remembered() == maxIdle })
-
-	b.uploads.forgetIdle(time.Now().Add(2 * forgetAfter))
-	_, err = store.PutBytes(t.Context(), "finished", make([]byte, 3*readAheadEvery))
-	must(t, err)
-	servertest.Until(t, "nothing is remembered", func() bool { return b.remembered() == 0 && b.waiting.Load() == 0 })
-}
-
-func TestWaitingRecordsAreBounded(t *testing.T) {
-	b, js, _ := newBucket(t)
-	const size = 1<<20 - waiterSize - 100
-	answers, err := js.Conn().SubscribeSync(nats.NewInbox())
-	must(t, err)
-	b.replica.Writes().Lock()
-	for range maxWaiting>>20 + 3 {
-		must(t, js.Conn().PublishRequest("$O.b.M.x", answers.Subject, make([]byte, size)))
-	}
-	err = servertest.Flush(js.Conn())
-	b.replica.Writes().Unlock()
-	must(t, err)
-	refused := 0
-	for range maxWaiting>>20 + 3 {
-		var ack server.JSPubAckResponse
-		m, err := answers.NextMsg(servertest.Patience)
-		must(t, err)
-		must(t, json.Unmarshal(m.Data, &ack))
-		if server.IsNatsErr(ack.ToError(), server.JSStreamTooManyRequests) {
-			refused++
+	for name, operation := range operations {
+		for _, inherited := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/inherited=%v", name, inherited), func(t *testing.T) {
+				f := newFixture(t)
+				if !inherited {
+					f.guard()
+				}
+				f.atOnce(objects, func(i int) error {
+					_, err := f.upload("", fmt.Sprint("abandoned", i))
+					return err
+				})
+				f.putChunksFirst(objects)
+				if inherited {
+					f.guard()
+				}
+				f.counted.reads.Store(0)
+				f.atOnce(objects, func(i int) error { return operation(f, fmt.Sprint(i)) })
+				if reads := f.counted.reads.Load(); reads > objects*maxReadsEach {
+					t.Errorf("%d operations took %d reads, want at most %d each", objects, reads, maxReadsEach)
+				}
+			})
 		}
 	}
-	if refused != 3 {
-		t.Errorf("%d records are refused, want the 3 beyond the limit", refused)
+}
+
+// putChunksFirst stores all chunks before the first record, as Promise.all does with nats.js.
+func (f *fixture) putChunksFirst(count int) {
+	f.Helper()
+	infos := make([]jetstream.ObjectInfo, count)
+	f.atOnce(count, func(i int) (err error) {
+		infos[i], err = f.upload(fmt.Sprint(i), fmt.Sprint("stored", i))
+		return err
+	})
+	f.atOnce(count, func(i int) error { return f.publishRecord(infos[i]) })
+}
+
+func TestManyOpenUploadsCostNoMoreReads(t *testing.T) {
+	const uploads, maxReadsEach = 6000, 5
+	f := newFixture(t).guard()
+	f.putChunksFirst(uploads)
+	if reads := f.counted.reads.Load(); reads > uploads*maxReadsEach {
+		t.Errorf("%d Puts took %d reads, want at most %d each", uploads, reads, maxReadsEach)
 	}
 }
 
-// The digests are wrong, as in a bucket that a faulty client has filled. Only a read of the chunks would show that.
-func TestARenameReadsNoChunks(t *testing.T) {
-	b, js, _ := newBucket(t)
-	for nuid, age := range map[string]time.Duration{"old": 2 * putOverAfter, "young": 0} {
-		body := fmt.Appendf(nil, `{"nuid":%q,"size":1,"chunks":1,"digest":"SHA-256=%043d="}`, nuid, 0)
-		at, seq := time.Now().Add(-age).UnixNano(), b.store.State().LastSeq
-		must(t, b.store.StoreRawMsg("$O.b.C."+nuid, nil, []byte("a"), seq+1, at, 0, false))
-		must(t, b.store.StoreRawMsg("$O.b.M."+nuid, nil, body, seq+2, at, 0, false))
-		_, err := js.Publish(t.Context(), "$O.b.M.renamed-"+nuid, body)
-		must(t, err)
+// sendWhileStreamIsStalled publishes count records before the stream may store anything, and returns the refusals.
+func (f *fixture) sendWhileStreamIsStalled(count int, send func(i int, reply string)) (refusals []*server.ApiError) {
+	answers, err := f.js.Conn().SubscribeSync(nats.NewInbox())
+	must(f.T, err)
+	must(f.T, answers.SetPendingLimits(-1, -1))
+	func() {
+		f.replica.Writes().Lock()
+		defer f.replica.Writes().Unlock()
+		for i := range count {
+			send(i, answers.Subject)
+		}
+		must(f.T, servertest.Flush(f.js.Conn()))
+	}()
+	for range count {
+		m, err := answers.NextMsg(servertest.Patience)
+		must(f.T, err)
+		var ack server.JSPubAckResponse
+		must(f.T, json.Unmarshal(m.Data, &ack))
+		if ack.Error != nil {
+			refusals = append(refusals, ack.Error)
+		}
 	}
+	return refusals
+}
+
+func TestManyWaitingPutsAreAccepted(t *testing.T) {
+	f := newFixture(t).guard()
+	refusals := f.sendWhileStreamIsStalled(30_000, func(i int, reply string) {
+		must(t, f.js.Conn().Publish(fmt.Sprint("$O.b.C.", i), []byte("a")))
+		must(t, f.js.Conn().PublishRequest(fmt.Sprint("$O.b.M.", i), reply, fmt.Appendf(nil, `{"nuid":"%d","size":1}`, i)))
+	})
+	if len(refusals) > 0 {
+		t.Errorf("%d Puts were refused: %v", len(refusals), refusals[0])
+	}
+}
+
+func TestRequestsBeyondTheMemoryLimitAreRefused(t *testing.T) {
+	f := newFixture(t).guard()
+	const fitting, beyond = 5, 3
+	const occupied = maxWaitingBytes - fitting*(requestOverhead+100)
+	f.bucket.waitingBytes.Add(occupied)
+	refusals := f.sendWhileStreamIsStalled(fitting+beyond, func(_ int, reply string) {
+		must(t, f.js.Conn().PublishRequest("$O.b.M.x", reply, nil))
+	})
+	if len(refusals) != beyond || !server.IsNatsErr(refusals[0], server.JSStreamTooManyRequests) {
+		t.Errorf("the refusals are %v, want 429 for the %d records beyond the limit", refusals, beyond)
+	}
+	must(t, f.purge("$O.b.M.x"))
+	servertest.Until(t, "all reservations are returned", func() bool { return f.bucket.waitingBytes.Load() == occupied })
+
+	f.bucket.waitingBytes.Store(maxWaitingBytes)
+	if err := f.purge("$O.b.C.x"); err == nil || !strings.Contains(err.Error(), "retry with fewer") {
+		t.Errorf("a purge beyond the limit returned %v", err)
+	}
+}
+
+func TestFullCachesAreDroppedWithoutLosingProtection(t *testing.T) {
+	f := newFixture(t)
+	f.putChunksFirst(3)
+	l := f.guard().bucket.newLeader()
+	l.round(&requests{})
+	l.index.bytes = maxCachedBytes + 1
+	if err := l.checkUnused("$O.b.C.stored1"); !errors.Is(err, errInUse) || len(l.index.subjects) != 1 {
+		t.Errorf("a search with a full index returned %v, and left %d entries", err, len(l.index.subjects))
+	}
+
+	l.index.bytes = 0
+	for i := range maxCachedBytes/digestSize + 1 {
+		l.digests[fmt.Sprint("abandoned", i)] = nil
+	}
+	l.round(&requests{})
+	if len(l.digests)+len(l.index.subjects) > 0 {
+		t.Errorf("%d digests and %d index entries remain", len(l.digests), len(l.index.subjects))
+	}
+	for i := range 3 {
+		if err := l.checkUnused(fmt.Sprint("$O.b.C.stored", i)); !errors.Is(err, errInUse) {
+			t.Errorf("the check of object %d returned %v", i, err)
+		}
+	}
+}
+
+func TestARenameDoesNotReadTheObject(t *testing.T) {
+	const size, chunkSize = 1 << 20, 1 << 10
+	renames := map[string]func(*fixture, string) error{"go": (*fixture).renameLikeGo, "rust": (*fixture).renameLikeRust}
+	for name, rename := range renames {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t)
+			meta := jetstream.ObjectMeta{Name: "x", Opts: &jetstream.ObjectMetaOptions{ChunkSize: chunkSize}}
+			_, err := f.objects.Put(servertest.Context(t), meta, bytes.NewReader(make([]byte, size)))
+			must(t, err)
+			f.guard()
+			must(t, rename(f, "x"))
+			must(t, rename(f, "x-renamed"))
+			if read := f.counted.bytes.Load(); read > 8*chunkSize {
+				t.Errorf("two renames read %d bytes", read)
+			}
+		})
+	}
+}
+
+// The digest is wrong, as in a bucket that a faulty client has filled. Only a read of the chunks would show that.
+func TestOldChunksAreOnlyCounted(t *testing.T) {
+	f := newFixture(t).guard()
+	storedAt := time.Now().Add(-2 * maxPutAge).UnixNano()
+	must(t, f.bucket.store.StoreRawMsg("$O.b.C.old", nil, []byte("a"), 1, storedAt, 0, false))
+	for chunks, wantStored := range map[int]bool{1: true, 2: false} {
+		body := fmt.Appendf(nil, `{"nuid":"old","size":1,"chunks":%d,"digest":"SHA-256=%043d="}`, chunks, 0)
+		if _, err := f.js.Publish(t.Context(), fmt.Sprint("$O.b.M.", chunks), body); (err == nil) != wantStored {
+			t.Errorf("a record with %d chunks returned %v", chunks, err)
+		}
+	}
+	must(t, f.purge("$O.b.C.old"))
+}
+
+// uploadUnhashed stores an upload that takes several rounds to hash, and returns its record.
+func (f *fixture) uploadUnhashed() []byte {
+	chunk := make([]byte, 512<<10)
+	count := maxHashedPerRound/len(chunk) + 1
+	for range count {
+		_, err := f.js.Publish(f.Context(), "$O.b.C.large", chunk)
+		must(f.T, err)
+	}
+	return fmt.Appendf(nil, `{"nuid":"large","size":%d}`, count*len(chunk))
+}
+
+func TestAPostponedRecordIsNotOvertakenWithinItsObject(t *testing.T) {
+	f := newFixture(t)
+	large := f.uploadUnhashed()
+	f.guard()
+	subjects, bodies := []string{"$O.b.M.x", "$O.b.M.x", "$O.b.M.x"}, [][]byte{nil, large, []byte("later")}
+	if refusals := f.sendWhileStreamIsStalled(len(subjects), func(i int, reply string) {
+		must(t, f.js.Conn().PublishRequest(subjects[i], reply, bodies[i]))
+	}); len(refusals) > 0 {
+		t.Fatal(refusals)
+	}
+	last, err := f.stream.GetLastMsgForSubject(t.Context(), "$O.b.M.x")
+	must(t, err)
+	if string(last.Data) != "later" {
+		t.Errorf("the object's last record is %s", last.Data)
+	}
+}
+
+func TestAChunkThatIsRemovedAfterHashingIsNoticed(t *testing.T) {
+	f := newFixture(t)
+	large := f.uploadUnhashed()
+	reads := 0
+	f.guard().counted.onChunk = func() {
+		if reads++; reads == 3 {
+			_, _ = f.counted.RemoveMsg(1)
+		}
+	}
+	if _, err := f.js.Publish(t.Context(), "$O.b.M.x", large); err == nil {
+		t.Error("the record was stored without its first chunk")
+	}
+}
+
+func TestTheGoroutineEndsWithTheStream(t *testing.T) {
+	f := newFixture(t).guard()
+	f.putChunksFirst(1)
+	must(t, f.js.DeleteObjectStore(t.Context(), "b"))
+	servertest.Until(t, "the goroutine ends", func() bool {
+		f.bucket.mu.Lock()
+		defer f.bucket.mu.Unlock()
+		return !f.bucket.running
+	})
 }

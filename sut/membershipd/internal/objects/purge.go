@@ -3,7 +3,8 @@ package objects
 import (
 	"encoding/json"
 	"errors"
-	"time"
+	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -11,30 +12,38 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// purgeLimit ends the wait for a purge that removes nothing, because the server has refused it.
-const purgeLimit = time.Minute
+// This file has the second rule: chunks are purged only if no current record names them.
 
 var errInUse = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
 
-// Purge takes a request to purge the bucket's stream. It checks only the form with which clients clean up: all
-// chunks of one NUID.
+// A purgeRequest is a purge of one chunk subject or record subject that waits for the leader's decision.
+type purgeRequest struct {
+	call    *seam.Call
+	subject string
+	size    int64 // reserved bytes
+}
+
+// Purge handles a request to purge the bucket's stream. It checks only the form that object store clients send, which
+// removes all messages of one subject. Any other purge is an operator's decision, and proceeds.
 func (b *Bucket) Purge(c *seam.Call) {
 	var request server.JSApiStreamPurgeRequest
 	err := json.Unmarshal(c.Body, &request)
-	cleansUp := err == nil && b.isChunk(request.Subject) && request.Sequence == 0 && request.Keep == 0
-	if !cleansUp || !b.ordinary() || b.follows() {
+	wholeSubject := err == nil && request.Sequence == 0 && request.Keep == 0
+	ofOneObject := b.isChunkSubject(request.Subject) || b.isRecordSubject(request.Subject)
+	if !wholeSubject || !ofOneObject || !b.keepsChunks() || b.follows() {
 		c.Proceed()
 		return
 	}
-	leave, ok := b.admit(int64(len(c.Body)))
-	if !ok {
-		c.Refuse(server.NewJSStreamTooManyRequestsError())
+	p := purgeRequest{call: c, subject: request.Subject, size: int64(len(c.Body))}
+	if refusal := b.reserve(p.size); refusal != nil {
+		c.Refuse(refusal)
 		return
 	}
-	go func() {
-		defer leave()
-		b.purge(c, request.Subject)
-	}()
+	b.enqueue(func(queue *requests) { queue.purges = append(queue.purges, p) })
+}
+
+func (b *Bucket) isRecordSubject(subject string) bool {
+	return strings.HasPrefix(subject, b.recordPrefix) && server.IsValidLiteralSubject(subject)
 }
 
 // follows is false for a candidate, which may lead by the time that the server handles a request.
@@ -43,42 +52,78 @@ func (b *Bucket) follows() bool {
 	return node != nil && node.State() == server.Follower
 }
 
-func (b *Bucket) purge(c *seam.Call, chunks string) {
-	u := b.uploads.acquire(chunks)
-	defer b.uploads.release(u, true)
-	u.changed.Send() // a record that has the turn may be stored by now
-	u.turn.Lock()
-	defer u.turn.Unlock()
-	if !b.leads() {
-		c.Refuse(server.NewJSClusterNotAvailError())
+// decidePurges returns the purges that are undecided because the term has ended.
+func (l *leader) decidePurges(purges []purgeRequest) (undecided []purgeRequest) {
+	for i, p := range purges {
+		if !l.leads() {
+			return purges[i:]
+		}
+		if l.isChunkSubject(p.subject) {
+			l.purgeChunks(p)
+		} else {
+			l.purgeRecord(p)
+		}
+		l.unreserve(p.size)
+	}
+	return nil
+}
+
+// purgeRecord indexes a record before it is purged. nats.rs renames an object by purging the old record first, and
+// without the index entry the new record would look like a new upload.
+func (l *leader) purgeRecord(p purgeRequest) {
+	_, _ = l.index.addCurrent(p.subject) // after an error, the rename is only slower
+	p.call.Proceed()
+}
+
+func (l *leader) purgeChunks(p purgeRequest) {
+	if err := l.checkUnused(p.subject); err != nil {
+		p.call.Refuse(server.NewJSStreamPurgeFailedError(err))
 		return
 	}
-	switch inUse, err := b.inUse(u); {
-	case err != nil:
-		c.Refuse(server.NewJSStreamPurgeFailedError(err))
-	case inUse:
-		b.set.Count(workaround.ObjectDestroyed)
-		c.Refuse(server.NewJSStreamPurgeFailedError(errInUse))
-	default:
-		c.Proceed()
-		began := time.Now()
-		b.await(u, func() bool { return b.count(chunks) == 0 || time.Since(began) > purgeLimit })
-		u.content = newContent()
-	}
+	p.call.Proceed()
+	l.index.forget(p.subject)
+	delete(l.digests, p.subject)
+
+	// With several replicas, Proceed has only proposed the purge. The proposal covers the messages that were stored
+	// at that time, and no later ones.
+	var state server.StreamState
+	l.store.FastState(&state)
+	l.purging[p.subject] = state.LastSeq
 }
 
-// expectPurge spares the purge of an object's former chunks the search for their record.
-func (b *Bucket) expectPurge(chunks, object string) {
-	u := b.uploads.acquire(chunks)
-	u.object.Store(&object)
-	b.uploads.release(u, false)
+// checkUnused returns errInUse if a current record names the chunks of a recent Put.
+func (l *leader) checkUnused(chunks string) error {
+	recordSubjects, _, err := l.index.lookup(chunks)
+	if err != nil {
+		return err
+	}
+	for _, subject := range slices.Backward(recordSubjects) {
+		current, err := l.currentChunks(subject)
+		if err != nil {
+			return err
+		}
+		if current == chunks {
+			l.workarounds.Count(workaround.ObjectDestroyed)
+			return errInUse
+		}
+	}
+	return nil
 }
 
-func (b *Bucket) inUse(u *upload) (bool, error) {
-	if object := u.object.Load(); object != nil {
-		now, err := b.chunksOf(*object)
-		return now == u.subject, err
+// isPurging reports whether a purge that was let through is still to remove some of the chunks.
+func (l *leader) isPurging(chunks string) (bool, error) {
+	upTo, purged := l.purging[chunks]
+	if !purged {
+		return false, nil
 	}
-	use, err := b.useOf(u.subject)
-	return use == used, err
+	first, err := l.next(chunks, 0, &l.buffer)
+	return first != nil && first.Seq <= upTo, err
+}
+
+func (l *leader) forgetAppliedPurges() {
+	for chunks := range l.purging {
+		if purging, err := l.isPurging(chunks); err == nil && !purging {
+			delete(l.purging, chunks)
+		}
+	}
 }

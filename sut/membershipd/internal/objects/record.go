@@ -6,12 +6,11 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// maxNUID bounds the key of an upload. Clients use 22 characters.
+// maxNUID limits the length of the chunk subjects that the guard remembers. Clients use 22 characters.
 const maxNUID = 256
 
 // A record describes an object. Clients call it ObjectInfo.
@@ -24,33 +23,46 @@ type record struct {
 	Options struct {
 		Link *struct{} `json:"link"`
 	} `json:"options"`
+
+	// chunkSubject is where a reader finds the content. It is "" for a link and for an empty or deleted object.
+	chunkSubject string
 }
 
-// parse also returns the subject of the chunks that a reader needs. That is "" for a link, an empty or deleted
-// object, and a body that is no record.
-func (b *Bucket) parse(body []byte) (r record, chunks string) {
+// parseRecord returns a record without chunks if the body is not valid.
+func (b *Bucket) parseRecord(body []byte) (r record) {
 	if err := json.Unmarshal(body, &r); err != nil {
-		return record{}, ""
+		return record{}
 	}
-	chunks = b.chunkPrefix + r.NUID
-	if r.Deleted || r.Options.Link != nil || r.Size == 0 || !b.isChunk(chunks) {
-		return r, ""
+	hasContent := !r.Deleted && r.Options.Link == nil && r.Size > 0
+	if subject := b.chunkPrefix + r.NUID; hasContent && b.isChunkSubject(subject) {
+		r.chunkSubject = subject
 	}
-	return r, chunks
+	return r
 }
 
-func (b *Bucket) isChunk(subject string) bool {
+func (b *Bucket) isChunkSubject(subject string) bool {
 	nuid, ok := strings.CutPrefix(subject, b.chunkPrefix)
 	return ok && len(nuid) <= maxNUID && server.IsValidLiteralSubject(nuid)
 }
 
-// describes goes by the size alone unless the record has a digest of SHA-256.
-func (r record) describes(c *content) bool {
-	want := r.sha256()
-	return r.Size == c.size && (want == nil || bytes.Equal(want, c.hash.Sum(nil)))
+// currentChunks returns the chunk subject of the record that is now stored on a subject, or "".
+func (b *Bucket) currentChunks(recordSubject string) (string, error) {
+	m, err := b.last(recordSubject)
+	if m == nil {
+		return "", err
+	}
+	return b.parseRecord(m.Body).chunkSubject, nil
 }
 
-// sha256 returns nil for another kind of digest. Clients differ in case, alphabet and padding.
+// matches reports whether the hashed chunks are the record's content. It compares only the size unless the record has
+// a SHA-256 digest.
+func (r record) matches(d *digest) bool {
+	want := r.sha256()
+	return r.Size == d.size && (want == nil || bytes.Equal(want, d.hash.Sum(nil)))
+}
+
+// sha256 decodes the record's digest, and returns nil for another algorithm or encoding. Clients differ in the case of
+// the algorithm's name, and in the alphabet and padding of Base64.
 func (r record) sha256() []byte {
 	algorithm, encoded, _ := strings.Cut(r.Digest, "=")
 	if !strings.EqualFold(algorithm, "SHA-256") {
@@ -62,43 +74,4 @@ func (r record) sha256() []byte {
 		}
 	}
 	return nil
-}
-
-// chunksOf takes the subject of a record. It returns that of the chunks which the object has now, or "".
-func (b *Bucket) chunksOf(object string) (string, error) {
-	m, err := b.last(object)
-	if m == nil {
-		return "", err
-	}
-	_, chunks := b.parse(m.Body)
-	return chunks, nil
-}
-
-// A use is what the store says about some chunks.
-type use int
-
-const (
-	unused use = iota // no present record names them
-	used
-	old // see putOverAfter
-)
-
-// useOf searches the records behind the last of the chunks.
-func (b *Bucket) useOf(chunks string) (use, error) {
-	m, err := b.last(chunks)
-	if m != nil && time.Since(time.Unix(0, m.Time)) > putOverAfter {
-		return old, nil
-	}
-	for m != nil {
-		if m, err = b.next(b.recordPrefix+">", m.Seq+1, nil); m == nil {
-			break
-		}
-		if _, named := b.parse(m.Body); named != chunks {
-			continue
-		}
-		if now, err := b.chunksOf(m.Subject); err != nil || now == chunks { // not every record rolls its subject up
-			return used, err
-		}
-	}
-	return unused, err
 }

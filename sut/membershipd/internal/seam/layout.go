@@ -226,6 +226,8 @@ var (
 	streamByFilter     = find[stream, *gsl.GenericSublist[*consumer]]("csl")
 	streamProposalLock = find[stream, sync.Mutex]("clMu")
 	streamProposed     = find[stream, map[string]*inflightSubjectRunningTotal]("inflight")
+	streamProposalSeq  = find[stream, uint64]("clseq") // equals lseq + clfs once all proposals are applied
+	streamTerm         = find[stream, uint64]("term")
 	streamRefusals     = find[stream, uint64]("clfs") // publishes that got no sequence
 	streamIDLock       = find[stream, sync.Mutex]("ddMu")
 	streamIDs          = find[stream, []*ddentry]("ddarr")

@@ -52,6 +52,26 @@ func (m Machine) proposed(subject string) uint64 {
 // InFlight reports whether a message of a subject is proposed, and may not be stored yet.
 func (m Machine) InFlight(subject string) bool { return m.proposed(subject) > 0 }
 
+// ProposalBarrier returns a function that reports whether the stream has applied every publish that was proposed
+// before this call. Later proposals do not delay the result. It is valid only within the current [Machine.Term].
+func (m Machine) ProposalBarrier() (passed func() bool) {
+	store := m.Store()
+	streamProposalLock.of(m.stream).Lock()
+	target := *streamProposalSeq.of(m.stream)
+	streamProposalLock.of(m.stream).Unlock()
+	return func() bool {
+		streamProposalLock.of(m.stream).Lock()
+		inFlight, refused := len(*streamProposed.of(m.stream)), *streamRefusals.of(m.stream)
+		streamProposalLock.of(m.stream).Unlock()
+		var state server.StreamState
+		store.FastState(&state)
+		return inFlight == 0 || state.LastSeq+refused >= target
+	}
+}
+
+// Term returns the Raft term of the last leader change that this replica has processed.
+func (m Machine) Term() uint64 { return streamTerm.under(streamLock, m.stream) }
+
 // Leads reports whether this replica may write.
 func (m Machine) Leads() bool { return !machineIsClustered(m.stream) || machineLeads(m.stream) }
 

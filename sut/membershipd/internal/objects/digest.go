@@ -1,0 +1,73 @@
+package objects
+
+import (
+	"crypto/sha256"
+	"errors"
+	"hash"
+	"math/rand/v2"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+)
+
+// This file computes the digest of an upload from its stored chunks. Hashing gigabytes only when the record arrives
+// would outlast the client's timeout, so the leader hashes a large upload while the upload is still running.
+
+const (
+	// readAheadInterval is the average number of bytes of an upload between two requests to hash it.
+	readAheadInterval = 1 << 20
+	// maxHashedPerRound limits how long one upload can delay the other requests of its bucket.
+	maxHashedPerRound = 32 << 20
+	// digestSize is a generous estimate of the memory of a digest and its subject, in bytes.
+	digestSize = 1 << 10
+)
+
+var errUnfinished = errors.New("more chunks remain to be hashed")
+
+// A digest summarizes the stored chunks of one upload below the sequence nextSeq.
+type digest struct {
+	nextSeq      uint64
+	chunks, size uint64
+	hash         hash.Hash
+}
+
+// sampleChunk sometimes asks the leader to hash the upload that a chunk belongs to. Picking chunks at random, in
+// proportion to their size, finds the large uploads without keeping a counter for each upload.
+func (b *Bucket) sampleChunk(chunk seam.Arrival) {
+	if rand.Int64N(readAheadInterval) >= chunk.Size {
+		return
+	}
+	b.enqueue(func(queue *requests) {
+		if queue.uploads == nil {
+			queue.uploads = map[string]bool{}
+		}
+		queue.uploads[chunk.Subject] = true
+	})
+}
+
+// hashChunks returns the digest of all chunks that are stored on a subject. If it returns errUnfinished, the next
+// call continues the work.
+func (l *leader) hashChunks(subject string) (*digest, error) {
+	d := l.digests[subject]
+	if d == nil {
+		d = &digest{hash: sha256.New()}
+		l.digests[subject] = d
+	}
+	for limit := d.size + maxHashedPerRound; d.size < limit; {
+		m, err := l.next(subject, d.nextSeq, &l.buffer)
+		if err != nil {
+			return nil, err
+		}
+		if m == nil {
+			if l.count(subject) >= d.chunks {
+				return d, nil
+			}
+			delete(l.digests, subject) // a limit or a client has removed a chunk that is already hashed
+			break
+		}
+		d.hash.Write(m.Body)
+		d.nextSeq = m.Seq + 1
+		d.chunks++
+		d.size += uint64(len(m.Body))
+	}
+	return nil, errUnfinished
+}

@@ -1,0 +1,182 @@
+package objects
+
+import (
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// This file has the goroutine that decides a bucket's records and purges. The first request starts the goroutine. It
+// ends when the bucket is idle or this replica does not lead, so followers and unused buckets cost nothing.
+
+const (
+	tidyInterval = time.Second
+	idleTimeout  = time.Minute
+
+	// A publish that the stream refuses does not change the store, so waiting for the stream also needs polling.
+	firstPoll, longestPoll = 100 * time.Microsecond, 50 * time.Millisecond
+
+	// maxCachedBytes limits the index and the digests of one bucket, which is enough for about 500,000 objects.
+	// Beyond it, the leader starts again with empty caches.
+	maxCachedBytes = 128 << 20
+)
+
+// requests are what waits for the leader, in order of arrival.
+type requests struct {
+	records []*recordRequest
+	purges  []purgeRequest
+	uploads map[string]bool // chunk subjects to hash ahead of their record
+}
+
+func (r *requests) empty() bool { return len(r.records)+len(r.purges)+len(r.uploads) == 0 }
+
+// enqueue calls add to extend the queue, and makes sure that a goroutine serves the queue.
+func (b *Bucket) enqueue(add func(queue *requests)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	add(&b.queue)
+	b.requested.Send()
+	if !b.running {
+		b.running = true
+		go b.serve()
+	}
+}
+
+// takeQueue moves the queued requests behind the requests in work.
+func (b *Bucket) takeQueue(work *requests) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	work.records = append(work.records, b.queue.records...)
+	work.purges = append(work.purges, b.queue.purges...)
+	work.uploads = b.queue.uploads // reading ahead is optional, so earlier uploads need not be kept
+	b.queue = requests{}
+}
+
+// serve decides requests until none are left. Requests that one term leaves undecided pass to the next term.
+func (b *Bucket) serve() {
+	var work requests
+	for {
+		if l := b.newLeader(); l.leads() {
+			l.run(&work)
+		} else {
+			b.takeQueue(&work)
+			b.abandon(&work)
+		}
+		if work.empty() && b.stopIfIdle() {
+			return
+		}
+	}
+}
+
+func (b *Bucket) stopIfIdle() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.running = !b.queue.empty()
+	return !b.running
+}
+
+// abandon ends the requests at a replica that does not lead. Records get no answer, as on plain nats-server: the new
+// leader may have received the record too, and an error would contradict its ack.
+func (b *Bucket) abandon(work *requests) {
+	for _, r := range work.records {
+		b.unreserve(r.size)
+	}
+	for _, p := range work.purges {
+		p.call.Refuse(server.NewJSClusterNotAvailError())
+		b.unreserve(p.size)
+	}
+	*work = requests{}
+}
+
+// A leader is the guard's state during one Raft term in which this replica leads. Only serve's goroutine uses it.
+type leader struct {
+	*Bucket
+
+	term uint64
+
+	// purging has the chunk subjects whose purge was let through but may not be applied yet, each with the sequence of
+	// the last chunk that the purge can remove.
+	purging map[string]uint64
+
+	index   *index             // nil until the first round
+	digests map[string]*digest // by chunk subject, for uploads whose record is not decided yet
+	buffer  server.StoreMsg    // for reading chunks
+}
+
+func (b *Bucket) newLeader() *leader {
+	return &leader{Bucket: b, term: b.replica.Term(), purging: map[string]uint64{}}
+}
+
+func (l *leader) leads() bool {
+	return !l.replica.Closed() && l.replica.Leads() && l.replica.Term() == l.term
+}
+
+// run returns when the term ends or the bucket is idle. It leaves the undecided requests in work.
+func (l *leader) run(work *requests) {
+	tidy := time.NewTicker(tidyInterval)
+	defer tidy.Stop()
+	l.requested.Send() // an earlier term may have consumed the signal
+	for lastRound := time.Now(); l.leads(); {
+		select {
+		case <-l.requested:
+			l.takeQueue(work)
+			l.round(work)
+			lastRound = time.Now()
+			if !work.empty() {
+				l.requested.Send()
+			}
+		case <-tidy.C:
+			l.forgetAppliedPurges()
+			if len(l.purging) == 0 && time.Since(lastRound) > idleTimeout {
+				return
+			}
+		}
+	}
+}
+
+// round performs the three steps of the package comment, and removes the decided requests from work.
+func (l *leader) round(work *requests) {
+	if !l.awaitArrivals() || !l.await(l.replica.ProposalBarrier()) {
+		return
+	}
+	// A new index expects to find all earlier records in the store, which is true only here.
+	if l.index == nil || l.index.bytes+len(l.digests)*digestSize > maxCachedBytes {
+		l.index = newIndex(l.Bucket)
+		l.digests = map[string]*digest{}
+	}
+	for chunks := range work.uploads {
+		_, _ = l.hashChunks(chunks) // the check of the record meets the same error
+	}
+	work.uploads = nil
+
+	work.records = l.decideRecords(work.records)
+
+	if len(work.purges) > 0 && l.await(l.replica.ProposalBarrier()) {
+		work.purges = l.decidePurges(work.purges)
+	}
+}
+
+// awaitArrivals waits until the stream has proposed, stored or refused every publish that has arrived so far.
+func (l *leader) awaitArrivals() bool {
+	target := l.arrivals.Load()
+	return l.await(func() bool {
+		later := l.arrivals.Load() - target // read first: an arrival between the two reads can then only delay the result
+		return int64(l.replica.Unfinished()) <= later
+	})
+}
+
+// await waits until done returns true. It returns false if the term ends first.
+func (l *leader) await(done func() bool) bool {
+	for pause := firstPoll; l.leads(); {
+		if done() {
+			return l.leads() // the end of a term discards the proposals, which can make done true
+		}
+		select {
+		case <-l.storeChanged:
+			pause = firstPoll
+		case <-time.After(pause):
+			pause = min(2*pause, longestPoll)
+		}
+	}
+	return false
+}

@@ -1,0 +1,114 @@
+package objects
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// This file has the first rule: a record is stored only if its chunks are intact.
+
+var errPurged = errors.New("the object is unchanged: its new chunks were purged, so put it again")
+
+// A recordRequest is a published record that waits for the leader's decision.
+type recordRequest struct {
+	subject string
+	body    []byte
+	size    int64      // reserved bytes
+	held    *seam.Held // nil if the record stays in the stream's queue and only needs indexing
+}
+
+// holdRecord takes a record out of the stream's queue until the leader has verified it.
+func (b *Bucket) holdRecord(m seam.Arrival) {
+	if refusal := b.reserve(m.Size); refusal != nil {
+		m.Refuse(refusal)
+		return
+	}
+	r := &recordRequest{subject: m.Subject, body: m.Body(), size: m.Size}
+	// Later publishes overtake a held record. That would break a batch, or the sequence that the client expects.
+	if !m.InBatch() && seam.Header(m.Header, server.JSExpectedLastSeq) == "" {
+		r.held = new(m.Hold())
+	}
+	b.enqueue(func(queue *requests) { queue.records = append(queue.records, r) })
+}
+
+// decideRecords returns the records that must wait for another round. The records of one object keep their order.
+func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordRequest) {
+	postponedSubjects := map[string]bool{}
+	for _, r := range records {
+		if !postponedSubjects[r.subject] && l.decideRecord(r) {
+			l.unreserve(r.size)
+			continue
+		}
+		postponedSubjects[r.subject] = true
+		postponed = append(postponed, r)
+	}
+	return postponed
+}
+
+// decideRecord passes a record to the stream or refuses it. It returns false if the record needs another round.
+func (l *leader) decideRecord(request *recordRequest) (decided bool) {
+	r := l.parseRecord(request.body)
+	currentChunks, err := l.index.addCurrent(request.subject)
+	if request.held == nil {
+		l.index.add(r.chunkSubject, request.subject)
+		return true
+	}
+	if err == nil && r.chunkSubject != "" {
+		err = l.verify(r, currentChunks)
+	}
+	if errors.Is(err, errUnfinished) || !l.leads() {
+		return false
+	}
+	delete(l.digests, r.chunkSubject)
+	if err != nil {
+		request.held.Refuse(server.NewJSStreamStoreFailedError(err))
+		return true
+	}
+	l.index.add(r.chunkSubject, request.subject)
+	request.held.Release()
+	return true
+}
+
+// verify returns nil if a record may replace the object's current record, which names currentChunks.
+func (l *leader) verify(r record, currentChunks string) error {
+	purged, err := l.isPurging(r.chunkSubject)
+	if err != nil {
+		return err
+	}
+	if purged {
+		l.workarounds.Count(workaround.ObjectDestroyed)
+		return errPurged
+	}
+	if r.chunkSubject == currentChunks { // only the metadata changes
+		return nil
+	}
+	renamed, err := l.isRename(r)
+	if err != nil || renamed {
+		return err
+	}
+	d, err := l.hashChunks(r.chunkSubject)
+	if err != nil {
+		return err
+	}
+	if !r.matches(d) {
+		l.workarounds.Count(workaround.ObjectDestroyed)
+		return fmt.Errorf("the object is unchanged: the stored chunks (%d of %d bytes) do not match its new digest; "+
+			"an election or a limit may have interrupted the upload, so put it again", d.size, r.Size)
+	}
+	return nil
+}
+
+// isRename reports whether a record names the complete chunks of an earlier Put. Their digest was checked then, and
+// checking it again would make a rename as slow as a download.
+func (l *leader) isRename(r record) (bool, error) {
+	if l.count(r.chunkSubject) != r.Chunks {
+		return false, nil
+	}
+	subjects, old, err := l.index.lookup(r.chunkSubject)
+	return old || len(subjects) > 0, err
+}
