@@ -45,6 +45,7 @@ type Conn struct {
 	greeted    bool     // INFO is out; it precedes the TLS handshake
 	handshaken atomic.Bool
 	writes     atomic.Uint64
+	uploads    uploadWindow
 
 	limits  Limits
 	log     *slog.Logger                                // nil without a listener: then Read only returns a refusal
@@ -128,6 +129,7 @@ func (c *Conn) Writes() uint64 { return c.writes.Load() }
 // does not know about TLS, so the field that asks for it is added here.
 func (c *Conn) Write(p []byte) (int, error) {
 	c.writes.Add(1)
+	c.uploads.findAcks(p)
 	switch {
 	case !c.greeted && c.raw == c.Conn && bytes.HasPrefix(p, []byte("INFO {")):
 		c.greeted = true
@@ -176,6 +178,7 @@ func (c *Conn) Drop() { _ = c.socket.Close() } // the client notices in any case
 
 // Read implements net.Conn. nats-server calls it again only after it has processed what it got.
 func (c *Conn) Read(p []byte) (n int, err error) {
+	c.uploads.wait()
 	if c.login && c.r == c.ok && len(c.insert) == 0 {
 		c.login = false
 		if wait := c.permitted().Wait; wait != nil {

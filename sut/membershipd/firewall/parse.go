@@ -236,6 +236,9 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	if why != "" {
 		m.reply, translated = []byte(reservedReply+why[:min(len(why), maxReason)]), true
 	}
+	if why == "" {
+		c.uploads.add(m, total)
+	}
 	if translated {
 		v.insert = append(controlLine(m.subject, m.reply, field[n-sizes:n]...), v.insert...)
 	}
