@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/memory"
 )
 
 // tighter gives the reason for each default that may be below that of nats-server.
@@ -50,6 +51,7 @@ func TestNoDefaultIsTighterThanOnPlainNATS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	p.StreamMaxBufferedSize, p.StreamMaxBufferedMsgs = 128<<20, 100_000 // it applies these only when it creates a stream
 	if silence := o.Cluster.PingInterval * time.Duration(o.Cluster.MaxPingsOut); silence <= 5*time.Second {
 		t.Errorf("a route closes after %s, while stock clients still wait for answers on it", silence)
 	}
@@ -57,6 +59,28 @@ func TestNoDefaultIsTighterThanOnPlainNATS(t *testing.T) {
 	for _, role := range access.Builtins() {
 		ours := defaults{o, role.Limits.Within(c.roleLimits()), c.firewall(o, nil, nil, nil).PerSource}
 		compareDefaults(t, "", reflect.ValueOf(ours), reflect.ValueOf(plain))
+	}
+}
+
+func TestTheSettingsFileOverridesTheStreamQueue(t *testing.T) {
+	t.Parallel()
+	queueBytes, queueMsgs := memory.StreamQueue(memory.Available())
+	for text, want := range map[string][2]int64{
+		"": {queueBytes, int64(queueMsgs)},
+		"jetstream { max_buffered_size: 8MB, max_buffered_msgs: 2000 }": {8 << 20, 2000},
+	} {
+		c := DefaultConfig()
+		c.Name, c.DataDir = "n1", t.TempDir()
+		if err := c.ReadSettings(putFile(t, c.DataDir+".conf", text, 0o600), nil); err != nil {
+			t.Fatal(err)
+		}
+		o, err := serverOptions(c, 3, "secret", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]int64{o.StreamMaxBufferedSize, int64(o.StreamMaxBufferedMsgs)}; got != want {
+			t.Errorf("with %q, the limits of a stream's queue are %v, want %v", text, got, want)
+		}
 	}
 }
 

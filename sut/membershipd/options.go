@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/memory"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -202,6 +203,9 @@ func setJetStream(o *server.Options, c Config) error {
 	o.JetStreamMaxMemory, o.JetStreamMaxStore = c.MaxMemory, c.MaxStore
 	o.JetStreamKey, o.JetStreamOldKey, o.JetStreamCipher = c.Encryption.Key, c.Encryption.PrevKey, c.Encryption.Cipher
 	o.JetStreamConcurrentIOs = cmp.Or(o.JetStreamConcurrentIOs, min(concurrentIO, descriptors.MaxIO()))
+	queueBytes, queueMsgs := memory.StreamQueue(memory.Available())
+	o.StreamMaxBufferedSize = cmp.Or(o.StreamMaxBufferedSize, queueBytes)
+	o.StreamMaxBufferedMsgs = cmp.Or(o.StreamMaxBufferedMsgs, queueMsgs)
 	o.SyncAlways, o.SyncInterval = interval == 0, interval
 	if mutant.Planted == mutant.SyncNotAlways {
 		o.SyncAlways, o.SyncInterval = false, 10*time.Second

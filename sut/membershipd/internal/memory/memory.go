@@ -1,4 +1,4 @@
-// Package memory bounds what the connections of clients hold of a node's memory.
+// Package memory bounds what client connections and stream queues hold of a node's memory.
 //
 // nats-server limits each connection by itself. A limit that fits a worker with a backlog lets a few hundred
 // connections end the node. So a Budget limits their sum, and closes those that hold the most for the longest.
