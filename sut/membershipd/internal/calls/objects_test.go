@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -60,6 +61,20 @@ func TestAPutLeavesAReadableObject(t *testing.T) {
 				b.elect()
 			}
 			b.has("x", "ab")
+		},
+		"renamedUnderOtherLeaders": func(b *bucket) { // with three nodes, a former leader returns within four terms
+			name := "x"
+			for range 4 {
+				b.elect()
+				b.has(name, "old")
+				b.check(b.store.UpdateMeta(b.Context(), name, jetstream.ObjectMeta{Name: name + "x"}))
+				name += "x"
+				b.elect()
+				if b.purgeChunks(b.old.NUID) == nil {
+					b.Fatal("the chunks of a renamed object are purged")
+				}
+			}
+			b.has(name, "old")
 		},
 		"cleanUpMeetsRecord": func(b *bucket) {
 			want := "old"
@@ -137,6 +152,26 @@ func TestSoundCallsOfObjectStoresPass(t *testing.T) {
 			if !slices.IsSorted(order) {
 				b.Errorf("the records of one object are stored at %v", order)
 			}
+		},
+		"concurrent": func(b *bucket) {
+			const objects = 300
+			var running sync.WaitGroup
+			for i := range objects {
+				running.Go(func() {
+					for version := range 2 {
+						nuid := fmt.Sprint(i, "-", version)
+						if err := b.putKeepingOldChunks(fmt.Sprint("object", i), nuid); err != nil {
+							b.Error(err)
+						}
+					}
+					if err := b.purgeChunks(fmt.Sprint(i, "-", 0)); err != nil {
+						b.Error(err)
+					}
+				})
+			}
+			running.Wait()
+			b.holds(b.stream, 2+2*objects, 2+4*objects)
+			b.has("object7", "7-1")
 		},
 		"conditional": func(b *bucket) {
 			b.sendChunks("new", "a")
@@ -263,6 +298,17 @@ func (b *bucket) record(nuid, content string) *nats.Msg {
 
 func (b *bucket) sendRecord(nuid, content string) *nats.Subscription {
 	return b.send(b.record(nuid, content))
+}
+
+// putKeepingOldChunks publishes a chunk and its record. The NUID is also the content.
+func (b *bucket) putKeepingOldChunks(name, nuid string) error {
+	if err := b.js.Conn().Publish("$O."+b.name+".C."+nuid, []byte(nuid)); err != nil {
+		return err
+	}
+	record := b.record(nuid, nuid)
+	record.Subject = "$O." + b.name + ".M." + base64.URLEncoding.EncodeToString([]byte(name))
+	_, err := b.js.PublishMsg(b.Context(), record)
+	return err
 }
 
 func (b *bucket) purge(subject string) error {

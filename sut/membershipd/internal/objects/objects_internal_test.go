@@ -419,6 +419,39 @@ func TestAChunkThatIsRemovedAfterHashingIsNoticed(t *testing.T) {
 	}
 }
 
+// With several replicas, a purge is applied some time after the guard has let it through.
+func TestARecordCannotNameChunksWhosePurgeIsOnItsWay(t *testing.T) {
+	f := newFixture(t)
+	proposed := make(chan *seam.Call, 1)
+	must(t, seam.Intercept(f.srv, server.JSApiStreamPurge, func(c *seam.Call) { proposed <- c }))
+	f.guard().bucket.running = true // the test runs the rounds, so that no timer takes the purge for applied
+	l := f.bucket.newLeader()
+	decide := func(request func() error) <-chan error {
+		answer := make(chan error, 1)
+		go func() { answer <- request() }()
+		var work requests
+		servertest.Until(t, "the request arrives", func() bool {
+			l.takeQueue(&work)
+			return len(work.records)+len(work.purges) > 0
+		})
+		l.round(&work)
+		return answer
+	}
+	info, err := f.upload("x", "nuid")
+	must(t, err)
+	publish := func() error { return f.publishRecord(info) }
+	purged := decide(func() error { return f.purge("$O.b.C.nuid") })
+	if <-decide(publish) == nil {
+		t.Error("the record was stored")
+	}
+	(<-proposed).Proceed()
+	must(t, <-purged)
+
+	_, err = f.upload("x", "nuid") // a client may use the NUID again
+	must(t, err)
+	must(t, <-decide(publish))
+}
+
 func TestTheGoroutineEndsWithTheStream(t *testing.T) {
 	f := newFixture(t).guard()
 	f.putChunksFirst(1)

@@ -3,6 +3,7 @@ package objects
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -120,10 +121,13 @@ func (l *leader) isPurging(chunks string) (bool, error) {
 	return first != nil && first.Seq <= upTo, err
 }
 
+// forgetAppliedPurges reads no messages, because it runs every second while thousands of purges may be on their way.
 func (l *leader) forgetAppliedPurges() {
-	for chunks := range l.purging {
-		if purging, err := l.isPurging(chunks); err == nil && !purging {
-			delete(l.purging, chunks)
-		}
+	if len(l.purging) == 0 {
+		return
 	}
+	if node := l.replica.Node(); node == nil || seam.Drained(node) {
+		clear(l.purging)
+	}
+	maps.DeleteFunc(l.purging, func(chunks string, _ uint64) bool { return l.count(chunks) == 0 })
 }

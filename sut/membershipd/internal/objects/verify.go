@@ -12,6 +12,10 @@ import (
 
 // This file has the first rule: a record is stored only if its chunks are intact.
 
+// maxRecordsPerRound keeps purges from piling up behind a burst of records. Each nats.go Put ends a wildcard
+// subscription, for which nats-server scans all unanswered API requests, so a pile of purges costs quadratic time.
+const maxRecordsPerRound = 500
+
 var errPurged = errors.New("the object is unchanged: its new chunks were purged, so put it again")
 
 // A recordRequest is a published record that waits for the leader's decision.
@@ -39,7 +43,10 @@ func (b *Bucket) holdRecord(m seam.Arrival) {
 // decideRecords returns the records that must wait for another round. The records of one object keep their order.
 func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordRequest) {
 	postponedSubjects := map[string]bool{}
-	for _, r := range records {
+	for i, r := range records {
+		if i-len(postponed) == maxRecordsPerRound {
+			return append(postponed, records[i:]...)
+		}
 		if !postponedSubjects[r.subject] && l.decideRecord(r) {
 			l.unreserve(r.size)
 			continue
