@@ -24,6 +24,11 @@ const (
 	streamRecords  = 1000
 	streamInterval = 10 * time.Second
 
+	// Each replaced, renamed or deleted object is a purge, and a replicated write for each would cost more than the
+	// purge itself. So a node pauses after each write to the trail, and writes the changes of that pause together.
+	writePause     = 50 * time.Millisecond
+	changesInWrite = 100
+
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
 	deleteConsumer = "consumers.delete"
@@ -107,16 +112,36 @@ func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, change
 // write takes all changes, but records none after ctx has ended.
 func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 	limit, missed := rate.NewLimiter(rate.Every(streamInterval), streamRecords), false
-	for c := range changes {
-		if ctx.Err() != nil || c.What == deleteConsumer && !s.wasDurable(ctx, c.AuditRecord) {
-			continue
+	var unwritten []streamChange
+	flush := func() {
+		if len(unwritten) == 0 || ctx.Err() != nil {
+			return
 		}
-		if limit.Allow() {
+		var following []control.AuditRecord
+		for _, c := range unwritten[1:] {
+			following = append(following, c.AuditRecord)
+		}
+		s.Trail.appendOnce(ctx, unwritten[0].AuditRecord, unwritten[0].id, following...)
+		unwritten = nil
+		if len(changes) < changesInWrite {
+			await.Sleep(ctx, writePause)
+		}
+	}
+	for c := range changes {
+		if c.What == deleteConsumer {
+			flush() // wasDurable waits, which must not delay earlier changes
+		}
+		switch {
+		case ctx.Err() != nil, c.What == deleteConsumer && !s.wasDurable(ctx, c.AuditRecord):
+		case limit.Allow():
 			missed = false
-			s.Trail.appendOnce(ctx, c.AuditRecord, c.id)
-		} else if !missed {
+			unwritten = append(unwritten, c)
+		case !missed:
 			missed = true
 			s.Trail.log.Warn("audit: too many changes of streams: most are not recorded", "by", c.Who)
+		}
+		if len(changes) == 0 || len(unwritten) == changesInWrite {
+			flush()
 		}
 	}
 }

@@ -2,12 +2,17 @@ package api
 
 import (
 	"encoding/json"
+	"log/slog"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // A node that hears too late of a temporary consumer records its deletion.
@@ -39,4 +44,35 @@ func TestTemporaryConsumerIsAnnouncedWhileADeletionWaits(t *testing.T) {
 		report("$JS.API.CONSUMER.DELETE.S.unknown", `{}`)
 		return len(announced) >= 2
 	})
+}
+
+func TestABurstOfChangesIsRecordedInOrderWithFewWrites(t *testing.T) {
+	t.Parallel()
+	js := oneServer(t, false)
+	if err := js.CreateStream(t.Context(), streams.AuditConfig(1)); err != nil {
+		t.Fatal(err)
+	}
+	const count, wantWrites = 2*changesInWrite + 1, 3
+	changes := make(chan streamChange, count)
+	for i := range count {
+		name := strconv.Itoa(i)
+		changes <- streamChange{control.AuditRecord{What: "streams.purge", Bucket: trailStreams, Name: name}, name}
+	}
+	close(changes)
+	(&StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil)}).write(t.Context(), changes)
+
+	writes := 0
+	for i := range uint64(count) {
+		m, err := js.Next(t.Context(), streams.AuditStream, i+1, streams.AuditSubject(trailStreams))
+		var r control.AuditRecord
+		if err != nil || json.Unmarshal(m.Data, &r) != nil || r.Name != strconv.FormatUint(i, 10) {
+			t.Fatalf("record %d is %s: %v", i, m.Data, err)
+		}
+		if m.Header.Get(nats.MsgIdHdr) != "" { // only the first record of a write has an id
+			writes++
+		}
+	}
+	if writes != wantWrites {
+		t.Errorf("%d changes took %d writes, want %d", count, writes, wantWrites)
+	}
 }

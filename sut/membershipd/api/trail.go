@@ -366,14 +366,19 @@ func (a *Trail) append(ctx context.Context, records []control.AuditRecord, last 
 	}
 	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
-	m := msgs[len(msgs)-1]
-	if m.Header.Set(headerAudited, a.marks()); len(msgs) == 1 {
-		return a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
+	msgs[len(msgs)-1].Header.Set(headerAudited, a.marks())
+	return publishAtomically(ctx, a.js, msgs)
+}
+
+// publishAtomically stores all messages in the audit stream or none, and returns the last sequence.
+func publishAtomically(ctx context.Context, js streams.Client, msgs []*nats.Msg) (uint64, error) {
+	if m := msgs[0]; len(msgs) == 1 {
+		return js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
 	}
-	seq, err := a.js.PublishBatch(ctx, msgs)
+	seq, err := js.PublishBatch(ctx, msgs)
 	if streams.HasCode(err, streams.CodeNoBatches) { // an older release has created the stream
-		if err = a.js.AllowBatches(ctx, streams.AuditStream); err == nil {
-			return a.js.PublishBatch(ctx, msgs)
+		if err = js.AllowBatches(ctx, streams.AuditStream); err == nil {
+			return js.PublishBatch(ctx, msgs)
 		}
 	}
 	return seq, err
@@ -407,13 +412,21 @@ func (a *Trail) RecordRepairs(ctx context.Context, r Repairs) {
 	}
 }
 
-// appendOnce adds a record that is not about a bucket. It tries until ctx ends.
-func (a *Trail) appendOnce(ctx context.Context, r control.AuditRecord, id string) {
+// appendOnce adds a record that is not about a bucket, and any following records in the same write. It tries until
+// ctx ends.
+func (a *Trail) appendOnce(ctx context.Context, r control.AuditRecord, id string, following ...control.AuditRecord) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return
 	}
 	record := single{js: a.js, subject: streams.AuditSubject(r.Bucket), id: id, body: body}
+	for _, next := range following {
+		body, err := json.Marshal(next)
+		if err != nil {
+			continue
+		}
+		record.following = append(record.following, streams.NewMsg(streams.AuditSubject(next.Bucket), nil, body, nil))
+	}
 	t := time.NewTicker(auditRetry)
 	defer t.Stop()
 	for {
@@ -436,7 +449,8 @@ type single struct {
 	js          streams.Client
 	subject, id string
 	body        []byte
-	from        uint64 // the first sequence that an attempt can have got; 0 before the first attempt
+	following   []*nats.Msg // stored atomically with the record, so its id stands for them too
+	from        uint64      // the first sequence that an attempt can have got; 0 before the first attempt
 }
 
 // store looks for an earlier attempt first, because an outage can outlast the duplicate window.
@@ -444,7 +458,8 @@ func (s *single) store(ctx context.Context) error {
 	if found, err := s.find(ctx); found || err != nil {
 		return err
 	}
-	_, err := s.js.Publish(ctx, s.subject, nats.Header{nats.MsgIdHdr: {s.id}}, s.body, nil)
+	first := streams.NewMsg(s.subject, nats.Header{nats.MsgIdHdr: {s.id}}, s.body, nil)
+	_, err := publishAtomically(ctx, s.js, append([]*nats.Msg{first}, s.following...))
 	return err
 }
 
