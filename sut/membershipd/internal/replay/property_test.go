@@ -80,6 +80,8 @@ type trial struct {
 	rng      *rand.Rand
 	settings nodeSettings
 	began    time.Time
+	// skipWeight is how often the stream skips a sequence. Most streams never do.
+	skipWeight int
 
 	disk  disk
 	node  *node
@@ -101,6 +103,8 @@ func runTrial(t *testing.T, seed uint64, d disk, daemon bool) *trial {
 	r.settings = nodeSettings{daemon: daemon,
 		stream: server.StreamConfig{Name: "S", Storage: server.FileStorage, AllowMsgTTL: true, AllowRollup: true}}
 	switch seed % 4 {
+	case 1:
+		r.skipWeight = 15
 	case 2:
 		r.settings.key = "only for a test"
 	case 3:
@@ -135,6 +139,7 @@ func (r *trial) step() string {
 		{40, func() string { return r.publish(r.subject(), false) }},
 		{5, func() string { return r.publish(r.subject(), true) }},
 		{2, func() string { return r.publish(fmt.Sprint("settled.", r.rng.IntN(8)), false) }},
+		{r.skipWeight, r.skip},
 		{4, r.rollUp},
 		{6, r.purgeSubject},
 		{1, r.purgeOldest},
@@ -179,6 +184,14 @@ func (r *trial) publish(subject string, hasTTL bool) string {
 	storedAt := r.began.Add(time.Duration(seq) * time.Millisecond)
 	must(r.t, r.node.store.StoreRawMsg(subject, header, body, seq, storedAt.UnixNano(), ttl, false))
 	return fmt.Sprintf("%d on %s (%d bytes, TTL %t)", seq, subject, len(body), hasTTL)
+}
+
+// skip does what an interest stream does with a message that no consumer wants.
+func (r *trial) skip() string {
+	r.model.lastSeq++
+	_, err := r.node.store.SkipMsg(r.model.lastSeq)
+	must(r.t, err)
+	return fmt.Sprint("skip ", r.model.lastSeq)
 }
 
 // rollUp makes the two calls that nats-server makes for a message with the header Nats-Rollup: sub.

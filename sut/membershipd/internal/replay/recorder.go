@@ -131,7 +131,7 @@ func (r *recorder) markIsStale(before seam.Extent, room bool) bool {
 // removed reports whether a deletion or purge has made room, into which evicted messages could return.
 func (r *recorder) removed(seq uint64) (room bool, err error) {
 	now := r.end.Extent()
-	evicted := now.LastSeq > r.stored // the store reports a new message after those that it replaces
+	evicted, skipped := r.explainLastSeq(now)
 	r.evicted = r.evicted || evicted && seq < now.FirstSeq
 	switch {
 	case !evicted && (seq == 0 || r.emptiedBlock(seq, now)):
@@ -139,6 +139,9 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 			return true, err
 		}
 		return true, r.recordEmptiedBlocks(seq, now)
+	case skipped: // the skip has grown the last block, so its size does not show whether the server wrote a tombstone
+		r.unflushed = true
+		return true, errors.Join(r.tombstone(seq), r.catchUp())
 	case seq == 0, !evicted && now.Size != r.seen.Size: // a limit took whole blocks, or the server wrote a tombstone
 		return true, r.catchUp()
 	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:
@@ -147,6 +150,23 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 	}
 	r.unmarked, r.trimmed = true, r.trimmed || !evicted
 	return false, nil
+}
+
+// explainLastSeq tells why, at a removal, the store ends after the last message that it has reported. Either a new
+// message is evicting older ones, because the store reports the evictions first. Or the store has skipped sequences,
+// as an interest stream does for messages that no consumer wants; it never reports those.
+func (r *recorder) explainLastSeq(now seam.Extent) (evicts, skipped bool) {
+	if now.LastSeq <= r.stored {
+		return false, false
+	}
+	if now.Msgs >= r.seen.Msgs { // a new message has made up for the removal; this saves the lookup
+		return true, false
+	}
+	if _, err := r.store.SubjectForSeq(now.LastSeq); !seam.IsAbsent(err) {
+		return true, false
+	}
+	r.stored = now.LastSeq
+	return false, true
 }
 
 func (r *recorder) tombstone(seq uint64) error {
