@@ -35,11 +35,11 @@ type config struct {
 
 // origin is a stream that another one mirrors or sources.
 type origin struct {
-	Name     string    `json:"name"`
-	Filter   string    `json:"filter_subject"`
-	External *struct{} `json:"external"`
-	Consumer *struct{} `json:"consumer"`
-	Start    uint64    `json:"opt_start_seq"`
+	Name     string                       `json:"name"`
+	Filter   string                       `json:"filter_subject"`
+	External *struct{}                    `json:"external"`
+	Consumer *server.StreamConsumerSource `json:"consumer"`
+	Start    uint64                       `json:"opt_start_seq"`
 
 	Transforms []server.SubjectTransformConfig `json:"subject_transforms"`
 }

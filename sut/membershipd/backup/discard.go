@@ -18,9 +18,10 @@ import (
 // a client can lift a fence at any time by updating the stream, as many applications do when they
 // start. So the stream is also sealed, which no client can undo, and checked once more:
 //
-//	check -> seal -> check -> delete
+//	pause draining -> check -> seal -> check -> delete
 //
-// The second check decides. The first check keeps a stream that is in use from being sealed.
+// The second check decides. The first check keeps a stream that is in use from being sealed, and the
+// pause (see drain.go) keeps the stream's own sources from adding a message between the checks.
 
 var (
 	// errKept is the reason for every refusal to delete a stream.
@@ -39,6 +40,8 @@ type disposal struct {
 	// Otherwise it returns the sequence up to which the stream's messages also exist elsewhere.
 	check func(*site) (saved uint64, err error)
 
+	// original means that the stream is the user's, and no copy. It is not sealed while it may be draining.
+	original bool
 	// uploaded means that the name may be held by a failed upload, for which no node answers.
 	uploaded bool
 	// fenceSubject is a subject of that upload, or "" if the stream has no subjects.
@@ -64,21 +67,37 @@ func (d disposal) run(ctx context.Context) error {
 	})
 }
 
-func (d disposal) sealAndDelete(ctx context.Context, s *site) error {
+func (d disposal) sealAndDelete(ctx context.Context, s *site) (err error) {
 	saved, err := d.check(s)
 	if err != nil {
 		return err
 	}
 	saved = min(saved, s.State.Last) // a partial copy would give a new message a lower sequence
-	drains, err := s.drainsOrigin(ctx, d.client)
+	drained, err := s.config.drainedOrigins(ctx, d.client)
 	if err != nil {
 		return err
 	}
-	if len(s.config.Subjects) == 0 && !drains {
+	if len(s.config.Subjects) == 0 && len(drained) == 0 {
 		return deleteStream(ctx, d.client, d.name) // it can only have copies of its origins' messages
 	}
-	if err := d.checkMessages(ctx, s, saved, drains); err != nil {
+	stopped := s.config.pauseDraining(ctx, d.client, drained)
+	if len(drained) > 0 {
+		if !d.original { // a restore has paused an original before saving it, and resumes it at the end
+			defer func(c config) { err = errors.Join(err, c.resumeDraining(ctx, d.client, drained)) }(s.config)
+		}
+		if s, err = visit(ctx, d.client, d.name); err != nil {
+			return err
+		}
+		if _, err := d.check(s); err != nil {
+			return err
+		}
+	}
+	if err := d.checkMessages(ctx, s, saved, drained); err != nil {
 		return err
+	}
+	onlyCopies := len(s.config.Subjects) == 0
+	if stopped && onlyCopies || !stopped && d.original {
+		return deleteStream(ctx, d.client, d.name)
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupt must not leave the stream sealed
 	if err := s.seal(ctx, d.client); err != nil {
@@ -91,7 +110,7 @@ func (d disposal) sealAndDelete(ctx context.Context, s *site) error {
 	if sealed.stamp != s.stamp || sealed.exposed {
 		return errFenceLifted
 	}
-	if err := d.checkMessages(ctx, sealed, saved, drains); err != nil {
+	if err := d.checkMessages(ctx, sealed, saved, drained); err != nil {
 		if sealed.config.Sealed && !s.config.Sealed {
 			err = fmt.Errorf("%w, and it is now sealed", err)
 		}
@@ -101,29 +120,18 @@ func (d disposal) sealAndDelete(ctx context.Context, s *site) error {
 }
 
 // checkMessages fails if the stream has a message after the saved ones that the server cannot make again.
-func (d disposal) checkMessages(ctx context.Context, s *site, saved uint64, drains bool) error {
+func (d disposal) checkMessages(ctx context.Context, s *site, saved uint64, drained []origin) error {
 	return fetch(ctx, d.client, d.name, saved+1, s.State.Last, func(e entry) error {
-		if e.derived() && !drains {
+		from := s.config.drainedFrom(e, drained)
+		switch {
+		case from != "" && d.original:
+			return fmt.Errorf("message %d has come from %s, whose publishers must stop first: %w", e.Sequence, from,
+				errKept)
+		case from == "" && e.derived():
 			return nil
 		}
 		return fmt.Errorf("message %d is new: %w", e.Sequence, errKept)
 	})
-}
-
-// drainsOrigin reports whether the stream copies a work queue or an interest stream that serves. Such
-// an origin drops each message once it is copied.
-func (s *site) drainsOrigin(ctx context.Context, c *control.Client) (bool, error) {
-	for _, o := range s.config.origins() {
-		origin, err := glimpse(ctx, c, o.Name)
-		switch {
-		case notFound(err):
-		case err != nil:
-			return false, fmt.Errorf("look at its origin %s: %w", o.Name, err)
-		case origin.is(serving) && origin.config.Retention != "limits":
-			return true, nil
-		}
-	}
-	return false, nil
 }
 
 // seal makes the stream refuse every message for good. nats-server cannot seal a stream that allows

@@ -35,7 +35,7 @@ func caughtUp(ctx context.Context, c *control.Client, name string, atRest bool) 
 	ends, reached, rest := positions{}, positions{}, settlePoll
 	for _, o := range s.config.Sources {
 		if from, err := o.find(ctx, c); err == nil {
-			ends[o.key()] = from.State.Last
+			ends[o.key()] = o.reachable(ctx, c, name, from)
 		}
 	}
 	if s.config.Discard == "new" && (s.config.MaxMsgs > 0 || s.config.MaxBytes > 0) {

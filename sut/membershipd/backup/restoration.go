@@ -18,7 +18,7 @@ import (
 // acknowledged to them may be deleted by a retry or a cleanup. So each stream is fenced for as long as
 // it might have to be deleted, and is never deleted once it is open:
 //
-//	preflight -> trial -> probe -> fence and save the replaced streams -> their trial
+//	preflight -> trial -> probe -> pause, fence and save the replaced streams -> their trial
 //	for each stream: delete the replaced stream -> upload, fenced -> verify -> journal -> open
 //	access
 //
@@ -234,11 +234,15 @@ func (r *restoration) run(ctx context.Context) error {
 			return fmt.Errorf("nothing was changed: %w%s", err, r.fencedNote())
 		}
 	}
+	defer r.resumeAll(ctx)
 	for name := range r.unfinished {
 		r.copies.Store(name, nil)
 	}
 	if len(r.existing) > 0 {
 		if err := r.probeAll(ctx); err != nil {
+			return fmt.Errorf("nothing was changed, because %w%s", err, r.fencedNote())
+		}
+		if err := r.pauseReplaced(ctx); err != nil {
 			return fmt.Errorf("nothing was changed, because %w%s", err, r.fencedNote())
 		}
 		if err := r.saveReplaced(ctx); err != nil {

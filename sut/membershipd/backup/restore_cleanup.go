@@ -49,10 +49,13 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		}
 		e.NotRestored = append(e.NotRestored, s.Name)
 		err := r.cleanUp(ctx, s)
-		if errors.Is(err, errKept) {
-			note("a stream %s exists, and may be incomplete: %v; if the next run refuses it too, back it up and "+
-				"delete it", s.Name, err)
-		} else if err != nil {
+		switch {
+		case errors.Is(err, errLeftSealed):
+			note("the previous stream %s %v", s.Name, err)
+		case errors.Is(err, errKept):
+			note("a stream %s exists%s, and may be incomplete: %v; if the next run refuses it too, back it up and "+
+				"delete it", s.Name, r.stillFenced(ctx, s.Name), err)
+		case err != nil:
 			note("stream %s may be left fenced: %v", s.Name, err)
 		}
 		switch _, displaced := r.displaced.Load(s.Name); {
@@ -82,6 +85,16 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	return e
 }
 
+// stillFenced returns words for an error about a stream that stays fenced, or "".
+func (r *restoration) stillFenced(ctx context.Context, name string) string {
+	if now, err := glimpse(ctx, r.c, name); err == nil && now.stamp.stage.ofRestore() && !now.exposed {
+		return ", is still fenced"
+	}
+	return ""
+}
+
+var errLeftSealed = errors.New("has all its messages, but is sealed and accepts no more")
+
 // cleanUp deletes the unfinished copy of s. It lifts the fence of the stream that s was to replace, or
 // completes that stream's deletion.
 func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
@@ -94,18 +107,25 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	}
 	now, err := visit(ctx, r.c, s.Name)
 	_, displaced := r.displaced.Load(s.Name)
+	var outcome error
 	switch {
 	case notFound(err):
 		return nil
 	case err != nil:
 		return err
 	case displaced && now.config.Sealed && !old.Config.Sealed:
-		return r.discardReplaced(ctx, s.Name)
-	case displaced && !now.is(replacing) && len(now.config.Subjects) > 0:
+		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errKept) {
+			return err
+		}
+		outcome = errLeftSealed
+	case displaced && !now.is(replacing) && len(now.config.Subjects) > 0 && !now.Created.Equal(old.Created):
 		return errFenceLifted
 	}
 	r.displaced.Delete(s.Name)
-	return r.setFence(ctx, s.Name, stamp{})
+	if err := r.setFence(ctx, s.Name, stamp{}); err != nil {
+		return err
+	}
+	return outcome
 }
 
 // putBack restores the replaced streams that were deleted for a stream that then failed.

@@ -72,7 +72,7 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 // discardReplaced deletes a stream that --replace names. The saved file has its messages.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
-	return disposal{client: r.c, name: name, check: func(now *site) (uint64, error) {
+	return disposal{client: r.c, name: name, original: true, check: func(now *site) (uint64, error) {
 		fenced := now.is(replacing) && now.stamp.id == r.id && !now.exposed
 		if len(now.config.Subjects) > 0 && !fenced {
 			return 0, errFenceLifted

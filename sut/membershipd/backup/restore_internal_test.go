@@ -14,7 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
@@ -28,17 +27,12 @@ type restoreLab struct {
 }
 
 func newRestoreLab(t *testing.T) restoreLab {
-	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "A", Description: "mine"},
-		jetstream.StreamConfig{Name: "B"})
-	for range 3 {
-		sure(s.Publish(ctx, "A", nil))
-		sure(s.Publish(ctx, "B", []byte(strings.Repeat(rand.Text(), 100))))
-	}
-	// This stands in for the control API of a single node without users.
-	sure(s.Conn().Subscribe("unibus.>", func(m *nats.Msg) { _ = m.Respond([]byte(`{"cluster_size": 1}`)) }))
-	f := sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true, Wait: 1}, nil))
-	t.Cleanup(func() { _ = f.Close() })
-	return restoreLab{s, f}
+	return newLab(t, "", func(s plainServer) {
+		for range 3 {
+			sure(s.Publish(t.Context(), "A", nil))
+			sure(s.Publish(t.Context(), "B", []byte(strings.Repeat(rand.Text(), 100))))
+		}
+	}, jetstream.StreamConfig{Name: "A", Description: "mine"}, jetstream.StreamConfig{Name: "B"})
 }
 
 func (l restoreLab) deleteStreams() {

@@ -1,0 +1,142 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+)
+
+// newLab starts a server with the streams, and backs them up after fill has run.
+func newLab(t *testing.T, config string, fill func(plainServer), streams ...jetstream.StreamConfig) restoreLab {
+	s := startPlain(t, config, streams...)
+	fill(s)
+	// This stands in for the control API of a single node without users.
+	sure(s.Conn().Subscribe("unibus.>", func(m *nats.Msg) { _ = m.Respond([]byte(`{"cluster_size": 1}`)) }))
+	f := sure(Save(t.Context(), s.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true, Wait: 1}, nil))
+	t.Cleanup(func() { _ = f.Close() })
+	return restoreLab{s, f}
+}
+
+// newDrainLab backs up a stream A that has taken one message out of the stream Q.
+func newDrainLab(t *testing.T, config string, retention jetstream.RetentionPolicy, mirror bool) restoreLab {
+	a := jetstream.StreamConfig{Name: "A", Subjects: []string{"A"}, Sources: []*jetstream.StreamSource{{Name: "Q"}}}
+	if mirror {
+		a = jetstream.StreamConfig{Name: "A", Mirror: &jetstream.StreamSource{Name: "Q"}}
+	}
+	return newLab(t, config, func(s plainServer) {
+		servertest.Until(t, "A reads Q", func() bool { return len(sure(readersOf(t.Context(), s.c, "Q"))) == 1 })
+		sure(s.Publish(t.Context(), "Q", nil))
+		s.reaches("A", 1)
+	}, jetstream.StreamConfig{Name: "Q", Retention: retention}, a)
+}
+
+func (l restoreLab) replaceA() Choice {
+	choice := l.choice("A")
+	choice.Streams = choice.Replace
+	return choice
+}
+
+// awaitCopying fails unless a new message of Q arrives in A.
+func (l restoreLab) awaitCopying() {
+	servertest.Until(l.t, "A copies Q", func() bool {
+		sure(l.Publish(l.t.Context(), "Q", []byte("late")))
+		return l.lost("A", []string{"late"}) == 0
+	})
+}
+
+func TestReplaceStreamThatDrainsBusyOrigin(t *testing.T) {
+	t.Parallel()
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.WorkQueuePolicy, jetstream.InterestPolicy} {
+		for _, mirror := range []bool{false, true} {
+			t.Run(fmt.Sprint(retention, " mirror ", mirror), func(t *testing.T) {
+				t.Parallel()
+				l := newDrainLab(t, "", retention, mirror)
+				stop := l.publishAll("Q")
+				l.reaches("A", 5)
+				choice := l.replaceA()
+				_, err := l.restore(choice)
+				acked := stop()
+				if err != nil || l.settings("A").Sealed {
+					t.Fatalf("the restore: %v", err)
+				}
+				l.awaitCopying()
+				if retention == jetstream.InterestPolicy {
+					return // it keeps nothing for a stream that does not exist
+				}
+				saved := sure(Open(t.Context(), choice.Replaced))
+				defer saved.Close() //nolint:errcheck // only read
+				sure(0, readMessages(t.Context(), saved.Streams[0].reader(), func(e entry) error {
+					acked = slices.DeleteFunc(acked, func(p string) bool { return p == string(e.content[e.HeaderSize:]) })
+					return nil
+				}))
+				if n := l.lost("A", acked); n > 0 {
+					t.Errorf("%d messages are neither in A nor in the saved file", n)
+				}
+			})
+		}
+	}
+}
+
+func TestInterruptedReplaceResumesDraining(t *testing.T) {
+	t.Parallel()
+	for _, pass := range []string{"saving", "restoring"} {
+		t.Run(pass, func(t *testing.T) {
+			t.Parallel()
+			l := newDrainLab(t, "", jetstream.WorkQueuePolicy, false)
+			stop := l.publishAll("Q")
+			l.reaches("A", 5)
+			// With a message removed, the saved stream records how far its source was.
+			sure(0, sure(l.Stream(t.Context(), "A")).DeleteMsg(t.Context(), 1))
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			_, err := l.file.Restore(WithStatus(ctx, func(s Status) {
+				if s.Pass == pass {
+					interrupt()
+				}
+			}), l.c, l.replaceA(), nil, func(string) {})
+			acked := stop()
+			l.awaitCopying()
+			if n := l.lost("A", acked); err == nil || n > 0 || !l.serves("A") {
+				t.Errorf("A lacks %d messages, or does not serve: %v", n, err)
+			}
+		})
+	}
+}
+
+func TestPausedSourceHasNotCaughtUp(t *testing.T) {
+	t.Parallel()
+	ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, false)
+	a := sure(visit(ctx, l.c, "A")).config
+	servertest.Until(t, "A is paused", func() bool { return a.pauseDraining(ctx, l.c, a.Sources) })
+	sure(0, sure(l.Stream(ctx, "A")).DeleteMsg(ctx, 1))
+	sure(l.Publish(ctx, "Q", nil))
+	if position := caughtUp(ctx, l.c, "A", true)[a.Sources[0].key()]; position > 1 {
+		t.Errorf("A is said to have copied %d messages", position)
+	}
+}
+
+func TestReplaceRefusesWhatItCannotPause(t *testing.T) {
+	t.Parallel()
+	const noPause = `authorization {users: [
+		{user: u, password: p, permissions: {publish: {deny: "$JS.API.CONSUMER.PAUSE.>"}}}]}`
+	l := newDrainLab(t, noPause, jetstream.WorkQueuePolicy, false)
+	stop := l.publishAll("Q")
+	_, err := l.restore(l.replaceA())
+	stop()
+	if text := fmt.Sprint(err); !strings.HasPrefix(text, "nothing was changed") ||
+		!strings.Contains(text, "stop the publishers of Q") || !l.serves("A") {
+		t.Errorf("with a busy origin: %v", err)
+	}
+	l.awaitCopying()
+	if _, err := l.restore(l.replaceA()); err != nil {
+		t.Errorf("with a quiet origin: %v", err)
+	}
+}
