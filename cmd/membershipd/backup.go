@@ -294,7 +294,11 @@ func withProgress(ctx context.Context, c *cobra.Command) context.Context {
 			return
 		}
 		told = time.Now()
-		c.PrintErrf("%s: %d of %d MB (%d %%), about %s left\n", strings.TrimSpace(s.Pass+" "+s.Stream), s.Done>>20,
-			s.Total>>20, 100*s.Done/s.Total, max(s.Left().Round(time.Second), time.Second))
+		percent, estimate := 100*s.Done/s.Total, ""
+		if percent > 0 { // the first bytes are too few for an estimate
+			estimate = fmt.Sprintf(", about %s left", max(s.Left().Round(time.Second), time.Second))
+		}
+		c.PrintErrf("%s: %d of %d MB (%d %%)%s\n", strings.TrimSpace(s.Pass+" "+s.Stream), s.Done>>20, s.Total>>20,
+			percent, estimate)
 	})
 }

@@ -43,8 +43,12 @@ func beginPass(ctx context.Context, pass string, total int64, next Progress) Pro
 	if !wanted {
 		return next.tell
 	}
-	start, byStream, done := time.Now(), map[string]int64{}, int64(0)
+	var start time.Time
+	byStream, done := map[string]int64{}, int64(0)
 	return func(stream string, copied int64) {
+		if start.IsZero() { // a wait before the first bytes says nothing about the pace
+			start = time.Now()
+		}
 		done += copied - byStream[stream]
 		byStream[stream] = copied
 		report(Status{Pass: pass, Stream: stream, Done: done, Total: max(total, done), Elapsed: time.Since(start)})

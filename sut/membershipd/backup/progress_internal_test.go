@@ -2,6 +2,7 @@ package backup
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -18,4 +19,16 @@ func TestStatusSumsUpStreams(t *testing.T) {
 	if pass("B", 200); got.Left() != 0 {
 		t.Errorf("a stream that has grown: %s left", got.Left())
 	}
+}
+
+func TestStatusOmitsWaitBeforeFirstByte(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var got Status
+		pass := beginPass(WithStatus(t.Context(), func(s Status) { got = s }), "restoring", 1<<30, nil)
+		<-time.After(time.Minute)
+		if pass("A", 1); got.Elapsed != 0 {
+			t.Errorf("the first byte gives an estimate of %s", got.Left())
+		}
+	})
 }
