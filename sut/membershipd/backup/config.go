@@ -13,6 +13,7 @@ import (
 type config struct {
 	Name         string               `json:"name"`
 	Description  string               `json:"description"`
+	Metadata     map[string]string    `json:"metadata"`
 	Subjects     []string             `json:"subjects"`
 	Storage      string               `json:"storage"`
 	Retention    string               `json:"retention"`
@@ -106,7 +107,29 @@ func (c config) hinderedBy(other config) bool {
 	return c.copies(other) || len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
 }
 
-func (c config) relatedTo(other config) bool { return c.hinderedBy(other) || other.hinderedBy(c) }
+// relatedTo reports whether one of the streams copies the other, directly or through further streams.
+// nats-server looks at no other streams when it creates or updates a stream. find returns false for a
+// stream whose origins are unknown, which may then lead anywhere.
+func (c config) relatedTo(other config, find func(name string) (config, bool)) bool {
+	return c.leadsTo(other.Name, find) || other.leadsTo(c.Name, find)
+}
+
+func (c config) leadsTo(name string, find func(name string) (config, bool)) bool {
+	visited := map[string]bool{}
+	for queue := c.origins(); len(queue) > 0; queue = queue[1:] {
+		at := queue[0].Name
+		if visited[at] {
+			continue
+		}
+		visited[at] = true
+		next, known := find(at)
+		if at == name || !known {
+			return true
+		}
+		queue = append(queue, next.origins()...)
+	}
+	return false
+}
 
 // removesMessages reports whether messages can disappear without a request of an administrator.
 func (c config) removesMessages() bool {

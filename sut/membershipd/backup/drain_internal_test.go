@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -138,5 +140,33 @@ func TestReplaceRefusesWhatItCannotPause(t *testing.T) {
 	l.awaitCopying()
 	if _, err := l.restore(l.replaceA()); err != nil {
 		t.Errorf("with a quiet origin: %v", err)
+	}
+}
+
+// TestRerunKeepsDrainedMessages kills a run after its fenced copy has taken a new message out of Q.
+func TestRerunKeepsDrainedMessages(t *testing.T) {
+	t.Parallel()
+	for _, mirror := range []bool{false, true} {
+		t.Run(fmt.Sprint("mirror ", mirror), func(t *testing.T) {
+			t.Parallel()
+			ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, mirror)
+			consumers := func() int { return len(sure(readersOf(ctx, l.c, "Q"))) }
+			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
+			sure(0, l.DeleteStream(ctx, "A"))
+			servertest.Until(t, "nothing reads Q", func() bool { return consumers() == 0 })
+			sure(l.Publish(ctx, "Q", []byte("new")))
+			choice, a := Choice{Streams: []string{"A"}}, l.file.Streams[indexOf(l.file.Streams, "A")]
+			sure(l.file.newRestoration(l.c, choice, nil).install(ctx, a, nil, func(string, int64) {}, func() {}))
+			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
+
+			rerun := l.file.newRestoration(l.c, choice, nil)
+			rerun.began = time.Now().Add(-abandonAfter)
+			sure(0, rerun.survey(ctx, []Stream{a}))
+			sure(0, errors.Join(rerun.plan(ctx), rerun.run(ctx)))
+			if l.lost("A", []string{"new"}) > 0 {
+				t.Error("the rerun has deleted the only copy of a message")
+			}
+			l.awaitCopying()
+		})
 	}
 }

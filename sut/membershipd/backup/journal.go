@@ -2,7 +2,9 @@ package backup
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -28,7 +30,7 @@ type journal struct {
 type journalEntry struct {
 	Stream  string `json:"stream"`
 	Digest  string `json:"digest"`  // of the saved stream, because another backup may get the same path
-	Replace bool   `json:"replace"` // --replace named the stream
+	Command string `json:"command"` // see [Choice.command]
 	// Created has the creation times that the stream's leaders have reported. The node that received the
 	// upload reports a later time than the other replicas.
 	Created []time.Time `json:"created"`
@@ -58,16 +60,22 @@ func (j journal) add(e journalEntry) (string, error) {
 	return path, durable.Create(path, content)
 }
 
-// find returns the path of the entry by which the stream with that creation time is a restored copy of s.
-// A --replace that the earlier run did not have is a new request, which no entry of that run fulfils.
-func (j journal) find(s Stream, created time.Time, replace bool) (string, bool) {
+// find returns the paths of the entries by which the stream with that creation time is a restored copy of s.
+// continues reports whether the given command has written one of them.
+func (j journal) find(s Stream, created time.Time, command string) (paths []string, continues bool) {
 	for path, e := range j.entries {
-		same := e.Stream == s.Name && e.Digest == s.digest && slices.ContainsFunc(e.Created, created.Equal)
-		if same && (e.Replace || !replace) {
-			return path, true
+		if e.Stream == s.Name && e.Digest == s.digest && slices.ContainsFunc(e.Created, created.Equal) {
+			paths = append(paths, path)
+			continues = continues || e.Command == command
 		}
 	}
-	return "", false
+	return paths, continues
+}
+
+// command returns a digest of what the choice restores and replaces, which is the same for a rerun.
+func (c Choice) command() string {
+	set := func(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %t", set(c.Streams), set(c.Replace), c.Access)))
 }
 
 // remove deletes these entries, and the directory if it is then empty. Other entries may belong to a

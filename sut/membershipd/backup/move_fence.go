@@ -19,7 +19,7 @@ const keptAdvice = "save them and delete the stream at the target, or leave it o
 
 var errExposed = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errKept, keptAdvice)
 
-func (r *moving) stamp(s stage) stamp { return stamp{s, r.id, r.fenced} }
+func (r *moving) stamp(s stage) stamp { return stamp{stage: s, id: r.id, since: r.fenced} }
 
 // fence ends publishing at the source. An interrupt does not cut the update short, because it might
 // then take effect after the move was taken back.

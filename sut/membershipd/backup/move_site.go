@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -78,10 +79,16 @@ type stamp struct {
 	stage stage
 	id    string    // of the run
 	since time.Time // the first fence
+	// uploaded is the last sequence that a restore has uploaded. Timestamps cannot tell the later messages
+	// from the uploaded ones, because a mirror keeps the timestamps of its origin.
+	uploaded uint64
 }
 
-var stampForm = regexp.MustCompile(
-	`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): membershipd (?:move|restore) (\w+) at (\S+)\]$`)
+// stampKey is the metadata key of a restore's stamp, if the description has no room for the stamp.
+const stampKey = "membershipd.restore"
+
+var stampForm = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
+	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?\]$`)
 
 func (s stamp) String() string {
 	if s.stage == serving {
@@ -91,8 +98,12 @@ func (s stamp) String() string {
 	if s.stage.ofRestore() {
 		command = "restore"
 	}
-	return fmt.Sprintf("[%s: membershipd %s %s at %s]", s.stage, command, s.id,
-		s.since.UTC().Format("2006-01-02T15:04:05.000Z"))
+	extent := ""
+	if s.uploaded > 0 {
+		extent = fmt.Sprint(" up to ", s.uploaded)
+	}
+	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.stage, command, s.id,
+		s.since.UTC().Format("2006-01-02T15:04:05.000Z"), extent)
 }
 
 // cutStamp returns a stream's description without its stamp, and the stamp.
@@ -101,8 +112,17 @@ func cutStamp(description string) (string, stamp) {
 	if m == nil {
 		return description, stamp{}
 	}
-	since, _ := time.Parse(time.RFC3339, m[4]) // it only measures the pause
-	return m[1], stamp{stage(m[2]), m[3], since}
+	since, _ := time.Parse(time.RFC3339, m[4])     // it only measures the pause
+	uploaded, _ := strconv.ParseUint(m[5], 10, 64) // 0 if it is absent
+	return m[1], stamp{stage: stage(m[2]), id: m[3], since: since, uploaded: uploaded}
+}
+
+// splitStamp returns the stream's description without a stamp, and the stream's stamp.
+func (c config) splitStamp() (string, stamp) {
+	if _, st := cutStamp(c.Metadata[stampKey]); st.stage.ofRestore() {
+		return c.Description, st
+	}
+	return cutStamp(c.Description)
 }
 
 // site is a stream in one of the two clusters.
@@ -173,7 +193,7 @@ func (s *site) parse() error {
 	if err := s.parseSettings(); err != nil {
 		return err
 	}
-	s.config.Description, s.stamp = cutStamp(s.config.Description)
+	s.config.Description, s.stamp = s.config.splitStamp()
 	for i, subject := range s.config.Subjects {
 		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.prefix())
 		s.config.Subjects[i] = unfenced

@@ -32,7 +32,7 @@ type live struct {
 }
 
 func (l live) stage() stage {
-	_, st := cutStamp(l.Config.Description)
+	_, st := l.Config.splitStamp()
 	return st.stage
 }
 

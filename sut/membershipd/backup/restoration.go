@@ -50,16 +50,17 @@ type restoration struct {
 	deleted     []string          // users of the backup who were deleted since
 	accessBegun bool
 
-	mu         sync.Mutex        // guards the fields below
-	restored   map[string]string // the streams that are open, with the paths of their journal entries
-	notes      []string          // how the verified streams differ from the backup
+	mu         sync.Mutex      // guards the fields below
+	restored   map[string]bool // the streams that are open
+	entries    []string        // the paths of the chosen streams' journal entries, which a success removes
+	notes      []string        // how the verified streams differ from the backup
 	journalErr error
 }
 
 func (b *File) newRestoration(c *control.Client, choice Choice, progress Progress) *restoration {
 	return &restoration{b: b, c: c, to: peerOf(c), choice: choice, progress: progress, journal: readJournal(b),
 		id: rand.Text()[:8], began: time.Now(), existing: map[string]live{}, unfinished: map[string]live{},
-		probed: map[string]int64{}, restored: map[string]string{}}
+		probed: map[string]int64{}, restored: map[string]bool{}}
 }
 
 // occupant returns the stream that is deleted to make room for the named stream.
@@ -82,7 +83,8 @@ func (r *restoration) plan(ctx context.Context) error {
 		}
 	}
 	for _, s := range r.earlier {
-		r.changes = append(r.changes, fmt.Sprintf("= stream %s: restored by an earlier run", s.Name))
+		r.warn(fmt.Sprintf("stream %s: skipped, because an earlier run has restored it, as recorded in %s", s.Name,
+			r.journal.dir))
 	}
 	for _, s := range r.streams {
 		if s.ignoredTTLs > 0 {
@@ -258,7 +260,7 @@ func (r *restoration) run(ctx context.Context) error {
 			return r.fail(ctx, err)
 		}
 	}
-	r.journal.remove(slices.Collect(maps.Values(r.restored)))
+	r.journal.remove(r.entries)
 	return nil
 }
 

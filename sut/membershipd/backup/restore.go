@@ -38,7 +38,8 @@ type Choice struct {
 	Replaced string
 	// Unchecked, unless nil, is told what a dry run cannot find out without a change to the cluster.
 	Unchecked func(what string)
-	// Warn, unless nil, is told of effects on other streams, and of what differs from the backup.
+	// Warn, unless nil, is told of effects on other streams, of what differs from the backup, and of
+	// the streams that are skipped because an earlier run has restored them.
 	Warn func(effect string)
 }
 
@@ -83,7 +84,10 @@ func (r *restoration) survey(ctx context.Context, chosen []Stream) error {
 	for _, s := range inOrder(chosen) {
 		now, err := describe(ctx, r.c, s.Name)
 		replaces := slices.Contains(r.choice.Replace, s.Name)
-		entry, restored := r.journal.find(s, now.Created, replaces)
+		entries, continues := r.journal.find(s, now.Created, r.choice.command())
+		r.entries = append(r.entries, entries...)
+		// The --replace of another command is a new request, which the earlier run has not fulfilled.
+		restored := continues || len(entries) > 0 && !replaces
 		switch {
 		case err != nil:
 			if err := r.findFailedUpload(ctx, s, err); err != nil {
@@ -93,7 +97,7 @@ func (r *restoration) survey(ctx context.Context, chosen []Stream) error {
 			r.unfinished[s.Name] = now
 		case restored && now.stage() != replacing:
 			r.earlier = append(r.earlier, s)
-			r.restored[s.Name] = entry
+			r.restored[s.Name] = true
 			continue
 		case replaces:
 			r.existing[s.Name] = now

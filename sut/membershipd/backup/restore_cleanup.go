@@ -44,7 +44,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 
 	var deleted []string
 	for _, s := range r.streams {
-		if _, restored := r.restored[s.Name]; restored {
+		if r.restored[s.Name] {
 			continue
 		}
 		e.NotRestored = append(e.NotRestored, s.Name)
@@ -77,9 +77,12 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	case r.choice.Access:
 		note("users, roles, rooms and settings are not restored")
 	}
-	if r.journalErr != nil {
+	switch {
+	case r.journalErr != nil:
 		note("the restored streams could not be recorded (%v): choose the rest with --stream and --access", r.journalErr)
-	} else {
+	case len(e.Restored) > 0:
+		note("run the same command again to continue; it skips the streams recorded in %s", r.journal.dir)
+	default:
 		note("run the same command again to continue")
 	}
 	return e

@@ -3,6 +3,9 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"maps"
+
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // A restore fences streams as a move does, but with stages and subject prefixes of its own. The
@@ -25,7 +28,19 @@ func withFence(settings json.RawMessage, st stamp) (json.RawMessage, error) {
 			return nil, err
 		}
 	}
-	return s.stamped(st).set(settings)
+	changes := s.stamped(st)
+	if _, marked := s.config.Metadata[stampKey]; marked {
+		delete(s.config.Metadata, stampKey)
+		changes["metadata"] = s.config.Metadata
+	}
+	if len(s.config.Description+st.String()) > server.JSMaxDescriptionLen {
+		metadata := map[string]string{}
+		maps.Copy(metadata, s.config.Metadata)
+		metadata[stampKey] = st.String()
+		changes["metadata"] = metadata
+		changes["description"] = s.config.Description
+	}
+	return changes.set(settings)
 }
 
 // fenceSubject returns a subject that the stream has in that stage, or "" if it has no subjects.
@@ -36,7 +51,7 @@ func (c config) fenceSubject(st stage) string {
 	return st.prefix() + c.Subjects[0]
 }
 
-func (r *restoration) stamp(st stage) stamp { return stamp{st, r.id, r.began} }
+func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, id: r.id, since: r.began} }
 
 // setFence gives a stream the stamp, or lifts the fence of a restore for the zero stamp. An interrupt does
 // not cut the update short, because the update might then take effect after the cleanup.
@@ -59,13 +74,10 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 	return disposal{client: r.c, name: s.Name, uploaded: true, fenceSubject: s.config.fenceSubject(restoring),
 		check: func(now *site) (uint64, error) {
-			switch {
-			case !now.is(restoring) || now.exposed:
+			if !now.is(restoring) || now.exposed {
 				return 0, errFenceLifted
-			case now.stamp.id != r.id && now.State.LastTime.Before(now.Created):
-				return now.State.Last, nil // all its messages were uploaded, perhaps from another backup
 			}
-			return s.Last, nil
+			return now.stamp.uploaded, nil // not s.Last: an earlier run may have used another backup
 		}}.run(ctx)
 }
 

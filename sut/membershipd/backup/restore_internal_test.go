@@ -122,7 +122,7 @@ func TestFailedRestoreKeepsNewMessages(t *testing.T) {
 	sure(l.UpdateStream(t.Context(), jetstream.StreamConfig{Name: "A"})) // an application starts
 
 	changes, err := l.restore(l.choice())
-	if err != nil || len(changes) != 2 || changes[0] != "= stream A: restored by an earlier run" {
+	if err != nil || len(changes) != 1 || !strings.HasPrefix(changes[0], "+ stream B") {
 		t.Errorf("the rerun: %q, %v", changes, err)
 	}
 	if a, b := l.lost("A", stopA()), l.lost("B", stopB()); a+b > 0 || !l.serves("B") {
@@ -304,5 +304,64 @@ func TestFailedMoveReplacesNothingInVain(t *testing.T) {
 	_, err := Move{From: b.c, To: a.c, Replace: true, Step: func(string, string) { interrupt() }}.Run(ctx)
 	if err == nil || len(a.names()) != 1 {
 		t.Errorf("the target has %q: %v", a.names(), err)
+	}
+}
+
+func TestRestoreLongestDescription(t *testing.T) {
+	t.Parallel()
+	l := newLab(t, "", func(plainServer) {}, jetstream.StreamConfig{Name: "B"},
+		jetstream.StreamConfig{Name: "A", Description: strings.Repeat("x", 4096), Metadata: map[string]string{"a": "b"}})
+	settings := l.settings("A")
+	for _, replace := range [][]string{{"A", "B"}, nil} {
+		if _, err := l.restore(l.choice(replace...)); err != nil || !reflect.DeepEqual(l.settings("A"), settings) {
+			t.Fatalf("with --replace %q: %v", replace, err)
+		}
+		l.deleteStreams()
+	}
+	killed := l.file.newRestoration(l.c, l.choice(), nil)
+	sure(killed.install(t.Context(), l.file.Streams[0], nil, func(string, int64) {}, func() {}))
+	if sure(describe(t.Context(), l.c, "A")).stage() != restoring || l.serves("A") {
+		t.Error("a rerun would not recognize the fenced copy")
+	}
+}
+
+func TestJournalSatisfiesReplaceOnlyForTheSameCommand(t *testing.T) {
+	t.Parallel()
+	l := newRestoreLab(t)
+	dir := l.file.Path + ".restoring"
+	if err := l.interruptB(l.choice("A", "B")); !strings.Contains(fmt.Sprint(err), dir) {
+		t.Errorf("the interrupted restore: %v", err)
+	}
+	var warnings string
+	same := l.choice("B", "A")
+	same.DryRun, same.Warn = true, func(effect string) { warnings += effect }
+	if changes, err := l.restore(same); err != nil || len(changes) != 1 || !strings.Contains(warnings, dir) {
+		t.Errorf("the same command: %q, %q, %v", changes, warnings, err)
+	}
+	for _, name := range []string{"B", "A"} {
+		other := l.choice(name)
+		other.Streams = other.Replace
+		if _, err := l.restore(other); err != nil || len(l.messages(name)) != 3 {
+			t.Errorf("another command has not replaced %s: %v", name, err)
+		}
+	}
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("the journal has outlived its streams")
+	}
+}
+
+func TestRelatedStreams(t *testing.T) {
+	t.Parallel()
+	streams := map[string]config{"O": {Name: "O"}}
+	for name, from := range map[string]string{"M1": "O", "M2": "O", "X": "M1", "Y": "X"} {
+		streams[name] = config{Name: name, Mirror: &origin{Name: from}}
+	}
+	find := func(name string) (config, bool) { return streams[name], true }
+	for pair, want := range map[[2]string]bool{
+		{"M1", "O"}: true, {"O", "M1"}: true, {"Y", "M1"}: true, {"M1", "M2"}: false, {"Y", "M2"}: false,
+	} {
+		if got := streams[pair[0]].relatedTo(streams[pair[1]], find); got != want {
+			t.Errorf("%q: got %t", pair, got)
+		}
 	}
 }

@@ -20,10 +20,11 @@ func (r *restoration) restoreStreams(ctx context.Context) error {
 	g.SetLimit(moveWidth)
 	var failed atomic.Bool
 	var running []Stream
+	find := r.configFinder(ctx)
 	for i, s := range r.streams {
 		// A source would copy an origin twice if the origin had to be uploaded again. And nats-server may
 		// refuse the update that opens a stream, once a related stream exists.
-		if slices.ContainsFunc(running, func(o Stream) bool { return s.config.relatedTo(o.config) }) {
+		if slices.ContainsFunc(running, func(o Stream) bool { return s.config.relatedTo(o.config, find) }) {
 			_ = g.Wait() // the last Wait returns the error again
 			running = nil
 		}
@@ -44,6 +45,30 @@ func (r *restoration) restoreStreams(ctx context.Context) error {
 		<-turnOver
 	}
 	return g.Wait()
+}
+
+// configFinder returns a function that tells the settings that a stream has after the restore, or false if
+// the stream does not answer. It asks the cluster once per stream. A missing stream has empty settings.
+func (r *restoration) configFinder(ctx context.Context) func(name string) (config, bool) {
+	configs := map[string]*config{}
+	for _, s := range r.streams {
+		configs[s.Name] = &s.config
+	}
+	return func(name string) (config, bool) {
+		c, asked := configs[name]
+		if !asked {
+			if s, err := glimpse(ctx, r.c, name); err == nil {
+				c = &s.config
+			} else if notFound(err) {
+				c = &config{}
+			}
+			configs[name] = c
+		}
+		if c == nil {
+			return config{}, false
+		}
+		return *c, true
+	}
 }
 
 // beginPass returns a Progress that is safe for concurrent use.
@@ -73,13 +98,14 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	// The entry comes first, so that a kill leaves no open stream that the journal lacks. A backup on a
 	// read-only disk can be restored all the same.
 	entry, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: created,
-		Replace: slices.Contains(r.choice.Replace, s.Name)})
+		Command: r.choice.command()})
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil {
 		return fmt.Errorf("open it: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.restored[s.Name] = entry
+	r.restored[s.Name] = true
+	r.entries = append(r.entries, entry)
 	if journalErr != nil {
 		r.journalErr = journalErr
 	}

@@ -24,7 +24,9 @@ func (r *restoration) prepare(ctx context.Context, s Stream, along []Stream) (St
 		s.meta.Config, err = c.withStarts(s.meta.Config)
 	}
 	if err == nil {
-		s.meta.Config, err = withFence(s.meta.Config, r.stamp(restoring))
+		st := r.stamp(restoring)
+		st.uploaded = s.Last
+		s.meta.Config, err = withFence(s.meta.Config, st)
 	}
 	if err != nil {
 		return s, nil, err
