@@ -170,3 +170,20 @@ func TestRerunKeepsDrainedMessages(t *testing.T) {
 		})
 	}
 }
+
+// TestRestoreResumesSavedPause restores the file that --replace has saved while Q's consumer was paused.
+func TestRestoreResumesSavedPause(t *testing.T) {
+	t.Parallel()
+	l := newDrainLab(t, "", jetstream.WorkQueuePolicy, false)
+	choice := l.choice("A", "Q")
+	choice.Streams = choice.Replace
+	sure(l.restore(choice))
+	l.awaitCopying()
+	l.file = sure(Open(t.Context(), choice.Replaced))
+	defer l.file.Close() //nolint:errcheck // only read
+	l.deleteStreams()
+	sure(l.restore(Choice{Streams: []string{"Q"}}))
+	if slices.ContainsFunc(sure(readersOf(t.Context(), l.c, "Q")), (*reader).paused) {
+		t.Error("a consumer of Q stays paused")
+	}
+}

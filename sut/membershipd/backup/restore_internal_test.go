@@ -365,3 +365,20 @@ func TestRelatedStreams(t *testing.T) {
 		}
 	}
 }
+
+// TestSealedOriginalIsReported leaves a replaced stream that took a message just before its seal.
+func TestSealedOriginalIsReported(t *testing.T) {
+	t.Parallel()
+	ctx, l := t.Context(), newRestoreLab(t)
+	r := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
+	sure(0, r.survey(ctx, l.file.Streams))
+	sure(0, r.saveReplaced(ctx))
+	defer r.saved.Close() //nolint:errcheck // only read
+	sure(l.Publish(ctx, replacing.prefix()+"A", nil))
+	sure(0, sure(visit(ctx, l.c, "A")).seal(ctx, l.c))
+	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()
+	if !strings.Contains(text, errLeftSealed.Error()) || strings.Contains(text, "may be deleted") ||
+		l.settings("A").Subjects[0] != "A" {
+		t.Errorf("A has the subjects %q: %s", l.settings("A").Subjects, text)
+	}
+}
