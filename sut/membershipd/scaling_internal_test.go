@@ -424,12 +424,13 @@ func (s *scaledStream) pull(name string) {
 		return
 	}
 	defer inbox.Unsubscribe() //nolint:errcheck // fails only on a closed connection
-	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, lastMessage, time.Second)
+	const expires = time.Second // a consumer without a leader does not answer at all
+	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, lastMessage, expires)
 	if nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+s.name+"."+name, inbox.Subject, request) != nil {
 		return
 	}
 	for {
-		m, err := inbox.NextMsg(2 * time.Second)
+		m, err := inbox.NextMsg(2 * expires)
 		if err != nil {
 			return
 		}

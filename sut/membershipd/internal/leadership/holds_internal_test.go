@@ -163,12 +163,13 @@ func TestAnUpdateDoesNotResumeAHeldConsumer(t *testing.T) {
 		_, err := c.js.Publish(ctx, "S", nil)
 		return err == nil
 	})
+	const staysSilent = time.Second // a held consumer must deliver nothing in this time
 	fetch := func(ctx context.Context) bool {
 		consumer, err := c.js.Consumer(ctx, "S", "single")
 		if err != nil {
 			return false
 		}
-		_, err = consumer.Next(jetstream.FetchMaxWait(time.Second))
+		_, err = consumer.Next(jetstream.FetchMaxWait(staysSilent))
 		return err == nil
 	}
 	o, m := c.find("", hasSingle)
