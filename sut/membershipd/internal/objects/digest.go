@@ -17,6 +17,9 @@ const (
 	readAheadInterval = 1 << 20
 	// maxHashedPerRound limits how long one upload can delay the other requests of its bucket.
 	maxHashedPerRound = 32 << 20
+	// The leader lets the store drop a block from its cache when hashing is releaseLag MiB past that block. No block
+	// is larger than that, so this upload will not read the block again.
+	releaseLag = 9
 	// digestSize is a generous estimate of the memory of a digest and its subject, in bytes.
 	digestSize = 1 << 10
 )
@@ -28,6 +31,7 @@ type digest struct {
 	nextSeq      uint64
 	chunks, size uint64
 	hash         hash.Hash
+	cached       []uint64 // the sequence of a chunk in each of the last releaseLag MiB
 }
 
 // sampleChunk sometimes asks the leader to hash the upload that a chunk belongs to. Picking chunks at random, in
@@ -67,7 +71,21 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 		d.hash.Write(m.Body)
 		d.nextSeq = m.Seq + 1
 		d.chunks++
+		before := d.size
 		d.size += uint64(len(m.Body))
+		if d.size>>20 != before>>20 {
+			l.releaseCache(d, m.Seq)
+		}
 	}
 	return nil, errUnfinished
+}
+
+// releaseCache must be called for each MiB that is hashed. The store caches a block for ten seconds after a read, so
+// it would otherwise hold most of a fast upload in memory.
+func (l *leader) releaseCache(d *digest, seq uint64) {
+	d.cached = append(d.cached, seq)
+	if len(d.cached) > releaseLag {
+		l.replica.Member().DoneReadingNew(d.cached[0])
+		d.cached = d.cached[1:]
+	}
 }
