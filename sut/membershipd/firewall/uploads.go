@@ -25,8 +25,8 @@ const (
 	checkpointInterval = 2 << 20 // bytes of chunks
 	maxCheckpoints     = 4       // unacknowledged; with one more, the connection pauses
 
-	// checkpointTimeout ends the wait for an ack that may never come, for example after an election. It is well below
-	// the 5 s that clients wait for their other requests on the same connection.
+	// checkpointTimeout ends the wait for an ack that may never come, for example after an election. It limits
+	// one pause; a request behind many chunks on the same connection can meet several.
 	checkpointTimeout = 2 * time.Second
 )
 
