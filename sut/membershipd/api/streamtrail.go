@@ -32,6 +32,7 @@ const (
 	trailStreams   = "streams"
 	trailConsumers = "consumers"
 	deleteConsumer = "consumers.delete"
+	purgeStream    = "streams.purge"
 
 	// subjectTemporary tells all nodes, in account CONTROL, of a consumer that is not durable.
 	subjectTemporary = "unibus.internal.temporary"
@@ -43,7 +44,7 @@ const (
 // streamActions are the requests to JetStream that are recorded, by the verb in their subject.
 var streamActions = map[string]string{
 	"STREAM.CREATE": "streams.create", "STREAM.UPDATE": "streams.update", "STREAM.DELETE": "streams.delete",
-	"STREAM.PURGE": "streams.purge", "STREAM.RESTORE": "streams.restore",
+	"STREAM.PURGE": purgeStream, "STREAM.RESTORE": "streams.restore",
 	"CONSUMER.CREATE": "consumers.create", "CONSUMER.DURABLE": "consumers.create", "CONSUMER.DELETE": deleteConsumer,
 }
 
@@ -111,7 +112,10 @@ func (s *StreamTrail) sift(ctx context.Context, reports <-chan *nats.Msg, change
 
 // write takes all changes, but records none after ctx has ended.
 func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
-	limit, missed := rate.NewLimiter(rate.Every(streamInterval), streamRecords), false
+	// Purges in object stores are ordinary traffic. They have a limit of their own, or they would use up the limit
+	// for the changes that operators look for.
+	newLimit := func() *rate.Limiter { return rate.NewLimiter(rate.Every(streamInterval), streamRecords) }
+	objectPurges, otherChanges, missed := newLimit(), newLimit(), false
 	var unwritten []streamChange
 	flush := func() {
 		if len(unwritten) == 0 || ctx.Err() != nil {
@@ -130,6 +134,10 @@ func (s *StreamTrail) write(ctx context.Context, changes <-chan streamChange) {
 	for c := range changes {
 		if c.What == deleteConsumer {
 			flush() // wasDurable waits, which must not delay earlier changes
+		}
+		limit := otherChanges
+		if c.What == purgeStream && strings.HasPrefix(c.Name, "OBJ_") {
+			limit = objectPurges
 		}
 		switch {
 		case ctx.Err() != nil, c.What == deleteConsumer && !s.wasDurable(ctx, c.AuditRecord):

@@ -76,3 +76,30 @@ func TestABurstOfChangesIsRecordedInOrderWithFewWrites(t *testing.T) {
 		t.Errorf("%d changes took %d writes, want %d", count, writes, wantWrites)
 	}
 }
+
+func TestObjectTrafficLeavesRoomForOtherChanges(t *testing.T) {
+	t.Parallel()
+	js := oneServer(t, false)
+	if err := js.CreateStream(t.Context(), streams.AuditConfig(1)); err != nil {
+		t.Fatal(err)
+	}
+	changes := make(chan streamChange, 2*streamRecords+1)
+	for i := range 2 * streamRecords {
+		changes <- streamChange{control.AuditRecord{What: purgeStream, Bucket: trailStreams, Name: "OBJ_files"},
+			strconv.Itoa(i)}
+	}
+	changes <- streamChange{control.AuditRecord{What: "streams.delete", Bucket: trailStreams, Name: "ORDERS"}, "last"}
+	close(changes)
+	(&StreamTrail{Trail: NewTrail(js, slog.New(slog.DiscardHandler), nil)}).write(t.Context(), changes)
+
+	for seq := uint64(streamRecords); ; seq++ {
+		m, err := js.Next(t.Context(), streams.AuditStream, seq, streams.AuditSubject(trailStreams))
+		var r control.AuditRecord
+		if err != nil || json.Unmarshal(m.Data, &r) != nil {
+			t.Fatalf("the deletion of ORDERS is not recorded: %v", err)
+		}
+		if r.Name == "ORDERS" {
+			return
+		}
+	}
+}
