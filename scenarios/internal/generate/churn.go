@@ -33,12 +33,14 @@ const hotKey = "a.1"
 
 func churnArea() area {
 	cold := &coldSubjects{byStream: map[string][]coldSubject{}}
+	write := func(a *actor, ctx context.Context, s stream) { cold.write(ctx, a, s) }
+	remove := func(a *actor, ctx context.Context, s stream) { cold.remove(ctx, a, s) }
 	return area{
 		features: []Feature{{Name: churn, Weight: 4, Needs: []string{"blocks"},
 			Doc: "one subject is overwritten all the time, and others are written once and later removed"}},
 		operations: []operation{
-			{"write cold subject", churn, 4, onStream(stream.takesChurn, cold.write)},
-			{"remove cold subject", churn, 12, onStream(stream.takesChurn, cold.remove)},
+			{"write cold subject", churn, 4, onStream(stream.takesChurn, write)},
+			{"remove cold subject", churn, 12, onStream(stream.takesChurn, remove)},
 		},
 		shape: shapeForChurn, setup: cold.setUp, deleted: cold.forget,
 	}
@@ -123,7 +125,7 @@ func (c *coldSubjects) setUp(ctx context.Context, a *actor) error {
 	for _, i := range a.rand.Perm(len(streams))[:min(len(streams), mostStreams)] {
 		a.settle(ctx, streams[i])
 		for range coldAtStart {
-			c.write(a, ctx, streams[i])
+			c.write(ctx, a, streams[i])
 		}
 	}
 	return ctx.Err()
@@ -131,7 +133,7 @@ func (c *coldSubjects) setUp(ctx context.Context, a *actor) error {
 
 // write publishes to a new cold subject, and fills the rest of the block with overwrites. The server compacts a block
 // that is mostly garbage, so the size of the cold messages decides whether their block stays as it was written.
-func (c *coldSubjects) write(a *actor, ctx context.Context, s stream) {
+func (c *coldSubjects) write(ctx context.Context, a *actor, s stream) {
 	subject := coldSubject{name: a.newSubject(s, "cold")}
 	size := 0
 	if s.MaxBytes <= 0 { // a few large messages would reach the limit
@@ -151,7 +153,7 @@ func (c *coldSubjects) write(a *actor, ctx context.Context, s stream) {
 
 // remove removes the messages of a cold subject with a rollup, a purge or single deletes. The server records each kind
 // of removal in its own way. It may also refuse the request, which the model checks too.
-func (c *coldSubjects) remove(a *actor, ctx context.Context, s stream) {
+func (c *coldSubjects) remove(ctx context.Context, a *actor, s stream) {
 	subject, ok := c.take(a, s.Name)
 	if !ok {
 		return

@@ -232,7 +232,7 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, discard func()
 		case refused && !begun:
 			return err
 		case refused && inUse(err): // the server has just finished an attempt that was interrupted
-			return again{refusal.error}
+			return again(refusal)
 		case refused:
 			return refusal.error
 		}

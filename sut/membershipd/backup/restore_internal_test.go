@@ -279,12 +279,12 @@ func TestFailedMoveKeepsNewMessages(t *testing.T) {
 				}
 				fenced := b.settings("S")
 				if subject == "S" {
-					sure(b.UpdateStream(ctx, settings))
+					sure(b.UpdateStream(t.Context(), settings))
 				}
-				sure(b.Publish(ctx, subject, nil))
+				sure(b.Publish(t.Context(), subject, nil))
 				b.reaches("S", 1)
 				if name == "fence lifted for a moment" {
-					sure(b.UpdateStream(ctx, fenced))
+					sure(b.UpdateStream(t.Context(), fenced))
 				}
 				interrupt()
 			}}.Run(ctx)

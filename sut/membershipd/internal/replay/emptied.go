@@ -43,12 +43,12 @@ func blocksDiffer(before, after seam.Extent) bool {
 // One message gets a tombstone, which is cheap enough for a work queue that empties a block with every job. The
 // server does not tell which messages a purge has removed, so the files of the emptied blocks are rewritten instead.
 func (r *recorder) recordEmptiedBlocks(seq uint64, now seam.Extent) error {
-	switch {
-	case seq == 0:
+	switch seq {
+	case 0:
 		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.seen, now))
 		r.set.CountIf(rewrote, workaround.LimitForgotten)
 		return err
-	case seq == now.LastSeq: // the server has written this tombstone, to remember the last sequence
+	case now.LastSeq: // the server has written this tombstone, to remember the last sequence
 		return nil
 	}
 	if err := r.tombstone(seq); err != nil {
