@@ -163,6 +163,24 @@ func TestAScaleDownWaitsForItsLastReplica(t *testing.T) {
 	c.ready(0, 1, 2)
 }
 
+// TestAScaleDownWaitsForMessagesThatNoReplicaCanJudge has n3 lose the oldest messages of an interest stream, which is
+// no provable loss. One consumer has already left the other nodes, so they cannot tell which messages are needed.
+func TestAScaleDownWaitsForMessagesThatNoReplicaCanJudge(t *testing.T) {
+	c := taggedCluster(t, DefaultConfig().OnCorruption)
+	s := newScaledStream(t, c, placementChange{name: "interest", replicas: 3, keepsBad: true, losesHead: true,
+		retention: jetstream.InterestPolicy})
+	s.addConsumer("early", 0)
+	s.stallScaleDownTo(badNode)
+	untilTrue(t, "one consumer is on n3 only", func() bool { return len(s.assigned("early")) == 1 })
+	c.stop(badNode)
+	s.damage()
+	c.start(badNode)
+	s.awaitPlacement()
+	s.read(s.elsewhere...)
+	s.awaitDeliveries()
+	c.ready(0, 1, 2)
+}
+
 // TestAScaleDownWaitsForAConsumerThatDiffers keeps only the node on which a consumer's own replica is wrong.
 func TestAScaleDownWaitsForAConsumerThatDiffers(t *testing.T) {
 	c := taggedCluster(t, DefaultConfig().OnCorruption)

@@ -17,7 +17,7 @@ import (
 //
 // The replicas of a migrating work queue or interest stream differ for good reasons. Consumers leave a node before
 // their stream does, and arrive after it, so some replicas do not see the acks. In such a stream a missing message
-// counts only if it was certainly lost; see countLoss.
+// counts only if it was certainly lost, or if a held replica cannot explain its absence; see countLoss.
 
 // migrationRetry is the longest pause between two checks of a migrating replica that needs a resync. A leader that
 // is to hand over to a fenced replica steps down again and again, so most checks fail for lack of a leader.
@@ -37,10 +37,26 @@ func (c *Comparer) hasAllConsumers(r *replica) bool {
 	return local > 0 && local == len(c.js.ConsumerNames(r.asset.Account, r.asset.Stream))
 }
 
-// countLoss counts a missing message if a replica that knows all acks still needs it, or if one replica testifies
-// that it has lost the message and none that it has removed it.
+// mustExplainGaps reports whether a replica is to get back the messages that it lacks for no known reason.
+//
+// A replica cannot prove that it has lost the oldest messages of an interest stream, since acks remove those without
+// a trace. If a scale-down keeps only that replica, the consumers have already left the other nodes, so no replica
+// can tell whether the messages are needed. Copying an acknowledged message is harmless; dropping a needed one is not.
+//
+// One resync brings back all that was lost. Later gaps do not count, or a replica that skips new messages because its
+// consumers have not arrived would never agree, and the migration would not end.
+func (c *Comparer) mustExplainGaps(r *replica) bool {
+	var resynced bool
+	c.update(func() { resynced = r.replaced })
+	return !resynced && c.needsVerdict(r)
+}
+
+// countLoss counts a missing message if a replica that knows all acks still needs it. Unless a replica has removed
+// the message, it also counts if one testifies that it has lost it, or if this node's replica must explain its gaps
+// and cannot.
 func (o *round) countLoss(seq uint64, sums []uint64, said testimonies) {
-	lost := said.give(absence.Lost) && !said.give(absence.Removed)
+	unexplainedGap := o.explainsGaps && said != nil && said[o.own].Absent == absence.Unseen
+	lost := (said.give(absence.Lost) || unexplainedGap) && !said.give(absence.Removed)
 	for i, sum := range sums {
 		lost = lost || o.knowsAcks[i] && sum >= present
 	}

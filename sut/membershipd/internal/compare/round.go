@@ -42,9 +42,10 @@ type round struct {
 	partial   bool         // some replica may not have applied all acks
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
 
-	lossesOnly bool       // a work queue or interest stream is being scaled or moved; see migration.go
-	knowsAcks  []bool     // by replica, at the latest read
-	unproven   seqset.Set // the differences that did not count because of lossesOnly
+	lossesOnly   bool       // a work queue or interest stream is being scaled or moved; see migration.go
+	knowsAcks    []bool     // by replica, at the latest read
+	explainsGaps bool       // see mustExplainGaps
+	unproven     seqset.Set // the differences that did not count because of lossesOnly
 }
 
 // begin surveys the replicas. It fails unless this one and another answer. A brief survey has no sequences.
@@ -60,7 +61,7 @@ func (c *Comparer) begin(ctx context.Context, r *replica, brief bool) (*round, e
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
 	o := &round{tally: tally{size: len(nodes)}, c: c, r: r, after: moment{Commits: map[string]uint64{}},
-		keepers: map[int]bool{}}
+		keepers: map[int]bool{}, explainsGaps: c.mustExplainGaps(r)}
 	o.nodes = slices.DeleteFunc(nodes, func(id string) bool {
 		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.since) > answerLimit // unknown at first
 	})
