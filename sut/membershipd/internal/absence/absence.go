@@ -139,6 +139,16 @@ func (r *Record) Lost() seqset.Set {
 	return r.gaps.Lost
 }
 
+// HasUnseen reports whether the record lists any sequence as Unseen.
+func (r *Record) HasUnseen() bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.gaps.Unseen) > 0
+}
+
 // Add notes what a start has found missing.
 func (r *Record) Add(lost, unseen seqset.Set) {
 	r.mu.Lock()

@@ -33,7 +33,7 @@ type finding struct {
 func (c *Comparer) check(ctx context.Context, r *replica) {
 	began := time.Now()
 	o, err := c.judge(ctx, r)
-	c.report(ctx, r, o, began)
+	c.report(ctx, r, o, err, began)
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}

@@ -3,6 +3,7 @@ package compare
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -27,7 +28,7 @@ func (c *Comparer) hurry(group string) bool {
 }
 
 // report tells a stream's probation the result of a check. o is nil after an error.
-func (c *Comparer) report(ctx context.Context, r *replica, o *round, began time.Time) {
+func (c *Comparer) report(ctx context.Context, r *replica, o *round, err error, began time.Time) {
 	if r.stream != nil || !c.Probation.Holds(r.Machine()) {
 		return
 	}
@@ -39,12 +40,40 @@ func (c *Comparer) report(ctx context.Context, r *replica, o *round, began time.
 		result = probation.Differs
 	case f.decided && f.doubt == certain && c.Heal: // it is the best one until another has merged
 		result = probation.Pending
-	case o == nil || !c.reachMeta(ctx, o.after):
+	case o == nil:
+		record := c.Absences(r.Machine())
+		result = failedCheck{err: err, lost: len(record.Lost()) > 0, unseen: record.HasUnseen(),
+			leads: r.Node.Leader()}.result()
+	case !c.reachMeta(ctx, o.after):
 		result = probation.Unanswered
 	case o.voters < o.size && len(c.Absences(r.Machine()).Lost()) > 0 && len(o.disputes) == 0:
 		result = probation.Unanswered // the silent replica may have what these have lost
 	}
 	c.Probation.Compared(r.Machine(), began, result)
+}
+
+// A failedCheck describes a replica on probation whose comparison has ended with an error.
+type failedCheck struct {
+	err          error
+	lost, unseen bool // the replica has recorded such gaps; see absence.Reason
+	leads        bool
+}
+
+// result chooses how long the probation waits for a comparison: briefly after Unanswered, and longer after Pending.
+//
+// Both limits run only while the stream has a leader, so another replica is usually up and merely busy, as during a
+// migration. A replica that may lack messages must wait for it, because a consumer that skips a message never goes
+// back. If no other node takes requests at all, as when they run an older release, only a follower with a proven loss
+// waits: unseen messages are common in healthy streams.
+func (f failedCheck) result() probation.Result {
+	waits := f.lost || f.unseen
+	if errors.Is(f.err, errAlone) {
+		waits = f.lost && !f.leads
+	}
+	if waits {
+		return probation.Pending
+	}
+	return probation.Unanswered
 }
 
 // reachMeta waits for the settings that the other replicas had. A node that thaws first hears old heartbeats.
