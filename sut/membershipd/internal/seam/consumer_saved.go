@@ -13,11 +13,20 @@ import (
 // consumer would never redeliver them. So the pause saves the state beforehand. It repairs the consumer's store at
 // each renewal, since a move copies the state from there, and the leader's memory at the end. If the messages are
 // really gone, the server then drops them again.
+//
+// Clients can still acknowledge these messages during the pause, and an ack takes a message out of the store just as
+// the drop does. Two facts tell them apart: the server drops all of the messages at once, and it does so once each
+// time the consumer takes the lead.
 
-// savedState is a consumer's state from the start of its pause. It is zero if the server has nothing to drop.
+// savedState is the latest undamaged state of a paused consumer. It is zero if the server has nothing to drop.
 type savedState struct {
 	state    *server.ConsumerState
-	firstSeq uint64 // of the stream replica at that time
+	firstSeq uint64    // of the stream replica at the start of the pause
+	lastAck  time.Time // the consumer's time of its latest ack, at the previous renewal
+
+	// repairedLead is the quit channel of the leadership whose drop has been undone. The term would not do: a consumer
+	// without a Raft group has term 1, and so may the first leader of its new group.
+	repairedLead chan struct{}
 }
 
 func saveState(c *consumer, firstSeq uint64) (saved savedState) {
@@ -32,7 +41,7 @@ func saveState(c *consumer, firstSeq uint64) (saved savedState) {
 
 // current returns the state in the consumer's store. It returns nil if nothing was saved, or if the saved state is
 // outdated, as after a reset or a delivery by another leader.
-func (s savedState) current(l Ledger) *server.ConsumerState {
+func (s *savedState) current(l Ledger) *server.ConsumerState {
 	if s.state == nil {
 		return nil
 	}
@@ -43,34 +52,52 @@ func (s savedState) current(l Ledger) *server.ConsumerState {
 	return state
 }
 
-// restoreStore puts the dropped messages back into the store of a leader. It keeps the acks of all later messages.
-func (s savedState) restoreStore(l Ledger) {
+// restoreStore puts the dropped messages back into the store of a leader. If the server has dropped nothing, it saves
+// the store's state instead, so that a later repair keeps the acks that have arrived since.
+func (s *savedState) restoreStore(l Ledger) {
 	state := s.current(l)
-	if state == nil || l.Term() == 0 {
+	if state == nil {
 		return
 	}
-	dropped := false
+	lead, lastAck := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
+	ackedSinceRepair := lead != nil && lead == s.repairedLead && !lastAck.Equal(s.lastAck)
+	s.lastAck = lastAck
+	if ackedSinceRepair || !s.hasLostPending(s.state) || s.hasLostPending(state) {
+		s.state = state
+		return
+	}
+	if l.Term() == 0 {
+		return
+	}
 	for seq, pending := range s.state.Pending {
-		if seq >= s.firstSeq || state.Pending[seq] != nil {
+		if seq >= s.firstSeq {
 			continue
 		}
-		dropped = true
 		state.Pending = withEntry(state.Pending, seq, new(*pending))
 		if redeliveries := s.state.Redelivered[seq]; redeliveries > 0 {
 			state.Redelivered = withEntry(state.Redelivered, seq, redeliveries)
 		}
 	}
-	if dropped {
-		state.AckFloor = s.state.AckFloor
-		// Only ForceUpdate lowers the ack floor, but it skips the file while the store is still writing the damaged
-		// state. Update schedules another write. If either fails, the store has closed or cannot write at all.
-		_ = l.Store().ForceUpdate(state)
-		_ = l.Store().Update(state)
+	state.AckFloor = s.state.AckFloor
+	// Only ForceUpdate lowers the ack floor, but it skips the file while the store is still writing the damaged
+	// state. Update schedules another write. If either fails, the store has closed or cannot write at all.
+	_ = l.Store().ForceUpdate(state)
+	_ = l.Store().Update(state)
+	s.repairedLead = lead
+}
+
+// hasLostPending reports whether a state has a pending message below the replica's first sequence.
+func (s *savedState) hasLostPending(state *server.ConsumerState) bool {
+	for seq := range state.Pending {
+		if seq < s.firstSeq {
+			return true
+		}
 	}
+	return false
 }
 
 // restoreLeader makes a leader continue from the state in its store, as after an election.
-func (s savedState) restoreLeader(l Ledger) {
+func (s *savedState) restoreLeader(l Ledger) {
 	state := s.current(l)
 	if state == nil || l.Term() == 0 {
 		return

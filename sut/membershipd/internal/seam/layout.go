@@ -296,6 +296,7 @@ var (
 	consumerRedelivered   = find[consumer, map[uint64]uint64]("rdc")
 	consumerTimer         = find[consumer, *time.Timer]("ptmr")
 	consumerDue           = find[consumer, time.Time]("ptmrEnd")
+	consumerQuit          = find[consumer, chan struct{}]("qch")
 	consumerLastAck       = find[consumer, time.Time]("lat")
 	consumerSignals       = find[consumer, []string]("sigSubs")
 	consumerFilters       = find[consumer, []*subjectFilter]("subjf")
