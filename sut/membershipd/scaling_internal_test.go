@@ -441,7 +441,7 @@ func (s *scaledStream) pull(name string) {
 	if err != nil {
 		return
 	}
-	defer inbox.Unsubscribe() //nolint:errcheck // fails only on a closed connection
+	defer inbox.Unsubscribe()   //nolint:errcheck // fails only on a closed connection
 	const expires = time.Second // a consumer without a leader does not answer at all
 	request := fmt.Appendf(nil, `{"batch":%d,"expires":%d}`, lastMessage, expires)
 	if nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+s.name+"."+name, inbox.Subject, request) != nil {
