@@ -16,7 +16,7 @@ import (
 const eagerUpTo = 10_000
 
 // A recorder adds to a store's files what nats-server leaves out: tombstones for the messages that limits
-// remove, and the mark. A nil recorder does nothing.
+// remove, the removals that empty a block (see emptied.go), and the mark. A nil recorder does nothing.
 type recorder struct {
 	store server.StreamStore
 	end   *seam.Appender
@@ -85,18 +85,30 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 	}
 	r.seen, r.active = r.end.Extent(), true
 	stale := r.markIsStale(before, room)
-	// The server removes or rewrites an old block at once. That can outlast the unsynced messages before it,
-	// whose replay would then find room, and evict less. It also drops the tombstones of evictions with a block.
-	ahead := room && r.evicted && (seq == 0 || seq > r.seen.FirstSeq)
-	// The server deletes an emptied block even if it has tombstones for the start of the first block.
-	deletedBlock := msgs < 0 && blocksDiffer(before, r.seen) && (seq == 0 || seq > r.seen.FirstSeq)
-	// A start applies a lower limit again, but would remove less once there is room.
-	needsMark := deletedBlock || room && r.trimmed
-	mustSync := ahead || needsMark && r.markLagsOnDisk()
+	mustSync := msgs < 0 && r.markMustSync(before, seq, room)
 	if err != nil || !stale && !mustSync {
 		return err
 	}
 	return r.moveMark(mustSync)
+}
+
+// markMustSync reports whether a power failure after a removal could bring the stream's first messages back, unless
+// the mark is synced. before is the store before the removal, and room is the result of [recorder.removed].
+func (r *recorder) markMustSync(before seam.Extent, seq uint64, room bool) bool {
+	afterFirst := seq == 0 || seq > r.seen.FirstSeq // the removal may concern a block other than the first
+	switch {
+	case room && r.evicted && afterFirst:
+		// The server deletes or rewrites an old block at once. That can outlast the unsynced messages before it,
+		// whose replay would then find room, and evict less.
+		return true
+	case room && r.trimmed:
+		// A start applies a lower limit again, but would remove fewer messages now that there is room.
+		return r.markLagsOnDisk()
+	case afterFirst && blocksDiffer(before, r.seen):
+		// The server deletes an emptied block even if it has tombstones for the start of the first block.
+		return r.markLagsOnDisk()
+	}
+	return false
 }
 
 // markLagsOnDisk reports whether a power failure could leave a mark with an earlier first sequence. The server drops
@@ -104,7 +116,7 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 // only the mark keeps those messages away.
 func (r *recorder) markLagsOnDisk() bool { return r.seen.FirstSeq > max(r.synced, 1) }
 
-// beforePeriodicSync makes the tombstones unnecessary that the sync is going to drop.
+// beforePeriodicSync makes sure that no tombstone which the sync will drop is still needed.
 func (r *recorder) beforePeriodicSync() error {
 	if err := r.compactHeads(); err != nil || !r.records() {
 		return err
