@@ -176,8 +176,13 @@ func TestRefetchKeepsAcks(t *testing.T) {
 		<-time.After(time.Second)
 		return false
 	})
-	if info, err := worker.Info(t.Context()); err != nil || info.AckFloor.Stream != acked {
-		t.Errorf("acknowledged up to %+v, %v", info.AckFloor, err)
+	var info *jetstream.ConsumerInfo
+	servertest.Ask(t, "the consumer answers", func(ctx context.Context) bool {
+		info, err = worker.Info(ctx)
+		return err == nil
+	})
+	if info.AckFloor.Stream != acked {
+		t.Errorf("acknowledged up to %+v", info.AckFloor)
 	}
 	if meta, err := NextMessage(t, worker).Metadata(); err != nil || meta.Sequence.Stream != acked+1 {
 		t.Errorf("the next message is %+v, %v", meta, err)
