@@ -28,7 +28,16 @@ func (r Run) Begin(out string) (notes []string, err error) {
 }
 
 func (r Run) begin(out string) (notes []string, _ error) {
+	if err := os.MkdirAll(out, 0o755); err != nil {
+		return nil, err
+	}
+	if err := CollectAttempts(out, out); err != nil { // before pruning deletes a bundle that the journal lacks
+		return nil, err
+	}
 	if err := adopt(out, folderNames(r.Scenarios...)); err != nil {
+		return nil, err
+	}
+	if err := r.fetchOtherShards(out); err != nil {
 		return nil, err
 	}
 	earlier, err := readRuns(out)
@@ -46,6 +55,29 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	}
 	removed, err := prune(out)
 	return append(notes, removed...), err
+}
+
+// fetchOtherShards makes the shards that have already run in the folder its newest run again, in case another run came
+// between them and the shard r. All shards in one folder then form one run, which the gate can judge and resume.
+func (r Run) fetchOtherShards(out string) error {
+	if r.Info.Shard == "" {
+		return nil
+	}
+	runs, err := readRuns(out)
+	if err != nil {
+		return err
+	}
+	for i, other := range runs {
+		switch {
+		case len(other.Scenarios) == 0: // an announcement: nothing before it may pass for part of the new run
+			return nil
+		case other.Info.ID == r.Info.ID && i == 0:
+			return nil
+		case other.Info.ID == r.Info.ID:
+			return other.moveToTop()
+		}
+	}
+	return nil
 }
 
 func (r Run) add(out string) (err error) {

@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
+// unfinishedInfix and a number are added to the folder of an attempt that a resumed run makes again.
+const unfinishedInfix = ".unfinished-"
+
 // Reopen makes a run of [Runs] the newest of its folder again, which the caller has locked. It returns the scenarios
 // that are to run, and frees their names. Their earlier attempts are kept.
 func (r Run) Reopen() (pending []string, _ error) {
@@ -85,7 +88,7 @@ func finalProof(dir string) (Proof, error) {
 
 func (r Run) keepAttempt(dir string) error {
 	for n := 1; ; n++ {
-		if to := filepath.Join(r.Dir(), fmt.Sprintf("%s.unfinished-%d", filepath.Base(dir), n)); !exists(to) {
+		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !exists(to) {
 			return os.Rename(dir, to)
 		}
 	}

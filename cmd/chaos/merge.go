@@ -24,7 +24,8 @@ func mergeCmd() *cobra.Command {
 		Short: "Join the shards of a run, or of an exploration, into one folder",
 		Long: `Verifies every bundle of every shard, copies them into DIR (new or empty), and writes one index.
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
-Every planned scenario must have exactly one, or an inconclusive one and its repeat.
+Every planned scenario must have exactly one, or an inconclusive one and its repeat. The shards'
+journals are combined too, so the gate still knows of a failure in a shard that was retried.
 
 For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
 finding of each cause.
@@ -84,6 +85,9 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 		ev := p.Evidence
 		run.Plan, run.Scenarios, run.Families = ev.Plan, append(run.Scenarios, ev.Scenario), append(run.Families, ev.Family)
 	}
+	if err := reports.CollectAttempts(out, shards...); err != nil { // first, so that no kill leaves bundles without it
+		return err
+	}
 	if err := beginRun(w, out, run); err != nil {
 		return err
 	}
@@ -133,7 +137,9 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 
 func checkEmpty(dir string) error {
 	found, err := os.ReadDir(dir)
-	counts := func(e os.DirEntry) bool { return e.Name() != runner.LockFile && e.Name() != reports.RunsFolder }
+	counts := func(e os.DirEntry) bool {
+		return !slices.Contains([]string{runner.LockFile, reports.RunsFolder, reports.JournalFile}, e.Name())
+	}
 	if err == nil && slices.ContainsFunc(found, counts) {
 		return fmt.Errorf("%s is not empty", dir)
 	}

@@ -79,14 +79,16 @@ func (s *session) lockOut(ctx context.Context) (err error) {
 	return err
 }
 
-// WithLock calls do while an output folder is locked.
+// WithLock calls do while an output folder is locked. It is for commands that run scenarios in subfolders, as a soak
+// does with its rounds. Afterwards it copies their attempts to the folder's own journal, which outlives the subfolders.
 func WithLock(dir string, do func() error) error {
 	lock, err := Lock(dir)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	return do()
+	err = do()
+	return errors.Join(err, reports.CollectAttempts(dir, dir))
 }
 
 // checkOut makes the output folder. It refuses one in which the run would replace files that are

@@ -142,15 +142,15 @@ func runRound(ctx context.Context, o Options, seed uint64) Round {
 	return r
 }
 
-// KeepIndex removes everything of a run but its index, which has the timings for 'chaos compare'. It leaves a
-// folder with earlier runs alone.
+// KeepIndex removes everything of a run but its journal and its index, which has the timings for 'chaos compare'. It
+// leaves a folder with earlier runs alone.
 func KeepIndex(dir string) error {
 	if runs, err := reports.Runs(dir); err != nil || len(runs) > 1 {
 		return err // an earlier one may have failed
 	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		if f.Name() != reports.IndexJSON {
+		if f.Name() != reports.IndexJSON && f.Name() != reports.JournalFile {
 			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, f.Name())))
 		}
 	}

@@ -90,7 +90,7 @@ func fixedUpstream(ctx context.Context, source string) (bugs map[string]bool, _ 
 // runWithout writes the bundle of a scenario with its workaround off. Its error includes the wanted failure.
 func runWithout(ctx context.Context, o runner.Options, m regressions.Mutant) error {
 	o.Seeded = true
-	m.Scenario.Doc = "without the workaround " + m.Workaround + ", " + m.Scenario.Doc
+	m.Scenario.Doc = reports.WithoutWorkaround + m.Workaround + ", " + m.Scenario.Doc
 	m.Scenario.Command = func(set engine.Settings) string {
 		return fmt.Sprintf("make mutants MUTANT=%s SEED=%d", bugName(m.Workaround), set.Seed)
 	}

@@ -3,6 +3,7 @@
 package executor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -72,7 +73,9 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 		x.repeats, s.Alone = first.EvidenceDigest, true
 	}
 	if backend.Named(x.Config.Backend).Simulated {
-		return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
+		return x.record(s, func() (reports.Proof, error) {
+			return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
+		})
 	}
 	if x.OldRelease {
 		return x.execute(ctx, s, progress)
@@ -107,23 +110,54 @@ func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(
 	if err != nil {
 		return reports.Proof{}, err
 	}
-	p, _, err := engine.Execute(ctx, s, set)
+	p, err := x.record(s, func() (reports.Proof, error) {
+		p, _, err := engine.Execute(ctx, s, set)
+		return p, err
+	})
 	return p, errors.Join(err, set.Backend.Close())
+}
+
+// record calls run as one attempt in the output folder's journal. Every scenario that any command runs passes through
+// here, so the gate knows of all of them.
+func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (reports.Proof, error) {
+	c := x.Config
+	build := c.Build
+	if s.Control {
+		build = c.NATSServer
+	}
+	return reports.RecordAttempt(c.OutDir, reports.Evidence{
+		Plan:     reports.Plan{Run: cmp.Or(c.Plan.Run, c.RunID)},
+		Scenario: s.Name,
+		Family:   s.Family,
+		Doc:      s.Doc,
+		Variant:  s.Variant(),
+		Seed:     c.Seed,
+		Build:    reports.Build{Digest: build.Digest, Sync: cmp.Or(s.Sync, c.Sync), FileSystem: string(c.FileSystem)},
+		Harness:  c.Harness,
+		Env:      c.Env,
+	}, run)
 }
 
 // Repeat runs a scenario once more, alone, if the machine stalled in it. Otherwise the proof is nil.
 func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (*reports.Proof,
 	error) {
 	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
-	if err != nil || !first.Stalled() || ctx.Err() != nil {
+	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
 	}
 	set, err := x.open(ctx, &s, progress)
 	if err != nil {
 		return nil, err
 	}
-	p, err := suite.Repeat(ctx, s, set)
-	return p, errors.Join(err, set.Backend.Close())
+	var repeated *reports.Proof
+	_, err = x.record(s, func() (reports.Proof, error) {
+		var err error
+		if repeated, err = suite.Repeat(ctx, s, set); repeated == nil {
+			return reports.Proof{}, err
+		}
+		return *repeated, err
+	})
+	return repeated, errors.Join(err, set.Backend.Close())
 }
 
 // RepeatStalled is [Executor.Repeat] for each scenario of the catalogue. An experiment is not repeated: the user's

@@ -1,0 +1,102 @@
+package reports
+
+import (
+	"crypto/rand"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/internal/journal"
+	"github.com/unibus/unibus/reports/text"
+)
+
+// JournalFile is where an output folder records every attempt at a scenario. Lines are only ever appended to it.
+const JournalFile = journal.File
+
+// WithoutWorkaround begins the [Evidence.Doc] of a scenario that switches off one of the daemon's workarounds. Such a
+// scenario is meant to fail, so its failure does not count against the binary.
+const WithoutWorkaround = "without the workaround "
+
+// maxJournalReason is how many characters of a reason the journal keeps. The bundle has all of it.
+const maxJournalReason = 400
+
+// RecordAttempt calls run, which writes one bundle to the output folder out, and appends the attempt to the folder's
+// journal before and after the call. planned describes the attempt as far as it is known in advance. If the first
+// line cannot be written, run is not called, because nothing would remember the attempt after a kill.
+func RecordAttempt(out string, planned Evidence, run func() (Proof, error)) (Proof, error) {
+	planned.Started = time.Now().UTC()
+	attempt := unfinishedAttempt(planned)
+	attempt.ID = rand.Text()
+	if err := journal.Append(out, attempt); err != nil {
+		return Proof{}, err
+	}
+	proof, err := run()
+	if proof.EvidenceDigest != "" {
+		attempt = finishedAttempt(attempt.ID, proof)
+	} else if err != nil {
+		attempt.Why = journalReason(err.Error())
+	}
+	return proof, errors.Join(err, journal.Append(out, attempt))
+}
+
+// CollectAttempts appends to the journal of the output folder out every attempt that it lacks, of those that
+// [Attempts] finds in the folders from. One of those folders may be out itself: its journal then takes over the
+// attempts in its subfolders, and those of bundles that earlier releases wrote without a journal.
+func CollectAttempts(out string, from ...string) error {
+	lines, err := journal.Read(out)
+	if err != nil {
+		return err
+	}
+	recorded := newAttemptSet()
+	for _, a := range lines {
+		recorded.add(a)
+	}
+	found, err := Attempts(from...)
+	if err != nil {
+		return err
+	}
+	var missing []journal.Attempt
+	for _, a := range found {
+		// An unreadable bundle is not recorded, so that a good copy of it can still take its place.
+		if a.Unreadable == nil && recorded.add(a.Attempt) {
+			missing = append(missing, a.Attempt)
+		}
+	}
+	return journal.Append(out, missing...)
+}
+
+func unfinishedAttempt(ev Evidence) journal.Attempt {
+	return journal.Attempt{
+		Scenario: ev.Scenario,
+		Outcome:  journal.Unfinished,
+		Started:  ev.Started,
+		Family:   ev.Family,
+		Run:      journal.Run{ID: ev.Plan.Run, Seed: ev.Seed, Harness: ev.Harness.Digest},
+		Binary:   ev.Build.Digest,
+		Backend:  ev.Env.Backend,
+		Settings: journal.Settings{Sync: ev.Build.Sync, FileSystem: ev.Build.FileSystem, UpgradedFrom: ev.UpgradedFrom},
+		Control:  ev.Variant != "" || strings.HasPrefix(ev.Doc, WithoutWorkaround),
+		Bundle:   ev.Scenario,
+	}
+}
+
+func finishedAttempt(id string, p Proof) journal.Attempt {
+	a := unfinishedAttempt(p.Evidence)
+	a.ID, a.Evidence = id, p.EvidenceDigest
+	a.Why = journalReason(p.Why)
+	switch {
+	case p.Accuses(): // also if the scenario was interrupted after a crash or a loss
+		a.Outcome = journal.Failed
+	case p.Evidence.Interrupted:
+		a.Outcome = journal.Unfinished
+	case p.Status == StatusPass:
+		a.Outcome, a.Why = journal.Passed, ""
+	case p.Status == StatusNotRun:
+		a.Outcome = journal.NotRun
+	default:
+		a.Outcome = journal.Inconclusive
+	}
+	return a
+}
+
+func journalReason(why string) string { return text.Ellipsis(OneLine(why), maxJournalReason) }

@@ -1,0 +1,220 @@
+package reports
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/internal/journal"
+)
+
+// maxBundleDepth is how far below an output folder the commands put a bundle. The deepest is a replaced bundle of a
+// soak round, round-7/.runs/1/node-kill. The limit keeps the search short if the output folder is a home directory.
+const maxBundleDepth = 4
+
+// An Attempt is one execution of one scenario, as [Attempts] found it.
+type Attempt struct {
+	journal.Attempt
+
+	// Dir is where the attempt's bundle is now. It is "" if the bundle was not found, or was never sealed.
+	Dir string
+	// Unreadable is set for a sealed bundle that no journal lists and that cannot be judged. It may hold a failure.
+	Unreadable error
+}
+
+// Attempts returns every attempt that the output folders know of, the oldest first. It reads their journals and those
+// of their subfolders, such as the rounds of a soak.
+//
+// A bundle that no journal lists counts as an attempt too. That covers folders written before there was a journal,
+// bundles that were copied in, and a run that was killed between sealing its evidence and recording the verdict.
+func Attempts(folders ...string) ([]Attempt, error) {
+	search := attemptSearch{attempts: newAttemptSet()}
+	for _, folder := range folders {
+		if err := search.walk(folder, "."); err != nil {
+			return nil, err
+		}
+	}
+	for _, b := range search.bundles {
+		search.attempts.addBundle(b)
+	}
+	var all []Attempt
+	for _, a := range search.attempts.inOrder {
+		all = append(all, *a)
+	}
+	slices.SortStableFunc(all, func(a, b Attempt) int { return a.Started.Compare(b.Started) })
+	return all, nil
+}
+
+// An attemptSearch gathers the journals and the bundles below output folders.
+type attemptSearch struct {
+	attempts *attemptSet
+	bundles  []foundBundle
+}
+
+type foundBundle struct {
+	dir      string
+	relative string // to the output folder, with slashes
+}
+
+func (s *attemptSearch) walk(root, relative string) error {
+	dir := filepath.Join(root, relative)
+	entries, err := os.ReadDir(dir)
+	if relative != "." && (errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)) {
+		return nil // such as lost+found at the top of a volume, or a folder that a running soak has just removed
+	}
+	if err != nil {
+		return fmt.Errorf("look for earlier attempts: %w", err)
+	}
+	if relative != "." && slices.ContainsFunc(entries, isBundleFile) {
+		s.bundles = append(s.bundles, foundBundle{dir, filepath.ToSlash(relative)})
+		return nil
+	}
+	lines, err := journal.Read(dir)
+	if err != nil {
+		return err
+	}
+	for _, a := range lines {
+		a.Bundle = filepath.ToSlash(filepath.Join(relative, a.Bundle))
+		s.attempts.add(a)
+	}
+	for _, e := range entries {
+		below := filepath.Join(relative, e.Name())
+		hidden := strings.HasPrefix(e.Name(), ".") && e.Name() != RunsFolder
+		if !e.IsDir() || hidden || strings.Count(below, string(filepath.Separator)) >= maxBundleDepth {
+			continue
+		}
+		if err := s.walk(root, below); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isBundleFile(e fs.DirEntry) bool { return e.Name() == HistoryFile || e.Name() == EvidenceFile }
+
+// An attemptSet combines what several journal lines and bundles say about the same attempt.
+type attemptSet struct {
+	inOrder    []*Attempt
+	byID       map[string]*Attempt
+	byEvidence map[string]*Attempt
+}
+
+func newAttemptSet() *attemptSet {
+	return &attemptSet{byID: map[string]*Attempt{}, byEvidence: map[string]*Attempt{}}
+}
+
+// add reports whether the line told the set something new.
+func (s *attemptSet) add(line journal.Attempt) bool {
+	known := s.byID[line.ID]
+	if known == nil {
+		known = s.byEvidence[line.Evidence] // two folders may each have made up an ID for the same bundle
+	}
+	switch {
+	case known == nil:
+		known = &Attempt{}
+		s.inOrder = append(s.inOrder, known)
+	case !line.Supersedes(known.Attempt):
+		return false
+	}
+	known.Attempt = line
+	s.byID[line.ID] = known
+	if line.Evidence != "" {
+		s.byEvidence[line.Evidence] = known
+	}
+	return true
+}
+
+// addBundle notes where a bundle is. It adds an attempt for a bundle that no journal lists.
+func (s *attemptSet) addBundle(b foundBundle) {
+	if m, err := readManifest(b.dir); err == nil && s.locate(m.evidence().digest(), b.dir) {
+		return // the usual case, which spares reading the proof
+	}
+	if !exists(filepath.Join(b.dir, ManifestFile)) && !wasJudged(b.dir) {
+		s.addUnsealed(b)
+		return
+	}
+	proof, err := readOrJudge(b.dir)
+	if err != nil {
+		s.inOrder = append(s.inOrder, &Attempt{Attempt: describeBundle(b), Dir: b.dir, Unreadable: err})
+		return
+	}
+	line := finishedAttempt(proof.EvidenceDigest, proof)
+	line.Bundle = b.relative
+	if started := s.startOf(line); started != nil && s.byEvidence[line.Evidence] == nil {
+		line.ID = started.ID
+	}
+	s.add(line)
+	s.locate(line.Evidence, b.dir)
+}
+
+// locate reports whether the set has the attempt with the given evidence, and notes dir as its bundle. Among several
+// copies of a bundle it prefers the one that is named after the scenario.
+func (s *attemptSet) locate(evidence, dir string) bool {
+	a := s.byEvidence[evidence]
+	if a == nil {
+		return false
+	}
+	if a.Dir == "" || strings.TrimSuffix(filepath.Base(dir), StalledSuffix) == a.Scenario {
+		a.Dir = dir
+	}
+	return true
+}
+
+// startOf returns the attempt without a verdict that a bundle completes, or nil. A run makes one attempt at a scenario
+// at a time, so the only candidate is the last one that started before the bundle did.
+func (s *attemptSet) startOf(finished journal.Attempt) *Attempt {
+	var last *Attempt
+	for _, a := range s.inOrder {
+		if a.Run != finished.Run || a.Scenario != finished.Scenario || a.Started.After(finished.Started) {
+			continue
+		}
+		if last == nil || a.Started.After(last.Started) {
+			last = a
+		}
+	}
+	if last == nil || last.Evidence != "" {
+		return nil
+	}
+	return last
+}
+
+// addUnsealed adds an attempt for the remains of a killed scenario, unless a journal has an attempt that explains them.
+func (s *attemptSet) addUnsealed(b foundBundle) {
+	line := describeBundle(b)
+	explains := func(a *Attempt) bool { return a.Scenario == line.Scenario && a.Evidence == "" }
+	if !slices.ContainsFunc(s.inOrder, explains) {
+		s.add(line)
+	}
+}
+
+// describeBundle returns what can be known of a bundle that has no verdict. Without readable evidence, that is only
+// the name of its folder and the time of the folder's last change.
+func describeBundle(b foundBundle) journal.Attempt {
+	ev, _, err := readEvidence(b.dir)
+	if err != nil {
+		name, _, _ := strings.Cut(filepath.Base(b.dir), unfinishedInfix)
+		ev = Evidence{Scenario: strings.TrimSuffix(name, StalledSuffix)}
+		if info, err := os.Stat(b.dir); err == nil {
+			ev.Started = info.ModTime().UTC()
+		}
+	}
+	line := unfinishedAttempt(ev)
+	line.ID, line.Bundle = "unsealed:"+ev.Scenario, b.relative
+	return line
+}
+
+// readOrJudge returns a sealed bundle's proof. If the proof is missing or damaged, it judges the evidence in memory.
+func readOrJudge(dir string) (Proof, error) {
+	if proof, err := ReadProof(dir); err == nil {
+		return proof, nil
+	}
+	sealed, err := Open(dir)
+	if err != nil {
+		return Proof{}, err
+	}
+	return sealed.Judge()
+}
