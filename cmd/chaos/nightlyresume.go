@@ -109,7 +109,7 @@ func (n *night) once(ctx context.Context, done *bool, step func() error) error {
 }
 
 func (n *night) sayHowToResume() {
-	c := fmt.Sprintf("chaos nightly --resume --out %q", n.opts.Out)
+	c := fmt.Sprintf("%s nightly --resume --out %q", os.Args[0], n.opts.Out)
 	if n.opts.Shard != "" {
 		c += " --shard " + n.shard.String()
 	}

@@ -23,7 +23,7 @@ func TestAResumedRunStaysRed(t *testing.T) {
 	}
 	run("--resume", exitUsage, "no such run")
 	run("lone-node-leader graceful-stop --sut nats-server@v2.15.3 --backend simulation --seed 1 --procs 1 --fail-fast",
-		exitFail, "to go on: make chaos RESUME=1")
+		exitFail, " run --resume --out "+out)
 	run("--resume --seed 2", exitUsage, `the run has --seed "1"`)
 	run("--resume --sut membershipd", exitUsage, "another binary under test")
 	run("--resume", exitFail, "1 of 2 scenarios to go")

@@ -10,7 +10,6 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -29,6 +28,7 @@ type request struct {
 	Random      engine.RandomFaults `json:"random"`
 	Regressions string              `json:"regressions,omitempty"`
 	Procs       int                 `json:"procs"`
+	NATS        string              `json:"nats,omitempty"` // the embedded server, if make's variable chose it
 
 	Harness string            `json:"harness"`
 	Build   string            `json:"build"`
@@ -41,6 +41,9 @@ func (s *session) request() request {
 		Sync: o.Sync, FileSystem: o.FileSystem, Full: o.Full, Race: o.Race, Random: o.Random,
 		Regressions: absolute(o.Regressions), Procs: o.Procs,
 		Harness: s.cfg.Harness.Digest, Build: s.cfg.Build.Digest, Inputs: map[string]string{}}
+	if s.cfg.Build.Selected && o.SUT == string(s.kind) {
+		r.NATS = s.cfg.Build.Embeds
+	}
 	if o.file.path != "" {
 		r.File, r.SUT = absolute(o.file.path), o.file.server
 	}
@@ -84,7 +87,7 @@ func (s *session) begin() (err error) {
 		if run.Request, err = json.Marshal(s.request()); err != nil {
 			return err
 		}
-		run.Resume = s.resumeCommand(run.Info.ID)
+		run.Resume = s.request().resumeCommand(s.opts.Out, run.Info.ID)
 	}
 	notes, err := run.Begin(s.opts.Out)
 	for _, note := range notes {
@@ -102,19 +105,4 @@ func (s *session) info() reports.RunInfo {
 	}
 	info.Seconds += time.Since(s.began).Seconds()
 	return info
-}
-
-// resumeCommand names the run by its id. Without one it means the newest.
-func (s *session) resumeCommand(id string) string {
-	c, out, run := "chaos run --resume", " --out ", " --run-id "
-	if s.cfg.Source != "" && s.opts.file.path == "" {
-		c, out, run = "make chaos RESUME=1", " OUT=", " RUN_ID="
-		if s.cfg.Build.Selected && s.opts.SUT == string(s.kind) {
-			c += " NATS=" + s.cfg.Build.Embeds
-		}
-	}
-	if c += out + plan.Quoted(s.opts.Out); id != "" {
-		c += run + plan.Quoted(id)
-	}
-	return c
 }

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -22,6 +23,8 @@ type resumption struct {
 	run   reports.Run
 	asked request
 	lock  *os.File // of the output folder
+	// allShards means that the user named no shard. The session then resumes every shard that shares the folder.
+	allShards bool
 }
 
 // Resume goes on with the newest run in Options.Out, or with the one of Options.RunID. It runs what is missing, was
@@ -93,6 +96,10 @@ func (r *resumption) restore(o *Options) error {
 	if o.Seeded { // 0 is a seed too
 		seed = fmt.Sprint(o.Seed)
 	}
+	r.allShards = shard.Count == 0
+	if strings.HasSuffix(info.Shard, fmt.Sprint("/", shard.Count)) { // the record names only the last shard to begin
+		info.Shard = shard.String()
+	}
 	o.Shard, o.Previous, o.Regressions = shard.String(), absolute(o.Previous), absolute(o.Regressions)
 	o.SUT, o.Procs, o.Random = cmp.Or(o.SUT, was.SUT), cmp.Or(o.Procs, was.Procs), was.Random
 	o.RunID, o.Seed, o.Seeded, o.resumed = info.ID, info.Seed, true, r
@@ -132,6 +139,10 @@ func (s *session) reopen() error {
 	if !slices.Equal(s.cfg.Plan.Scenarios, r.run.Plan.Scenarios) {
 		return errors.New("--resume: the run has planned other scenarios than it would now; resume it where it began")
 	}
+	if slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) }) {
+		return fmt.Errorf("--resume: shard %s has not begun in %s; leave out --shard, or start it without --resume",
+			s.shard, s.opts.Out)
+	}
 	s.cfg.Plan = r.run.Plan
 	pending, err := r.run.Reopen()
 	if err != nil {
@@ -155,7 +166,7 @@ func (s *session) pending() []engine.Scenario {
 // goOn returns the command that resumes the run, or "" if that would do nothing.
 func (s *session) goOn() string {
 	if runs, _ := reports.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() { // the index reports an error
-		return s.resumeCommand("")
+		return ResumeCommand(runs[0], s.opts.Out)
 	}
 	return ""
 }

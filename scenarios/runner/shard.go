@@ -97,7 +97,11 @@ func (s *session) applyShard() error {
 		s.planned = append(s.planned, sc.Name)
 	}
 	slices.Sort(s.planned)
-	s.list = sh.pick(s.list)
+	if r := s.opts.resumed; r != nil && r.allShards && sh.Count > 0 {
+		s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) })
+	} else {
+		s.list = sh.pick(s.list)
+	}
 	if len(s.list) == 0 {
 		return errors.New("--shard: there are more parts than scenarios, and nothing is left for this one")
 	}

@@ -1,0 +1,58 @@
+package runner
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// ResumeCommand returns the command that resumes a run of the output folder out. The command works in the current
+// directory, also if the folder has been moved since the run began. ResumeCommand returns "" if this chaos cannot
+// resume the run, because another one began it.
+func ResumeCommand(run reports.Run, out string) string {
+	var asked request
+	if json.Unmarshal(run.Request, &asked) != nil || asked.Harness != Harness("").Digest {
+		return ""
+	}
+	return asked.resumeCommand(out, run.Info.ID)
+}
+
+// resumeCommand prefers make, which most users know and which applies NATS=. But make runs the clone's own bin/chaos,
+// and passes its variables to the shell without quotes. In all other cases the command calls this program directly.
+func (r request) resumeCommand(out, id string) string {
+	direct := plan.Quoted(os.Args[0]) + " run --resume --out " + plan.Quoted(out) + " --run-id " + plan.Quoted(id)
+	clone, err := program.Source()
+	if err != nil || r.File != "" || !isThisProgram(filepath.Join(clone, "bin", "chaos")) {
+		return direct
+	}
+	command := "make"
+	if !sameFile(".", clone) {
+		command, out = "make -C "+plan.Quoted(clone), absolute(out)
+	}
+	if plan.Quoted(out) != out || plan.Quoted(id) != id {
+		return direct
+	}
+	command += " chaos RESUME=1"
+	if r.NATS != "" {
+		command += " NATS=" + plan.Quoted(r.NATS)
+	}
+	return command + " OUT=" + out + " RUN_ID=" + id
+}
+
+func isThisProgram(path string) bool {
+	self, err := os.Executable()
+	return err == nil && sameFile(self, path)
+}
+
+func sameFile(a, b string) bool {
+	first, err := os.Stat(a)
+	if err != nil {
+		return false
+	}
+	second, err := os.Stat(b)
+	return err == nil && os.SameFile(first, second)
+}
