@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/runner"
 )
 
 // gateFlags are the options of `chaos gate`.
@@ -38,8 +39,9 @@ the run planned has passed, and the run included what the policy requires. It ju
 recorded evidence again, by the claims of this program, not by those in the bundles. It also
 prints the costs that have changed, as the scenario cost has measured them.
 
-Of a folder with several runs it judges the newest that planned what the policy requires. A later
-failure of the same binary, scenario and settings stops it too.
+Of a folder with several runs it judges the newest that planned what the policy requires. Any
+failure of the same binary in the folder's journal stops the gate, unless the judged run started
+later and passed that scenario, or the failure had another --sync, --file-system or --previous.
 
 With --key only bundles that one of the keys signed ('chaos sign') are accepted. With --sign and
 --statement a gate that passes writes a signed statement about the build. Hosts check it with
@@ -100,7 +102,7 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	}
 	now := time.Now()
 	g := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
-		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName}
+		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName, ResumeCommand: runner.ResumeCommand}
 	chosen, err := g.Choose(args)
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)

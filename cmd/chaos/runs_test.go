@@ -6,21 +6,25 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/runner"
 )
 
 // proofsFolder gets made-up runs. A letter is a scenario: "a" passes, and "A" loses a message.
 type proofsFolder struct {
 	*testing.T
 
-	dir  string
-	runs int
+	dir            string
+	runs           int
+	withoutJournal bool // as up to 0.7.0
 }
 
 func newProofsFolder(t *testing.T) *proofsFolder { return &proofsFolder{T: t, dir: t.TempDir()} }
@@ -32,27 +36,86 @@ func (f *proofsFolder) must(err error) {
 	}
 }
 
+// thisChaos is the request of a run that this program can resume.
+var thisChaos = sync.OnceValue(func() []byte { return fmt.Appendf(nil, `{"harness":%q}`, runner.Harness("").Digest) })
+
 func (f *proofsFolder) begin(letters string) (reports.Run, []string) {
 	f.runs++
 	id, names := fmt.Sprint("r", f.runs), strings.Split(strings.ToLower(letters), "")
 	run := reports.Run{Info: reports.RunInfo{ID: id, Started: time.Now()}, Plan: reports.Plan{Run: id, Scenarios: names},
-		Scenarios: names, Request: []byte("{}"), Resume: "resume " + id}
+		Scenarios: names, Request: thisChaos()}
 	notes, err := run.Begin(f.dir)
 	f.must(err)
+	if f.withoutJournal {
+		f.must(os.RemoveAll(filepath.Join(f.dir, reports.JournalFile)))
+	}
 	return run, notes
 }
 
 func (f *proofsFolder) play(run reports.Run, letters string, changes ...func(*reports.Evidence)) {
 	for _, letter := range letters {
-		dir := filepath.Join(f.dir, string(unicode.ToLower(letter)))
-		writeBundleOf(f.T, dir, unicode.IsUpper(letter), func(ev *reports.Evidence) {
-			ev.Plan = run.Plan
-			for _, change := range changes {
-				change(ev)
-			}
-		})
+		f.attempt(run, letter, reports.ReadProof, changes...)
 	}
 }
+
+// attempt writes the bundle of one scenario as the harness does, and then calls finish with the bundle's folder.
+func (f *proofsFolder) attempt(run reports.Run, letter rune, finish func(dir string) (reports.Proof, error),
+	changes ...func(*reports.Evidence)) {
+	name := string(unicode.ToLower(letter))
+	describe := func(ev *reports.Evidence) {
+		ev.Plan = run.Plan
+		for _, change := range changes {
+			change(ev)
+		}
+	}
+	write := func() (reports.Proof, error) {
+		writeBundleOf(f.T, filepath.Join(f.dir, name), unicode.IsUpper(letter), describe)
+		return finish(filepath.Join(f.dir, name))
+	}
+	if f.withoutJournal {
+		_, err := write()
+		f.must(err)
+		return
+	}
+	planned := reports.Evidence{Scenario: name, Family: name, Build: reports.Build{Digest: digestOfLetter("a")}}
+	describe(&planned)
+	_, err := reports.RecordAttempt(f.dir, planned, write)
+	f.must(err)
+}
+
+// kill makes an attempt during which chaos is killed, before or after it seals the evidence.
+func (f *proofsFolder) kill(run reports.Run, letter rune, sealed bool, changes ...func(*reports.Evidence)) {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		f.attempt(run, letter, func(dir string) (reports.Proof, error) {
+			f.unjudge(dir)
+			if !sealed {
+				f.must(os.Remove(filepath.Join(dir, reports.ManifestFile)))
+				f.must(os.Remove(filepath.Join(dir, reports.EvidenceFile)))
+			}
+			runtime.Goexit()
+			return reports.Proof{}, nil
+		}, changes...)
+	})
+	wg.Wait()
+}
+
+// unjudge turns a bundle back into what it was when its evidence was sealed.
+func (f *proofsFolder) unjudge(dir string) {
+	manifest, err := os.ReadFile(filepath.Join(dir, reports.ManifestFile))
+	f.must(err)
+	for _, name := range []string{reports.ProofFile, reports.ReportFile, reports.JUnitFile} {
+		manifest = regexp.MustCompile(`.*  `+name+`\n`).ReplaceAll(manifest, nil)
+		f.must(os.Remove(filepath.Join(dir, name)))
+	}
+	write(f.T, string(manifest), dir, reports.ManifestFile)
+}
+
+func digestOfLetter(letter string) string { return "sha256:" + strings.Repeat(letter, 64) }
+
+func ofAnotherBinary(ev *reports.Evidence) { ev.Build.Digest = digestOfLetter("b") }
+
+func withAnotherSync(ev *reports.Evidence) { ev.Build.Sync = "2m" }
 
 func (f *proofsFolder) run(letters string, changes ...func(*reports.Evidence)) (notes []string) {
 	run, notes := f.begin(letters)
@@ -92,28 +155,39 @@ func TestTheGateChoosesARun(t *testing.T) {
 		"a b":     {exitInconclusive, "require a"},
 		"aB b":    {exitFail, "run r1"},
 		"ab aB":   {exitFail, "run r2"},
-		"ab B b":  {exitFail, "A later run of this binary has failed b"},
+		"ab B b":  {exitFail, "This binary has failed b"},
 		"aB ab":   {exitOK, "failed b in an earlier run"},
 		"ab B ab": {exitOK, "failed b in an earlier run"},
-		"ab C":    {exitOK, "has since failed c"},
+		"ab C":    {exitFail, "The judged run lacks that scenario"},
+		"C ab":    {exitFail, "The judged run lacks that scenario"},
+		"C abc":   {exitOK, "failed c in an earlier run"},
 	} {
-		t.Run(runs, func(t *testing.T) {
-			f := newProofsFolder(t)
-			for letters := range strings.FieldsSeq(runs) {
-				f.run(letters)
-			}
-			f.gate(want.code, want.says)
-		})
+		for _, withoutJournal := range []bool{false, true} {
+			t.Run(fmt.Sprint(runs, " without journal: ", withoutJournal), func(t *testing.T) {
+				f := newProofsFolder(t)
+				f.withoutJournal = withoutJournal
+				for letters := range strings.FieldsSeq(runs) {
+					f.run(letters)
+				}
+				f.gate(want.code, want.says)
+			})
+		}
 	}
 }
 
 func TestAFailureOfSomethingElseIsOnlyNamed(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
-	f.run("B", func(ev *reports.Evidence) { ev.Build.Sync = "2m" })
-	f.gate(exitOK, "other settings")
-	f.run("B", func(ev *reports.Evidence) { ev.Build.Digest = "sha256:" + strings.Repeat("b", 64) })
+	f.run("B", withAnotherSync)
+	f.gate(exitOK, "failed b with other settings")
+	f.run("C", func(ev *reports.Evidence) { ev.Build.FileSystem = "posix" })
+	f.gate(exitOK, "failed c with other settings")
+	f.run("A", func(ev *reports.Evidence) { ev.UpgradedFrom = digestOfLetter("c") })
+	f.gate(exitOK, "failed a with other settings")
+	f.run("B", ofAnotherBinary)
 	f.gate(exitOK, "Another binary has failed b")
+	f.run("B", func(ev *reports.Evidence) { ev.Doc = reports.WithoutWorkaround + "x" }) // as 'make mutants' does
+	f.gate(exitOK, "gate pass")
 }
 
 func TestTheGateNeverFallsBack(t *testing.T) {
@@ -124,9 +198,9 @@ func TestTheGateNeverFallsBack(t *testing.T) {
 	killed, _ := f.begin("ab")
 	f.play(killed, "a")
 	write(t, "", f.dir, "b", reports.HistoryFile)
-	f.gate(exitInconclusive, "to go on: resume r3")
+	f.gate(exitInconclusive, "--out "+f.dir+" --run-id r3")
 	f.run("a")
-	f.gate(exitInconclusive, "to go on: resume r3")
+	f.gate(exitInconclusive, "--out "+f.dir+" --run-id r3")
 	f.reopen(1, "b")
 	f.play(killed, "b")
 	f.gate(exitOK, "run r3")
@@ -137,12 +211,10 @@ func TestResumingIsNoRetry(t *testing.T) {
 	interrupted := func(ev *reports.Evidence) { ev.Errors, ev.Interrupted = []string{"interrupted"}, true }
 	f := newProofsFolder(t)
 	run, _ := f.begin("abcdefgh")
-	f.play(run, "aBH")
+	f.play(run, "aB")
+	f.kill(run, 'H', true)
 	f.play(run, "cD", inconclusive)
 	f.play(run, "eF", interrupted)
-	manifest, err := os.ReadFile(filepath.Join(f.dir, "h", reports.ManifestFile)) // h was killed after its seal
-	f.must(err)
-	write(t, regexp.MustCompile(`.* proof.json\n`).ReplaceAllString(string(manifest), ""), f.dir, "h", "MANIFEST")
 	f.reopen(0, "ceg")
 	f.gate(exitFail, "fail          h")
 
@@ -186,7 +258,8 @@ func TestAUsersCopiesStayInPlace(t *testing.T) {
 	f.run("b")
 	f.gate(exitOK, "run r1, 2 bundles")
 	f.begin("")
-	if left, _ := fs.Glob(os.DirFS(f.dir), "[a-z]*"); !slices.Equal(left, []string{reports.JUnitFile, "saved"}) {
+	if left, _ := fs.Glob(os.DirFS(f.dir), "[a-z]*"); !slices.Equal(left,
+		[]string{reports.JournalFile, reports.JUnitFile, "saved"}) {
 		t.Errorf("the folder has %q", left)
 	}
 }
@@ -241,7 +314,91 @@ func TestALaterLossCannotHide(t *testing.T) {
 	f.run("ab")
 	f.run("B", func(ev *reports.Evidence) { ev.Errors, ev.Interrupted = []string{"interrupted"}, true })
 	f.run("b")
-	f.gate(exitFail, "A later run of this binary has failed b")
+	f.gate(exitFail, "This binary has failed b")
 	write(t, "{", f.dir, ".runs", "2", "b", reports.ProofFile)
+	write(t, "{", f.dir, ".runs", "2", "b", reports.EvidenceFile)
+	f.gate(exitFail, "This binary has failed b")
+	f.must(os.Remove(filepath.Join(f.dir, reports.JournalFile)))
 	f.gate(exitUsage, "may hold a failure")
+}
+
+func TestNamingBundlesHidesNoFailure(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab")
+	f.run("C")
+	policy := write(t, "format: unibus-policy/2\nrequire: [a, b]\n", t.TempDir(), "policy.yaml")
+	for _, args := range [][]string{{"a", "b"}, {".runs/1"}} {
+		for i := range args {
+			args[i] = filepath.Join(f.dir, args[i])
+		}
+		if code, said := command(gateCmd(testClaims), append(args, "--policy", policy)...); code != exitFail {
+			t.Errorf("the gate on %q exits with %d:\n%s", args, code, said)
+		}
+	}
+}
+
+func TestTheGateSaysWhatACopyLacks(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab")
+	f.run("c")
+	f.must(os.RemoveAll(filepath.Join(f.dir, reports.RunsFolder)))
+	f.gate(exitOK, "run r1, 2 bundles")
+	f.run("b")
+	f.must(os.RemoveAll(filepath.Join(f.dir, reports.RunsFolder)))
+	f.gate(exitInconclusive, "b: Its bundle is missing")
+	f.run("ab")
+	f.must(os.Remove(filepath.Join(f.dir, reports.JournalFile)))
+	f.gate(exitOK, reports.JournalFile+" is missing")
+}
+
+func TestPruningKeepsTheFailureOfAFolderWithoutAJournal(t *testing.T) {
+	f := newProofsFolder(t)
+	f.withoutJournal = true
+	f.run("C")
+	f.run("c")
+	f.withoutJournal = false
+	f.prune()
+	f.run("ab")
+	f.gate(exitFail, "its bundle is missing")
+}
+
+// prune removes the replaced bundles of all earlier runs, by making a failed run that is larger than the limit.
+func (f *proofsFolder) prune() {
+	f.run("Z", ofAnotherBinary)
+	f.must(os.Truncate(write(f.T, "", f.dir, "z", "large"), 3<<30)) // sparse
+	f.run("z", ofAnotherBinary)
+	large, err := filepath.Glob(filepath.Join(f.dir, reports.RunsFolder, "*", "z", "large"))
+	f.must(err)
+	f.must(os.Remove(large[0]))
+}
+
+func TestSignCoversEachRunThatTheGateMayJudge(t *testing.T) {
+	f := newProofsFolder(t)
+	for _, letters := range []string{"ab", "ab", "a", "b"} {
+		f.run(letters)
+	}
+	key := filepath.Join(t.TempDir(), "key")
+	command(keygenCmd(), key)
+	if _, said := command(signCmd(), "--key", key, f.dir); strings.Count(said, "signed ") != 4 {
+		t.Errorf("want the bundles of all runs but the first signed:\n%s", said)
+	}
+	f.gate(exitOK, "run r2", "--key", key+publicSuffix)
+}
+
+func TestShardsInOneFolderFormOneRun(t *testing.T) {
+	f := newProofsFolder(t)
+	f.shard("s", "1/2", "a")
+	f.run("c")
+	f.shard("s", "2/2", "b")
+	f.gate(exitOK, "run s, 2 bundles")
+}
+
+// shard runs one scenario of a run that plans a and b.
+func (f *proofsFolder) shard(id, part, letter string) {
+	run := reports.Run{Info: reports.RunInfo{ID: id, Started: time.Now(), Shard: part},
+		Plan: reports.Plan{Run: id, Scenarios: []string{"a", "b"}}, Scenarios: []string{strings.ToLower(letter)}}
+	_, err := run.Begin(f.dir)
+	f.must(err)
+	f.play(run, letter)
+	f.must(reports.WriteIndex(f.dir, run.Info))
 }

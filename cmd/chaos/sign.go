@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,8 +68,9 @@ func signCmd() *cobra.Command {
 		Use:   "sign --key FILE DIR...",
 		Short: "Verify proof bundles and sign them",
 		Long: `Verifies each bundle, or each bundle directly below DIR, and writes ` + reports.AttestationFile + `
-into it. The signature covers every file of the bundle, the binary under test, and the result. It tells
-who vouches for a bundle: the proof of a failure can be signed too.
+into it. It also signs the bundles of each earlier run in DIR that the gate may still judge. The
+signature covers every file of the bundle, the binary under test, and the result. It tells who
+vouches for a bundle: the proof of a failure can be signed too.
 
 'chaos verify --key FILE.pub DIR' checks it, and so does cosign:
   cosign verify-blob-attestation --key FILE.pub --insecure-ignore-tlog \
@@ -87,30 +87,16 @@ Exit code 0: all are signed. 2: a bundle is not valid, or the key cannot be used
 			if err != nil {
 				return fmt.Errorf("sign: %w", err)
 			}
-			dirs, err := gate.Expand(args)
+			dirs, err := gate.Judgeable(args)
 			if err != nil {
 				return fmt.Errorf("sign: %w", err)
 			}
-			return signBundles(printable(cmd.OutOrStdout()), append(dirs, replacedBundles(args, dirs)...), k)
+			return signBundles(printable(cmd.OutOrStdout()), dirs, k)
 		},
 	}
 	cmd.Flags().StringVar(&key, "key", "", "file of the secret key (chaos keygen); only its owner may be able to "+
 		"read it")
 	return cmd
-}
-
-// replacedBundles completes the runs that have a bundle among dirs. The gate may judge any of them.
-func replacedBundles(folders, dirs []string) (more []string) {
-	listed := func(dir string) bool { return slices.Contains(dirs, dir) }
-	for _, folder := range folders {
-		runs, _ := reports.Runs(folder) // the gate reports a record that cannot be read
-		for _, r := range runs {
-			if all := r.Bundles(); slices.ContainsFunc(all, listed) {
-				more = append(more, slices.DeleteFunc(all, listed)...)
-			}
-		}
-	}
-	return more
 }
 
 func signBundles(w io.Writer, dirs []string, k ed25519.PrivateKey) error {

@@ -74,7 +74,7 @@ type Decision struct {
 	NotTested map[string]string `json:"not_tested,omitempty"`
 	// Costs are what the build uses, with the limits that the policy gives.
 	Costs []check.CostRow `json:"costs,omitempty"`
-	// Notes are about the other runs in the folder.
+	// Notes name the failed and unfinished attempts that do not stop the gate, and say which run was chosen.
 	Notes []string `json:"notes,omitempty"`
 	// Resume has the command that goes on with an inconclusive run, or one for each shard.
 	Resume []string `json:"resume,omitempty"`
@@ -118,12 +118,15 @@ type Gate struct {
 	CurrentName func(name string) string
 	// Progress is called before each bundle is verified, and done after that; nil for none.
 	Progress func(dir string) (done func())
+	// ResumeCommand returns the command that resumes a run in a folder, or "" if none can. If it is nil, the gate
+	// gives the command that the run has recorded.
+	ResumeCommand func(run reports.Run, folder string) string
 }
 
 // Decide verifies every bundle and applies the policy.
 func (g Gate) Decide(dirs []string) Decision { return g.DecideOn(Choice{Dirs: dirs}) }
 
-// DecideOn is Decide that also weighs the failures of the runs that were not chosen.
+// DecideOn is Decide that also checks the attempts outside the chosen run. A failure among them can stop the gate.
 func (g Gate) DecideOn(c Choice) Decision {
 	d := Decision{Policy: g.Policy.Name, Findings: []Finding{}, Notes: slices.Clone(c.notes)}
 	if err := g.Policy.check(); err != nil {
@@ -180,7 +183,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 	for _, b := range rejected {
 		d.add(b.Dir, Inconclusive, "%s", g.rejected(b.proof.Evidence))
 	}
-	d.planned(g.Policy, run.Plan, proofs)
+	d.planned(g.Policy, run.Plan, proofs, c)
 	d.required(g.Policy, run.Plan, proofs)
 	if g.Policy.RequireDefaults {
 		d.defaults(run.Plan)
@@ -196,7 +199,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 	if g.Baseline != nil {
 		d.pace(g.Baseline, proofs)
 	}
-	g.weighOthers(&d, c.others, proofs)
+	g.checkAttempts(&d, c, g.judgedRun(&d, c, all, proofs))
 	if d = d.conclude(); d.Outcome == Inconclusive {
 		d.Resume = c.resume
 	}
@@ -270,14 +273,14 @@ func (g Gate) rejected(ev reports.Evidence) string {
 }
 
 // planned demands that everything that the run planned has passed.
-func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*reports.Proof) {
+func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*reports.Proof, c Choice) {
 	if len(plan.Scenarios) == 0 {
 		d.add("run", Inconclusive, "No bundle can be judged.")
 	}
 	for _, name := range plan.Scenarios {
 		p := proofs[name]
 		if p == nil {
-			d.add(name, Inconclusive, "It was planned, and no bundle of it can be judged.")
+			d.add(name, Inconclusive, "%s", c.whyMissing(plan.Run, name))
 			continue
 		}
 		d.add(name, outcomeOf(policy, *p), "%s%s", p.Why, unwatched(p))

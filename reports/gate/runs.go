@@ -1,9 +1,11 @@
 package gate
 
 import (
-	"cmp"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -11,70 +13,167 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// A Choice is what the gate judges of folders that may hold several runs.
+// A Choice is what the gate looks at in its folders: the bundles of the one run that it judges, and the record of all
+// other attempts.
 type Choice struct {
-	Dirs []string // the bundles
+	Dirs []string // the bundles of the judged run
 
-	others []otherBundle
-	notes  []string
-	resume []string
-}
-
-// An otherBundle is of a run that is not judged.
-type otherBundle struct {
-	dir        string
-	since      time.Time // when the judged run began
-	ofLaterRun bool
+	attempts []reports.Attempt // of all runs, the oldest first
+	runID    string            // of the judged run, if a folder records it
+	// notBefore is when the judged run started, if a folder records that. An earlier run may have had the same ID.
+	notBefore time.Time
+	notes     []string
+	resume    []string
 }
 
 // Choose is [Expand] for the gate. Of a folder with several runs it takes the newest that planned what the policy
 // requires, whatever became of that run. If none did, it takes the newest.
-func (g Gate) Choose(args []string) (c Choice, _ error) {
-	for _, folder := range args {
-		runs, unreadable := reports.Runs(folder)
-		if len(runs) == 0 {
-			dirs, err := Expand([]string{folder})
-			if err := cmp.Or(err, unreadable); err != nil {
-				return c, err
-			}
-			c.Dirs = append(c.Dirs, dirs...)
-			continue
-		}
-		if err := checkListed(folder); err != nil {
+func (g Gate) Choose(args []string) (Choice, error) {
+	var c Choice
+	for _, arg := range args {
+		if err := g.chooseFrom(&c, arg); err != nil {
 			return c, err
 		}
-		c.add(folder, runs, g.renamedPolicy())
 	}
-	return c, nil
+	var err error
+	c.attempts, err = reports.Attempts(outputFolders(args)...)
+	return c, err
 }
 
-func (c *Choice) add(folder string, runs []reports.Run, policy Policy) {
-	chosen := max(slices.IndexFunc(runs, policy.plannedBy), 0)
+func (g Gate) chooseFrom(c *Choice, folder string) error {
+	runs, noRuns := reports.Runs(folder)
+	if len(runs) > 0 {
+		if err := checkListed(folder); err != nil {
+			return err
+		}
+		g.chooseRecorded(c, folder, runs)
+		return nil
+	}
+	dirs, err := Expand([]string{folder})
+	if err != nil {
+		return err
+	}
+	if noRuns != nil {
+		return noRuns
+	}
+	if !hasJournal(folder) {
+		c.Dirs = append(c.Dirs, dirs...)
+		return nil
+	}
+	return g.chooseFromJournal(c, folder, dirs)
+}
+
+func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
+	chosen := g.renamedPolicy().newestPlanned(runs)
 	run := runs[chosen]
 	c.Dirs = append(c.Dirs, run.Bundles()...)
+	c.runID = run.Info.ID
+	if startedHere := run.Request != nil && run.Info.Shard == ""; startedHere {
+		c.notBefore = run.Info.Started
+	}
 	if chosen > 0 {
 		c.notes = append(c.notes, fmt.Sprintf("The run %s is judged, see %s. No later run planned what the policy requires.",
 			run.Info.ID, filepath.Join(run.Dir(), reports.IndexHTML)))
 	}
-	if run.Resumable() {
-		c.resume = append(c.resume, run.Resume)
+	if !hasJournal(folder) {
+		c.notes = append(c.notes, fmt.Sprintf("%s is missing, so the gate knows only the attempts that have a bundle.",
+			filepath.Join(folder, reports.JournalFile)))
 	}
-	all, _ := reports.Bundles(folder) // with those that were copied in; checkListed has read the folder
-	var later []string
-	for i, other := range runs {
-		if all = append(all, other.Bundles()...); i < chosen {
-			later = append(later, other.Bundles()...)
-		}
+	if !run.Resumable() {
+		return
 	}
-	slices.Sort(all)
-	for _, dir := range slices.Compact(all) {
-		if !slices.Contains(c.Dirs, dir) {
-			c.others = append(c.others, otherBundle{dir, run.Info.Started, slices.Contains(later, dir)})
-		}
+	command := run.Resume
+	if g.ResumeCommand != nil {
+		command = g.ResumeCommand(run, folder)
+	}
+	if command != "" {
+		c.resume = append(c.resume, command)
 	}
 }
 
-// plannedBy reports whether a run has set out to show all that the policy requires. One without a plan may have.
+// chooseFromJournal is for a copy of a folder that lacks [reports.RunsFolder], as a CI artifact may. The bundles at the
+// top can then be of several runs, and the journal tells which bundle is of which run.
+func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
+	attempts, err := reports.Attempts(folder)
+	if err != nil {
+		return err
+	}
+	var runs []reports.Run // the newest first
+	bundles := map[string][]string{}
+	for _, a := range slices.Backward(attempts) {
+		if !slices.Contains(dirs, a.Dir) {
+			continue
+		}
+		if bundles[a.Run.ID] == nil {
+			runs = append(runs, runOf(a, attempts))
+		}
+		bundles[a.Run.ID] = append(bundles[a.Run.ID], a.Dir)
+	}
+	if len(runs) < 2 {
+		c.Dirs = append(c.Dirs, dirs...)
+		return nil
+	}
+	chosen := g.renamedPolicy().newestPlanned(runs)
+	c.runID = runs[chosen].Info.ID
+	c.Dirs = append(c.Dirs, slices.Sorted(slices.Values(bundles[c.runID]))...)
+	if chosen > 0 {
+		c.notes = append(c.notes, fmt.Sprintf("The run %s is judged. No later run planned what the policy requires.",
+			c.runID))
+	}
+	return nil
+}
+
+// runOf describes the run of an attempt whose bundle is present. If the bundle is damaged, the run has no plan. The
+// gate then chooses the run, and reports the damage.
+func runOf(present reports.Attempt, all []reports.Attempt) reports.Run {
+	run := reports.Run{Info: reports.RunInfo{ID: present.Run.ID}}
+	if p, err := reports.ReadProof(present.Dir); err == nil {
+		run.Plan = p.Evidence.Plan
+	}
+	for _, a := range all {
+		if a.Run == present.Run {
+			run.Families = append(run.Families, a.Family)
+		}
+	}
+	return run
+}
+
+// outputFolders returns the folders whose attempts count. A single bundle or an earlier run stands for the output
+// folder that it is part of, so that naming the good bundles one by one hides no failure.
+func outputFolders(args []string) []string {
+	var folders []string
+	for _, arg := range args {
+		folder := filepath.Clean(arg)
+		isBundle := reports.IsBundle(folder)
+		if isBundle {
+			folder = filepath.Join(folder, "..")
+		}
+		abs, err := filepath.Abs(folder)
+		if err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder {
+			folder = filepath.Join(folder, "..", "..")
+		}
+		// A bundle that was copied by itself can lie anywhere, and its neighbours are none of the gate's business.
+		copiedAlone := isBundle && !hasJournal(folder) && !exists(filepath.Join(folder, reports.RunsFolder))
+		if !copiedAlone && !slices.Contains(folders, folder) {
+			folders = append(folders, folder)
+		}
+	}
+	return folders
+}
+
+func hasJournal(folder string) bool { return exists(filepath.Join(folder, reports.JournalFile)) }
+
+func exists(path string) bool {
+	_, err := os.Lstat(path)
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// newestPlanned returns the index of the run to judge, among runs that are sorted with the newest first.
+func (p Policy) newestPlanned(runs []reports.Run) int {
+	return max(slices.IndexFunc(runs, p.plannedBy), 0)
+}
+
+// plannedBy reports whether a run has set out to show all that the policy requires. A run without a plan may have.
 func (p Policy) plannedBy(r reports.Run) bool {
 	required := slices.Clone(p.Require)
 	if p.RequireDefaults {
@@ -86,53 +185,44 @@ func (p Policy) plannedBy(r reports.Run) bool {
 	for _, b := range p.Bounds {
 		required = append(required, b.Scenario)
 	}
-	planned := slices.Concat(r.Plan.Scenarios, r.Families, slices.Collect(maps.Keys(r.Plan.LeftOut)))
+	planned := plannedNames(r)
 	lacks := func(name string) bool { return !slices.Contains(planned, name) }
 	return len(r.Plan.Scenarios) == 0 || !slices.ContainsFunc(required, lacks)
 }
 
-// weighOthers names the failures that the binary has had in other runs. One that contradicts the judged run, and came
-// after its start, stops the gate.
-func (g Gate) weighOthers(d *Decision, others []otherBundle, proofs map[string]*reports.Proof) {
-	g.Keys, g.Progress = nil, nil // bad news needs no signature
-	for _, o := range others {
-		p, err := reports.ReadProof(o.dir)
-		if err != nil && o.ofLaterRun {
-			d.add(o.dir, BadProof, "This bundle of a later run may hold a failure: %v", err)
+// plannedNames returns the scenarios and families that a policy can require of a run.
+func plannedNames(r reports.Run) []string {
+	return slices.Concat(r.Plan.Scenarios, r.Families, slices.Collect(maps.Keys(r.Plan.LeftOut)))
+}
+
+// Judgeable is [Expand], plus the bundles of each earlier run that [Gate.Choose] would take under some policy. They
+// are the bundles that need a signature.
+func Judgeable(args []string) ([]string, error) {
+	dirs, err := Expand(args)
+	if err != nil {
+		return nil, err
+	}
+	for _, folder := range args {
+		runs, err := reports.Runs(folder)
+		if err != nil {
+			return nil, err
 		}
-		ev := p.Evidence
-		if err != nil || !p.Accuses() || ev.Variant != "" {
-			continue
-		}
-		later, counted := ev.Started.After(o.since), proofs[ev.Scenario]
-		switch sameBinary := ev.Build.Digest == d.Build.Digest; {
-		case !sameBinary && !later:
-		case !sameBinary:
-			d.note("Another binary has failed %s since: %s", ev.Scenario, o.dir)
-		case !later:
-			d.note("This binary failed %s in an earlier run: %s", ev.Scenario, o.dir)
-		case counted == nil || !sameSettings(ev, counted.Evidence):
-			d.note("This binary has since failed %s, which the run lacks or has with other settings: %s", ev.Scenario, o.dir)
-		case counted.EvidenceDigest == p.EvidenceDigest, g.accepts(o.dir):
-		default:
-			d.add(o.dir, Failed, "A later run of this binary has failed %s. %s", ev.Scenario, p.Why)
+		for i, run := range runs {
+			if strictestPolicy(run).newestPlanned(runs) == i {
+				dirs = append(dirs, run.Bundles()...)
+			}
 		}
 	}
+	slices.Sort(dirs)
+	return slices.Compact(dirs), nil
 }
 
-// accepts reports whether a bundle passes by the gate's own judgement, as with accept_costs.
-func (g Gate) accepts(dir string) bool {
-	p, _, err := g.verify(dir)
-	return err == nil && p.Status == reports.StatusPass
-}
-
-// sameSettings compares what a user can choose to make a good build fail. The seed is no such thing.
-func sameSettings(a, b reports.Evidence) bool {
-	const usual = "journaled"
-	sameDisks := cmp.Or(a.Build.FileSystem, usual) == cmp.Or(b.Build.FileSystem, usual)
-	return sameDisks && a.Build.Sync == b.Build.Sync && a.UpgradedFrom == b.UpgradedFrom
-}
-
-func (d *Decision) note(format, scenario, dir string) {
-	d.Notes = append(d.Notes, fmt.Sprintf(format, scenario, dir))
+// strictestPolicy requires all that the run has planned. If a later run meets even this policy, the gate prefers that
+// later run under every policy.
+func strictestPolicy(r reports.Run) Policy {
+	return Policy{
+		Require:            plannedNames(r),
+		RequireDefaults:    Policy{RequireDefaults: true}.plannedBy(r),
+		RequireRegressions: Policy{RequireRegressions: true}.plannedBy(r),
+	}
 }

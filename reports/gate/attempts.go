@@ -1,0 +1,181 @@
+package gate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/internal/journal"
+)
+
+// This file applies the gate's rule to the attempts that are not part of the judged run:
+//
+//	A failure of this binary stops the gate, unless the judged run started later and passed that same scenario.
+//
+// A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not cancel the
+// failure, and neither must a retried shard, a resumed run or a lost bundle. Only a whole new run does, and even then
+// the gate names the failure. The run must have started after the failure, because otherwise one could leave a run
+// unfinished, and resume it whenever a scenario fails.
+//
+// The gate only names a failure that says nothing about this build: one of another binary, or one with other
+// [journal.Settings].
+
+// judgedRun is what the rule needs to know about the run that the gate judges.
+type judgedRun struct {
+	id      string
+	binary  string
+	started time.Time
+	proofs  map[string]*reports.Proof // by scenario
+	// evidence has the digests of the run's bundles. The gate has judged those itself.
+	evidence map[string]bool
+}
+
+func (g Gate) judgedRun(d *Decision, c Choice, bundles []judged, proofs map[string]*reports.Proof) judgedRun {
+	run := judgedRun{id: cmp.Or(d.Run, c.runID), binary: cmp.Or(d.Build.Digest, g.Policy.Build), proofs: proofs,
+		evidence: map[string]bool{}}
+	var identity journal.Run
+	for _, b := range bundles {
+		ev := b.proof.Evidence
+		identity = journal.Run{ID: ev.Plan.Run, Seed: ev.Seed, Harness: ev.Harness.Digest}
+		run.evidence[b.proof.EvidenceDigest] = true
+		run.started = earliest(run.started, ev.Started)
+	}
+	// The run starts with its first attempt, even if that one left no bundle or was replaced by the retry of a shard.
+	for _, a := range c.attempts {
+		if len(bundles) == 0 && a.Run.ID == run.id && !a.Control {
+			identity, run.binary = a.Run, cmp.Or(run.binary, a.Binary)
+		}
+		if a.Run == identity && a.Binary == run.binary && !a.Started.Before(c.notBefore) {
+			run.started = earliest(run.started, a.Started)
+		}
+	}
+	return run
+}
+
+// earliest treats the zero time as not set.
+func earliest(known, t time.Time) time.Time {
+	if known.IsZero() || t.Before(known) {
+		return t
+	}
+	return known
+}
+
+// checkAttempts applies the rule to each attempt of the choice.
+func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
+	g.Keys, g.Progress = nil, nil // bad news needs no signature
+	stopped := map[string]bool{}  // the scenarios that have stopped the gate
+	for _, a := range c.attempts {
+		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) {
+			continue
+		}
+		counted := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)])
+		earlier := a.Started.Before(run.started)
+		passedSince := earlier && counted != nil && counted.Status == reports.StatusPass
+		thisBinary := a.Binary == run.binary
+		switch {
+		case !thisBinary && earlier:
+		case a.Unreadable != nil && (passedSince || a.Binary != "" && !thisBinary):
+		case a.Unreadable != nil:
+			d.add(a.Dir, BadProof, "This bundle may hold a failure, and cannot be read: %v", a.Unreadable)
+		case a.Outcome == journal.Unfinished:
+			d.note("An attempt at %s is unfinished, so a failure in it may not have shown %s", a)
+		case a.Outcome != journal.Failed || a.Control:
+		case !thisBinary:
+			d.note("Another binary has failed %s since %s", a)
+		case passedSince:
+			d.note("This binary failed %s in an earlier run %s", a)
+		case !g.sameSettings(a, counted, run):
+			d.note("This binary failed %s with other settings %s", a)
+		case !stopped[a.Scenario] && g.accepts(a.Dir):
+			d.note("This binary failed %s in a way that the gate accepts %s", a)
+		default:
+			stopped[a.Scenario] = true
+			d.add(cmp.Or(a.Dir, a.Scenario), Failed, "This binary has failed %s %s. %s %s", a.Scenario, whenAndWhere(a),
+				a.Why, howToPass(a, counted, run))
+		}
+	}
+}
+
+func (d *Decision) note(format string, a reports.Attempt) {
+	d.Notes = append(d.Notes, fmt.Sprintf(format, a.Scenario, whenAndWhere(a))+".")
+}
+
+func whenAndWhere(a reports.Attempt) string {
+	facts := a.Started.UTC().Format(time.RFC3339)
+	if a.Run.ID != "" {
+		facts += fmt.Sprintf(", run %s, seed %d", a.Run.ID, a.Run.Seed)
+	}
+	switch {
+	case a.Dir != "":
+		facts += ", see " + a.Dir
+	case a.Evidence != "":
+		facts += ", its bundle is missing"
+	}
+	return "(" + facts + ")"
+}
+
+func howToPass(a reports.Attempt, counted *reports.Proof, run judgedRun) string {
+	switch {
+	case counted == nil:
+		return "The judged run lacks that scenario. Only a whole new run that includes it, and passes, clears the failure."
+	case a.Run.ID == run.id:
+		return "A retry within a run does not clear a failure. Only a whole new run does, with another seed or run id."
+	}
+	return "Only a whole new run that passes clears the failure."
+}
+
+// accepts reports whether a bundle passes by the gate's own judgement, as it can with accept_costs.
+func (g Gate) accepts(dir string) bool {
+	if dir == "" {
+		return false
+	}
+	p, _, err := g.verify(dir)
+	return err == nil && p.Status == reports.StatusPass
+}
+
+// The settings of a run that chooses none. No setting is safer, so neither can explain a failure.
+const (
+	defaultSync       = "always"
+	defaultFileSystem = "journaled"
+)
+
+// sameSettings reports whether an attempt had the settings of the judged run. counted is the run's proof of the same
+// scenario. If that is nil, each setting of the attempt must be the default, or have been used in the run.
+func (g Gate) sameSettings(a reports.Attempt, counted *reports.Proof, run judgedRun) bool {
+	fileSystem := cmp.Or(a.Settings.FileSystem, defaultFileSystem)
+	if counted != nil {
+		ev := counted.Evidence
+		return fileSystem == cmp.Or(ev.Build.FileSystem, defaultFileSystem) && a.Settings.Sync == ev.Build.Sync &&
+			a.Settings.UpgradedFrom == ev.UpgradedFrom
+	}
+	setsSync := func(scenario string) bool { return g.SetsSync != nil && g.SetsSync(scenario) }
+	sameSync := a.Settings.Sync == defaultSync || setsSync(a.Scenario)
+	sameFileSystem := fileSystem == defaultFileSystem
+	for scenario, p := range run.proofs {
+		if p.Evidence.Variant == "" && !setsSync(scenario) && p.Evidence.Build.Sync == a.Settings.Sync {
+			sameSync = true
+		}
+		if p.Evidence.Build.FileSystem == fileSystem {
+			sameFileSystem = true
+		}
+	}
+	return sameSync && sameFileSystem
+}
+
+// whyMissing explains that the judged run has no usable bundle of a scenario that it planned.
+func (c Choice) whyMissing(runID, scenario string) string {
+	for _, a := range slices.Backward(c.attempts) {
+		if a.Run.ID != runID || a.Scenario != scenario {
+			continue
+		}
+		if a.Evidence != "" && a.Dir == "" {
+			return fmt.Sprintf("Its bundle is missing, although the journal lists it with the outcome %q. A later run "+
+				"moves a bundle to the hidden folder %s, and pruning can delete it there. If this folder is a copy, "+
+				"copy %[2]s too (include-hidden-files in GitHub Actions).", a.Outcome, reports.RunsFolder)
+		}
+		break
+	}
+	return "It was planned, and no bundle of it can be judged."
+}
