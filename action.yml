@@ -50,4 +50,5 @@ runs:
         name: >-
           ${{ inputs.artifact || (strategy.job-total > 1 && format('proofs-{0}-{1}', github.job, strategy.job-index)) || 'proofs' }}
         path: ${{ inputs.proofs }}
+        include-hidden-files: true # .runs has the bundles of earlier runs
         if-no-files-found: ignore

@@ -32,7 +32,12 @@ jobs:
         run: go test -tags long -timeout 40m ./sut/membershipd -run NoHealingWithoutAFault -all-pairs
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: "shard-${{ matrix.shard }}", path: proofs-nightly/shards, overwrite: true, retention-days: 30 }
+        with:
+          name: shard-${{ matrix.shard }}
+          path: proofs-nightly/shards
+          include-hidden-files: true
+          overwrite: true
+          retention-days: 30
   matrix:
     needs: shard
     if: always()
@@ -70,6 +75,7 @@ jobs:
           path: |
             proofs-nightly
             !proofs-nightly/shards
+          include-hidden-files: true
           overwrite: true
           retention-days: 30
   # The night must have proved the very daemon that the packages of this commit contain.

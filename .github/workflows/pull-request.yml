@@ -68,4 +68,4 @@ jobs:
       - run: make gate
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: proofs, path: proofs, overwrite: true, retention-days: 14 }
+        with: { name: proofs, path: proofs, include-hidden-files: true, overwrite: true, retention-days: 14 }

@@ -41,4 +41,4 @@ jobs:
         env: { GITHUB_TOKEN: "${{ github.token }}" }
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: proofs, path: "proofs*", overwrite: true, retention-days: 90 }
+        with: { name: proofs, path: "proofs*", include-hidden-files: true, overwrite: true, retention-days: 90 }

@@ -20,7 +20,12 @@ jobs:
       - run: make ${{ matrix.target }}
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: "proofs-${{ matrix.target }}", path: proofs, overwrite: true, retention-days: 30 }
+        with:
+          name: proofs-${{ matrix.target }}
+          path: proofs
+          include-hidden-files: true
+          overwrite: true
+          retention-days: 30
   # Packages are built as for a release, and installed on Debian hosts.
   packages:
     runs-on: ubuntu-24.04

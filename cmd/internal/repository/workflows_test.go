@@ -92,6 +92,22 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 	}
 }
 
+// An output folder keeps the bundles of earlier runs in a hidden folder, and the gate may need them.
+func TestUploadedProofsIncludeHiddenFiles(t *testing.T) {
+	_, all := workflows(t)
+	for file, w := range all {
+		for name, job := range w.Jobs {
+			for _, step := range job.Steps {
+				upload := strings.HasPrefix(step.Uses, "actions/upload-artifact@")
+				ofProofs := strings.HasPrefix(step.With["name"], "proofs") || strings.HasPrefix(step.With["name"], "shard")
+				if upload && ofProofs && step.With["include-hidden-files"] != "true" {
+					t.Errorf("%s: job %s uploads proofs without include-hidden-files", file, name)
+				}
+			}
+		}
+	}
+}
+
 // onlyForATag is the condition of the steps that publish.
 var onlyForATag = condition{If: "github.event_name == 'push'"}
 
