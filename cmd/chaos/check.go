@@ -69,7 +69,7 @@ could be asked, 3 a part of the cluster could not be examined. --format nagios e
 }
 
 func (f *checkFlags) run(cmd *cobra.Command, url string) error {
-	if f.archive == "" && strings.HasSuffix(url, ".zip") && !strings.Contains(url, "://") {
+	if f.archive == "" && hasExtension(url, ".zip") && !strings.Contains(url, "://") {
 		f.archive, url = url, ""
 	}
 	f.loginGiven = slices.ContainsFunc([]string{"context", "creds", "nkey", "user"}, cmd.Flags().Changed)

@@ -8,6 +8,7 @@ import (
 	"io"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,8 +17,11 @@ import (
 )
 
 // isFile reports whether an argument names a file, and not a scenario.
-func isFile(arg string) bool {
-	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(arg))
+func isFile(arg string) bool { return hasExtension(arg, ".yaml", ".yml", ".json") }
+
+// hasExtension reports whether path ends in one of the lower-case extensions, ignoring the case of path.
+func hasExtension(path string, extensions ...string) bool {
+	return slices.Contains(extensions, strings.ToLower(filepath.Ext(path)))
 }
 
 // fileArgument treats 'chaos run FILE' as 'chaos run -f FILE'.

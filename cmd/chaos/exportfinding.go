@@ -39,7 +39,11 @@ func exportFinding(ctx context.Context, out, log io.Writer, args []string) error
 	if err := writeDefect(defect, to, out); err != nil {
 		return err
 	}
-	name := notInFolder.ReplaceAllString(strings.TrimSuffix(filepath.Base(args[0]), ".json"), "-")
+	name := filepath.Base(args[0])
+	if hasExtension(name, ".json") {
+		name = strings.TrimSuffix(name, filepath.Ext(name))
+	}
+	name = notInFolder.ReplaceAllString(name, "-")
 	if err := exportTest(f, filepath.Join(filepath.Dir(to), "reproduce-"+name), log); err != nil {
 		_, _ = fmt.Fprintln(printable(log), "note: the report has no test:", err)
 	}

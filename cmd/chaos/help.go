@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -72,8 +71,7 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	}
 	word, hint := args[0], "see 'chaos --help'"
 	isScenario := func(s engine.Scenario) bool { return s.Name == word || s.Family == word }
-	if slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(word)) ||
-		slices.ContainsFunc(scenarios.All(), isScenario) {
+	if isFile(word) || slices.ContainsFunc(scenarios.All(), isScenario) {
 		hint = fmt.Sprintf("did you mean 'chaos run %s'?", word)
 	} else if similar := nearestCommands(root, strings.ToLower(word)); len(similar) > 0 {
 		hint = fmt.Sprintf("did you mean '%s'?", strings.Join(similar, "' or '"))

@@ -28,6 +28,7 @@ func TestMisspeltCommands(t *testing.T) {
 	for word, want := range map[string]string{
 		"rnu": "'run'?", "exploer": "'explore'?", "Check": "'check'?", "verfy": "'verify'?", "track": "'track-record'?",
 		"chaos.yaml": "'chaos run chaos.yaml'?", "node-kill": "'chaos run node-kill'?", "frobnicate": "'chaos --help'",
+		"chaos.YAML": "'chaos run chaos.YAML'?",
 	} {
 		if err := unknownCommand(rootCmd(), []string{word, "--json"}); err == nil || !strings.HasSuffix(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", word, err, want)

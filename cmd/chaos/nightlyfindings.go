@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -13,9 +12,9 @@ import (
 // removeExploration first saves the findings of a search beside the earlier runs. They are small, and the next search
 // may not meet them again. It leaves out those of known bugs, and of the baseline.
 func (n *night) removeExploration(dir string) error {
-	names, _ := fs.Glob(os.DirFS(dir), "*.json") // the pattern is well-formed
-	for _, name := range names {
-		if file := filepath.Join(dir, name); explore.IsFinding(file) {
+	entries, _ := os.ReadDir(dir) // the folder may not exist yet
+	for _, entry := range entries {
+		if file := filepath.Join(dir, entry.Name()); hasExtension(file, ".json") && explore.IsFinding(file) {
 			if err := n.keepFinding(file); err != nil {
 				return fmt.Errorf("keep an earlier finding: %w; move it away to go on", err)
 			}

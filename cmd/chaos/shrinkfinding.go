@@ -60,7 +60,7 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 	others, _ := os.ReadDir(filepath.Dir(path)) // the finding was read from there
 	for _, entry := range others {
 		file := filepath.Join(filepath.Dir(path), entry.Name())
-		if filepath.Ext(file) != ".json" || file == filepath.Clean(explore.SmallFile(path)) || file == filepath.Clean(path) {
+		if !hasExtension(file, ".json") || file == filepath.Clean(explore.SmallFile(path)) || file == filepath.Clean(path) {
 			continue
 		}
 		if other, err := explore.ReadFinding(file); err == nil && small.SameScript(other) {

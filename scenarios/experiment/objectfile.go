@@ -30,7 +30,7 @@ type consumerOf struct {
 // consumers are expected.
 func parseObjectFile(path string, content []byte, expectConsumers bool) (*objectFile, error) {
 	parse := yamlValues
-	if strings.HasSuffix(path, ".json") || json.Valid(content) {
+	if strings.HasSuffix(strings.ToLower(path), ".json") || json.Valid(content) {
 		parse = jsonValues
 	}
 	values, err := parse(content)

@@ -10,7 +10,12 @@ import (
 )
 
 // SmallFile is where the shrunk form of a finding is kept.
-func SmallFile(finding string) string { return strings.TrimSuffix(finding, ".json") + ".small.json" }
+func SmallFile(finding string) string {
+	if ext := filepath.Ext(finding); strings.EqualFold(ext, ".json") {
+		finding = strings.TrimSuffix(finding, ext)
+	}
+	return finding + ".small.json"
+}
 
 func (c Cause) path(dir string) string {
 	return FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name))

@@ -107,7 +107,7 @@ func (all *inventory) sort(doc document) (known bool) {
 	if note != "" {
 		all.helm = append(all.helm, note)
 	}
-	if slices.Contains(onlyHelm, filepath.Ext(doc.path)) {
+	if slices.Contains(onlyHelm, strings.ToLower(filepath.Ext(doc.path))) {
 		return note != ""
 	}
 	if composeSign.Match(doc.text) {

@@ -36,15 +36,16 @@ func Read(path, server string) (plan.Plan, error) {
 
 // ReadJSON reads a plan, unless the file is an experiment.
 func ReadJSON(path string) (p plan.Plan, isPlan bool, err error) {
+	isJSON := strings.HasSuffix(strings.ToLower(path), ".json")
 	content, err := spelling.ReadFile(path, plan.MaxBytes)
-	if err != nil && strings.HasSuffix(path, ".json") { // else experiment.Read reports it
+	if err != nil && isJSON { // else experiment.Read reports it
 		return p, true, err
 	}
 	var head struct {
 		Format string          `json:"format"`
 		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
 	}
-	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") {
+	if err := json.Unmarshal(content, &head); err != nil && isJSON {
 		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
 	}
 	switch {
