@@ -18,6 +18,9 @@ repository. If --good is the newer version, it finds the fix. FILE is an experim
 A version is bad if the scenario fails with any of the --tries seeds; with --claim, if that claim
 fails. For a published bug of 'chaos track-record --list' it is bad if it shows the bug.
 
+A version that cannot be downloaded, or whose runs are inconclusive, is skipped. The result lists
+such versions, and says whether the change may be in one of them.
+
 Exit codes: 0 found, 2 bad input, 3 not found or interrupted.`,
 		Example: `  chaos bisect 6888 --good v2.10.24 --bad v2.10.22
   chaos bisect chaos.yaml --good v2.10.24 --bad v2.10.18 --claim as-wanted

@@ -56,12 +56,14 @@ type bisector struct {
 	releases runner.Releases
 	bug      regress.PublishedBug // or a scenario of the catalogue, without signatures
 	plan     *plan.Plan           // of a file; nil for none
+	judged   map[string]bisected  // by version
+	untested []bisected           // versions without a verdict, in the order in which they were tried
 }
 
 // Run finds the neighbouring versions between which the scenario, the published bug or the experiment
 // of that name changes its result.
 func Run(ctx context.Context, o *Options, name string, out io.Writer) error {
-	b := &bisector{Options: o, w: out, note: o.Notes(out)}
+	b := &bisector{Options: o, w: out, note: o.Notes(out), judged: map[string]bisected{}}
 	if err := b.choose(name); err != nil {
 		return err
 	}
@@ -121,6 +123,9 @@ func (b *bisector) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if s.Verdict == versionUnknown {
+			return reports.StatusInconclusive.Errorf("could not test %s; name another version. %s", end.version, s.Why)
+		}
 		if s.Verdict != end.want {
 			return reports.StatusInconclusive.Errorf("%s is %s, not %s: name another version, or more seeds with --tries",
 				end.version, s.Verdict, end.want)
@@ -130,7 +135,7 @@ func (b *bisector) run(ctx context.Context) error {
 	if semver.Compare(older, newer) > 0 {
 		older, newer = newer, older
 	}
-	return b.search(ctx, older, newer)
+	return b.search(ctx, span{older: older, newer: newer})
 }
 
 func (b *bisector) where() string {
@@ -140,38 +145,56 @@ func (b *bisector) where() string {
 	return "backend " + b.Backend
 }
 
+// A span is a range of versions in which the verdict changes.
+type span struct {
+	older, newer string   // both have a verdict
+	untested     []string // versions in between without a verdict; the change may be in any of them
+}
+
+// describe says where the change is. verdict is that of the newer end, and noun is "release" or "version".
+func (s span) describe(verdict, noun string) string {
+	if len(s.untested) == 0 {
+		return fmt.Sprintf("%s is the first %s %s, after %s", s.newer, verdict, noun, s.older)
+	}
+	return fmt.Sprintf("the first %s %s after %s is %s or one that could not be tested (%s)", verdict, noun, s.older,
+		s.newer, strings.Join(s.untested, ", "))
+}
+
 // search narrows the range with releases, then with release candidates, then with commits, and at
 // last with those of a merged branch.
-func (b *bisector) search(ctx context.Context, older, newer string) error {
+func (b *bisector) search(ctx context.Context, s span) error {
 	opts := program.Options{}
 	released := false
-	commits := func() ([]string, error) { return program.Commits(ctx, older, newer, opts) }
+	commits := func() ([]string, error) { return program.Commits(ctx, s.older, s.newer, opts) }
 	for _, between := range []func() ([]string, error){
-		func() ([]string, error) { return program.Versions(ctx, older, newer, false, opts) },
-		func() ([]string, error) { return program.Versions(ctx, older, newer, true, opts) },
+		func() ([]string, error) { return program.Versions(ctx, s.older, s.newer, false, opts) },
+		func() ([]string, error) { return program.Versions(ctx, s.older, s.newer, true, opts) },
 		commits, commits,
 	} {
 		versions, err := between()
-		if err == nil {
-			older, newer, err = narrow(older, newer, versions, func(version string) (string, error) {
-				s, err := b.judge(ctx, version)
-				return s.Verdict, err
+		if err == nil && len(versions) > 0 {
+			s, err = narrow(s.older, s.newer, versions, func(version string) (string, error) {
+				result, err := b.judge(ctx, version)
+				return result.Verdict, err
 			}, b.older())
 		}
 		switch {
 		case ctx.Err() != nil:
-			return reports.StatusInconclusive.Errorf("interrupted between %s and %s", older, newer)
+			return reports.StatusInconclusive.Errorf("interrupted between %s and %s", s.older, s.newer)
+		case errors.Is(err, program.ErrUnavailable) && !released:
+			return reports.StatusInconclusive.Errorf("could not test the releases between %s and %s: %w",
+				s.older, s.newer, err)
 		case errors.Is(err, program.ErrUnavailable):
 			b.note("commits cannot be tested here: %v", err)
-			return b.conclude(ctx, older, newer)
+			return b.conclude(ctx, s)
 		case err != nil:
 			return err
 		case !released:
 			released = true
-			b.note("%s is the first %s release, after %s", newer, b.changed(), older)
+			b.note("%s", s.describe(b.changed(), "release"))
 		}
 	}
-	return b.conclude(ctx, older, newer)
+	return b.conclude(ctx, s)
 }
 
 // changed is the verdict about the newer end of the range.
@@ -190,29 +213,36 @@ func (b *bisector) older() string {
 	return versionBad
 }
 
-// narrow returns the neighbours between which the verdict changes. Versions that cannot be judged
-// are left out.
+// narrow returns the smallest span in which the verdict changes. It skips versions that cannot be judged. After an
+// error it returns the span so far.
 func narrow(older, newer string, between []string, judge func(version string) (verdict string, err error),
-	verdictOfOlder string) (string, string, error) {
-	for len(between) > 0 {
-		i := len(between) / 2
-		verdict, err := judge(between[i])
-		switch {
+	verdictOfOlder string) (span, error) {
+	s := span{older: older, newer: newer, untested: between}
+	for candidates := between; len(candidates) > 0; {
+		i := len(candidates) / 2
+		version := candidates[i]
+		verdict, err := judge(version)
+		switch at := slices.Index(s.untested, version); {
 		case err != nil:
-			return older, newer, err
+			return s, err
 		case verdict == versionUnknown:
-			between = slices.Delete(slices.Clone(between), i, i+1)
+			candidates = slices.Delete(slices.Clone(candidates), i, i+1)
 		case verdict == verdictOfOlder:
-			older, between = between[i], between[i+1:]
+			s.older, s.untested = version, s.untested[at+1:]
+			candidates = candidates[i+1:]
 		default:
-			newer, between = between[i], between[:i]
+			s.newer, s.untested = version, s.untested[:at]
+			candidates = candidates[:i]
 		}
 	}
-	return older, newer, nil
+	return s, nil
 }
 
 // judge runs the scenario on a version, until a seed shows that it is bad.
 func (b *bisector) judge(ctx context.Context, version string) (s bisected, err error) {
+	if earlier, ok := b.judged[version]; ok { // each stage of the search lists the untested versions again
+		return earlier, nil
+	}
 	s = bisected{Version: version, Verdict: versionUnknown}
 	release := version
 	if !semver.IsValid(version) {
@@ -223,6 +253,10 @@ func (b *bisector) judge(ctx context.Context, version string) (s bisected, err e
 	b.note("testing %s", version)
 	if err := b.try(ctx, release, &s); err != nil {
 		return s, err
+	}
+	b.judged[version] = s
+	if s.Verdict == versionUnknown {
+		b.untested = append(b.untested, s)
 	}
 	if b.JSON {
 		return s, json.NewEncoder(b.w).Encode(s)
@@ -306,8 +340,9 @@ func verdictOf(v check.Verdict) string {
 	return versionUnknown
 }
 
-// conclude prints the neighbours, and the address of their difference.
-func (b *bisector) conclude(ctx context.Context, older, newer string) error {
+// conclude prints the span, the address of its difference, and every version that could not be tested.
+func (b *bisector) conclude(ctx context.Context, s span) error {
+	older, newer := s.older, s.newer
 	subject := ""
 	if !semver.IsValid(newer) {
 		var err error
@@ -321,14 +356,20 @@ func (b *bisector) conclude(ctx context.Context, older, newer string) error {
 		Verdict string `json:"verdict"`           // about the first
 		Subject string `json:"subject,omitempty"` // of the first, if it is a commit
 		Compare string `json:"compare"`
-	}{older, newer, b.changed(), subject, program.Repository + "/compare/" + older + "..." + newer}
+		// Untested are the versions between Last and First that have no verdict. The change may be in any of them.
+		Untested []string `json:"untested,omitempty"`
+	}{older, newer, b.changed(), subject, program.Repository + "/compare/" + older + "..." + newer, s.untested}
 	if b.JSON {
 		return json.NewEncoder(b.w).Encode(result)
 	}
 	if subject != "" {
 		subject += "\n"
 	}
-	_, err := fmt.Fprintf(b.w, "\n%s is the first %s version, after %s:\n%s%s\n", newer, result.Verdict, older, subject,
+	var untested strings.Builder
+	for _, u := range b.untested {
+		_, _ = fmt.Fprintf(&untested, "could not test %s: %s\n", u.Version, reports.OneLine(u.Why))
+	}
+	_, err := fmt.Fprintf(b.w, "\n%s%s:\n%s%s\n", &untested, s.describe(result.Verdict, "version"), subject,
 		result.Compare)
 	return err
 }
