@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"reflect"
+	"path/filepath"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/planfile"
 	"github.com/unibus/unibus/scenarios/internal/planner"
@@ -15,8 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// Without its publishes, a script that wants ten messages fails on any server. So a shorter script counts only if it
-// still passes under a control: a change that makes the whole script pass.
+// This file shrinks a script by removing entries. An entry is the steps from one line of the experiment file.
+//
+// The shorter script must still show the failure that its author cares about. If a want fails, that is the first
+// failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps.
+//
+// A want can also fail for a trivial reason. Without its publishes, a script that wants ten messages fails on any
+// server. So a shorter script counts only if its wants still hold under a control, which is a change that makes the
+// wants of the whole script hold.
+
+// A control is a change to a plan that should make its bug disappear.
 type control struct {
 	name  string
 	apply func(plan.Plan) plan.Plan
@@ -44,66 +53,224 @@ func withSteps(p plan.Plan, steps []script.Step) plan.Plan {
 	return p
 }
 
-// script removes the entries of a script that its failure does not need.
+// A scriptResult is the outcome of one run of a script.
+type scriptResult struct {
+	failedClaims []string
+	failedWants  []int // indexes of steps, in ascending order
+	wantsHold    bool  // every want was checked, and held
+}
+
+// script writes and prints the smallest script that fails like the script of p.
 func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 	s.unit = "steps"
-	whole := p.Script.Entries()
-	if bad, err := s.fails(ctx, p.Story(), runOf(ctx, p)); !bad {
-		return s.passes(len(whole), err)
+	r := &scriptReducer{whole: p, entries: p.Script.Entries(), tries: s.tries, out: s.out,
+		run: func(what string, p plan.Plan) (scriptResult, error) { return s.runScript(ctx, what, p) }}
+	if fails, err := r.chooseFailure(); !fails {
+		return s.passes(len(r.entries), err)
 	}
-	isSound, err := s.soundness(ctx, p)
+	left, err := r.reduce()
 	if err != nil {
 		return err
 	}
-	left, err := planner.Reduce(whole, func(entries [][]script.Step) (bool, error) {
-		next := withSteps(p, slices.Concat(entries...))
-		if next.Check() != nil || next.Script.Lacks(*p.Script) {
-			return false, nil //nolint:nilerr // a step needs one that was removed
-		}
-		if sound, err := isSound(next); !sound {
-			return false, err
-		}
-		return s.fails(ctx, next.Story(), runOf(ctx, next))
-	})
-	if err != nil {
-		return err
-	}
-	small := withSteps(p, slices.Concat(left...))
+	small, _ := r.planOf(left)
 	run, err := s.save(small, path)
 	if err != nil {
 		return err
 	}
 	var lines []string
-	for i, entry := range left {
+	for i, index := range left {
+		entry := r.entries[index]
 		lines = append(lines, reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Place(i+1), small.Script.Sum(entry))))
 	}
-	return s.report(len(whole), lines, run)
+	s.claims = r.claims
+	return s.report(len(r.entries), lines, run)
 }
 
-// soundness returns a test of whether a failure of a shorter script would still show the bug.
-func (s *shrinker) soundness(ctx context.Context, whole plan.Plan) (func(plan.Plan) (bool, error), error) {
-	if others := slices.DeleteFunc(slices.Clone(s.claims), plan.IsWant); len(others) > 0 { // they hold for any script
-		s.claims = others
-		return func(plan.Plan) (bool, error) { return true, nil }, nil
+func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (result scriptResult, _ error) {
+	var out string
+	proof, err := s.try(ctx, what, func(o *Options) ([]reports.Proof, error) {
+		out = o.Out
+		return RunPlan(ctx, o, io.Discard, p)
+	})
+	if err != nil || proof.Status != reports.StatusPass && proof.Status != reports.StatusFail {
+		return result, err
 	}
-	for _, c := range controlsOf(whole) {
-		passes := func(p plan.Plan) (bool, error) {
-			if !slices.ContainsFunc(p.Script.Steps, script.Step.Wants) {
-				return false, nil
-			}
-			proof, err := s.try(ctx, p.Story()+", as a control "+c.name, runOf(ctx, c.apply(p)))
-			return proof.Status == reports.StatusPass, err
+	result.failedClaims = failedClaims(proof)
+	result.wantsHold = !slices.ContainsFunc(proof.Claims, func(c reports.ClaimResult) bool {
+		return plan.IsWant(c.Claim.ID) && c.Result.Verdict != check.Pass
+	})
+	if slices.ContainsFunc(result.failedClaims, plan.IsWant) {
+		h, err := reports.ReadHistory(filepath.Join(out, proof.Evidence.Scenario))
+		if err != nil {
+			return result, fmt.Errorf("find the want that failed: %w", err)
 		}
-		if ok, err := passes(whole); ok || err != nil {
-			return passes, err
-		}
+		result.failedWants = plan.FailedWants(*p.Script, h)
 	}
-	_, _ = fmt.Fprintln(s.out, "no control passes, so the wanted answer may need any earlier step: only later ones go")
-	return func(p plan.Plan) (bool, error) {
-		return reflect.DeepEqual(p.Script.Steps, whole.Script.Steps[:len(p.Script.Steps)]), nil
-	}, nil
+	return result, nil
 }
 
-func runOf(ctx context.Context, p plan.Plan) func(*Options) ([]reports.Proof, error) {
-	return func(o *Options) ([]reports.Proof, error) { return RunPlan(ctx, o, io.Discard, p) }
+// noWant is the value of [scriptReducer.wantEntry] if no want fails.
+const noWant = -1
+
+// A scriptReducer searches for the entries that a failure needs. It identifies an entry by its index in entries.
+type scriptReducer struct {
+	whole   plan.Plan
+	entries [][]script.Step
+	tries   int
+	out     io.Writer
+	run     func(what string, p plan.Plan) (scriptResult, error)
+
+	// The failure to keep, as chosen by chooseFailure.
+	claims    []string
+	wantEntry int // the entry with the failing want, or noWant
+	wantStep  int // the index of the failing step within that entry
+}
+
+// chooseFailure runs the whole script until it fails, at most tries times, and notes the failure to keep. As long as
+// only other claims fail, it uses the remaining tries to see whether a want fails too.
+func (r *scriptReducer) chooseFailure() (fails bool, _ error) {
+	r.wantEntry = noWant
+	for range r.tries {
+		result, err := r.run(r.whole.Story(), r.whole)
+		if err != nil {
+			return false, err
+		}
+		if len(result.failedWants) > 0 {
+			r.claims = slices.DeleteFunc(result.failedClaims, func(id string) bool { return !plan.IsWant(id) })
+			r.wantEntry, r.wantStep = r.locate(result.failedWants[0])
+			return true, nil
+		}
+		if len(r.claims) == 0 {
+			r.claims = result.failedClaims
+		}
+		if len(r.claims) > 0 && !slices.ContainsFunc(r.whole.Script.Steps, script.Step.Wants) {
+			break
+		}
+	}
+	return len(r.claims) > 0, nil
+}
+
+// locate converts the index of a step in the whole script to its entry and its index within that entry.
+func (r *scriptReducer) locate(step int) (entry, offset int) {
+	for step >= len(r.entries[entry]) {
+		step -= len(r.entries[entry])
+		entry++
+	}
+	return entry, step
+}
+
+// reduce returns the entries that the failure needs.
+func (r *scriptReducer) reduce() ([]int, error) {
+	var c *control
+	keepUntil := 0 // entries before this index are never removed
+	if r.wantEntry != noWant {
+		var err error
+		if c, err = r.findControl(); err != nil {
+			return nil, err
+		}
+		if c == nil {
+			keepUntil = r.entriesAffectingWant()
+			_, _ = fmt.Fprintln(r.out, "the wants hold under no control, so only steps after the wanted answer are removed")
+		}
+	}
+	var fixed, removable []int
+	for i, entry := range r.entries {
+		switch {
+		case entry[0].Do == script.Heal: // see withHeals
+		case i < keepUntil || i == r.wantEntry:
+			fixed = append(fixed, i)
+		default:
+			removable = append(removable, i)
+		}
+	}
+	left, err := planner.Reduce(removable, func(kept []int) (bool, error) {
+		return r.stillFails(r.withHeals(slices.Concat(fixed, kept)), c)
+	})
+	return r.withHeals(slices.Concat(fixed, left)), err
+}
+
+// findControl returns a control under which the wants of the whole script hold, or nil.
+func (r *scriptReducer) findControl() (*control, error) {
+	for _, c := range controlsOf(r.whole) {
+		if hold, err := r.wantsHoldUnder(c, r.whole); hold || err != nil {
+			return &c, err
+		}
+	}
+	return nil, nil
+}
+
+func (r *scriptReducer) wantsHoldUnder(c control, p plan.Plan) (bool, error) {
+	result, err := r.run(p.Story()+", as a control "+c.name, c.apply(p))
+	return result.wantsHold, err
+}
+
+// entriesAffectingWant returns how many entries at the start of the script can change the answer to the failing want.
+// Later entries run while an async request waits, so any of them can.
+func (r *scriptReducer) entriesAffectingWant() int {
+	if r.entries[r.wantEntry][r.wantStep].Async {
+		return len(r.entries)
+	}
+	return r.wantEntry + 1
+}
+
+// withHeals adds the heal of each kept fault, and sorts the entries. A heal is never removed alone, because its fault
+// would then end at once, and the steps in between would no longer run during the fault.
+func (r *scriptReducer) withHeals(kept []int) []int {
+	labels := map[string]bool{}
+	for _, i := range kept {
+		for _, f := range (script.Script{Steps: r.entries[i]}).Faults() {
+			labels[f.Label] = true
+		}
+	}
+	for i, entry := range r.entries {
+		if entry[0].Do == script.Heal && labels[entry[0].Fault.Label] {
+			kept = append(kept, i)
+		}
+	}
+	slices.Sort(kept)
+	return kept
+}
+
+// planOf returns the plan that has only the kept entries, and the index of the failing want among its steps.
+func (r *scriptReducer) planOf(kept []int) (p plan.Plan, want int) {
+	var steps []script.Step
+	for _, i := range kept {
+		if i == r.wantEntry {
+			want = len(steps) + r.wantStep
+		}
+		steps = append(steps, r.entries[i]...)
+	}
+	return withSteps(r.whole, steps), want
+}
+
+// stillFails reports whether the kept entries show the chosen failure in one of the tries. c may be nil.
+func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
+	p, want := r.planOf(kept)
+	if p.Check() != nil || p.Script.Lacks(*r.whole.Script) {
+		return false, nil //nolint:nilerr // a step needs one that was removed
+	}
+	if c != nil {
+		if hold, err := r.wantsHoldUnder(*c, p); !hold {
+			return false, err
+		}
+	}
+	for range r.tries {
+		result, err := r.run(p.Story(), p)
+		if err != nil {
+			return false, err
+		}
+		if r.isChosenFailure(result, want) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func (r *scriptReducer) isChosenFailure(result scriptResult, want int) bool {
+	if r.wantEntry != noWant {
+		return slices.Contains(result.failedWants, want)
+	}
+	// The wants held in the whole script. If one fails now, a step that it needs was removed.
+	return len(result.failedWants) == 0 &&
+		slices.ContainsFunc(result.failedClaims, func(id string) bool { return slices.Contains(r.claims, id) })
 }

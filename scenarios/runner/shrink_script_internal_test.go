@@ -1,0 +1,114 @@
+package runner
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planfile"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// planWithScript returns a plan for an old release. Its stream is in line 1, and its steps begin in line 3.
+func planWithScript(t *testing.T, steps ...string) plan.Plan {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "chaos.yaml")
+	text := "streams: [{name: S, subjects: [s]}]\nscript:\n- " + strings.Join(steps, "\n- ")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	p, err := planfile.Read(path, "nats-server@v2.10.18")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// A fakeServer decides how a script fails. has reports whether the script still has a line.
+type fakeServer func(has func(line int) bool, old bool) (failingWantLines []int, modelFails bool)
+
+func (f fakeServer) run(_ string, p plan.Plan) (result scriptResult, _ error) {
+	lines := map[int]bool{}
+	for _, step := range p.Script.Steps {
+		lines[step.Line] = true
+	}
+	failing, modelFails := f(func(line int) bool { return lines[line] }, p.Server != program.LatestServer)
+	for i, step := range p.Script.Steps {
+		if step.Wants() && slices.Contains(failing, step.Line) {
+			result.failedWants, result.failedClaims = append(result.failedWants, i), []string{"as-wanted"}
+		}
+	}
+	if modelFails {
+		result.failedClaims = append(result.failedClaims, "model-allows")
+	}
+	result.wantsHold = len(result.failedWants) == 0
+	return result, nil
+}
+
+func lineIf(condition bool, line int) []int {
+	if condition {
+		return []int{line}
+	}
+	return nil
+}
+
+func TestShrinkKeepsTheMeaningOfAScript(t *testing.T) {
+	const publish, info = "publish: s", "{info: S, want: {messages: 1}}"
+	for name, c := range map[string]struct {
+		steps  []string
+		server fakeServer
+		want   []int // lines
+	}{
+		"another claim fails too, even under the control": {[]string{publish, publish, info},
+			func(has func(int) bool, old bool) ([]int, bool) { return lineIf(old || !has(4), 5), true },
+			[]int{1, 4, 5}},
+		"a later want fails with fewer steps": {[]string{publish, info, info},
+			func(has func(int) bool, old bool) ([]int, bool) {
+				return append(lineIf(old && has(3), 4), lineIf(old, 5)...), false
+			}, []int{1, 3, 4}},
+		"without a control, a fault keeps its heal": {
+			[]string{"stop: {target: n1, label: x}", publish, info, publish, "heal: x", publish},
+			func(func(int) bool, bool) ([]int, bool) { return []int{5}, false },
+			[]int{1, 3, 4, 5, 7}},
+		"without a control, an async want keeps later steps": {
+			[]string{"{publish: s, async: true, want: {seq: 2}}", publish},
+			func(func(int) bool, bool) ([]int, bool) { return []int{3}, false },
+			[]int{1, 3, 4}},
+		"a want that held must not start to fail": {[]string{publish, publish, info},
+			func(has func(int) bool, _ bool) ([]int, bool) { return lineIf(!has(3), 5), has(5) },
+			[]int{1, 3, 5}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := planWithScript(t, c.steps...)
+			r := &scriptReducer{whole: p, entries: p.Script.Entries(), tries: 1, out: io.Discard, run: c.server.run}
+			if fails, err := r.chooseFailure(); !fails {
+				t.Fatalf("the whole script does not fail: %v", err)
+			}
+			left, err := r.reduce()
+			var lines []int
+			for _, i := range left {
+				lines = append(lines, r.entries[i][0].Line)
+			}
+			if err != nil || !slices.Equal(lines, c.want) {
+				t.Errorf("the lines %v are left (%v), want %v", lines, err, c.want)
+			}
+		})
+	}
+}
+
+func TestFailedWantsAreReadFromTheHistory(t *testing.T) {
+	p := planWithScript(t, "{info: S, want: {messages: 0}}", "{info: S, want: {messages: 1}}")
+	h := &history.History{Events: []history.Event{
+		{Kind: check.KindMeasured, Name: "the step in line 3", Data: map[string]any{check.FigureFailed: 0.0}},
+		{Kind: check.KindMeasured, Name: "the step in line 4", Data: map[string]any{check.FigureFailed: 1.0}},
+	}}
+	if got := plan.FailedWants(*p.Script, h); !slices.Equal(got, []int{2}) {
+		t.Errorf("the steps %v have failed, want only step 2", got)
+	}
+}
