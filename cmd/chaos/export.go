@@ -22,7 +22,8 @@ nothing but Go: the servers' configuration, a test that starts the release and r
 and a README with the steps and what the run has shown. It fits into an issue.
 
 A plain test cannot make every fault, and no report contains your configuration. export lists what
-is missing. An experiment with a script needs no run first: its test checks each 'want'.
+is missing. An experiment with a script needs no run first: its test checks each 'want'. If that
+test lacks a fault or the configuration, it reports no bug, and is skipped as undecided.
 
 A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
 on standard output. Shrink it first. If that has made a script of it, export also writes a Go test

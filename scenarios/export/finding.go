@@ -28,9 +28,14 @@ type ScriptTest struct {
 	Release   string // of nats-server
 	Stalls    bool   // the failure is that the cluster does not converge, or that a node ends
 	Consumers bool   // to converge, the replicas of consumers must agree too
+
+	// caveats are what the test lacks besides steps and configuration, such as the check of a claim. A caveat keeps
+	// the test from passing, but a failure still shows a bug.
+	caveats []string
 }
 
-// Write writes the test into a new folder. It returns what the test lacks. Such a test never passes.
+// Write writes the test into a new folder. It returns what the test lacks. Such a test never passes. If it lacks a
+// step or a part of the configuration, it reports no bug either, because a wanted answer may depend on what is missing.
 func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	top := t.Plan.Layout()
 	if err := t.Plan.Script.Check(top); err != nil {
@@ -46,6 +51,14 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	_, _ = fmt.Fprintf(&readme, "```\n%s\n```\n\nThis installs the release of nats-server below, and starts it on this "+
 		"machine. `NATS_SERVER=/path/to/nats-server`\ntests another build. A failure that begins with `BUG` is a "+
 		"reproduction.\n\n", "go test -mod=mod -v -count=5 -failfast .")
+	if len(w.omitted) > 0 {
+		readme.WriteString("**The test cannot report a bug until you add these parts by hand, and remove `c.omitted` and " +
+			"`t.Skip` from\n`reproduce_test.go`:**\n\n")
+		for _, what := range w.omitted {
+			_, _ = fmt.Fprintf(&readme, "- %s\n", markdown(what))
+		}
+		readme.WriteString("\n")
+	}
 	nodes := cluster.Site{Nodes: top.Nodes()}.IDs()
 	code, err := format.Source(fmt.Appendf(nil, "package reproduce\n\nimport (\n\"testing\"\n\"time\"\n)\n\n"+
 		"const violation = %q\n\nfunc Test(t *testing.T) {\nc := &clients{cluster: newCluster(t, %q, %s)}\n%s\n}\n",
@@ -81,6 +94,9 @@ func (t ScriptTest) config(id cluster.NodeID, i, members int) cluster.Settings {
 	c := s{"server_name": id, "listen": address(14221, i), "http": address(18221, i), "accounts": accounts,
 		"no_auth_user": cluster.DefaultAccount, "jetstream": s{"sync_interval": cmp.Or(t.Plan.Sync, "always")}}
 	c = cluster.Merged(c, s{"accounts": s{cluster.DefaultAccount: s{"jetstream": "enabled"}}})
+	if node, _ := t.Plan.Layout().Node(id); len(node.Tags) > 0 {
+		c["server_tags"] = node.Tags
+	}
 	if members > 1 {
 		var routes []string
 		for k := range members {
@@ -95,19 +111,32 @@ func (t ScriptTest) config(id cluster.NodeID, i, members int) cluster.Settings {
 type testWriter struct {
 	ScriptTest
 	script
+
+	omitted []string // the steps and configuration among script.missing
+	faults  int      // written so far
 }
 
 func (w *testWriter) translate() {
 	s := w.Plan.Script
 	w.add("c.begin()\n")
 	for i, step := range s.Steps {
-		w.step(i+1, step)
+		if step.Line > 0 && (i == 0 || step.Line != s.Steps[i-1].Line) {
+			w.add("// line %d", step.Line)
+		}
+		w.step(step)
+	}
+	w.omitted = slices.Clone(w.missing)
+	if len(w.omitted) > 0 {
+		w.lines = slices.Insert(w.lines, 0, fmt.Sprintf("c.omitted = %q", strings.Join(w.omitted, "; ")))
+	}
+	for _, what := range w.caveats {
+		w.lack(what)
 	}
 	w.add("")
 	w.recover()
 	w.add("c.rest(time.Second)")
 	for _, step := range s.Audit {
-		w.step(0, step)
+		w.step(step)
 	}
 	judged := slices.ContainsFunc(slices.Concat(s.Steps, s.Audit), func(step steps.Step) bool {
 		return step.Witness && step.Do == steps.Request
@@ -139,7 +168,7 @@ func (w *testWriter) recover() {
 	}
 }
 
-func (w *testWriter) step(n int, s steps.Step) {
+func (w *testWriter) step(s steps.Step) {
 	switch s.Do {
 	case steps.Wait:
 		if ms := time.Duration(s.For).Milliseconds(); ms > 0 {
@@ -149,13 +178,13 @@ func (w *testWriter) step(n int, s steps.Step) {
 		w.recover()
 	case steps.Intact: // plain nats-server heals nothing
 	case steps.Fault:
-		w.inject(n, s)
+		w.inject(s)
 	case steps.Heal:
 		w.add("%s", w.heals[s.Fault.Label])
 		delete(w.heals, s.Fault.Label)
 	case steps.Subscribe:
 		w.add("c.subscribe(%q, %q, %q, %q, %q)", s.Node, s.Account, s.Subject, s.Queue, s.Ack)
-		w.step(n, steps.Step{Do: steps.Wait, For: faults.Duration(s.Spreads())})
+		w.step(steps.Step{Do: steps.Wait, For: faults.Duration(s.Spreads())})
 	case steps.Received:
 		w.add("c.expectReceived(request{%s})", field("subject: %q", s.Subject)+wantOf(s))
 	case steps.Unsubscribe:
@@ -165,13 +194,17 @@ func (w *testWriter) step(n int, s steps.Step) {
 	}
 }
 
-func (w *testWriter) inject(n int, s steps.Step) {
-	f, victims := s.Fault, fmt.Sprint("victims", n)
+func (w *testWriter) inject(s steps.Step) {
+	w.faults++
+	f, victims := s.Fault, fmt.Sprint("victims", w.faults)
 	code, plain := signals[f.Verb]
 	group := strings.TrimSuffix(f.Target.Stream+"/"+f.Target.Consumer, "/")
 	switch role := f.Target.Role; {
+	case f.Target.Account != "" && f.Target.Account != cluster.DefaultAccount: // the helpers know one account
+		w.lackFault(s)
+		return
 	case f.Verb == "step-down" && group != "" && len(f.Args) == 0:
-		w.add("c.stepDown(%q)", group)
+		w.add("c.stepDown(%q, %t)", group, s.Line > 0)
 		w.recover()
 		return
 	case plain && len(f.Target.Nodes) > 0:
@@ -181,15 +214,24 @@ func (w *testWriter) inject(n int, s steps.Step) {
 	case plain && (role == faults.RoleLeader || role == faults.RoleFollower):
 		w.add("%s := c.%s(%q)", victims, role, group)
 	default:
-		w.lack(w.Plan.Script.Describe(s))
+		w.lackFault(s)
 		return
 	}
 	w.add(code[0], victims)
 	w.heals[f.Label] = strings.ReplaceAll(code[1], "%s", victims)
 	if !w.Plan.Script.Lasts(f.Label) {
-		w.step(n, steps.Step{Do: steps.Heal, Fault: f})
+		w.step(steps.Step{Do: steps.Heal, Fault: f})
 		w.recover()
 	}
+}
+
+// lackFault leaves a fault that a plain test cannot inject to the reader.
+func (w *testWriter) lackFault(s steps.Step) {
+	what := w.Plan.Script.Describe(s)
+	if s.Line > 0 {
+		what += fmt.Sprintf(" (line %d)", s.Line)
+	}
+	w.lack(what)
 }
 
 func (w *testWriter) request(s steps.Step) {

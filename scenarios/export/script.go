@@ -36,7 +36,7 @@ func ReadScript(path string) (t ScriptTest, ok bool, err error) {
 	case t.Plan.ServerKind().Server().HasControlAPI():
 		return t, true, ErrNotServer
 	case !semver.IsValid(t.Release):
-		t.Plan.Withheld = append(t.Plan.Withheld, "the build "+t.Release+": name it with NATS_SERVER")
+		t.caveats = append(t.caveats, "the build "+t.Release+": name it with NATS_SERVER")
 	}
 	t.Plan.Sync = cmp.Or(t.Plan.Sync, "2m") // the default of nats-server
 	t.Defect.Versions, t.Defect.Configuration = []string{"nats-server " + t.Release}, []string{t.Plan.Shape()}
@@ -78,7 +78,7 @@ func scriptOfBundle(dir, kept string) (t ScriptTest, _ error) {
 		}
 		t.Stalls = slices.Contains([]string{check.Converged{}.Name(), check.Exits{}.Name()}, c.Claim.Spec.Checker)
 		if len(witnesses) == 0 && !t.Stalls && !plan.IsWant(c.Claim.ID) {
-			t.Plan.Withheld = append(t.Plan.Withheld, "the check of "+c.Claim.ID)
+			t.caveats = append(t.caveats, "the check of "+c.Claim.ID)
 		}
 	}
 	t.Plan.Script = new(p.Script.Answered(h, witnesses))
