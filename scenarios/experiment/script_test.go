@@ -115,8 +115,8 @@ func TestAFaultInAScriptHasItsUsualCourse(t *testing.T) {
 		t.Fatal(err)
 	}
 	got := strings.Join(strings.Fields(strings.Join(f.Plan().Script.Lines()[2:], " ")), " ")
-	want := `^3 kill on leader of S 4 wait 5s 5 heal .* 6 converge 7 stop on n2 8 pause on n3 9 wait 1s 10 heal .*n3 ` +
-		`11 heal .*n2 12 converge$`
+	want := `^line 4 kill on leader of S line 4 wait 5s line 4 heal .* line 4 converge line 5 stop on n2 ` +
+		`line 6 pause on n3 line 6 wait 1s line 6 heal .*n3 line 7 heal .*n2 line 7 converge$`
 	if !regexp.MustCompile(want).MatchString(got) {
 		t.Error(got)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -84,7 +83,7 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	}
 	switch ends := p.subscriptions[s.Subject]; {
 	case m.Subject == "":
-		a.env.Recorder.Event(history.Event{Kind: "note", Name: "an ack has no delivery", Detail: fmt.Sprint("step ", n)})
+		a.env.Recorder.Event(history.Event{Kind: "note", Name: "an ack has no delivery", Detail: s.Place(n)})
 	case s.Do == script.Subscribe:
 		p.subscriptions[s.Subject] = append(ends, a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
 			p.receive(ctx, client, m)

@@ -38,7 +38,7 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 	s.Recovery, s.Teardown = 0, nil
 	s.Steps = func(*engine.Plan) []engine.Step {
 		play := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
-			return (&performance{Script: *sc, r: r, inForce: map[string]faults.Fault{}}).play(ctx)
+			return (&performance{Script: sc.LabelledByLine(), r: r, inForce: map[string]faults.Fault{}}).play(ctx)
 		})
 		return slices.Concat([]engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}, first,
 			[]engine.Step{play})

@@ -17,7 +17,10 @@ type StepError struct {
 	Err          error
 }
 
-func (e *StepError) Error() string { return fmt.Sprintf("step %d of the script: %v", e.Number, e.Err) }
+func (e *StepError) Error() string {
+	return fmt.Sprintf("%s of the script: %v", Step{Line: e.Line}.Place(e.Number), e.Err)
+}
+
 func (e *StepError) Unwrap() error { return e.Err }
 
 // Check returns why a script cannot run on a topology.

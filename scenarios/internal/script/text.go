@@ -22,7 +22,11 @@ var Expecting string
 // Lines has one line for each step, and for each request of the audit that shows the failure.
 func (s Script) Lines() (lines []string) {
 	for i, step := range s.Steps {
-		lines = append(lines, fmt.Sprintf("%4d  %s", i+1, s.Describe(step)))
+		place := fmt.Sprintf("%4d", i+1)
+		if step.Line > 0 {
+			place = fmt.Sprintf("  line %-3d", step.Line)
+		}
+		lines = append(lines, place+"  "+s.Describe(step))
 	}
 	for _, step := range s.Audit {
 		if step.Witness {
