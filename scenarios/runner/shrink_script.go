@@ -105,6 +105,9 @@ func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (res
 			return result, fmt.Errorf("find the want that failed: %w", err)
 		}
 		result.failedWants = plan.FailedWants(*p.Script, h)
+		if len(result.failedWants) == 0 {
+			return result, fmt.Errorf("a want has failed, but the history in %s does not say which", out)
+		}
 	}
 	return result, nil
 }
