@@ -30,17 +30,25 @@ func TestAScriptFailsOnARealServer(t *testing.T) {
 	}
 	t.Cleanup(func() { _ = os.RemoveAll("testdata") })
 	kill := &test.Plan.Script.Steps[len(test.Plan.Script.Steps)-1].Fault
-	for verb, want := range map[string]string{"kill": "BUG: Stream S1", "pause": "--- PASS", "disk-full": "--- SKIP"} {
-		kill.Verb = verb
-		dir := filepath.Join("testdata", verb) // in this module, which has nats.go
+	for name, c := range map[string]struct {
+		verb, want string
+		withheld   []string
+	}{
+		"reproduced":       {"kill", "BUG: Stream S1", nil},
+		"not-reproduced":   {"pause", "--- PASS", nil},
+		"without-a-fault":  {"disk-full", "--- SKIP", nil},
+		"without-a-config": {"kill", "--- SKIP", []string{"the configuration"}},
+	} {
+		kill.Verb, test.Plan.Withheld = c.verb, c.withheld
+		dir := filepath.Join("testdata", name) // in this module, which has nats.go
 		_, err := test.Write(dir)
 		if err := errors.Join(err, os.Remove(filepath.Join(dir, "go.mod"))); err != nil {
 			t.Fatal(err)
 		}
 		run := exec.CommandContext(t.Context(), "go", "test", "-v", "-count=1", "./"+dir)
 		run.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath", "NATS_SERVER="+server.Path)
-		if out, _ := run.CombinedOutput(); !strings.Contains(string(out), want) {
-			t.Errorf("with %s, want %q in:\n%s", verb, want, out)
+		if out, _ := run.CombinedOutput(); !strings.Contains(string(out), c.want) {
+			t.Errorf("%s: want %q in:\n%s", name, c.want, out)
 		}
 	}
 }
