@@ -2551,7 +2551,7 @@ bugs:
   releases: [v2.15.3..]
 
 - id: restore-stalled
-  what: a restore that a fault interrupts leaves a failed assignment, and its node stays unhealthy
+  what: an interrupted or abandoned restore leaves a failed assignment, so the name stays taken and its node unhealthy
   link: scenarios/regress/testdata/generated/restore-stalled.json
   releases: [v2.15.3..]
 
@@ -2625,6 +2625,11 @@ bugs:
 
 - id: orphan-consumers
   what: a node that starts keeps a consumer for 30 s that was deleted while it was down
+  link: sut/membershipd/CALLS.md#what-remains
+  releases: [v2.15.3..]
+
+- id: restore-first-chunk
+  what: the first chunk of a restore can get no responders, because the upload subject has not reached the client's node
   link: sut/membershipd/CALLS.md#what-remains
   releases: [v2.15.3..]
 
