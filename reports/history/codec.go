@@ -112,7 +112,7 @@ func (r *Recorder) Invoke(op *Op) {
 // Complete writes op with its outcome, and the answer if there was one.
 func (r *Recorder) Complete(op *Op) {
 	op.Complete = r.Now()
-	r.write(tOp, op, func(m *History) {
+	r.write(tOp, forFile(op), func(m *History) {
 		m.Ops = append(m.Ops, *op)
 		if op.Outcome == OK {
 			r.ok++
@@ -123,7 +123,7 @@ func (r *Recorder) Complete(op *Op) {
 // Abandon writes an operation that got no answer before the run ended.
 func (r *Recorder) Abandon(op *Op) {
 	op.Complete, op.Outcome = 0, Unknown
-	r.write(tOp, op, func(m *History) { m.Ops = append(m.Ops, *op) })
+	r.write(tOp, forFile(op), func(m *History) { m.Ops = append(m.Ops, *op) })
 }
 
 // Item writes one message that was read back.
@@ -338,7 +338,11 @@ func (h *History) decode(d *decoder, line []byte, reasons map[string]string) err
 	}
 	switch string(t) {
 	case tOp:
-		return push(d, &h.Ops, body)
+		if err := push(d, &h.Ops, body); err != nil {
+			return err
+		}
+		restoreBinary(&h.Ops[len(h.Ops)-1])
+		return nil
 	case tItem:
 		return push(d, &h.Items, body)
 	case tDrain:

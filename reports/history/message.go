@@ -1,9 +1,11 @@
 package history
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Operations that are recorded as they were on the wire. Key is the subject. The record does not
@@ -42,6 +44,46 @@ type Message struct {
 	// out too.
 	Data    string `json:"data,omitempty"`
 	Padding int    `json:"padding,omitempty"` // how many [Pad] bytes are left out
+
+	// Binary replaces Data in a history file if the payload is not UTF-8, which a JSON string cannot hold. In memory
+	// the payload is always in Data, and Binary is nil.
+	Binary []byte `json:"binary,omitempty"`
+}
+
+// forFile returns op, or a copy of op whose binary payloads are moved to [Message.Binary].
+func forFile(op *Op) *Op {
+	isBinary := func(m Message) bool { return !utf8.ValidString(m.Data) }
+	if op.Wire == nil || !isBinary(op.Wire.Message) && !slices.ContainsFunc(op.Wire.Answers, isBinary) {
+		return op
+	}
+	stored := *op
+	stored.Wire = new(*op.Wire)
+	stored.Wire.Answers = slices.Clone(op.Wire.Answers)
+	stored.Wire.eachMessage(func(m *Message) {
+		if isBinary(*m) {
+			m.Data, m.Binary = "", []byte(m.Data)
+		}
+	})
+	return &stored
+}
+
+// restoreBinary undoes forFile.
+func restoreBinary(op *Op) {
+	if op.Wire == nil {
+		return
+	}
+	op.Wire.eachMessage(func(m *Message) {
+		if m.Binary != nil {
+			m.Data, m.Binary = string(m.Binary), nil
+		}
+	})
+}
+
+func (w *Wire) eachMessage(visit func(*Message)) {
+	visit(&w.Message)
+	for i := range w.Answers {
+		visit(&w.Answers[i])
+	}
 }
 
 // Get returns the first value of a header, or "".
