@@ -47,11 +47,27 @@ func TestVerdictsOnScripts(t *testing.T) {
 - consumer: {stream: S, name: delayed, ack_wait: 1s}
 - fetch: delayed
 - ack: {consumer: delayed, seq: 1, as: nak, delay: 1h}`, exitOK, "PASS model-allows"},
+		{`- publish: {subject: s, data: !!binary /wD+}
+- {get: {stream: S, seq: 1}, want: {data: !!binary /wD+}}
+- consumer: {stream: S, name: c}
+- {fetch: c, want: {data: !!binary /wD+}}`, exitOK, "PASS model-allows"},
 		{"- publish: elsewhere" + wantOne, exitInconclusive, `line 4, publish elsewhere "m-2": no`},
 		{"- consumer: {stream: S, name: c}\n- ack: {consumer: c, seq: 1}", exitInconclusive, "was not delivered"},
 		{"- {request: $JS.API.STREAM.LIST, want: {totl: 0}}", exitInconclusive, "has no field totl"},
 	} {
 		simulateScript(t, "run", write(t, oneStream+c.steps, t.TempDir(), "chaos.yaml"), c.code, c.says)
+	}
+}
+
+func TestOnlyATimelyAnswerSatisfiesAWant(t *testing.T) {
+	t.Parallel()
+	const threeNodes = "streams: [{name: S, subjects: [s]}]\nscript:\n- publish: s\n"
+	for _, c := range []struct{ fault, want, says string }{
+		{"pause", "{messages: 1, within: 1s}", "within 1s, and got no answer"},
+		{"kill", "{error: true}", "wanted an error, and got no error"},
+	} {
+		steps := "- " + c.fault + ": {leader: S, label: x}\n- {info: S, want: " + c.want + "}\n- heal: x"
+		simulateScript(t, "run", write(t, threeNodes+steps, t.TempDir(), "chaos.yaml"), exitFail, c.says)
 	}
 }
 

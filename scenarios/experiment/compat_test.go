@@ -71,8 +71,23 @@ func TestStoredScriptKeepsItsMeaning(t *testing.T) {
 	}
 }
 
+// encodeStep leaves out what the release did not store: the types of wanted values.
 func encodeStep(t *testing.T, step script.Step) string {
 	t.Helper()
+	if step.Expect != nil {
+		for i := range step.Expect.Fields {
+			f := &step.Expect.Fields[i]
+			for k, v := range f.Want {
+				f.Want[k] = script.Value{Text: v.Text}
+			}
+			if len(f.Want) == 0 {
+				f.Want = script.Values{{Text: script.None}}
+			}
+			if f.Default != nil {
+				f.Default = &script.Value{Text: f.Default.Text}
+			}
+		}
+	}
 	text, err := json.Marshal(step)
 	if err != nil {
 		t.Fatal(err)

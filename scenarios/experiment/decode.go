@@ -28,6 +28,8 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 	n = cmp.Or(n.Alias, n)
 	kind := v.Kind()
 	switch {
+	case p.scripted && n.Kind == yaml.ScalarNode && p.isAmbiguous(n, scalarType(v.Type()), f.name):
+		return nil
 	case n.Tag == "!!null" || len(p.List) >= maxProblems:
 		return nil
 	case f.file != "" && n.Kind == yaml.ScalarNode:
@@ -37,6 +39,9 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 		return p.decode(n, v.Elem(), f)
 	case kind == reflect.Interface:
 		return p.decodeAny(n, f)
+	case n.Tag == "!!binary" && v.Type() == payloadType:
+		v.SetString(p.decodeBinaryPayload(n, f.name))
+		return v.String()
 	case readsItself(v.Type()):
 	case kind == reflect.Struct:
 		return p.decodeStruct(n, v, f.name)
@@ -55,6 +60,19 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 		return nil
 	}
 	return p.decodeScalar(n, v, f)
+}
+
+// scalarType returns the type that decode gives to a single value for t.
+func scalarType(t reflect.Type) reflect.Type {
+	for t.Kind() == reflect.Pointer || t.Kind() == reflect.Slice {
+		t = t.Elem()
+	}
+	if t.Kind() == reflect.Struct {
+		if own := fields(t); len(own) > 0 && own[0].scalar {
+			return scalarType(own[0].typ)
+		}
+	}
+	return t
 }
 
 // decodeAny takes any YAML.
@@ -121,6 +139,9 @@ func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
 	values := object{}
 	p.pairs(n, f.name, func(key, value *yaml.Node) {
 		item := reflect.New(v.Type().Elem()).Elem()
+		if p.scripted && f.name == "headers" && value.Tag == "!!null" && value.Value != "" {
+			p.add(value, `the header %s is null: write "" for an empty header, or put text in quotes`, key.Value)
+		}
 		values[key.Value] = p.decode(value, item, field{name: key.Value, foreign: f.foreign})
 		v.SetMapIndex(reflect.ValueOf(key.Value).Convert(v.Type().Key()), item)
 	})

@@ -25,6 +25,8 @@ type Problems struct {
 
 	dir     string   // that names of files are relative to
 	renamed []string // notes about former names, which are no mistakes
+
+	scripted bool // the file has a script, so ambiguous values are refused
 }
 
 // Error has one line for each mistake: "chaos.yaml:7: ...".

@@ -66,7 +66,7 @@ type messages struct {
 }
 
 // send gives each message a payload of its own, unless there is data.
-func (m messages) send(c *compiler, do script.Kind, subject string, data *string, own map[string]string) error {
+func (m messages) send(c *compiler, do script.Kind, subject string, data *payload, own map[string]string) error {
 	count := *cmp.Or(m.Count, new(1))
 	if count < 1 || count > script.MaxSteps {
 		return fmt.Errorf("count is 1 to %d", script.MaxSteps)
@@ -77,7 +77,7 @@ func (m messages) send(c *compiler, do script.Kind, subject string, data *string
 	for n := range count {
 		number := strings.NewReplacer("${N}", strconv.Itoa(n+1)).Replace
 		s := script.Step{Do: do, Subject: number(subject), Header: map[string][]string{},
-			Data: number(*cmp.Or(data, new(fmt.Sprint("m-", len(c.out)+1))))}
+			Data: number(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
 		for name, value := range own {
 			s.Header[name] = []string{number(value)}
 		}
@@ -88,10 +88,10 @@ func (m messages) send(c *compiler, do script.Kind, subject string, data *string
 }
 
 type publish struct {
-	Subject string  `yaml:"subject,scalar" need:"true" doc:"of the message"`
-	Data    *string `yaml:"data" doc:"the payload; default: one that no other message has"`
-	ID      string  `yaml:"id" doc:"the header Nats-Msg-Id"`
-	Core    bool    `yaml:"core" doc:"ask for no ack"`
+	Subject string   `yaml:"subject,scalar" need:"true" doc:"of the message"`
+	Data    *payload `yaml:"data" doc:"the payload; default: one that no other message has"`
+	ID      string   `yaml:"id" doc:"the header Nats-Msg-Id"`
+	Core    bool     `yaml:"core" doc:"ask for no ack"`
 	messages
 }
 
@@ -111,7 +111,7 @@ type change struct {
 	messages
 }
 
-func (k change) write(c *compiler, value *string, header map[string]string) error {
+func (k change) write(c *compiler, value *payload, header map[string]string) error {
 	name, err := c.bucketNamed(k.Bucket)
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func keySubject(bucket, key string) string { return "$KV." + bucket + "." + key 
 
 type put struct {
 	change
-	Value *string `yaml:"value" doc:"default: one that no other put has"`
+	Value *payload `yaml:"value" doc:"default: one that no other put has"`
 }
 
 func (p *put) compile(c *compiler) error { return p.write(c, p.Value, map[string]string{}) }
@@ -138,9 +138,9 @@ type deleteKey struct {
 
 func (d *deleteKey) compile(c *compiler) error {
 	if d.Purge {
-		return d.write(c, new(""), map[string]string{"KV-Operation": "PURGE", "Nats-Rollup": "sub"})
+		return d.write(c, new(payload("")), map[string]string{"KV-Operation": "PURGE", "Nats-Rollup": "sub"})
 	}
-	return d.write(c, new(""), map[string]string{"KV-Operation": "DEL"})
+	return d.write(c, new(payload("")), map[string]string{"KV-Operation": "DEL"})
 }
 
 type get struct {
@@ -258,14 +258,14 @@ func (s subscription) use(c *compiler, do script.Kind) error {
 type request struct {
 	Subject string            `yaml:"subject,scalar" need:"true" doc:"such as $JS.API.STREAM.NAMES"`
 	Body    object            `yaml:"body" doc:"sent as JSON"`
-	Data    string            `yaml:"data" doc:"sent as it is"`
+	Data    payload           `yaml:"data" doc:"sent as it is"`
 	Headers map[string]string `yaml:"headers" doc:"of the request"`
 
 	body *yaml.Node // in the place of Body: its keys depend on the subject
 }
 
 func (r *request) compile(c *compiler) error {
-	s := script.Step{Do: script.Request, Subject: r.Subject, Data: r.Data}
+	s := script.Step{Do: script.Request, Subject: r.Subject, Data: string(r.Data)}
 	if r.body != nil {
 		if r.Data != "" {
 			return errors.New("a request has 'body' or 'data', not both")
@@ -275,5 +275,5 @@ func (r *request) compile(c *compiler) error {
 		s.Data = string(text)
 	}
 	c.noteRequest(s.Call())
-	return messages{Headers: r.Headers}.send(c, s.Do, s.Subject, &s.Data, map[string]string{})
+	return messages{Headers: r.Headers}.send(c, s.Do, s.Subject, new(payload(s.Data)), map[string]string{})
 }

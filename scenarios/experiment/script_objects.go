@@ -116,7 +116,7 @@ func (c *compiler) known(target string) error {
 		return nil
 	}
 	return fmt.Errorf("the file has not created %q so far, only: %s", target,
-		script.List(slices.Sorted(maps.Keys(c.settings))))
+		cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.settings)), ", "), script.None))
 }
 
 // only returns the one object that fits.

@@ -68,8 +68,10 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	}
 	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
 		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers,
-		"wire_test.go":   []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1)),
-		"expect_test.go": []byte(strings.Replace(steps.Expecting, "package script", "package reproduce", 1))}
+		"wire_test.go": []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
+	if err := addExpecting(all); err != nil {
+		return nil, err
+	}
 	if all["go.mod"], err = render("go.mod", t); err != nil {
 		return nil, err
 	}
@@ -80,6 +82,23 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 		all[string(id)+".conf"] = bytes.ReplaceAll(all[string(id)+".conf"], []byte(`\u003e`), []byte(">"))
 	}
 	return w.missing, writeAll(dir, all)
+}
+
+// addExpecting adds the source files that compare answers with what a script wants.
+func addExpecting(files map[string][]byte) error {
+	entries, err := steps.Expecting.ReadDir(".")
+	if err != nil {
+		return err
+	}
+	for _, entry := range entries {
+		source, err := steps.Expecting.ReadFile(entry.Name())
+		if err != nil {
+			return err
+		}
+		name := strings.TrimSuffix(entry.Name(), ".go") + "_test.go"
+		files[name] = bytes.Replace(source, []byte("package script"), []byte("package reproduce"), 1)
+	}
+	return nil
 }
 
 // config gives each account one user, whose name and password are the account's name.
@@ -269,10 +288,10 @@ func wantOf(s steps.Step) string {
 	}
 	var fields string
 	for _, f := range s.Expect.Fields {
-		fields += "{" + field("Path: %q", f.Path) + field("Test: %q", f.Test) + field("Value: %q", f.Value) +
-			field("Zero: %q", f.Zero) + field("In: %q", f.In) + "}, "
+		fields += f.GoString() + ", "
 	}
 	return code + "\nwant: &Expectation{" + field("Fields: []Field{%s}", fields) + field("Error: %q", s.Expect.Error) +
+		field("DuringFault: %t", s.Expect.DuringFault) +
 		field("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -42,28 +43,47 @@ func answerTo(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s
 func (p *performance) ask(ctx context.Context, n int, s script.Step) {
 	began := p.r.Rec.Now()
 	if !s.Reads() || s.Async {
-		p.clients.Play(ctx, n, s, func(answers script.Answers) { p.judge(ctx, n, began, answers) })
+		p.clients.Play(ctx, n, s, func(answers script.Answers) { p.judge(ctx, n, began, answers, 0) })
+		return
+	}
+	if s.Expect != nil {
+		p.readUntilSettled(ctx, n, began, s)
 		return
 	}
 	var last script.Answers
 	await.Until(ctx, askEvery, func() bool {
 		asked := time.Duration(p.r.Rec.Now() - began)
 		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
-		if s.Expect != nil {
-			return s.Expect.Settled(last.To(s), asked)
-		}
 		return s.Want == "" || last.Gist() == s.Want || asked >= wantedWithin
 	})
-	p.judge(ctx, n, began, last)
+	p.judge(ctx, n, began, last, 0)
+}
+
+// readUntilSettled retries the n-th step, a read, until its expectation holds or its time is up.
+func (p *performance) readUntilSettled(ctx context.Context, n int, began int64, s script.Step) {
+	elapsed := func() time.Duration { return time.Duration(p.r.Rec.Now() - began) }
+	usual := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
+	for {
+		var answers script.Answers
+		asked := elapsed()
+		s.Timeout = faults.Duration(s.Expect.Timeout(usual, asked))
+		p.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
+		after := elapsed()
+		if ctx.Err() != nil || s.Expect.Settled(answers.To(s).Arrived(after), asked) {
+			p.judge(ctx, n, began, answers, after)
+			return
+		}
+		await.Sleep(ctx, s.Expect.Pause(elapsed()))
+	}
 }
 
 // judge lets no answer fail after a request that was refused: the wanted one may depend on it.
-func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers) {
+func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers, after time.Duration) {
 	s := p.Steps[n-1]
 	switch {
 	case ctx.Err() != nil:
 	case s.Expect != nil:
-		p.judgeFields(n, began, answers.To(s))
+		p.judgeFields(n, began, answers.To(s).Arrived(after))
 	case s.Want != "" && (answers.Gist() == s.Want || len(p.refused(n)) == 0):
 		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})
 	}

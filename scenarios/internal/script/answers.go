@@ -1,6 +1,10 @@
 package script
 
-import "github.com/nats-io/nats.go"
+import (
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
 
 // Answers are what a player has got for one step.
 type Answers []*nats.Msg
@@ -11,6 +15,12 @@ func (a Answers) To(s Step) Reply {
 		return Messages(a)
 	}
 	return ReplyTo(s.Subject, a)
+}
+
+// Arrived returns the reply with [Reply.After] set.
+func (r Reply) Arrived(after time.Duration) Reply {
+	r.After = after
+	return r
 }
 
 // Gist is that of the record, in which "no responders" is no answer.

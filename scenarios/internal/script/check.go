@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -82,6 +81,9 @@ func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
 	return nil
 }
 
+var wantedTypes = []ValueType{TypeAbsent, TypeBool, TypeNumber, TypeDuration, TypeTime, TypeText, TypeBinary,
+	TypeUntyped}
+
 func (s Step) checkWant() error {
 	transfers := s.Call().API == Snapshot || s.Call().API == Restore
 	hasAnswer := s.Do == Request && s.Reply == "" && !transfers
@@ -100,10 +102,12 @@ func (s Step) checkWant() error {
 		return fmt.Errorf("'within' is up to %v", maxWait)
 	}
 	for _, f := range s.Expect.Fields {
-		_, noNumber := strconv.ParseFloat(f.Value, 64)
-		bounds := (f.Test == AtLeast || f.Test == AtMost) && noNumber == nil
+		if slices.ContainsFunc(f.Want, func(v Value) bool { return !slices.Contains(wantedTypes, v.Type) }) {
+			return fmt.Errorf("%s wants a value of an unknown type; the types are %q", f.Path, wantedTypes)
+		}
+		bounds := (f.Test == AtLeast || f.Test == AtMost) && len(f.Want) == 1 && f.Want[0].Rat() != nil
 		if f.Test != "" && f.Test != Not && !bounds {
-			return fmt.Errorf("%s cannot be %s %s: at_least and at_most take a number", f.Path, f.Test, f.Value)
+			return fmt.Errorf("%s cannot be %s %s: at_least and at_most take a number", f.Path, f.Test, f.Want)
 		}
 	}
 	return nil

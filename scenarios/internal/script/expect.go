@@ -1,288 +1,261 @@
 package script
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/nats-io/nats.go"
 )
 
-// This file also goes into exported tests, so it imports only nats.go.
+// This file decides whether a Reply is the one that a script's step wants, and how long a read is retried.
+//
+// A comparison has three results: the want holds, the reply differs, or the reply says nothing about the want. The
+// third makes a run inconclusive, because a mistake in the script must neither pass nor fail a build.
+//
+// The file is copied into exported tests, so it imports only the standard library.
 
 // An Expectation is what the author of a script says about the answer to one step.
 type Expectation struct {
 	Fields []Field `json:"fields,omitempty"`
-	// Error is a code, a part of a description, or [AnyError]. With "" the request must succeed.
+	// Error is a code, words of a description, [AnyError], [NoAnswer] or [ClusterUnavailable]. If Error is empty, the
+	// request must succeed.
 	Error string `json:"error,omitempty"`
-	// Within is how long a read is repeated until it gets that answer.
+	// Within is the deadline for the wanted answer. A read is retried until then.
 	Within time.Duration `json:"within,omitempty"`
+	// DuringFault is set if the step wants [AnyError] while a fault is active.
+	DuringFault bool `json:"during_fault,omitempty"`
 }
 
-// A Field is one value of a [Reply].
+// A Field is a test of one part of a [Reply].
 type Field struct {
-	Path  string `json:"path"`
-	Test  string `json:"test,omitempty"` // "" for equality
-	Value string `json:"value"`
-	// The server leaves out zeros. Zero is the field's value then, provided that the answer has the object In. It is ""
-	// for a field that is not known to exist.
-	Zero string `json:"zero,omitempty"`
-	In   string `json:"in,omitempty"`
+	Path string `json:"path"`
+	Test string `json:"test,omitempty"` // AtLeast, AtMost, Not, or "" for equality
+	Want Values `json:"want"`
+
+	// Default is the field's value if the reply has the object In but not the field, because the server omits zero
+	// values. Default is nil if the field is not known to exist, so that its name may be misspelt.
+	Default *Value `json:"default,omitempty"`
+	In      string `json:"in,omitempty"`
 }
 
-// Words of an expectation.
+// Values of [Field.Test].
 const (
 	AtLeast = "at_least"
 	AtMost  = "at_most"
 	Not     = "not"
-
-	AnyError = "true"
-	None     = "none" // the value of an empty list, and of what is absent
-
-	separator = ", "
 )
 
-// LeaderWithin is how long a read is repeated while the cluster cannot answer it.
+// Values of [Expectation.Error].
+const (
+	AnyError           = "true"                // the server refuses the request, for whatever reason
+	ClusterUnavailable = "cluster unavailable" // see [Reply.Unavailable]
+)
+
+// LeaderWithin is how long a read is retried while the cluster cannot answer it.
 const LeaderWithin = 20 * time.Second
 
-// A Reply is the answers to one request, as text by paths such as "state.messages". The value of a list has its items.
-type Reply struct {
-	Fields map[string]string
-	Code   int    // err_code, or a status
-	Error  string // "" for none
+// Compare says how a reply differs from the expectation, or returns "" if the expectation holds. It returns an error
+// if the reply can decide neither.
+func (e Expectation) Compare(r Reply) (difference string, err error) {
+	if e.Error != "" {
+		difference, err = e.compareError(r)
+	} else {
+		difference, err = e.compareFields(r)
+	}
+	if difference != "" || err != nil {
+		return difference, err
+	}
+	// Silence has no arrival time, so wanted silence cannot be late.
+	if e.Within > 0 && r.After > e.Within && r.Error != NoAnswer {
+		return fmt.Sprintf("wanted %v, and got that only after %v", e, r.After.Round(time.Millisecond)), nil
+	}
+	return "", nil
 }
 
-// Codes of a Reply.
-const (
-	notFound, expired, noResponders, noMessage = 404, 408, 503, 10037
-)
-
-// Refused is false for an error which only says that there is no message.
-func (r Reply) Refused() bool {
-	return r.Error != "" && !slices.Contains([]int{notFound, expired, noMessage}, r.Code)
+func (e Expectation) otherOutcome(r Reply) string {
+	return fmt.Sprintf("wanted %v, and got %s", e, cmp.Or(r.Problem(), "no error"))
 }
 
-// Unavailable reports whether the cluster could not answer, as during an election.
-func (r Reply) Unavailable() bool {
-	const unavailable, notLeader, streamOffline, consumerOffline = 10008, 10009, 10118, 10119
-	return r.Error == NoAnswer ||
-		slices.Contains([]int{noResponders, unavailable, notLeader, streamOffline, consumerOffline}, r.Code)
-}
-
-// Problem is the error in the server's words.
-func (r Reply) Problem() string {
-	if r.Code == 0 {
-		return r.Error
-	}
-	return fmt.Sprintf("error %d (%s)", r.Code, r.Error)
-}
-
-// WithStatus adds the answer that nats.go has turned into an error.
-func WithStatus(answers []*nats.Msg, err error) []*nats.Msg {
-	if errors.Is(err, nats.ErrNoResponders) {
-		return append(answers, &nats.Msg{Header: nats.Header{"Status": {strconv.Itoa(noResponders)}}})
-	}
-	return answers
-}
-
-// ReplyTo reads the answers to a request on a subject.
-func ReplyTo(subject string, answers []*nats.Msg) Reply {
-	switch {
-	case len(answers) == 0:
-		return Reply{Error: NoAnswer}
-	case answers[0].Header.Get("Status") != "", strings.Contains(subject, ".CONSUMER.MSG.NEXT."),
-		strings.Contains(subject, ".DIRECT.GET."):
-		return Messages(answers)
-	}
-	var body struct {
-		Error   *nats.APIError
-		Message *struct {
-			Subject    string
-			Seq        uint64
-			Hdrs, Data []byte
-		}
-	}
-	_ = json.Unmarshal(answers[0].Data, &body) // an ack's answer is empty
-	if e := body.Error; e != nil {
-		return Reply{Messages(nil).Fields, cmp.Or(int(e.ErrorCode), e.Code), cmp.Or(e.Description, "refused")}
-	}
-	if m := body.Message; m != nil && m.Seq > 0 {
-		header := nats.Header{}
-		stored, _ := nats.DecodeHeadersMsg(m.Hdrs) // it may have none
-		maps.Copy(header, stored)
-		header.Set(nats.JSSequence, fmt.Sprint(m.Seq))
-		header.Set(nats.JSSubject, m.Subject)
-		return Messages([]*nats.Msg{{Header: header, Data: m.Data}})
-	}
-	r := Reply{Fields: map[string]string{}}
-	r.flatten("", answers[0].Data)
-	return r
-}
-
-// Messages has their number, and a list for each of their properties. A status is an error only without a message.
-func Messages(all []*nats.Msg) (r Reply) {
-	lists, found := map[string][]string{}, false
-	add := func(path, value string) { lists[path] = append(lists[path], Text(value)) }
-	for _, m := range all {
-		if status, err := strconv.Atoi(m.Header.Get("Status")); err == nil && len(m.Data) == 0 {
-			if status >= 400 {
-				r.Code, r.Error = status, cmp.Or(m.Header.Get("Description"), "no responders")
-			}
-			continue
-		}
-		seq, subject := m.Header.Get(nats.JSSequence), m.Subject
-		if meta, err := (&nats.Msg{Reply: m.Reply, Sub: &nats.Subscription{}}).Metadata(); err == nil {
-			seq = fmt.Sprint(meta.Sequence.Stream)
-			add("delivered", fmt.Sprint(meta.NumDelivered))
-			add("pending", fmt.Sprint(meta.NumPending))
-		} else if subject == "" || strings.HasPrefix(subject, nats.InboxPrefix) {
-			subject = m.Header.Get(nats.JSSubject)
-		}
-		add("seq", cmp.Or(seq, "0"))
-		add("subject", subject)
-		add("data", string(m.Data))
-		for name := range m.Header {
-			add("headers."+name, m.Header.Get(name))
-		}
-		found = m.Header.Get("KV-Operation")+m.Header.Get("Nats-Marker-Reason") == ""
-	}
-	if len(lists) > 0 {
-		r = Reply{}
-	}
-	r.Fields = map[string]string{"messages": fmt.Sprint(len(lists["seq"])), "found": fmt.Sprint(found)}
-	for path, values := range lists {
-		r.Fields[path] = List(values)
-	}
-	return r
-}
-
-// List is the value of one.
-func List(items []string) string { return cmp.Or(strings.Join(items, separator), None) }
-
-// Text is the value of one. It is quoted where it could be taken for a list.
-func Text(text string) string {
-	if text == "" || strings.Contains(text, separator) {
-		return strings.ReplaceAll(strconv.Quote(text), separator, `,\ `)
-	}
-	return text
-}
-
-// Join makes the path of a field in an object.
-func Join(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }
-
-func (r Reply) flatten(path string, value json.RawMessage) {
-	var object map[string]json.RawMessage
-	var list []json.RawMessage
-	text := string(bytes.TrimSpace(value))
-	switch {
-	case text == "null":
-		return
-	case json.Unmarshal(value, &object) == nil:
-		for name, field := range object {
-			r.flatten(Join(path, name), field)
-		}
-	case json.Unmarshal(value, &list) == nil:
-		var items []string
-		for i, item := range list {
-			at := Join(path, strconv.Itoa(i))
-			r.flatten(at, item)
-			items = append(items, r.Fields[at])
-		}
-		text, r.Fields[Join(path, "count")] = List(items), strconv.Itoa(len(list))
-	default:
-		_ = json.Unmarshal(value, &text) // a number stays as it is
-		text = Text(text)
-	}
-	r.Fields[path] = text
-}
-
-// Compare says how a reply differs, or returns "". An error means that a field may be misspelt.
-func (e Expectation) Compare(r Reply) (difference string, _ error) {
-	switch {
-	case e.Error != "" && e.matchesError(r):
+func (e Expectation) compareError(r Reply) (difference string, _ error) {
+	if r.Error != "" && e.matchesError(r) {
 		return "", nil
-	case e.Error != "", r.Refused(), r.Error != "" && len(e.Fields) == 0:
-		return fmt.Sprintf("wanted %v, and got %s", e, cmp.Or(r.Problem(), "no error")), nil
 	}
-	var missed Expectation
+	if e.Error == AnyError && r.Unavailable() && r.After == 0 {
+		// The request was sent once and may even have taken effect. A correct server can cause that during a fault.
+		return "", fmt.Errorf("%s, which does not show that the server refuses the request; if that outcome is the "+
+			"wanted one, write {error: %s}", e.otherOutcome(r), ClusterUnavailable)
+	}
+	return e.otherOutcome(r), nil
+}
+
+func (e Expectation) matchesError(r Reply) bool {
+	code, notCode := strconv.Atoi(e.Error)
+	switch {
+	case e.Error == ClusterUnavailable:
+		return r.Unavailable()
+	case r.Error == NoAnswer:
+		return e.Error == NoAnswer
+	case e.Error == AnyError:
+		return e.isRefusal(r)
+	case notCode == nil:
+		return r.Code == code
+	}
+	// The words must begin where a word of the description does, so that "valid" does not match "invalid".
+	pattern := regexp.QuoteMeta(strings.ToValidUTF8(e.Error, "?"))
+	return regexp.MustCompile(`(?i)(^|\b|\W)` + pattern).MatchString(r.Error)
+}
+
+// isRefusal reports whether an error from the server is about the request, and not the passing effect of an election.
+func (e Expectation) isRefusal(r Reply) bool {
+	if r.Code == noResponders && !e.DuringFault {
+		return true // nothing listens on the subject, although the cluster has converged
+	}
+	return !r.Unavailable() || r.After >= LeaderWithin
+}
+
+func (e Expectation) compareFields(r Reply) (difference string, _ error) {
+	if r.Refused() || r.Error != "" && len(e.Fields) == 0 {
+		return e.otherOutcome(r), nil
+	}
+	missed := Expectation{Within: e.Within}
 	var got []string
 	for _, f := range e.Fields {
-		value := r.Fields[f.Path]
-		switch {
-		case value != "":
-		case f.Zero == "":
-			return "", fmt.Errorf("the answer has no field %s: %.300s", f.Path, r.Fields[""])
-		case f.In == "" || r.Fields[f.In] != "":
-			value = f.Zero
-		default:
-			value = None
+		values, err := f.valuesIn(r)
+		if err != nil {
+			return "", err
 		}
-		if !f.holds(value) {
-			missed.Fields, got = append(missed.Fields, f), append(got, fmt.Sprintf("%s: %.200s", f.Path, value))
+		if !f.holds(values) {
+			missed.Fields = append(missed.Fields, f)
+			got = append(got, fmt.Sprintf("%s: %.200s", f.Path, f.print(values)))
 		}
 	}
-	if missed.Within = e.Within; len(got) == 0 {
+	switch {
+	case len(got) == 0:
 		return "", nil
-	}
-	if r.Error != "" {
+	case r.Error != "":
 		return fmt.Sprintf("wanted %v, and got no message", missed), nil
 	}
 	return fmt.Sprintf("wanted %v, and got {%s}", missed, strings.Join(got, "; ")), nil
 }
 
-func (e Expectation) matchesError(r Reply) bool {
-	if code, err := strconv.Atoi(e.Error); err == nil {
-		return r.Error != "" && r.Code == code
+// valuesIn returns the field's values in a reply. If the field could not be checked when the script was read,
+// valuesIn checks its name and its type now.
+func (f Field) valuesIn(r Reply) (Values, error) {
+	node, found := r.body.find(f.Path)
+	if f.Default == nil {
+		if !found {
+			return nil, fmt.Errorf("the answer has no field %s: %.300s", f.Path, r.body.value.Text)
+		}
+		return node.values(), f.checkTypes(node.values())
 	}
-	if e.Error == AnyError {
-		return r.Error != ""
+	if found {
+		return node.values(), nil
 	}
-	return strings.Contains(strings.ToLower(r.Error), strings.ToLower(e.Error))
+	if parent, _ := r.body.find(f.In); parent.fields != nil {
+		return Values{*f.Default}, nil
+	}
+	return Values{{}}, nil
 }
 
-// holds applies a test to each item of a list.
-func (f Field) holds(value string) bool {
+// checkTypes returns an error if a wanted value has a type that none of the answer's values has. Such a want would
+// always fail, or with Not always hold, whatever the server does.
+func (f Field) checkTypes(values Values) error {
+	for _, want := range f.Want {
+		fits := func(got Value) bool {
+			if f.Test == AtLeast || f.Test == AtMost {
+				return got.Type == TypeAbsent || got.Rat() != nil
+			}
+			_, sameType := want.matches(got)
+			return sameType
+		}
+		if !slices.ContainsFunc(values, fits) {
+			return fmt.Errorf("%s is the %s value %.200s, which cannot be compared with %v; want a value of that type, "+
+				"and put only text in quotes", f.Path, values[0].Type, values[0], want)
+		}
+	}
+	return nil
+}
+
+// holds applies the field's test. Equality is about a whole list, and the other tests are about each item.
+func (f Field) holds(values Values) bool {
 	if f.Test == "" {
-		return value == f.Value
+		return slices.EqualFunc(f.Want.orAbsent(), values, equalValues)
 	}
-	return !slices.ContainsFunc(strings.Split(value, separator), f.excludes)
+	return !slices.ContainsFunc(values, f.excludes)
 }
 
-func (f Field) excludes(item string) bool {
-	got, err := strconv.ParseFloat(item, 64)
-	bound, _ := strconv.ParseFloat(f.Value, 64) // a script with another bound is refused
-	switch f.Test {
-	case AtLeast:
-		return err != nil || got < bound
-	case AtMost:
-		return err != nil || got > bound
-	}
-	return slices.Contains(strings.Split(f.Value, separator), item)
+func equalValues(want, got Value) bool {
+	equal, _ := want.matches(got)
+	return equal
 }
 
-// Settled reports whether a read that was first sent some time ago need not be repeated.
-func (e Expectation) Settled(r Reply, after time.Duration) bool {
+func (f Field) excludes(got Value) bool {
+	wanted := f.Want.orAbsent()
+	if f.Test == Not {
+		return slices.ContainsFunc(wanted, func(want Value) bool { return equalValues(want, got) })
+	}
+	number, limit := got.Rat(), wanted[0].Rat()
+	switch {
+	case number == nil || limit == nil:
+		return true
+	case f.Test == AtLeast:
+		return number.Cmp(limit) < 0
+	}
+	return number.Cmp(limit) > 0
+}
+
+// print shows the answer's numbers as durations if the script wants a duration.
+func (f Field) print(values Values) string {
+	values = slices.Clone(values)
+	for i, v := range values {
+		if v.Type == TypeNumber && f.Want.orAbsent()[0].Type == TypeDuration {
+			values[i].Type = TypeDuration
+		}
+	}
+	return values.String()
+}
+
+// Settled reports whether a read needs no further attempt. asked is the time from the read's first attempt until
+// the attempt that got r was sent.
+func (e Expectation) Settled(r Reply, asked time.Duration) bool {
 	if difference, err := e.Compare(r); difference == "" && err == nil {
 		return true
 	}
-	if r.Unavailable() {
-		return after >= cmp.Or(e.Within, LeaderWithin)
+	if e.Within > 0 {
+		return r.After+shortestPause > e.Within
 	}
-	return after >= e.Within
+	return !r.Unavailable() || asked >= LeaderWithin
+}
+
+// Pauses between the attempts of a read.
+const shortestPause, longestPause = 10 * time.Millisecond, 500 * time.Millisecond
+
+// Pause returns how long to wait before a read's next attempt, elapsed after its first. Pauses get shorter towards
+// the deadline. Otherwise a value that appeared in time could first be seen by an attempt that is too late.
+func (e Expectation) Pause(elapsed time.Duration) time.Duration {
+	if e.Within == 0 {
+		return longestPause
+	}
+	return min(longestPause, (e.Within-elapsed)/2)
+}
+
+// Timeout returns how long a read's attempt waits for its answer, elapsed after the first attempt. The cluster drops
+// a request during an election, and waiting for that request must not use up all the time until the deadline.
+func (e Expectation) Timeout(usual, elapsed time.Duration) time.Duration {
+	if e.Within == 0 || e.Error == NoAnswer || e.Error == ClusterUnavailable {
+		return usual // a shorter timeout would make wanted silence easier to get
+	}
+	return min(usual, max(time.Second, (e.Within-elapsed)/2))
 }
 
 // String is such as "{state.messages: 0} within 10s".
 func (e Expectation) String() string {
 	var parts []string
 	for _, f := range e.Fields {
-		parts = append(parts, strings.TrimSpace(f.Path+": "+strings.ReplaceAll(f.Test, "_", " "))+" "+f.Value)
+		parts = append(parts, strings.TrimSpace(f.Path+": "+strings.ReplaceAll(f.Test, "_", " "))+" "+f.Want.String())
 	}
 	text := "no error"
 	switch {

@@ -2,7 +2,7 @@ package script
 
 import (
 	"cmp"
-	_ "embed" // for Wire
+	"embed"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,10 +14,32 @@ import (
 //go:embed wire.go
 var Wire string
 
-// Expecting is the same for [Expectation].
+// Expecting has the source files of [Expectation], for exported tests.
 //
-//go:embed expect.go
-var Expecting string
+//go:embed expect.go reply.go value.go
+var Expecting embed.FS
+
+// GoString returns the field as a Go literal for an exported test, without the name of its type.
+func (f Field) GoString() string {
+	literal := func(v Value) string {
+		if v.Type == TypeAbsent {
+			return "{}"
+		}
+		meanings := labelIf(v.Number != "", fmt.Sprintf(", Number: %q", v.Number)) +
+			labelIf(v.Time != "", fmt.Sprintf(", Time: %q", v.Time))
+		return fmt.Sprintf("{Type: %q, Text: %q%s}", v.Type, v.Text, meanings)
+	}
+	var wanted []string
+	for _, v := range f.Want {
+		wanted = append(wanted, literal(v))
+	}
+	code := fmt.Sprintf("Path: %q", f.Path) + labelIf(f.Test != "", fmt.Sprintf(", Test: %q", f.Test)) +
+		", Want: Values{" + strings.Join(wanted, ", ") + "}"
+	if f.Default != nil {
+		code += ", Default: &Value" + literal(*f.Default) + labelIf(f.In != "", fmt.Sprintf(", In: %q", f.In))
+	}
+	return "{" + code + "}"
+}
 
 // Lines has one line for each step, and for each request of the audit that shows the failure.
 func (s Script) Lines() (lines []string) {

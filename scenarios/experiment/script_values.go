@@ -1,0 +1,154 @@
+package experiment
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"math/big"
+	"reflect"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// This file reads the single values of a script: those that a step sends, and those that it wants.
+//
+// The type of the field decides how a word is read, not YAML's guess: "data: 007" is three characters, and
+// "max_age: 1h" is a duration. A spelling that a reader could understand in two ways is refused.
+
+// A payload is the data of a message. Unlike other text, it may be written as !!binary.
+type payload string
+
+var payloadType = reflect.TypeFor[payload]()
+
+func isQuoted(n *yaml.Node) bool {
+	const styles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
+	return n.Style&styles != 0 || n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str"
+}
+
+// isAmbiguous reports a problem and returns true if a scalar of a script does not clearly denote one value of type t.
+// t is nil if the type is unknown.
+func (p *Problems) isAmbiguous(n *yaml.Node, t reflect.Type, name string) bool {
+	isText := t != nil && t.Kind() == reflect.String
+	decimal, notDecimal := strconv.ParseInt(n.Value, 10, 64)
+	octal, notOctal := strconv.ParseInt(n.Value, 0, 64)
+	switch {
+	case n.Tag == "!!binary" && t != payloadType:
+		p.add(n, "%s cannot be !!binary: only a message's data or value can", name)
+	case n.Style&yaml.TaggedStyle != 0 && !slices.Contains(standardTags, n.Tag):
+		p.add(n, "%s begins with %s, which YAML reads as a tag: put the text in quotes", name, n.Tag)
+	case n.Tag == "!!null" && t == payloadType:
+		p.add(n, `%s is null: write "" for an empty payload, put text in quotes, or leave the key out`, name)
+	case isText || isQuoted(n) || notDecimal != nil || notOctal != nil || decimal == octal:
+		return false
+	default:
+		p.add(n, "%s cannot be %s, which YAML reads as octal: write %d or %d, or put text in quotes", name, n.Value,
+			decimal, octal)
+	}
+	return true
+}
+
+var standardTags = []string{"!!str", "!!int", "!!float", "!!bool", "!!null", "!!timestamp", "!!binary"}
+
+// decodeBinary returns the bytes of a !!binary scalar.
+func (p *Problems) decodeBinary(n *yaml.Node, name string) string {
+	data, err := base64.StdEncoding.DecodeString(strings.Join(strings.Fields(n.Value), ""))
+	if err != nil {
+		p.add(n, "%s is !!binary, so it must be base64: %v", name, err)
+	}
+	return string(data)
+}
+
+var placeholder = regexp.MustCompile(`\$\{N\}|\{now[+-]`)
+
+// decodeBinaryPayload returns the bytes that a step sends.
+func (p *Problems) decodeBinaryPayload(n *yaml.Node, name string) string {
+	data := p.decodeBinary(n, name)
+	if found := placeholder.FindString(data); found != "" {
+		p.add(n, "the binary %s contains %q, which would be replaced: change these bytes, or write text", name, found)
+	}
+	return data
+}
+
+// wantedValue reads one value for a field, or for an item of a list. t is its type, or nil if the type is unknown.
+func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, at place) script.Value {
+	if t != nil && t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	if at.ofMessages && at.path == "data" {
+		t = payloadType
+	}
+	switch {
+	case n.Kind != yaml.ScalarNode || n.Tag == "!!null":
+		p.add(n, "%s needs a single value", at.name)
+		return script.Value{}
+	case p.isAmbiguous(n, t, at.name):
+		return script.Value{}
+	case n.Tag == "!!binary":
+		return script.TextValue(p.decodeBinary(n, at.name))
+	case t == nil:
+		return p.untypedValue(n, at.name)
+	case t.Kind() == reflect.Map, t.Kind() == reflect.Struct && t != timeType:
+		p.add(n, "%s is an object: name one of its keys, or write null if it must be absent; put a key called not, "+
+			"at_least or at_most in quotes", at.path)
+		return script.Value{}
+	}
+	if number, err := strconv.ParseUint(n.Value, 10, 64); err == nil && t.Kind() == reflect.Uint64 {
+		return typedValue(reflect.ValueOf(number)) // decode stops at the largest int64
+	}
+	value := reflect.New(t).Elem()
+	p.decode(n, value, field{name: at.name, foreign: true})
+	return typedValue(value)
+}
+
+// typedValue returns a Go value as an answer would have it.
+func typedValue(v reflect.Value) script.Value {
+	encoded, _ := json.Marshal(v.Interface()) // a plain value
+	value := script.JSONValue(encoded)
+	switch v.Type() {
+	case durationType:
+		value.Type = script.TypeDuration
+	case timeType:
+		value.Type = script.TypeTime
+	}
+	return value
+}
+
+// untypedValue reads a value for a field whose type only the answer will show.
+func (p *Problems) untypedValue(n *yaml.Node, name string) script.Value {
+	if isQuoted(n) {
+		return script.TextValue(n.Value)
+	}
+	if slices.Contains([]string{"yes", "no", "on", "off"}, strings.ToLower(n.Value)) {
+		p.add(n, "%s cannot be %s, which may be a boolean or text: write true or false, or %[2]q in quotes", name, n.Value)
+	}
+	value := script.Value{Type: script.TypeUntyped, Text: n.Value, Number: numberOf(n.Value, name)}
+	if at, err := spelling.ParseTime(n.Value); err == nil {
+		value.Time = at.Format(time.RFC3339Nano)
+	}
+	return value
+}
+
+// numberOf returns in decimal what a word means as a number: a duration in nanoseconds, and a size in bytes. It
+// returns "" for any other word.
+func numberOf(word, name string) string {
+	if (script.Value{Type: script.TypeNumber, Text: word}).Rat() != nil {
+		return word
+	}
+	if number, ok := new(big.Int).SetString(word, 0); ok { // such as 0x10 or 1_000
+		return number.String()
+	}
+	if d, err := spelling.ParseDuration(word); err == nil && !isSize(name) {
+		return strconv.FormatInt(int64(d), 10)
+	}
+	if size, err := spelling.ParseSize(word); err == nil {
+		return strconv.FormatInt(size, 10)
+	}
+	return ""
+}

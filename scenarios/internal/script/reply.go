@@ -1,0 +1,238 @@
+package script
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// This file turns the messages that answer a request into a Reply: an error, or a tree of typed values.
+// It is copied into exported tests, so it imports only nats.go and the standard library.
+
+// A Reply is what came back for one request.
+type Reply struct {
+	Code  int    // the err_code of a JetStream error, or a status code
+	Error string // the error's description, [NoAnswer] after a timeout, or "" after a success
+
+	// After is the time from a read's first attempt until this reply. The caller sets it. It stays 0 for a request
+	// that is sent only once, because that request's timeout already excludes a late reply.
+	After time.Duration
+
+	body replyNode
+}
+
+// A replyNode is a part of a reply: an object, a list or a single value.
+type replyNode struct {
+	value  Value
+	fields map[string]replyNode // not nil for an object
+	items  []replyNode          // not nil for a list
+}
+
+// Values of [Reply.Code].
+const (
+	notFound, expired, conflict, noResponders = 404, 408, 409, 503
+	noMessage                                 = 10037
+)
+
+// Refused is false for an error which only says that there is no message.
+func (r Reply) Refused() bool {
+	return r.Error != "" && !slices.Contains([]int{notFound, expired, noMessage}, r.Code)
+}
+
+// Unavailable reports whether the cluster could not answer, as during an election.
+func (r Reply) Unavailable() bool {
+	const unavailable, notLeader, streamOffline, consumerOffline = 10008, 10009, 10118, 10119
+	if r.Code == conflict {
+		return r.Error == "Leadership Change" || r.Error == "Server Shutdown"
+	}
+	return r.Error == NoAnswer ||
+		slices.Contains([]int{noResponders, unavailable, notLeader, streamOffline, consumerOffline}, r.Code)
+}
+
+// Problem is the error in the server's words.
+func (r Reply) Problem() string {
+	if r.Code == 0 {
+		return r.Error
+	}
+	return fmt.Sprintf("error %d (%s)", r.Code, r.Error)
+}
+
+// WithStatus adds the answer that nats.go has turned into an error.
+func WithStatus(answers []*nats.Msg, err error) []*nats.Msg {
+	if errors.Is(err, nats.ErrNoResponders) {
+		return append(answers, &nats.Msg{Header: nats.Header{"Status": {strconv.Itoa(noResponders)}}})
+	}
+	return answers
+}
+
+// serverStatusCode returns the code of a status from the server, or 0 for an application's message.
+//
+// nats.go presents a status line as the header "Status", which an application may set too. Unlike a stored
+// message, a status has no payload and no stream sequence. Outside an inbox it also always has a description.
+func serverStatusCode(m *nats.Msg) int {
+	code, err := strconv.Atoi(m.Header.Get("Status"))
+	stored := ParseDelivery(m.Reply).Seq > 0 || m.Header.Get(nats.JSSequence) != ""
+	if err != nil || len(m.Data) > 0 || stored {
+		return 0
+	}
+	if !sentToInbox(m) && m.Header.Get("Description") == "" {
+		return 0
+	}
+	return code
+}
+
+// sentToInbox is also true without a subject, because the history omits the subjects of inboxes.
+func sentToInbox(m *nats.Msg) bool {
+	return m.Subject == "" || strings.HasPrefix(m.Subject, nats.InboxPrefix)
+}
+
+// ReplyTo reads the answers to a request on a subject.
+func ReplyTo(subject string, answers []*nats.Msg) Reply {
+	const heartbeat = 100
+	switch {
+	case !slices.ContainsFunc(answers, func(m *nats.Msg) bool { return serverStatusCode(m) != heartbeat }):
+		return Reply{Error: NoAnswer}
+	case serverStatusCode(answers[0]) != 0, strings.Contains(subject, ".CONSUMER.MSG.NEXT."),
+		strings.Contains(subject, ".DIRECT.GET."):
+		return Messages(answers)
+	}
+	var body struct {
+		Error   *nats.APIError
+		Message *struct {
+			Subject    string
+			Seq        uint64
+			Hdrs, Data []byte
+		}
+	}
+	_ = json.Unmarshal(answers[0].Data, &body) // an ack's answer is empty
+	if e := body.Error; e != nil {
+		r := Messages(nil)
+		r.Code, r.Error = cmp.Or(int(e.ErrorCode), e.Code), cmp.Or(e.Description, "refused")
+		return r
+	}
+	if m := body.Message; m != nil && m.Seq > 0 {
+		header := nats.Header{}
+		stored, _ := nats.DecodeHeadersMsg(m.Hdrs) // it may have none
+		maps.Copy(header, stored)
+		header.Set(nats.JSSequence, fmt.Sprint(m.Seq))
+		header.Set(nats.JSSubject, m.Subject)
+		return Messages([]*nats.Msg{{Header: header, Data: m.Data}})
+	}
+	if !json.Valid(answers[0].Data) {
+		return Reply{body: replyNode{value: TextValue(string(answers[0].Data))}}
+	}
+	return Reply{body: parseReplyNode(answers[0].Data)}
+}
+
+// Messages returns a reply with the number of messages, and a list for each of their properties. A status is an
+// error only if no message came.
+func Messages(all []*nats.Msg) (r Reply) {
+	fields, headers := map[string]replyNode{}, map[string]replyNode{}
+	add := func(lists map[string]replyNode, name string, v Value) {
+		lists[name] = replyNode{items: append(lists[name].items, replyNode{value: v})}
+	}
+	count, found := uint64(0), false
+	for _, m := range all {
+		if code := serverStatusCode(m); code != 0 {
+			if code >= 400 {
+				r.Code, r.Error = code, cmp.Or(m.Header.Get("Description"), "no responders")
+			}
+			continue
+		}
+		subject := m.Subject
+		seq, _ := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64) // 0 for a message that no stream has
+		if meta, err := (&nats.Msg{Reply: m.Reply, Sub: &nats.Subscription{}}).Metadata(); err == nil {
+			seq = meta.Sequence.Stream
+			add(fields, "delivered", wholeNumber(meta.NumDelivered))
+			add(fields, "pending", wholeNumber(meta.NumPending))
+		} else if sentToInbox(m) {
+			subject = m.Header.Get(nats.JSSubject)
+		}
+		add(fields, "seq", wholeNumber(seq))
+		add(fields, "subject", TextValue(subject))
+		add(fields, "data", TextValue(string(m.Data)))
+		for name := range m.Header {
+			add(headers, name, TextValue(m.Header.Get(name)))
+		}
+		count++
+		found = m.Header.Get("KV-Operation")+m.Header.Get("Nats-Marker-Reason") == ""
+	}
+	if count > 0 {
+		r = Reply{}
+	}
+	fields["messages"] = replyNode{value: wholeNumber(count)}
+	fields["found"] = replyNode{value: Value{Type: TypeBool, Text: strconv.FormatBool(found)}}
+	if len(headers) > 0 {
+		names := strings.Join(slices.Sorted(maps.Keys(headers)), ", ")
+		fields["headers"] = replyNode{value: Value{Type: TypeNested, Text: "{" + names + "}"}, fields: headers}
+	}
+	r.body.fields = fields
+	return r
+}
+
+func wholeNumber(n uint64) Value { return Value{Type: TypeNumber, Text: strconv.FormatUint(n, 10)} }
+
+// parseReplyNode reads valid JSON.
+func parseReplyNode(encoded json.RawMessage) replyNode {
+	n := replyNode{value: JSONValue(encoded)}
+	var fields map[string]json.RawMessage
+	var items []json.RawMessage
+	switch {
+	case n.value.Type != TypeNested:
+	case json.Unmarshal(encoded, &fields) == nil:
+		n.fields = map[string]replyNode{}
+		for name, field := range fields {
+			n.fields[name] = parseReplyNode(field)
+		}
+	case json.Unmarshal(encoded, &items) == nil:
+		n.items = []replyNode{}
+		for _, item := range items {
+			n.items = append(n.items, parseReplyNode(item))
+		}
+	}
+	return n
+}
+
+// find follows a path such as "sources.0.lag" or "sources.count". A key may contain dots, as the subject in
+// "subjects.orders.new" does, so find tries the longest key first.
+func (n replyNode) find(path string) (_ replyNode, ok bool) {
+	if path == "" {
+		return n, true
+	}
+	if n.value.Type == TypeNested && n.items != nil { // a JSON list; in Messages, "headers.X.0" names a header
+		if path == "count" {
+			return replyNode{value: wholeNumber(uint64(len(n.items)))}, true
+		}
+		index, rest, _ := strings.Cut(path, ".")
+		if i, err := strconv.Atoi(index); err == nil && i >= 0 && i < len(n.items) {
+			return n.items[i].find(rest)
+		}
+	}
+	for end := len(path); end > 0; end = strings.LastIndex(path[:end], ".") {
+		if field, ok := n.fields[path[:end]]; ok {
+			if found, ok := field.find(strings.TrimPrefix(path[end:], ".")); ok {
+				return found, true
+			}
+		}
+	}
+	return replyNode{}, false
+}
+
+// values returns the items of a list, or the value of any other node.
+func (n replyNode) values() (values Values) {
+	if n.items == nil {
+		return Values{n.value}
+	}
+	for _, item := range n.items {
+		values = append(values, item.value)
+	}
+	return values.orAbsent()
+}
