@@ -322,6 +322,17 @@ func TestALaterLossCannotHide(t *testing.T) {
 	f.gate(exitUsage, "may hold a failure")
 }
 
+func TestTheGateJudgesEvidenceThatAKillLeftSealed(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab")
+	rerun, _ := f.begin("b")
+	f.kill(rerun, 'B', false)
+	f.gate(exitOK, "An attempt at b is unfinished")
+	rerun, _ = f.begin("b")
+	f.kill(rerun, 'B', true)
+	f.gate(exitFail, "This binary has failed b")
+}
+
 func TestNamingBundlesHidesNoFailure(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
