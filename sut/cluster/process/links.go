@@ -23,7 +23,10 @@ import (
 //
 //	n1 ──> n1's proxy for n2 ──> n2's port for their kind of link
 //
-// A cut link holds data back until it is healed, as TCP does when packets are dropped.
+// A cut holds data back until it is healed, as TCP does when packets are dropped. A cut in one direction also
+// drops the acknowledgements for the other direction, so that direction stalls too, after [retransmitTimeout].
+// Without that rule a leader that receives nothing would keep sending heartbeats to its followers, which cannot
+// happen when a real network drops the packets of one direction.
 //
 // Clusters that are never partitioned have no proxies.
 type links struct {
@@ -38,8 +41,14 @@ type links struct {
 	changed chan struct{} // closed when the cuts change, and replaced
 }
 
+// retransmitTimeout is how long TCP sends new data without receiving an acknowledgement. After that time it only
+// retransmits. The value is Linux's minimum, which applies on a fast network.
+const retransmitTimeout = 200 * time.Millisecond
+
 // direction is that of traffic.
 type direction struct{ from, to cluster.NodeID }
+
+func (d direction) reverse() direction { return direction{d.to, d.from} }
 
 type cutID struct {
 	node  cluster.NodeID
@@ -128,7 +137,7 @@ func (l *links) Advertise(id cluster.NodeID, kind cluster.Link) string {
 
 // connect carries a connection from its first packet to its end.
 func (l *links) connect(c *net.TCPConn, d direction, target string) {
-	back := direction{d.to, d.from}
+	back := d.reverse()
 	defer l.closeAtEnd(c)()
 	if !l.pass(d) || !l.pass(back) {
 		return
@@ -157,26 +166,18 @@ func (l *links) carry(to, from *net.TCPConn, d direction) {
 			}
 		}
 		if err != nil {
+			l.pass(d)           // a FIN cannot cross a cut either
 			_ = to.CloseWrite() // the end of the other direction ends the connection
 			return
 		}
 	}
 }
 
-// pass waits while the direction is cut. It returns false when the cluster ends.
+// pass waits while a cut holds the direction. It returns false when the cluster ends.
 func (l *links) pass(d direction) bool {
 	for {
-		l.mu.Lock()
-		var by *cut
-		for id, c := range l.cuts {
-			if id.node == d.from && slices.Contains(c.peers, string(d.to)) {
-				by = c
-				c.held++
-			}
-		}
-		changed := l.changed
-		l.mu.Unlock()
-		if by == nil {
+		held, changed := l.hold(d, time.Now())
+		if !held {
 			return l.open.Err() == nil
 		}
 		select {
@@ -185,6 +186,21 @@ func (l *links) pass(d direction) bool {
 			return false
 		}
 	}
+}
+
+// hold reports whether data in the direction must wait, and counts that in each cut that is responsible. The
+// channel is closed when the cuts change.
+func (l *links) hold(d direction, now time.Time) (held bool, changed <-chan struct{}) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for id, c := range l.cuts {
+		drops := func(d direction) bool { return id.node == d.from && slices.Contains(c.peers, string(d.to)) }
+		if drops(d) || drops(d.reverse()) && now.Sub(c.since) >= retransmitTimeout {
+			held = true
+			c.held++
+		}
+	}
+	return held, l.changed
 }
 
 // set makes, replaces or (for nil) removes a cut.
