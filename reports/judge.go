@@ -1,23 +1,17 @@
 package reports
 
 import (
-	"crypto/sha256"
-	"embed"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"math"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
-	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // Codes that this package gives to results, beside those of the checkers.
@@ -83,29 +77,6 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 	p.Why += p.caveat()
 	return p, nil
 }
-
-// sources is the code that judges and draws.
-//
-//go:embed *.go chart/*.go check/*.go history/*.go internal/*/*.go text/*.go assets
-var sources embed.FS
-
-// thisVersion is the digest of the code that judges and draws, so that it is the same in every
-// program with that code. Another version judges old bundles by comparing verdicts only, see
-// [Proof.JudgedBy].
-var thisVersion = sync.OnceValue(func() string {
-	sum := sha256.New()
-	for _, files := range []embed.FS{sources, knownbugs.Source} {
-		_ = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, _ error) error { // embedded files can always be read
-			if d.IsDir() || strings.HasSuffix(path, "_test.go") {
-				return nil
-			}
-			b, err := files.ReadFile(path)
-			_, _ = fmt.Fprintf(sum, "%s %d\n%s", path, len(b), b)
-			return err
-		})
-	}
-	return "sha256:" + hex.EncodeToString(sum.Sum(nil))
-})
 
 func judgeClaim(c Claim, ev Evidence, h *history.History) ClaimResult {
 	r := ClaimResult{Claim: c}

@@ -2,6 +2,8 @@
 package knownbugs
 
 import (
+	"embed"
+
 	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
@@ -32,3 +34,13 @@ func Find(id string) Bug { return serverbugs.Find(id) }
 
 // Symptoms says how bugs show in a run. Callers must not change them.
 func Symptoms() []serverbugs.Symptom { return serverbugs.Symptoms() }
+
+//go:embed knownbugs.go
+var ownSource embed.FS
+
+// Sources returns the files of this package and of the internal packages behind it, by their folders in the module.
+func Sources() map[string]embed.FS {
+	return map[string]embed.FS{
+		"sut/knownbugs": ownSource, "sut/internal/release": release.Source, "sut/internal/serverbugs": serverbugs.Source,
+	}
+}

@@ -2,10 +2,16 @@
 package release
 
 import (
+	"embed"
 	"regexp"
 
 	"golang.org/x/mod/semver"
 )
+
+// Source is the code of this package. The checkers use it, so it is part of their digest.
+//
+//go:embed release.go
+var Source embed.FS
 
 // A Version is what a server says that it runs.
 type Version struct {
