@@ -4,8 +4,8 @@ package unibus
 
 import "embed"
 
-// Source has the files that builds need. The patterns name files, not whole trees: operators keep
-// secrets below sut/deploy.
+// Source has the files that builds need, and those of chaos itself, which derives its digest from them. The
+// patterns name files, not whole trees: operators keep secrets below sut/deploy.
 //
 //go:embed go.mod go.sum cmd/internal/buildinfo/release*.txt cmd/membershipd/version.sh
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml
@@ -18,4 +18,6 @@ import "embed"
 //go:embed scenarios/internal/catalogue/regressions/scripts/*.json scenarios/internal/catalogue/cost/recorded.json
 //go:embed cmd/membershipd/testdata/*/defaults.txt cmd/membershipd/testdata/changed-defaults.txt
 //go:embed sut/*/[a-z]*.go sut/*/*/[a-z]*.go sut/*/*/*/[a-z]*.go sut/*/*/*/*.s sut/cluster/simulation/overlay/add
+//go:embed source.go sut/cluster/simulation/internal/*/[a-z]*.go cmd/internal/checkformat/*.tmpl
+//go:embed scenarios/export/*.go.txt scenarios/export/*.tmpl scenarios/trackrecord/benchmark/*.yaml
 var Source embed.FS

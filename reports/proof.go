@@ -46,7 +46,7 @@ func (c Claim) NegativeControl() bool { return c.Expect == check.Fail }
 type Build struct {
 	Kind    string `json:"kind"` // "membershipd", "nats-server" or "chaos"
 	Version string `json:"version"`
-	Digest  string `json:"digest"` // sha256:<hex> of the binary
+	Digest  string `json:"digest"` // sha256:<hex> of the binary; for chaos, of its source and toolchain
 	// Commit is that of the clone in which the daemon was built, if any, with "-dirty" if its sources were changed.
 	Commit string `json:"commit,omitempty"`
 	// Sync is JetStream's sync policy in this run: "always", an interval, or why it has neither.

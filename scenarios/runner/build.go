@@ -4,11 +4,9 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/executor"
@@ -129,17 +127,6 @@ func (s *session) buildPrevious(ctx context.Context) error {
 		executor.AddPrevious(ctx, &s.cfg, sc, say)
 	}
 	return ctx.Err()
-}
-
-// Harness describes this program for proofs.
-func Harness(version string) reports.Build {
-	h := reports.Build{Kind: "chaos", Version: version}
-	if exe, err := os.Executable(); err == nil {
-		if d, err := program.Digest(exe); err == nil {
-			h.Digest = d
-		}
-	}
-	return h
 }
 
 // describe describes harness and machine for proofs, and builds the images.

@@ -9,12 +9,12 @@ import (
 	"github.com/unibus/unibus"
 )
 
-// TestSourceIsComplete: chaos contains every file of the programs that it builds, and no secrets.
+// TestSourceIsComplete: chaos contains every file of itself and of the programs that it builds, and no secrets.
 func TestSourceIsComplete(t *testing.T) {
 	const format = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}
 		{{range .SFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .EmbedFiles}}{{$.ImportPath}}/{{.}} {{end}}{{end}}`
 	names := output(t, root, []string{"GOOS=linux", "CGO_ENABLED=0"}, "go", "list", "-deps", "-f", format,
-		"./cmd/membershipd", "./cmd/faultd", "./cmd/powerfs", "./docker/pause") + " " +
+		"./cmd/chaos", "./cmd/membershipd", "./cmd/faultd", "./cmd/powerfs", "./docker/pause") + " " +
 		output(t, root, []string{"GOOS=wasip1", "GOARCH=wasm"}, "go", "list", "-deps", "-f", format,
 			"./cmd/membershipd", "./scenarios/simulated/harness", "./scenarios/explore/checker")
 	if n := len(strings.Fields(names)); n < 300 {
