@@ -28,7 +28,11 @@ var version string
 func main() {
 	// The first signal cancels: scenarios stop, clusters are removed, evidence is kept. A second one
 	// ends at once; 'chaos sweep' then cleans up.
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	stops := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+		stops = append(stops, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), stops...)
 	go func() {
 		<-ctx.Done()
 		<-time.After(time.Second) // timeout(1) sends its signal twice at once

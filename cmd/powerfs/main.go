@@ -33,8 +33,9 @@ const (
 )
 
 func main() {
-	// The harness decides when to stop: a terminal's Ctrl-C must not end this process.
-	signal.Ignore(syscall.SIGINT, syscall.SIGHUP)
+	// The harness decides when to stop, by closing standard input. If a signal to the whole job ended this process,
+	// the nodes would lose their disks and seem to crash.
+	signal.Ignore(syscall.SIGINT, syscall.SIGHUP, syscall.SIGTERM)
 	os.Exit(run(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
