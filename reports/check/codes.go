@@ -33,8 +33,9 @@ const (
 	CodeNotProbed     = "not-probed"
 	CodeNotDone       = "not-done" // an operator action was refused, or a fault was in its way
 	CodeNotNoop       = "not-a-noop"
-	CodeUnanswered    = "unanswered"  // no node could describe a stream
-	CodeNotWatched    = "not-watched" // the exits of a node were not recorded
+	CodeUnanswered    = "unanswered"     // no node could describe a stream
+	CodeNotWatched    = "not-watched"    // the exits of a node were not recorded
+	CodeMachineFailed = "machine-failed" // a server exited because of the machine that ran it
 
 	// Fail: a promise is broken.
 	CodeAckedMissing   = "acked-missing"

@@ -27,6 +27,9 @@ const (
 // Exits demands that no server exits unless the plan made it: by a signal, by an operator action, by a
 // fault that the server is documented to exit on, or as announced by [history.MayExitEvent]. A panic is
 // never planned. Nor is a kill that was needed because a stop took longer than [StopLimit].
+//
+// An unplanned exit that the machine caused (see [history.Exit.Machine]) says nothing about the build. It makes
+// the result inconclusive, unless another exit fails it.
 type Exits struct {
 	// Membershipd says that the servers are membershipd, which exits if its clock is wrong, and with 0
 	// after SIGTERM. Some releases of nats-server exit with 1 then.
@@ -50,12 +53,22 @@ type ExitCause struct {
 var exitCodes = []string{CodePanicked, CodeExited, CodeHung}
 
 // Causes lists the unplanned exits by their causes. The reason of the result begins with the first.
+// It leaves out the exits that the machine caused.
 func (c Exits) Causes(h *history.History) []ExitCause {
+	causes, _ := c.classify(h)
+	return causes
+}
+
+// classify divides the unplanned exits into those that the build caused and those that the machine caused.
+func (c Exits) classify(h *history.History) (causes []ExitCause, byMachine []history.Exit) {
 	plan := readExitPlan(h)
-	var causes []ExitCause
 	for _, x := range nodeExits(h, history.NodeExited) {
 		code, sentence := c.unplanned(plan, x)
 		if code == "" {
+			continue
+		}
+		if x.Machine != "" {
+			byMachine = append(byMachine, x)
 			continue
 		}
 		i := slices.IndexFunc(causes, func(c ExitCause) bool { return c.Sentence == sentence })
@@ -67,7 +80,7 @@ func (c Exits) Causes(h *history.History) []ExitCause {
 	slices.SortStableFunc(causes, func(a, b ExitCause) int {
 		return cmp.Compare(slices.Index(exitCodes, a.Code), slices.Index(exitCodes, b.Code))
 	})
-	return causes
+	return causes, byMachine
 }
 
 // unplanned returns what is wrong with an exit, or "".
@@ -149,7 +162,7 @@ func (c Exits) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("exits", exits), count("nodes", len(watched))},
 		pass:    fmt.Sprintf("The plan caused every exit of a server: %d on %s.", exits, strings.Join(watched, ", ")),
 	}
-	causes := c.Causes(h)
+	causes, byMachine := c.classify(h)
 	for _, code := range exitCodes {
 		v := &violation{code: code, promise: promiseRuns}
 		for _, cause := range causes {
@@ -163,6 +176,10 @@ func (c Exits) judge(h *history.History) (judgement, error) {
 	if len(missed) > 0 || len(watched) == 0 {
 		j.doubt = inconclusive(CodeNotWatched, "The record does not have the exits of %s.",
 			cmp.Or(strings.Join(missed, ", "), "any node"))
+	}
+	if len(byMachine) > 0 {
+		j.doubt = inconclusive(CodeMachineFailed, "The machine ended a server: %s. %s.", byMachine[0].Machine,
+			describeExit(byMachine[0]))
 	}
 	return j, nil
 }

@@ -24,6 +24,8 @@ type Exit struct {
 	Said     string
 	Panicked bool
 	Frames   string // of a panic, the innermost first, one a line: "server.(*raft).run (raft.go:12)"
+	// Machine is the problem of the harness's machine that explains the exit, such as a full disk, or "".
+	Machine string
 }
 
 // Event is the exit in a record.
@@ -39,10 +41,14 @@ func (x Exit) Event() Event {
 	case x.Said != "":
 		detail += ": " + x.Said
 	}
-	return Event{At: x.At, Kind: "node", Name: NodeExited, Nodes: []string{x.Node}, Detail: detail, Data: map[string]any{
+	data := map[string]any{
 		"code": float64(x.Code), "killed": x.Killed, "stops": float64(x.Stops), "stop_at": float64(x.StopAt),
 		"said": x.Said, "panicked": x.Panicked, "frames": x.Frames,
-	}}
+	}
+	if x.Machine != "" {
+		data["machine"] = x.Machine
+	}
+	return Event{At: x.At, Kind: "node", Name: NodeExited, Nodes: []string{x.Node}, Detail: detail, Data: data}
 }
 
 // Exit reads what [Exit.Event] or [MayExitEvent] has written. ok is false if e has no exit code.
@@ -58,6 +64,7 @@ func (e Event) Exit() (x Exit, ok bool) {
 	x.Said, _ = e.Data["said"].(string)
 	x.Panicked, _ = e.Data["panicked"].(bool)
 	x.Frames, _ = e.Data["frames"].(string)
+	x.Machine, _ = e.Data["machine"].(string)
 	return x, true
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/scenarios/internal/machine"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -107,8 +108,12 @@ func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 }
 
 func (r *Run) recordExits(ctx context.Context) {
+	scenario := machine.Scenario{Needs: r.Scenario.Needs, Membershipd: r.exitChecker().Membershipd}
+	explain := func(x history.Exit, backendExit cluster.Exit) string {
+		return r.machine.Trouble().Explain(x, backendExit, scenario)
+	}
 	for _, n := range r.watched {
-		events, err := exits.Events(ctx, n, r.Rec.Start())
+		events, err := exits.Explained(ctx, n, r.Rec.Start(), explain)
 		if err != nil {
 			r.fail("read the exits of "+string(n.ID()), err)
 		}

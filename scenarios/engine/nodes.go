@@ -236,6 +236,9 @@ func (r *Run) supervise(ctx context.Context, n cluster.Node) {
 		switch err := n.Start(ctx); {
 		case err == nil:
 			r.RecordStart(n.ID())
+		case errors.Is(err, syscall.EADDRINUSE): // the outage that follows is not the build's fault
+			r.fail("restart "+string(n.ID()), err)
+			return
 		case !errors.Is(err, cluster.ErrRunning):
 			r.Note("the supervisor cannot start the daemon", err.Error(), n.ID())
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/machine"
 	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -78,9 +79,10 @@ type Run struct {
 	fastFailover  bool
 	failoverAfter time.Duration // 0 if the build states none
 
-	recordedSameServer bool           // see [RecordedClaims]
-	timedOut           atomic.Bool    // a step gave up waiting
-	stalls             *stall.Watcher // nil in a simulation
+	recordedSameServer bool             // see [RecordedClaims]
+	timedOut           atomic.Bool      // a step gave up waiting
+	stalls             *stall.Watcher   // nil in a simulation
+	machine            *machine.Watcher // nil in a simulation
 
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs
@@ -292,10 +294,17 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	stopTicker := r.tick()
 	defer stopTicker()
 	r.Steps = r.Scenario.Steps(r.Plan) // before the cluster: claims need the plan even when none can be created
+	err := r.watchMachine(ctx)
+	defer r.machine.Stop()
+	if err != nil {
+		r.fail(checkMachine, err)
+		return
+	}
 	if r.Scenario.NoCluster {
 		if r.allSteps(ctx) {
 			r.Rec.Mark(stepsDone)
 		}
+		r.blameMachine()
 		return
 	}
 	if p := r.Settings.Prepared; p != nil {
@@ -319,6 +328,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if ctx.Err() == nil {
 		r.blameExits()
 	}
+	r.blameMachine()
 	queue.LastTurn(ctx) // not earlier: while the cluster waits, replicas could heal or messages expire
 }
 

@@ -86,6 +86,11 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 	if err := s.sweep(ctx, "", "a dead run"); err != nil {
 		return fmt.Errorf("remove what earlier runs left: %w", err)
 	}
+	if b.CheckMachine != nil { // after the sweep, which may have freed space
+		if err := b.CheckMachine(); err != nil {
+			return fmt.Errorf("this machine cannot run %s now: %w", b.Nodes, err)
+		}
+	}
 	return nil
 }
 

@@ -18,6 +18,8 @@ type Exit struct {
 	// LogEnd is the size of [Node.Logs] at the exit. The output of the process begins at that of the
 	// exit before.
 	LogEnd int64 `json:"log_end"`
+	// TakenPort is an address of the node on which another program listened when the process failed, or "".
+	TakenPort string `json:"taken_port,omitempty"`
 }
 
 // Sent notes a signal to the process.

@@ -243,6 +243,7 @@ var floors = []string{
 	"scenarios/internal/redact",
 	"scenarios/internal/stall",
 	"scenarios/internal/backend",
+	"scenarios/internal/machine",
 	"scenarios/internal/bugs",
 	"scenarios/internal/exits",
 	"scenarios/internal/failover",

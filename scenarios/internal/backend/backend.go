@@ -5,9 +5,11 @@ package backend
 import (
 	"context"
 	"fmt"
+	"os"
 	"runtime"
 	"slices"
 
+	"github.com/unibus/unibus/scenarios/internal/machine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -28,6 +30,8 @@ type Backend struct {
 
 	// Available returns why this machine cannot use it.
 	Available func(context.Context) error
+	// CheckMachine returns what the machine lacks at the moment for any of the backend's clusters, or nil.
+	CheckMachine func() error
 	// Missing says what it cannot do, and why.
 	Missing func() cluster.Capabilities
 	// Prepare does once what each Open would do for these programs.
@@ -69,6 +73,7 @@ func Processes() Backend {
 			}
 			return nil
 		},
+		CheckMachine: func() error { return machine.Check(os.TempDir()) },
 		Open: func(_ context.Context, h Helpers) (cluster.Backend, error) {
 			return process.New(process.Options{PowerFS: h.PowerFS}), nil
 		},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/docker/hosts"
+	"github.com/unibus/unibus/scenarios/internal/machine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -21,6 +22,7 @@ func Containers() Backend {
 			return docker.Available(ctx)
 		},
 		Prepare: buildImages, Sweep: sweepEngine, NoHosts: hosts.Unavailable,
+		CheckMachine: func() error { return machine.Check(docker.DataDir()) },
 		Open: func(ctx context.Context, h Helpers) (cluster.Backend, error) {
 			return docker.New(ctx, docker.Options{Pause: h.Pause, Agent: h.Agent, PowerFS: h.PowerFS})
 		},

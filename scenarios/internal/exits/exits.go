@@ -23,6 +23,12 @@ const (
 // Events returns an event for each exit of n, and one that says that these are all. The history began
 // at start. There are none if n is not [cluster.Watched].
 func Events(ctx context.Context, n cluster.Node, start time.Time) ([]history.Event, error) {
+	return Explained(ctx, n, start, func(history.Exit, cluster.Exit) string { return "" })
+}
+
+// Explained is [Events] for a node on a real machine. explain returns the [history.Exit.Machine] of each exit.
+func Explained(ctx context.Context, n cluster.Node, start time.Time,
+	explain func(history.Exit, cluster.Exit) string) ([]history.Event, error) {
 	w, ok := n.(cluster.Watched)
 	if !ok {
 		return nil, nil
@@ -47,6 +53,7 @@ func Events(ctx context.Context, n cluster.Node, start time.Time) ([]history.Eve
 		if e.Stops > 0 {
 			x.StopAt = at(e.StopAt)
 		}
+		x.Machine = explain(x, e)
 		events, from = append(events, x.Event()), to
 	}
 	return append(events, history.Event{At: at(time.Now()), Kind: "node", Name: history.NodeWatched,

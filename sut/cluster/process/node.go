@@ -191,7 +191,7 @@ func (n *node) start() (*child, error) {
 		_ = cmd.Wait()
 		return nil, err
 	}
-	go c.reap(n.logPath())
+	go c.reap(n.logPath(), &n.ports)
 	return c, nil
 }
 
@@ -200,11 +200,14 @@ func (n *node) environment() []string {
 	return []string{"HOME=" + n.dir, "PATH=/usr/bin:/bin", "TMPDIR=" + n.dir, race}
 }
 
-func (c *child) reap(log string) {
+func (c *child) reap(log string, ports *ports) {
 	_ = c.cmd.Wait() // ProcessState has the result
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.exit.At, c.exit.Code = time.Now(), c.cmd.ProcessState.ExitCode()
+	if c.exit.Code > 0 { // another program can take a port between the check in Start and the daemon's bind
+		c.exit.TakenPort = ports.taken()
+	}
 	if ws, ok := c.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
 		c.exit.Code = 128 + int(ws.Signal())
 	}

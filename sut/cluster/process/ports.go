@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/loopback"
@@ -47,6 +48,17 @@ func (p *ports) free() error {
 		}
 	}
 	return nil
+}
+
+// taken returns an address on which some program listens, or "". Call it only while the node's daemon is down.
+func (p *ports) taken() string {
+	for _, one := range p.all() {
+		if c, err := net.DialTimeout("tcp4", one.Addr, time.Second); err == nil {
+			_ = c.Close() // nothing was sent
+			return one.Addr
+		}
+	}
+	return ""
 }
 
 func (p *ports) release() error {

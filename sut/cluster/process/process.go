@@ -86,6 +86,9 @@ func New(opts Options) *Backend {
 // Name is "process".
 func (b *Backend) Name() string { return Name }
 
+// DataDir returns the folder below which the nodes keep their data.
+func (b *Backend) DataDir() string { return b.opts.Dir }
+
 // Capabilities implements cluster.Backend.
 func (b *Backend) Capabilities() cluster.Capabilities {
 	return host.NeedBinary(Missing(), b.opts.PowerFS)
