@@ -110,8 +110,24 @@ func examineMachine(ctx context.Context, backend string) []finding {
 	} else {
 		fs = append(fs, line("Docker engine", true, engine), owned())
 	}
-	return append(fs, line("processors", runtime.NumCPU() >= 2,
+	if advice := runner.GateWithoutEngine(ctx); advice != "" && runner.Simulated(backend) {
+		fs = append(fs, line("gate", false, advice))
+	}
+	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
+	if procs, size := runner.BackendProcs(ctx, backend); size != "" {
+		fs = append(fs, engineSize(size, procs, runner.MachineProcs()))
+	}
+	return fs
+}
+
+// engineSize says how many clusters run in parallel, and whether the engine is what limits them.
+func engineSize(size string, procs, hostProcs int) finding {
+	note := fmt.Sprintf("%s; up to %d clusters run at once", size, procs)
+	if procs < hostProcs {
+		note += fmt.Sprintf("; a larger engine would allow up to %d on this host", hostProcs)
+	}
+	return line("engine size", true, note)
 }
 
 // toGetEngine names the command that provides the usual engine of Linux, unless the user has chosen another.

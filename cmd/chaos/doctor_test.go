@@ -36,3 +36,13 @@ NO  no cgroups
 		t.Errorf("got %v and:\n%s", err, &got)
 	}
 }
+
+func TestDoctorSaysWhenTheEngineLimitsTheRun(t *testing.T) {
+	const size = "2 CPUs and 2.0 GiB of memory"
+	if got := engineSize(size, 4, 16).Note; !strings.Contains(got, "up to 4") || !strings.Contains(got, "larger engine") {
+		t.Errorf("a small engine: %s", got)
+	}
+	if got := engineSize(size, 4, 4).Note; strings.Contains(got, "larger engine") {
+		t.Errorf("an engine as large as its host: %s", got)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/sut/await"
 )
 
@@ -42,5 +43,17 @@ func TestStarvedClustersLowerTheCapacity(t *testing.T) {
 	}
 	if n, _ := q.capacity(time.Now().Add(regainAfter + time.Second)); n != 4 {
 		t.Errorf("the capacity is %d after a calm time, want 4", n)
+	}
+}
+
+func TestClustersWaitForRoomInASmallEngine(t *testing.T) {
+	q := Queue{Dir: t.TempDir(), Limit: limit, room: 24, Pressure: func() (float64, error) { return 0, nil },
+		Fits: func(perCPU int) int { return perCPU }}
+	running := []queue.Entry{{Load: 1}}
+	if why := q.full(running); why != "" {
+		t.Errorf("a second cluster on one CPU waits: %s", why)
+	}
+	if why := q.full(append(running, running...)); !strings.Contains(why, "engine") {
+		t.Errorf("a third cluster on one CPU: %q", why)
 	}
 }

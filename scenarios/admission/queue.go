@@ -37,6 +37,10 @@ type Queue struct {
 	Name       string // of the cluster, for those that wait for it
 	MostlyIdle bool   // the cluster counts as a fraction of one
 
+	// Fits returns how many clusters fit on the machine that runs the nodes, if each CPU carries perCPU of them.
+	// It is needed where that machine may be smaller than this host, and may be nil.
+	Fits func(perCPU int) int
+
 	setting    queue.Setting
 	room       float64       // for so many clusters at any pressure: a new one has no load yet; 0 for no limit
 	watchEvery time.Duration // between two samples of a running cluster; 0 for none
@@ -186,6 +190,8 @@ func (q Queue) full(running []queue.Entry) string {
 		return fmt.Sprintf("clusters have starved on this machine, so at most %d run at a time", most)
 	case q.room > 0 && load > q.room:
 		return "all cores are taken"
+	case q.Fits != nil && load > float64(q.Fits(perCore)):
+		return "the container engine has no CPU or memory left"
 	}
 	switch p, err := q.Pressure(); {
 	case err != nil: // without a figure no cluster waits

@@ -80,6 +80,12 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 	if s.cfg.Backend = b.Name; why != "" {
 		s.note("%s, not %s (%s)%s", b.Nodes, backend.All()[0].Nodes, why, s.leftOut())
 	}
+	if name == backend.Auto && b.Simulated && s.experiment.plan == nil {
+		if advice := GateWithoutEngine(ctx); advice != "" {
+			s.note("%s", advice)
+		}
+	}
+	s.fitProcs(b.Size(ctx))
 	if b.Simulated && (program.IsFile(s.opts.SUT) && !program.IsModule(s.opts.SUT) || s.opts.Previous != "") {
 		return errNotSimulated
 	}
@@ -92,6 +98,24 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 		}
 	}
 	return nil
+}
+
+// GateWithoutEngine tells a user without a container engine how to get proofs that the gate accepts. It
+// returns "" if this machine cannot run child processes.
+func GateWithoutEngine(ctx context.Context) string {
+	processes := backend.Processes()
+	if processes.Available(ctx) != nil {
+		return ""
+	}
+	command := "chaos run --backend " + processes.Name
+	if _, err := program.Source(); err == nil && !program.Packed() {
+		command = "make chaos BACKEND=" + processes.Name
+	}
+	advice := "the gate does not accept simulated runs, but child processes can pass it: '" + command + "'"
+	if lack := processes.Missing().Missing(cluster.CapPowerFail); lack != "" {
+		advice += "; they also need FUSE for power and disk faults, but " + lack
+	}
+	return advice
 }
 
 func (s *session) backend() backend.Backend { return backend.Named(s.cfg.Backend) }

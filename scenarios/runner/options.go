@@ -7,21 +7,9 @@
 package runner
 
 import (
-	"runtime"
-
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
-
-// DefaultProcs is how many simulated clusters may run at once. For real ones see [MachineProcs].
-const DefaultProcs = 6
-
-// MachineProcs is how many clusters may run at once on this machine, if all are mostly idle. One under
-// load takes about half a core. Package admission queues those that do not fit.
-func MachineProcs() int {
-	const most = 16 // each has a network, and Docker's default address pools have about 30
-	return min(3*runtime.GOMAXPROCS(0), most)
-}
 
 // Options of a run.
 type Options struct {

@@ -19,9 +19,16 @@ const reportEvery = 5 * time.Second
 // Enter waits until the machine has room for the scenario's cluster. Without a folder for the queue it does
 // not wait. The only error is that ctx ended.
 func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (leave func(), err error) {
+	return EnterWithin(ctx, s, nil, progress)
+}
+
+// EnterWithin is [Enter] for a cluster that must also fit on another machine: see [admission.Queue.Fits].
+func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) int, progress func(engine.Progress)) (
+	leave func(), err error) {
 	machine, err := admission.Machine() //nolint:contextcheck // its samples of the pressure are short
 	if err == nil {
 		machine.Name, machine.Alone, machine.MostlyIdle = s.Name, s.Alone, s.MostlyIdle
+		machine.Fits = fits
 		leave, err = machine.Enter(ctx, reporter(s, Queued, progress))
 	}
 	if err != nil && ctx.Err() == nil {

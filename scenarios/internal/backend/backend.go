@@ -43,6 +43,8 @@ type Backend struct {
 	NoHosts func() string
 	// Sweep removes what a run has left, or for "" what dead runs have. It describes that, or returns "".
 	Sweep func(ctx context.Context, runID string) (string, error)
+
+	size func(context.Context) (cpus int, memory int64) // see [Backend.Size]
 }
 
 // Helpers are the paths of the programs that run beside nodes.

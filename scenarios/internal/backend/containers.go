@@ -21,7 +21,7 @@ func Containers() Backend {
 			}
 			return docker.Available(ctx)
 		},
-		Prepare: buildImages, Sweep: sweepEngine, NoHosts: hosts.Unavailable,
+		Prepare: buildImages, Sweep: sweepEngine, NoHosts: hosts.Unavailable, size: docker.Size,
 		CheckMachine: func() error { return machine.Check(docker.DataDir()) },
 		Open: func(ctx context.Context, h Helpers) (cluster.Backend, error) {
 			return docker.New(ctx, docker.Options{Pause: h.Pause, Agent: h.Agent, PowerFS: h.PowerFS})

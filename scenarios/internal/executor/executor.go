@@ -83,7 +83,7 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if place := slices.Index(x.Config.Scenarios, s.Name); place < x.Config.Env.Clusters {
 		await.Sleep(ctx, time.Duration(place)*stagger)
 	}
-	leave, err := admit.Enter(ctx, s, progress)
+	leave, err := admit.EnterWithin(ctx, s, backend.Named(x.Config.Backend).Size(ctx).Clusters, progress)
 	if err != nil {
 		return reports.Proof{}, err
 	}
