@@ -12,7 +12,6 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/exits"
-	"github.com/unibus/unibus/scenarios/internal/machine"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -108,9 +107,8 @@ func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 }
 
 func (r *Run) recordExits(ctx context.Context) {
-	scenario := machine.Scenario{Needs: r.Scenario.Needs, Membershipd: r.exitChecker().Membershipd}
 	explain := func(x history.Exit, backendExit cluster.Exit) string {
-		return r.machine.Trouble().Explain(x, backendExit, scenario)
+		return r.machine.Trouble().Explain(x, backendExit, r.Scenario.Needs)
 	}
 	for _, n := range r.watched {
 		events, err := exits.Explained(ctx, n, r.Rec.Start(), explain)

@@ -53,21 +53,15 @@ var (
 	saysNoThread      = regexp.MustCompile(`^fatal error: newosproc|^runtime/cgo: pthread_create failed`)
 )
 
-// Scenario is what [Trouble.Explain] needs to know about a scenario.
-type Scenario struct {
-	// Needs shows whether the scenario limits a resource on purpose. If it does, a lack of that resource is not
-	// the machine's fault, and the checker decides whether the server handled it correctly.
-	Needs       []cluster.Capability
-	Membershipd bool // the servers are membershipd, not plain nats-server
-}
-
 // Explain returns the problem of the machine that explains an exit, or "" if there is none. A problem explains only
 // the kind of exit that it causes, so a panic still fails the build on a full disk or during an interrupt.
-// backendExit is the backend's record of the same exit.
-func (t Trouble) Explain(x history.Exit, backendExit cluster.Exit, s Scenario) string {
+//
+// backendExit is the backend's record of the same exit. needs are the scenario's capabilities: if the scenario
+// limits a resource on purpose, the checker decides whether the server handled that correctly.
+func (t Trouble) Explain(x history.Exit, backendExit cluster.Exit, needs []cluster.Capability) string {
 	watched := t.readAt != 0
 	switch {
-	case t.interrupt.precedes(x) && endedByStopSignal(x, s.Membershipd):
+	case t.interrupt.precedes(x) && endedByStopSignal(x):
 		return "the signal that interrupted the run reached the server too"
 	case t.disk.precedes(x) && !x.Panicked && gaveUp(x, saysNoSpace):
 		return t.disk.err.Error()
@@ -75,9 +69,9 @@ func (t Trouble) Explain(x history.Exit, backendExit cluster.Exit, s Scenario) s
 		return t.descriptors.err.Error()
 	case backendExit.TakenPort != "" && !x.Panicked && strings.Contains(x.Said, syscall.EADDRINUSE.Error()):
 		return "another program listens on " + backendExit.TakenPort
-	case t.killedForMemory(x) && !slices.Contains(s.Needs, cluster.CapMemory):
+	case t.killedForMemory(x) && !slices.Contains(needs, cluster.CapMemory):
 		return "the machine ran out of memory, and the kernel killed the server; lower --procs"
-	case watched && gaveUp(x, saysNoThread) && !slices.Contains(s.Needs, cluster.CapThreads):
+	case watched && gaveUp(x, saysNoThread) && !slices.Contains(needs, cluster.CapThreads):
 		return "the machine refused the server another thread; raise the limit on processes, or lower --procs"
 	}
 	return ""
@@ -92,8 +86,11 @@ func gaveUp(x history.Exit, says *regexp.Regexp) bool {
 	return x.Code > 0 && x.Code < signalExit && says.MatchString(x.Said)
 }
 
+// saysFatal matches the error with which membershipd or nats-server gives up.
+var saysFatal = regexp.MustCompile(`^membershipd: |^nats-server|\[FTL]`)
+
 // endedByStopSignal reports whether the exit is one that SIGHUP, SIGINT or SIGTERM causes in a healthy server.
-func endedByStopSignal(x history.Exit, membershipd bool) bool {
+func endedByStopSignal(x history.Exit) bool {
 	const sighup, sigint, sigterm = 1, 2, 15
 	switch x.Code {
 	case 0:
@@ -101,10 +98,9 @@ func endedByStopSignal(x history.Exit, membershipd bool) bool {
 	case signalExit + sighup, signalExit + sigint, signalExit + sigterm: // before it has installed its handler
 		return !x.Panicked
 	case 1:
-		if membershipd { // it exits with 1 at a second signal, so the harness must have sent the first
-			return x.Stops > 0
-		}
-		return !strings.Contains(x.Said, "[FTL]") // some releases of nats-server exit with 1 after SIGTERM
+		// membershipd exits with 1 at a second signal, and some releases of nats-server at the first. A server
+		// that exits with 1 because it has failed logs a fatal error.
+		return !x.Panicked && !saysFatal.MatchString(x.Said)
 	}
 	return false
 }

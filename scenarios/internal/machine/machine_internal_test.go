@@ -78,11 +78,11 @@ func TestExplain(t *testing.T) {
 	}{
 		"clean exit at an interrupt":    {trouble: interrupted, want: "interrupted"},
 		"SIGHUP at an interrupt":        {trouble: interrupted, exit: exit{Code: 129}, want: "interrupted"},
-		"second signal at an interrupt": {trouble: interrupted, exit: exit{Code: 1, Stops: 1}, want: "interrupted"},
+		"second signal at an interrupt": {trouble: interrupted, exit: exit{Code: 1}, want: "interrupted"},
 		"clean exit long before":        {trouble: interrupted, exit: exit{At: 90 * second}},
 		"clean exit, no interrupt":      {trouble: healthy},
 		"panic at an interrupt":         {trouble: interrupted, exit: panicked},
-		"error at an interrupt":         {trouble: interrupted, exit: exit{Code: 1}},
+		"error at an interrupt":         {trouble: interrupted, exit: noSpace},
 		"SIGKILL at an interrupt":       {trouble: interrupted, exit: exit{Code: 137}},
 
 		"full disk":                  {trouble: fullDisk, exit: noSpace, want: "full disk"},
@@ -106,8 +106,7 @@ func TestExplain(t *testing.T) {
 		if c.exit.At == 0 {
 			c.exit.At = 100*second - second/2
 		}
-		got := c.trouble.Explain(c.exit, cluster.Exit{TakenPort: c.takenPort},
-			Scenario{Needs: []cluster.Capability{c.needs}, Membershipd: true})
+		got := c.trouble.Explain(c.exit, cluster.Exit{TakenPort: c.takenPort}, []cluster.Capability{c.needs})
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
