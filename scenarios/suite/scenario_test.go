@@ -95,6 +95,8 @@ func run() *reports.Proof {
 // play repeats a scenario in which the machine stalled, so that its specs read the run that counts. The timeout of
 // each run is its own: that of Ginkgo would look like an interrupt.
 func play(ctx context.Context, s engine.Scenario) (reports.Proof, error) {
+	playing.Add(1)
+	defer playing.Done()
 	first, cancel := context.WithTimeout(ctx, timeout())
 	defer cancel()
 	proof, err := harness.Run(first, s, narrate())

@@ -87,6 +87,10 @@ func runSpecs(t *testing.T) {
 		t.Fatal("the filter selects no scenario; labels are the names and families of 'chaos list'")
 	}
 	RegisterFailHandler(Fail)
+	if cfg != nil {
+		discardHangups()
+	}
+	defer awaitScenarios()
 	RunSpecs(t, title, specs, reporter)
 }
 
