@@ -67,7 +67,7 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 		return fmt.Errorf("open the suite's log: %w", err)
 	}
 	procs := min(s.opts.Procs, len(s.list))
-	cmd := exec.CommandContext(ctx, ginkgo, "run", "--procs="+strconv.Itoa(procs), "--keep-going", "--no-color",
+	cmd := ignoringHangups(ctx, ginkgo, "run", "--procs="+strconv.Itoa(procs), "--keep-going", "--no-color",
 		"--succinct", "--timeout=12h", tests)
 	cmd.Dir = s.cfg.Source
 	cmd.Env = append(dir.env(), suite.ConfigEnv+"="+cfg, suite.ProgressEnv+"="+socket)
