@@ -18,6 +18,7 @@ import "embed"
 //go:embed scenarios/internal/catalogue/regressions/scripts/*.json scenarios/internal/catalogue/cost/recorded.json
 //go:embed cmd/membershipd/testdata/*/defaults.txt cmd/membershipd/testdata/changed-defaults.txt
 //go:embed sut/*/[a-z]*.go sut/*/*/[a-z]*.go sut/*/*/*/[a-z]*.go sut/*/*/*/*.s sut/cluster/simulation/overlay/add
-//go:embed source.go sut/cluster/simulation/internal/*/[a-z]*.go cmd/internal/checkformat/*.tmpl
+//go:embed source.go cmd/internal/checkformat/*.tmpl
+//go:embed sut/cluster/simulation/internal/*/[a-z]*.go sut/cluster/simulation/internal/*/*.s
 //go:embed scenarios/export/*.go.txt scenarios/export/*.tmpl scenarios/trackrecord/benchmark/*.yaml
 var Source embed.FS
