@@ -99,7 +99,7 @@ func play(ctx context.Context, s engine.Scenario) (reports.Proof, error) {
 	defer playing.Done()
 	first, cancel := context.WithTimeout(ctx, timeout())
 	defer cancel()
-	proof, err := harness.Run(first, s, narrate())
+	proof, err := harness.Run(first, s, narrate(ctx))
 	specs, _ := GinkgoConfiguration()
 	canBeAlone := hasQueue() || specs.ParallelTotal == 1 || CurrentSpecReport().IsSerial
 	if err != nil || !proof.Stalled() || !canBeAlone {
@@ -109,7 +109,7 @@ func play(ctx context.Context, s engine.Scenario) (reports.Proof, error) {
 	defer cancel()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	runtime.SetDefaultGOMAXPROCS()
-	repeat, err := harness.Repeat(second, s, narrate())
+	repeat, err := harness.Repeat(second, s, narrate(ctx))
 	if repeat == nil {
 		return proof, err
 	}
@@ -124,11 +124,12 @@ func timeout() time.Duration {
 	return fullTimeout
 }
 
-// narrate makes a By of each step.
-func narrate() func(engine.Progress) {
+// narrate makes a By of each step until ctx ends. After that Ginkgo may have abandoned the spec, and By would end
+// the process.
+func narrate(ctx context.Context) func(engine.Progress) {
 	var last atomic.Value
 	return func(p engine.Progress) {
-		if p.Phase != "" && last.Swap(p.Phase) != p.Phase {
+		if p.Phase != "" && ctx.Err() == nil && last.Swap(p.Phase) != p.Phase {
 			By(p.Phase)
 		}
 		if progress != nil {
