@@ -138,7 +138,7 @@ func (c *call) decodeAnswer() {
 	}
 	first := c.Wire.Answers[0]
 	c.answered = cmp.Or(first.At, c.Complete)
-	if status := number(first.Get("Status")); status >= 400 {
+	if status := number(serverStatus(first)); status >= 400 {
 		c.code, c.reason = int(status), first.Get("Description")
 		return
 	}
@@ -159,6 +159,15 @@ func (c *call) decodeAnswer() {
 	if c.api == apiPublish {
 		c.ack, c.stream = body.pubAck, body.Stream
 	}
+}
+
+// serverStatus returns the code of a status message from the server, or "" for any other message. An application may
+// put a header named Status on its own messages, which come back as deliveries and as answers to direct gets.
+func serverStatus(m history.Message) string {
+	if _, _, _, delivered := parseAck(m.Reply); delivered || m.Get("Nats-Sequence") != "" {
+		return ""
+	}
+	return m.Get("Status")
 }
 
 // findEffect decides whether and when a call took effect.

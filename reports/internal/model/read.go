@@ -114,8 +114,8 @@ func (s *stream) readDirect(r *read) {
 			values := append([]string{""}, m.Header[name]...)
 			return values[len(values)-1]
 		}
-		if m.Get("Status") != "" {
-			ended := m.Get("Status") == endOfBatch && len(got) > 0
+		if status := serverStatus(m); status != "" {
+			ended := status == endOfBatch && len(got) > 0
 			belowLimits := q.MaxBytes == 0 && (len(got) < q.Batch || q.Batch == 0)
 			complete = complete || ended && belowLimits
 			continue

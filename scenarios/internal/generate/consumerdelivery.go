@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/internal/script"
 )
 
 // deliveryPatience is how long an actor waits for the confirmation of an ack, or beyond the expiry
@@ -81,7 +83,7 @@ func (a *actor) drawPullRequest(c *consumer) pullRequest {
 // pull holds the messages of one request.
 func (a *actor) pull(ctx context.Context, c *consumer, r pullRequest) {
 	a.gather(ctx, a.apiMsg(c.subject("MSG.NEXT"), encode(r)), r.Expires+deliveryPatience, func(m *nats.Msg) bool {
-		status := m.Header.Get("Status")
+		status := script.ServerStatus(m)
 		if pin := m.Header.Get("Nats-Pin-Id"); pin != "" || status == "423" {
 			c.change(func() { c.pin = pin })
 		}
@@ -120,7 +122,7 @@ func (a *actor) listen(ctx context.Context, c *consumer) {
 		return
 	}
 	end := a.subscribe(ctx, cfg.DeliverSubject, cfg.DeliverGroup, func(m *nats.Msg) {
-		if m.Header.Get("Status") == "" {
+		if script.ServerStatus(m) == "" {
 			c.hold(m)
 		} else if to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); to != "" {
 			a.send(ctx, &nats.Msg{Subject: to, Header: c.position()})

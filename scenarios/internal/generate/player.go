@@ -206,7 +206,7 @@ func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) {
 func (p *Player) receive(ctx context.Context, a *actor, m *nats.Msg) {
 	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
 	case p.delivered(m), to == "":
-	case m.Header.Get("Status") != "":
+	case script.ServerStatus(m) != "":
 		a.send(ctx, &nats.Msg{Subject: to})
 	default:
 		_ = m.Respond(m.Data) // the requester records that no answer came

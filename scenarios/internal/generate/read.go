@@ -6,6 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/internal/script"
 )
 
 // query is the request of STREAM.MSG.GET and DIRECT.GET.
@@ -100,6 +102,6 @@ func (a *actor) directBatch(ctx context.Context, s stream) {
 		query{MultiLast: filters, UpToTime: a.recently()})
 	q.Batch = among(a, 2, 5, 20)
 	a.gather(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(q)), answerWithin, func(m *nats.Msg) bool {
-		return m.Header.Get("Status") == ""
+		return script.ServerStatus(m) == ""
 	})
 }

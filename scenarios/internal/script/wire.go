@@ -40,6 +40,21 @@ func Message(subject string, header nats.Header, data string, padding int) *nats
 	return m
 }
 
+// ServerStatus returns the code of a status message from the server, such as "404", or "" for any other message.
+//
+// nats.go puts that code into the header Status, which applications may use too. A status message has no payload, and
+// is neither a consumer's delivery nor a stored message that a direct get returns.
+func ServerStatus(m *nats.Msg) string {
+	status := m.Header.Get("Status")
+	stored := ParseDelivery(m.Reply).Seq > 0 || m.Header.Get(nats.JSSequence) != ""
+	if len(m.Data) > 0 || stored || !statusCode.MatchString(status) {
+		return ""
+	}
+	return status
+}
+
+var statusCode = regexp.MustCompile(`^\d{3}$`)
+
 // Awaits returns how long a request may take, and a function that tells whether more answers follow one.
 func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	var r struct {
@@ -50,7 +65,7 @@ func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	_ = json.Unmarshal(m.Data, &r) // any other request has one answer
 	endsWithStatus := strings.Contains(m.Subject, ".DIRECT.GET.") && (r.Batch > 0 || len(r.Last) > 0)
 	return AnswerWithin + r.Expires, func(answer *nats.Msg) bool {
-		if status := answer.Header.Get("Status"); status != "" {
+		if status := ServerStatus(answer); status != "" {
 			return status == "100"
 		}
 		r.Batch--
@@ -92,7 +107,7 @@ const refusal, onlyStatus = "error ", "status "
 func Gist(answers ...*nats.Msg) string {
 	var parts []string
 	for _, m := range answers {
-		switch status, seq := m.Header.Get("Status"), ParseDelivery(m.Reply).Seq; {
+		switch status, seq := ServerStatus(m), ParseDelivery(m.Reply).Seq; {
 		case status == "100": // a heartbeat
 		case status != "":
 			parts = append(parts, onlyStatus+status)
