@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -45,6 +48,8 @@ type crash struct {
 	stop    func()                           // ends the watchers; nil if there are none
 	crashed map[cluster.NodeID]cluster.State // the process that was ended
 	failed  error                            // why a watcher gave up
+	spared  map[cluster.NodeID]bool          // victims that have not crashed yet, or did so too late
+	overdue bool                             // the time for the crashes is over
 }
 
 func crashAt(name string, p crashParams, c Call) (Constructor, error) {
@@ -82,6 +87,12 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 		return err
 	}
 	f.lease.keepDisks(ctx, victims, disks)
+	f.mu.Lock()
+	f.spared, f.overdue = map[cluster.NodeID]bool{}, false
+	for _, n := range victims {
+		f.spared[n.ID()] = true
+	}
+	f.mu.Unlock()
 	watching, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var watchers sync.WaitGroup
 	for _, n := range victims {
@@ -98,7 +109,34 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 		defer f.mu.Unlock()
 		return len(f.crashed) == len(victims) || f.failed != nil
 	})
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.overdue = f.within > 0
 	return ctx.Err() // the probe tells whether the daemons have crashed
+}
+
+// Overdue returns an error if the time for the crashes is over and a victim did not crash in that time. The time ends
+// when Inject returns or, with 'within: 0s', when the fault is healed.
+func (f *crash) Overdue() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.overdue || len(f.spared) == 0 {
+		return nil
+	}
+	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.spared))), " and ")
+	missing := fmt.Sprintf("%s did not reach change %d to %s", nodes, f.trap.Nth, cmp.Or(f.trap.File, "any file"))
+	if f.within == 0 {
+		return fmt.Errorf("%s before the fault was healed", missing)
+	}
+	return fmt.Errorf("%s within %v; to let later steps cause the crash, give it 'within: 0s' and a label",
+		missing, f.within)
+}
+
+// noteCrash counts a victim's crash unless it came too late. The caller holds f.mu.
+func (f *crash) noteCrash(id cluster.NodeID) {
+	if !f.overdue {
+		delete(f.spared, id)
+	}
 }
 
 func (f *crash) trapOf(id cluster.NodeID) cluster.DiskFault {
@@ -122,6 +160,9 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 		}
 		f.mu.Lock()
 		f.crashed[n.ID()], f.failed = ended, errors.Join(f.failed, nodeError(n.ID(), "crash", err))
+		if err == nil {
+			f.noteCrash(n.ID())
+		}
 		f.mu.Unlock()
 		return
 	}
@@ -158,7 +199,11 @@ func (f *crash) Heal(ctx context.Context, c cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
-	return forEach(victims, func(n cluster.Node) error { return nodeError(n.ID(), "heal crash of", f.heal(ctx, n)) })
+	err = forEach(victims, func(n cluster.Node) error { return nodeError(n.ID(), "heal crash of", f.heal(ctx, n)) })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.overdue = true
+	return err
 }
 
 func (f *crash) heal(ctx context.Context, n cluster.Node) error {
@@ -182,6 +227,9 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if late.Hit > 0 {
+		f.noteCrash(n.ID())
+	}
 	delete(f.crashed, n.ID())
 	f.failed = nil
 	return nil

@@ -163,6 +163,32 @@ func TestCrashComesAtItsWrite(t *testing.T) {
 	}
 }
 
+func TestCrashIsOverdueWhenItsTimeIsOver(t *testing.T) {
+	for name, tc := range map[string]struct {
+		within                 string
+		writes                 bool // after Inject has returned
+		afterInject, afterHeal bool
+	}{
+		"never, within a time": {"1ms", false, true, true},
+		"too late":             {"1ms", true, true, true},
+		"not before the heal":  {"0s", false, false, true},
+		"before the heal":      {"0s", true, false, false},
+	} {
+		c := newFake(3)
+		f := step(t, "crash", `{"within": "`+tc.within+`"}`, "n2")
+		trap, _ := f.(interface{ Overdue() error })
+		if err := f.Inject(t.Context(), c); err != nil || (trap.Overdue() != nil) != tc.afterInject {
+			t.Errorf("%s: Inject returns %v, and then Overdue %v", name, err, trap.Overdue())
+		}
+		if tc.writes {
+			c.node("n2").disk.fs.Trap(orderBlock)
+		}
+		if err := f.Heal(t.Context(), c); err != nil || (trap.Overdue() != nil) != tc.afterHeal {
+			t.Errorf("%s: Heal returns %v, and then Overdue %v", name, err, trap.Overdue())
+		}
+	}
+}
+
 func TestCrashThatDoesNotComeIsNotInForce(t *testing.T) {
 	c := newFake(3)
 	i, _ := newInjector(c)
