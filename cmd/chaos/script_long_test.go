@@ -73,7 +73,8 @@ func TestOnlyATimelyAnswerSatisfiesAWant(t *testing.T) {
 
 func TestAScriptNeedsNoStream(t *testing.T) {
 	t.Parallel()
-	const core = "cluster: {size: 1}\nscript: [subscribe: a, publish: a, {received: a, want: {messages: 1, within: 1s}}]"
+	const core = "cluster: {size: 1}\n" +
+		"script: [subscribe: a, publish: {subject: a, core: true}, {received: a, want: {messages: 1, within: 1s}}]"
 	simulateScript(t, "run", write(t, core, t.TempDir(), "chaos.yaml"), exitOK, "PASS as-wanted")
 }
 

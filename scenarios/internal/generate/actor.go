@@ -2,6 +2,7 @@ package generate
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"strings"
@@ -26,7 +27,11 @@ type actor struct {
 	rand   *rand.Rand
 	focus  *focus // nil outside a collision
 	step   uint64 // of a script, from 1; 0 outside of one
+	// timeout takes the place of answerWithin for a step of a script.
+	timeout time.Duration
 }
+
+func (a *actor) answerTimeout() time.Duration { return cmp.Or(a.timeout, answerWithin) }
 
 // connect returns one more actor, at the i-th node of a scope. It does only what its caller asks for.
 func (a *actor) connect(ctx context.Context, scope workload.Scope, i int) (*actor, error) {
@@ -58,7 +63,7 @@ func (a *actor) op(kind history.Kind, m *nats.Msg) *history.Op {
 // request returns the first answer, or nil.
 func (a *actor) request(ctx context.Context, m *nats.Msg) (answer *nats.Msg) {
 	op := a.op(history.Sent, m)
-	a.client.Do(ctx, op, answerWithin, func(ctx context.Context) (err error) {
+	a.client.Do(ctx, op, a.answerTimeout(), func(ctx context.Context) (err error) {
 		if answer, err = a.conn().RequestMsgWithContext(ctx, m); err == nil {
 			op.Wire.Answers = []history.Message{a.arrived(answer)}
 		}
@@ -117,7 +122,7 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 
 // send publishes a message that has no answer.
 func (a *actor) send(ctx context.Context, m *nats.Msg) {
-	a.client.Do(ctx, a.op(history.Sent, m), answerWithin, func(ctx context.Context) error {
+	a.client.Do(ctx, a.op(history.Sent, m), a.answerTimeout(), func(ctx context.Context) error {
 		if err := a.conn().PublishMsg(m); err != nil {
 			return err
 		}
@@ -131,7 +136,7 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 	var sub *nats.Subscription
 	op := a.op(history.Subscribe, &nats.Msg{Subject: subject})
 	op.Value = queue
-	a.client.Do(ctx, op, answerWithin, func(ctx context.Context) (err error) {
+	a.client.Do(ctx, op, a.answerTimeout(), func(ctx context.Context) (err error) {
 		id := uint64(op.ID)
 		sub, err = a.conn().QueueSubscribe(subject, queue, func(m *nats.Msg) {
 			got := a.op(history.Received, m)

@@ -3,8 +3,14 @@ package generate
 import (
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/await"
 )
 
 // backup is the snapshot of a stream. Its exported fields are the request that restores it.
@@ -32,7 +38,7 @@ func backupOperations() []operation {
 					return
 				}
 				if err := a.deleteStream(ctx, s.Name); err == nil {
-					a.restore(ctx, s, b)
+					_ = a.restore(ctx, s, b, 0) // the model allows a restore that breaks off
 				}
 			})},
 	}
@@ -46,47 +52,76 @@ type snapshotRequest struct {
 }
 
 func (a *actor) snapshot(ctx context.Context, s stream) (backup, bool) {
-	return a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), among(a, 0, 1024), a.oneIn(2)})
+	b, err := a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), among(a, 0, 1024), a.oneIn(2)})
+	return b, err == nil
 }
 
-// download reports whether the backup is complete. The record does not have the chunks.
-func (a *actor) download(ctx context.Context, name string, r snapshotRequest) (backup, bool) {
+// download returns an error unless the backup is complete. The record does not have the chunks.
+func (a *actor) download(ctx context.Context, name string, r snapshotRequest) (backup, error) {
 	sub, err := a.conn().SubscribeSync(a.conn().NewInbox())
 	if err != nil {
-		return backup{}, false
+		return backup{}, err
 	}
 	defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
 	r.To = sub.Subject
 	b, err := call[backup](ctx, a, "STREAM.SNAPSHOT."+name, encode(r))
+	if err != nil {
+		return b, err
+	}
 	for err == nil {
 		var m *nats.Msg
-		if m, err = sub.NextMsg(answerWithin); err != nil {
+		if m, err = sub.NextMsg(a.answerTimeout()); err != nil {
 			break
 		}
 		if len(m.Data) == 0 {
-			status := m.Header.Get("Status")
-			return b, status == "" || status == "204"
+			if status := m.Header.Get("Status"); status != "" && status != "204" {
+				return b, fmt.Errorf("the server ended the download with status %s %s", status, m.Header.Get("Description"))
+			}
+			return b, nil
 		}
 		if b.chunks = append(b.chunks, m.Data); m.Reply != "" {
 			err = m.Respond(nil)
 		}
 	}
-	return b, false
+	return b, fmt.Errorf("the download broke off after %d chunks: %w", len(b.chunks), err)
 }
 
-// restore records its first request and its last one, whose answer is the result.
-func (a *actor) restore(ctx context.Context, s stream, b backup) {
+// restore returns an error unless the server confirms the restored stream. It records its first request and its last
+// request, whose answer is the result. See [actor.uploadChunk] for routeWait.
+func (a *actor) restore(ctx context.Context, s stream, b backup, routeWait time.Duration) error {
 	upload, err := call[struct {
 		To string `json:"deliver_subject"`
 	}](ctx, a, "STREAM.RESTORE."+s.Name, encode(b))
 	if err != nil {
-		return
+		return err
 	}
-	for _, chunk := range b.chunks {
-		if m, err := a.conn().Request(upload.To, chunk, answerWithin); err != nil || len(m.Data) > 0 {
-			return
+	for i, chunk := range b.chunks {
+		if err := a.uploadChunk(ctx, upload.To, chunk, routeWait); err != nil {
+			return fmt.Errorf("the server did not take chunk %d of %d: %w", i+1, len(b.chunks), err)
 		}
+		routeWait = 0 // from now on, "no responders" means that the server has given up the restore
 	}
 	_, err = decode[struct{}](a.request(ctx, &nats.Msg{Subject: upload.To}))
 	a.concludeCreation(ctx, s, err)
+	return err
+}
+
+// uploadChunk sends one chunk of a restore.
+//
+// The node that restores the stream names the upload subject in its answer, which can reach the client before the
+// client's node has learned of the subscription. That node then answers "no responders" and drops the chunk, so
+// sending the chunk again for up to routeWait cannot deliver it twice.
+func (a *actor) uploadChunk(ctx context.Context, subject string, chunk []byte, routeWait time.Duration) error {
+	const pause = 20 * time.Millisecond
+	for deadline := time.Now().Add(routeWait); ; {
+		m, err := a.conn().Request(subject, chunk, a.answerTimeout())
+		if errors.Is(err, nats.ErrNoResponders) && time.Now().Before(deadline) && await.Sleep(ctx, pause) {
+			a.env.Recorder.Event(history.Event{Kind: "note", Name: "the upload subject had no responders", Detail: subject})
+			continue
+		}
+		if err == nil && len(m.Data) > 0 {
+			return fmt.Errorf("it answered %.200s", m.Data)
+		}
+		return err
+	}
 }

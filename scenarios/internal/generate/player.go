@@ -13,124 +13,171 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
-// A Player sends the requests of a script, and records them as the [Generator] does. Its audit reads back the
-// streams and consumers that they have created.
+// A Player sends the requests of a script, and records them as the [Generator] does. It also records each step that
+// it cannot carry out, for [script.Script.Missed]. Its audit reads back the streams and consumers that the steps have
+// created.
 type Player struct {
+	// Exploring says that the script is a finding which the explorer shrinks or replays. Its recorded steps must
+	// cause the same traffic each time, so the player adds no requests of its own to help them succeed.
+	Exploring bool
+
 	steps     []script.Step
 	world     *world
 	consumers consumers
-	clients   map[script.Client]*actor
+	clients   map[script.Client]*connection
+	struck    map[string]Strike // by node; see [Player.Disturb]
 	running   sync.WaitGroup
 
-	subscriptions map[string][]func(context.Context) // by subject; each ends one
+	subscriptions map[string][]listener // those that have not ended, by subject
 	fastBatches   map[string]*nats.Subscription
 
 	mu         sync.Mutex
 	deliveries map[script.Delivery]string // the latest reply subject
-	received   map[string][]*nats.Msg     // by the subject of a subscription
+	received   map[string][]arrival       // by the subject of a subscription
 	backups    map[string]backup          // by stream
+}
+
+// A listener is the subscription of one step.
+type listener struct {
+	client script.Client
+	end    func(context.Context)
+}
+
+// An arrival is a message that one client's subscription has received.
+type arrival struct {
+	client script.Client
+	msg    *nats.Msg
 }
 
 // NewPlayer connects the clients of a script. Close it also after an error.
 func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
-	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}), clients: map[script.Client]*actor{},
-		subscriptions: map[string][]func(context.Context){}, fastBatches: map[string]*nats.Subscription{},
-		deliveries: map[script.Delivery]string{}, backups: map[string]backup{}, steps: s.Steps,
-		received: map[string][]*nats.Msg{}}
+	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}),
+		clients: map[script.Client]*connection{}, subscriptions: map[string][]listener{},
+		fastBatches: map[string]*nats.Subscription{}, deliveries: map[script.Delivery]string{},
+		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
 	p.world.scripted = true
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
-		if p.clients[step.Client] != nil {
-			continue
-		}
-		site, _ := e.Cluster.Spec().Topology.SiteOf(cluster.NodeID(step.Node))
-		scope := workload.Scope{Account: step.Account, At: site.Name}
-		first := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == step.Node })
-		a, err := (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, first))
-		if err != nil {
+		// A step may add the node later.
+		if _, err := p.connectionOf(ctx, step); err != nil && !errors.Is(err, errNoMember) {
 			return p, err
 		}
-		p.clients[step.Client] = a
 	}
 	p.AwaitClients(ctx)
 	return p, nil
 }
 
-// AwaitClients waits a while until all are connected.
-func (p *Player) AwaitClients(ctx context.Context) {
-	const patience, poll = 10 * time.Second, 10 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for _, a := range p.world.guests {
-		await.Until(ctx, poll, func() bool { return a.conn().IsConnected() && a.conn().FlushTimeout(time.Second) == nil })
-	}
-}
-
 // Play takes the n-th step, which is one of a client. It passes the answers to a plain request to answered.
 func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
-	client := p.clients[s.Client]
-	a, m := p.sender(n, s)
+	switch s.Do {
+	case script.Received:
+		answered(p.receivedBy(n, s))
+		return
+	case script.Unsubscribe:
+		p.unsubscribe(ctx, n, s)
+		return
+	default:
+	}
+	client, err := p.connectionOf(ctx, s)
+	if err != nil {
+		p.miss(n, err)
+		return
+	}
+	if s.Written() {
+		began := time.Now()
+		p.awaitConnections(ctx, s)
+		if s.Expect != nil && s.Expect.Within > 0 && !s.Reads() { // its timeout counts from the start of the step
+			s.Timeout = max(s.Timeout-faults.Duration(time.Since(began)), faults.Duration(time.Millisecond))
+		}
+	}
+	a := client.fork(client.client)
+	a.step = uint64(n) //nolint:gosec // it is positive
+	a.timeout = time.Duration(s.Timeout)
+	m := script.Message(s.Subject, s.Header, s.Data, s.Padding)
 	if s.Call().API == script.Ack {
 		p.mu.Lock()
 		m.Subject = p.deliveries[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
 		p.mu.Unlock()
 	}
-	switch ends := p.subscriptions[s.Subject]; {
+	switch {
 	case m.Subject == "":
-		a.env.Recorder.Event(history.Event{Kind: "note", Name: "an ack has no delivery", Detail: s.Place(n)})
-	case s.Do == script.Subscribe:
-		p.subscriptions[s.Subject] = append(ends, a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
-			p.receive(ctx, client, m)
-			p.ack(ctx, a, s, m)()
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.received[s.Subject] = append(p.received[s.Subject], m)
-		}))
-		await.Sleep(ctx, s.Spreads())
-	case s.Do == script.Received:
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		answered(p.received[s.Subject])
-	case s.Do == script.Unsubscribe:
-		if len(ends) > 0 {
-			ends[0](ctx)
-			p.subscriptions[s.Subject] = ends[1:]
+		// A finding has the acks of the run that failed, and a correct server may deliver other messages.
+		if s.Written() || !s.Async && s.Got == "" {
+			p.miss(n, errors.New("that message was not delivered"))
 		}
+	case s.Do == script.Subscribe:
+		p.subscribe(ctx, client.actor, a, s)
 	case s.Reply != "":
 		p.sendFast(ctx, a, s, m)
 	case s.Do == script.Send:
 		a.send(ctx, m)
 	case s.Async:
 		sent := make(chan struct{})
-		p.running.Go(func() { answered(p.request(ctx, a, s, m, func() { close(sent) })) })
+		p.running.Go(func() { answered(p.request(ctx, a, n, s, m, func() { close(sent) })) })
 		<-sent
 	default:
-		answered(p.request(ctx, a, s, m, func() {}))
+		answered(p.request(ctx, a, n, s, m, func() {}))
 		if n == len(p.steps) || p.steps[n].Do != script.Wait { // or the script sets the pace
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
 }
 
-func (p *Player) sender(n int, s script.Step) (*actor, *nats.Msg) {
-	client := p.clients[s.Client]
-	a := client.fork(client.client)
-	a.step = uint64(n) //nolint:gosec // it is positive
-	return a, script.Message(s.Subject, s.Header, s.Data, s.Padding)
+// miss records that the n-th step did not happen as written.
+func (p *Player) miss(n int, why error) { p.world.env.Recorder.Event(script.MissEvent(n, why)) }
+
+// subscribe takes a step as the actor a. Answers to flow control are no part of the step, so client sends them.
+func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
+	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
+		p.receive(ctx, client, s, m)
+		p.ack(ctx, a, s, m)()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.received[s.Subject] = append(p.received[s.Subject], arrival{s.Client, m})
+	})
+	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], listener{s.Client, end})
+	await.Sleep(ctx, s.Spreads())
 }
 
-func (p *Player) request(ctx context.Context, a *actor, s script.Step, m *nats.Msg, sent func()) (answers []*nats.Msg) {
+// receivedBy returns the messages of the subscriptions that the n-th step refers to.
+func (p *Player) receivedBy(n int, s script.Step) (messages []*nats.Msg) {
+	clients := s.Subscribers(p.steps[:n-1])
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, got := range p.received[s.Subject] {
+		if slices.Contains(clients, got.client) {
+			messages = append(messages, got.msg)
+		}
+	}
+	return messages
+}
+
+// unsubscribe ends the oldest of the subscriptions that the n-th step refers to.
+func (p *Player) unsubscribe(ctx context.Context, n int, s script.Step) {
+	clients, open := s.Subscribers(p.steps[:n-1]), p.subscriptions[s.Subject]
+	i := slices.IndexFunc(open, func(sub listener) bool { return slices.Contains(clients, sub.client) })
+	if i >= 0 {
+		open[i].end(ctx)
+		p.subscriptions[s.Subject] = slices.Delete(open, i, i+1)
+	} else if s.Written() {
+		p.miss(n, errors.New("the subscription has ended already"))
+	}
+}
+
+func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m *nats.Msg,
+	sent func()) (answers []*nats.Msg) {
 	call := s.Call()
 	switch call.API {
 	case script.Snapshot, script.Restore:
 		sent()
-		p.transfer(ctx, a, s)
+		if err := p.transfer(ctx, a, s); err != nil {
+			p.miss(n, err)
+		}
 		return nil
 	case script.CreateStream:
 		a.remember(stream{StreamConfig: config{Name: call.Stream}})
@@ -157,9 +204,9 @@ func (p *Player) request(ctx context.Context, a *actor, s script.Step, m *nats.M
 func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) (awaitConfirmation func()) {
 	var confirmed sync.WaitGroup
 	if s.Ack != "" && script.ParseDelivery(m.Reply).Seq > 0 {
-		sent, within := make(chan struct{}), cmp.Or(time.Duration(s.Timeout), answerWithin)
+		sent := make(chan struct{})
 		confirmed.Go(func() {
-			_ = a.exchange(ctx, &nats.Msg{Subject: m.Reply, Data: []byte(s.Ack)}, within, func() { close(sent) },
+			_ = a.exchange(ctx, &nats.Msg{Subject: m.Reply, Data: []byte(s.Ack)}, a.answerTimeout(), func() { close(sent) },
 				func(*nats.Msg) bool { return false })
 		})
 		<-sent
@@ -182,33 +229,46 @@ func (p *Player) sendFast(ctx context.Context, a *actor, s script.Step, m *nats.
 }
 
 // transfer takes a snapshot, or restores the latest one.
-func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) {
+func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) error {
 	name := s.Call().Stream
-	p.mu.Lock()
-	b, taken := p.backups[name]
-	p.mu.Unlock()
 	if s.Call().API == script.Restore {
-		if taken {
-			a.restore(ctx, stream{StreamConfig: config{Name: name}}, b)
+		p.mu.Lock()
+		b, taken := p.backups[name]
+		p.mu.Unlock()
+		if !taken {
+			return errors.New("the stream has no complete backup")
 		}
-		return
+		routeWait := time.Second
+		if p.keepsTraffic(s) {
+			routeWait = 0
+		}
+		return a.restore(ctx, stream{StreamConfig: config{Name: name}}, b, routeWait)
 	}
 	var r snapshotRequest
 	_ = json.Unmarshal([]byte(s.Data), &r) // or it has no options
-	if b, taken = a.download(ctx, name, r); taken {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.backups[name] = b
+	b, err := a.download(ctx, name, r)
+	if err != nil {
+		return err
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backups[name] = b
+	return nil
 }
 
-// receive answers flow control and requests.
-func (p *Player) receive(ctx context.Context, a *actor, m *nats.Msg) {
+// keepsTraffic reports whether the player must add no requests of its own to a step. See [Player.Exploring].
+func (p *Player) keepsTraffic(s script.Step) bool { return p.Exploring && !s.Written() }
+
+// receive answers flow control for the subscription of step s.
+//
+// A recorded subscription also echoes requests, as the generator's subscription did. A written subscription only
+// listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
+func (p *Player) receive(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
 	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
 	case p.delivered(m), to == "":
 	case script.ServerStatus(m) != "":
 		a.send(ctx, &nats.Msg{Subject: to})
-	default:
+	case !s.Written():
 		_ = m.Respond(m.Data) // the requester records that no answer came
 	}
 }
@@ -237,8 +297,8 @@ func (p *Player) consumer(stream, name string) {
 func (p *Player) Pause(ctx context.Context) {
 	p.running.Wait()
 	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
-		for _, end := range p.subscriptions[subject] {
-			end(ctx)
+		for _, sub := range p.subscriptions[subject] {
+			sub.end(ctx)
 		}
 	}
 	clear(p.subscriptions)
@@ -246,7 +306,7 @@ func (p *Player) Pause(ctx context.Context) {
 
 // Audit reads everything back, and drains the consumers.
 func (p *Player) Audit(ctx context.Context) error {
-	a := p.clients[script.Client{}]
+	a := p.clients[script.Client{}].actor
 	p.AwaitClients(ctx)
 	a.beginAudit(ctx)
 	for _, name := range a.everyName() {

@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -22,14 +22,13 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/replicas"
 	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // ReadWithin is the time to read everything back. A mirror may wait 40 s for its origin, and a work
 // queue minutes for the removal of jobs.
 const ReadWithin = 2*time.Minute + check.LateRemoval
 
-// Unprobed is what the verdict on a script with faults leaves out.
+// Unprobed is what the verdict on a recorded script with faults leaves out.
 const Unprobed = "Whether the faults were in force: a script has no time for probes."
 
 // Scripted makes a scenario play a script on its cluster, in the place of its own steps and claims. The steps
@@ -49,7 +48,7 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 		} else {
 			cs = append(cs, Played())
 		}
-		if len(sc.Faults()) > 0 {
+		if slices.ContainsFunc(sc.Steps, isUnprobedFault) {
 			r.NotExamined(Unprobed)
 		}
 		cs = slices.Concat(cs, WantedAnswers(claimAnswers, *sc), wantedFields(*sc))
@@ -109,15 +108,9 @@ type performance struct {
 	inForce map[string]faults.Fault // by label
 	actions sync.WaitGroup
 
-	once  sync.Once
-	short error // why the first step was not taken
-}
-
-// missed keeps a run from passing without one of its steps. An explorer counts such steps itself.
-func (p *performance) missed(err error) {
-	if err != nil && !p.r.Scenario.OutsideFaults {
-		p.once.Do(func() { p.short = fmt.Errorf("a step was not taken: %w", err) })
-	}
+	latestProbe atomic.Pointer[runningProbe]
+	// justConverged is true from the start, and from each convergence, until the next fault or placement.
+	justConverged bool
 }
 
 func (p *performance) play(ctx context.Context) (err error) {
@@ -126,14 +119,15 @@ func (p *performance) play(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	p.clients.Exploring = p.r.Scenario.OutsideFaults
+	p.justConverged = true
 	audit := engine.Do("read everything back", func(ctx context.Context, _ *engine.Run) error {
 		limited, cancel := context.WithTimeout(ctx, ReadWithin)
 		defer cancel()
 		return engine.ClusterFailed(p.clients.Audit(limited))
 	})
 	steps := replicas.OrElse(engine.Do("take the steps", p.takeAll), []engine.Step{replicas.Record(), audit})
-	err = p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed() && !p.Prompt))
-	return cmp.Or(err, p.short)
+	return p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed() && !p.Prompt))
 }
 
 func (p *performance) takeAll(ctx context.Context, _ *engine.Run) (err error) {
@@ -141,12 +135,15 @@ func (p *performance) takeAll(ctx context.Context, _ *engine.Run) (err error) {
 	for ; taken < len(p.Steps) && err == nil; taken++ {
 		err = cmp.Or(p.take(ctx, taken+1, p.Steps[taken]), ctx.Err())
 	}
+	if taken < len(p.Steps) {
+		p.miss(taken+1, errors.New("the run ended before this step"))
+	}
 	p.clients.Pause(ctx)
-	p.countRefused(taken)
 	p.actions.Wait()
 	for _, label := range slices.Sorted(maps.Keys(p.inForce)) { // only after an error
 		err = errors.Join(err, p.heal(context.WithoutCancel(ctx), label))
 	}
+	p.measurePlayed()
 	if err != nil {
 		return err
 	}
@@ -158,14 +155,22 @@ func (p *performance) take(ctx context.Context, n int, s script.Step) error {
 	case script.Wait:
 		await.Sleep(ctx, time.Duration(s.For))
 	case script.Converge:
+		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
+		if ownLine := n > 1 && p.Steps[n-2].Line != s.Line; ownLine && s.Written() && len(p.inForce) > 0 {
+			p.miss(n, errors.New("the cluster cannot converge while a fault is active; heal the fault first"))
+		}
 		return p.converge(ctx)
 	case script.Intact:
 		p.lookForHealings(ctx, s)
 	case script.Heal:
 		return p.heal(ctx, s.Fault.Label)
 	case script.Fault:
-		return p.fault(ctx, s)
+		return p.fault(ctx, n, s)
 	default:
+		if p.justConverged && s.Places() {
+			p.justConverged = false
+			p.clients.AwaitPlacement(ctx, s)
+		}
 		p.ask(ctx, n, s)
 	}
 	return nil
@@ -175,65 +180,7 @@ func (p *performance) converge(ctx context.Context) error {
 	if len(p.inForce) > 0 {
 		return nil
 	}
+	p.justConverged = true
 	defer p.clients.AwaitClients(ctx)
 	return replicas.Converge("after the faults", p.Consumed() && !p.Prompt).Do(ctx, p.r)
-}
-
-// fault goes on without one that the cluster cannot take, such as the kill of a node that is down.
-func (p *performance) fault(ctx context.Context, s script.Step) error {
-	d, _ := faults.Lookup(s.Fault.Verb)
-	if d.Has(faults.Instant) {
-		p.actions.Go(func() { p.missed(TryStep(ctx, p.r, s.Fault)) })
-		if s.Async {
-			return nil
-		}
-		p.actions.Wait()
-	} else {
-		p.missed(notTaken(p.r, s.Fault, p.inject(ctx, d, s.Fault)))
-	}
-	if p.Lasts(s.Fault.Label) {
-		return nil
-	}
-	if err := p.heal(ctx, s.Fault.Label); err != nil {
-		return err
-	}
-	return p.converge(ctx)
-}
-
-func (p *performance) inject(ctx context.Context, d faults.Definition, s engine.StepSpec) (err error) {
-	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
-	if call.Target.Stream != "" {
-		call.Target.Account = cmp.Or(s.Target.Account, p.r.Env.Account())
-	}
-	if d.On == faults.OnNodes && len(call.Victims) == 0 {
-		if call.Victims, err = p.r.Select(ctx, call.Target.Selector()); err != nil {
-			return err
-		}
-	}
-	f, err := d.Make(call)
-	if err != nil {
-		return err
-	}
-	p.inForce[s.Label] = f // also after an error: it may have hit some victims, and the checkers must know
-	p.record(s.Label, history.StageDecided)
-	defer p.record(s.Label, history.StageInForce)
-	return f.Inject(ctx, p.r.Cluster)
-}
-
-func (p *performance) heal(ctx context.Context, label string) error {
-	f := p.inForce[label]
-	if f == nil {
-		return nil
-	}
-	p.record(label, history.StageHealing)
-	err := f.Heal(ctx, p.r.Cluster)
-	p.record(label, history.StageHealed)
-	delete(p.inForce, label)
-	return err
-}
-
-func (p *performance) record(label string, stage history.Stage) {
-	f := p.inForce[label]
-	p.r.Rec.Event(history.Event{Name: label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
-		Data: map[string]any{history.DataUnprobed: f.Name()}}.OfFault(faults.Recorded(f)))
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/sut/await"
@@ -26,9 +25,8 @@ const answered, wanted = "the answer", "the wanted one"
 
 // Other measurements, and their figures.
 const (
-	wantIn             = "the step in "
-	judged             = "ok"
-	requests, refusals = "requests of the scripts", "refused"
+	wantIn = "the step in "
+	judged = "ok"
 )
 
 // The claims about [script.Step.Want] and [script.Step.Expect].
@@ -81,10 +79,10 @@ func (p *performance) readUntilSettled(ctx context.Context, n int, began int64, 
 func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers, after time.Duration) {
 	s := p.Steps[n-1]
 	switch {
-	case ctx.Err() != nil:
+	case ctx.Err() != nil, p.wasMissed(n):
 	case s.Expect != nil:
 		p.judgeFields(n, began, answers.To(s).Arrived(after))
-	case s.Want != "" && (answers.Gist() == s.Want || len(p.refused(n)) == 0):
+	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
 		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})
 	}
 }
@@ -93,38 +91,18 @@ func (p *performance) judgeFields(n int, began int64, r script.Reply) {
 	s := p.Steps[n-1]
 	difference, err := s.Expect.Compare(r)
 	if err != nil {
-		p.missed(fmt.Errorf("%s: %w", s.Place(n), err))
+		p.miss(n, err)
 		return
 	}
-	unfounded := difference != "" && len(p.refused(n)) > 0
+	unfounded := difference != "" && p.anyMissed()
 	if unfounded {
-		difference += ", but that may follow from a refused request"
+		difference += ", but that may follow from a step that did not happen as written"
 	}
 	figures := map[string]any{check.FigureFailed: difference != "" && !unfounded, judged: !unfounded}
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
 		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
 	}
 	p.r.Measure(wantIn+s.Place(n), difference, figures)
-}
-
-// refused is [script.Script.Refused] for the first steps.
-func (p *performance) refused(steps int) (lines []string) {
-	p.r.Rec.Last(func(h *history.History) { lines = script.Script{Steps: p.Steps[:steps]}.Refused(h) })
-	return lines
-}
-
-// countRefused makes the measurement of [Played].
-func (p *performance) countRefused(steps int) {
-	const shown = 3
-	if lines := p.refused(steps); !p.r.Scenario.OutsideFaults {
-		p.r.Measure(requests, strings.Join(lines[:min(len(lines), shown)], "; "), map[string]any{refusals: len(lines)})
-	}
-}
-
-// Played is the claim that keeps a script from passing without its requests.
-func Played() reports.Claim {
-	return engine.Claim("scripts-played", "The cluster took each request that a script needs to reach its bug.",
-		check.Measured{Names: []string{requests}, Needs: []check.Bound{check.Exactly(refusals, 0)}})
 }
 
 // lookForHealings takes a [script.Intact] step. It records nothing if a node cannot tell.

@@ -32,6 +32,9 @@ func (s Script) Check(t cluster.Topology) error {
 		if err := step.check(t, inForce); err != nil {
 			return &StepError{i + 1, step.Line, err}
 		}
+		if err := s.checkSubscribed(i, step); err != nil {
+			return &StepError{i + 1, step.Line, err}
+		}
 	}
 	return nil
 }

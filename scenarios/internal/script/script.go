@@ -87,7 +87,7 @@ type Step struct {
 
 // A Client is one connection.
 type Client struct {
-	Node    string `json:"node,omitempty"`    // that it tries first; "" for the first one
+	Node    string `json:"node,omitempty"`    // see [Step.Pinned]; "" for the first one
 	Account string `json:"account,omitempty"` // "" for the usual one
 }
 
@@ -130,9 +130,16 @@ func (s Step) Reads() bool {
 // Wants reports whether the script says which answer the step must get.
 func (s Step) Wants() bool { return s.Want != "" || s.Expect != nil }
 
+// Written reports whether a person wrote the step in an experiment file. Other steps were recorded from a run, and are
+// replayed at their recorded pace.
+func (s Step) Written() bool { return s.Line > 0 }
+
+// Pinned reports whether the step's client may connect only to its Node. A recorded client only starts there.
+func (s Step) Pinned() bool { return s.Written() && s.Node != "" }
+
 // Spreads is how long the step after a subscription waits until other nodes know of it. A finding has its own pace.
 func (s Step) Spreads() time.Duration {
-	if s.Line == 0 {
+	if !s.Written() {
 		return 0
 	}
 	return 200 * time.Millisecond
@@ -152,6 +159,11 @@ func (s Step) refused() bool { return strings.HasPrefix(s.Got, refusal) }
 // creates reports whether a step may make a stream or a consumer.
 func (s Step) creates() bool {
 	return slices.Contains([]string{CreateStream, CreateConsumer, Restore}, s.Call().API)
+}
+
+// Places reports whether a step may make the meta leader choose nodes for a stream.
+func (s Step) Places() bool {
+	return slices.Contains([]string{CreateStream, UpdateStream, Restore}, s.Call().API)
 }
 
 // Lasts reports whether a later step heals a fault.

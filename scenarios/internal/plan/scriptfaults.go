@@ -1,0 +1,211 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/generate"
+	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// This file takes the faults and operator actions of a script, and records those that did not strike.
+//
+// The fault's own probe confirms each written fault. The probe runs in the background, because it may take seconds and
+// the next request is often meant to follow the fault at once. The next fault or heal does wait for the probe, since
+// it would change what the probe sees. Recorded faults have no probe: a finding depends on its exact timing.
+
+// The probe's limits are the defaults of [faults.Limits].
+const seenWithin, probeTimeout, probePause = 5 * time.Second, 10 * time.Second, 50 * time.Millisecond
+
+// dataHeldAlready is set in the events of an operator action that had nothing to change.
+const dataHeldAlready = "held_already"
+
+// A runningProbe looks for one fault in the background.
+type runningProbe struct {
+	awaited atomic.Bool // the script needs the result
+	done    chan struct{}
+}
+
+func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.Written() }
+
+// fault takes the n-th step. The script goes on if the cluster cannot take it, as with the kill of a node that is down.
+func (p *performance) fault(ctx context.Context, n int, s script.Step) error {
+	p.awaitProbe()
+	d, _ := faults.Lookup(s.Fault.Verb)
+	if d.Has(faults.Instant) {
+		p.actions.Go(func() { p.miss(n, p.act(ctx, s)) })
+		if s.Async {
+			return nil
+		}
+		p.actions.Wait()
+	} else {
+		p.miss(n, notTaken(p.r, s.Fault, p.inject(ctx, d, n, s)))
+	}
+	p.disturb()
+	if p.Lasts(s.Fault.Label) {
+		return nil
+	}
+	if err := p.heal(ctx, s.Fault.Label); err != nil {
+		return err
+	}
+	return p.converge(ctx)
+}
+
+// act performs an operator action, which has a probe of its own.
+func (p *performance) act(ctx context.Context, s script.Step) error {
+	if err := TryStep(ctx, p.r, s.Fault); err != nil || !s.Written() {
+		return err
+	}
+	held := false
+	p.r.Rec.Last(func(h *history.History) {
+		held = slices.ContainsFunc(h.Events, func(e history.Event) bool {
+			return e.Data[dataHeldAlready] != nil && strings.HasPrefix(e.Name, s.Fault.Label+" ")
+		})
+	})
+	if held {
+		return errors.New("it changed nothing, because its goal held already")
+	}
+	return nil
+}
+
+// inject begins the fault of the n-th step.
+func (p *performance) inject(ctx context.Context, d faults.Definition, n int, s script.Step) error {
+	f, err := p.makeFault(ctx, d, s.Fault)
+	if err != nil {
+		return err
+	}
+	p.inForce[s.Fault.Label] = f // also after an error: it may have hit some victims, and the checkers must know
+	p.record(s, f, history.StageDecided, "")
+	err = f.Inject(ctx, p.r.Cluster)
+	if err == nil {
+		err = overdue(f)
+	}
+	switch {
+	case !s.Written():
+		p.record(s, f, history.StageInForce, "")
+	case err != nil:
+		p.record(s, f, history.StageNotSeen, err.Error())
+	default:
+		running := &runningProbe{done: make(chan struct{})}
+		p.latestProbe.Store(running)
+		go func() {
+			defer close(running.done)
+			p.miss(n, p.probe(ctx, s, f, &running.awaited))
+		}()
+	}
+	return err
+}
+
+func (p *performance) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
+	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
+	if call.Target.Stream != "" {
+		call.Target.Account = cmp.Or(s.Target.Account, p.r.Env.Account())
+	}
+	if d.On == faults.OnNodes && len(call.Victims) == 0 {
+		var err error
+		if call.Victims, err = p.r.Select(ctx, call.Target.Selector()); err != nil {
+			return nil, err
+		}
+	}
+	return d.Make(call)
+}
+
+// overdue returns an error for a fault that waits for a trigger, such as a crash at a certain write, if the trigger did
+// not come in time. A probe cannot tell that: it takes a trap that is still set for the fault.
+func overdue(f faults.Fault) error {
+	if trap, ok := f.(interface{ Overdue() error }); ok {
+		return trap.Overdue()
+	}
+	return nil
+}
+
+// probe records whether the fault is active, and returns an error if it is not. It keeps looking for as long as
+// nothing waits for it: a CPU limit, for example, shows only once later steps make the daemon busy.
+func (p *performance) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
+	var seen faults.Observation
+	var err error
+	deadline := time.Now().Add(seenWithin)
+	await.Until(ctx, probePause, func() bool {
+		limited, cancel := context.WithTimeout(ctx, probeTimeout)
+		defer cancel()
+		seen, err = f.InForce(limited, p.r.Cluster)
+		timeIsUp := awaited.Load() && time.Now().After(deadline)
+		return timeIsUp || err == nil && seen.InForce
+	})
+	switch {
+	case err != nil:
+		err = fmt.Errorf("cannot tell whether it struck: %w", err)
+	case seen.InForce:
+		p.record(s, f, history.StageInForce, seen.Detail)
+		return nil
+	default:
+		err = fmt.Errorf("it did not strike: %s", seen.Detail)
+	}
+	p.record(s, f, history.StageNotSeen, err.Error())
+	return err
+}
+
+// awaitProbe returns when the probe of the latest fault has recorded its result.
+func (p *performance) awaitProbe() {
+	if running := p.latestProbe.Load(); running != nil {
+		running.awaited.Store(true)
+		<-running.done
+	}
+}
+
+func (p *performance) heal(ctx context.Context, label string) error {
+	f := p.inForce[label]
+	if f == nil {
+		return nil
+	}
+	p.awaitProbe()
+	i := slices.IndexFunc(p.Steps, func(s script.Step) bool { return s.Do == script.Fault && s.Fault.Label == label })
+	p.record(p.Steps[i], f, history.StageHealing, "")
+	err := f.Heal(ctx, p.r.Cluster)
+	p.record(p.Steps[i], f, history.StageHealed, "")
+	p.miss(i+1, overdue(f))
+	delete(p.inForce, label)
+	p.disturb()
+	return err
+}
+
+// disturb tells the clients that their connections may have broken, and which nodes the active faults hit.
+func (p *performance) disturb() {
+	p.justConverged = false
+	struck := map[string]generate.Strike{}
+	for _, spec := range p.Faults() {
+		f := p.inForce[spec.Label]
+		if f == nil {
+			continue
+		}
+		strike := generate.Impaired
+		if d, _ := faults.Lookup(spec.Verb); d.Has(faults.EndsProcess) {
+			strike = generate.Down
+		}
+		for _, node := range cluster.Names(f.Victims()) {
+			struck[node] = max(struck[node], strike)
+		}
+	}
+	p.clients.Disturb(struck)
+}
+
+// record adds a stage of the fault of step s to the history.
+func (p *performance) record(s script.Step, f faults.Fault, stage history.Stage, detail string) {
+	e := history.Event{Name: s.Fault.Label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
+		Detail: detail, Data: map[string]any{}}
+	if !s.Written() {
+		e.Data[history.DataUnprobed] = f.Name()
+	}
+	p.r.Rec.Event(e.OfFault(faults.Recorded(f)))
+}

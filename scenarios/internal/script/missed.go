@@ -1,0 +1,163 @@
+package script
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// This file decides which steps of a script did not happen as written. We call such a step missed.
+//
+// A missed step proves nothing about the server. A publish that was never sent gets no ack, which must neither fail
+// 'want: {seq: 2}' nor satisfy 'want: {error: true}'. Later steps depend on earlier steps, so their answers cannot fail
+// the run either. The run is inconclusive instead.
+//
+// The history has the evidence for each step. A request is an operation whose Prev is the step's number. Whoever
+// cannot carry out a step for a reason that no operation shows, such as a fault that never struck, adds a [MissEvent].
+
+const dataMissedStep = "missed_step"
+
+// Values of [history.Op.Err] for a request that was sent. Any other error means that the client refused to send it.
+const (
+	opTimeout      = "timeout"
+	opNoResponders = "no-responders"
+	opDisconnected = "disconnected"
+)
+
+// MissEvent returns the note which says that the n-th step, counted from 1, did not happen as written.
+func MissEvent(n int, why error) history.Event {
+	return history.Event{Kind: "note", Name: "a step did not happen as written", Detail: why.Error(),
+		Data: map[string]any{dataMissedStep: float64(n)}}
+}
+
+// Missed describes each step that has been missed so far, except for the steps that the script allows to fail.
+func (s Script) Missed(h *history.History) []string {
+	problems := s.problems(h, func(n int) bool { return !s.Steps[n-1].mayFail() })
+	denials := history.Refusals(h)
+	for i, step := range s.Steps {
+		if denial := step.denialIn(denials); denial != "" {
+			problems[i+1] = denial
+		}
+	}
+	var lines []string
+	for _, n := range slices.Sorted(maps.Keys(problems)) {
+		step := s.Steps[n-1]
+		step.Got, step.Expect = "", nil
+		lines = append(lines, fmt.Sprintf("%s, %s: %s", step.Place(n), s.Describe(step), problems[n]))
+	}
+	return lines
+}
+
+// WasMissed reports whether the n-th step was missed, in which case it has no answer to compare with its want.
+func (s Script) WasMissed(h *history.History, n int) bool {
+	return len(s.problems(h, func(other int) bool { return other == n && !s.Steps[n-1].mayFail() })) > 0
+}
+
+// Unsent returns the places of the optional steps whose client never sent them. They cannot make a run inconclusive,
+// but a reader must not take them for tested.
+func (s Script) Unsent(h *history.History) (places []string) {
+	for i := range h.Ops {
+		op := &h.Ops[i]
+		if n := s.numberOf(op); n > 0 && s.Steps[n-1].Optional && s.Steps[n-1].Written() && neverSent(op) {
+			places = append(places, s.Steps[n-1].Place(n))
+		}
+	}
+	return slices.Compact(places)
+}
+
+// problems returns why steps were missed, by their number. It looks only at the selected steps.
+func (s Script) problems(h *history.History, selected func(n int) bool) map[int]string {
+	problems := map[int]string{}
+	for i := range h.Ops {
+		op := &h.Ops[i]
+		// Of a repeated read, the last attempt counts.
+		if n := s.numberOf(op); n > 0 && selected(n) && (problems[n] == "" || s.Steps[n-1].Reads()) {
+			problems[n] = s.Steps[n-1].problemOf(op)
+		}
+	}
+	for i := range h.Events {
+		number, _ := h.Events[i].Data[dataMissedStep].(float64)
+		if n := int(number); n > 0 && n <= len(s.Steps) && selected(n) {
+			problems[n] = cmp.Or(problems[n], h.Events[i].Detail)
+		}
+	}
+	maps.DeleteFunc(problems, func(_ int, problem string) bool { return problem == "" })
+	return problems
+}
+
+// numberOf returns the number of the step that a completed request or subscription belongs to, or 0.
+func (s Script) numberOf(op *history.Op) int {
+	n := int(op.Prev) //nolint:gosec // the number of a step
+	if op.Kind != history.Sent && op.Kind != history.Subscribe || op.Complete == 0 || n > len(s.Steps) {
+		return 0
+	}
+	return n
+}
+
+func neverSent(op *history.Op) bool {
+	return op.Outcome != history.OK && len(op.Wire.Answers) == 0 &&
+		!slices.Contains([]string{opTimeout, opNoResponders, opDisconnected}, op.Err)
+}
+
+// problemOf returns why an operation of the step has not done its work, or "".
+func (s Step) problemOf(op *history.Op) string {
+	judged := s.Wants() && !s.acksWith(op)
+	switch {
+	case !judged && !s.Written() && op.Outcome == history.Unknown:
+		return "" // the model allows for a recorded request that may have taken effect
+	case neverSent(op):
+		return "the client could not send it (" + op.Err + ")"
+	case op.Err == opDisconnected && !s.wantsSilence(op):
+		return "the connection broke before the answer was complete"
+	case judged:
+		return ""
+	case len(op.Wire.Answers) == 0:
+		return op.Err
+	}
+	if r := ReplyTo(op.Key, answersOf(op)); r.Refused() || r.Code == noMessage && !s.Written() {
+		return r.Problem()
+	}
+	return ""
+}
+
+// wantsSilence reports whether the operation got no answer and the step wants just that, as for a request that is
+// meant to crash its node.
+func (s Step) wantsSilence(op *history.Op) bool {
+	if len(op.Wire.Answers) > 0 || s.acksWith(op) {
+		return false
+	}
+	if s.Expect == nil {
+		return s.Want == NoAnswer
+	}
+	difference, err := s.Expect.Compare(ReplyTo(op.Key, nil))
+	return difference == "" && err == nil
+}
+
+// denialIn finds the permission or the limit that has stopped a written step. The server reports these apart from any
+// answer, and names at most the subject.
+func (s Step) denialIn(all []history.Refusal) string {
+	if !s.Written() || s.Subject == "" || s.Wants() || s.mayFail() {
+		return ""
+	}
+	for _, r := range all {
+		overLimit := s.Do == Subscribe && strings.Contains(r.Answer, "maximum subscriptions exceeded")
+		if overLimit || strings.Contains(r.Answer, strconv.Quote(s.Subject)) {
+			return r.Answer
+		}
+	}
+	return ""
+}
+
+// acksWith reports whether an operation is one of [Step.Ack].
+func (s Step) acksWith(op *history.Op) bool { return s.Ack != "" && ParseDelivery(op.Key).Seq > 0 }
+
+// mayFail is also true of a read whose answer was the bug: a correct server gives another.
+func (s Step) mayFail() bool {
+	failedBefore := s.refused() || s.Got == NoAnswer || strings.HasPrefix(s.Got, onlyStatus)
+	return s.Optional || failedBefore || s.Witness && s.Reads()
+}

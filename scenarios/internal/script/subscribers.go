@@ -1,0 +1,38 @@
+package script
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Subscribers returns the clients whose subscriptions a Received or Unsubscribe step refers to, given the steps
+// before it.
+//
+// That is the step's own client if it has subscribed to the subject. Otherwise the step refers to every subscriber
+// that fits the node and the account which it names, so a step that names neither can count the messages of a whole
+// queue group. A recorded step refers to every subscriber, because its client may have moved to another node.
+func (s Step) Subscribers(earlier []Step) (clients []Client) {
+	for _, o := range earlier {
+		if o.Do != Subscribe || o.Subject != s.Subject {
+			continue
+		}
+		fits := (s.Node == "" || s.Node == o.Node) && (s.Account == "" || s.Account == o.Account)
+		switch {
+		case s.Written() && o.Client == s.Client:
+			return []Client{s.Client}
+		case (fits || !s.Written()) && !slices.Contains(clients, o.Client):
+			clients = append(clients, o.Client)
+		}
+	}
+	return clients
+}
+
+// checkSubscribed refuses a written step, at index i, that refers to no subscription.
+func (s Script) checkSubscribed(i int, step Step) error {
+	refers := step.Do == Received || step.Do == Unsubscribe
+	if !refers || !step.Written() || i >= len(s.Steps) || len(step.Subscribers(s.Steps[:i])) > 0 {
+		return nil
+	}
+	return fmt.Errorf("this client has not subscribed to %s: give the step the 'from' and 'account' of its 'subscribe'",
+		step.Subject)
+}
