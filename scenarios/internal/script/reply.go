@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -73,19 +74,27 @@ func WithStatus(answers []*nats.Msg, err error) []*nats.Msg {
 	return answers
 }
 
-// serverStatusCode returns the code of a status from the server, or 0 for an application's message.
+// ServerStatus returns the code of a status message from the server, such as "404", or "" for any other message.
 //
 // nats.go presents a status line as the header "Status", which an application may set too. Unlike a stored
 // message, a status has no payload and no stream sequence. Outside an inbox it also always has a description.
-func serverStatusCode(m *nats.Msg) int {
-	code, err := strconv.Atoi(m.Header.Get("Status"))
+func ServerStatus(m *nats.Msg) string {
+	status := m.Header.Get("Status")
 	stored := ParseDelivery(m.Reply).Seq > 0 || m.Header.Get(nats.JSSequence) != ""
-	if err != nil || len(m.Data) > 0 || stored {
-		return 0
+	if !statusCode.MatchString(status) || len(m.Data) > 0 || stored {
+		return ""
 	}
 	if !sentToInbox(m) && m.Header.Get("Description") == "" {
-		return 0
+		return ""
 	}
+	return status
+}
+
+var statusCode = regexp.MustCompile(`^\d{3}$`)
+
+// serverStatusCode is [ServerStatus] as a number, or 0 for an application's message.
+func serverStatusCode(m *nats.Msg) int {
+	code, _ := strconv.Atoi(ServerStatus(m))
 	return code
 }
 

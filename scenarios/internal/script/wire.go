@@ -40,21 +40,6 @@ func Message(subject string, header nats.Header, data string, padding int) *nats
 	return m
 }
 
-// ServerStatus returns the code of a status message from the server, such as "404", or "" for any other message.
-//
-// nats.go puts that code into the header Status, which applications may use too. A status message has no payload, and
-// is neither a consumer's delivery nor a stored message that a direct get returns.
-func ServerStatus(m *nats.Msg) string {
-	status := m.Header.Get("Status")
-	stored := ParseDelivery(m.Reply).Seq > 0 || m.Header.Get(nats.JSSequence) != ""
-	if len(m.Data) > 0 || stored || !statusCode.MatchString(status) {
-		return ""
-	}
-	return status
-}
-
-var statusCode = regexp.MustCompile(`^\d{3}$`)
-
 // Awaits returns how long a request may take, and a function that tells whether more answers follow one.
 func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	var r struct {
