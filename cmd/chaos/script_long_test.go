@@ -71,6 +71,22 @@ func TestOnlyATimelyAnswerSatisfiesAWant(t *testing.T) {
 	}
 }
 
+func TestOnlyALastingOutageIsTheWantedErrorOfAWrite(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		fault string
+		code  int
+		says  string
+	}{
+		{"isolate: {target: n1, label: x}", exitOK, "PASS as-wanted"}, // the client is on n1
+		{"kill: {leader: S, label: x}", exitInconclusive, "does not show that the server refuses"},
+	} {
+		text := "streams: [{name: S, subjects: [s]}]\nscript:\n- publish: s\n- " + c.fault +
+			"\n- {publish: s, want: {error: true}}\n- heal: x"
+		simulateScript(t, "run", write(t, text, t.TempDir(), "chaos.yaml"), c.code, c.says)
+	}
+}
+
 func TestAScriptNeedsNoStream(t *testing.T) {
 	t.Parallel()
 	const core = "cluster: {size: 1}\n" +

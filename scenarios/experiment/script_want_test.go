@@ -208,7 +208,7 @@ func TestOnlyARefusalIsAnyError(t *testing.T) {
 func TestAReadWaitsOutAnElection(t *testing.T) {
 	s := lastStep(t, "{info: S, want: {error: true}}")
 	offline := jsonAnswer(`{"error": {"code": 500, "err_code": 10118, "description": "stream is offline"}}`)
-	for result, answers := range map[string]script.Answers{differs: nil, holds: offline} {
+	for _, answers := range []script.Answers{nil, offline} {
 		r := answers.To(s)
 		if r.After = 5 * time.Second; s.Expect.Settled(r, 0) {
 			t.Errorf("%s ends the read after %v", r.Problem(), r.After)
@@ -216,7 +216,7 @@ func TestAReadWaitsOutAnElection(t *testing.T) {
 		if r.After = script.LeaderWithin; !s.Expect.Settled(r, r.After) {
 			t.Errorf("%s does not end the read after %v", r.Problem(), r.After)
 		}
-		checkResult(t, r.Problem(), s.Expect, r, result)
+		checkResult(t, r.Problem(), s.Expect, r, holds)
 	}
 }
 

@@ -168,3 +168,8 @@ func (p *Player) AwaitPlacement(ctx context.Context, s script.Step) {
 		return err != nil || !strings.Contains(string(m.Data), "peer offline") // the step itself meets any other error
 	})
 }
+
+// OutageLasts is [script.OutageLasts] for the client of a step that has been sent.
+func (p *Player) OutageLasts(ctx context.Context, s script.Step) bool {
+	return script.OutageLasts(ctx, p.clients[s.Client].conn())
+}

@@ -81,7 +81,11 @@ func (p *performance) judge(ctx context.Context, n int, began int64, answers scr
 	switch {
 	case ctx.Err() != nil, p.wasMissed(n):
 	case s.Expect != nil:
-		p.judgeFields(n, began, answers.To(s).Arrived(after))
+		reply := answers.To(s).Arrived(after)
+		if !s.Reads() && !s.Async && s.Expect.MayBeElection(reply) {
+			reply.LastingOutage = p.clients.OutageLasts(ctx, s)
+		}
+		p.judgeFields(n, began, reply)
 	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
 		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})
 	}

@@ -83,7 +83,7 @@ func (e Expectation) compareError(r Reply) (difference string, _ error) {
 	if r.Error != "" && e.matchesError(r) {
 		return "", nil
 	}
-	if e.Error == AnyError && r.Unavailable() && r.After == 0 {
+	if e.MayBeElection(r) && r.After == 0 {
 		// The request was sent once and may even have taken effect. A correct server can cause that during a fault.
 		return "", fmt.Errorf("%s, which does not show that the server refuses the request; if that outcome is the "+
 			"wanted one, write {error: %s}", e.otherOutcome(r), ClusterUnavailable)
@@ -96,10 +96,10 @@ func (e Expectation) matchesError(r Reply) bool {
 	switch {
 	case e.Error == ClusterUnavailable:
 		return r.Unavailable()
+	case e.Error == AnyError:
+		return !e.MayBeElection(r) || r.LastingOutage || r.After >= LeaderWithin
 	case r.Error == NoAnswer:
 		return e.Error == NoAnswer
-	case e.Error == AnyError:
-		return e.isRefusal(r)
 	case notCode == nil:
 		return r.Code == code
 	}
@@ -108,12 +108,13 @@ func (e Expectation) matchesError(r Reply) bool {
 	return regexp.MustCompile(`(?i)(^|\b|\W)` + pattern).MatchString(r.Error)
 }
 
-// isRefusal reports whether an error from the server is about the request, and not the passing effect of an election.
-func (e Expectation) isRefusal(r Reply) bool {
+// MayBeElection reports whether the step wants [AnyError], and got an error that an election causes too. Such an error
+// counts only if it outlasts an election. Otherwise any request would meet its want just after a leader is killed.
+func (e Expectation) MayBeElection(r Reply) bool {
 	if r.Code == noResponders && !e.DuringFault {
-		return true // nothing listens on the subject, although the cluster has converged
+		return false // nothing listens on the subject, although the cluster has converged
 	}
-	return !r.Unavailable() || r.After >= LeaderWithin
+	return e.Error == AnyError && r.Unavailable()
 }
 
 func (e Expectation) compareFields(r Reply) (difference string, _ error) {
