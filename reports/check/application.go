@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/conduct"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // Aspect is what [Application] looks at.
@@ -69,7 +70,7 @@ func (Application) Name() string { return "application" }
 
 func (c Application) judge(h *history.History) (judgement, error) {
 	run := conduct.New(h, time.Duration(nanos(c.PatienceSeconds)))
-	rep, err := c.examine(run)
+	rep, err := c.examine(h, run)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -101,7 +102,7 @@ func witnessesOf(evidence []conduct.Evidence) (all []Witness) {
 	return all
 }
 
-func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
+func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Report, error) {
 	switch c.Aspect {
 	case AppDuplicates:
 		return run.Duplicates(), nil
@@ -123,8 +124,20 @@ func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
 		return run.Restarts(c.Failures), nil
 	case AppFollows:
 		if c.Rule != nil {
-			return run.Effects(*c.Rule), nil
+			return run.Effects(*c.Rule, applicationReadBack(h)), nil
 		}
 	}
 	return conduct.Report{}, inconclusive(CodeBadParams, "%q is no aspect, or lacks its rule.", c.Aspect)
+}
+
+// applicationReadBack loads the streams that were read back for the application.
+func applicationReadBack(h *history.History) conduct.ReadBack {
+	return func(name string) *ledger.Stream {
+		for _, s := range ledger.New(h).Streams {
+			if s.App && s.Name == name && s.Exists() && loadReadBacks(h, s) == nil {
+				return s
+			}
+		}
+		return nil
+	}
 }

@@ -30,7 +30,7 @@ var harms = map[Harm][]string{
 		"stream-lost", "sequence-reused", "wrong-duplicate", "consumer-lost", "consumer-skipped", "copy-skipped",
 		"schedule-never-fired",
 		// An application:
-		"publish-lost", "accepted-not-sent", "acked-without-work", "id-collision", "effect-missing",
+		"publish-lost", "accepted-not-sent", "acked-without-work", "message-skipped", "id-collision", "effect-missing",
 		// Raft, which exploration watches. Its other rules say nothing about a client's data by themselves.
 		"commit-lost",
 	},

@@ -43,8 +43,10 @@ const (
 
 	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
 	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
-	AppStored   TrafficKind = "stored"   // of a publish without an answer: Stream, Seq, Subject, MsgID, Digest, Keys
 	AppChange   TrafficKind = "change"   // Stream, Change: what the application did to a stream or a consumer
+	// AppStored is a message of the read-back whose publish got no answer, or a rule's cause that no other record
+	// shows. It has Stream, Seq, Subject, MsgID, Digest and Keys.
+	AppStored TrafficKind = "stored"
 
 	// What a user's command has found outside of NATS. Subject names the command.
 

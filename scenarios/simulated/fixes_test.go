@@ -79,6 +79,7 @@ var remedies = []remedy{
 
 	// Effects.
 	{"ack-first +follows", "+follows", "Acknowledge a message only after the stream...result"},
+	{"recreate +follows +published", "+follows +published", "Read the stream with a durable consumer that has...starts"},
 	{"rows", "rows +verify", "If the work writes to a database...print them"},
 	{"rows blind-insert +verify", "rows +verify", "Make the write idempotent...NOTHING"},
 	{"rows ack-first +verify", "rows +verify", "Acknowledge a message only after its work is committed"},

@@ -21,7 +21,7 @@ const (
 	disconnected // for good
 	stuck        // a reader or a publisher stopped for good
 	unsent       // a message never reached its stream
-	undone       // a message was acknowledged, and then dropped
+	undone       // a stream acknowledged a message, and the application dropped or skipped it
 	repeated     // a message was stored or delivered again
 	effectMissing
 	effectRepeated
@@ -40,7 +40,7 @@ var kinds = map[string]kind{
 	"never-reconnected": disconnected,
 	"stays-silent":      stuck, "finishes-nothing": stuck, "publisher-hangs": stuck,
 	"publish-lost": unsent, "accepted-not-sent": unsent,
-	"acked-without-work": undone, "id-collision": undone,
+	"acked-without-work": undone, "message-skipped": undone, "id-collision": undone,
 	"retry-without-id": repeated, "retry-with-new-id": repeated, "retry-after-window": repeated,
 	"ack-wait-exceeded": repeated,
 	"effect-missing":    effectMissing,

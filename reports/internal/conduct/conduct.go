@@ -85,8 +85,12 @@ func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: 
 
 // addAt is for evidence that may explain another failure, or follow from one.
 func (f *Finding) addAt(p Place, format string, args ...any) {
+	f.addEvidence(Evidence{p, fmt.Sprintf(format, args...)})
+}
+
+func (f *Finding) addEvidence(e Evidence) {
 	f.Count++
-	f.Evidence = append(f.Evidence, Evidence{p, fmt.Sprintf(format, args...)})
+	f.Evidence = append(f.Evidence, e)
 }
 
 // Times in a record are in ns.

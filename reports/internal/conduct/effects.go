@@ -12,12 +12,14 @@ import (
 
 // chain is the causes and effects that have one value of a rule's key.
 type chain struct {
-	causes  groups[string, struct{}]
-	first   *traffic // delivery of a cause
-	work    []*work
-	effects groups[string, *traffic] // that certainly happened
-	begun   *traffic                 // the first publish of an effect
-	unsure  bool                     // one more may have happened
+	causes    groups[string, struct{}]
+	first     *traffic   // delivery of a cause; nil if none was delivered
+	stored    []*traffic // one record for each place at which a stream stored a cause
+	needNoAck []*traffic // the deliveries by core NATS, and by consumers without acks
+	work      []*work
+	effects   groups[string, *traffic] // that certainly happened
+	begun     *traffic                 // the first publish of an effect
+	unsure    bool                     // one more may have happened
 }
 
 // keyOf returns the value by which the rule matches x. The record has only the digest of a payload, so a value that
@@ -46,26 +48,47 @@ type effects struct {
 	chains     groups[string, chain]
 	reached    groups[consumer, uint64] // the highest sequence of a cause
 	unfinished map[string]bool          // places of messages that will be delivered again
+	received   int                      // chains with a delivery
 	// Messages on the rule's subjects that lack its key.
 	keylessCauses, keylessEffects int
 }
 
-// Effects holds an application to a rule: each cause that it acknowledges has one effect.
-func (r *Run) Effects(rule history.Rule) (rep Report) {
-	skipped := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
+// Effects holds an application to a rule: each cause that it acknowledges has one effect, and it skips no cause that
+// a stream has stored.
+func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
+	forgotten := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
 		fixAckAfterResult)
+	skipped := rep.proof("message-skipped", "Stored messages that the application skipped", fixKeepConsumer)
 	repeated := rep.proof("repeated-effect", "Messages whose effect happened twice", fixRedelivery)
 	early := rep.hint("ack-before-work", "Messages acknowledged before their work was done", fixAckAfterResult)
 	undone := rep.hint("no-effect", "Messages without an ack that led to nothing", lookAtGivenUp)
+	unread := rep.hint("maybe-skipped", "Stored messages that no worker finished", lookAtRemoved)
 
 	e := &effects{Run: r, rule: rule, unfinished: map[string]bool{}}
 	e.findCauses()
+	e.findStored()
 	e.findEffects()
-	done := 0
+	skips := e.newSkipFinder(readBack)
+	done, undelivered := 0, 0
 	for value, c := range e.chains.all {
-		name, have := fmt.Sprintf("%s (%s %s)", c.first.Subject, rule.By, value), len(c.effects.keys)
+		name, have := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value), len(c.effects.keys)
+		acked := e.finished(c)
+		var s *skip
+		if have == 0 && !c.unsure && (acked == nil || !e.passedOn(acked)) {
+			s = skips.find(c)
+		}
+		if c.first == nil && s == nil && have == 0 {
+			undelivered++
+			continue
+		}
+		rep.Examined++
 		done += min(have, 1)
-		switch acked := e.finished(c); {
+		switch {
+		case s != nil && s.doubt == "":
+			skipped.addEvidence(skips.evidence(s, name))
+		case s != nil && acked == nil:
+			unread.addEvidence(skips.evidence(s, name))
+		case c.first == nil:
 		case have > len(c.causes.keys) && !rule.OrMore:
 			last := *c.effects.at(c.effects.keys[have-1])
 			r.addAbout(repeated, placeOf(c.first).at(c.repeatedAt(last)), deliveries(c.work...),
@@ -75,7 +98,7 @@ func (r *Run) Effects(rule history.Rule) (rep Report) {
 				name, c.begun.Subject, seconds(c.begun.At-acked.answer.At))
 		case have > 0 || c.unsure:
 		case acked != nil && r.hadTime(acked.answer.At, r.end) && !e.passedOn(acked):
-			skipped.addAt(placeOf(acked.traffic).at(acked.answer.At),
+			forgotten.addAt(placeOf(acked.traffic).at(acked.answer.At),
 				"%s got %s as %s, and acknowledged it at %s. Nothing on %s followed.",
 				acked.Instance, name, acked, seconds(acked.answer.At), rule.LeadsTo)
 		case acked == nil && r.hadTime(c.first.At+usualAckWait, r.end):
@@ -83,7 +106,6 @@ func (r *Run) Effects(rule history.Rule) (rep Report) {
 				seconds(c.first.At), rule.LeadsTo)
 		}
 	}
-	rep.Examined = len(e.chains.keys)
 	if rep.Doubt = e.doubt(done); rep.Doubt != "" {
 		rep.Findings = nil
 	}
@@ -92,7 +114,18 @@ func (r *Run) Effects(rule history.Rule) (rep Report) {
 	if e.keylessCauses > 0 {
 		rep.Summary += fmt.Sprintf(" %d deliveries have no %s, and are not judged.", e.keylessCauses, rule.By)
 	}
+	if undelivered > 0 {
+		rep.Summary += fmt.Sprintf(" %d stored messages were not delivered, and are not checked: they were still "+
+			"pending, or no consumer selected them when they were stored.", undelivered)
+	}
 	return rep
+}
+
+func (c *chain) subject() string {
+	if c.first != nil {
+		return c.first.Subject
+	}
+	return c.stored[0].Subject
 }
 
 func (c *chain) repeatedAt(effect *traffic) int64 {
@@ -106,9 +139,9 @@ func (c *chain) repeatedAt(effect *traffic) int64 {
 func (e *effects) doubt(done int) string {
 	finished := func(value string) bool { return e.finished(e.chains.at(value)) != nil }
 	switch rule := e.rule; {
-	case len(e.chains.keys) == 0 && e.keylessCauses == 0:
+	case e.received == 0 && e.keylessCauses == 0:
 		return fmt.Sprintf("The application received no message on %s.", rule.Each)
-	case len(e.chains.keys) == 0:
+	case e.received == 0:
 		return fmt.Sprintf("No message on %s has %s.", rule.Each, rule.By)
 	case done == 0 && e.keylessEffects > 0:
 		return fmt.Sprintf("No message on %s has %s; 'as' says where an effect has the value.", rule.LeadsTo,
@@ -134,7 +167,11 @@ func (e *effects) findCauses() {
 		} else {
 			c.causes.at(place(x))
 		}
+		if e.ackWait(consumerOf(x)) == 0 {
+			c.needNoAck = append(c.needNoAck, x)
+		}
 	}
+	e.received = len(e.chains.keys)
 	for _, w := range e.work {
 		if w.next == nil && !w.settled() && e.ackWait(consumerOf(w.traffic)) > 0 {
 			e.unfinished[place(w.traffic)] = true
@@ -143,6 +180,18 @@ func (e *effects) findCauses() {
 			(w.answer != nil || e.consumers[consumerOf(w.traffic)] == nil || e.ackWait(consumerOf(w.traffic)) > 0) {
 			c, reached := e.chains.at(value), e.reached.at(consumerOf(w.traffic))
 			c.work, *reached = append(c.work, w), max(*reached, w.Seq)
+		}
+	}
+}
+
+// findStored adds the causes that streams have stored, whether or not they were delivered.
+func (e *effects) findStored() {
+	known := map[string]bool{}
+	for _, x := range e.of(history.AppPublish, history.AppDriven, history.AppStored) {
+		if value, _ := e.keyOf(x, e.rule.Each, e.rule.By); value != "" && x.Seq > 0 && !known[place(x)] {
+			known[place(x)] = true
+			c := e.chains.at(value)
+			c.stored = append(c.stored, x)
 		}
 	}
 }

@@ -45,6 +45,8 @@ const (
 	fixAcceptLast = "Accept a request only after the stream has acknowledged it."
 	fixDurable    = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client " +
 		"is away."
+	fixKeepConsumer = "Read the stream with a durable consumer that has explicit acks and no max_deliver, and " +
+		"keep that consumer when the application stops or starts."
 	fixAckAfterCommit = "Acknowledge a message only after its work is committed."
 	fixAckWait        = "Call InProgress for each message that you hold, or raise AckWait. If messages wait for " +
 		"each other, fetch fewer at once."
@@ -55,6 +57,7 @@ const (
 	lookAtPermissions = "Look at the permissions and limits of the application's user."
 	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS repeats " +
 		"nothing."
+	lookAtRemoved = "Look at the stream's limits, and at the claims about the stream and its consumers."
 	lookAtExit    = "Look in its output for why it ended."
 	lookAtHandler = "Look in the log for why the handler refuses its messages, or forgets their ack."
 	lookAtVerify  = "Its output is in the report's logs."

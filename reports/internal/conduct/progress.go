@@ -95,14 +95,9 @@ func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 	replayed := rep.hint("consumer-deleted", "Acknowledged messages that came again, because their consumer was deleted",
 		fixBind)
 	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen", fixAddVerify)
-	deleted := map[consumer]spans{}
-	for _, x := range r.of(history.AppChange) {
-		if c := x.Change; c != nil && c.Kind == history.ChangeDeleted {
-			deleted[consumer{c.Stream, c.Consumer}] = append(deleted[consumer{c.Stream, c.Consumer}], between(c.From, c.To))
-		}
-	}
+	deleted := r.consumerDeletions()
 	for c, works := range byConsumer(r.work).all {
-		gone := deleted[c].Merged()
+		gone := deleted[c]
 		seen := len(r.of(history.AppEffect)) > 0 || nearlyAll(causing(*works, r.of(history.AppPublish)), len(*works))
 		for _, w := range *works {
 			switch {

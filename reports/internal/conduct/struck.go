@@ -32,12 +32,17 @@ func deliveries(works ...*work) (all []*traffic) {
 
 // touching returns the times of the faults on an instance or on the cluster, and some time after them.
 func (r *Run) touching(instance string, after int64) (times spans) {
-	isInstance := func(name string) bool { return r.lives[name] != nil }
 	for _, f := range history.Faults(r.history) {
-		onOthers := slices.ContainsFunc(f.Nodes, isInstance) && !slices.Contains(f.Nodes, instance)
-		if !onOthers && !f.Noop {
+		if r.touches(f, instance) {
 			times = append(times, between(f.Decided, f.Until()+after))
 		}
 	}
 	return times.Merged()
+}
+
+// touches reports whether a fault was injected into an instance or into the cluster.
+func (r *Run) touches(f history.FaultRun, instance string) bool {
+	isInstance := func(name string) bool { return r.lives[name] != nil }
+	onOthers := slices.ContainsFunc(f.Nodes, isInstance) && !slices.Contains(f.Nodes, instance)
+	return !onOthers && !f.Noop
 }

@@ -130,8 +130,10 @@ func (t Traffic) unsettled(rec *history.Recorder) bool {
 		}
 		r := check.Judge(t.checker(a), h)
 		_, due := r.Figure(check.FigureRedeliveries)
-		return due || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost", "acked-without-work",
-			"accepted-not-sent"}, r.Code)
+		// Only the read-back proves a skip, so until then it is a warning.
+		skipped := slices.ContainsFunc(r.Warnings, func(w check.Warning) bool { return w.Code == "maybe-skipped" })
+		return due || skipped || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost",
+			"acked-without-work", "accepted-not-sent"}, r.Code)
 	})
 }
 

@@ -93,6 +93,7 @@ func clip(s string) string {
 // key reads the value by which a rule matches the messages of some subjects.
 type key struct {
 	filter, by string
+	ofCause    bool
 	read       func(*frame) string // "" if the message lacks it
 }
 
@@ -104,7 +105,9 @@ func CheckRule(r history.Rule) error {
 
 func keysOf(rules []history.Rule) (keys []key, err error) {
 	for _, r := range rules {
-		for _, k := range []key{{filter: r.Each, by: r.By}, {filter: r.LeadsTo, by: cmp.Or(r.As, r.By)}} {
+		cause := key{filter: r.Each, by: r.By, ofCause: true}
+		effect := key{filter: r.LeadsTo, by: cmp.Or(r.As, r.By)}
+		for _, k := range []key{cause, effect} {
 			if !subject.Valid(k.filter) {
 				return nil, fmt.Errorf("%q is not a subject such as orders.>", k.filter)
 			}

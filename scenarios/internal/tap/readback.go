@@ -106,6 +106,9 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, 
 		noneRemoved := uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
 		state.Whole = recorded && noneRemoved && s.Config.SubjectTransform == nil
 	}
+	if err == nil {
+		t.recordUnseenCauses(s)
+	}
 	t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppStream, Stream: name, State: state})
 	return err
 }
@@ -167,4 +170,26 @@ func (t *Tap) recordStored(s *stream) (recognized bool) {
 		recognized = recognized || published
 	}
 	return recognized
+}
+
+// recordUnseenCauses records the causes of rules that the stream has and the traffic does not show. Test clients,
+// mirrors and sources store messages without passing the tap, so nothing else would show that such a message was
+// skipped.
+func (t *Tap) recordUnseenCauses(s *stream) {
+	seen := map[uint64]bool{}
+	t.opts.Recorder.Last(func(h *history.History) {
+		for _, x := range h.Traffic {
+			if x.Stream == s.Config.Name {
+				seen[x.Seq] = true
+			}
+		}
+	})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, x := range s.messages {
+		isCause := func(k key) bool { return k.ofCause && subject.Covers(k.filter, x.Subject) }
+		if !seen[x.Seq] && len(x.Keys) > 0 && slices.ContainsFunc(t.keys, isCause) {
+			t.opts.Recorder.Traffic(x)
+		}
+	}
 }

@@ -273,6 +273,18 @@ func TestReadBackFindsWhatGotNoAck(t *testing.T) {
 	}
 }
 
+func TestReadBackFindsCausesThatBypassedTheTap(t *testing.T) {
+	s, js, _ := withOrders(t)
+	s.ok(s.tap.AddRule(history.Rule{Each: "orders.*", LeadsTo: "bills.*", By: "token 2"}))
+	must(js.Publish(s.ctx, "orders.2", nil))
+	reader := s.reader()
+	must(reader.JS.Publish(s.ctx, "orders.3", nil))
+	must(s.tap.ReadBack(s.ctx, reader))
+	if x := s.nth(1, history.AppStored); x.Seq != 3 || len(x.Keys) != 1 || x.Keys[0].Value != "3" {
+		t.Errorf("read back %+v", x)
+	}
+}
+
 func TestOnlyTheApplicationsOwnRemovalsAreExcused(t *testing.T) {
 	s, js, direct := withOrders(t)
 	for _, subject := range []string{"orders.2", "orders.3", "orders.4", "orders.5", "orders.6"} {

@@ -64,6 +64,9 @@ func (t till) consumer() jetstream.Consumer {
 	switch {
 	case has("ephemeral"):
 		config.Durable, config.DeliverPolicy = "", jetstream.DeliverNewPolicy
+	case has("recreate"):
+		_ = t.js.DeleteConsumer(context.Background(), "ORDERS", config.Durable) // there is none at the first start
+		config.DeliverPolicy = jetstream.DeliverNewPolicy
 	case has("long-ack-wait"):
 		config.AckWait = 5 * ackWait
 	}

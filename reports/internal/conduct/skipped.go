@@ -1,0 +1,374 @@
+package conduct
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file finds the causes of a rule that a stream stored and the application skipped.
+//
+// For example, a worker receives #1 to #20 and is killed. It restarts with a new consumer whose deliver policy is
+// "new", and receives #45 and later. No delivery shows #21 to #44, so the check starts from the stored messages.
+//
+// A correct application also leaves stored messages undelivered. A message is therefore skipped only if:
+//
+//   - a consumer or subscription of a worker selected its subject when it was stored,
+//   - a worker has moved past it, and
+//   - no consumer that is still in use will deliver it.
+//
+// The skip is proven only if the read-back also rules out the stream and the server as the reason.
+
+// ReadBack returns a stream of the application with its entries, or nil if the stream was not read back.
+type ReadBack func(stream string) *ledger.Stream
+
+// selection combines the workers' consumers that have the same stream and filters, because such consumers replace
+// each other. A selection without a stream stands for core subscriptions.
+type selection struct {
+	stream  string
+	filters []string
+	first   *traffic   // the first record of any of the consumers
+	peaks   []*traffic // the deliveries whose sequence is higher than all earlier ones
+	drained []*traffic // the consumer infos that showed no pending message
+}
+
+// position is how far one consumer has read.
+type position struct {
+	ofWorker            bool
+	first, last         *traffic // the application's first and last records of the consumer
+	firstSeq, latestSeq uint64   // of its deliveries, without redeliveries; 0 for none
+}
+
+// skip is a stored cause that the workers moved past without finishing it.
+type skip struct {
+	message  *traffic // its publish, its delivery, or its record in the read-back
+	lastRead int64    // when the workers received the preceding message
+	from     int64    // from then on the workers could have lost the message
+	passer   *traffic // the record that shows a worker past the message
+	doubt    string   // why the skip is not proven; "" if it is
+}
+
+// skipFinder knows how far the application has read the streams of one rule's causes.
+type skipFinder struct {
+	*Run
+	workers    map[string]bool
+	selections groups[string, selection]
+	positions  groups[consumer, position]
+	active     []consumer // that the application still used at the end
+	deletions  map[consumer]spans
+
+	readBack ReadBack
+	streams  map[string]*finalStream
+}
+
+// finalStream is what the read-back found of a stream.
+type finalStream struct {
+	entries   map[uint64]*ledger.Entry
+	consumers map[string]history.ConsumerState
+	interest  bool // its retention policy is "interest"
+}
+
+func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
+	f := &skipFinder{Run: e.Run, workers: e.workers(), deletions: e.consumerDeletions(), readBack: readBack,
+		streams: map[string]*finalStream{}}
+	states := map[consumer]*history.State{} // at the time of each record, since filters can change
+	for _, x := range e.of(history.AppConsumer, history.AppDeliver, history.AppAck, history.AppRequest) {
+		c := consumerOf(x)
+		switch {
+		case x.Instance == "": // the read-back
+		case x.Consumer != "":
+			states[c] = cmp.Or(x.State, states[c], e.consumers[c])
+			f.notePosition(x)
+			if states[c] != nil {
+				f.noteSelection(x, states[c].Subjects)
+			}
+		case x.Kind == history.AppDeliver && x.Filter != "":
+			f.noteSelection(x, []string{x.Filter})
+		}
+	}
+	for c, p := range f.positions.all {
+		awaitsItsTurn := states[c] != nil && states[c].Durable && f.lifeOf(p.last).endedBy == ""
+		if awaitsItsTurn || !f.hadTime(p.last.At, f.end) {
+			f.active = append(f.active, c)
+		}
+	}
+	return f
+}
+
+// workers returns the instances that receive causes and publish effects. Other readers of the causes, such as a
+// dashboard, may skip what they like. If no instance does both, the work has several stages and every reader counts.
+func (e *effects) workers() map[string]bool {
+	readers, workers := map[string]bool{}, map[string]bool{}
+	for _, x := range e.of(history.AppDeliver) {
+		if history.Matches(e.rule.Each, x.Subject) {
+			readers[x.Instance] = true
+		}
+	}
+	for _, x := range e.of(history.AppPublish) {
+		if readers[x.Instance] && history.Matches(e.rule.LeadsTo, x.Subject) {
+			workers[x.Instance] = true
+		}
+	}
+	if len(workers) == 0 {
+		return readers
+	}
+	return workers
+}
+
+// consumerDeletions returns when consumers were deleted. It has the deletions that the application requested, and
+// those that showed when the application found a new consumer under an old name.
+func (r *Run) consumerDeletions() map[consumer]spans {
+	deletions := map[consumer]spans{}
+	for _, x := range r.of(history.AppChange) {
+		if change := x.Change; change != nil && change.Kind == history.ChangeDeleted {
+			c := consumer{change.Stream, change.Consumer}
+			deletions[c] = append(deletions[c], between(change.From, change.To))
+		}
+	}
+	for c, times := range deletions {
+		deletions[c] = times.Merged()
+	}
+	return deletions
+}
+
+func (f *skipFinder) notePosition(x *traffic) {
+	p := f.positions.at(consumerOf(x))
+	p.first = cmp.Or(p.first, x)
+	p.last = x
+	p.ofWorker = p.ofWorker || f.workers[x.Instance]
+	if x.Kind == history.AppDeliver && x.Count <= 1 {
+		p.firstSeq = cmp.Or(p.firstSeq, x.Seq)
+		p.latestSeq = x.Seq
+	}
+}
+
+func (f *skipFinder) noteSelection(x *traffic, filters []string) {
+	if !f.workers[x.Instance] {
+		return
+	}
+	s := f.selections.at(x.Stream + " " + strings.Join(filters, " "))
+	if s.first == nil {
+		*s = selection{stream: x.Stream, filters: filters, first: x}
+	}
+	switch {
+	case x.Kind == history.AppConsumer && x.State != nil && x.State.Pending == 0:
+		s.drained = append(s.drained, x)
+	case x.Kind == history.AppDeliver && (len(s.peaks) == 0 || x.Seq > s.peaks[len(s.peaks)-1].Seq):
+		s.peaks = append(s.peaks, x)
+	}
+}
+
+// find returns how the workers skipped a cause that had no effect, or nil if they did not.
+func (f *skipFinder) find(c *chain) *skip {
+	if slices.ContainsFunc(c.needNoAck, func(x *traffic) bool { return f.workers[x.Instance] }) {
+		return nil // without acks, nothing shows whether the worker lost the cause or ignored it
+	}
+	var dropped int64 // when the last worker that held the cause ended
+	messages := slices.Clip(c.stored)
+	for _, w := range c.work {
+		if !f.workers[w.Instance] {
+			continue
+		}
+		life := f.lifeOf(w.traffic)
+		if w.answer != nil || life.endedBy == "" {
+			return nil // the worker decided about the cause, or still holds it
+		}
+		dropped = max(dropped, life.end)
+		messages = append(messages, w.traffic)
+	}
+	var found *skip
+	for _, m := range messages { // a cause can be stored twice, or in a stream and its mirror
+		s := f.passedOver(m, dropped)
+		if s == nil {
+			continue
+		}
+		if !f.hadTime(s.passer.At, f.end) || f.isPending(s) {
+			return nil
+		}
+		if dropped > 0 && !f.wasReplaced(s) {
+			return nil // the cause used up its max_deliver
+		}
+		s.doubt = f.doubtAbout(s)
+		if found == nil || found.doubt != "" && s.doubt == "" {
+			found = s
+		}
+	}
+	return found
+}
+
+// passedOver finds the first record, from a time on, that shows a worker past a stored message. It returns nil if
+// there is none, or if the message was stored before any worker selected its subject.
+func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
+	s := &skip{message: m, from: max(f.storedAt(m), notBefore)}
+	var subscription *selection
+	hasConsumer, selected := false, false
+	for _, sel := range f.selections.all {
+		switch {
+		case !matchesAny(sel.filters, m.Subject):
+		case sel.stream == "":
+			subscription = cmp.Or(subscription, sel)
+		case sel.stream == m.Stream:
+			hasConsumer = true
+			selected = selected || sel.first.At < s.from || len(sel.peaks) > 0 && sel.peaks[0].Seq < m.Seq
+			s.advance(sel)
+		}
+	}
+	if !hasConsumer && subscription != nil && subscription.first.At < s.from {
+		s.passer = &traffic{At: s.from, Instance: subscription.first.Instance} // a subscription has no backlog
+		return s
+	}
+	if !selected || s.passer == nil {
+		return nil
+	}
+	s.from = max(s.from, s.lastRead)
+	return s
+}
+
+// advance takes the selection's first record past the message as the passer, unless an earlier passer is known.
+func (s *skip) advance(sel *selection) {
+	next := sort.Search(len(sel.peaks), func(i int) bool { return sel.peaks[i].Seq > s.message.Seq })
+	lastRead := min(sel.first.At, s.from)
+	if next > 0 {
+		lastRead = sel.peaks[next-1].At
+	}
+	from := max(s.from, lastRead) + 1
+	for _, records := range [][]*traffic{sel.peaks[next:], sel.drained} {
+		i := sort.Search(len(records), func(i int) bool { return records[i].At >= from })
+		if i < len(records) && (s.passer == nil || records[i].At < s.passer.At) {
+			s.passer = records[i]
+			s.lastRead = lastRead
+		}
+	}
+}
+
+// storedAt returns the earliest time at which a message may have been stored, or 0 if that is unknown.
+func (f *skipFinder) storedAt(m *traffic) int64 {
+	if m.Kind != history.AppStored {
+		return m.At
+	}
+	if stream := f.final(m.Stream); stream != nil && stream.entries[m.Seq] != nil {
+		return stream.entries[m.Seq].From
+	}
+	return 0
+}
+
+// isPending reports whether a consumer that is still in use may yet deliver the message. Later deliveries do not
+// rule that out: a delivery that was lost on its way is redelivered only after the ack wait.
+func (f *skipFinder) isPending(s *skip) bool {
+	m, stream := s.message, f.final(s.message.Stream)
+	for _, c := range append(slices.Clip(f.active), consumerOf(s.passer)) {
+		p, state := f.positions.by[c], f.consumers[c]
+		if c.stream != m.Stream || state == nil || !matchesAny(state.Subjects, m.Subject) {
+			continue
+		}
+		if 0 < p.latestSeq && p.latestSeq < m.Seq && p.last.At > s.passer.At && !f.wasDeleted(c, s) {
+			return true // it has a backlog
+		}
+		if stream == nil || !p.ofWorker {
+			continue
+		}
+		if final, exists := stream.consumers[c.name]; exists {
+			if final.AckFloor < m.Seq && (final.Pending > 0 || final.AckPending > 0) {
+				return true
+			}
+			continue
+		}
+		// The consumer ended with the application, so only the time tells whether a redelivery was still to come.
+		sentIt := 0 < p.firstSeq && p.firstSeq <= m.Seq
+		if sentIt && state.AckWait > 0 && !f.hadTime(s.passer.At+state.AckWait, f.end) {
+			return true
+		}
+	}
+	return false
+}
+
+// wasDeleted reports whether a consumer was deleted during the gap in which the workers skipped a message.
+func (f *skipFinder) wasDeleted(c consumer, s *skip) bool {
+	return f.deletions[c].Overlap(between(s.lastRead-slowAck, s.passer.At+slowAck))
+}
+
+// wasReplaced reports whether the consumer that is past the message was created after the workers' earlier consumer.
+func (f *skipFinder) wasReplaced(s *skip) bool {
+	c := consumerOf(s.passer)
+	p := f.positions.by[c]
+	return p != nil && (p.first.At > s.lastRead || f.wasDeleted(c, s))
+}
+
+// doubtAbout returns why the application may not be to blame for a skip, or "".
+func (f *skipFinder) doubtAbout(s *skip) string {
+	name := s.message.Stream
+	stream := f.final(name)
+	if stream == nil || f.full {
+		return "Whether it will still be delivered is unknown."
+	}
+	// An interest stream removes a message when no consumer wants it, which is a result of the skip.
+	entry := stream.entries[s.message.Seq]
+	removedLater := entry != nil && entry.Kept > s.passer.At && (stream.interest || entry.Kept < semantics.Forever)
+	if !removedLater && (entry == nil || !entry.Present) {
+		return name + " may have removed or lost it before then."
+	}
+	if final, exists := stream.consumers[s.passer.Consumer]; exists && !f.wasReplaced(s) && redeliversAll(final) {
+		return "The server should have redelivered it."
+	}
+	return ""
+}
+
+// redeliversAll reports whether a consumer must redeliver each message until that very message is acknowledged.
+func redeliversAll(c history.ConsumerState) bool {
+	var config semantics.ConsumerConfig
+	return json.Unmarshal([]byte(c.Config), &config) == nil && config.AckPolicy == "explicit" && config.MaxDeliver <= 0
+}
+
+// final loads a stream on first use, because most runs skip nothing. It returns nil without a read-back.
+func (f *skipFinder) final(name string) *finalStream {
+	if stream, loaded := f.streams[name]; loaded {
+		return stream
+	}
+	var stream *finalStream
+	if s := f.readBack(name); s != nil {
+		stream = &finalStream{entries: map[uint64]*ledger.Entry{}, consumers: map[string]history.ConsumerState{},
+			interest: s.Configs.Latest().Retention == semantics.Interest}
+		for _, entry := range s.Entries {
+			stream.entries[entry.Seq] = entry
+		}
+		for _, c := range s.Last.Consumers {
+			stream.consumers[c.Name] = c
+		}
+	}
+	f.streams[name] = stream
+	return stream
+}
+
+// evidence describes a skip. Its time is that of the first fault on a worker or a server during the gap, so that
+// reports name this fault even if the message was stored long before it.
+func (f *skipFinder) evidence(s *skip, name string) Evidence {
+	m := s.message
+	place := placeOf(m).at(s.from)
+	place.Instance = s.passer.Instance
+	gap := between(s.from-slowAck, s.passer.At+slowAck)
+	for _, fault := range history.Faults(f.history) {
+		worker := slices.IndexFunc(fault.Nodes, func(node string) bool { return f.workers[node] })
+		if !gap.Overlaps(between(fault.Decided, fault.Until())) || worker < 0 && !f.touches(fault, place.Instance) {
+			continue
+		}
+		place.At = fault.Decided
+		if worker >= 0 {
+			place.Instance = fault.Nodes[worker]
+		}
+		break
+	}
+	how := fmt.Sprintf("The consumer %s of %s was past it at %s.", consumerOf(s.passer), s.passer.Instance,
+		seconds(s.passer.At))
+	if s.passer.Consumer == "" {
+		how = s.passer.Instance + " reads that subject with core NATS, which does not redeliver."
+	}
+	text := fmt.Sprintf("%s stored %s as #%d, and no worker finished it. %s %s", m.Stream, name, m.Seq, how, s.doubt)
+	return Evidence{place, strings.TrimSpace(text)}
+}
