@@ -82,7 +82,8 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 	j := judgement{
 		figures: []Figure{count("messages", len(m.ByEntry)), count("deliveries", len(m.Deliveries)),
 			count("excused", excused)},
-		broken: append([]*violation{existence(m, name), missing, abandoned}, judgeDeliveries(m, name)...),
+		broken: slices.Concat([]*violation{existence(m, name), missing, abandoned}, judgeDeliveries(m, name),
+			[]*violation{lateRedelivery(m, name)}),
 		pass: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
 			len(m.ByEntry)),
 	}
@@ -99,6 +100,19 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		j.doubt = inconclusive(CodeNotPromised, "The deliveries of the consumer %s: it owed no message in this run.", name)
 	}
 	return j, nil
+}
+
+// lateRedelivery finds a consumer that kept sending new messages while a redelivery was due.
+func lateRedelivery(c *ledger.Consumer, name string) *violation {
+	v := newViolation(CodeLate, promiseBackOff, "")
+	e, wait, length := c.OvertakenRedelivery()
+	if excess := length - semantics.LateRedelivery; excess > 0 {
+		v.reason = fmt.Sprintf("The consumer %s redelivered late: it sent new messages for %.1f s while a redelivery "+
+			"was due.", name, seconds(length))
+		v.add(moment{time: wait.From, delays: []delay{{Span(wait), excess}}},
+			"%q (sequence %d) was due for redelivery, and had not come %.1f s later", e.Value, e.Seq, seconds(length))
+	}
+	return v
 }
 
 // judgeAckFloor judges a consumer of the application, which may stop reading at any time.

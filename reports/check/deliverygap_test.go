@@ -63,3 +63,21 @@ func TestAMessageWaitsWheneverItIsDue(t *testing.T) {
 		}
 	}
 }
+
+func TestLateRedeliveryFailsOnlyIfAReaderWasReady(t *testing.T) {
+	t.Parallel()
+	ignored := func() *story { return newStory("").consumer(`"ack_wait":1000000000,`, upTo(9)...).refuse(0, "") }
+	for name, c := range map[string]struct {
+		s    *story
+		code string
+	}{
+		"a new message overtakes it": {ignored().deliver(10, 30*sec, 1).deliver(1, 41*sec, 2), check.CodeLate},
+		"the reader was busy":        {ignored().deliver(1, 41*sec, 2).deliver(10, 42*sec, 1), ""},
+		"a fault restarts the timer": {ignored().fault("kill", 9*sec).deliver(10, 20*sec, 1).deliver(1, 41*sec, 2), ""},
+	} {
+		h := c.s.holds(upTo(10)...).end()
+		if r := check.Judge(check.ConsumerDelivery{Target: "S", Consumer: "c"}, &h); r.Code != c.code {
+			t.Errorf("%s: got %+v, want the code %q", name, r, c.code)
+		}
+	}
+}

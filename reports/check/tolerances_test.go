@@ -212,6 +212,13 @@ func deliveryPairs() []tolerancePair {
 				end(func(m *history.Metadata) { m.Consumers[0].Pending = 9 })
 		},
 	}, {
+		tolerance: "LateRedelivery", excused: 9900 * ms, blamed: 10_100 * ms,
+		checker: check.ConsumerDelivery{Target: "S", Consumer: "c"}, code: check.CodeLate,
+		record: func(overtakenFor int64) history.History {
+			return newStory("").consumer(`"ack_wait":1000000000,`, upTo(9)...).refuse(0, "").
+				deliver(10, 2*sec+overtakenFor, 1).deliver(1, 41*sec, 2).holds(upTo(10)...).end()
+		},
+	}, {
 		tolerance: "InTransit", excused: 2900 * ms, blamed: 3100 * ms,
 		checker: check.ConsumerDelivery{Target: "S", Consumer: "c"}, code: check.CodeRedelivered,
 		record: func(afterAck int64) history.History {

@@ -101,6 +101,8 @@ const (
 	// ConsumerStall is how long a consumer with a backlog may have delivered nothing at the end (ledger).
 	// The clients wait longer than that. For a redelivery, the consumer's own ack_wait is added.
 	ConsumerStall = 20 * second
+	// LateRedelivery is how long a consumer may go on sending new messages while a redelivery is due (ledger).
+	LateRedelivery = 10 * second
 	// WireStall is how long a consumer with pending messages may deliver nothing (model). It counts only
 	// during the audit, when the faults are over and a client asks for messages.
 	WireStall = 10 * second
