@@ -149,6 +149,17 @@ var chains = map[string]struct {
 		r.sell(10, "drop-publish-ack")
 		return results{appMistake("publish-lost", seenAt(10, "till", "SALES")), r.staysDown("clerk"), r.exits(22, "till")}
 	}},
+	"an exit at a publish that was stored": {"publish-lost", "drop-publish[", func(r *tillRun) results {
+		r.sell(10, "drop-publish-ack")
+		r.exits(12, "till")
+		r.fault("drop-publish[till]", 14, 14, 14)
+		return results{appMistake("publish-lost", seenAt(14, "till", "SALES"))}
+	}},
+	"an ordinary exit before the loss": {"publish-lost", "drop-publish[", func(r *tillRun) results {
+		r.exits(3, "till")
+		r.fault("drop-publish[till]", 5, 5, 5)
+		return results{appMistake("publish-lost", seenAt(5, "till", "SALES"))}
+	}},
 	"other work goes on until the timeout": {"exits", "drop", func(r *tillRun) results {
 		r.sell(10, "drop-publish-ack")
 		r.sell(21, "")

@@ -43,6 +43,13 @@ type timeline struct {
 	streams  map[string]*ledger.Stream // by target
 	events   []*event                  // in the order of time
 	shown    [][]*event                // by each finding: at least one, in the order of its evidence
+	unsentAt map[occurrence]bool       // the events of the kind unsent
+}
+
+// occurrence identifies an event by its finding and its time.
+type occurrence struct {
+	finding int
+	at      int64
 }
 
 func newTimeline(h *history.History, findings []Finding) *timeline {
@@ -60,6 +67,12 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 		}
 	}
 	t.events = slices.Concat(t.shown...)
+	t.unsentAt = map[occurrence]bool{}
+	for _, e := range t.events {
+		if e.kind == unsent {
+			t.unsentAt[occurrence{e.finding, e.at}] = true
+		}
+	}
 	exits := t.exits()
 	for i, f := range findings {
 		if f.ID == ClaimExits && !f.Warning {

@@ -174,7 +174,10 @@ func (t *timeline) lacksInstance(down, e *event) bool {
 	case e.kind == unserved:
 		return own || ofWholeApp || t.flows.feed(down.instances, e.instances)
 	case e.kind == unsent && down.kind == exited:
-		return own && e.at >= down.lasts.From // it had gone on after earlier ones
+		// The report leads with the publish at which the instance ended, so that publish must be among the lost ones.
+		// It may just as well have been stored, and have lost only its ack.
+		endedAtLoss := t.unsentAt[occurrence{e.finding, down.exit.LastAttempt}]
+		return own && endedAtLoss && e.at >= down.lasts.From // it had gone on after earlier ones
 	case e.kind == unsent:
 		return down.kind == disconnected && (own || ofWholeApp)
 	case !down.forGood(): // an application must make up for a restart

@@ -15,6 +15,8 @@ type Exit struct {
 	Back    int64    // when the instance worked again, or math.MaxInt64
 	Output  []string // its last lines
 	Setback Evidence // the failed publish or lost connection that it did not get over; zero for none
+	// LastAttempt is when the instance last tried the publish of Setback; 0 if Setback is no publish.
+	LastAttempt int64
 	// Disturbed is the time at which a fault may have struck it; 0 if the record suggests none.
 	Disturbed int64
 	Fix       string
@@ -68,6 +70,10 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 		}
 	case s.Kind == history.AppPublish:
 		e.Setback, e.Disturbed = Evidence{placeOf(s), published(s)}, s.At
+		e.LastAttempt = lastAttempt(s, life)
+		if s.MsgID != "" { // without an id, an equal publish after the restart may be a new message
+			e.LastAttempt = max(e.LastAttempt, lastAttempt(s, later))
+		}
 		e.Fix = fixExitAtPublish
 	default:
 		e.Setback, e.Disturbed = Evidence{placeOf(s), disconnected(s)}, s.At
@@ -78,6 +84,17 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 		e.Fix += " " + fixRestart
 	}
 	return e
+}
+
+// lastAttempt returns the time of the last of some records that publishes the same message as x, or 0.
+func lastAttempt(x *traffic, records []*traffic) int64 {
+	for _, y := range slices.Backward(records) {
+		sameMessage := y.MsgID == x.MsgID && (x.MsgID != "" || payloadOf(y) == payloadOf(x))
+		if y.Kind == history.AppPublish && y.Subject == x.Subject && sameMessage {
+			return y.At
+		}
+	}
+	return 0
 }
 
 func endedByItself(x *traffic) string {
