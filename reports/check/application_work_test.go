@@ -283,3 +283,47 @@ func TestDuplicateThatVerifyShowsHarmless(t *testing.T) {
 		}},
 	})
 }
+
+func TestLostWorkHasTheTimeOfTheFaultThatLostIt(t *testing.T) {
+	const killedAt = 10
+	acks := func(s *shopRun, order int) { s.say(history.SaidAck, s.deliver(s.order(order), 1)) }
+	batches := func(s *shopRun) { acks(s.at(20), 2); s.at(24).publish("invoices", 2, "") }
+	// receives delivers a request, and records how often 'verify' found it.
+	receives := func(s *shopRun, rows uint64) {
+		values := s.ask(history.OK)
+		s.deliver(s.order(1), 1).Values = values
+		s.add(history.Traffic{Kind: history.AppEffect, Subject: "shop", Values: values, Count: rows})
+	}
+	verifies := func(s *shopRun) {
+		receives(s.at(20), 1)
+		s.add(history.Traffic{Kind: history.AppVerified, Subject: "shop", Outcome: history.OK})
+	}
+	for name, c := range map[string]struct {
+		aspect        check.Aspect
+		before, after func(*shopRun)
+		want          int64 // in seconds
+	}{
+		"a batch in memory":   {check.AppFollows, func(s *shopRun) { acks(s.at(7), 1) }, batches, killedAt},
+		"long before the end": {check.AppFollows, func(s *shopRun) { acks(s.at(1), 1) }, batches, 1},
+		"it never acks early": {check.AppFollows, func(s *shopRun) { acks(s.at(9.9), 1) }, func(*shopRun) {}, 9},
+		"a failed result": {check.AppFollows, func(s *shopRun) {
+			acks(s.at(6), 1)
+			s.at(8).unstored("invoices", 1, "", history.Failed)
+		}, batches, 8},
+		"a row in memory": {check.AppEffects, func(s *shopRun) { receives(s.at(7), 0) }, verifies, killedAt},
+		"a later row was written": {check.AppEffects, func(s *shopRun) {
+			receives(s.at(7), 0)
+			receives(s.at(8), 1)
+		}, verifies, 7},
+	} {
+		h := shopHistory(func(s *shopRun) {
+			s.Events[0].Nodes = []string{"shop"}
+			c.before(s)
+			s.at(killedAt + 1).restart()
+			c.after(s)
+		})
+		if r := check.Judge(appClaim(c.aspect), &h); r.Verdict != check.Fail || r.Witnesses[0].At/sec != c.want {
+			t.Errorf("%s: got %+v, want a failure at %d s", name, r, c.want)
+		}
+	}
+}

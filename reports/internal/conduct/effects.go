@@ -69,6 +69,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	e.findStored()
 	e.findEffects()
 	skips := e.newSkipFinder(readBack)
+	lag := e.longestLag()
 	done, undelivered := 0, 0
 	for value, c := range e.chains.all {
 		name, have := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value), len(c.effects.keys)
@@ -98,9 +99,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 				name, c.begun.Subject, seconds(c.begun.At-acked.answer.At))
 		case have > 0 || c.unsure:
 		case acked != nil && r.hadTime(acked.answer.At, r.end) && !e.passedOn(acked):
-			forgotten.addAt(placeOf(acked.traffic).at(acked.answer.At),
-				"%s got %s as %s, and acknowledged it at %s. Nothing on %s followed.",
-				acked.Instance, name, acked, seconds(acked.answer.At), rule.LeadsTo)
+			forgotten.addEvidence(e.forgotten(c, acked, name, lag))
 		case acked == nil && r.hadTime(c.first.At+usualAckWait, r.end):
 			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
 				seconds(c.first.At), rule.LeadsTo)

@@ -219,9 +219,14 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
 	twice := rep.proof("effect-repeated", "Requests whose effect happened twice", fixIdempotent)
 	all, carriers, refused := r.requests(), r.carriers(), 0
+	lastFinished := r.lastFinished(printed, carriers)
 	tell := func(f *Finding, op *history.Op, what string) {
-		what += " " + story(op, carriers[op.Value])
-		r.addAbout(f, lastSeen(op, carriers[op.Value]), carriers[op.Value], "%s %s", op.Value, what)
+		xs := carriers[op.Value]
+		place := lastSeen(op, xs)
+		if f == missing && len(xs) > 0 && xs[len(xs)-1].Kind == history.AppDeliver {
+			place.At = r.lostAt(xs[len(xs)-1], lastFinished)
+		}
+		r.addAbout(f, place, xs, "%s %s %s", op.Value, what, story(op, xs))
 	}
 	rep.Examined = 0
 	for value, q := range all.byValue.all {
