@@ -373,14 +373,21 @@ func TestApplicationReads(t *testing.T) {
 }
 
 func TestReaderThatItsProgramEnded(t *testing.T) {
-	const silent = "stays-silent"
+	const silent, unsure = "stays-silent", "?stopped-under-fault"
+	requests := func(s *shopRun, call string) *history.Traffic {
+		return s.add(history.Traffic{Kind: history.AppRequest, Subject: "$JS.API.CONSUMER." + call})
+	}
+	pulls := func(s *shopRun, consumer string) {
+		s.add(history.Traffic{Kind: history.AppRequest, Stream: "KV_A", Consumer: consumer})
+	}
+	leavesAtError := func(s *shopRun) {
+		s.add(history.Traffic{Kind: history.AppUnsubscribe, Stream: "KV_A", Consumer: "w", Outcome: history.Failed})
+	}
 	create := func(s *shopRun, name string) {
 		s.add(history.Traffic{Kind: history.AppConsumer, Stream: "KV_A", Consumer: name,
 			State: &history.State{Subjects: []string{">"}}})
 	}
-	deletes := func(s *shopRun) {
-		s.add(history.Traffic{Kind: history.AppRequest, Subject: "$JS.API.CONSUMER.DELETE.KV_A.w"})
-	}
+	deletes := func(s *shopRun) { requests(s, "DELETE.KV_A.w") }
 	leaves := func(s *shopRun, stream, consumer string) {
 		s.add(history.Traffic{Kind: history.AppUnsubscribe, Stream: stream, Consumer: consumer})
 	}
@@ -405,12 +412,56 @@ func TestReaderThatItsProgramEnded(t *testing.T) {
 		{"it stops another one", silent, watchOther(func(s *shopRun) { leaves(s.spared(), "KV_A", "x") })},
 		{"its next one is silent", silent, watchOther(func(s *shopRun) { create(s.spared(), "x"); deletes(s) })},
 		{"it was silent before", silent, watchOther(func(s *shopRun) { deletes(s.spared().at(30)) })},
-		{"it gives up under a fault", silent, watchOther(deletes)},
-		{"it closes under a fault", silent, watchOther(closes)},
+		{"it deletes under a fault", unsure, watchOther(deletes)},
+		{"it closes under a fault", unsure, watchOther(closes)},
+		{"it unsubscribes under a fault", unsure, watchOther(func(s *shopRun) { leaves(s, "KV_A", "w") })},
+		{"it closes after a reconnect", unsure, watchOther(func(s *shopRun) {
+			s.link(history.AppDisconnect, 0, "n1")
+			s.link(history.AppConnect, 2, "n2")
+			s.add(history.Traffic{Kind: history.AppDisconnect, By: history.ByApplication, Conn: 2})
+		})},
+		{"its library replaces a stale connection", silent, watchOther(func(s *shopRun) {
+			closes(s)
+			s.link(history.AppConnect, 2, "n2")
+		})},
+		{"the fault delays a delivery past the stop", unsure, watchOther(func(s *shopRun) {
+			put := s.publish("kv_a", 1, "")
+			put.Instance = "other"
+			leaves(s, "KV_A", "w")
+			s.at(15).deliver(put, 1).Consumer = "w"
+		})},
+		{"it misses a message just before its stop", unsure, watchOther(func(s *shopRun) {
+			s.publish("kv_a", 1, "")
+			deletes(s.at(17))
+		})},
+		{"it gives up at an error", silent, watchOther(func(s *shopRun) { leavesAtError(s); deletes(s) })},
+		{"its library fails to replace it", silent, watchOther(func(s *shopRun) {
+			leaves(s, "KV_A", "w")
+			requests(s, "CREATE.KV_A.x")
+			deletes(s)
+		})},
+		{"it switches to another filter", unsure, watchOther(func(s *shopRun) {
+			leaves(s, "KV_A", "w")
+			requests(s, "CREATE.KV_A.x.other")
+		})},
+		{"an ordered consumer is stopped in its reset", unsure, watchOther(func(s *shopRun) {
+			pulls(s, "w")
+			leavesAtError(s)
+			requests(s, "CREATE.KV_A.x")
+			create(s, "x")
+		})},
+		{"it is silent after its reset", silent, watchOther(func(s *shopRun) {
+			pulls(s, "w")
+			leavesAtError(s)
+			create(s, "x")
+			pulls(s, "x")
+		})},
+		{"it pauses the consumer", "", watchOther(func(s *shopRun) { requests(s, "PAUSE.KV_A.w").TTL = 100 * sec })},
+		{"the pause is over", silent, watchOther(func(s *shopRun) { requests(s, "PAUSE.KV_A.w").TTL = sec })},
 		{"it takes a lease over under a fault", "", watch("other", "shop", deletes)},
-		{"it has always written", silent, watch("shop", "shop", deletes)},
+		{"it has always written", unsure, watch("shop", "shop", deletes)},
 		{"a durable consumer", "", func(s *shopRun) { leaves(s.at(8), "ORDERS", "billing"); s.at(20).order(1) }},
-		{"the same after an error", silent, func(s *shopRun) {
+		{"the same just after a fault", unsure, func(s *shopRun) {
 			s.at(16).sell(2)
 			leaves(s, "ORDERS", "billing")
 			s.at(20).order(1)

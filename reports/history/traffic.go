@@ -26,14 +26,16 @@ const (
 
 	// What passes through a connection.
 
-	AppSubscribe   TrafficKind = "subscribe"   // Subject, Queue
-	AppUnsubscribe TrafficKind = "unsubscribe" // Subject, Queue; or Stream and Consumer, which would deliver more
+	AppSubscribe TrafficKind = "subscribe" // Subject, Queue
+	// AppUnsubscribe has Subject and Queue; or Stream and Consumer, which would deliver more. Its Outcome is Failed
+	// if that consumer had just reported an error.
+	AppUnsubscribe TrafficKind = "unsubscribe"
 	// AppPublish has Subject, MsgID, Digest and Keys. With Reply it also has an Outcome: OK with Done,
 	// and with Stream and Seq if a stream answered, or Failed with Done and Text. The outcome is the
 	// servers'. If Fault is set, the application has not seen it.
 	AppPublish TrafficKind = "publish"
 	AppRespond TrafficKind = "respond" // the answer to a request on Subject, which had arrived at Since
-	AppRequest TrafficKind = "request" // to the JetStream API: Subject; Stream and Consumer for a pull
+	AppRequest TrafficKind = "request" // to the JetStream API: Subject; Stream and Consumer for a pull; TTL for a pause
 	// AppDeliver has Subject, MsgID, Digest, Keys and Filter. From a consumer it also has Stream, Consumer,
 	// Seq and Count.
 	AppDeliver TrafficKind = "deliver"

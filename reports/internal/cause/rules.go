@@ -47,7 +47,8 @@ var kinds = map[string]kind{
 	"effect-repeated":   effectRepeated, "repeated-effect": effectRepeated,
 
 	// Warnings:
-	"stopped-reading": stuck, "publish-not-repeated": unsent, "id-with-other-content": undone,
+	"stopped-reading": stuck, "stopped-under-fault": stuck,
+	"publish-not-repeated": unsent, "id-with-other-content": undone,
 	"maybe-stored-twice": repeated, "id-forgotten": repeated, "consumer-deleted": repeated,
 }
 

@@ -58,6 +58,7 @@ const (
 	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS repeats " +
 		"nothing."
 	lookAtRemoved = "Look at the stream's limits, and at the claims about the stream and its consumers."
+	lookAtStop    = "Look in the log for why it was stopped. If the reason was an error, treat that error as passing."
 	lookAtExit    = "Look in its output for why it ended."
 	lookAtHandler = "Look in the log for why the handler refuses its messages, or forgets their ack."
 	lookAtVerify  = "Its output is in the report's logs."

@@ -146,6 +146,8 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		fixReadAgain)
 	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault",
 		fixReadAgain)
+	stopped := rep.hint("stopped-under-fault", "Consumers or watchers that the application stopped during a fault",
+		lookAtStop)
 	if r.full {
 		return rep
 	}
@@ -161,7 +163,15 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 	}
 	for _, rd := range r.readers().all {
 		first, c := rd.missed.first, consumerOf(rd.last)
-		blameless := first == nil || r.excusesSilence(rd, holding[c]) || r.stoppedOnPurpose(rd)
+		blameless := first == nil || r.excusesSilence(rd, max(holding[c], r.pausedUntil(c)))
+		if !blameless {
+			how, stop := r.endingOf(rd)
+			if how == stoppedUnderFault {
+				stopped.addAt(placeOf(rd.last).at(stop.At), "%s was stopped at %s. %d more messages were published for it.",
+					rd, seconds(stop.At), rd.missed.count)
+			}
+			blameless = how != fellSilent
+		}
 		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
 			if rd.durable || rd.follows() {
 				rep.Untested = append(rep.Untested, Evidence{placeOf(rd.last),

@@ -8,51 +8,146 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// stoppedOnPurpose reports whether a program ended a reader before the messages that it missed. One that gives
-// up at an error cleans up with the same calls, so no fault must have come in between.
-func (r *Run) stoppedOnPurpose(rd *reader) bool {
-	stop := r.stopOf(rd)
+// This file decides whether an application stopped a reader that gets no more messages.
+//
+// A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
+// gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
+// tap saw the consumer report an error right before it.
+
+// ending says how a reader came to get no more messages.
+type ending int
+
+const (
+	fellSilent        ending = iota // it was not stopped, was stopped at an error, or was silent before its stop
+	stoppedUnderFault               // the fault may or may not have been the reason
+	stoppedOnPurpose
+)
+
+// endingOf classifies a reader that has missed messages. stop is the record that ended the reader, or nil.
+func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
+	stop, atError := r.stopOf(rd)
 	if stop == nil {
-		return false
+		return fellSilent, nil
 	}
-	quiet := between(min(rd.last.At, stop.At), stop.At)
-	wasSilent := stop.At-max(rd.last.At, rd.missed.first.At) > semantics.AppLastMessages
-	worked := func(after int64) bool { return !wasSilent && !r.touching(stop.Instance, after).Overlap(quiet) }
-	if rd.durable || stop.Kind == history.AppDisconnect { // an error of any other call may have led to that
-		return worked(semantics.AppAftermath)
+	ownConsumer := !rd.durable && stop.Kind != history.AppDisconnect
+	if ownConsumer && r.tookOver(rd, stop) {
+		return stoppedOnPurpose, stop
 	}
-	return worked(0) || r.tookOver(rd, stop)
+	// A working reader also misses messages during a fault, and until its client has recovered.
+	disturbed := r.touching(stop.Instance, semantics.AppAftermath)
+	if atError || disturbed.Outside(max(rd.last.At, rd.missed.first.At), stop.At) > semantics.AppLastMessages {
+		return fellSilent, stop
+	}
+	if ownConsumer { // errors of other calls hardly end a watcher, so a delivery since the fault clears it
+		disturbed = r.touching(stop.Instance, 0)
+	}
+	if disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
+		return stoppedUnderFault, stop
+	}
+	return stoppedOnPurpose, stop
 }
 
-// stopOf returns the record by which a program ended a reader, or nil. An attempt to read on undoes a stop.
-func (r *Run) stopOf(rd *reader) (stop *traffic) {
+// stopOf returns the record by which a program ended a reader, or nil, and whether the stop was the reaction to an
+// error of the consumer. An attempt to read on undoes a stop.
+func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 	id, _ := r.readerOf(rd.last)
 	current, life := consumerOf(rd.last), r.lifeOf(rd.last)
+	closing := r.closingOf(rd.last)
+	ordered := r.isOrderedPullConsumer(rd)
+	replace := func(name string) {
+		current.name, atError = name, false
+		if !ordered {
+			stop = nil
+		}
+	}
 	for _, x := range r.of(history.AppConsumer, history.AppRequest, history.AppUnsubscribe, history.AppDisconnect) {
-		if x.At < rd.last.At-slowAck || x.At >= r.end { // a delivery may cross the stop
+		// A delivery may cross the stop, and a fault may hold both up.
+		if x.At >= r.end || r.faults.Outside(x.At, rd.last.At) > slowAck {
 			continue
 		}
 		own, ofCurrent := r.lifeOf(x) == life, x.Consumer != "" && consumerOf(x) == current
-		closes := x.Kind == history.AppDisconnect && x.By == history.ByApplication && x.Conn == rd.last.Conn
 		unsubscribes := x.Kind == history.AppUnsubscribe && ofCurrent
+		name, recreates := rd.recreatedBy(x)
 		switch {
 		case x.Kind == history.AppRequest && ofCurrent: // a pull
 			stop = nil
 		case !own || life.endedBy != "":
+		case recreates && x.At > rd.last.At:
+			replace(name)
 		case x.Kind == history.AppConsumer && !ofCurrent:
 			if other, _ := r.readerOf(x); other == id && x.At > rd.last.At {
-				current, stop = consumerOf(x), nil
+				replace(x.Consumer)
 			}
 		case stop != nil:
-		case closes, unsubscribes, deletes(x, current):
-			stop = x
+		case x == closing, unsubscribes, deletes(x, current):
+			stop, atError = x, x.Outcome == history.Failed
 		}
 	}
-	return stop
+	return stop, atError
+}
+
+// closingOf returns the record by which a program closed the connection of a delivery, or nil. It follows the client
+// across reconnects. A client library closes a connection that a fault has made stale, so during a fault a close
+// counts only if no new connection follows.
+func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
+	conn, life, reconnecting := delivery.Conn, r.lifeOf(delivery), false
+	for _, x := range r.of(history.AppConnect, history.AppDisconnect) {
+		switch {
+		case r.lifeOf(x) != life:
+		case x.Kind == history.AppConnect:
+			if reconnecting {
+				conn, closing, reconnecting = x.Conn, nil, false
+			}
+		case x.Conn != conn:
+		case x.By == history.ByApplication:
+			closing = x
+			reconnecting = r.touching(x.Instance, 0).Have(x.At)
+		default:
+			reconnecting = true
+		}
+	}
+	return closing
+}
+
+// isOrderedPullConsumer reports whether a reader has the settings of an ordered consumer, and pulls. At an error its
+// library unsubscribes, and by default tries to create a new consumer until the program stops it. So if no pull
+// follows those attempts, the program has stopped it.
+func (r *Run) isOrderedPullConsumer(rd *reader) bool {
+	c := consumerOf(rd.last)
+	pulls := func(x *traffic) bool { return consumerOf(x) == c }
+	return c.stream != "" && !rd.durable && r.ackWait(c) == 0 && slices.ContainsFunc(r.of(history.AppRequest), pulls)
+}
+
+// recreatedBy reports whether x asks for a consumer that takes the reader's place, and returns that consumer's name.
+// The subject of the request ends with CONSUMER.CREATE.stream.name, followed by the filter if there is exactly one.
+func (rd *reader) recreatedBy(x *traffic) (name string, ok bool) {
+	_, rest, creates := strings.Cut(x.Subject, ".CONSUMER.CREATE."+rd.last.Stream+".")
+	if !creates || x.Kind != history.AppRequest {
+		return "", false
+	}
+	name, filter, filtered := strings.Cut(rest, ".")
+	switch {
+	case rd.durable:
+		return name, name == rd.last.Consumer
+	case filtered:
+		return name, slices.Equal(rd.filters, []string{filter})
+	}
+	return name, len(rd.filters) > 1 || rd.filters[0] == ">"
 }
 
 func deletes(x *traffic, c consumer) bool {
 	return x.Kind == history.AppRequest && strings.HasSuffix(x.Subject, ".CONSUMER.DELETE."+c.stream+"."+c.name)
+}
+
+// pausedUntil returns the end of the last pause that the application requested for a consumer, or 0.
+func (r *Run) pausedUntil(c consumer) int64 {
+	suffix := ".CONSUMER.PAUSE." + c.stream + "." + c.name
+	for _, x := range slices.Backward(r.of(history.AppRequest)) {
+		if strings.HasSuffix(x.Subject, suffix) {
+			return x.At + x.TTL
+		}
+	}
+	return 0
 }
 
 // tookOver reports whether a program went from reading some subjects to writing them, as a standby does with a lease.

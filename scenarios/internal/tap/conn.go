@@ -44,6 +44,7 @@ type conn struct {
 	client   string // its name and language
 	loggedIn bool
 	subs     map[string]subscription // by sid
+	resumes  *conn                   // the client's previous connection, while the client renews its subscriptions
 	endedBy  string
 	fault    string // that has cut it
 	refusal  string // the last -ERR

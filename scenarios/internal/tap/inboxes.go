@@ -2,61 +2,184 @@ package tap
 
 import (
 	"encoding/json"
+	"maps"
 	"math"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
 
-// inbox is a subject to which a consumer may still deliver. A program that unsubscribes from it stops reading. A
-// library also unsubscribes after each Fetch, but that pull is used up or has expired by then.
+// This file recognizes when an application stops a consumer.
+//
+// NATS has no request for that: Stop, Drain and Unsubscribe only end the subscription to which the consumer delivers.
+// Client libraries also unsubscribe after every Fetch, which is no stop. The tap tells the two apart by the pulls
+// that the subscription has served. A client that is disconnected sends no UNSUB at all. It leaves the subscription
+// out when it reconnects.
+
+// reactionTime is how soon after an error an unsubscribe is taken as the reaction to that error.
+const reactionTime = int64(100 * time.Millisecond)
+
+// inbox is the subject of a subscription, with the state of the consumer that delivers to it, if any.
 type inbox struct {
 	lane
-	left  int   // messages
-	until int64 // in the record
+	conn      *conn // that subscribed last
+	abandoned bool  // the client reconnected without it
+
+	lasting bool  // it serves a push consumer, or more than one pull
+	left    int   // messages that the pulls may still deliver
+	until   int64 // when the last pull expires
+
+	heartbeat int64 // the interval that the last pull asked for; 0 for none
+	heardAt   int64 // the last pull, delivery or status
+	errorAt   int64 // the last status that clients report as an error
+	deleted   bool  // a status said that the consumer is deleted
 }
 
 func (c *conn) expectPushes(subject string, from lane) {
-	if subject != "" {
-		c.inboxes[subject] = &inbox{lane: from, left: math.MaxInt, until: math.MaxInt64}
+	if subject == "" {
+		return
+	}
+	if c.inboxes[subject] == nil {
+		c.inboxes[subject] = &inbox{}
+	}
+	box := c.inboxes[subject]
+	box.lane = from
+	box.lasting = true
+}
+
+// expectCreated notes the deliver subject of a request to create a consumer. The application may unsubscribe before
+// the answer comes.
+func (c *conn) expectCreated(f *frame) {
+	var request struct {
+		Stream string `json:"stream_name"`
+		Config struct {
+			Name           string `json:"name"`
+			DeliverSubject string `json:"deliver_subject"`
+		}
+	}
+	if json.Unmarshal(f.payload, &request) == nil && request.Config.Name != "" {
+		c.expectPushes(request.Config.DeliverSubject, lane{clip(request.Stream), clip(request.Config.Name)})
 	}
 }
 
-// expectPulled adds a pull to its inbox, if that has a subscription of its own.
-func (c *conn) expectPulled(pull *history.Traffic, f *frame) {
+// expectPulled adds a pull to its inbox. It reports false for a pull that the client buffered while it was
+// disconnected, and whose subscription it ended since.
+func (c *conn) expectPulled(from lane, at int64, f *frame) bool {
 	var request struct {
-		Batch   int
-		Expires int64
+		Batch     int
+		Expires   int64
+		Heartbeat int64 `json:"idle_heartbeat"`
 	}
 	_ = json.Unmarshal(f.payload, &request) // the server judges it
-	if box := c.inboxes[f.reply]; box != nil {
-		box.lane, box.left, box.until = lane{pull.Stream, pull.Consumer}, box.left+request.Batch, pull.At+request.Expires
+	box, wildcard := c.inboxes[f.reply], false
+	if box == nil { // the older pull API gives each Fetch a reply subject below one subscription
+		box, wildcard = c.inboxes[f.reply[:strings.LastIndexByte(f.reply, '.')+1]+"*"], true
 	}
+	if box == nil {
+		return true
+	}
+	box.lasting = wildcard || box.stream != ""
+	box.lane = from
+	box.left += request.Batch
+	box.until = at + request.Expires
+	box.heartbeat = request.Heartbeat
+	box.heardAt = at
+	return !box.abandoned
 }
 
 // arrived counts a delivery. Any status but a heartbeat ends the pulls.
 func (c *conn) arrived(f *frame) {
-	switch box := c.inboxes[c.subs[f.sid].subject]; {
-	case box == nil:
-	case f.status() == "":
+	box, status := c.inboxes[c.subs[f.sid].subject], f.status()
+	if box == nil {
+		return
+	}
+	box.heardAt = c.tap.opts.Recorder.Now()
+	switch {
+	case status == "":
 		box.left--
-	case !strings.HasPrefix(f.status(), "100"):
+	case !strings.HasPrefix(status, "100"):
 		box.left = 0
+	}
+	switch status {
+	case "409 Consumer Deleted":
+		box.deleted = true
+	case "503", "409 Leadership Change", "409 Server Shutdown":
+		box.errorAt = box.heardAt
 	}
 }
 
+// reportedError reports whether the client has just got an error from the consumer. Clients report a missed
+// heartbeat after two intervals.
+func (box *inbox) reportedError(now int64) bool {
+	justAfter := func(t int64) bool { return t <= now && now-t <= reactionTime }
+	missedHeartbeat := box.heartbeat > 0 && justAfter(box.heardAt+2*box.heartbeat)
+	return box.deleted || missedHeartbeat || box.errorAt > 0 && justAfter(box.errorAt)
+}
+
 func (c *conn) openInbox(subject string) {
-	if c.inboxes[subject] == nil {
-		c.inboxes[subject] = &inbox{}
+	box := c.inboxes[subject]
+	if box == nil || box.abandoned {
+		box = &inbox{}
+		c.inboxes[subject] = box
 	}
+	if box.conn != nil && box.conn != c && isInbox(subject) { // inbox subjects are random, so this is the same client
+		c.resumes = box.conn
+	}
+	box.conn = c
 }
 
 // closeInbox records the end of a subscription to which a consumer would have delivered more.
 func (c *conn) closeInbox(subject string) {
-	x := c.traffic(history.AppUnsubscribe)
-	if box := c.inboxes[subject]; box != nil && box.left > 0 && x.At < box.until {
+	box, x := c.inboxes[subject], c.traffic(history.AppUnsubscribe)
+	delete(c.inboxes, subject)
+	if box == nil || box.stream == "" {
+		return
+	}
+	if pullIsOver := box.left <= 0 || x.At >= box.until; pullIsOver && !box.lasting && !box.deleted {
+		c.fetching[box.lane] = true
+		return
+	}
+	x.Stream, x.Consumer = box.stream, box.consumer
+	if box.reportedError(x.At) {
+		x.Outcome = history.Failed
+	}
+	c.record(x)
+}
+
+// closeAbandoned records the end of the subscriptions that a client did not renew when it reconnected. Clients renew
+// all subscriptions in a row, so the caller waits for the first other frame.
+func (c *conn) closeAbandoned() {
+	previous, renewed := c.resumes, slices.Collect(maps.Values(c.subs))
+	c.resumes = nil
+	for _, sid := range slices.Sorted(maps.Keys(previous.subs)) {
+		s := previous.subs[sid]
+		if slices.Contains(renewed, s) {
+			continue
+		}
+		c.recordSubscription(history.AppUnsubscribe, s)
+		box := c.inboxes[s.subject]
+		if box == nil || box.conn != previous {
+			continue
+		}
+		if box.stream == "" || !box.lasting && c.fetching[box.lane] { // a Fetch ends by itself during an outage
+			delete(c.inboxes, s.subject)
+			continue
+		}
+		box.abandoned = true
+		x := c.traffic(history.AppUnsubscribe)
 		x.Stream, x.Consumer = box.stream, box.consumer
 		c.record(x)
 	}
-	delete(c.inboxes, subject)
+	clear(previous.subs)
+}
+
+// pauseLength returns for how long a request pauses a consumer. It is 0 for a request that resumes the consumer.
+func pauseLength(f *frame) int64 {
+	var request struct {
+		Until time.Time `json:"pause_until"`
+	}
+	_ = json.Unmarshal(f.payload, &request) // an empty request resumes
+	return min(max(int64(time.Until(request.Until)), 0), math.MaxInt64/2)
 }

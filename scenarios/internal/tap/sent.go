@@ -14,6 +14,9 @@ func (c *conn) sent(f *frame) {
 		f.drop()
 		return
 	}
+	if c.resumes != nil && f.op != "SUB" && f.op != "UNSUB" {
+		c.closeAbandoned()
+	}
 	switch f.op {
 	case "CONNECT":
 		var login struct{ Name, Lang string }
@@ -121,9 +124,16 @@ func (c *conn) request(call string, f *frame) {
 	x := c.traffic(history.AppRequest)
 	x.Subject = clip(f.subject)
 	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
-	if pulls {
-		x.Stream, x.Consumer, _ = strings.Cut(consumer, ".")
-		c.expectPulled(&x, f)
+	switch {
+	case pulls:
+		stream, name, _ := strings.Cut(consumer, ".")
+		if c.expectPulled(lane{stream, name}, x.At, f) {
+			x.Stream, x.Consumer = stream, name
+		}
+	case strings.HasPrefix(call, "CONSUMER.CREATE."):
+		c.expectCreated(f)
+	case strings.HasPrefix(call, "CONSUMER.PAUSE."):
+		x.TTL = pauseLength(f)
 	}
 	if x.IsWork() {
 		c.activity.Sent++

@@ -152,9 +152,10 @@ type Instance struct {
 	struck   map[lane]*history.Traffic // the last publish that a fault hit
 
 	// Inboxes outlive connections.
-	awaited map[string][]*history.Traffic // its requests, by their reply subjects
-	owed    map[string]*history.Traffic   // requests to it
-	inboxes map[string]*inbox             // by the subjects of its subscriptions
+	awaited  map[string][]*history.Traffic // its requests, by their reply subjects
+	owed     map[string]*history.Traffic   // requests to it
+	inboxes  map[string]*inbox             // by the subjects of its subscriptions
+	fetching map[lane]bool                 // the consumers that it reads with one subscription for each pull
 }
 
 // Activity counts what an instance has done.
@@ -180,7 +181,7 @@ func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
 func (t *Tap) InstanceAt(name string, nodes func() []Node, addrs map[string]string) *Instance {
 	in := &Instance{Name: name, tap: t, nodes: nodes, fixed: true, ports: addrs, used: map[lane]int64{},
 		awaited: map[string][]*history.Traffic{}, owed: map[string]*history.Traffic{},
-		struck: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}}
+		struck: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}, fetching: map[lane]bool{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()
