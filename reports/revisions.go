@@ -66,6 +66,15 @@ var revisions = []revision{{
 	number:   9,
 	checkers: []check.Checker{check.JetStream{}},
 	changed:  "A consumer at its max_ack_pending, or after a nak with a delay, has not stalled before a message is due.",
+}, {
+	number:   10,
+	checkers: []check.Checker{check.Application{}},
+	changed: "A rule covers stored messages that the application skipped. A consumer that the application stops " +
+		"during a fault is a warning.",
+}, {
+	number:   11,
+	checkers: []check.Checker{check.ConsumerDelivery{}},
+	changed:  "A consumer fails if it keeps sending new messages while a redelivery is due.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].
