@@ -110,7 +110,10 @@ func TestSkippedMessages(t *testing.T) {
 			s.recreate()
 			s.readBack("", 0, s.caughtUp(explicitAcks))
 		}},
-		{"a later ack covers it", skipped, func(s *shopRun) { keeps(s); s.readBack("", 0, s.caughtUp(`{"ack_policy":"all"}`)) }},
+		{"a later ack covers it", skipped, func(s *shopRun) {
+			keeps(s)
+			s.readBack("", 0, s.caughtUp(`{"ack_policy":"all"}`))
+		}},
 		{"only an auditor got it", skipped, func(s *shopRun) {
 			d := s.deliver(s.missesOrder(), 1)
 			d.Instance, d.Consumer = "auditor", "audit"
@@ -146,7 +149,11 @@ func TestSkippedMessages(t *testing.T) {
 			keeps(s)
 			s.readBack("", 0, history.ConsumerState{Name: "billing", Config: explicitAcks, AckFloor: 5, AckPending: 1})
 		}},
-		{"the same with an ephemeral consumer", "", func(s *shopRun) { keeps(s); s.readWith("e", ephemeral); s.readBack("", 0) }},
+		{"the same with an ephemeral consumer", "", func(s *shopRun) {
+			keeps(s)
+			s.readWith("e", ephemeral)
+			s.readBack("", 0)
+		}},
 		{"a live view is ahead of the worker", "", func(s *shopRun) {
 			slow := s.order(7)
 			s.missesOrder()

@@ -12,13 +12,13 @@ import (
 //
 // A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
 // gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
-// tap saw the consumer report an error right before it.
+// tap saw the consumer report an error right before it, or a rule of the experiment needs the reader.
 
 // ending says how a reader came to get no more messages.
 type ending int
 
 const (
-	fellSilent        ending = iota // it was not stopped, was stopped at an error, or was silent before its stop
+	fellSilent        ending = iota // it was not stopped, or its stop is no excuse
 	stoppedUnderFault               // the fault may or may not have been the reason
 	stoppedOnPurpose
 )
@@ -41,10 +41,21 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 	if ownConsumer { // errors of other calls hardly end a watcher, so a delivery since the fault clears it
 		disturbed = r.touching(stop.Instance, 0)
 	}
-	if disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
-		return stoppedUnderFault, stop
+	switch {
+	case !disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)):
+		return stoppedOnPurpose, stop
+	case r.leftWorkUndone(rd):
+		return fellSilent, stop
 	}
-	return stoppedOnPurpose, stop
+	return stoppedUnderFault, stop
+}
+
+// leftWorkUndone reports whether the effects of a rule ended with the reader. The rule says that the application
+// must go on, and the check of the rule cannot tell the unread messages from a backlog.
+func (r *Run) leftWorkUndone(rd *reader) bool {
+	missed := rd.missed.first
+	hadEffects := r.effectsOf(&message{traffic: rd.first}) > 0
+	return hadEffects && len(missed.Keys) > 0 && r.effectsOf(&message{traffic: missed}) == 0
 }
 
 // stopOf returns the record by which a program ended a reader, or nil, and whether the stop was the reaction to an
