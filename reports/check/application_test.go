@@ -473,6 +473,18 @@ func TestReaderThatItsProgramEnded(t *testing.T) {
 	})
 }
 
+func TestStopOfTheOnlyReaderIsReported(t *testing.T) {
+	h := shopHistory(func(s *shopRun) {
+		s.at(12).add(history.Traffic{Kind: history.AppUnsubscribe, Stream: "ORDERS", Consumer: "billing"})
+		s.at(20).plain("orders", 1, "")
+	})
+	claim := appClaim(check.AppReads)
+	claim.MustReceive = true
+	if r := check.Judge(claim, &h); r.Verdict != check.Pass || len(r.Warnings) != 1 {
+		t.Errorf("got %+v, want a pass with a warning", r)
+	}
+}
+
 func TestApplicationKeepsUp(t *testing.T) {
 	tells := func(kind history.TrafficKind, by, text string) func(*shopRun) {
 		return func(s *shopRun) { s.add(history.Traffic{Kind: kind, By: by, Text: text}) }

@@ -169,8 +169,10 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			if how == stoppedUnderFault {
 				stopped.addAt(placeOf(rd.last).at(stop.At), "%s was stopped at %s. %d more messages were published for it.",
 					rd, seconds(stop.At), rd.missed.count)
+				rep.Examined++ // otherwise a run with no other reader would omit the claim, and the warning with it
+				continue
 			}
-			blameless = how != fellSilent
+			blameless = how == stoppedOnPurpose
 		}
 		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
 			if rd.durable || rd.follows() {
