@@ -244,18 +244,26 @@ func join[T any](items []T, text func(T) string) string {
 
 var qualifiedName = regexp.MustCompile(`[\w./-]+\.[A-Z]\w*`)
 
+// internalFolders matches the folders between internal/ and a type's package. A program outside the module cannot
+// import that package, so it cannot depend on where the package is.
+var internalFolders = regexp.MustCompile(`/internal/(?:[\w-]+/)+`)
+
+func withoutInternalFolders(line string) string {
+	return internalFolders.ReplaceAllString(line, "/internal/")
+}
+
 // broken returns the names whose stored lines do not hold any more, each with what it was. A type
 // that has moved is the same type if an alias stands in its old place.
 func (a *api) broken(stored []string) map[string]string {
 	holds := map[string]bool{}
 	for _, line := range slices.Concat(a.lines, a.implied) {
-		holds[line] = true
+		holds[withoutInternalFolders(line)] = true
 	}
 	broken := map[string]string{}
 	for _, line := range stored {
 		name, was, _ := strings.Cut(line, " ")
 		moved := qualifiedName.ReplaceAllStringFunc(was, func(typ string) string { return cmp.Or(a.aliases[typ], typ) })
-		if !holds[line] && !holds[name+" "+moved] {
+		if !holds[withoutInternalFolders(line)] && !holds[withoutInternalFolders(name+" "+moved)] {
 			broken[name] = was
 		}
 	}
@@ -270,6 +278,19 @@ func (a *api) describe(name string) string {
 		}
 	}
 	return cmp.Or(strings.Join(found, ", "), "gone")
+}
+
+func TestAnInternalPackageMayMoveButNotChangeItsTypes(t *testing.T) {
+	released := []string{"p.F func() (p/internal/bugs.Failure)"}
+	for today, wantBroken := range map[string]int{
+		"p.F func() (p/internal/explore/bugs.Failure)": 0,
+		"p.F func() (p/internal/explore/bugs.Symptom)": 1,
+		"p.F func() (p/internal/explore/raft.Failure)": 1,
+	} {
+		if broken := (&api{lines: []string{today}}).broken(released); len(broken) != wantBroken {
+			t.Errorf("%s breaks %v, want %d names", today, broken, wantBroken)
+		}
+	}
 }
 
 func TestWhatBreaksAGoAPI(t *testing.T) {
