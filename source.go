@@ -14,7 +14,7 @@ import "embed"
 //go:embed sut/internal/serverbugs/bugs.yaml sut/internal/pins sut/membershipd/internal/seam/tested/*.sum
 //go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml
 //go:embed scenarios/[a-z]*.go scenarios/*/[a-z]*.go scenarios/*/*/[a-z]*.go scenarios/experiment/init.yaml
-//go:embed scenarios/internal/*/*/[a-z]*.go scenarios/regress/experiments
+//go:embed scenarios/internal/*/*/[a-z]*.go scenarios/internal/*/*/*/[a-z]*.go scenarios/regress/experiments
 //go:embed scenarios/internal/catalogue/regressions/scripts/*.json scenarios/internal/catalogue/cost/recorded.json
 //go:embed cmd/membershipd/testdata/*/defaults.txt cmd/membershipd/testdata/changed-defaults.txt
 //go:embed sut/*/[a-z]*.go sut/*/*/[a-z]*.go sut/*/*/*/[a-z]*.go sut/*/*/*/*.s sut/cluster/simulation/overlay/add

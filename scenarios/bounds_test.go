@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
-	"github.com/unibus/unibus/scenarios/internal/failover"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

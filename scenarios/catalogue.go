@@ -25,7 +25,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/uploads"
-	"github.com/unibus/unibus/scenarios/internal/label"
+	"github.com/unibus/unibus/scenarios/internal/run/label"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
 	"github.com/unibus/unibus/scenarios/secondsite"

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/sut/await"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/sut/await"
 )
 

@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/queue"
-	"github.com/unibus/unibus/scenarios/internal/stall"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/stall"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/proc"
 )

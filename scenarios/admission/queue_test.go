@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
 )
 
 func testQueue(t *testing.T, pressure *atomic.Int64) Queue {

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/rig"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	workloads "github.com/unibus/unibus/scenarios/internal/load"
+	workloads "github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

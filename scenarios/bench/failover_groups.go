@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/rig"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"

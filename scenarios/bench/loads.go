@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/scenarios/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/rig"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	unibus "github.com/unibus/unibus/sut/client"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

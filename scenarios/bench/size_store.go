@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/rig"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"

@@ -7,7 +7,7 @@ import (
 	"io"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/syncbench"
+	"github.com/unibus/unibus/scenarios/internal/bench/syncbench"
 )
 
 // Syncs measures what it costs to sync every write, beside nats-server with and without that.

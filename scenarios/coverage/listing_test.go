@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/coverage"
-	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
 )
 
 // The manual leaves the workloads and their options to 'chaos list --workloads'.

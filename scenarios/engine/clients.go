@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

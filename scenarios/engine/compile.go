@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
 // StepError is a mistake in one of the specs that [Compile] was given.

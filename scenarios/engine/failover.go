@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

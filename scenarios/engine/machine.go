@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/machine"
+	"github.com/unibus/unibus/scenarios/internal/base/machine"
 )
 
 // This file keeps problems of a real machine from failing the build under test. See package machine.

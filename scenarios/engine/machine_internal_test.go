@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/machine"
+	"github.com/unibus/unibus/scenarios/internal/base/machine"
 )
 
 // FakeDisk replaces the machine until the test ends. Its disk is full while the result holds true.

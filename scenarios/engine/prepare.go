@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/scenarios/internal/base/exits"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/redact"
+	"github.com/unibus/unibus/scenarios/internal/base/redact"
 )
 
 // secretHolder is a client that learns secrets during a run.

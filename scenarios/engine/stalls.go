@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/stall"
+	"github.com/unibus/unibus/scenarios/internal/base/stall"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/queue"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/sut/await"
 )
 

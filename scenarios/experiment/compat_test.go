@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.

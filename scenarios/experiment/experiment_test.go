@@ -17,7 +17,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

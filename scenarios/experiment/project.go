@@ -6,7 +6,7 @@ import (
 	"os"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

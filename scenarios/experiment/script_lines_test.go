@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 func TestStepsAreNamedByTheirLine(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 // readScript puts the steps from line 4 on.

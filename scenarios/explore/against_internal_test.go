@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
 )
 
 func TestComparison(t *testing.T) {

@@ -8,8 +8,8 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

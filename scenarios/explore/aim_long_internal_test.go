@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

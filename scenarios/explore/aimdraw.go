@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/internal/leak"
+	"github.com/unibus/unibus/scenarios/internal/explore/leak"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )

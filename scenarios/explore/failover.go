@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/internal/failover"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

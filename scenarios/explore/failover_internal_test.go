@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 )
 
 func TestFindingKeepsItsFailover(t *testing.T) {

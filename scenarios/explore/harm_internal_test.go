@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
 )
 
 func TestABaselineThatFailsTooExcusesNoHarmToData(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )

@@ -4,8 +4,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"github.com/unibus/unibus/scenarios/internal/generate"
-	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/generate"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 )
 
 // mutatedPercent of the clusters are made from a sample, as long as the corpus has good ones.

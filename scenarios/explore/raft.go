@@ -6,8 +6,8 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/explore/raft"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
-	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )

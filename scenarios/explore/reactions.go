@@ -6,7 +6,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

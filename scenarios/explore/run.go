@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"

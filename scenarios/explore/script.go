@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )

@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 // clusters is on how many a script is tried, because it may matter which node leads.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
 // recordBytes is what a message takes in a stream beside its payload: a header with its id, the

@@ -14,7 +14,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	steps "github.com/unibus/unibus/scenarios/internal/script"
+	steps "github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/planfile"
+	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/spelling"
 )

@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
 // DropPublishAck lets each stream in use store the program's next publish, and drops the ack. A retry

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/sut/await"
 )
 

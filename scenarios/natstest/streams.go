@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/internal/compose"
+	"github.com/unibus/unibus/scenarios/internal/app/compose"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster/program"
 )

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
 func TestWithoutAnEngineTheRunNamesTheWayToTheGate(t *testing.T) {

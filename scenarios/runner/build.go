@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/backend"
-	"github.com/unibus/unibus/scenarios/internal/executor"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/executor"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/executor"
+	"github.com/unibus/unibus/scenarios/internal/run/executor"
 	"github.com/unibus/unibus/scenarios/simulated"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/planfile"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/label"
+	"github.com/unibus/unibus/scenarios/internal/run/label"
 )
 
 func countFounding(list []engine.Scenario) (n int) {

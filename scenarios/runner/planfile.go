@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/planfile"
+	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 )
 
 // A planFile is an experiment, a finding of exploration, or a plan as JSON.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"runtime"
 
-	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
 // DefaultProcs is how many simulated clusters may run at once. For real ones see [MachineProcs].

@@ -5,7 +5,7 @@ import (
 	"runtime"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
 func TestDefaultProcsFitTheEngine(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
 // A resumption is the run that a session goes on with.

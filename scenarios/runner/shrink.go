@@ -14,10 +14,10 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/planfile"
-	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

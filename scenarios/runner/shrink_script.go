@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/planfile"
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
+	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

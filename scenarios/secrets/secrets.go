@@ -19,7 +19,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/certs"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
-	"github.com/unibus/unibus/scenarios/internal/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"

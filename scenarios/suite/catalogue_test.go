@@ -12,7 +12,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
-	"github.com/unibus/unibus/scenarios/internal/label"
+	"github.com/unibus/unibus/scenarios/internal/run/label"
 )
 
 var _ = Describe("The rest of the catalogue", func() {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/admit"
+	"github.com/unibus/unibus/scenarios/internal/run/admit"
 )
 
 // Queued begins the phase of a scenario that waits for CPU.

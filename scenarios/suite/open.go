@@ -7,7 +7,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/label"
-	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
+	"github.com/unibus/unibus/scenarios/internal/run/label"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
 // Play matches a proof whose run took these steps, one right after the other. A step may have a *. Only what is done

@@ -16,7 +16,7 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/executor"
+	"github.com/unibus/unibus/scenarios/internal/run/executor"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/scenarios/suite"
 )

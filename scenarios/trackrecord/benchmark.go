@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

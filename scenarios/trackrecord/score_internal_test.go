@@ -9,7 +9,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
 )
 
 // Its messages name no bug, because some are held out.

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/explore/bugs"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/inventory"
-	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/scenarios/internal/base/inventory"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/sut/await"
 )
 

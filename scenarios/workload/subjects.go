@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/sut/await"
 )
 

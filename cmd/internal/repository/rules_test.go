@@ -139,17 +139,17 @@ func isKind(x ast.Expr) bool {
 
 func TestKindsAreNotCompared(t *testing.T) {
 	holdRule(t, "ask cluster.Server for what differs between the programs", compares(isKind), map[string]exception{
-		"sut/cluster/server.go":                   {1, "it describes the programs"},
-		"sut/cluster/cluster.go":                  {1, "it prints the name of a build"},
-		"sut/cluster/program/program.go":          {8, "it builds the programs"},
-		"sut/cluster/launch/render.go":            {5, "it writes their command lines"},
-		"sut/cluster/launch/nats.go":              {1, "old releases of nats-server lack a setting"},
-		"scenarios/experiment/config.go":          {1, "only nats-server takes a configuration file"},
-		"scenarios/internal/planfile/planfile.go": {1, "only the daemon has seeded bugs"},
-		"scenarios/runner/runner.go":              {1, "only the daemon is built from source"},
-		"scenarios/runner/report.go":              {2, "a command leaves out the default of --sut"},
-		"scenarios/trackrecord/published.go":      {1, "only a clone can build the daemon"},
-		"cmd/chaos/compat.go":                     {2, "a former flag named the daemon's file"},
+		"sut/cluster/server.go":                       {1, "it describes the programs"},
+		"sut/cluster/cluster.go":                      {1, "it prints the name of a build"},
+		"sut/cluster/program/program.go":              {8, "it builds the programs"},
+		"sut/cluster/launch/render.go":                {5, "it writes their command lines"},
+		"sut/cluster/launch/nats.go":                  {1, "old releases of nats-server lack a setting"},
+		"scenarios/experiment/config.go":              {1, "only nats-server takes a configuration file"},
+		"scenarios/internal/run/planfile/planfile.go": {1, "only the daemon has seeded bugs"},
+		"scenarios/runner/runner.go":                  {1, "only the daemon is built from source"},
+		"scenarios/runner/report.go":                  {2, "a command leaves out the default of --sut"},
+		"scenarios/trackrecord/published.go":          {1, "only a clone can build the daemon"},
+		"cmd/chaos/compat.go":                         {2, "a former flag named the daemon's file"},
 	})
 }
 
@@ -164,7 +164,7 @@ func isBackendName(x ast.Expr) bool {
 }
 
 func TestBackendNamesAreNotCompared(t *testing.T) {
-	holdRule(t, "ask the entry in scenarios/internal/backend what it can do", compares(isBackendName), nil)
+	holdRule(t, "ask the entry in scenarios/internal/run/backend what it can do", compares(isBackendName), nil)
 }
 
 // searchesName reports whether a node looks for words in a field Name or Label.
@@ -181,7 +181,7 @@ func searchesName(n ast.Node) bool {
 
 func TestNamesOfFaultsAreNotSearched(t *testing.T) {
 	judges := []string{"reports/check", "reports/internal", "scenarios/explore", "scenarios/export",
-		"scenarios/internal/bugs", "scenarios/internal/explore"}
+		"scenarios/internal/explore"}
 	holdRuleIn(t, judges, "users choose a fault's label; ask for its kind or traits", searchesName, map[string]exception{
 		"reports/check/controlapi/model.go": {1, "the name of a member has its room"},
 		"reports/check/failedpublishes.go":  {1, "the name of a figure"},

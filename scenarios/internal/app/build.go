@@ -10,7 +10,7 @@ import (
 	"regexp"
 	"slices"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

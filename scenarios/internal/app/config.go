@@ -11,7 +11,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

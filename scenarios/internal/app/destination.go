@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
 // This file decides where the requests of an HTTP driver go. The user's own stack may run beside the copy of a

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
 // echoStack fails with the address that it should dial.

@@ -12,7 +12,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/proc"
 )

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 	"github.com/unibus/unibus/sut/await"
 )
 

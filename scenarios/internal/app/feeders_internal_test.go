@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
 func TestServiceThatAnswersItsDriverIsNotAbsent(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/inventory"
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
+	"github.com/unibus/unibus/scenarios/internal/base/inventory"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 )

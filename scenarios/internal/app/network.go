@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
 // This file joins the networks of a Compose project to the tap.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/drive"
-	"github.com/unibus/unibus/scenarios/internal/redact"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
+	"github.com/unibus/unibus/scenarios/internal/base/redact"
 )
 
 var (

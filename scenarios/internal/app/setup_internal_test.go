@@ -12,7 +12,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
 type names = map[string]string

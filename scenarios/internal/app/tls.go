@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )

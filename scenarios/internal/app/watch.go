@@ -3,7 +3,7 @@ package app
 import (
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
 // flow is when messages were seen to pass in one direction.

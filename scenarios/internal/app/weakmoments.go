@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/tap"
+	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
 // usualOutage outlasts a few reconnects, and is far shorter than what client libraries bear by default.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/failover"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/failover"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"

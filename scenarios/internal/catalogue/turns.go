@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/base/queue"
 )
 
 // Starting is for steps that start daemons. They wait for their turn with other clusters on the machine, so

@@ -12,9 +12,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
-	"github.com/unibus/unibus/scenarios/internal/load"
-	"github.com/unibus/unibus/scenarios/internal/promise"
-	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/scenarios/internal/base/verb"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/promise"
 )
 
 // density is the share of the usual operations that claims demand: users may choose low rates.

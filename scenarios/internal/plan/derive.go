@@ -9,9 +9,9 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/load"
-	"github.com/unibus/unibus/scenarios/internal/planner"
-	"github.com/unibus/unibus/scenarios/internal/promise"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/planner"
+	"github.com/unibus/unibus/scenarios/internal/plan/promise"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

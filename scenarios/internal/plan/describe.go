@@ -3,7 +3,7 @@ package plan
 import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
 )
 
 // ownStep is the verb of a step that only Go code has. Its label is its sentence.

@@ -3,7 +3,7 @@ package plan
 import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
 // FailedWants returns the indexes of the steps that did not get their wanted answer in a recorded run of the script,

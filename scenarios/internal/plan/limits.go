@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 

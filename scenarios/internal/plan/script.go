@@ -17,10 +17,10 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/generate"
-	"github.com/unibus/unibus/scenarios/internal/load"
-	"github.com/unibus/unibus/scenarios/internal/replicas"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/generate"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/sut/await"
 )
 

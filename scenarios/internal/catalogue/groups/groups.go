@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/generate/crowd"
+	"github.com/unibus/unibus/scenarios/internal/plan/generate/crowd"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

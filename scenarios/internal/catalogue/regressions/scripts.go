@@ -16,8 +16,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/replicas"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

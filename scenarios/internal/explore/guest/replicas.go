@@ -4,8 +4,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
-	"github.com/unibus/unibus/scenarios/internal/load"
-	"github.com/unibus/unibus/scenarios/internal/replicas"
+	"github.com/unibus/unibus/scenarios/internal/plan/load"
+	"github.com/unibus/unibus/scenarios/internal/plan/replicas"
 	"github.com/unibus/unibus/scenarios/simulated"
 )
 

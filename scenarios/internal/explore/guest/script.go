@@ -10,7 +10,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
-	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/sut/await"
 )
 

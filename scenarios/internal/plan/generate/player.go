@@ -1,0 +1,330 @@
+package generate
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+)
+
+// A Player sends the requests of a script, and records them as the [Generator] does. It also records each step that
+// it cannot carry out, for [script.Script.Missed]. Its audit reads back the streams and consumers that the steps have
+// created.
+type Player struct {
+	// Exploring says that the script is a finding which the explorer shrinks or replays. Its recorded steps must
+	// cause the same traffic each time, so the player adds no requests of its own to help them succeed.
+	Exploring bool
+
+	steps     []script.Step
+	world     *world
+	consumers consumers
+	clients   map[script.Client]*connection
+	struck    map[string]Strike // by node; see [Player.Disturb]
+	running   sync.WaitGroup
+
+	subscriptions map[string][]listener // those that have not ended, by subject
+	fastBatches   map[string]*nats.Subscription
+
+	mu         sync.Mutex
+	deliveries map[script.Delivery]string // the latest reply subject
+	received   map[string][]arrival       // by the subject of a subscription
+	backups    map[string]backup          // by stream
+}
+
+// A listener is the subscription of one step.
+type listener struct {
+	client script.Client
+	end    func(context.Context)
+}
+
+// An arrival is a message that one client's subscription has received.
+type arrival struct {
+	client script.Client
+	msg    *nats.Msg
+}
+
+// NewPlayer connects the clients of a script. Close it also after an error.
+func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
+	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}),
+		clients: map[script.Client]*connection{}, subscriptions: map[string][]listener{},
+		fastBatches: map[string]*nats.Subscription{}, deliveries: map[script.Delivery]string{},
+		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
+	p.world.scripted = true
+	for _, step := range append([]script.Step{{}}, s.Steps...) {
+		// A step may add the node later.
+		if _, err := p.connectionOf(ctx, step); err != nil && !errors.Is(err, errNoMember) {
+			return p, err
+		}
+	}
+	p.AwaitClients(ctx)
+	return p, nil
+}
+
+// Play takes the n-th step, which is one of a client. It passes the answers to a plain request to answered.
+func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
+	switch s.Do {
+	case script.Received:
+		answered(p.receivedBy(n, s))
+		return
+	case script.Unsubscribe:
+		p.unsubscribe(ctx, n, s)
+		return
+	default:
+	}
+	client, err := p.connectionOf(ctx, s)
+	if err != nil {
+		p.miss(n, err)
+		return
+	}
+	if s.Written() {
+		began := time.Now()
+		p.awaitConnections(ctx, s)
+		if s.Expect != nil && s.Expect.Within > 0 && !s.Reads() { // its timeout counts from the start of the step
+			s.Timeout = max(s.Timeout-faults.Duration(time.Since(began)), faults.Duration(time.Millisecond))
+		}
+	}
+	a := client.fork(client.client)
+	a.step = uint64(n) //nolint:gosec // it is positive
+	a.timeout = time.Duration(s.Timeout)
+	m := script.Message(s.Subject, s.Header, s.Data, s.Padding)
+	if s.Call().API == script.Ack {
+		p.mu.Lock()
+		m.Subject = p.deliveries[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
+		p.mu.Unlock()
+	}
+	switch {
+	case m.Subject == "":
+		// A finding has the acks of the run that failed, and a correct server may deliver other messages.
+		if s.Written() || !s.Async && s.Got == "" {
+			p.miss(n, errors.New("that message was not delivered"))
+		}
+	case s.Do == script.Subscribe:
+		p.subscribe(ctx, client.actor, a, s)
+	case s.Reply != "":
+		p.sendFast(ctx, a, s, m)
+	case s.Do == script.Send:
+		a.send(ctx, m)
+	case s.Async:
+		sent := make(chan struct{})
+		p.running.Go(func() { answered(p.request(ctx, a, n, s, m, func() { close(sent) })) })
+		<-sent
+	default:
+		answered(p.request(ctx, a, n, s, m, func() {}))
+		if n == len(p.steps) || p.steps[n].Do != script.Wait { // or the script sets the pace
+			await.Sleep(ctx, script.Settles(m))
+		}
+	}
+}
+
+// miss records that the n-th step did not happen as written.
+func (p *Player) miss(n int, why error) { p.world.env.Recorder.Event(script.MissEvent(n, why)) }
+
+// subscribe takes a step as the actor a. Answers to flow control are no part of the step, so client sends them.
+func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
+	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
+		p.receive(ctx, client, s, m)
+		p.ack(ctx, a, s, m)()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.received[s.Subject] = append(p.received[s.Subject], arrival{s.Client, m})
+	})
+	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], listener{s.Client, end})
+	await.Sleep(ctx, s.Spreads())
+}
+
+// receivedBy returns the messages of the subscriptions that the n-th step refers to.
+func (p *Player) receivedBy(n int, s script.Step) (messages []*nats.Msg) {
+	clients := s.Subscribers(p.steps[:n-1])
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, got := range p.received[s.Subject] {
+		if slices.Contains(clients, got.client) {
+			messages = append(messages, got.msg)
+		}
+	}
+	return messages
+}
+
+// unsubscribe ends the oldest of the subscriptions that the n-th step refers to.
+func (p *Player) unsubscribe(ctx context.Context, n int, s script.Step) {
+	clients, open := s.Subscribers(p.steps[:n-1]), p.subscriptions[s.Subject]
+	i := slices.IndexFunc(open, func(sub listener) bool { return slices.Contains(clients, sub.client) })
+	if i >= 0 {
+		open[i].end(ctx)
+		p.subscriptions[s.Subject] = slices.Delete(open, i, i+1)
+	} else if s.Written() {
+		p.miss(n, errors.New("the subscription has ended already"))
+	}
+}
+
+func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m *nats.Msg,
+	sent func()) (answers []*nats.Msg) {
+	call := s.Call()
+	switch call.API {
+	case script.Snapshot, script.Restore:
+		sent()
+		if err := p.transfer(ctx, a, s); err != nil {
+			p.miss(n, err)
+		}
+		return nil
+	case script.CreateStream:
+		a.remember(stream{StreamConfig: config{Name: call.Stream}})
+	case script.CreateConsumer, script.CreateDurable:
+		p.consumer(call.Stream, call.Consumer)
+	}
+	within, more := script.Awaits(m)
+	if s.Timeout > 0 {
+		within += time.Duration(s.Timeout) - script.AnswerWithin
+	}
+	var confirmations []func()
+	err := a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
+		p.delivered(answer)
+		answers, confirmations = append(answers, answer), append(confirmations, p.ack(ctx, a, s, answer))
+		return more(answer)
+	})
+	for _, wait := range confirmations {
+		wait()
+	}
+	return script.WithStatus(answers, err)
+}
+
+// ack answers a delivery, if its step does that. It returns once the ack is sent.
+func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) (awaitConfirmation func()) {
+	var confirmed sync.WaitGroup
+	if s.Ack != "" && script.ParseDelivery(m.Reply).Seq > 0 {
+		sent := make(chan struct{})
+		confirmed.Go(func() {
+			_ = a.exchange(ctx, &nats.Msg{Subject: m.Reply, Data: []byte(s.Ack)}, a.answerTimeout(), func() { close(sent) },
+				func(*nats.Msg) bool { return false })
+		})
+		<-sent
+	}
+	return confirmed.Wait
+}
+
+// sendFast gives each fast batch an inbox of its own.
+func (p *Player) sendFast(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
+	id, _, _ := strings.Cut(s.Reply[1:], ".")
+	if p.fastBatches[id] == nil {
+		control, err := a.conn().SubscribeSync(a.conn().NewInbox() + ".>")
+		if err != nil {
+			return // the connection is closed
+		}
+		p.fastBatches[id] = control
+	}
+	m.Reply = strings.TrimSuffix(p.fastBatches[id].Subject, ".>") + s.Reply
+	a.sendFast(ctx, m, s.Reply, p.fastBatches[id], s.Do == script.Request)
+}
+
+// transfer takes a snapshot, or restores the latest one.
+func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) error {
+	name := s.Call().Stream
+	if s.Call().API == script.Restore {
+		p.mu.Lock()
+		b, taken := p.backups[name]
+		p.mu.Unlock()
+		if !taken {
+			return errors.New("the stream has no complete backup")
+		}
+		routeWait := time.Second
+		if p.keepsTraffic(s) {
+			routeWait = 0
+		}
+		return a.restore(ctx, stream{StreamConfig: config{Name: name}}, b, routeWait)
+	}
+	var r snapshotRequest
+	_ = json.Unmarshal([]byte(s.Data), &r) // or it has no options
+	b, err := a.download(ctx, name, r)
+	if err != nil {
+		return err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.backups[name] = b
+	return nil
+}
+
+// keepsTraffic reports whether the player must add no requests of its own to a step. See [Player.Exploring].
+func (p *Player) keepsTraffic(s script.Step) bool { return p.Exploring && !s.Written() }
+
+// receive answers flow control for the subscription of step s.
+//
+// A recorded subscription also echoes requests, as the generator's subscription did. A written subscription only
+// listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
+func (p *Player) receive(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
+	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
+	case p.delivered(m), to == "":
+	case script.ServerStatus(m) != "":
+		a.send(ctx, &nats.Msg{Subject: to})
+	case !s.Written():
+		_ = m.Respond(m.Data) // the requester records that no answer came
+	}
+}
+
+// delivered notes a message of a consumer, and reports whether it is one.
+func (p *Player) delivered(m *nats.Msg) bool {
+	d := script.ParseDelivery(m.Reply)
+	if d.Seq > 0 {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.deliveries[d] = m.Reply
+	}
+	return d.Seq > 0
+}
+
+func (p *Player) consumer(stream, name string) {
+	cs := &p.consumers
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	if !slices.ContainsFunc(cs.all, func(c *consumer) bool { return c.stream == stream && c.name == name }) {
+		cs.all = append(cs.all, &consumer{stream: stream, name: name})
+	}
+}
+
+// Pause waits for the requests in flight, and ends all subscriptions.
+func (p *Player) Pause(ctx context.Context) {
+	p.running.Wait()
+	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
+		for _, sub := range p.subscriptions[subject] {
+			sub.end(ctx)
+		}
+	}
+	clear(p.subscriptions)
+}
+
+// Audit reads everything back, and drains the consumers.
+func (p *Player) Audit(ctx context.Context) error {
+	a := p.clients[script.Client{}].actor
+	p.AwaitClients(ctx)
+	a.beginAudit(ctx)
+	for _, name := range a.everyName() {
+		_ = a.insist(ctx, func() error {
+			info, err := a.info(ctx, name, details{})
+			if err == nil {
+				a.remember(stream{StreamConfig: info.Config})
+			}
+			return err
+		})
+	}
+	return errors.Join(auditSchedules(ctx, a), auditCopies(ctx, a), p.consumers.audit(ctx, a), auditStreams(ctx, a))
+}
+
+// Close ends the connections.
+func (p *Player) Close() {
+	for _, a := range p.world.guests {
+		a.client.Close()
+	}
+	p.running.Wait()
+}

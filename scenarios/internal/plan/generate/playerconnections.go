@@ -1,0 +1,175 @@
+package generate
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// This file gets the clients of a script ready for their steps.
+//
+// A written step runs as soon as the step before it has ended. Right after a kill, its client may still hold a dead
+// connection or be about to reconnect, and the request would never reach a server. So after each fault the player
+// pings the server, and waits for the client to reconnect, before it sends the client's next request. It does not ping
+// before every request, which would slow down bursts of requests that are meant to race.
+
+const (
+	connectWithin = 10 * time.Second
+	connectPoll   = 10 * time.Millisecond
+)
+
+var errNoMember = errors.New("its node is not a member of the cluster")
+
+// A connection is one client of a script.
+type connection struct {
+	*actor
+
+	pinnedTo   string // the only node that it connects to; "" if it fails over
+	check      connectionCheck
+	reconnects uint64 // the client's count at the last check
+}
+
+// A connectionCheck is what the player has found out about a connection since the last fault began or ended.
+type connectionCheck int
+
+const (
+	unchecked connectionCheck = iota
+	answers
+	unreachable // later steps do not wait again, or a step with 'count: 1000' would take hours
+)
+
+// A Strike is what the active faults do to a node.
+type Strike int
+
+// The kinds of strikes. A node without an active fault has the zero value.
+const (
+	Impaired Strike = iota + 1 // the daemon runs, but may be paused or cut off
+	Down                       // the daemon has ended, or is about to
+)
+
+// Disturb tells the player that a fault or an operator action has begun or ended. struck has the victims of the faults
+// that are now active.
+func (p *Player) Disturb(struck map[string]Strike) {
+	p.struck = struck
+	for _, c := range p.clients {
+		c.check = unchecked
+	}
+}
+
+// connectionOf returns the client of a step, and creates it on first use.
+func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, error) {
+	if c := p.clients[s.Client]; c != nil {
+		return c, nil
+	}
+	e, c := p.world.env, &connection{}
+	site, _ := e.Cluster.Spec().Topology.SiteOf(cluster.NodeID(s.Node))
+	scope := workload.Scope{Account: s.Account, At: site.Name}
+	if s.Pinned() {
+		scope.At, c.pinnedTo = s.Node, s.Node
+	}
+	first := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == s.Node })
+	if first < 0 && s.Pinned() {
+		return nil, errNoMember
+	}
+	var err error
+	if c.actor, err = (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, first)); err != nil {
+		return nil, err
+	}
+	p.clients[s.Client] = c
+	return c, nil
+}
+
+// AwaitClients waits a while until all clients are connected.
+func (p *Player) AwaitClients(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	for _, a := range p.world.guests {
+		await.Until(ctx, connectPoll, func() bool {
+			return a.conn().IsConnected() && a.conn().FlushTimeout(time.Second) == nil
+		})
+	}
+}
+
+// awaitConnections waits for the client of a step, and for the subscribers that the step's message may have to reach.
+// If the step's client stays disconnected, its request fails, and the history shows that it was never sent.
+func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
+	limit := connectWithin
+	if s.Optional && s.Timeout > 0 { // it must not hold up the script for longer than an unanswered request does
+		limit = time.Duration(s.Timeout)
+	}
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	// A script may send to a paused node on purpose, and a ping would wait until the client has given up on that node.
+	if own := p.clients[s.Client]; p.struck[own.pinnedTo] != Impaired || !own.conn().IsConnected() {
+		own.await(limited)
+	}
+	resubscribed := false
+	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
+		for _, sub := range p.subscriptions[subject] {
+			if c := p.clients[sub.client]; p.struck[c.pinnedTo] == 0 {
+				c.await(limited)
+				resubscribed = c.hasReconnected() || resubscribed
+			}
+		}
+	}
+	if resubscribed {
+		await.Sleep(ctx, s.Spreads())
+	}
+}
+
+// await waits until the server answers a ping, or until ctx ends. ctx must have a deadline.
+func (c *connection) await(ctx context.Context) {
+	connected := c.conn().IsConnected()
+	if c.check == answers && connected || c.check == unreachable && !connected {
+		return
+	}
+	c.check = unreachable
+	pong := func() bool { return c.conn().IsConnected() && c.conn().FlushWithContext(ctx) == nil }
+	if await.Until(ctx, connectPoll, pong) {
+		c.check = answers
+	}
+}
+
+// hasReconnected reports whether the client has reconnected since the last call.
+func (c *connection) hasReconnected() bool {
+	before := c.reconnects
+	c.reconnects = c.conn().Stats().Reconnects
+	return c.reconnects != before
+}
+
+// AwaitPlacement waits until the meta leader can place a stream on every node, before step s asks it to.
+//
+// The meta leader considers a node only after it has received the node's statistics, which may be up to ten seconds
+// after the cluster has converged. No monitoring endpoint shows this. So we ask for a stream on nodes with a tag that
+// no node has. That creates nothing, and the refusal says "peer offline" for as long as statistics are missing.
+func (p *Player) AwaitPlacement(ctx context.Context, s script.Step) {
+	const (
+		limit, poll = 15 * time.Second, 100 * time.Millisecond
+		subject     = "STREAM.CREATE.CHAOS_PLACEMENT"
+		// A server without a cluster ignores the tag, but refuses the replicas. Some accounts require max_bytes.
+		config = `{"name":"CHAOS_PLACEMENT","num_replicas":2,"max_bytes":1024,"placement":{"tags":["chaos-no-node"]}}`
+	)
+	c := p.clients[s.Client]
+	if c == nil || p.keepsTraffic(s) || len(p.world.env.Cluster.Nodes()) == 1 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	await.Until(ctx, poll, func() bool {
+		m, err := c.conn().RequestMsg(c.apiMsg(subject, []byte(config)), answerWithin)
+		return err != nil || !strings.Contains(string(m.Data), "peer offline") // the step itself meets any other error
+	})
+}
+
+// OutageLasts is [script.OutageLasts] for the client of a step that has been sent.
+func (p *Player) OutageLasts(ctx context.Context, s script.Step) bool {
+	return script.OutageLasts(ctx, p.clients[s.Client].conn())
+}

@@ -1,0 +1,107 @@
+package generate
+
+import (
+	"context"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
+)
+
+// query is the request of STREAM.MSG.GET and DIRECT.GET.
+type query struct {
+	Seq       uint64    `json:"seq,omitempty"`
+	LastFor   string    `json:"last_by_subj,omitempty"`
+	NextFor   string    `json:"next_by_subj,omitempty"`
+	StartTime time.Time `json:"start_time,omitzero"`
+	Batch     int       `json:"batch,omitempty"`
+	MaxBytes  int       `json:"max_bytes,omitempty"`
+	MultiLast []string  `json:"multi_last,omitempty"`
+	UpToSeq   uint64    `json:"up_to_seq,omitempty"`
+	UpToTime  time.Time `json:"up_to_time,omitzero"`
+}
+
+// details is the request of STREAM.INFO.
+type details struct {
+	Deleted  bool   `json:"deleted_details,omitempty"`
+	Subjects string `json:"subjects_filter,omitempty"`
+}
+
+func readFeatures() []Feature {
+	return []Feature{
+		{Name: "direct_batch", Doc: "clients read batches, and the last messages of many subjects", Since: v211,
+			Needs: []string{"allow_direct"}},
+		{Name: "lists", Doc: "clients list the streams, and read the account's usage"},
+	}
+}
+
+func readOperations() []operation {
+	direct := func(s stream) bool { return s.AllowDirect }
+	return []operation{
+		{name: "stream info", weight: 5, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
+			_, _ = a.info(ctx, s.Name, details{Deleted: a.oneIn(2), Subjects: among(a, "", ">", a.filter(s))})
+		})},
+		{name: "get", weight: 8, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
+			_, _ = a.get(ctx, s.Name, a.drawQuery(s))
+		})},
+		{name: "direct get", feature: "allow_direct", weight: 10, do: onStream(direct, (*actor).directGet)},
+		{name: "direct batch", feature: "direct_batch", weight: 6, do: onStream(direct, (*actor).directBatch)},
+		{name: "list", feature: "lists", weight: 5, do: func(ctx context.Context, a *actor) {
+			_ = a.api(ctx, among(a, "STREAM.NAMES", "STREAM.LIST", "INFO"), nil)
+		}},
+	}
+}
+
+// info also corrects what the actors believe.
+func (a *actor) info(ctx context.Context, name string, d details) (jetstream.StreamInfo, error) {
+	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+name, encode(d))
+	if err == nil {
+		a.learn(name, func(s *stream) {
+			s.StreamConfig, s.first, s.last = info.Config, info.State.FirstSeq, info.State.LastSeq
+		})
+	} else if code(err) == jetstream.JSErrCodeStreamNotFound {
+		a.forget(name)
+	}
+	return info, err
+}
+
+// get returns the sequence of the message that the leader finds.
+func (a *actor) get(ctx context.Context, name string, q query) (uint64, error) {
+	found, err := call[struct{ Message struct{ Seq uint64 } }](ctx, a, "STREAM.MSG.GET."+name, encode(q))
+	return found.Message.Seq, err
+}
+
+func (a *actor) drawQuery(s stream) query {
+	if a.since(v211) && a.oneIn(8) {
+		return query{StartTime: a.recently()}
+	}
+	return among(a, query{Seq: a.sequence(s)}, query{LastFor: a.subject(s)}, query{LastFor: a.filter(s)},
+		query{Seq: a.sequence(s), NextFor: a.filter(s)})
+}
+
+func (a *actor) recently() time.Time {
+	return time.Now().UTC().Add(-time.Duration(a.rand.ExpFloat64() * float64(time.Second)))
+}
+
+func (a *actor) directGet(ctx context.Context, s stream) {
+	if a.oneIn(4) {
+		a.request(ctx, a.apiMsg("DIRECT.GET."+s.Name+"."+a.subject(s), nil))
+		return
+	}
+	a.request(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(a.drawQuery(s))))
+}
+
+func (a *actor) directBatch(ctx context.Context, s stream) {
+	filters := []string{a.filter(s), a.filter(s)}[:1+a.rand.IntN(2)]
+	q := among(a,
+		query{Seq: a.sequence(s), NextFor: among(a, ">", filters[0]), MaxBytes: among(a, 0, 0, 300)},
+		query{StartTime: a.recently(), NextFor: filters[0]},
+		query{MultiLast: filters, UpToSeq: among(a, 0, a.sequence(s))},
+		query{MultiLast: filters, UpToTime: a.recently()})
+	q.Batch = among(a, 2, 5, 20)
+	a.gather(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(q)), answerWithin, func(m *nats.Msg) bool {
+		return script.ServerStatus(m) == ""
+	})
+}

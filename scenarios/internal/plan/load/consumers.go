@@ -1,0 +1,163 @@
+package load
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+// OrderedConsumer is the name of the workload that follows a stream.
+const OrderedConsumer = "ordered-consumer"
+
+// OrderedOptions are those of [OrderedConsumer]. All but Clients are settings of the JetStream API.
+type OrderedOptions struct {
+	Clients  int             `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Filter   string          `json:"filter_subject,omitempty" doc:"the subject that they read; default: all"`
+	Filters  []string        `json:"filter_subjects,omitempty" doc:"several such subjects"`
+	Policy   string          `json:"deliver_policy,omitempty" doc:"where they begin, as for any consumer"`
+	Seq      uint64          `json:"opt_start_seq,omitempty" doc:"for by_start_sequence"`
+	Time     time.Time       `json:"opt_start_time,omitzero" doc:"for by_start_time"`
+	Inactive faults.Duration `json:"inactive_threshold,omitempty" doc:"until an unread one is deleted; default: 30s"`
+}
+
+var deliverPolicies = []string{"all", "new", "last", "last_per_subject", "by_start_sequence", "by_start_time"}
+
+// orderedStart is how long the faults wait for ordered consumers that begin in a stream with messages.
+const orderedStart = 4 * time.Second
+
+func (o OrderedOptions) filters() []string {
+	if o.Filter != "" {
+		return []string{o.Filter}
+	}
+	return o.Filters
+}
+
+// check returns why a server would refuse the consumer.
+func (o OrderedOptions) check() error {
+	switch {
+	case !slices.Contains(deliverPolicies, cmp.Or(o.Policy, "all")):
+		return fmt.Errorf("deliver_policy cannot be %q: use %s", o.Policy, strings.Join(deliverPolicies, ", "))
+	case (o.Policy == "by_start_sequence") != (o.Seq > 0):
+		return errors.New("opt_start_seq and 'deliver_policy: by_start_sequence' need each other")
+	case (o.Policy == "by_start_time") == o.Time.IsZero():
+		return errors.New("opt_start_time and 'deliver_policy: by_start_time' need each other")
+	case o.Filter != "" && len(o.Filters) > 0:
+		return errors.New("filter_subject and filter_subjects say the same: remove one")
+	}
+	for i, f := range o.filters() {
+		if !subject.Valid(f) || subject.Overlap(o.filters()[:i], []string{f}) {
+			return fmt.Errorf("the filter %q is no valid subject, or overlaps another", f)
+		}
+	}
+	return nil
+}
+
+// config returns the settings as JSON of the JetStream API, or "" if there are none.
+func (o OrderedOptions) config() string {
+	if o.Policy == "" && len(o.filters()) == 0 && o.Inactive == 0 {
+		return ""
+	}
+	if o.Policy == "last_per_subject" && len(o.filters()) == 0 {
+		o.Filter = ">" // the server demands one
+	}
+	o.Clients = 0
+	b, _ := json.Marshal(struct { // plain values
+		OrderedOptions
+		Inactive int64 `json:"inactive_threshold,omitempty"`
+	}{o, int64(o.Inactive)})
+	return string(b)
+}
+
+func orderedConsumer() Definition {
+	return define(Definition{
+		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adopts: true,
+		Doc: "reads a stream with ordered consumers; each receives every message of its filters, once and in order",
+		Features: []Feature{feature("ordered consumers", func(w *workload.OrderedConsumer) string { return w.Target },
+			check.Consumers{}, check.Followed{}).of("ordered")},
+		light: []Spec{With(Publish, "FOLLOWED", lightPublishers(1)),
+			With(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
+	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *call) (Load, error) {
+		if own := c.object(c.To); own != nil && own.StreamConfig.Retention == workload.WorkQueuePolicy {
+			return Load{}, errors.New("a work queue takes no ordered consumer: use 'consume', or read a copy of it")
+		}
+		w := &workload.OrderedConsumer{Target: c.To, Clients: o.Clients, Config: o.config()}
+		if w.Config != "" {
+			w.Kind = fmt.Sprint("ordered_", c.index+1)
+		}
+		l := Load{Clients: clients(w), survives: ownRules,
+			claims: func(r *engine.Run) []reports.Claim { return c.followed(r, w) }}
+		if cmp.Or(o.Policy, "all") != "all" {
+			l.Begin = []engine.Step{engine.Hold("the ordered consumers begin", orderedStart)}
+		}
+		return l, o.check()
+	})
+}
+
+func (c *call) followed(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
+	changed, replaced := disturbance(r, []string{c.To})
+	switch {
+	case replaced:
+		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))
+		return nil
+	case w.Config != "":
+		return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive the messages of their "+
+			"filters from their start on, once and in order, and no others.",
+			check.Followed{Target: c.To, MinClients: w.Clients, Kind: w.Kind, Config: w.Config})}
+	case changed == "" && c.regular() && !c.followsAnother():
+		return []reports.Claim{traffic.Followed(c.To, w.Clients)}
+	}
+	return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive every message that the stream "+
+		"still has, once and in order.", check.Followed{Target: c.To, MinClients: w.Clients, MinDeliveries: c.least(100)})}
+}
+
+// followsAnother reports whether earlier ordered consumers read another stream. [traffic.Followed] would
+// take their clients for its own.
+func (c *call) followsAnother() bool {
+	return slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To != c.To })
+}
+
+// regular reports whether the stream holds exactly what test clients sent to it.
+func (c *call) regular() bool {
+	writers := c.writers()
+	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
+		!c.Context.App && c.removes() == "" &&
+		!slices.ContainsFunc(c.published(), func(p PublishOptions) bool { return p.NoID })
+}
+
+// RateOptions are those of workloads with a fixed number of clients.
+type RateOptions struct {
+	Rate float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+}
+
+func consumers() Definition {
+	return define(Definition{
+		Name: "consumers", To: ToStream, Default: "READ",
+		Doc: "creates and updates durable consumers; each one that was confirmed still answers at the end",
+	}, RateOptions{Rate: 10}, func(o RateOptions, c *call) (Load, error) {
+		w := &workload.Durables{Target: c.To, Rate: o.Rate}
+		return Load{Clients: clients(w), Writes: c.To, claims: c.readBackClaim("consumers-kept",
+			"Every consumer that was created still answers.", check.Measured{Names: []string{w.Name()},
+				Needs: []check.Bound{check.AtLeast("created", 1)}, Bounds: []check.Bound{check.AtMost("missing", 0)}})}, nil
+	})
+}
+
+// readBackClaim is about figures that clients record when they read back. Their Drain fails too, and
+// exploration judges that: its findings name the claim that it makes for every workload.
+func (c *call) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
+	if c.Context.Brief {
+		return nil
+	}
+	return claim(engine.Claim(id, text, m))
+}

@@ -1,0 +1,65 @@
+package load
+
+import (
+	"fmt"
+	"regexp"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan/generate"
+	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// JetStream is the name of the workload that draws its streams, consumers and operations.
+const JetStream = "jetstream"
+
+// JetStreamOptions are those of the workload "jetstream".
+type JetStreamOptions struct {
+	Features []string `json:"features,omitempty" doc:"the options and operations to use; default: the seed draws some"`
+	Clients  int      `json:"clients,omitempty" max:"32" doc:"the number of clients"`
+	Streams  int      `json:"streams,omitempty" max:"32" doc:"the number of streams at the start"`
+	Rate     float64  `json:"rate,omitempty" max:"1000" doc:"operations a second and client"`
+}
+
+func jetStream() Definition {
+	return define(Definition{
+		Name: JetStream,
+		Doc:  "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
+		// Drawn features may meet a bug of nats-server, or change the leaders of other workloads.
+		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},
+	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *call) (Load, error) {
+		if err := generate.Check(o.Features, ""); err != nil {
+			return Load{}, err
+		}
+		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
+			Vary: c.Context.Brief}
+		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
+			return []reports.Claim{ModelAllows(r)}
+		}}, nil
+	})
+}
+
+// ModelAllows is the claim on all that package generate records.
+func ModelAllows(r *engine.Run) reports.Claim {
+	model := check.JetStream{Version: r.Settings.Build.Version}
+	if r.Cluster != nil {
+		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
+		model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
+	}
+	return engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
+		"every delivery and the final state.", model)
+}
+
+// periodicSync reports whether a sync policy has an interval. 0 seconds stand for that of the release.
+func periodicSync(policy string) (is bool, seconds float64) {
+	interval, err := spelling.ParseDuration(policy)
+	if err != nil {
+		interval, _ = spelling.ParseDuration(policy + "s") // nats-server reads a number as seconds
+	}
+	return policy != "always", interval.Seconds()
+}
+
+// quota matches the settings that limit storage or assets, at any depth.
+var quota = regexp.MustCompile(`max_(file|mem|ha_assets|consumers|ack_pending)`)

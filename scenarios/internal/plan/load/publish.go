@@ -1,0 +1,201 @@
+package load
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Names of the workloads that publish to any stream.
+const (
+	Publish = "publish"
+	Fill    = "fill"
+)
+
+// PublishOptions are those of [Publish].
+type PublishOptions struct {
+	Clients  int               `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Rate     float64           `json:"rate,omitempty" max:"1000000" doc:"messages a second and client"`
+	Size     int               `json:"size,omitempty" max:"67108864" doc:"bytes of a message"`
+	Repeat   float64           `json:"repeat,omitempty" max:"1" doc:"the share of messages that are published again"`
+	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
+	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`
+	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
+	NoID     bool              `json:"no_id,omitempty" doc:"leave out Nats-Msg-Id: a retry may then be stored twice"`
+}
+
+func publish() Definition {
+	return define(Definition{
+		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages, adopts: true,
+		Doc: "publishes with message ids; the stream keeps every acknowledged message, once and in order",
+		Features: []Feature{
+			feature("publish to a stream", func(w *workload.Streams) string { return w.Target }, check.StreamAccounting{}),
+			feature("deduplication of message ids", func(w *workload.Streams) string { return when(w.Repeat > 0, w.Target) },
+				check.Deduplication{}),
+		},
+		light: []Spec{With(Publish, "", lightPublishers(2)), With(OrderedConsumer, "", ReaderOptions{Clients: 1})},
+	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes},
+		func(o PublishOptions, c *call) (Load, error) {
+			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
+			l, err := c.publishers(w, o)
+			l.Clients, l.Writes = clients(w), c.To
+			cs := []reports.Claim{c.intact()}
+			if o.Repeat > 0 {
+				cs = append(cs, traffic.Deduplicated(c.To))
+			}
+			if c.Context.Brief && c.object(c.To) == nil { // a plan describes all its streams itself
+				l.Clients = append(l.Clients, &workload.Described{Streams: []string{c.To}})
+				cs = append(cs, traffic.Kept(c.To, true))
+			}
+			l.claims = claim(cs...)
+			return l, err
+		})
+}
+
+func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, Rate: 30, Size: 64} }
+
+// publishers completes w, and returns the load without clients and claims. Package promise adapts the
+// claim [call.intact] to whatever removes messages.
+func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
+	w.Target, w.Subjects, w.Use = c.To, c.subjects(), o.Subjects
+	w.PayloadBytes, w.Headers, w.TTL = o.Size, o.Headers, time.Duration(o.TTL)
+	own := c.object(c.To)
+	if len(o.Subjects) == 0 && (!c.Context.Brief || own != nil) {
+		w.Follow, w.Filters = true, c.filters()
+	}
+	if c.Context.Brief && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
+		w.MaxAge = MaxAge
+	}
+	l := Load{ReadBack: true, Replicas: c.replicas(c.To), removes: c.removes(),
+		survives: func(x reports.Claim) bool { return x.ID == c.intact().ID }}
+	if own != nil && own.StreamConfig.Duplicates > 0 && own.StreamConfig.Duplicates < dedupWindow {
+		l.unjudged = fmt.Sprintf("it forgets a message id after %v", own.StreamConfig.Duplicates)
+	}
+	return l, c.checkMessages(o)
+}
+
+// dedupWindow is the one that [check.Deduplication] expects.
+const dedupWindow = 2 * time.Minute
+
+func (c *call) intact() reports.Claim {
+	least := c.least(100)
+	if writers := c.writers(); !slices.ContainsFunc(writers, func(i int) bool { return c.all[i].Do == Publish }) {
+		least = 1 // a fill may be smaller
+	}
+	return traffic.Intact(c.To, least)
+}
+
+// removes returns why the publishers' stream removes their messages by itself, or "".
+func (c *call) removes() string {
+	if o := c.object(c.To); o != nil && o.Deletes() != "" {
+		return o.Deletes()
+	}
+	if slices.ContainsFunc(c.published(), func(p PublishOptions) bool {
+		return p.TTL > 0 || p.Headers["Nats-TTL"] != "" || p.Headers["Nats-Rollup"] != ""
+	}) {
+		return "its messages expire or replace others"
+	}
+	return ""
+}
+
+// subjects are those of the user's stream, or of the one that the publishers create.
+func (c *call) subjects() []string {
+	if o := c.object(c.To); o != nil {
+		if len(o.Subjects) == 0 {
+			return []string{c.To} // nats-server's default
+		}
+		return o.Subjects
+	}
+	var all []string
+	for _, p := range c.published() {
+		if len(p.Subjects) == 0 {
+			p.Subjects = []string{strings.ToLower(c.To) + ".>"}
+		}
+		all = append(all, p.Subjects...)
+	}
+	return subject.Broadest(all)
+}
+
+// published returns the options of all publishers to the stream.
+func (c *call) published() (all []PublishOptions) {
+	for _, i := range c.writers() {
+		all = append(all, peek[PublishOptions](c.all[i].Args))
+	}
+	return all
+}
+
+// filters are the subjects that consumers, copies and the transform of the stream select, now or after
+// a step. Publishers that only filled in wildcards would never hit them.
+func (c *call) filters() (all []string) {
+	for _, o := range c.Context.Objects {
+		all = append(all, o.Filters(c.To)...)
+	}
+	for _, s := range c.all {
+		if s.Do == OrderedConsumer && s.To == c.To {
+			all = append(all, peek[OrderedOptions](s.Args).filters()...)
+		}
+	}
+	for _, s := range c.Context.Steps {
+		if s.Target.Stream == c.To {
+			set := peek[struct {
+				Set struct {
+					One  string   `json:"filter_subject"`
+					Many []string `json:"filter_subjects"`
+				}
+			}](s.Args).Set
+			all = append(append(all, set.Many...), set.One)
+		}
+	}
+	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
+}
+
+var validHeader = regexp.MustCompile(`^[!-9;-~]+$`)
+
+// checkMessages returns why the stream would refuse all of the messages.
+func (c *call) checkMessages(p PublishOptions) error {
+	for _, s := range p.Subjects {
+		if !subject.Valid(s) {
+			return fmt.Errorf("%q is no valid subject", s)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Headers)) {
+		switch {
+		case !validHeader.MatchString(name) || strings.ContainsAny(p.Headers[name], "\r\n"):
+			return fmt.Errorf("the header %q is not valid: a name has no blank or colon, and a value is one line", name)
+		case strings.EqualFold(name, "Nats-Msg-Id"):
+			return errors.New("the clients set Nats-Msg-Id themselves: use 'repeat' to publish an id again")
+		case name == "Nats-TTL" && p.TTL > 0:
+			return errors.New("'ttl' and the header Nats-TTL say the same: remove one")
+		}
+	}
+	if p.NoID && p.Repeat > 0 {
+		return errors.New("'repeat' tests that an id is stored once, and 'no_id' leaves the ids out: remove one")
+	}
+	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
+		return fmt.Errorf("ttl is %v, and nats-server takes 1s or more", p.TTL)
+	}
+	if o := c.object(c.To); o != nil && !c.edited() { // otherwise it may take the messages later
+		return o.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")
+	}
+	return nil
+}
+
+// edited reports whether a step can change the configuration of the stream.
+func (c *call) edited() bool {
+	return slices.ContainsFunc(c.Context.Steps, func(s engine.StepSpec) bool {
+		return s.Target.Stream == c.To && s.Target.Consumer == "" && len(peek[struct{ Set map[string]any }](s.Args).Set) > 0
+	})
+}

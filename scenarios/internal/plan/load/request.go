@@ -1,0 +1,74 @@
+package load
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+// RequestOptions are those of the workload "request".
+type RequestOptions struct {
+	Clients    int     `json:"clients,omitempty" max:"200" doc:"the number of requesters"`
+	Rate       float64 `json:"rate,omitempty" max:"10000" doc:"requests a second and client"`
+	AnswersAt  string  `json:"answers_at,omitempty" doc:"the cluster or node at which other connections get the answers"`
+	NewInbox   bool    `json:"new_inbox,omitempty" doc:"each request subscribes to its answer, as 'nats request' does"`
+	Responder  string  `json:"responder,omitempty" account:"true" doc:"the account of the responders, if it is another"`
+	RespondsAt string  `json:"responds_at,omitempty" doc:"the cluster or node of the responders; default: all hubs"`
+	ListensOn  string  `json:"listens_on,omitempty" doc:"the responders' subject, if an import or a mapping changes it"`
+	Queue      string  `json:"queue,omitempty" doc:"makes the responders a queue group of this name"`
+}
+
+// lastRequests is how long requests go on once they must be answered again.
+const lastRequests = 2 * time.Second
+
+func request() Definition {
+	return define(Definition{
+		Name: "request", To: ToSubject, Default: "service", Traits: Optional,
+		Doc: "sends requests to a responder at each node; outside the faults, each gets its own answer, once",
+		Features: []Feature{
+			feature("requests across nodes and accounts", func(w *workload.Service) string { return w.Subject },
+				check.Replies{}),
+			feature("request and reply", func(*workload.Requesters) string { return workload.RequestSubject },
+				check.ClientGaps{}, check.Latency{}),
+		},
+	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, c *call) (Load, error) {
+		w := &workload.Service{Subject: c.To, Clients: o.Clients, Rate: o.Rate, AnswersAt: o.AnswersAt,
+			Responders: workload.Scope{Account: o.Responder, At: o.RespondsAt}, ListenOn: o.ListensOn, Queue: o.Queue,
+			NewInbox: o.NewInbox}
+		l := Load{Clients: clients(w), Writes: c.To,
+			Before: []engine.Step{engine.Converge("before the last requests"),
+				engine.Hold("requests are answered again", check.Reconnection+lastRequests)},
+			claims: claim(engine.Claim("requests-answered", fmt.Sprintf("Every request to %s gets its own answer, once, "+
+				"while no fault is in force.", c.To), check.Replies{Target: c.To, MinOps: c.least(10)}))}
+		if o.Responder != "" && o.Responder != c.named("") {
+			l.Accounts = []string{o.Responder}
+		}
+		return l, c.checkRequest(o)
+	})
+}
+
+func (c *call) checkRequest(o RequestOptions) error {
+	switch {
+	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
+		return fmt.Errorf("listens_on is %q, which is no valid subject", o.ListensOn)
+	case o.NewInbox && o.AnswersAt != "":
+		return errors.New("give new_inbox or answers_at, not both: a new inbox is on the connection that asks")
+	case strings.ContainsAny(o.Queue, " \t\r\n"):
+		return fmt.Errorf("queue is %q, and a name has no blanks", o.Queue)
+	}
+	for _, x := range c.Context.Objects {
+		for _, s := range x.Subjects {
+			if _, both := subject.Intersect(s, c.To); both && c.named(x.Account) == c.account() {
+				return fmt.Errorf("the stream %s stores that subject, and would answer too: use 'publish'", x.Stream)
+			}
+		}
+	}
+	return cmp.Or(c.checkPlace("answers_at", o.AnswersAt), c.checkPlace("responds_at", o.RespondsAt))
+}

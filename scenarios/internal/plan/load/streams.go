@@ -1,0 +1,202 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+// Names of workloads on streams.
+const (
+	Append   = "append"
+	Limits   = "limits"
+	Mirror   = "mirror"
+	Recreate = "recreate"
+)
+
+// ReaderOptions are those of workloads that only read.
+type ReaderOptions struct {
+	Clients int `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+}
+
+// ClientOptions are those of most workloads that write.
+type ClientOptions struct {
+	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
+}
+
+func appends() Definition {
+	return define(Definition{
+		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, adopts: true,
+		Doc: "publishes with an expected last sequence; each message is stored right behind that sequence",
+		Features: []Feature{feature("publish with an expected last message",
+			func(w *workload.Appends) string { return w.Target }, check.Appends{})},
+		light: []Spec{With(Append, "", ClientOptions{Clients: 2, Rate: 20})},
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
+		w := &workload.Appends{Target: c.To, Subject: strings.ToLower(c.To), Clients: o.Clients, Rate: o.Rate}
+		l := Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), claims: claim(traffic.Appended(c.To))}
+		own := c.object(c.To)
+		if own == nil {
+			return l, nil
+		}
+		if len(own.Origins()) > 0 || own.StreamConfig.SubjectTransform != nil {
+			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
+				"or get other subjects")
+		}
+		w.Subject, l.removes = subject.Fill(c.subjects()[0], "ledger"), own.Deletes()
+		return l, own.Refuses(nil, 0, false)
+	})
+}
+
+// TrimOptions are those of workloads whose stream keeps only its last messages.
+type TrimOptions struct {
+	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
+	MaxMsgs int     `json:"max_msgs,omitempty" doc:"how many messages the stream keeps; at least 4"`
+}
+
+func purges() Definition {
+	return trimmed(Definition{Name: "purges", Default: "RECENT",
+		Doc: "purges and updates a stream with a limit; only the oldest messages go",
+		Features: []Feature{feature("purges and limits of streams", func(w *workload.Recent) string { return w.Target },
+			check.StreamAccounting{})}}, true)
+}
+
+// limits is optional because of a known bug: each replica applies a new limit at another message.
+func limits() Definition {
+	return trimmed(Definition{Name: Limits, Default: "LIMITED", Traits: Optional,
+		Doc: "purges a stream and changes its limit; only the oldest messages go"}, false)
+}
+
+func trimmed(d Definition, sameLimit bool) Definition {
+	d.To = ToStream
+	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *call) (Load, error) {
+		if o.MaxMsgs < 4 {
+			return Load{}, fmt.Errorf("max_msgs is %d, and must be at least 4", o.MaxMsgs)
+		}
+		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
+		return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
+			claims: claim(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
+				check.StreamAccounting{Target: c.To, MinAcked: c.least(50), MaxMsgs: o.MaxMsgs}))}, nil
+	})
+}
+
+// awaitConfirmed lets the clients go on until an operation of each kind has succeeded. Faults may
+// defeat all the rare ones in the seconds of an explored run, whose claim would be inconclusive.
+func (c *call) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
+	if !c.Context.Brief {
+		return nil
+	}
+	for _, kind := range kinds {
+		what := fmt.Sprintf("confirmed %s in %s", kind, c.To)
+		confirmed := func(op history.Op) bool { return op.Target == c.To && op.Kind == kind && op.Outcome == history.OK }
+		steps = append(steps, awaitRecord("wait for a "+what, what, func(h *history.History) bool {
+			return slices.ContainsFunc(h.Ops, confirmed)
+		}))
+	}
+	return steps
+}
+
+// awaitRecord is a step that waits until the record has something.
+func awaitRecord(name, what string, has func(*history.History) bool) engine.Step {
+	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
+		return r.Until(ctx, time.Minute, what, func(context.Context) (done bool) {
+			r.Rec.Last(func(h *history.History) { done = has(h) })
+			return done
+		})
+	})
+}
+
+// publishersOf are those of a stream that the workload creates.
+func publishersOf(stream string, o ClientOptions) *workload.Streams {
+	return &workload.Streams{Target: stream, Subjects: []string{strings.ToLower(stream) + ".>"}, Publishers: o.Clients,
+		Rate: o.Rate, PayloadBytes: lightPublishers(1).Size}
+}
+
+// MirrorOf names the stream that the workload [Mirror] creates beside its target.
+func MirrorOf(stream string) string { return stream + "_MIRROR" }
+
+func mirror() Definition {
+	return define(Definition{
+		Name: Mirror, To: ToStream, Default: "SALES",
+		Doc: "publishes to a stream with the mirror STREAM_MIRROR, which ends with the same messages",
+		Features: []Feature{feature("mirrors and sources", func(w *workload.Copy) string { return w.Target },
+			check.StreamCopy{})},
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
+		name := MirrorOf(c.To)
+		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
+			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
+		if !c.Context.Brief { // exploration has publish for that
+			cs = append(cs, traffic.Intact(c.To, 1))
+		}
+		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
+			Creates: []string{name}, Writes: c.To, Replicas: c.replicas(c.To, name), claims: claim(cs...)}, nil
+	})
+}
+
+func rescale() Definition {
+	return define(Definition{
+		Name: "rescale", To: ToStream, Default: "RESCALED", Traits: Unreplicated,
+		Doc: "publishes to a stream that has one and three replicas in turn; no acknowledged message is lost",
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
+		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), Writes: c.To,
+			claims: claim(engine.Claim("rescaled-intact", "No acknowledged message is lost while the number of a stream's "+
+				"replicas changes.", check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
+	})
+}
+
+// RecreateOptions are those of [Recreate].
+type RecreateOptions struct {
+	Clients  int             `json:"clients,omitempty" max:"200" doc:"the number of clients, each with its own stream"`
+	Rate     float64         `json:"rate,omitempty" max:"10000" doc:"messages a second and client"`
+	Messages int             `json:"messages,omitempty" max:"10000" doc:"in each stream"`
+	Within   faults.Duration `json:"within,omitempty" doc:"until a stream can be created again; default: any time"`
+}
+
+func recreate() Definition {
+	return define(Definition{
+		Name: Recreate, To: ToPrefix, Default: "TEMP",
+		Doc: "creates, fills and deletes streams again and again; each has only its own messages, and all of them",
+		Features: []Feature{feature("deletion and re-creation of streams",
+			func(w *workload.ShortLived) string { return w.Target }, check.Recreation{})},
+		light: []Spec{With(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
+	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, c *call) (Load, error) {
+		recreation := check.Recreation{Target: c.To, MinStreams: c.least(12), MaxSeconds: time.Duration(o.Within).Seconds()}
+		return Load{
+			Clients: clients(&workload.ShortLived{Target: c.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
+			Before:  []engine.Step{awaitDeletion(c.To)},
+			claims: claim(engine.Claim("streams-start-empty", "A stream that is deleted and created again has none of the "+
+				"old messages, and loses none of its own.", recreation))}, nil
+	})
+}
+
+func awaitDeletion(prefix string) engine.Step {
+	return awaitRecord("wait until a stream was read back and deleted", "deletion of a stream",
+		func(h *history.History) bool {
+			return check.Judge(check.Recreation{Target: prefix}, h).Verdict != check.Inconclusive
+		})
+}
+
+func core() Definition {
+	return define(Definition{
+		Name: "core", Doc: "publishes core NATS messages to 'events'; each client receives its own that a server accepted",
+		Features: []Feature{feature("core publish and subscribe",
+			func(*workload.Senders) string { return workload.EventSubject }, check.CoreDelivered{}, check.ClientGaps{})},
+	}, ClientOptions{Clients: 3, Rate: 50}, func(o ClientOptions, _ *call) (Load, error) {
+		return Load{Clients: clients(&workload.Senders{Clients: o.Clients, Rate: o.Rate, Echo: true}),
+			Writes: workload.EventSubject,
+			claims: claim(engine.Claim("core-delivered", "A subscriber receives each of its own messages that the server "+
+				"accepted.", check.CoreDelivered{Target: workload.EventSubject, Clients: []string{"send"}, Echo: true}))}, nil
+	})
+}

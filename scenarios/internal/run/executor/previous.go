@@ -1,0 +1,75 @@
+package executor
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/run/backend"
+	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// AddPrevious builds what an upgrade starts from, unless the run has it already. It returns the path of a
+// new build, or "". If the build fails, the scenario is reported as not run.
+func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say func(string)) string {
+	to := cfg.Build
+	if s.Control {
+		to = cfg.NATSServer
+	}
+	built := slices.ContainsFunc(cfg.Previous, func(p suite.Binary) bool { return p.Kind == to.Kind })
+	if needed := s.Upgrade || s.Metered; !needed || built {
+		return ""
+	}
+	say("building the version that upgrades begin with")
+	from, err := program.Previous(ctx, to.Resolve(),
+		program.Options{Source: cfg.Source, GOOS: backend.Named(cfg.Backend).GOOS, Race: to.Race})
+	if err != nil {
+		cfg.NoPrevious = err.Error()
+		say(fmt.Sprintf("no previous build of %s: %v", to.Kind, err))
+		return ""
+	}
+	UsePrevious(cfg, from, say)
+	return from.Path
+}
+
+// UsePrevious lets upgrades start from a build.
+func UsePrevious(cfg *suite.Config, from cluster.Build, say func(string)) {
+	cfg.Previous = append(slices.Clip(cfg.Previous), suite.Binary{Build: from, File: from.Path})
+	origin := from.Source
+	if from.StandsInFor != "" {
+		origin = "the present source, in place of " + from.StandsInFor
+	}
+	say(fmt.Sprintf("upgrades begin with %s %s (%.19s) from %s", from.Kind, from.Version, from.Digest, origin))
+}
+
+// withPrevious calls [AddPrevious] when an upgrade is due, and builds the image. Compiling another server takes a
+// minute, for which the first scenarios of a run should not wait.
+func withPrevious(ctx context.Context, cfg suite.Config, s engine.Scenario, progress func(engine.Progress)) (
+	suite.Config, error) {
+	if cfg.NoPrevious != "" { // the run has tried
+		return cfg, nil
+	}
+	path := AddPrevious(ctx, &cfg, s, func(text string) {
+		if progress != nil {
+			progress(engine.Progress{Scenario: s.Name, Phase: text})
+		}
+	})
+	if cfg.NoPrevious != "" {
+		return cfg, ctx.Err()
+	}
+	b := backend.Named(cfg.Backend)
+	if path == "" || b.Prepare == nil {
+		return cfg, nil
+	}
+	prepared, err := b.Prepare(ctx, backend.Helpers{Agent: cfg.Agent, Pause: cfg.Pause}, []string{path})
+	if err != nil {
+		return cfg, err
+	}
+	maps.Copy(prepared.Images, cfg.Env.Images)
+	cfg.Env.Images = prepared.Images
+	return cfg, nil
+}
