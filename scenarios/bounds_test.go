@@ -36,7 +36,7 @@ func TestNoWindowIsShorterThanItsBound(t *testing.T) {
 		r := enginetest.DryRun(t, s, enginetest.Kinds(s)[0], 7, false)
 		for _, c := range s.Claims(r) {
 			if bound, w := timeBound(t, c); bound > 0 && !outlasts(r.Steps, w, bound) {
-				t.Errorf("%s: the window of %s may end before its %g s; add hold.Evidence(%q)", s.Name, c.ID, bound, w.To)
+				t.Errorf("%s: the window of %s may end before its %g s; add waitfor.Evidence(%q)", s.Name, c.ID, bound, w.To)
 			}
 		}
 	}

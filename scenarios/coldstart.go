@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -69,7 +69,7 @@ func coldStart() engine.Scenario {
 				steps = append(steps, c.start(len(empty)+i+1)...)
 				steps = append(steps, engine.MoreOps(traffic.OpsBetween))
 			}
-			return append(steps, hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"))
+			return append(steps, waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var marks []string
@@ -97,7 +97,7 @@ func wipedMajority() engine.Scenario {
 					return errors.Join(catalogue.WipeNode(ctx, r, ids[0]), catalogue.WipeNode(ctx, r, ids[1]))
 				}),
 				engine.Start(startPauses[2], ids...), engine.Converge("with one full disk"))...)
-			return append(steps, engine.MoreOps(2*traffic.OpsBetween), hold.Traffic(), engine.StopLoad(),
+			return append(steps, engine.MoreOps(2*traffic.OpsBetween), waitfor.Traffic(), engine.StopLoad(),
 				engine.Converge("at the end"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

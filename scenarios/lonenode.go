@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -61,16 +61,17 @@ func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
 	settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
 	return slices.Concat(
 		steps{engine.Mark("empty-alone"), engine.Start(0, id), untilLive(id, "empty-alone")},
-		steps{engine.StartLoad(settings), engine.Hold("alone on an empty store", startedFor), hold.Evidence("empty-second")},
+		steps{engine.StartLoad(settings), engine.Hold("alone on an empty store", startedFor),
+			waitfor.Evidence("empty-second")},
 		start("empty-second", second, untilLive(second, "empty-second")),
-		steps{engine.Hold("two of three on empty stores", startedFor), hold.Evidence("empty-third")},
+		steps{engine.Hold("two of three on empty stores", startedFor), waitfor.Evidence("empty-third")},
 		start("empty-third", third, engine.Converge("third node on empty stores")),
 		steps{engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1)},
 
 		steps{engine.StopAll(syscall.SIGTERM)},
 		start("ran-alone", id, untilLive(id, "ran-alone")),
-		steps{engine.Hold("alone after the cluster had run", startedFor), hold.Evidence("ran-second")},
-		catalogue.Starting(engine.Mark("ran-second"), engine.Start(0, second), hold.Evidence("ran-third"),
+		steps{engine.Hold("alone after the cluster had run", startedFor), waitfor.Evidence("ran-second")},
+		catalogue.Starting(engine.Mark("ran-second"), engine.Start(0, second), waitfor.Evidence("ran-third"),
 			engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run")),
 
 		leftAlone(faults.Nodes(second, third)),
@@ -83,7 +84,7 @@ func leftAlone(peers faults.Selector) []engine.Step {
 		[]engine.Step{engine.Inject("peers-killed", faults.Kill(), peers),
 			engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end")},
 		catalogue.Starting(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
-		[]engine.Step{engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end")},
+		[]engine.Step{engine.MoreOps(60), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end")},
 	)
 }
 
@@ -230,7 +231,7 @@ func frozenPeers() engine.Scenario {
 				engine.Inject("peers-frozen", faults.Pause(), engine.NotChosen("survivor")),
 				engine.Mark("left"), engine.Hold("both peers are frozen", noQuorumFor), engine.Mark("left-end"),
 				engine.Heal("peers-frozen"), engine.Converge("the peers run again"),
-				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(60), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

@@ -6,7 +6,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -34,14 +34,15 @@ func nodeKill() engine.Scenario {
 			steps := []engine.Step{engine.Mark("kills")}
 			for i := range patientKills {
 				kill := catalogue.Phase(catalogue.KillName(i), faults.Kill(), victims[i%len(victims)])
-				steps = append(steps, kill.Steps(catalogue.LastAnswers(), hold.Evidence("kills-end"))...)
+				steps = append(steps, kill.Steps(catalogue.LastAnswers(), waitfor.Evidence("kills-end"))...)
 			}
 			for i := range hastyKills {
 				name := catalogue.KillName(patientKills + i)
 				steps = append(steps, engine.Inject(name, faults.Kill(), victims[i%len(victims)]),
 					engine.Hold("one node down", catalogue.NodeDownFor), engine.Heal(name), catalogue.UntilRejoined(name))
 			}
-			steps = append(steps, engine.Converge("after the last kill"), hold.Evidence("kills-end"), engine.Mark("kills-end"))
+			steps = append(steps, engine.Converge("after the last kill"),
+				waitfor.Evidence("kills-end"), engine.Mark("kills-end"))
 			return catalogue.UnderLoad(failingOverQuickly(p, traffic.Standard(p)), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

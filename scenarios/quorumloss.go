@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -57,7 +57,7 @@ func losePair(n int, pair [2]cluster.NodeID) []engine.Step {
 		engine.Inject(second, faults.Kill(), faults.Nodes(pair[1])),
 		engine.Mark(lostMark(n)), engine.Hold("no quorum", noQuorumFor),
 	}, catalogue.Starting(
-		engine.Mark(firstMark(n)), engine.Heal(first), hold.Evidence(secondMark(n)),
+		engine.Mark(firstMark(n)), engine.Heal(first), waitfor.Evidence(secondMark(n)),
 		engine.Mark(secondMark(n)), engine.Heal(second),
 		engine.Converge(fmt.Sprintf("after the loss of %s and %s", pair[0], pair[1])),
 	), []engine.Step{engine.MoreOps(traffic.OpsBetween)})

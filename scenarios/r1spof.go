@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -47,7 +47,7 @@ func r1SPOF() engine.Scenario {
 				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")),
 				engine.Hold("its last answers arrive", r1LastAnswers),
 				engine.Mark("down"), engine.Hold("the node with the settings is down", r1DownFor), engine.Mark("returns"),
-				engine.Heal("kill"), engine.MoreOps(r1Ops), hold.Evidence("returned"), engine.Mark("returned"),
+				engine.Heal("kill"), engine.MoreOps(r1Ops), waitfor.Evidence("returned"), engine.Mark("returned"),
 				engine.Inject("wipe", faults.KillAndWipe(), settingsHolder()), engine.Hold("its disk is lost", r1WipedFor),
 				engine.Heal("wipe"), engine.Hold("the node is back with an empty disk", r1WipedFor),
 				engine.PauseLoad(), engine.ReadBack(), // StopLoad would wait longer for the audit records that are lost
@@ -91,14 +91,14 @@ func r1ToR3() engine.Scenario {
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start at R1"), engine.StartLoad(traffic.Control()), engine.MoreOps(r1Ops),
 				engine.Choose("holder", settingsHolder()),
-				engine.Mark("scale"), scale(3), engine.Converge("scaled to R3"), hold.Evidence("scaled"),
+				engine.Mark("scale"), scale(3), engine.Converge("scaled to R3"), waitfor.Evidence("scaled"),
 				engine.Mark("scaled"),
 				engine.Inject("kill-all", faults.Kill(), faults.All()), engine.Heal("kill-all"), engine.Converge("after kill-all"),
 				engine.MoreOps(r1Ops),
 				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")),
 				engine.Mark("down"), engine.MoreOps(r1Ops / 2), engine.MoreWrites(traffic.Settings, 3), engine.Mark("returns"),
 				engine.Heal("kill"), engine.Converge("all nodes are back"),
-				engine.MoreOps(r1Ops), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(r1Ops), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
@@ -47,7 +47,7 @@ func Scenario() engine.Scenario {
 				steps = append(steps, engine.Inject(name, faults.Kill(), on), engine.Hold("one node down", aclDownFor),
 					engine.Heal(name), engine.Converge("after "+name), engine.MoreOps(300))
 			}
-			return append(steps, hold.Traffic(), engine.PauseLoad(), WaitConfirmed(users), engine.Mark("confirmed"),
+			return append(steps, waitfor.Traffic(), engine.PauseLoad(), WaitConfirmed(users), engine.Mark("confirmed"),
 				engine.Do("every user tries everything at every node", func(ctx context.Context, r *engine.Run) error {
 					users.TryAll(ctx)
 					return canaries.Drain(ctx, r.Env)

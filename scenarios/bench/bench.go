@@ -15,12 +15,12 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 const (
-	startTimeout = rig.StartTimeout
+	startTimeout = testbed.StartTimeout
 	warmUp       = 300 * time.Millisecond // of each load, before it is measured
 )
 
@@ -104,7 +104,7 @@ func Run(ctx context.Context, o Options) ([]Row, error) {
 // withCluster calls f with clients of a new cluster.
 func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *session) error) error {
 	spec.RunID, spec.Name = o.RunID, "bench"
-	return rig.WithCluster(ctx, o.Backend, spec, func(c cluster.Cluster, key nkeys.KeyPair) error {
+	return testbed.WithCluster(ctx, o.Backend, spec, func(c cluster.Cluster, key nkeys.KeyPair) error {
 		s, err := connect(ctx, c, key, directly)
 		if err != nil {
 			return err

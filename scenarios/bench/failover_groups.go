@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -61,7 +61,7 @@ type elections struct {
 }
 
 func killBusiest(ctx context.Context, c cluster.Cluster, groups int) (elections, error) {
-	if err := rig.Converge(ctx, c); err != nil {
+	if err := testbed.Converge(ctx, c); err != nil {
 		return elections{}, err
 	}
 	await.Sleep(ctx, steadyFor)

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 )
 
 // benchStream is the Raft group of a session's stream.
@@ -20,7 +20,7 @@ func (s benchStream) start(ctx context.Context, node int) error {
 	return s.cluster.Nodes()[node].Start(ctx)
 }
 
-func (s benchStream) waitHealthy(ctx context.Context) error { return rig.Converge(ctx, s.cluster) }
+func (s benchStream) waitHealthy(ctx context.Context) error { return testbed.Converge(ctx, s.cluster) }
 
 func (s benchStream) leader(ctx context.Context) (int, error) {
 	stream, err := s.streams[0].Stream(ctx, "BENCH")

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	unibus "github.com/unibus/unibus/sut/client"
@@ -25,7 +25,7 @@ const (
 	ahead        = 4   // batches that a publisher may be ahead of its subscribers
 	clients      = 6   // requesters, and publishers that wait for each ack
 	unacked      = 256 // publishes in flight of one asynchronous publisher
-	answerIn     = rig.AnswerIn
+	answerIn     = testbed.AnswerIn
 	settleIn     = 20 * time.Second // for all nodes to know a subscription, for a stream to have a leader
 	settleEvery  = 20 * time.Millisecond
 )
@@ -100,7 +100,7 @@ func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair, via rout
 func (s *session) kind() cluster.Kind { return s.cluster.Spec().Build.Kind }
 
 func (s *session) create(ctx context.Context, config jetstream.StreamConfig) error {
-	return rig.CreateStream(ctx, s.streams[0], config)
+	return testbed.CreateStream(ctx, s.streams[0], config)
 }
 
 func (s *session) close() {
@@ -112,7 +112,7 @@ func (s *session) close() {
 // loop runs work in closed loops of several workers for d. It returns how often it ran a second.
 func (s *session) loop(ctx context.Context, workers int, d time.Duration,
 	work func(ctx context.Context, worker int) error) (float64, error) {
-	done, took, err := rig.Loop(ctx, workers, d, work)
+	done, took, err := testbed.Loop(ctx, workers, d, work)
 	for _, c := range s.conns {
 		err = errors.Join(err, c.LastError()) // such as a refused message, which has no answer of its own
 	}

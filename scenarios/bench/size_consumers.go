@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -120,7 +120,7 @@ func (s *session) newQueue(ctx context.Context, retention jetstream.RetentionPol
 	if err != nil {
 		return q, fmt.Errorf("create the consumer: %w", err)
 	}
-	return q, rig.Converge(ctx, s.cluster)
+	return q, testbed.Converge(ctx, s.cluster)
 }
 
 // measure returns the processor time of each phase, and the peak memory until its end.

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -116,5 +116,5 @@ func (s *session) addStreams(ctx context.Context, n int) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	return rig.Converge(ctx, s.cluster)
+	return testbed.Converge(ctx, s.cluster)
 }

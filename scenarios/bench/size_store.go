@@ -14,7 +14,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/unibus/unibus/reports/stats"
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -85,7 +85,7 @@ func (t *trial) fill(ctx context.Context, s *session) (cluster.Node, error) {
 			return nil, fmt.Errorf("fill the store: %w", err)
 		}
 	}
-	return s.cluster.Nodes()[leader], rig.Converge(ctx, s.cluster)
+	return s.cluster.Nodes()[leader], testbed.Converge(ctx, s.cluster)
 }
 
 // large returns the index of the node that leads the large stream, and the number of its messages.
@@ -143,7 +143,7 @@ func (t *trial) start(ctx context.Context, s *session, n cluster.Node) error {
 
 // whole fails unless all replicas of the large stream have as many messages as were written.
 func (t *trial) whole(ctx context.Context, s *session) error {
-	if err := rig.Converge(ctx, s.cluster); err != nil {
+	if err := testbed.Converge(ctx, s.cluster); err != nil {
 		return err
 	}
 	_, messages, err := s.large(ctx)

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -46,7 +46,7 @@ func (w *workstation) newSecrets() []engine.Step {
 		change("end of the old password", `sed -i 2d "$1"`),
 		w.script("end of the key of a node", "n3", "rm /var/lib/unibus/internal.nk"),
 		w.run("new key of a node", func(ctx context.Context) (int, error) { return w.deploy(ctx, "restart", "--yes", "n3") }),
-		engine.ConvergeFromNow("with new secrets"), hold.Evidence("secrets-end"), engine.Mark("secrets-end"),
+		engine.ConvergeFromNow("with new secrets"), waitfor.Evidence("secrets-end"), engine.Mark("secrets-end"),
 	}
 }
 
@@ -77,7 +77,7 @@ func (w *workstation) fourthNode() []engine.Step {
 		engine.Do("set up another host in its place", func(ctx context.Context, _ *engine.Run) error {
 			return errors.Join(w.writeNodes(3), w.hosts.ReplaceHost(ctx, id))
 		}),
-		engine.ConvergeFromNow("with three nodes again"), hold.Evidence("nodes-end"), engine.Mark("nodes-end"),
+		engine.ConvergeFromNow("with three nodes again"), waitfor.Evidence("nodes-end"), engine.Mark("nodes-end"),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -233,7 +233,7 @@ func (w *workstation) upgrade() []engine.Step {
 	return []engine.Step{
 		w.run("second build", w.buildSecond), w.run("dry run of the upgrade", upgrade()),
 		engine.Mark("upgrade"), w.run("rolling upgrade", upgrade("--yes")),
-		hold.Evidence("upgraded"), engine.Mark("upgraded"),
+		waitfor.Evidence("upgraded"), engine.Mark("upgraded"),
 		engine.ConvergeFromNow("after the rolling upgrade"), w.version(func(*engine.Run) string {
 			return secondVersion
 		}), engine.MoreOps(100),
@@ -275,7 +275,7 @@ func (w *workstation) certificates() []engine.Step {
 		steps = append(steps, generate(action+" of routes", "--"+action, "route"),
 			generate(action+" of clients", "--"+action, "client"), push(action+" on the hosts"))
 	}
-	return append(steps, hold.Evidence("certs-end"), engine.Mark("certs-end"),
+	return append(steps, waitfor.Evidence("certs-end"), engine.Mark("certs-end"),
 		w.onEachHost("certificate of the new authority", func(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
 			if _, _, err := w.login(ctx, w.path("alice.nk"), w.secret("client-trust.crt"), id); err != nil {
 				return err
@@ -313,7 +313,7 @@ func (w *workstation) deadHost() []engine.Step {
 		engine.ConvergeFromNow("the new host has caught up"),
 		w.run("new address and settings on the other hosts",
 			func(ctx context.Context) (int, error) { return w.deploy(ctx, "config", "--yes") }),
-		hold.Evidence("replaced"), engine.Mark("replaced"), engine.ConvergeFromNow("with the new host"),
+		waitfor.Evidence("replaced"), engine.Mark("replaced"), engine.ConvergeFromNow("with the new host"),
 	}
 }
 

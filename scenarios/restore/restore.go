@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -92,7 +92,7 @@ func Scenario() engine.Scenario {
 				engine.Do("add users and a room", u.add),
 				engine.Mark("backup"), command(backupExit, "backup", func() []string {
 					return []string{"backup", a.file("first.tar"), "--all-streams"}
-				}), hold.Evidence("backup-end"), engine.Mark("backup-end"),
+				}), waitfor.Evidence("backup-end"), engine.Mark("backup-end"),
 			}, append(a.faults(u), engine.ReadBack(), engine.StopLoad(), engine.Converge("at the end"))...)
 		},
 		Claims: claims,

@@ -19,7 +19,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/certs"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -68,8 +68,8 @@ func Scenario() engine.Scenario {
 				replaceNodeKey(order[2]), engine.Converge("after the third restart"),
 				w.install("only the new password", func() string { return w.next }, 1),
 				engine.Inject("kill-again", faults.Kill(), faults.Random(1)), engine.Hold("one node down", downFor),
-				engine.Heal("kill-again"), engine.Converge("with new secrets only"), hold.Evidence("rotated"),
-				engine.Mark("rotated"), hold.Traffic(),
+				engine.Heal("kill-again"), engine.Converge("with new secrets only"), waitfor.Evidence("rotated"),
+				engine.Mark("rotated"), waitfor.Traffic(),
 				w.logInToRoutes(oldPassword, &w.old), w.logInToRoutes(newPassword, &w.next),
 				w.logIn(oldKey, 0, false), w.logIn(newKey, 1, true))
 		},

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -79,13 +79,13 @@ func (o RoundTrip) steps(*engine.Plan) []engine.Step {
 		steps = append(steps, up.Restart(fmt.Sprintf("%s%d", Upgraded, i+1), true)...)
 		steps = append(steps, engine.MoreOps(opsBetween))
 	}
-	steps = append(steps, hold.Evidence("upgraded"), engine.Mark("upgraded"), engine.StopLoad(),
+	steps = append(steps, waitfor.Evidence("upgraded"), engine.Mark("upgraded"), engine.StopLoad(),
 		engine.Converge("after the upgrade"),
 		engine.StartLoad(o.clients(downgradeStream, downgradeBucket)...), engine.MoreOps(opsBefore), engine.Mark("downgrade"))
 	for i := range o.Size {
 		steps = append(steps, engine.Do(fmt.Sprintf("downgrade the next node: %d", i+1), down.next))
 	}
-	return append(steps, engine.Hold("every node downgraded", MixedFor), hold.Evidence("downgraded"),
+	return append(steps, engine.Hold("every node downgraded", MixedFor), waitfor.Evidence("downgraded"),
 		engine.Mark("downgraded"), engine.StopLoad(),
 		engine.StopAll(syscall.SIGTERM), engine.Do("compare the nodes' files with earlier ones", down.compare))
 }

@@ -74,7 +74,7 @@ var onlyImporters = []struct {
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/plan/generate", "scenarios/internal/app/tap", "scenarios/experiment/examples",
 			"scenarios/internal/app/drive", "scenarios/natstest", "sut/checkup", "scenarios/internal/plan/script",
-			"scenarios/internal/bench/rig", "scenarios/internal/bench/syncbench",
+			"scenarios/internal/bench/testbed", "scenarios/internal/bench/syncbench",
 			"scenarios/internal/catalogue/cost", "scenarios/internal/catalogue/uploads", "scenarios/internal/base/inventory"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
@@ -168,7 +168,7 @@ var floors = []string{
 	"scenarios/trackrecord",
 	"scenarios/bench",
 	"scenarios/internal/bench/syncbench",
-	"scenarios/internal/bench/rig",
+	"scenarios/internal/bench/testbed",
 	"scenarios/bisect",
 	"scenarios/runner",
 	"scenarios/internal/run/executor",
@@ -225,7 +225,7 @@ var floors = []string{
 	"scenarios/internal/app",
 	"scenarios/internal/app/drive",
 	"scenarios/internal/app/tap",
-	"scenarios/internal/catalogue/hold",
+	"scenarios/internal/catalogue/waitfor",
 	"scenarios/traffic",
 	"scenarios/internal/run/admit",
 	"scenarios/internal/run/label",

@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 )
@@ -60,7 +60,7 @@ func AfterSilence(r *engine.Run, seconds float64) float64 {
 
 // UnderLoad is [traffic.UnderLoad] with as much traffic as the claims need.
 func UnderLoad(clients []workload.Workload, steps ...engine.Step) []engine.Step {
-	return traffic.UnderLoad(clients, append(slices.Clip(steps), hold.Traffic())...)
+	return traffic.UnderLoad(clients, append(slices.Clip(steps), waitfor.Traffic())...)
 }
 
 // LastAnswers lets the answers arrive that a node sent before a fault hit it. They are no evidence
@@ -105,7 +105,7 @@ func (p FaultPhase) StepsFromInjection(during ...engine.Step) []engine.Step {
 
 func (p FaultPhase) end() []engine.Step {
 	return []engine.Step{
-		hold.Evidence(p.Name + "-end"), engine.Mark(p.Name + "-end"), engine.Heal(p.Name),
+		waitfor.Evidence(p.Name + "-end"), engine.Mark(p.Name + "-end"), engine.Heal(p.Name),
 		engine.Converge("after " + p.Name), engine.MoreOps(traffic.OpsBetween),
 	}
 }

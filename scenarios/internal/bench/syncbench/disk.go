@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 )
 
 const probeFor = 200 * time.Millisecond
@@ -75,7 +75,7 @@ func (d disk) syncTime(ctx context.Context) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	syncs, took, err := rig.Loop(ctx, 1, probeFor, func(context.Context, int) error {
+	syncs, took, err := testbed.Loop(ctx, 1, probeFor, func(context.Context, int) error {
 		_, err := f.Write(payload)
 		return cmp.Or(err, f.Sync())
 	})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/sut/await"
 )
 
@@ -67,7 +67,7 @@ func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 	err := await.Each(l.streams, func(i int) error {
 		c := l.config
 		c.Name, c.Subjects = l.stream(i), []string{l.stream(i) + ".*"}
-		return rig.CreateStream(ctx, t.conns[0], c)
+		return testbed.CreateStream(ctx, t.conns[0], c)
 	})
 	if err != nil {
 		return nil, err
@@ -82,7 +82,7 @@ func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 	}
 	return op, await.Each(l.clients, func(int) (err error) {
 		for i := 0; i < each && err == nil; i++ {
-			err = rig.Retry(ctx, func(ctx context.Context) error { return t.do(ctx, op) })
+			err = testbed.Retry(ctx, func(ctx context.Context) error { return t.do(ctx, op) })
 		}
 		return err
 	})
@@ -91,7 +91,7 @@ func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 // remove deletes the streams, whose upkeep would count towards the next load.
 func (l load) remove(ctx context.Context, t *target) error {
 	return await.Each(l.streams, func(i int) error {
-		return rig.Retry(ctx, func(ctx context.Context) error {
+		return testbed.Retry(ctx, func(ctx context.Context) error {
 			if err := t.conns[0].DeleteStream(ctx, l.stream(i)); !errors.Is(err, jetstream.ErrStreamNotFound) {
 				return err
 			}
@@ -134,7 +134,7 @@ func (l load) workers(ctx context.Context, t *target) (operation, error) {
 
 func (l load) consume(ctx context.Context, js jetstream.JetStream, jobs chan<- jetstream.Msg) error {
 	var consumer jetstream.Consumer
-	err := rig.Retry(ctx, func(ctx context.Context) (err error) {
+	err := testbed.Retry(ctx, func(ctx context.Context) (err error) {
 		consumer, err = js.CreateOrUpdateConsumer(ctx, l.stream(0), jetstream.ConsumerConfig{Durable: "worker"})
 		return err
 	})

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/scenarios/internal/bench/rig"
+	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 	"github.com/unibus/unibus/scenarios/workload"
 	unibus "github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/cluster"
@@ -31,7 +31,7 @@ func withTargets(ctx context.Context, backend cluster.Backend, specs []cluster.S
 	if len(specs) == 0 {
 		return f(nil)
 	}
-	return rig.WithCluster(ctx, backend, specs[0], func(c cluster.Cluster, key nkeys.KeyPair) error {
+	return testbed.WithCluster(ctx, backend, specs[0], func(c cluster.Cluster, key nkeys.KeyPair) error {
 		t := &target{Cluster: c}
 		for _, n := range c.Nodes() {
 			conn, err := unibus.Connect(ctx, unibus.Options{
@@ -69,7 +69,7 @@ func (t *target) do(ctx context.Context, op operation) error {
 // measure fails if any operation does.
 func (t *target) measure(ctx context.Context, clients int, window time.Duration, op operation) (Cost, error) {
 	before, errBefore := t.processorTime()
-	done, took, err := rig.Loop(ctx, clients, window, func(ctx context.Context, _ int) error { return t.do(ctx, op) })
+	done, took, err := testbed.Loop(ctx, clients, window, func(ctx context.Context, _ int) error { return t.do(ctx, op) })
 	after, errAfter := t.processorTime()
 	if err := cmp.Or(err, errBefore, errAfter); err != nil {
 		return Cost{}, err

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -80,7 +80,7 @@ func Running() engine.Scenario {
 				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), engine.Chosen("leader")), engine.Mark("wrong"),
 				engine.Hold("a follower is isolated", time.Second), engine.Heal("cut"),
 				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"),
-				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
+				waitfor.Evidence("wrong-end"), engine.Mark("wrong-end"),
 				engine.Heal("wrong"), afterClock(p), leadAll(w, "wrong"), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})
@@ -107,7 +107,7 @@ func clockAge() engine.Scenario {
 				engine.Hold("clock an hour ahead", clockWrongFor/2), countAged(w, "wrong"),
 				engine.Inject("restart", faults.Restart(), engine.Chosen("wrong")), engine.Heal("restart"),
 				engine.Hold("restarted with a wrong clock", clockWrongFor/2), countAged(w, "restarted"),
-				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
+				waitfor.Evidence("wrong-end"), engine.Mark("wrong-end"),
 				engine.Heal("wrong"), afterClock(p), leadAll(w, "wrong"), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -37,7 +37,7 @@ func ForeignData() engine.Scenario {
 			return catalogue.UnderLoad(traffic.Writers(p),
 				changeOwner(node, node, owner), engine.ExpectExit(node, wrongSettings, "belongs to node"),
 				engine.Mark("foreign"), engine.Start(0, node),
-				engine.Hold("on another node's data directory", foreignFor), hold.Evidence("own"), engine.Mark("own"),
+				engine.Hold("on another node's data directory", foreignFor), waitfor.Evidence("own"), engine.Mark("own"),
 				changeOwner(node, owner, node), engine.Start(0, node), engine.Converge("on its own data directory"),
 				engine.MoreOps(traffic.OpsBetween))
 		},

@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/flood"
 	"github.com/unibus/unibus/sut/await"
@@ -53,7 +53,7 @@ func GreedyClients() engine.Scenario {
 				engine.Do("one member takes what it gets", func(ctx context.Context, r *engine.Run) error {
 					return f.greedy(ctx, r, member)
 				}),
-				hold.Evidence("flood-end"), engine.Mark("flood-end"), engine.MoreOps(traffic.OpsBetween))
+				waitfor.Evidence("flood-end"), engine.Mark("flood-end"), engine.MoreOps(traffic.OpsBetween))
 		},
 		Claims: greedyClaims,
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
@@ -68,7 +68,7 @@ func userAdd(name, what string, needs []cluster.Capability, d time.Duration,
 				engine.Inject("quorum-lost", faults.Kill(), faults.Majority()), engine.Hold("requests in flight end", addInFlight),
 				engine.Mark("lost"), engine.Hold("users are added without a quorum", addNoQuorumFor), engine.Mark("back"),
 				engine.Heal("quorum-lost"), engine.Converge("with a quorum again"), engine.MoreOps(30),
-				hold.Evidence("logins"), hold.Traffic(), engine.PauseLoad(),
+				waitfor.Evidence("logins"), waitfor.Traffic(), engine.PauseLoad(),
 				engine.Do("add the same users at all nodes at once", func(ctx context.Context, _ *engine.Run) error {
 					return adders.Race(ctx)
 				}),

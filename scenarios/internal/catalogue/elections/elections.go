@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -87,7 +87,7 @@ func Scenario() engine.Scenario {
 				steps = append(steps, ph.counted()...)
 			}
 			return traffic.UnderLoad(append(traffic.Writers(p), &workload.WorkQueue{Target: traffic.JobsStream, Rate: 2},
-				backlog), append(steps, hold.Traffic())...)
+				backlog), append(steps, waitfor.Traffic())...)
 		},
 		Claims: claims,
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -44,7 +44,7 @@ func Starts() engine.Scenario {
 					steps = append(steps, catalogue.Restart(id)...)
 				}
 			}
-			return append(steps, engine.MoreOps(traffic.OpsBetween), hold.Traffic(), engine.StopLoad())
+			return append(steps, engine.MoreOps(traffic.OpsBetween), waitfor.Traffic(), engine.StopLoad())
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{traffic.StreamIntact(100), engine.Converged(r),
@@ -80,7 +80,7 @@ func Failover() engine.Scenario {
 					engine.Hold("one node down", failoverDown), engine.Heal(name), engine.Converge("after "+name),
 					engine.MoreOps(traffic.OpsBetween))
 			}
-			return append(steps, hold.Evidence("kills-end"), engine.Mark("kills-end"), hold.Traffic(), engine.StopLoad())
+			return append(steps, waitfor.Evidence("kills-end"), engine.Mark("kills-end"), waitfor.Traffic(), engine.StopLoad())
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("kills", "kills-end")

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/failover"
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -117,7 +117,7 @@ func (f faultSequence) steps(p *engine.Plan) []engine.Step {
 		}
 	}
 	return catalogue.UnderLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
-		hold.Evidence("faults-end"), engine.Mark("faults-end"))...)
+		waitfor.Evidence("faults-end"), engine.Mark("faults-end"))...)
 }
 
 func (f faultSequence) scenario() engine.Scenario {

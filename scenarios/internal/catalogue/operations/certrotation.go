@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/scenarios/certs"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -53,13 +53,13 @@ func CertRotation() engine.Scenario {
 					steps = append(steps, engine.Do("install "+f.Name, c.InstallInvalid(f)))
 				}
 			}
-			steps = append(steps, hold.Evidence("rotated"), engine.Mark("rotated"))
+			steps = append(steps, waitfor.Evidence("rotated"), engine.Mark("rotated"))
 			for _, id := range p.Nodes() {
 				steps = append(steps, catalogue.Restart(id)...)
 			}
 			return catalogue.UnderLoad(traffic.Writers(p),
 				append(steps, engine.Do("read the certificates of every node", c.CheckAfterRestart),
-					hold.Evidence("restarted"), engine.Mark("restarted"))...)
+					waitfor.Evidence("restarted"), engine.Mark("restarted"))...)
 		},
 		Claims: rotationClaims,
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -58,7 +58,7 @@ func Recovery() engine.Scenario {
 				engine.Do("start the survivor", func(ctx context.Context, r *engine.Run) error {
 					return r.StartNode(ctx, r.Chosen[survivor][0])
 				}),
-				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), hold.Evidence(grows), engine.Mark(grows),
+				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), waitfor.Evidence(grows), engine.Mark(grows),
 				engine.Heal("disks-lost"), engine.Converge("with two new nodes"), engine.MoreOps(traffic.OpsBetween))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

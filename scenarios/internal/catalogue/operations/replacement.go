@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -68,7 +68,7 @@ func Replacement() engine.Scenario {
 					r.Measure(nodeReplaced, c.Output(), map[string]any{"exit": exit})
 					return errors.Join(err, r.SetMembers(members...))
 				}),
-				engine.Converge("with the new node"), knowMembers(old), hold.Evidence("replaced"), engine.Mark("replaced"))
+				engine.Converge("with the new node"), knowMembers(old), waitfor.Evidence("replaced"), engine.Mark("replaced"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			replaces := engine.Window("replaces", "replaced")

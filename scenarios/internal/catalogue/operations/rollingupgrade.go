@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/upgrade"
 	"github.com/unibus/unibus/sut/cluster"
@@ -38,7 +38,8 @@ func RollingUpgrade(plain bool) engine.Scenario {
 			steps = append(steps, engine.Hold("both builds in the cluster", upgrade.MixedFor),
 				engine.MoreOps(traffic.OpsBetween))
 		}
-		return catalogue.UnderLoad(traffic.Writers(p), append(steps, hold.Evidence("upgraded"), engine.Mark("upgraded"))...)
+		return catalogue.UnderLoad(traffic.Writers(p), append(steps,
+			waitfor.Evidence("upgraded"), engine.Mark("upgraded"))...)
 	}
 	s.Claims = upgradeClaims
 	return s

@@ -1,4 +1,4 @@
-package hold
+package waitfor
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package hold_test
+package waitfor_test
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/catalogue/hold"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -29,7 +29,7 @@ func publish(ctx context.Context, rec *history.Recorder, client string, outage t
 }
 
 func TestHoldsEndWithTheirEvidence(t *testing.T) {
-	w, hit, evidence := engine.Window("from", "to"), []string{"hit"}, hold.Evidence("to")
+	w, hit, evidence := engine.Window("from", "to"), []string{"hit"}, waitfor.Evidence("to")
 	for name, c := range map[string]struct {
 		step          engine.Step
 		claim         check.Checker
@@ -43,8 +43,8 @@ func TestHoldsEndWithTheirEvidence(t *testing.T) {
 			check.CodeGapTooLong},
 		"enough acks":     {evidence, check.Availability{Window: w, Targets: hit, MinOK: 20}, 3, 5, ""},
 		"enough attempts": {evidence, check.NoAck{Window: w, Targets: hit, GraceSeconds: 2, MinAttempts: 30}, 99, 4, ""},
-		"enough ops":      {hold.Traffic(), check.Preconditions{MinOps: 100}, 0, 4, ""},
-		"enough messages": {hold.Traffic(), check.StreamAccounting{Target: "hit", MinAcked: 50}, 2, 6, check.CodeNoDrain},
+		"enough ops":      {waitfor.Traffic(), check.Preconditions{MinOps: 100}, 0, 4, ""},
+		"enough messages": {waitfor.Traffic(), check.StreamAccounting{Target: "hit", MinAcked: 50}, 2, 6, check.CodeNoDrain},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, err := engine.Planned(engine.Scenario{

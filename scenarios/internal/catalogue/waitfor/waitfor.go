@@ -1,7 +1,7 @@
-// Package hold has steps that wait until the claims of a scenario have their evidence. The steps read
+// Package waitfor has steps that wait until the claims of a scenario have their evidence. The steps read
 // what is needed from the claims, so a wait cannot be shorter than its bound. They judge nothing:
 // the run goes on after the limit, and the claim then fails with its figure.
-package hold
+package waitfor
 
 import (
 	"context"

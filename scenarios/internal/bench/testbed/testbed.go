@@ -1,5 +1,5 @@
-// Package rig has what the benchmarks share: a temporary cluster, and clients in closed loops.
-package rig
+// Package testbed has what the benchmarks share: a temporary cluster, and clients in closed loops.
+package testbed
 
 import (
 	"context"
