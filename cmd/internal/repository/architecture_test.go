@@ -161,115 +161,49 @@ func allowed(folder, dep string) bool {
 		"sut/internal/release", "sut/knownbugs", "sut/internal/serverbugs"})
 }
 
-// floors lists the packages of scenarios from the top down: each may import those that follow it. A
-// catalogue is made of steps and claims, which know no scenario; so a scenario can be added, and
-// written outside this module, without touching them.
-var floors = []string{
-	"scenarios/trackrecord",
-	"scenarios/bench",
-	"scenarios/internal/bench/syncbench",
-	"scenarios/internal/bench/testbed",
-	"scenarios/bisect",
-	"scenarios/runner",
-	"scenarios/internal/run/executor",
-	"scenarios/suite",
-	"scenarios/explore",
-	"scenarios/internal/explore/guest",
-	"scenarios/internal/explore/variant",
-	"scenarios/natstest",
-	"scenarios/simulated",
-	"scenarios/regress",
-	"scenarios/export",
-	"scenarios/internal/run/planfile",
-	"scenarios/experiment",
-	"scenarios",
-	"scenarios/internal/catalogue/nodes",
-	"scenarios/internal/catalogue/network",
-	"scenarios/internal/catalogue/disk",
-	"scenarios/internal/catalogue/clock",
-	"scenarios/internal/catalogue/operations",
-	"scenarios/internal/catalogue/daemon",
-	"scenarios/internal/catalogue/selftest",
-	"scenarios/internal/catalogue/everyday",
-	"scenarios/internal/catalogue/uploads",
-	"scenarios/internal/catalogue",
-	"scenarios/rehearsal",
-	"scenarios/upgrade",
-	"scenarios/restore",
-	"scenarios/secrets",
-	"scenarios/certs",
-	"scenarios/secondsite",
-	"scenarios/internal/catalogue/move",
-	"scenarios/internal/catalogue/cost",
-	"scenarios/internal/catalogue/elections",
-	"scenarios/internal/catalogue/regressions",
-	"scenarios/internal/catalogue/restart",
-	"scenarios/internal/catalogue/groups",
-	"scenarios/acl",
-	"scenarios/operator",
-	"scenarios/features",
-	"scenarios/engine/enginetest",
-	"scenarios/coverage",
-	"scenarios/internal/plan",
-	"scenarios/internal/plan/replicas",
-	"scenarios/internal/explore/raft",
-	"scenarios/internal/explore/leak",
-	"scenarios/internal/plan/promise",
-	"scenarios/internal/plan/load",
-	"scenarios/internal/plan/generate/story",
-	"scenarios/internal/plan/generate/crowd",
-	"scenarios/internal/plan/generate",
-	"scenarios/internal/plan/script",
-	"scenarios/internal/plan/planner",
-	"scenarios/internal/app/compose",
-	"scenarios/internal/app",
-	"scenarios/internal/app/drive",
-	"scenarios/internal/app/tap",
-	"scenarios/internal/catalogue/waitfor",
-	"scenarios/traffic",
-	"scenarios/internal/run/admit",
-	"scenarios/internal/run/label",
-	"scenarios/engine",
-	"scenarios/workload/access",
-	"scenarios/workload/flood",
-	"scenarios/workload/sampler",
-	"scenarios/workload/wire",
-	"scenarios/workload",
-	"scenarios/workload/pace",
-	"scenarios/internal/base/inventory",
-	"scenarios/room",
-	"scenarios/admission",
-	"scenarios/internal/base/queue",
-	"scenarios/internal/base/redact",
-	"scenarios/internal/base/stall",
-	"scenarios/internal/run/backend",
-	"scenarios/internal/base/machine",
-	"scenarios/internal/explore/bugs",
-	"scenarios/internal/base/exits",
-	"scenarios/internal/base/failover",
-	"scenarios/internal/base/subject",
-	"scenarios/internal/base/verb",
-	"scenarios/experiment/examples/shop",
-	"scenarios/experiment/examples/compose",
+// scenarioLayers lists the layers of the folder scenarios, the lowest first. A package may import its own layer and
+// the layers below it. So the engine knows no scenario, and a scenario can be added without touching the engine.
+//
+// An internal package belongs to the layer whose folder it is in. Released packages cannot move, so they are listed.
+var scenarioLayers = []struct {
+	name    string
+	folders string // below scenarios, with their subfolders; "." is only the package scenarios itself
+}{
+	{"base", "internal/base admission room"},
+	{"engine", "engine workload traffic"},
+	{"app", "internal/app"},
+	{"plan", "internal/plan"},
+	{"catalogue", "internal/catalogue . acl certs coverage engine/enginetest features operator rehearsal restore " +
+		"secondsite secrets upgrade"},
+	{"tools", "internal/run internal/explore internal/bench bench bisect experiment explore export natstest regress " +
+		"runner simulated suite trackrecord"},
+}
+
+// layerOf returns the index of a package's layer, or -1 if it has none. If two folders contain the package, the higher
+// layer counts.
+func layerOf(importPath string) int {
+	rel, err := filepath.Rel(module+"scenarios", importPath)
+	for i, layer := range slices.Backward(scenarioLayers) {
+		if err == nil && within(filepath.ToSlash(rel), strings.Fields(layer.folders)) {
+			return i
+		}
+	}
+	return -1
 }
 
 func TestScenariosImportDownwards(t *testing.T) {
-	unseen := slices.Clone(floors)
 	for _, p := range list(t, "./scenarios/...") {
-		rel := strings.TrimPrefix(p.ImportPath, module)
-		unseen = slices.DeleteFunc(unseen, func(floor string) bool { return floor == rel })
-		at := slices.Index(floors, rel)
-		if at < 0 {
-			t.Errorf("%s has no floor: put it above the packages that it imports", rel)
+		own := layerOf(p.ImportPath)
+		if own < 0 {
+			t.Errorf("%s is in no layer: move it into the folder of its layer", p.ImportPath)
+			continue
 		}
 		for _, imp := range p.Imports {
-			if to := slices.Index(floors, strings.TrimPrefix(imp, module)); to >= 0 && to < at {
-				t.Errorf("%s imports %s, which stands above it", rel, floors[to])
+			if other := layerOf(imp); other > own {
+				t.Errorf("%s, in the layer %s, imports %s from the higher layer %s", p.ImportPath,
+					scenarioLayers[own].name, imp, scenarioLayers[other].name)
 			}
 		}
-	}
-	if len(unseen) > 0 {
-		t.Errorf("the floors %q have no package", unseen)
 	}
 }
 
