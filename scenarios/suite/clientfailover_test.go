@@ -10,7 +10,7 @@ var _ = Describe("A client", func() {
 		proof := run() // the steps of ../clientfailover.go, with eight kinds of clients
 
 		It("loses a follower of its stream, and then the leader", func() {
-			Expect(proof).To(Play(fault+" follower of BUS/ORDERS", "wait 1s", "heal", fault+" leader of BUS/ORDERS"))
+			Expect(proof).To(HaveSteps(fault+" follower of BUS/ORDERS", "wait 1s", "heal", fault+" leader of BUS/ORDERS"))
 		})
 		It("is served again in time", func() {
 			Expect(proof).To(Prove("*-served"))

@@ -11,9 +11,9 @@ var _ = Describe("A cluster that starts cold", func() {
 		proof := run() // the steps of ../coldstart.go, while clients write
 
 		It("is stopped as a whole in three ways, and started node by node", func() {
-			Expect(proof).To(Play("stop all nodes with SIGTERM", "start *, * apart"))
-			Expect(proof).To(Play("stop all nodes with SIGKILL", "start *, * apart"))
-			Expect(proof).To(Play("stop all nodes with SIGTERM", "wipe the disk of *", "start *, * apart"))
+			Expect(proof).To(HaveSteps("stop all nodes with SIGTERM", "start *, * apart"))
+			Expect(proof).To(HaveSteps("stop all nodes with SIGKILL", "start *, * apart"))
+			Expect(proof).To(HaveSteps("stop all nodes with SIGTERM", "wipe the disk of *", "start *, * apart"))
 		})
 		It("converges every time", func() {
 			Expect(proof).To(Prove("converged"))
@@ -27,7 +27,7 @@ var _ = Describe("A cluster that starts cold", func() {
 		proof := run()
 
 		It("is stopped, loses the disks, and starts node by node", func() {
-			Expect(proof).To(Play("stop all nodes with SIGTERM", "wipe the disks of *, *", "start *, 5s apart"))
+			Expect(proof).To(HaveSteps("stop all nodes with SIGTERM", "wipe the disks of *, *", "start *, 5s apart"))
 		})
 		It("converges", func() {
 			Expect(proof).To(Prove("converged"))

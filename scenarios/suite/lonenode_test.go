@@ -11,11 +11,11 @@ var _ = Describe("A lone node", func() {
 			proof := run() // the steps of ../lonenode.go, while clients write
 
 			It("starts alone on an empty store, and again after the cluster has run", func() {
-				Expect(proof).To(Play("start "+node, "wait until * answers", "wait 10s", "start *", "wait until * answers"))
-				Expect(proof).To(Play("stop all nodes with SIGTERM", "start "+node, "wait until * answers", "wait 10s"))
+				Expect(proof).To(HaveSteps("start "+node, "wait until * answers", "wait 10s", "start *", "wait until * answers"))
+				Expect(proof).To(HaveSteps("stop all nodes with SIGTERM", "start "+node, "wait until * answers", "wait 10s"))
 			})
 			It("loses both peers to SIGKILL", func() {
-				Expect(proof).To(Play("kill n?,n?", "wait 20s", "heal"))
+				Expect(proof).To(HaveSteps("kill n?,n?", "wait 20s", "heal"))
 			})
 			It("is not ready", func() {
 				Expect(proof).To(Prove("never-ready-*"))
@@ -39,7 +39,7 @@ var _ = Describe("A lone node", func() {
 		proof := run()
 
 		It("loses both peers to SIGKILL", func() {
-			Expect(proof).To(Play("choose the survivor: leader of meta", "make the node of survivor the leader of ORDERS",
+			Expect(proof).To(HaveSteps("choose the survivor: leader of meta", "make the node of survivor the leader of ORDERS",
 				"kill all nodes but survivor", "wait 20s"))
 		})
 		It("is not ready", func() {
@@ -54,7 +54,7 @@ var _ = Describe("A lone node", func() {
 		proof := run()
 
 		It("is the meta leader, and hears nothing from them", func() {
-			Expect(proof).To(Play("choose the survivor: leader of meta", "pause all nodes but survivor", "wait 12s"))
+			Expect(proof).To(HaveSteps("choose the survivor: leader of meta", "pause all nodes but survivor", "wait 12s"))
 		})
 		It("is not ready", func() {
 			Expect(proof).To(Prove("never-ready-*"))

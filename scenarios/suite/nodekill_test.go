@@ -11,8 +11,8 @@ var _ = Describe("A cluster whose leaders and followers are killed in turn (node
 	proof := run() // the steps of ../nodekill.go, while clients write and consume
 
 	DescribeTable("loses a node to SIGKILL, once at rest and once in a row of kills", func(victim string) {
-		Expect(proof).To(Play("kill "+victim, "wait 1s", "heal"))
-		Expect(proof).To(Play("kill "+victim, "wait 3s", "heal"))
+		Expect(proof).To(HaveSteps("kill "+victim, "wait 1s", "heal"))
+		Expect(proof).To(HaveSteps("kill "+victim, "wait 3s", "heal"))
 	},
 		Entry("the leader of a stream", "leader of BUS/ORDERS"),
 		Entry("a follower of that stream", "follower of BUS/ORDERS"),

@@ -9,9 +9,9 @@ var _ = Describe("A cluster that loses two of its three nodes (quorum-loss)", sc
 	proof := run() // the steps of ../quorumloss.go, while clients write
 
 	It("loses each pair to SIGKILL, and gets it back node by node", func() {
-		Expect(proof).To(Play("kill n1", "kill n2", "wait 12s", "heal", "heal"))
-		Expect(proof).To(Play("kill n1", "kill n3", "wait 12s", "heal", "heal"))
-		Expect(proof).To(Play("kill n2", "kill n3", "wait 12s", "heal", "heal"))
+		Expect(proof).To(HaveSteps("kill n1", "kill n2", "wait 12s", "heal", "heal"))
+		Expect(proof).To(HaveSteps("kill n1", "kill n3", "wait 12s", "heal", "heal"))
+		Expect(proof).To(HaveSteps("kill n2", "kill n3", "wait 12s", "heal", "heal"))
 	})
 	It("acknowledges no write", func() {
 		Expect(proof).To(Prove("no-ack-*"))

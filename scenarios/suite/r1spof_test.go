@@ -10,8 +10,8 @@ var _ = Describe("A control plane with one replica", func() {
 		proof := run() // the steps of ../r1spof.go, while clients write settings
 
 		It("loses the node with its settings to SIGKILL, and later that node's disk", func() {
-			Expect(proof).To(Play("kill the nodes of holder", "wait 200ms", "wait 10s", "heal"))
-			Expect(proof).To(Play("kill-and-wipe replica of CONTROL/KV_UNIBUS_settings", "wait 3s", "heal"))
+			Expect(proof).To(HaveSteps("kill the nodes of holder", "wait 200ms", "wait 10s", "heal"))
+			Expect(proof).To(HaveSteps("kill-and-wipe replica of CONTROL/KV_UNIBUS_settings", "wait 3s", "heal"))
 		})
 		It("is a single point of failure", func() {
 			Expect(proof).To(Refute("r1-available", "r1-durable"))
@@ -28,7 +28,7 @@ var _ = Describe("A control plane with one replica", func() {
 		proof := run()
 
 		It("loses all nodes to SIGKILL, and then the one that had the only replica", func() {
-			Expect(proof).To(Play("scale the buckets to R3", "kill all nodes", "heal", "kill the nodes of holder", "heal"))
+			Expect(proof).To(HaveSteps("scale the buckets to R3", "kill all nodes", "heal", "kill the nodes of holder", "heal"))
 		})
 		It("takes writes meanwhile", func() {
 			Expect(proof).To(Prove("scales-under-load"))

@@ -17,9 +17,9 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
-// Play matches a proof whose run took these steps, one right after the other. A step may have a *. Only what is done
-// to the nodes counts, not the clients' steps or the waits for a condition.
-func Play(steps ...string) types.GomegaMatcher {
+// HaveSteps matches a proof whose history has these steps, one right after the other. It runs nothing. A step
+// may contain the wildcard *. Only what was done to the nodes counts, not client steps or waits for a condition.
+func HaveSteps(steps ...string) types.GomegaMatcher {
 	return objecting(func(p *reports.Proof) []string {
 		h, err := reports.ReadHistory(filepath.Join(harness.Config.OutDir, p.Evidence.Scenario))
 		if err != nil {
@@ -32,7 +32,7 @@ func Play(steps ...string) types.GomegaMatcher {
 	})
 }
 
-// aside has the verbs that do nothing to a node. [Play] sees all others, also one that is added later.
+// aside has the verbs that do nothing to a node. [HaveSteps] sees all others, including new verbs.
 var aside = []string{verb.WaitOps, verb.WaitHealthy, verb.WaitReady, verb.WaitEvidence, verb.Converge, verb.Settle,
 	verb.Mark, verb.Inspect, verb.StartClients, verb.PauseClients, verb.ResumeClients, verb.ReadBack}
 
