@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/spelling"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/suite"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
 func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
 )
 
 var _ = Describe("The rest of the catalogue", func() {

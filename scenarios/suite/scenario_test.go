@@ -16,7 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/scenarios/admission"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
-	"github.com/unibus/unibus/scenarios/internal/run/label"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
 // Queued begins the phase of a scenario that waits.
