@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 )
 
@@ -106,10 +107,10 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string
 	m.Night.Earlier, m.Command = record.Add(tonight), fmt.Sprintf("chaos nightly --seed %d", tonight.Seed)
 	m.Command += " --backend " + n.opts.Backend
 	if n.planFile != "" {
-		m.Command += fmt.Sprintf(" --plan %q", n.planFile)
+		m.Command += " --plan " + text.ShellWord(n.planFile)
 	}
 	if n.policyFile != "" {
-		m.Command += fmt.Sprintf(" --policy %q", n.policyFile)
+		m.Command += " --policy " + text.ShellWord(n.policyFile)
 	}
 	admission, err := n.admit(&record, m, explored)
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -109,7 +110,7 @@ func (n *night) once(ctx context.Context, done *bool, step func() error) error {
 }
 
 func (n *night) sayHowToResume() {
-	c := fmt.Sprintf("%s nightly --resume --out %q", os.Args[0], n.opts.Out)
+	c := text.ShellWord(os.Args[0]) + " nightly --resume --out " + text.ShellWord(n.opts.Out)
 	if n.opts.Shard != "" {
 		c += " --shard " + n.shard.String()
 	}
