@@ -98,7 +98,8 @@ func (s *session) applyShard() error {
 	}
 	slices.Sort(s.planned)
 	if r := s.opts.resumed; r != nil && r.allShards && sh.Count > 0 {
-		s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) })
+		elsewhere := func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) }
+		s.list = slices.DeleteFunc(s.list, elsewhere)
 	} else {
 		s.list = sh.pick(s.list)
 	}
