@@ -84,7 +84,7 @@ func (s *attemptSearch) walk(root, relative string) error {
 	for _, e := range entries {
 		below := filepath.Join(relative, e.Name())
 		hidden := strings.HasPrefix(e.Name(), ".") && e.Name() != RunsFolder
-		if !e.IsDir() || hidden || strings.Count(below, string(filepath.Separator)) >= maxBundleDepth {
+		if hidden || strings.Count(below, string(filepath.Separator)) >= maxBundleDepth || !isFolder(dir, e) {
 			continue
 		}
 		if err := s.walk(root, below); err != nil {
@@ -92,6 +92,16 @@ func (s *attemptSearch) walk(root, relative string) error {
 		}
 	}
 	return nil
+}
+
+// isFolder follows a symbolic link, since a user may have put a subfolder on another disk. The limit on the depth ends
+// a cycle of links.
+func isFolder(parent string, e fs.DirEntry) bool {
+	if e.Type()&fs.ModeSymlink == 0 {
+		return e.IsDir()
+	}
+	info, err := os.Stat(filepath.Join(parent, e.Name()))
+	return err == nil && info.IsDir()
 }
 
 func isBundleFile(e fs.DirEntry) bool { return e.Name() == HistoryFile || e.Name() == EvidenceFile }
@@ -152,13 +162,15 @@ func (s *attemptSet) addBundle(b foundBundle) {
 }
 
 // locate reports whether the set has the attempt with the given evidence, and notes dir as its bundle. Among several
-// copies of a bundle it prefers the one that is named after the scenario.
+// copies of a bundle it prefers the shortest path that is named after the scenario.
 func (s *attemptSet) locate(evidence, dir string) bool {
 	a := s.byEvidence[evidence]
 	if a == nil {
 		return false
 	}
-	if a.Dir == "" || strings.TrimSuffix(filepath.Base(dir), StalledSuffix) == a.Scenario {
+	named := func(path string) bool { return strings.TrimSuffix(filepath.Base(path), StalledSuffix) == a.Scenario }
+	better := named(dir) && (!named(a.Dir) || len(dir) < len(a.Dir))
+	if a.Dir == "" || better {
 		a.Dir = dir
 	}
 	return true

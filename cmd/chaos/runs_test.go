@@ -333,6 +333,38 @@ func TestTheGateJudgesEvidenceThatAKillLeftSealed(t *testing.T) {
 	f.gate(exitFail, "This binary has failed b")
 }
 
+func TestTheDefaultSettingsExplainNoFailure(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("ab", withAnotherSync)
+	f.run("B")
+	f.gate(exitFail, "This binary has failed b")
+}
+
+func TestAFileAmongTheRegressionsIsTheSameScenario(t *testing.T) {
+	f := newProofsFolder(t)
+	f.run("C")
+	plan := func(ev *reports.Evidence) {
+		ev.Plan = reports.Plan{Run: "whole", Scenarios: []string{"a", "b", "own-C"}}
+	}
+	run := reports.Run{Info: reports.RunInfo{ID: "whole"}, Scenarios: []string{"a", "b", "own-C"}}
+	_, err := run.Begin(f.dir)
+	f.must(err)
+	for _, name := range run.Scenarios {
+		writeBundleOf(t, filepath.Join(f.dir, name), false, plan)
+	}
+	f.gate(exitOK, "failed c in an earlier run")
+}
+
+func TestALinkedSubfolderHidesNoFailure(t *testing.T) {
+	f, elsewhere := newProofsFolder(t), newProofsFolder(t)
+	f.run("ab")
+	f.must(os.Symlink(".", filepath.Join(f.dir, "latest")))
+	f.gate(exitOK, "run r1, 2 bundles")
+	f.must(os.Symlink(elsewhere.dir, filepath.Join(f.dir, "soak")))
+	elsewhere.run("B")
+	f.gate(exitFail, "This binary has failed b")
+}
+
 func TestNamingBundlesHidesNoFailure(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")

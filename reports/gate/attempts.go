@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -14,7 +15,7 @@ import (
 //
 //	A failure of this binary stops the gate, unless the judged run started later and passed that same scenario.
 //
-// A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not cancel the
+// A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not outweigh the
 // failure, and neither must a retried shard, a resumed run or a lost bundle. Only a whole new run does, and even then
 // the gate names the failure. The run must have started after the failure, because otherwise one could leave a run
 // unfinished, and resume it whenever a scenario fails.
@@ -54,6 +55,17 @@ func (g Gate) judgedRun(d *Decision, c Choice, bundles []judged, proofs map[stri
 	return run
 }
 
+// proofOfFile returns the run's proof of a user's file, or nil. 'chaos run Lost.yaml' calls the file "lost", and a run
+// with --regressions calls the same file "own-Lost".
+func (r judgedRun) proofOfFile(name string) *reports.Proof {
+	for scenario, p := range r.proofs {
+		if strings.EqualFold(scenario, "own-"+name) {
+			return p
+		}
+	}
+	return nil
+}
+
 // earliest treats the zero time as not set.
 func earliest(known, t time.Time) time.Time {
 	if known.IsZero() || t.Before(known) {
@@ -70,7 +82,7 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) {
 			continue
 		}
-		counted := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)])
+		counted := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)], run.proofOfFile(a.Scenario))
 		earlier := a.Started.Before(run.started)
 		passedSince := earlier && counted != nil && counted.Status == reports.StatusPass
 		thisBinary := a.Binary == run.binary
@@ -86,14 +98,14 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 			d.note("Another binary has failed %s since %s", a)
 		case passedSince:
 			d.note("This binary failed %s in an earlier run %s", a)
-		case !g.sameSettings(a, counted, run):
+		case g.settingsExplain(a, counted, run):
 			d.note("This binary failed %s with other settings %s", a)
 		case !stopped[a.Scenario] && g.accepts(a.Dir):
 			d.note("This binary failed %s in a way that the gate accepts %s", a)
 		default:
 			stopped[a.Scenario] = true
 			d.add(cmp.Or(a.Dir, a.Scenario), Failed, "This binary has failed %s %s. %s %s", a.Scenario, whenAndWhere(a),
-				a.Why, howToPass(a, counted, run))
+				a.Why, howToPass(counted != nil))
 		}
 	}
 }
@@ -116,14 +128,12 @@ func whenAndWhere(a reports.Attempt) string {
 	return "(" + facts + ")"
 }
 
-func howToPass(a reports.Attempt, counted *reports.Proof, run judgedRun) string {
-	switch {
-	case counted == nil:
-		return "The judged run lacks that scenario. Only a whole new run that includes it, and passes, clears the failure."
-	case a.Run.ID == run.id:
-		return "A retry within a run does not clear a failure. Only a whole new run does, with another seed or run id."
+func howToPass(judgedRunHasIt bool) string {
+	if judgedRunHasIt {
+		return "The gate passes only on a whole new run. Shards form a new run only with another seed or --run-id."
 	}
-	return "Only a whole new run that passes clears the failure."
+	return "The judged run lacks that scenario. Include it in a whole new run (a file with --regressions). If the " +
+		"failure was no fault of the build, use a new output folder."
 }
 
 // accepts reports whether a bundle passes by the gate's own judgement, as it can with accept_costs.
@@ -141,27 +151,28 @@ const (
 	defaultFileSystem = "journaled"
 )
 
-// sameSettings reports whether an attempt had the settings of the judged run. counted is the run's proof of the same
-// scenario. If that is nil, each setting of the attempt must be the default, or have been used in the run.
-func (g Gate) sameSettings(a reports.Attempt, counted *reports.Proof, run judgedRun) bool {
-	fileSystem := cmp.Or(a.Settings.FileSystem, defaultFileSystem)
-	if counted != nil {
-		ev := counted.Evidence
-		return fileSystem == cmp.Or(ev.Build.FileSystem, defaultFileSystem) && a.Settings.Sync == ev.Build.Sync &&
-			a.Settings.UpgradedFrom == ev.UpgradedFrom
+// settingsExplain reports whether a failed attempt had a setting that is neither the default nor that of the judged
+// run. counted is the run's proof of the same scenario. If it is nil, any scenario of the run stands in for it.
+func (g Gate) settingsExplain(a reports.Attempt, counted *reports.Proof, run judgedRun) bool {
+	if counted != nil && a.Settings.UpgradedFrom != counted.Evidence.UpgradedFrom {
+		return true
 	}
 	setsSync := func(scenario string) bool { return g.SetsSync != nil && g.SetsSync(scenario) }
-	sameSync := a.Settings.Sync == defaultSync || setsSync(a.Scenario)
-	sameFileSystem := fileSystem == defaultFileSystem
+	otherSync := a.Settings.Sync != defaultSync && !setsSync(a.Scenario)
+	otherFileSystem := cmp.Or(a.Settings.FileSystem, defaultFileSystem) != defaultFileSystem
 	for scenario, p := range run.proofs {
-		if p.Evidence.Variant == "" && !setsSync(scenario) && p.Evidence.Build.Sync == a.Settings.Sync {
-			sameSync = true
+		standsIn := counted == nil && p.Evidence.Variant == ""
+		if p != counted && !standsIn {
+			continue
 		}
-		if p.Evidence.Build.FileSystem == fileSystem {
-			sameFileSystem = true
+		if p.Evidence.Build.Sync == a.Settings.Sync && !setsSync(scenario) {
+			otherSync = false
+		}
+		if p.Evidence.Build.FileSystem == a.Settings.FileSystem {
+			otherFileSystem = false
 		}
 	}
-	return sameSync && sameFileSystem
+	return otherSync || otherFileSystem
 }
 
 // whyMissing explains that the judged run has no usable bundle of a scenario that it planned.
