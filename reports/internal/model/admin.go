@@ -7,125 +7,142 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// judgeAdministration judges the answers to requests that change a stream or describe it.
-func (s *stream) judgeAdministration() {
+// This file checks the responses to stream management requests: that a stream exists exactly when
+// it should, has its last confirmed configuration, rejects what it must reject, and is available
+// again after the faults.
+
+// checkAdminCalls checks the responses to requests that modify or describe the stream.
+func (s *stream) checkAdminCalls() {
 	for _, c := range s.calls {
-		if c.code == errNoStream && c.calm && c.config == nil && c.consumer == "" {
-			if !s.judgeExistence(c) {
+		if c.errCode == errNoStream && c.stable && c.config == nil && c.consumer == "" {
+			if !s.checkNotLost(c) {
 				return
 			}
 		}
 		switch c.api {
 		case apiInfo:
-			s.judgeConfig(c)
+			s.checkReportedConfig(c)
 		case apiCreate, apiUpdate:
-			s.judgeEdit(c)
+			s.checkAcceptedConfig(c)
 		case apiPurge:
-			s.judgeDenial(c, "purge", func(x *streamConfig) bool { return x.DenyPurge })
+			s.checkDenial(c, "purge", func(x *streamConfig) bool { return x.DenyPurge })
 		case apiMsgDelete:
-			s.judgeDenial(c, "deletion of a message", func(x *streamConfig) bool { return x.DenyDelete })
-			s.judgeDeletion(c)
+			s.checkDenial(c, "deletion of a message", func(x *streamConfig) bool { return x.DenyDelete })
+			s.checkMessageDeletion(c)
 		}
 	}
 }
 
-// judgeExistence judges an answer that does not know the stream.
-func (s *stream) judgeExistence(c *call) bool {
-	known := s.exists(span(c.Invoke-semantics.WireSpreads, c.answered)) ||
-		c.Invoke >= s.audit && s.exists(span(s.audit, c.answered))
-	return s.demand(streamLost, !known, ops(c), "%v is gone, and nothing deleted it.", s)
+// checkNotLost checks a response that says the stream does not exist, and reports whether that is
+// allowed. A new stream has [semantics.WireSpreads] to become known on all nodes, except in the
+// audit, when the cluster has already settled.
+func (s *stream) checkNotLost(c *call) bool {
+	mustBeKnown := s.existedThroughout(span(c.Invoke-semantics.WireSpreads, c.answeredAt)) ||
+		c.Invoke >= s.auditStart && s.existedThroughout(span(s.auditStart, c.answeredAt))
+	return s.require(streamLost, !mustBeKnown, ops(c), "%v is gone, and nothing deleted it.", s)
 }
 
-func (s *stream) judgeConfig(c *call) {
-	info, _ := answer[streamInfo](c)
-	if got := semantics.ParseConfig(info.Config); got != nil && info.led() && c.calm {
-		undone := s.cancelled(c.answered) && s.configs.ever(always, func(x *streamConfig) bool {
+// checkReportedConfig checks that a stream info from the leader shows a configuration that may have
+// been active.
+func (s *stream) checkReportedConfig(c *call) {
+	info, _ := decodeResponse[streamInfo](c)
+	if got := semantics.ParseConfig(info.Config); got != nil && info.fromLeader() && c.stable {
+		scalingUndone := s.moveCancelledBy(c.answeredAt) && s.configs.ever(wholeRun, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
-		s.demand(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return x.Essence() == got.Essence() && (x.Replicas == got.Replicas || undone)
+		s.require(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
+			return x.Essence() == got.Essence() && (x.Replicas == got.Replicas || scalingUndone)
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
 }
 
-// cancelled reports whether an operator may have cancelled a move by a time. That undoes a scaling too.
-func (s *stream) cancelled(by int64) bool {
+// moveCancelledBy reports whether an operator may have cancelled a move of the stream by time t.
+// Cancelling also reverts a change of the replica count.
+func (s *stream) moveCancelledBy(t int64) bool {
 	return slices.ContainsFunc(s.model.calls, func(c *call) bool {
-		return c.From <= by && strings.Contains(c.Key, ".CANCEL_MOVE.") && strings.HasSuffix(c.Key, "."+s.name)
+		return c.From <= t && strings.Contains(c.Key, ".CANCEL_MOVE.") && strings.HasSuffix(c.Key, "."+s.name)
 	})
 }
 
-// invalid reports whether a call asks for a configuration that no server may accept.
-func (c *call) invalid() bool {
+// hasInvalidConfig reports whether the call requests a stream configuration that no server may
+// accept.
+func (c *call) hasInvalidConfig() bool {
 	return c.config != nil && (c.config.Invalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
 }
 
-func (s *stream) judgeEdit(c *call) {
+// checkAcceptedConfig checks that a successful create or update request was valid and did not
+// change an immutable setting.
+func (s *stream) checkAcceptedConfig(c *call) {
 	if c.effect != yes {
 		return
 	}
-	if !s.demand(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
+	if !s.require(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
 		return
 	}
-	s.demand(wronglyAccepted, c.config.Invalid() == "", ops(c), "%v accepted %s.", s, c.config.Invalid())
-	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.by == c })
-	s.demand(wronglyAccepted, s.inherits || !others.always(c.window(), func(x *streamConfig) bool {
+	s.require(wronglyAccepted, c.config.Invalid() == "", ops(c), "%v accepted %s.", s, c.config.Invalid())
+	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.setBy == c })
+	s.require(wronglyAccepted, s.mayInherit || !others.always(c.window(), func(x *streamConfig) bool {
 		return x.Fixes(c.config)
 	}), ops(c), "%v accepted a change of a setting that is fixed.", s)
 }
 
-// judgeDenial demands that a stream refuses a removal if, and only if, it is configured to.
-func (s *stream) judgeDenial(c *call, what string, denies func(*streamConfig) bool) {
+// checkDenial checks that the stream denies a purge or a message deletion if and only if it is
+// configured to.
+func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bool) {
 	if c.effect == yes {
-		s.demand(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
+		s.require(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
 			what)
-	} else if c.calm && (c.code == errSealed || strings.HasSuffix(c.reason, "not permitted")) {
-		s.demand(wrongRefusal, s.configs.ever(c.window(), denies), ops(c), "%v denied a %s that it allows.", s, what)
+	} else if c.stable && (c.errCode == errSealed || strings.HasSuffix(c.errText, "not permitted")) {
+		s.require(wrongRefusal, s.configs.ever(c.window(), denies), ops(c), "%v denied a %s that it allows.", s, what)
 	}
 }
 
-func (s *stream) judgeDeletion(c *call) {
+// checkMessageDeletion checks that a message deletion fails with "not found" only if the message
+// may have been absent.
+func (s *stream) checkMessageDeletion(c *call) {
 	const errNoSequence = 10043
-	notFound := c.code == errNoSequence || c.code == errMsgDelete && strings.Contains(c.reason, "no message found")
-	if e := s.named(c); e != nil && c.calm && notFound {
-		s.demand(ackedMissing, !e.must(c.window()), ops(e.by, c), "%v did not find sequence %d to delete it.", s, e.seq)
+	notFound := c.errCode == errNoSequence || c.errCode == errMsgDelete && strings.Contains(c.errText, "no message found")
+	if e := s.deletionTarget(c); e != nil && c.stable && notFound {
+		s.require(ackedMissing, !e.mustBePresent(c.window()), ops(e.publish, c),
+			"%v did not find sequence %d to delete it.", s, e.seq)
 	}
 }
 
-// judgeNames demands that the cluster knows the streams that exist, and no others.
-func (m *model) judgeNames() {
+// checkStreamLists checks that responses name the streams that exist, and no others.
+func (m *model) checkStreamLists() {
 	for _, c := range m.calls {
-		if !c.calm || c.effect != yes {
+		if !c.stable || c.effect != yes {
 			continue
 		}
-		if names, complete := c.listed(); names != nil {
+		if names, complete := c.listedStreams(); names != nil {
 			for _, name := range names {
-				m.judgeListed(c, name)
+				m.checkListedStream(c, name)
 			}
 			for _, s := range m.streams {
 				if complete && s.account == c.account && !slices.Contains(names, s.name) {
-					s.judgeExistence(c)
+					s.checkNotLost(c)
 				}
 			}
 		}
 	}
 }
 
-// listed returns the streams that an answer knows of, and whether it must name all.
-func (c *call) listed() (names []string, complete bool) {
-	q, understood := request[struct {
+// listedStreams returns the streams that the response names, and whether it must name every stream
+// of the account. names is nil for an API that does not name streams.
+func (c *call) listedStreams() (names []string, complete bool) {
+	q, understood := decodeRequest[struct {
 		Subject string
 		Offset  int
 	}](c)
-	all := understood && q.Subject == "" && q.Offset == 0
+	unfiltered := understood && q.Subject == "" && q.Offset == 0
 	switch c.api {
 	case apiInfo:
 		return []string{c.stream}, false
 	case apiNames:
-		a, ok := answer[struct{ Streams []string }](c)
-		return append([]string{}, a.Streams...), ok && all
+		a, ok := decodeResponse[struct{ Streams []string }](c)
+		return append([]string{}, a.Streams...), ok && unfiltered
 	case apiList:
-		a, ok := answer[struct {
+		a, ok := decodeResponse[struct {
 			Streams []struct{ Config struct{ Name string } }
 			Missing []string
 		}](c)
@@ -133,58 +150,61 @@ func (c *call) listed() (names []string, complete bool) {
 		for _, s := range a.Streams {
 			names = append(names, s.Config.Name)
 		}
-		return names, ok && all
+		return names, ok && unfiltered
 	}
 	return nil, false
 }
 
-func (m *model) judgeListed(c *call, name string) {
-	if before := m.lives(c.account, name, span(0, c.answered)); len(before) > 0 {
-		m.demand(streamCameBack, len(m.lives(c.account, name, c.window())) > 0, ops(c),
-			"%v exists although it was deleted.", before[len(before)-1])
+// checkListedStream checks that a stream named in the response to c may have existed at that time.
+func (m *model) checkListedStream(c *call, name string) {
+	if earlier := m.incarnations(c.account, name, span(0, c.answeredAt)); len(earlier) > 0 {
+		m.require(streamCameBack, len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
+			"%v exists although it was deleted.", earlier[len(earlier)-1])
 	} else if slices.ContainsFunc(m.calls, func(o *call) bool { return o.api == apiCreate && o.stream == name }) {
-		m.demand(streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
+		m.require(streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
 	}
 }
 
-// judgeLiveness demands that a stream answers the last attempts of the audit.
-func (s *stream) judgeLiveness() {
+// checkLiveness checks that the stream served the audit's last info request, get and publish.
+// Earlier attempts may fail.
+func (s *stream) checkLiveness() {
 	last := map[string]*call{}
 	for _, c := range s.calls {
-		if c.Invoke >= s.audit && c.calm && !c.interpreted {
+		if c.Invoke >= s.auditStart && c.stable && !c.special {
 			last[c.api] = c
 		}
 	}
 	if c := last[apiInfo]; c != nil {
-		info, _ := answer[streamInfo](c)
-		s.demand(streamStalled, info.led() || c.code == errNoStream, ops(c),
-			"%v has no leader that answers after the faults: %s.", s, c.failure())
-		if !info.led() {
+		info, _ := decodeResponse[streamInfo](c)
+		s.require(streamStalled, info.fromLeader() || c.errCode == errNoStream, ops(c),
+			"%v has no leader that answers after the faults: %s.", s, c.failureText())
+		if !info.fromLeader() {
 			return
 		}
 	}
 	if c := last[apiMsgGet]; c != nil {
-		s.demand(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failure())
+		s.require(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failureText())
 	}
 	if c := last[apiPublish]; c != nil && last[apiInfo] != nil && s.configs.always(c.window(), func(x *streamConfig) bool {
 		return x.Listens(c.Key) && !x.NoAck
 	}) {
-		s.demand(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failure())
+		s.require(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failureText())
 	}
 }
 
-// stalled reports whether a call got no answer, or one that says that the stream is out of order.
+// stalled reports whether the call got no response, or an error that means the stream is
+// unavailable. A stream that is merely full has not stalled.
 func (c *call) stalled() bool {
 	const sequenceMismatch, offline = 10063, 10118
-	return c.answered == forever || slices.Contains([]int{errUnavailable, sequenceMismatch, offline}, c.code) ||
-		c.code == errStore && !strings.HasPrefix(c.reason, "maximum")
+	return c.answeredAt == forever || slices.Contains([]int{errUnavailable, sequenceMismatch, offline}, c.errCode) ||
+		c.errCode == errStore && !strings.HasPrefix(c.errText, "maximum")
 }
 
-// failure says how a call ended.
-func (c *call) failure() string {
+// failureText describes why the call failed, for the text of a violation.
+func (c *call) failureText() string {
 	switch {
-	case c.code != 0:
-		return c.reason
+	case c.errCode != 0:
+		return c.errText
 	case c.Err != "":
 		return c.Err
 	}

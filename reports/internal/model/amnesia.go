@@ -11,65 +11,87 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// What an outage takes from a node, by the traits that do so.
+// This file decides when a stream is allowed to lose data.
+//
+// No server can keep data that a quorum of its replicas has lost. So a loss is allowed if faults
+// hit a quorum, and none of those nodes could catch up in between. What may be lost depends on the
+// fault and on the stream's storage:
+//
+//	the nodes lost   the stream has          what may be gone
+//	their disks      any storage             the stream
+//	their power      periodic syncs or       writes since the last sync, including
+//	                 persist_mode: async     the creation of the stream
+//	their process,   persist_mode: async     writes that were still buffered
+//	uncleanly
+//	their process    storage: memory         all messages; on a single server, the stream too
+//
+// For example, an R3 memory stream may lose its messages if n1 and n2 are killed together, but not
+// if n2 is killed a minute after n1 has returned.
+//
+// Each permitted loss is a discontinuity, which starts a new incarnation (see stream.go). Messages
+// that were already durable carry over into the new incarnation and are still required.
+
+// The fault traits that make a node lose each kind of state.
 const (
-	losesMemory  = history.FaultEndsProcess | history.FaultFailsDisk
-	losesBuffers = semantics.LosesBuffers
-	losesCache   = history.FaultLosesUnsynced
-	losesDisk    = history.FaultLosesData
+	losesMemory   = history.FaultEndsProcess | history.FaultFailsDisk
+	losesBuffers  = semantics.LosesBuffers
+	losesUnsynced = history.FaultLosesUnsynced
+	losesDisk     = history.FaultLosesData
 )
 
-// An outage is a fault on one node, or its stop, exit or start.
+// An outage is a fault on one node, or a stop, exit or start of that node.
 type outage struct {
 	Span
-	node     string
-	traits   history.FaultTraits
-	caughtUp int64 // by then its peers have given back what it lost
+	node       string
+	traits     history.FaultTraits
+	caughtUpBy int64 // by then, the node has recovered from its peers whatever it lost
 }
 
-// findOutages takes a node to have caught up once the cluster converges, or has had the time of an election
-// without any outage.
+// findOutages sets m.outages and m.fakeSyncSince. A node counts as caught up once the cluster has
+// converged, or once [semantics.Election] has passed without an outage on any node.
 func (m *model) findOutages() {
-	var busy semantics.Spans
-	m.lies = forever
+	var anyOutage semantics.Spans
+	m.fakeSyncSince = forever
 	for _, f := range history.Faults(m.h) {
 		during := span(f.Decided, f.Until())
 		if f.InForce != 0 && f.Healed == 0 && !f.Action {
 			during.To = semantics.Converged(m.h, during.To)
 		}
 		if impact.Of(f.Kind).Has(impact.FakesSync) {
-			m.lies = min(m.lies, f.Decided)
+			m.fakeSyncSince = min(m.fakeSyncSince, f.Decided)
 		}
-		busy = append(busy, during)
+		anyOutage = append(anyOutage, during)
 		for _, node := range f.Nodes {
 			m.outages = append(m.outages, outage{Span: during, node: node, traits: f.Traits})
 		}
 	}
-	started := map[string]int64{} // next, by node
+	nextStart := map[string]int64{} // by node; the loop runs backward in time
 	for _, e := range slices.Backward(semantics.Restarts(m.h)) {
 		traits := history.FaultEndsProcess
-		if x, _ := e.Exit(); x.Code != 0 || e.Name == semantics.NodeKilled {
+		if exit, _ := e.Exit(); exit.Code != 0 || e.Name == semantics.NodeKilled {
 			traits |= history.FaultKills
 		} else if e.Name == semantics.NodeWiped {
 			traits |= losesDisk
 		}
 		for _, node := range e.Nodes {
 			if e.Name == semantics.NodeStarted {
-				started[node] = e.At
+				nextStart[node] = e.At
 			}
-			if e.Name != history.NodeExited { // the healing of a fault records no start
-				busy = append(busy, span(e.At, cmp.Or(started[node], forever)))
+			// An exit is not paired with a start, because healing a fault records no start event.
+			if e.Name != history.NodeExited {
+				anyOutage = append(anyOutage, span(e.At, cmp.Or(nextStart[node], forever)))
 			}
 			m.outages = append(m.outages, outage{Span: span(e.At, e.At), node: node, traits: traits})
 		}
 	}
-	busy = busy.Merged()
+	anyOutage = anyOutage.Merged()
 	for i, o := range m.outages {
-		m.outages[i].caughtUp = min(semantics.Converged(m.h, o.To), busy.FirstGap(o.To, semantics.Election).To)
+		m.outages[i].caughtUpBy = min(semantics.Converged(m.h, o.To), anyOutage.FirstGap(o.To, semantics.Election).To)
 	}
 }
 
-// lastOutage returns the last moment of a span at which a node had an outage with one of some traits, or -1.
+// lastOutage returns the last moment in the span at which some node had an outage with any of the
+// traits, or -1.
 func (m *model) lastOutage(during Span, traits history.FaultTraits) int64 {
 	last := int64(-1)
 	for _, o := range m.outages {
@@ -80,87 +102,96 @@ func (m *model) lastOutage(during Span, traits history.FaultTraits) int64 {
 	return last
 }
 
-// amnesias returns the troubled times in which a quorum of a group had outages with some traits, and none had
-// caught up in between. The group existed during a span, on some of the holders; nil stands for any nodes.
-func (m *model) amnesias(replicas int, holders []string, existed Span, traits history.FaultTraits) (all []Span) {
-	hits := slices.DeleteFunc(slices.Clone(m.outages), func(o outage) bool {
+// quorumOutages returns the unstable periods in which a quorum of a Raft group had outages with any
+// of the traits, without time to catch up in between. The group has the given number of replicas,
+// and existed during the given span. holders lists the nodes that may have hosted it; nil means any
+// node.
+func (m *model) quorumOutages(replicas int, holders []string, existed Span,
+	traits history.FaultTraits) (periods []Span) {
+	relevant := slices.DeleteFunc(slices.Clone(m.outages), func(o outage) bool {
 		return !o.traits.Has(traits) || !o.Overlaps(existed) || holders != nil && !slices.Contains(holders, o.node)
 	})
-	for _, last := range hits {
+	for _, last := range relevant {
 		nodes := map[string]bool{}
-		for _, o := range hits {
-			if span(o.From, o.caughtUp).Has(last.From) {
+		for _, o := range relevant {
+			if span(o.From, o.caughtUpBy).Has(last.From) {
 				nodes[o.node] = true
 			}
 		}
-		if i := slices.IndexFunc(m.trouble, last.Overlaps); i >= 0 && len(nodes) > replicas/2 {
-			all = append(all, m.trouble[i])
+		if i := slices.IndexFunc(m.unstablePeriods, last.Overlaps); i >= 0 && len(nodes) > replicas/2 {
+			periods = append(periods, m.unstablePeriods[i])
 		}
 	}
-	return slices.Compact(all)
+	return slices.Compact(periods)
 }
 
-// forgettings returns the ruptures in which the stream of some calls may lose messages, and break no promise.
-func (m *model) forgettings(calls []*call) (all []rupture) {
+// permittedLosses returns the discontinuities in which a stream may lose data without breaking a
+// guarantee, given all calls to that stream name.
+func (m *model) permittedLosses(calls []*call) (losses []discontinuity) {
 	holders, clustered := m.placement(calls)
 	for _, c := range calls {
 		if c.config == nil || c.effect == no {
 			continue
 		}
-		existed := inForce(c, calls)
-		add := func(traits history.FaultTraits, reach int64, deletes bool) {
-			for _, during := range m.amnesias(c.config.Replicas, holders, existed, traits) {
-				all = append(all, rupture{during, forever, during.To, true, deletes, reach})
+		existed := configActiveSpan(c, calls)
+		add := func(traits history.FaultTraits, lossWindow int64, mayDeleteStream bool) {
+			for _, during := range m.quorumOutages(c.config.Replicas, holders, existed, traits) {
+				losses = append(losses, discontinuity{during, forever, during.To, true, mayDeleteStream, lossWindow})
 			}
 		}
 		async := c.config.PersistMode == "async"
 		add(losesDisk, forever, true)
 		if c.config.Storage == "memory" {
-			add(losesMemory, forever, !clustered) // the meta group creates it again
+			add(losesMemory, forever, !clustered) // in a cluster, the meta group recreates the stream
 		}
 		if async {
 			add(losesBuffers, semantics.WireSpreads, false)
 		}
-		if async || m.Unsynced || m.lastOutage(since(m.lies), losesCache) >= 0 {
-			add(losesCache|losesDisk, m.syncedWithin(), true)
+		if async || m.Unsynced || m.lastOutage(since(m.fakeSyncSince), losesUnsynced) >= 0 {
+			add(losesUnsynced|losesDisk, m.maxSyncDelay(), true)
 		}
 	}
-	return all
+	return losses
 }
 
-// syncedWithin is how long a write may wait for a periodic sync, without a fault.
-func (m *model) syncedWithin() int64 {
-	const usual = 2 * time.Minute
-	return int64(cmp.Or(m.SyncInterval, usual)) + semantics.Aftermath
+// maxSyncDelay returns how long a write may have to wait for a periodic sync, in the absence of
+// faults.
+func (m *model) maxSyncDelay() int64 {
+	const defaultSyncInterval = 2 * time.Minute
+	return int64(cmp.Or(m.SyncInterval, defaultSyncInterval)) + semantics.Aftermath
 }
 
-// inForce returns when the storage and the replicas that a call asks for may have been those of its stream.
-func inForce(c *call, calls []*call) Span {
+// configActiveSpan returns when the storage type and the replica count requested by c may have
+// applied to the stream. calls holds all calls to that stream name.
+func configActiveSpan(c *call, calls []*call) Span {
 	during := since(c.From)
 	for _, o := range calls {
 		if o.config == nil || o.effect != yes {
 			continue
 		}
 		deletes := func(d *call) bool {
-			return d.api == apiDelete && d.effect != no && d.window().Overlaps(span(min(o.From, c.From), c.latest))
+			return d.api == apiDelete && d.effect != no && d.window().Overlaps(span(min(o.From, c.From), c.effectBy))
 		}
-		switch inFiles := c.config.Storage == "memory" && o.config.Storage != "memory"; {
-		case inFiles && c.effect == maybe && o.To < c.From && !slices.ContainsFunc(calls, deletes):
-			return never // the name was taken
-		case inFiles && c.From < o.From && (c.latest < o.From || !slices.ContainsFunc(calls, deletes)):
+		// A stream's storage type is immutable. So a confirmed file stream rules out the memory
+		// stream that c requested, unless a deletion may have come between them.
+		switch storageConflict := c.config.Storage == "memory" && o.config.Storage != "memory"; {
+		case storageConflict && c.effect == maybe && o.To < c.From && !slices.ContainsFunc(calls, deletes):
+			return never // the name was already in use
+		case storageConflict && c.From < o.From && (c.effectBy < o.From || !slices.ContainsFunc(calls, deletes)):
 			during.To = min(during.To, o.To)
-		case c.latest < o.From:
-			during.To = min(during.To, o.spread)
+		case c.effectBy < o.From:
+			during.To = min(during.To, o.propagatedBy)
 		}
 	}
 	return during
 }
 
-// movesPeers matches the subjects of requests that give a group other nodes.
+// movesPeers matches the subjects of requests that move a Raft group to other nodes.
 var movesPeers = regexp.MustCompile(`MOVE|EVACUATE`)
 
-// placement returns the nodes that have held the stream of some calls, or nil if the answers may not name all.
-// It also reports whether a meta group has placed the stream.
+// placement returns the nodes that have hosted a stream, given all calls to that stream name.
+// holders is nil if the responses may not name every such node. clustered reports whether a meta
+// group placed the stream.
 func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 	known := !slices.ContainsFunc(m.calls, func(c *call) bool { return movesPeers.MatchString(c.Key) }) &&
 		!slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool { return f.Action })
@@ -170,17 +201,18 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 			continue
 		}
 		peers = cmp.Or(peers, c.config.Peers())
-		named := 0
-		if info, _ := answer[streamInfo](c); info.Cluster != nil && info.Cluster.Leader != "" {
+		namedPeers := 0
+		if info, _ := decodeResponse[streamInfo](c); info.Cluster != nil && info.Cluster.Leader != "" {
 			group := info.Cluster
-			holders, named = append(holders, group.Leader), 1+len(group.Replicas)
+			holders, namedPeers = append(holders, group.Leader), 1+len(group.Replicas)
 			for _, r := range group.Replicas {
 				holders = append(holders, r.Name)
 			}
-			clustered = clustered || group.Name != "" && group.Name != group.Leader // a single leaf is its own cluster
+			// A standalone leaf node reports its own name as the cluster name.
+			clustered = clustered || group.Name != "" && group.Name != group.Leader
 		}
 		clustered = clustered || c.effect == yes && c.config.Replicas > 1
-		known = known && peers == c.config.Peers() && (c.api == apiUpdate || named >= c.config.Replicas)
+		known = known && peers == c.config.Peers() && (c.api == apiUpdate || namedPeers >= c.config.Replicas)
 	}
 	if !known {
 		return nil, clustered
@@ -188,45 +220,49 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 	return holders, clustered
 }
 
-// spares reports whether a rupture cannot take what was written by a time.
-func (m *model) spares(r rupture, written int64) bool {
-	safe := later(written, r.reach)
-	return safe < r.window.From && !m.troubled(span(written, safe))
+// survives reports whether a write that was made by the given time had become durable before
+// discontinuity r. The write's whole loss window must have been stable.
+func (m *model) survives(r discontinuity, written int64) bool {
+	safe := later(written, r.lossWindow)
+	return safe < r.window.From && !m.unstable(span(written, safe))
 }
 
-// inherited returns the acknowledged entries of the life before that an amnesia has spared, or a restore
-// has brought back.
-func (s *stream) inherited() (all []*entry) {
-	if s.before == nil {
+// inheritedEntries returns the previous incarnation's acknowledged entries that this incarnation
+// must also have had, because they were durable before a data loss or were restored from a
+// snapshot.
+func (s *stream) inheritedEntries() (entries []*entry) {
+	if s.prev == nil {
 		return nil
 	}
 	restored := s.restoredUpTo()
-	for _, e := range s.before.entries {
-		acknowledged := e.was != nil || e.by != nil && e.by.effect == yes
-		if acknowledged && (e.seq <= restored || s.spares(s.past, e.stored.To)) {
-			all = append(all, e)
+	for _, e := range s.prev.entries {
+		acknowledged := e.inheritedFrom != nil || e.publish != nil && e.publish.effect == yes
+		if acknowledged && (e.seq <= restored || s.survives(s.startedBy, e.stored.To)) {
+			entries = append(entries, e)
 		}
 	}
-	return all
+	return entries
 }
 
-// restoredUpTo returns the last sequence of a snapshot of the life before, if only its restore can have made
-// this life. Otherwise it returns 0. A client restores the snapshot that it took last.
+// restoredUpTo returns the last sequence in the snapshot from which this incarnation was restored.
+// It returns 0 unless a confirmed restore of the previous incarnation is the only call that can
+// have created the stream. It relies on each client restoring the snapshot that it took last.
 func (s *stream) restoredUpTo() uint64 {
-	made := slices.DeleteFunc(s.all(), func(c *call) bool { return !c.creates() })
+	creations := slices.DeleteFunc(s.allCalls(), func(c *call) bool { return !c.mayCreateStream() })
 	confirms := func(c *call) bool { // an unfinished restore may leave an empty stream
-		return c.api == apiRestored && c.answered != forever && c.code == 0 && c.Invoke > made[0].Invoke
+		return c.api == apiRestoreDone && c.answeredAt != forever && c.errCode == 0 && c.Invoke > creations[0].Invoke
 	}
-	if len(made) != 1 || made[0].api != apiRestore || s.past.amnesia || !slices.ContainsFunc(s.all(), confirms) {
+	if len(creations) != 1 || creations[0].api != apiRestore || s.startedBy.dataLoss ||
+		!slices.ContainsFunc(s.allCalls(), confirms) {
 		return 0
 	}
 	var snapshot *call
 	for _, c := range s.model.calls {
-		if c.api == apiSnapshot && c.Client == made[0].Client && c.Invoke < made[0].Invoke {
+		if c.api == apiSnapshot && c.Client == creations[0].Client && c.Invoke < creations[0].Invoke {
 			snapshot = c
 		}
 	}
-	if r, _ := request[streamInfo](made[0]); r.State != nil && slices.Contains(s.before.calls, snapshot) {
+	if r, _ := decodeRequest[streamInfo](creations[0]); r.State != nil && slices.Contains(s.prev.calls, snapshot) {
 		return r.State.Last
 	}
 	return 0

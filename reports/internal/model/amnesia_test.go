@@ -80,7 +80,7 @@ func amnesiaExamples() []example {
 	return []example{
 		told("an ack after a restore", streamLost, "", restored(func(s story) { s.fill("a") })),
 		told("a confirmed restore", streamLost, "", restored(func(s story) {
-			s.request("$JS."+apiRestored+".S.id", history.Message{}, answerf(`{}`))
+			s.request("$JS."+apiRestoreDone+".S.id", history.Message{}, answerf(`{}`))
 		})),
 		told("an ack after a deletion without an answer", streamLost, "", func(s story, broken bool) {
 			s.request("$JS.API."+apiDelete+".S", history.Message{})
@@ -100,7 +100,7 @@ func amnesiaExamples() []example {
 			s.send("b", acked(2))
 			s.api(apiDelete+".S", "", `{}`)
 			s.api(apiRestore+".S", `{"state":{"last_seq":1},"config":`+configOfS("")+`}`, `{}`)
-			s.request("$JS."+apiRestored+".S.id", history.Message{}, answerf(`{}`))
+			s.request("$JS."+apiRestoreDone+".S.id", history.Message{}, answerf(`{}`))
 			s.audits()
 			s.finds(ifElse(broken, 1, 2), "")
 		}),
@@ -109,7 +109,7 @@ func amnesiaExamples() []example {
 			s.api(apiSnapshot+".S", "", `{}`)
 			s.api(apiDelete+".S", "", `{}`)
 			s.api(apiRestore+".S", `{"state":{"last_seq":1},"config":`+configOfS("")+`}`, `{}`)
-			s.request("$JS."+apiRestored+".S.id", history.Message{}, ifElse(broken, []history.Message{{Data: `{}`}}, nil)...)
+			s.request("$JS."+apiRestoreDone+".S.id", history.Message{}, ifElse(broken, []history.Message{{Data: `{}`}}, nil)...)
 			s.audits()
 			s.describes("", contents{})
 		}),
@@ -186,7 +186,7 @@ func excuseExamples() []example {
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
 				First: 1, Last: 3, Msgs: ifElse[uint64](broken, 2, 3)}}
 		}),
-		told("back for a moment", cameBack, `"max_msgs":1,`, func(s story, broken bool) {
+		told("back for a moment", notRemoved, `"max_msgs":1,`, func(s story, broken bool) {
 			s.fill("a", "b")
 			s.finds(1, ifElse(broken, "a", ""))
 			s.finds(1, "")

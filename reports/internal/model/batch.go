@@ -8,6 +8,16 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file handles atomic batches and fast batches (ADR-50).
+//
+// The response to a single batch message does not say whether that message was stored. For an
+// atomic batch, the outcome of the commit is copied to every message. If the commit of three
+// messages is acked with sequence 10, they are treated as plain publishes acked with 8, 9 and 10.
+// If the commit timed out, observing any one message reveals where the others must be.
+//
+// A fast batch is not atomic, so its messages stay "maybe stored", and only the final ack is
+// checked.
+
 var (
 	batchPartial = &Rule{"batch-not-atomic",
 		"A stream stores all messages of an atomic batch, one behind the other, or none (ADR-50)."}
@@ -19,38 +29,42 @@ var (
 
 func batchRules() []*Rule { return []*Rule{batchPartial, batchVoid, batchGap} }
 
-// batch is the messages that a client sent under one id.
+// A batch is the set of messages that a client sent under one batch ID.
 type batch struct {
 	id     string
 	fast   bool
 	sent   []*call
-	commit *call // the last of sent, or nil
+	commit *call // the message that ends the batch, or nil
 }
 
-// stores returns the messages that a commit stores.
-func (b *batch) stores() []*call {
+// storedOnCommit returns the messages that a commit stores. An "eob" (end of batch) commit message
+// is not stored itself.
+func (b *batch) storedOnCommit() []*call {
 	if b.commit != nil && b.commit.Wire.Get("Nats-Batch-Commit") == "eob" {
 		return b.sent[:len(b.sent)-1]
 	}
 	return b.sent
 }
 
-// whole reports whether the client sent an atomic batch to its end, without a gap.
-func (b *batch) whole() bool {
-	return b.commit != nil && number(b.commit.Wire.Get("Nats-Batch-Sequence")) == uint64(len(b.sent)) &&
+// sentCompletely reports whether the client sent every message of an atomic batch, including the
+// commit.
+func (b *batch) sentCompletely() bool {
+	return b.commit != nil && parseUint(b.commit.Wire.Get("Nats-Batch-Sequence")) == uint64(len(b.sent)) &&
 		!slices.ContainsFunc(b.sent, func(c *call) bool { return c.Outcome == history.Failed })
 }
 
-// findBatches gives each message of a batch the outcome of its commit. The rules for single
-// messages then hold for it.
+// findBatches groups the publishes into batches, and derives each message's outcome from the commit
+// of its batch.
 func (m *model) findBatches() {
 	byID := map[string]*batch{}
 	for _, c := range m.calls {
 		id, commits := c.Wire.Get("Nats-Batch-Id"), c.Wire.Get("Nats-Batch-Commit") != ""
-		t := strings.Split(c.Wire.Reply, ".") // ends with id, flow, gap mode, sequence, operation, $FI
-		fast := len(t) >= 6 && t[len(t)-1] == "$FI"
+		// A fast batch's reply subject ends in ID.FLOW.GAPMODE.SEQUENCE.OPERATION.$FI. Operation 2 is
+		// the commit.
+		tokens := strings.Split(c.Wire.Reply, ".")
+		fast := len(tokens) >= 6 && tokens[len(tokens)-1] == "$FI"
 		if fast {
-			id, commits = t[len(t)-6], t[len(t)-2] == "2"
+			id, commits = tokens[len(tokens)-6], tokens[len(tokens)-2] == "2"
 		}
 		if id == "" {
 			continue
@@ -65,59 +79,62 @@ func (m *model) findBatches() {
 	}
 	for _, b := range m.batches {
 		if b.fast {
-			m.settleFast(b)
+			m.resolveFastBatch(b)
 		} else {
-			m.settleAtomic(b)
+			m.resolveAtomicBatch(b)
 		}
 	}
 }
 
-func (m *model) settleAtomic(b *batch) {
-	outcome, stores := call{effect: no, Span: never}, b.stores()
-	if b.commit != nil && (b.whole() || b.commit.effect == yes) {
+// resolveAtomicBatch gives each message of b the outcome of the commit. If the commit was acked,
+// each message also gets its own sequence and becomes a plain publish.
+func (m *model) resolveAtomicBatch(b *batch) {
+	outcome, stored := call{effect: no, Span: never}, b.storedOnCommit()
+	if b.commit != nil && (b.sentCompletely() || b.commit.effect == yes) {
 		outcome = *b.commit
 	}
 	if outcome.effect == yes {
 		ack := outcome.ack
-		acksWholeBatch := b.whole() && ack.Count == uint64(len(stores)) && ack.Seq >= ack.Count
-		if !m.demand(batchVoid, acksWholeBatch, ops(b.commit),
+		acksWholeBatch := b.sentCompletely() && ack.Count == uint64(len(stored)) && ack.Seq >= ack.Count
+		if !m.require(batchVoid, acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
-			b.id, len(stores)) {
+			b.id, len(stored)) {
 			outcome.effect, outcome.To, outcome.ack = maybe, forever, pubAck{}
 		}
 	}
 	for i, c := range b.sent {
-		c.interpreted, c.ack = true, pubAck{}
-		if i == len(stores) || outcome.effect == no {
+		c.special, c.ack = true, pubAck{}
+		if i == len(stored) || outcome.effect == no {
 			c.effect, c.Span = no, never
 			continue
 		}
-		c.effect, c.Span, c.latest, c.spread = outcome.effect, outcome.Span, outcome.latest, outcome.spread
-		c.stream, c.answered, c.calm, c.code = outcome.stream, outcome.answered, outcome.calm, outcome.code
+		c.effect, c.Span, c.effectBy, c.propagatedBy = outcome.effect, outcome.Span, outcome.effectBy, outcome.propagatedBy
+		c.stream, c.answeredAt, c.stable, c.errCode = outcome.stream, outcome.answeredAt, outcome.stable, outcome.errCode
 		if c.effect == yes {
-			c.interpreted, c.ack = false, pubAck{Stream: c.stream, Seq: outcome.ack.Seq - uint64(len(stores)-1-i)}
+			c.special, c.ack = false, pubAck{Stream: c.stream, Seq: outcome.ack.Seq - uint64(len(stored)-1-i)}
 		}
 	}
 }
 
-// settleFast keeps the final ack only if it counts all messages. Any other may be about an earlier
-// one.
-func (m *model) settleFast(b *batch) {
+// resolveFastBatch marks the messages of b as possibly stored. It keeps the final ack only if that
+// counts every message, because any other ack may refer to an earlier message.
+func (m *model) resolveFastBatch(b *batch) {
 	acked := b.commit != nil && b.commit.effect == yes && b.commit.ack.Count == uint64(len(b.sent))
 	for _, c := range b.sent {
-		if c.interpreted = true; c.Outcome != history.Failed && (!acked || c != b.commit) {
-			c.effect, c.Span, c.ack, c.code, c.stream = maybe, since(c.Invoke), pubAck{}, 0, ""
-			c.latest = m.settled(max(c.Complete, c.Invoke) + semantics.Election)
-			c.spread = c.latest
+		if c.special = true; c.Outcome != history.Failed && (!acked || c != b.commit) {
+			c.effect, c.Span, c.ack, c.errCode, c.stream = maybe, since(c.Invoke), pubAck{}, 0, ""
+			c.effectBy = m.propagationDeadline(max(c.Complete, c.Invoke) + semantics.Election)
+			c.propagatedBy = c.effectBy
 		}
 		if acked && c != b.commit {
-			c.latest = b.commit.answered
+			c.effectBy = b.commit.answeredAt
 		}
 	}
 }
 
-// seeBatches concludes from one message of an atomic batch where the others are.
-func (s *stream) seeBatches() {
+// observeBatches checks that the observed messages of each atomic batch were committed and are
+// contiguous. It also adds observations for the messages that they imply.
+func (s *stream) observeBatches() {
 	type member struct {
 		*batch
 		index uint64
@@ -125,65 +142,70 @@ func (s *stream) seeBatches() {
 	members := map[string]member{} // by payload
 	for _, b := range s.batches {
 		for i, c := range b.sent {
-			if !b.fast && s.configs.ever(always, func(x *streamConfig) bool { return x.Listens(c.Key) }) {
+			if !b.fast && s.configs.ever(wholeRun, func(x *streamConfig) bool { return x.Listens(c.Key) }) {
 				members[c.Wire.Data] = member{b, uint64(i)}
 			}
 		}
 	}
-	begins := map[*batch]uint64{}
-	for _, x := range slices.Clone(s.sightings) {
+	firstSeqs := map[*batch]uint64{}
+	for _, x := range slices.Clone(s.observations) {
 		m, ok := members[x.Data]
 		if !ok {
 			continue
 		}
-		if !s.demand(batchVoid, m.sent[m.index].effect != no, append(ops(m.sent...), x.op),
+		if !s.require(batchVoid, m.sent[m.index].effect != no, append(ops(m.sent...), x.op),
 			"%v has a message of the batch %s at sequence %d, although that was not committed.", s, m.id, x.seq) {
 			continue
 		}
-		begin, known := begins[m.batch]
+		firstSeq, known := firstSeqs[m.batch]
 		if !known {
-			begin = x.seq - m.index
-			begins[m.batch] = begin
-			s.seeRest(m.batch, begin, x)
+			firstSeq = x.seq - m.index
+			firstSeqs[m.batch] = firstSeq
+			s.observeWholeBatch(m.batch, firstSeq, x)
 		}
-		s.demand(batchPartial, x.seq == begin+m.index && x.seq > m.index, append(ops(m.commit), x.op),
+		s.require(batchPartial, x.seq == firstSeq+m.index && x.seq > m.index, append(ops(m.commit), x.op),
 			"%v has message %d of the batch %s at sequence %d, apart from the others.", s, m.index+1, m.id, x.seq)
 	}
 }
 
-func (s *stream) seeRest(b *batch, begin uint64, x sighting) {
-	if b.sent[0].effect == yes || begin == 0 || begin > x.seq ||
-		s.configs.ever(always, func(c *streamConfig) bool { return c.Transform != nil }) {
+// observeWholeBatch adds an observation for every message of b, starting at firstSeq: x showed one
+// of them, so all must have been stored. An acked batch does not need this, and with a subject
+// transform the stored subjects would differ from the published ones.
+func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, x observation) {
+	if b.sent[0].effect == yes || firstSeq == 0 || firstSeq > x.seq ||
+		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil }) {
 		return
 	}
-	for i, c := range b.stores() {
-		rest := sighting{Message: c.Wire.Message, seq: begin + uint64(i), op: x.op,
-			during: span(b.commit.Invoke, s.settled(x.during.To))}
-		rest.Subject = c.Key
-		s.see(rest)
+	for i, c := range b.storedOnCommit() {
+		implied := observation{Message: c.Wire.Message, seq: firstSeq + uint64(i), op: x.op,
+			during: span(b.commit.Invoke, s.propagationDeadline(x.during.To))}
+		implied.Subject = c.Key
+		s.observe(implied)
 	}
 }
 
-// judgeFastBatches goes back from each final ack, as long as clients have seen the entries.
-func (s *stream) judgeFastBatches() {
+// checkFastBatches checks that the messages of each acked fast batch are stored in order. It walks
+// backward from the acked sequence, and stops at the first entry whose content is unknown.
+func (s *stream) checkFastBatches() {
 	for _, b := range s.batches {
-		if !b.fast || b.commit == nil || b.commit.effect != yes || !slices.Contains(s.calls, b.commit) || s.inherits {
+		if !b.fast || b.commit == nil || b.commit.effect != yes || !slices.Contains(s.calls, b.commit) || s.mayInherit {
 			continue
 		}
-		missing := b.sent[:len(b.sent)-1]
-		for seq := b.commit.ack.Seq - 1; len(missing) > 0; seq-- {
-			e, next := s.entry(seq), missing[len(missing)-1]
+		remaining := b.sent[:len(b.sent)-1]
+		for seq := b.commit.ack.Seq - 1; len(remaining) > 0; seq-- {
+			e, next := s.entry(seq), remaining[len(remaining)-1]
 			if e == nil || e.Subject == "" || e.Data == "" {
 				break
 			}
 			if e.Data == next.Wire.Data {
-				s.examine(batchGap)
-				missing = missing[:len(missing)-1]
+				s.countCheck(batchGap)
+				remaining = remaining[:len(remaining)-1]
 				continue
 			}
-			interleaved := e.stored.To >= next.Invoke && !slices.Contains(missing, e.by) // by another publish
-			if !s.demand(batchGap, interleaved, ops(next, b.commit),
-				"%v acknowledged the fast batch %s, and lacks message %d in its place.", s, b.id, len(missing)) {
+			// Another publish may have been stored between two messages of the batch.
+			interleaved := e.stored.To >= next.Invoke && !slices.Contains(remaining, e.publish)
+			if !s.require(batchGap, interleaved, ops(next, b.commit),
+				"%v acknowledged the fast batch %s, and lacks message %d in its place.", s, b.id, len(remaining)) {
 				break
 			}
 		}

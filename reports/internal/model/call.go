@@ -10,62 +10,76 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Names of calls. Those of the JetStream API are their subjects without the prefix and the names.
+// This file turns the history's operations into calls, and decides whether and when each call took
+// effect.
+//
+// A call that succeeded took effect between its invocation and its response. A call that timed out
+// may or may not have taken effect, possibly after the client gave up. An error proves that nothing
+// happened only if it came from the sole leader, or if its code does not depend on who answered;
+// see [call.certainlyRefused].
+
+// Values of call.api. For the JetStream API, the value is the request subject without the prefix
+// and without the stream and consumer names.
 const (
-	apiPublish = "PUBLISH" // to any subject outside of $JS
+	apiPublish = "PUBLISH" // a message to any subject outside $JS
 	apiAck     = "ACK"
 
-	apiAccount   = "INFO"
-	apiCreate    = "STREAM.CREATE"
-	apiUpdate    = "STREAM.UPDATE"
-	apiDelete    = "STREAM.DELETE"
-	apiSnapshot  = "STREAM.SNAPSHOT"
-	apiRestore   = "STREAM.RESTORE"
-	apiRestored  = "SNAPSHOT.RESTORE" // ends the upload; its answer is that of a creation
-	apiInfo      = "STREAM.INFO"
-	apiNames     = "STREAM.NAMES"
-	apiList      = "STREAM.LIST"
-	apiPurge     = "STREAM.PURGE"
-	apiMsgGet    = "STREAM.MSG.GET"
-	apiMsgDelete = "STREAM.MSG.DELETE"
-	apiDirectGet = "DIRECT.GET"
+	apiAccount     = "INFO"
+	apiCreate      = "STREAM.CREATE"
+	apiUpdate      = "STREAM.UPDATE"
+	apiDelete      = "STREAM.DELETE"
+	apiSnapshot    = "STREAM.SNAPSHOT"
+	apiRestore     = "STREAM.RESTORE"
+	apiRestoreDone = "SNAPSHOT.RESTORE" // ends a snapshot upload; answered like STREAM.CREATE
+	apiInfo        = "STREAM.INFO"
+	apiNames       = "STREAM.NAMES"
+	apiList        = "STREAM.LIST"
+	apiPurge       = "STREAM.PURGE"
+	apiMsgGet      = "STREAM.MSG.GET"
+	apiMsgDelete   = "STREAM.MSG.DELETE"
+	apiDirectGet   = "DIRECT.GET"
 
 	apiPeerRemove = "STREAM.PEER.REMOVE"
 )
 
-// effect says whether a call changed anything.
-type effect uint8
+// A certainty is a three-valued answer, for example to whether a call took effect.
+type certainty uint8
 
 const (
-	maybe effect = iota
+	maybe certainty = iota
 	yes
 	no
 )
 
-// call is one request or publish with its answers.
+// A call is one request or publish, together with its responses.
 type call struct {
 	*history.Op
-	Span // in which it took effect: never if it did not, and open-ended if it may not have
+	// is when the call took effect. It is never if effect is no, and its To is forever if effect is
+	// maybe. For a finite upper bound, use window.
+	Span
 
 	account          string
 	api              string // "STREAM.PURGE", "CONSUMER.MSG.NEXT", apiPublish, apiAck
-	stream, consumer string // that it names; the stream of a publish is the one that answered
-	rest             string // of the subject, behind the names
+	stream, consumer string // names in the subject; for a publish, the stream that responded
+	subjectTail      string // the subject's tokens after the names
 
-	effect   effect
-	code     int    // err_code of a refusal, or the status of an answer without a body
-	reason   string // of a refusal
-	answered int64  // when the first answer came; forever for none
-	latest   int64  // it cannot take effect after this time
-	spread   int64  // by this time all nodes know of its effect, if it has one
-	calm     bool   // no trouble overlaps it, so the only leader answered
+	effect       certainty // whether the call took effect
+	errCode      int       // JetStream err_code, or a status of 400 or more; 0 if there was no error
+	errText      string    // description of the error
+	answeredAt   int64     // arrival of the first response; forever if there was none
+	effectBy     int64     // the call cannot take effect after this time
+	propagatedBy int64     // by this time, all nodes know of the call's effect, if any
+	stable       bool      // no unstable period overlaps the call, so there was only one leader
 
-	config      *streamConfig // that a creation or an edit asks for
-	ack         pubAck        // of a publish
-	interpreted bool          // a publish that the rules for plain ones leave alone
+	config *streamConfig // configuration in a stream create, update or restore request
+	ack    pubAck        // response to a publish
+	// special marks a publish that is exempt from the rules for plain publishes: a counter
+	// increment, a schedule or its cancellation, or a batch message that is not part of an
+	// acknowledged atomic batch.
+	special bool
 }
 
-// pubAck is the answer to a publish.
+// pubAck is JetStream's response to a publish.
 type pubAck struct {
 	Stream    string `json:"stream"`
 	Seq       uint64 `json:"seq"`
@@ -75,41 +89,42 @@ type pubAck struct {
 	Count     uint64 `json:"count"`
 }
 
-// request decodes the JSON that a call sent. An empty request is the zero value.
-func request[T any](c *call) (v T, ok bool) {
+// decodeRequest decodes the call's JSON request. An empty request yields the zero value.
+func decodeRequest[T any](c *call) (v T, ok bool) {
 	ok = c.Wire.Data == "" || json.Unmarshal([]byte(c.Wire.Data), &v) == nil
 	return v, ok
 }
 
-// answer decodes the JSON of the first answer, unless that is a refusal.
-func answer[T any](c *call) (v T, ok bool) {
-	ok = c.answered != forever && c.code == 0 && json.Unmarshal([]byte(c.Wire.Answers[0].Data), &v) == nil
+// decodeResponse decodes the call's first response as JSON. ok is false if there was no response,
+// or if it is an error or cannot be decoded.
+func decodeResponse[T any](c *call) (v T, ok bool) {
+	ok = c.answeredAt != forever && c.errCode == 0 && json.Unmarshal([]byte(c.Wire.Answers[0].Data), &v) == nil
 	return v, ok
 }
 
-// window is the time from the invocation until the call can no longer take effect.
-func (c *call) window() Span { return span(c.Invoke, c.latest) }
+// window returns the span from the call's invocation until it can no longer take effect.
+func (c *call) window() Span { return span(c.Invoke, c.effectBy) }
 
-// ops returns the operations of calls, for a violation. A call may be nil.
-func ops(calls ...*call) (all []*history.Op) {
+// ops returns the operations of the non-nil calls, as evidence for a violation.
+func ops(calls ...*call) (evidence []*history.Op) {
 	for _, c := range calls {
 		if c != nil {
-			all = append(all, c.Op)
+			evidence = append(evidence, c.Op)
 		}
 	}
-	return all
+	return evidence
 }
 
-// decode makes a call of each operation that sent something.
-func (m *model) decode() {
+// decodeCalls creates a call for each operation that sent a message.
+func (m *model) decodeCalls() {
 	for i := range m.h.Ops {
 		if op := &m.h.Ops[i]; op.Kind == history.Sent && op.Wire != nil {
-			c := &call{Op: op, account: op.Wire.Account, answered: forever}
+			c := &call{Op: op, account: op.Wire.Account, answeredAt: forever}
 			c.decodeSubject()
-			c.decodeAnswer()
+			c.decodeOutcome()
 			m.calls = append(m.calls, c)
 			if c.api == apiPublish {
-				m.published[op.Wire.Data] = append(m.published[op.Wire.Data], c)
+				m.publishesByPayload[op.Wire.Data] = append(m.publishesByPayload[op.Wire.Data], c)
 			}
 		}
 	}
@@ -120,26 +135,29 @@ func byInvocation(a, b *call) int {
 	return cmp.Compare(a.Invoke, b.Invoke)
 }
 
+// decodeSubject sets the fields that derive from the subject, and decodes the requested stream
+// configuration, if any.
 func (c *call) decodeSubject() {
-	named := history.ParseAPICall(c.Key)
-	c.api, c.stream, c.consumer, c.rest = named.API, named.Stream, named.Consumer, named.Rest
+	parsed := history.ParseAPICall(c.Key)
+	c.api, c.stream, c.consumer, c.subjectTail = parsed.API, parsed.Stream, parsed.Consumer, parsed.Rest
 	if c.api == apiCreate || c.api == apiUpdate {
 		c.config = semantics.ParseConfig([]byte(c.Wire.Data))
 	}
 	if c.api == apiRestore {
-		r, _ := request[streamInfo](c)
+		r, _ := decodeRequest[streamInfo](c)
 		c.config = semantics.ParseConfig(r.Config)
 	}
 }
 
-func (c *call) decodeAnswer() {
+// decodeOutcome sets answeredAt, the error and the publish ack from the first response.
+func (c *call) decodeOutcome() {
 	if len(c.Wire.Answers) == 0 {
 		return
 	}
 	first := c.Wire.Answers[0]
-	c.answered = cmp.Or(first.At, c.Complete)
-	if status := number(serverStatus(first)); status >= 400 {
-		c.code, c.reason = int(status), first.Get("Description")
+	c.answeredAt = cmp.Or(first.At, c.Complete)
+	if status := parseUint(serverStatus(first)); status >= 400 {
+		c.errCode, c.errText = int(status), first.Get("Description")
 		return
 	}
 	var body struct {
@@ -151,20 +169,21 @@ func (c *call) decodeAnswer() {
 		} `json:"error"`
 	}
 	if first.Subject != "" || c.api == apiDirectGet || json.Unmarshal([]byte(first.Data), &body) != nil {
-		return // a stored message, or the reply of a client
+		return // a stored message or another client's reply, not an API response
 	}
 	if body.Error != nil {
-		c.code, c.reason = cmp.Or(body.Error.Code, body.Error.Status), body.Error.Reason
+		c.errCode, c.errText = cmp.Or(body.Error.Code, body.Error.Status), body.Error.Reason
 	}
 	if c.api == apiPublish {
 		c.ack, c.stream = body.pubAck, body.Stream
 	}
 }
 
-// serverStatus returns the code of a status message from the server, or "" for any other message. An application may
-// put a header named Status on its own messages, which come back as deliveries and as answers to direct gets.
+// serverStatus returns the code of a status message from the server, or "" for any other message.
+// An application may put a header named Status on its own messages, which come back as deliveries
+// and as responses to direct gets.
 func serverStatus(m history.Message) string {
-	if _, _, _, delivered := parseAck(m.Reply); delivered || m.Get("Nats-Sequence") != "" {
+	if _, _, _, delivered := parseAckSubject(m.Reply); delivered || m.Get("Nats-Sequence") != "" {
 		return ""
 	}
 	return m.Get("Status")
@@ -172,64 +191,70 @@ func serverStatus(m history.Message) string {
 
 // findEffect decides whether and when a call took effect.
 func (m *model) findEffect(c *call) {
-	end := min(c.answered, max(c.Complete, c.Invoke))
-	c.calm = !m.troubled(span(c.Invoke, end))
-	c.effect, c.Span, c.latest = maybe, since(c.Invoke), m.settled(end)
-	c.spread = c.latest
+	end := min(c.answeredAt, max(c.Complete, c.Invoke))
+	c.stable = !m.unstable(span(c.Invoke, end))
+	c.effect, c.Span, c.effectBy = maybe, since(c.Invoke), m.propagationDeadline(end)
+	c.propagatedBy = c.effectBy
 	switch {
-	case c.Outcome == history.Failed && c.answered == forever, c.code != 0 && c.certainlyRefused(),
-		c.ack.Duplicate && c.calm, c.invalid() && (c.code != 0 || c.answered == forever):
-		c.effect, c.Span, c.latest = no, never, end
-	case c.ack.Duplicate: // another leader may have stored it
-	case c.api == apiRestore: // the snapshot follows
-		c.latest = m.settled(end + semantics.Election)
-		c.spread = c.latest
-	case c.answered != forever && c.code == 0 && (c.api != apiPublish || c.ack.Seq != 0):
-		c.effect, c.To, c.latest = yes, c.answered, c.answered
-	case c.calm && c.answered == forever && c.Outcome != history.OK && c.Invoke < m.audit:
-		c.latest = m.settled(end + semantics.Election) // something is slow that no event tells of
-		c.spread = c.latest
+	case c.Outcome == history.Failed && c.answeredAt == forever, c.errCode != 0 && c.certainlyRefused(),
+		c.ack.Duplicate && c.stable, c.hasInvalidConfig() && (c.errCode != 0 || c.answeredAt == forever):
+		c.effect, c.Span, c.effectBy = no, never, end
+	case c.ack.Duplicate:
+		// With two leaders, one may have reported a duplicate while the other stored the message.
+	case c.api == apiRestore:
+		// The response only starts the restore. The snapshot is uploaded afterwards.
+		c.effectBy = m.propagationDeadline(end + semantics.Election)
+		c.propagatedBy = c.effectBy
+	case c.answeredAt != forever && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0):
+		c.effect, c.To, c.effectBy = yes, c.answeredAt, c.answeredAt
+	case c.stable && c.answeredAt == forever && c.Outcome != history.OK && c.Invoke < m.auditStart:
+		// A timeout in a stable period means that something is slow for a reason that the history
+		// does not show. Allow as much time as for an election.
+		c.effectBy = m.propagationDeadline(end + semantics.Election) // something is slow that no event tells of
+		c.propagatedBy = c.effectBy
 	}
 }
 
-// Error codes of JetStream.
+// JetStream error codes (err_code).
 const (
-	errUnavailable      = 10008
-	errNoMessage        = 10037
-	errTooLarge         = 10054
-	errMsgDelete        = 10057
-	errNameInUse        = 10058
-	errNoStream         = 10059
-	errWrongStream      = 10060
-	errWrongLastID      = 10070
-	errWrongLastSeq     = 10071
-	errStore            = 10077
-	errSealed           = 10109
-	errPurge            = 10110
-	errRollup           = 10111
-	errDuplicateInWork  = 10158
-	errWrongLastUnknown = 10164
-	errInvalidTTL       = 10165
-	errTTLDisabled      = 10166
+	errUnavailable        = 10008
+	errNoMessage          = 10037
+	errTooLarge           = 10054
+	errMsgDelete          = 10057
+	errNameInUse          = 10058
+	errNoStream           = 10059
+	errWrongStream        = 10060
+	errWrongLastID        = 10070
+	errWrongLastSeq       = 10071
+	errStore              = 10077
+	errSealed             = 10109
+	errPurge              = 10110
+	errRollup             = 10111
+	errDuplicateInProcess = 10158
+	errWrongLastUnknown   = 10164
+	errInvalidTTL         = 10165
+	errTTLDisabled        = 10166
 )
 
-// certainlyRefused reports whether a refusal proves that the call has no effect. Around an election
-// two leaders may get a request, and the client takes the first answer. Some errors come after the
-// commit, from one replica.
+// certainlyRefused reports whether the call's error proves that it had no effect.
+//
+// Around an election, two leaders may receive the same request, and the client sees only the first
+// response. So most errors are proof only in a stable period. Some are never proof, because a
+// single replica may send them after the request has been committed.
 func (c *call) certainlyRefused() bool {
 	const badRequest, invalidJSON, createFailed, deleteFailed, updateFailed = 10003, 10025, 10049, 10050, 10069
 	const general, consumerCreateFailed, offline, consumerOffline, noResponders = 10051, 10012, 10118, 10119, 503
-	switch c.code {
+	switch c.errCode {
 	case badRequest, invalidJSON, errWrongStream, errInvalidTTL, noResponders:
 		return true
 	case errUnavailable, createFailed, deleteFailed, updateFailed, general, consumerCreateFailed, offline, consumerOffline:
 		return false
 	}
-	return c.calm
+	return c.stable
 }
 
-// number returns the value of a decimal number, or 0.
-func number(text string) uint64 {
+// parseUint parses a decimal number. It returns 0 if text is not a number.
+func parseUint(text string) uint64 {
 	n, _ := strconv.ParseUint(text, 10, 64)
 	return n
 }

@@ -11,7 +11,15 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Names of the calls about consumers.
+// This file reconstructs a stream's consumers from the calls, and answers the two questions that
+// the consumer rules start from: did the consumer exist at a given time, and must it have kept its
+// state?
+//
+// Unlike a stream, a consumer is not split into incarnations. Anything that may make it forget its
+// position, such as a second creation or a reset, is recorded in stateLosses, and the rules do not
+// compare deliveries or acks across those periods.
+
+// Values of call.api for the consumer API.
 const (
 	apiConsumerCreate = "CONSUMER.CREATE"
 	apiConsumerDelete = "CONSUMER.DELETE"
@@ -24,39 +32,39 @@ const (
 
 const errNoConsumer = 10014
 
-// consumer is all that had one name in one life of a stream. A deletion and a new creation do not
-// make another: they are a restart, across which the rules compare nothing.
+// A consumer stands for all consumers that had one name in one stream incarnation.
 type consumer struct {
 	*model
-	stream  *stream
-	name    string
-	calls   map[string][]*call // by api, with the strays
-	configs timeline[consumerConfig]
-	starts  []*start // one for each call that may have created it
-	// restarts are the times in which it may have forgotten what it had delivered.
-	restarts []Span
-	// vague is set if its stream may have been replaced under it. Its deliveries and acks then
-	// prove nothing about the entries.
-	vague bool
+	stream    *stream
+	name      string
+	calls     map[string][]*call // by API, including ambiguous calls
+	configs   timeline[consumerConfig]
+	creations []*creation // calls that may have created the consumer; never empty
+	// stateLosses holds the periods in which the consumer may have forgotten what it had delivered.
+	stateLosses []Span
+	// ambiguous is set if the consumer's calls or deliveries may belong to another incarnation of
+	// the stream. Its deliveries and acks then prove nothing about the entries.
+	ambiguous bool
 
-	deliveries []*delivery            // in the order of their arrival
-	bySeq      map[uint64][]*delivery // of the stream
-	acks       map[uint64][]ack       // by the sequence of the stream
-	rising     []ack                  // those that settle a higher sequence than all before
-	infos      []consumerInfo
+	deliveries      []*delivery            // in order of arrival
+	deliveriesBySeq map[uint64][]*delivery // by stream sequence
+	acks            map[uint64][]ack       // by stream sequence
+	advancingAcks   []ack                  // acks that settle a higher sequence than any earlier ack, for ack_all
+	infos           []consumerInfo
 }
 
-// title is the beginning of a violation at a time: "Consumer C1 [ack_explicit] of stream S1 [R3, file]".
+// title describes the consumer in a violation, as it was at the given time: "Consumer C1
+// [ack_explicit] of stream S1 [R3, file]".
 func (c *consumer) title(at int64) string {
-	return fmt.Sprintf("Consumer %s [%s] of stream %s [%s]", c.name, c.brackets(at), c.stream.name, c.stream.brackets(at))
+	return fmt.Sprintf("Consumer %s [%s] of stream %s [%s]", c.name, c.describe(at), c.stream.name, c.stream.describe(at))
 }
 
 func (c *consumer) String() string { return c.title(forever) }
 
-// findConsumers gives each stream its consumers, and each consumer its deliveries.
+// findConsumers creates each stream's consumers, and collects their deliveries, acks and infos.
 func (m *model) findConsumers() {
-	m.each((*stream).nameConsumers)
-	m.findPushes()
+	m.forEachStream((*stream).collectConsumers)
+	m.findPushDeliveries()
 	for _, s := range m.streams {
 		for _, c := range s.consumers {
 			c.findDeliveries()
@@ -66,31 +74,33 @@ func (m *model) findConsumers() {
 	}
 }
 
-func (s *stream) nameConsumers() {
-	for _, x := range s.all() {
+// collectConsumers creates a consumer for each consumer name in the stream's calls, unless no call
+// can have created it.
+func (s *stream) collectConsumers() {
+	for _, x := range s.allCalls() {
 		if x.consumer == "" {
 			continue
 		}
 		c := s.consumer(x.consumer)
 		if c == nil {
-			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, vague: s.inherits}
-			for _, earlier := range s.continued() {
+			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, ambiguous: s.mayInherit}
+			for _, earlier := range s.predecessors() {
 				if same := earlier.consumer(c.name); same != nil {
 					c.configs = append(c.configs, same.configs...)
 				}
 			}
 			s.consumers = append(s.consumers, c)
 		}
-		c.add(x)
+		c.addCall(x)
 	}
-	for _, x := range s.strays {
+	for _, x := range s.ambiguousCalls {
 		if c := s.consumer(x.consumer); c != nil {
-			c.vague = true
+			c.ambiguous = true
 		}
 	}
-	s.consumers = slices.DeleteFunc(s.consumers, func(c *consumer) bool { return len(c.starts) == 0 })
+	s.consumers = slices.DeleteFunc(s.consumers, func(c *consumer) bool { return len(c.creations) == 0 })
 	for _, c := range s.consumers {
-		c.findRestarts()
+		c.findStateLosses()
 	}
 }
 
@@ -101,7 +111,9 @@ func (s *stream) consumer(name string) *consumer {
 	return nil
 }
 
-func (c *consumer) add(x *call) {
+// addCall records a call to the consumer. Rejected calls are dropped, except for info requests,
+// whose errors show whether the consumer exists.
+func (c *consumer) addCall(x *call) {
 	if x.effect == no && x.api != apiConsumerInfo {
 		return
 	}
@@ -109,88 +121,99 @@ func (c *consumer) add(x *call) {
 	if x.api != apiConsumerCreate {
 		return
 	}
-	if r, ok := request[consumerRequest](x); ok && r.Config != nil {
+	if r, ok := decodeRequest[consumerRequest](x); ok && r.Config != nil {
 		if c.configs.add(x, r.Config); r.Action != "update" {
-			c.starts = append(c.starts, &start{call: x, config: r.Config})
+			c.creations = append(c.creations, &creation{call: x, config: r.Config})
 		}
 	}
 }
 
-func (c *consumer) findRestarts() {
+// findStateLosses sets c.stateLosses from resets, repeated creations, node outages and peer
+// removals.
+func (c *consumer) findStateLosses() {
 	for _, x := range c.calls[apiReset] {
-		c.restarts = append(c.restarts, x.window())
+		c.stateLosses = append(c.stateLosses, x.window())
 	}
-	for _, s := range c.starts[1:] {
-		c.restarts = append(c.restarts, span(s.Invoke, max(s.spread, c.starts[0].spread)))
+	for _, s := range c.creations[1:] {
+		c.stateLosses = append(c.stateLosses, span(s.Invoke, max(s.propagatedBy, c.creations[0].propagatedBy)))
 	}
-	// A single replica writes its state some time after it has confirmed an ack.
+	// A memory consumer loses its state with its process. So can an R1 consumer, which writes its
+	// state some time after it has confirmed an ack.
 	for _, v := range c.configs {
-		if n := c.replicas(v.value); n == 1 || v.value.Memory {
-			c.restarts = append(c.restarts, c.amnesias(n, nil, since(v.set.From), losesMemory)...)
+		if n := c.minReplicas(v.value); n == 1 || v.value.Memory {
+			c.stateLosses = append(c.stateLosses, c.quorumOutages(n, nil, since(v.applied.From), losesMemory)...)
 		}
 	}
-	for _, x := range c.stream.all() {
-		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(func(x *consumerConfig) bool { return c.replicas(x) < 3 }) {
-			c.restarts = append(c.restarts, span(x.Invoke, x.spread))
+	for _, x := range c.stream.allCalls() {
+		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(func(x *consumerConfig) bool { return c.minReplicas(x) < 3 }) {
+			c.stateLosses = append(c.stateLosses, span(x.Invoke, x.propagatedBy))
 		}
 	}
 }
 
-// replicas returns the fewest that a configuration may have meant.
-func (c *consumer) replicas(x *consumerConfig) int {
+// minReplicas returns the lowest replica count that the consumer may have had with config. By
+// default a consumer has its stream's count, but an ephemeral consumer of a limits stream has one
+// replica.
+func (c *consumer) minReplicas(config *consumerConfig) int {
 	n := math.MaxInt
-	for _, s := range c.stream.configs.during(since(c.starts[0].Invoke)) {
-		if n = min(n, s.Replicas); x.Replicas == 0 && x.Durable == "" && !s.Consumes() {
+	for _, s := range c.stream.configs.during(since(c.creations[0].Invoke)) {
+		if n = min(n, s.Replicas); config.Replicas == 0 && config.Durable == "" && !s.Consumes() {
 			return 1
 		}
 	}
-	if x.Replicas > 0 {
-		return min(n, x.Replicas)
+	if config.Replicas > 0 {
+		return min(n, config.Replicas)
 	}
 	return n
 }
 
-// ever reports whether any of its configurations is of a kind.
-func (c *consumer) ever(is func(*consumerConfig) bool) bool { return c.configs.ever(since(0), is) }
+// ever reports whether pred holds for any configuration that the consumer may have had.
+func (c *consumer) ever(pred func(*consumerConfig) bool) bool { return c.configs.ever(since(0), pred) }
 
-func (c *consumer) always(is func(*consumerConfig) bool) bool { return c.configs.always(since(0), is) }
-
-// remembers reports whether the consumer has kept its committed state throughout a span.
-func (c *consumer) remembers(during Span) bool {
-	return !c.vague && !slices.ContainsFunc(c.restarts, during.Overlaps)
+// always reports whether pred holds for every configuration that the consumer may have had.
+func (c *consumer) always(pred func(*consumerConfig) bool) bool {
+	return c.configs.always(since(0), pred)
 }
 
-// counts reports whether the consumer knows all that it delivered during a span. A leader commits a
-// delivery before it sends it, unless there are no acks or there is flow control.
-func (c *consumer) counts(during Span) bool {
-	return c.remembers(during) && (!c.troubled(during) ||
-		c.modern() && c.always(func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }))
+// keepsState reports whether the consumer must have kept its committed state for the whole span.
+func (c *consumer) keepsState(during Span) bool {
+	return !c.ambiguous && !slices.ContainsFunc(c.stateLosses, during.Overlaps)
 }
 
-// modern reports whether the servers are of release 2.11 or later, which made the state of
+// tracksDeliveries reports whether the consumer must remember every delivery that it made during
+// the span. This is stronger than keepsState: in an unstable period it holds only if the leader
+// commits each delivery before sending it, which it does not do without acks or with flow control.
+func (c *consumer) tracksDeliveries(during Span) bool {
+	return c.keepsState(during) && (!c.unstable(during) ||
+		c.hasConsistentState() && c.always(func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }))
+}
+
+// hasConsistentState reports whether the servers run 2.11 or later, which made the state of
 // replicated consumers consistent.
-func (c *consumer) modern() bool { return c.atLeast("v2.11") }
+func (c *consumer) hasConsistentState() bool { return c.versionAtLeast("v2.11") }
 
-// ends returns the earliest time at which the consumer may be gone, if it existed at t.
-func (c *consumer) ends(t int64) int64 {
+// earliestEnd returns the earliest time at which the consumer may be gone, given that it existed at
+// t. The model does not track client activity, so the inactive threshold counts from the first
+// creation.
+func (c *consumer) earliestEnd(t int64) int64 {
 	end := c.stream.deleted.From
 	for _, x := range c.calls[apiConsumerDelete] {
-		if x.latest >= t {
+		if x.effectBy >= t {
 			end = min(end, x.From)
 		}
 	}
 	for _, v := range c.configs {
-		if v.until >= t {
-			end = min(end, later(c.starts[0].From, c.threshold(v.value)))
+		if v.replacedBy >= t {
+			end = min(end, later(c.creations[0].From, c.inactiveThreshold(v.value)))
 		}
 	}
 	return end
 }
 
-// threshold is how long the consumer lives without clients.
-func (c *consumer) threshold(x *consumerConfig) int64 {
+// inactiveThreshold returns how long a consumer with config survives without clients, or forever.
+func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 	limit := int64(forever)
-	if x.Durable == "" {
+	if config.Durable == "" {
 		limit = int64(5 * time.Second)
 	}
 	for _, s := range c.stream.configs.during(since(0)) {
@@ -199,45 +222,48 @@ func (c *consumer) threshold(x *consumerConfig) int64 {
 			limit = min(limit, inherited.Inactive)
 		}
 	}
-	if x.Inactive > 0 {
-		return x.Inactive
+	if config.Inactive > 0 {
+		return config.Inactive
 	}
 	return limit
 }
 
-// creator returns a call after which the consumer certainly existed throughout a span, or nil.
-func (c *consumer) creator(during Span) *call {
-	if c.vague || c.ever(func(x *consumerConfig) bool { return x.Memory }) && !c.remembers(span(0, during.To)) {
+// proofOfExistence returns a confirmed create or update call which proves that the consumer existed
+// for the whole span, or nil.
+func (c *consumer) proofOfExistence(during Span) *call {
+	if c.ambiguous || c.ever(func(x *consumerConfig) bool { return x.Memory }) && !c.keepsState(span(0, during.To)) {
 		return nil
 	}
 	for _, v := range c.configs {
-		if v.set.Before(during) && during.To < c.ends(v.set.From) {
-			return v.by
+		if v.applied.Before(during) && during.To < c.earliestEnd(v.applied.From) {
+			return v.setBy
 		}
 	}
 	return nil
 }
 
-// deleter returns a call after which the consumer certainly did not exist during a span, or nil.
-func (c *consumer) deleter(during Span) *call {
+// proofOfDeletion returns a confirmed delete call which proves that the consumer did not exist at
+// any time in the span, or nil.
+func (c *consumer) proofOfDeletion(during Span) *call {
 	for _, x := range c.calls[apiConsumerDelete] {
-		created := func(s *start) bool { return s.window().Overlaps(span(x.From, during.To)) }
-		if x.effect == yes && x.spread < during.From && !c.vague && !slices.ContainsFunc(c.starts, created) {
+		created := func(s *creation) bool { return s.window().Overlaps(span(x.From, during.To)) }
+		if x.effect == yes && x.propagatedBy < during.From && !c.ambiguous && !slices.ContainsFunc(c.creations, created) {
 			return x
 		}
 	}
 	return nil
 }
 
-// lately widens a calm span by what a replica may lag. Nothing lags when the audit begins.
-func (m *model) lately(s Span) Span {
-	if s.From >= m.audit {
-		return span(max(s.From-semantics.WireSpreads, m.audit), s.To)
+// withReplicaLag extends s backward by the time that a replica may lag in a stable period. No
+// replica lags when the audit starts, so a span in the audit is not extended beyond that.
+func (m *model) withReplicaLag(s Span) Span {
+	if s.From >= m.auditStart {
+		return span(max(s.From-semantics.WireSpreads, m.auditStart), s.To)
 	}
 	return span(s.From-semantics.WireSpreads, s.To)
 }
 
-// consumerRequest creates or updates a consumer.
+// consumerRequest is the body of a request to create or update a consumer.
 type consumerRequest struct {
 	Config *consumerConfig `json:"config"`
 	Action string          `json:"action"`

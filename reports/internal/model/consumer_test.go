@@ -131,7 +131,7 @@ func consumerExamples() []example {
 		}),
 		told("an id as a sequence", wrongRefusal, "", func(s story, broken bool) {
 			s.send("a", acked(1), headerID, "one")
-			s.send("b", refused(errWrongLastSeq, ""), headerLastID, ifElse(broken, "one", "other"))
+			s.send("b", refused(errWrongLastSeq, ""), headerExpectedID, ifElse(broken, "one", "other"))
 		}),
 		consumed("a lost delivery of a deleted message", consumerDiverged, "", "", func(s story, broken bool) {
 			if !broken {
@@ -199,7 +199,7 @@ func consumerExamples() []example {
 			s.finds(1, "")
 			s.finds(2, ifElse(broken, "", "b"))
 		}),
-		consumed("interest", cameBack, `"retention":"interest",`, "", func(s story, broken bool) {
+		consumed("interest", notRemoved, `"retention":"interest",`, "", func(s story, broken bool) {
 			for seq := 1; seq <= 3; seq++ {
 				s.answers(s.pulls(seq), "")
 			}

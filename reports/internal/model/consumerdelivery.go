@@ -10,45 +10,56 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// receipt is what the ack subject of a delivery says.
-type receipt struct {
-	count  uint64 // 1 for the first delivery of the message
-	seq    uint64 // of the stream
-	number uint64 // the consumer's sequence, which counts all deliveries
-	time   int64  // the message's timestamp
+// This file collects a consumer's deliveries and acks, and checks each delivery: the message must
+// be selected by the consumer, must not have been acked, and must not arrive too early or too
+// often.
+//
+// The history shows when a delivery arrived, not when the server sent it. So each delivery has a
+// span in which it was sent, and the rules use whichever end favors the server. For example, the
+// ack wait is measured from the earliest time at which one delivery can have been sent to the
+// arrival of the next.
+
+// deliveryMeta is the metadata in a delivery's ack subject.
+type deliveryMeta struct {
+	count       uint64 // delivery count; 1 for the first delivery of the message
+	seq         uint64 // stream sequence
+	consumerSeq uint64 // consumer sequence, which counts redeliveries too
+	timestamp   int64  // the message's timestamp in Unix nanoseconds
 }
 
-// parseAck reads an ack subject.
-func parseAck(subject string) (stream, consumer string, r receipt, ok bool) {
+// parseAckSubject parses a $JS.ACK subject. ok is false for any other subject.
+func parseAckSubject(subject string) (stream, consumer string, meta deliveryMeta, ok bool) {
 	x := call{Op: &history.Op{Key: subject}}
 	x.decodeSubject()
-	t := strings.Split(x.rest, ".")
-	if x.api != apiAck || len(t) < 5 {
-		return "", "", r, false
+	tokens := strings.Split(x.subjectTail, ".")
+	if x.api != apiAck || len(tokens) < 5 {
+		return "", "", meta, false
 	}
-	return x.stream, x.consumer, receipt{number(t[0]), number(t[1]), number(t[2]), int64(number(t[3]))}, true
+	return x.stream, x.consumer, deliveryMeta{parseUint(tokens[0]), parseUint(tokens[1]), parseUint(tokens[2]),
+		int64(parseUint(tokens[3]))}, true
 }
 
-// delivery is a message that a consumer sent to a client.
+// A delivery is a message that a consumer sent to a client.
 type delivery struct {
 	history.Message
-	receipt
+	deliveryMeta
 	op   *history.Op
-	sent Span
+	sent Span // when the server sent it; To is the arrival
 }
 
-// ack is any answer of a client to a delivery.
+// An ack is any client response to a delivery: an ack, a nak, a term or an in-progress ack.
 type ack struct {
 	*call
-	receipt
-	to *delivery // nil if the record does not have it
+	deliveryMeta
+	delivery *delivery // nil if the history does not have the delivery
 }
 
-// settles reports whether the consumer is to deliver the message no more.
+// settles reports whether a is an ack or a term, after which the message must not be redelivered.
 func (a ack) settles() bool { return semantics.Settles(history.Said(a.Wire.Data)) }
 
-// redelivery returns the earliest time for which a nak asks.
-func (a ack) redelivery() int64 {
+// earliestRedelivery returns the earliest time at which a nak allows a redelivery, or forever if a
+// is not a nak.
+func (a ack) earliestRedelivery() int64 {
 	options, nak := strings.CutPrefix(a.Wire.Data, "-NAK")
 	if !nak {
 		return forever
@@ -60,12 +71,12 @@ func (a ack) redelivery() int64 {
 	return a.From + asked.Delay
 }
 
-// findPushes gives the consumers what their subscribers received.
-func (m *model) findPushes() {
-	subscribed := map[uint64]int64{}
+// findPushDeliveries assigns the messages that subscriptions received to their push consumers.
+func (m *model) findPushDeliveries() {
+	subscribedAt := map[uint64]int64{}
 	for i := range m.h.Ops {
 		if op := &m.h.Ops[i]; op.Kind == history.Subscribe {
-			subscribed[uint64(op.ID)] = op.Invoke
+			subscribedAt[uint64(op.ID)] = op.Invoke
 		}
 	}
 	for i := range m.h.Ops {
@@ -73,195 +84,215 @@ func (m *model) findPushes() {
 		if op.Kind != history.Received || op.Wire == nil {
 			continue
 		}
-		stream, name, r, ok := parseAck(op.Wire.Reply)
+		stream, name, meta, ok := parseAckSubject(op.Wire.Reply)
 		if !ok {
 			continue
 		}
-		d := &delivery{op.Wire.Message, r, op, span(subscribed[op.Prev], op.Invoke)}
-		if d.Subject = op.Key; !m.troubled(m.lately(span(op.Invoke, op.Invoke))) {
+		// The message was sent after the subscription began. In a stable period, it was also sent
+		// shortly before it arrived.
+		d := &delivery{op.Wire.Message, meta, op, span(subscribedAt[op.Prev], op.Invoke)}
+		if d.Subject = op.Key; !m.unstable(m.withReplicaLag(span(op.Invoke, op.Invoke))) {
 			d.sent.From = max(d.sent.From, op.Invoke-semantics.WireSpreads)
 		}
-		lives := m.lives(op.Wire.Account, stream, d.sent)
-		for _, s := range lives {
+		incarnations := m.incarnations(op.Wire.Account, stream, d.sent)
+		for _, s := range incarnations {
 			if c := s.consumer(name); c != nil {
-				c.deliveries, c.vague = append(c.deliveries, d), c.vague || len(lives) > 1
+				c.deliveries, c.ambiguous = append(c.deliveries, d), c.ambiguous || len(incarnations) > 1
 			}
 		}
 	}
 }
 
-// findDeliveries adds the answers to pulls, and shows all deliveries to the stream.
+// findDeliveries adds the deliveries from pull requests, sorts and indexes all deliveries, and
+// passes them to the stream as observations.
 func (c *consumer) findDeliveries() {
 	for _, x := range c.calls[apiPull] {
 		for _, m := range x.Wire.Answers {
-			if _, _, r, ok := parseAck(m.Reply); ok {
-				c.deliveries = append(c.deliveries, &delivery{m, r, x.Op, span(x.Invoke, m.At)})
+			if _, _, meta, ok := parseAckSubject(m.Reply); ok {
+				c.deliveries = append(c.deliveries, &delivery{m, meta, x.Op, span(x.Invoke, m.At)})
 			}
 		}
 	}
 	slices.SortStableFunc(c.deliveries, func(a, b *delivery) int { return cmp.Compare(a.sent.To, b.sent.To) })
-	c.bySeq = map[uint64][]*delivery{}
+	c.deliveriesBySeq = map[uint64][]*delivery{}
 	for _, d := range c.deliveries {
-		if c.bySeq[d.seq] = append(c.bySeq[d.seq], d); !c.vague {
+		if c.deliveriesBySeq[d.seq] = append(c.deliveriesBySeq[d.seq], d); !c.ambiguous {
 			during := span(d.sent.From-semantics.WireSpreads, d.sent.To)
-			c.stream.see(sighting{Message: d.Message, seq: d.seq, op: d.op, during: during, time: d.time,
-				fresh: !c.troubled(during), partial: d.Get("Nats-Msg-Size") != ""})
+			c.stream.observe(observation{Message: d.Message, seq: d.seq, op: d.op, during: during, timestamp: d.timestamp,
+				upToDate: !c.unstable(during), noPayload: d.Get("Nats-Msg-Size") != ""})
 		}
 	}
 }
 
+// findAcks indexes the consumer's acks, and links each to its delivery.
 func (c *consumer) findAcks() {
 	c.acks = map[uint64][]ack{}
 	for _, x := range c.calls[apiAck] {
-		_, _, r, _ := parseAck(x.Key)
-		a := ack{call: x, receipt: r}
-		if i := slices.IndexFunc(c.bySeq[r.seq], func(d *delivery) bool { return d.Reply == x.Key }); i >= 0 {
-			a.to = c.bySeq[r.seq][i]
+		_, _, meta, _ := parseAckSubject(x.Key)
+		a := ack{call: x, deliveryMeta: meta}
+		if i := slices.IndexFunc(c.deliveriesBySeq[meta.seq], func(d *delivery) bool { return d.Reply == x.Key }); i >= 0 {
+			a.delivery = c.deliveriesBySeq[meta.seq][i]
 		}
-		c.acks[r.seq] = append(c.acks[r.seq], a)
-		if n := len(c.rising); a.settles() && (n == 0 || c.rising[n-1].seq < a.seq) {
-			c.rising = append(c.rising, a)
+		c.acks[meta.seq] = append(c.acks[meta.seq], a)
+		if n := len(c.advancingAcks); a.settles() && (n == 0 || c.advancingAcks[n-1].seq < a.seq) {
+			c.advancingAcks = append(c.advancingAcks, a)
 		}
 	}
 }
 
-// confirmed returns an ack of a sequence that the consumer had confirmed before a span, and must
-// still know at its end.
-func (c *consumer) confirmed(seq uint64, at Span) *call {
+// confirmedAck returns an ack or term that covers seq, that the server confirmed before the span,
+// and that the consumer must still remember at the end of the span. It returns nil if there is
+// none.
+func (c *consumer) confirmedAck(seq uint64, at Span) *call {
 	acks := c.acks[seq]
 	cumulative := func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckAll }
 	if c.configs.ever(at, cumulative) {
-		certain := c.configs.always(at, cumulative) // another creation may have another policy
-		// An ack below the floor is confirmed at once, even if the floor is not yet committed.
-		acks = slices.DeleteFunc(slices.Clone(c.rising), func(a ack) bool { return a.seq < seq || a.seq > seq && !certain })
+		alwaysCumulative := c.configs.always(at, cumulative) // another creation may have another policy
+		// Only acks that advance the floor count. The server confirms an ack below the floor
+		// immediately, even if the floor is not yet committed.
+		acks = slices.DeleteFunc(slices.Clone(c.advancingAcks),
+			func(a ack) bool { return a.seq < seq || a.seq > seq && !alwaysCumulative })
 	}
 	for _, a := range acks {
-		if a.settles() && a.Before(at) && a.to != nil && c.counts(span(a.to.sent.From, at.To)) {
+		if a.settles() && a.Before(at) && a.delivery != nil && c.tracksDeliveries(span(a.delivery.sent.From, at.To)) {
 			return a.call
 		}
 	}
 	return nil
 }
 
-func (c *consumer) judgeDeliveries() {
-	numbered := map[uint64]*delivery{}
-	var open []*delivery
+// checkDeliveries checks every delivery, and that no consumer sequence is used for two different
+// deliveries.
+func (c *consumer) checkDeliveries() {
+	byConsumerSeq := map[uint64]*delivery{}
+	var unacked []*delivery
 	for _, d := range c.deliveries {
-		c.judgeSelection(d)
-		c.judgeRedelivery(d)
-		c.judgePause(d)
-		open = c.judgeWindow(d, open)
-		if o := numbered[d.number]; o != nil && c.counts(span(min(o.sent.From, d.sent.From), d.sent.To)) {
-			c.demand(consumerRewound, o.receipt == d.receipt, []*history.Op{o.op, d.op},
-				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.number, o.seq, d.seq)
+		c.checkSelection(d)
+		c.checkRedelivery(d)
+		c.checkPause(d)
+		unacked = c.checkMaxAckPending(d, unacked)
+		if o := byConsumerSeq[d.consumerSeq]; o != nil && c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
+			c.require(consumerRewound, o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
+				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.consumerSeq, o.seq, d.seq)
 		}
-		numbered[d.number] = d
+		byConsumerSeq[d.consumerSeq] = d
 	}
 }
 
-func (c *consumer) judgeSelection(d *delivery) {
+// checkSelection checks d against the consumer's filters, start position and headers_only setting.
+func (c *consumer) checkSelection(d *delivery) {
 	e, evidence := c.stream.entry(d.seq), []*history.Op{d.op}
-	if e == nil || c.vague {
+	if e == nil || c.ambiguous {
 		return
 	}
-	// A message that was once selected is delivered again, whatever the filters have become.
+	// Any filter since the message was stored counts, because a message that was selected once is
+	// redelivered even after the filters have changed.
 	during := span(min(e.stored.From, d.sent.From), d.sent.To)
-	c.demand(notSelected, c.mayWant(e, during), evidence,
+	c.require(notSelected, c.maySelect(e, during), evidence,
 		"%v delivered sequence %d (%s), which is outside its filters or before its start.", c, d.seq, d.Subject)
-	bare := d.Get("Nats-Msg-Size") != "" && d.Data == ""
-	c.demand(notSelected, c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == bare }) ||
+	headersOnly := d.Get("Nats-Msg-Size") != "" && d.Data == ""
+	c.require(notSelected, c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == headersOnly }) ||
 		e.Get("Nats-Msg-Size") != "", evidence, "%v did not keep to headers_only with sequence %d.", c, d.seq)
 }
 
-// heldBack returns a hint if an ack came while the replay policy delayed this very delivery.
-func (c *consumer) heldBack(d *delivery, acked *call) string {
-	if acked == nil || !c.always((*consumerConfig).Paced) || c.troubled(span(acked.Invoke, d.sent.To)) {
+// replayDelayHint returns a hint if the ack arrived while the replay policy "original" was already
+// delaying delivery d. Otherwise it returns "".
+func (c *consumer) replayDelayHint(d *delivery, acked *call) string {
+	if acked == nil || !c.always((*consumerConfig).Paced) || c.unstable(span(acked.Invoke, d.sent.To)) {
 		return ""
 	}
-	for _, before := range c.deliveries {
-		if before.number+1 == d.number && d.sent.From-(d.time-before.time) <= acked.To {
+	for _, prev := range c.deliveries {
+		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-(d.timestamp-prev.timestamp) <= acked.To {
 			return " It was holding the message back by then."
 		}
 	}
 	return ""
 }
 
-func (c *consumer) judgeRedelivery(d *delivery) {
+// checkRedelivery checks that d does not follow a confirmed ack, come before the ack wait has
+// expired, or exceed max_deliver.
+func (c *consumer) checkRedelivery(d *delivery) {
 	if !c.always((*consumerConfig).AwaitsAcks) {
 		return
 	}
-	acked := c.confirmed(d.seq, d.sent)
-	c.demand(ackedRedelivered, acked == nil, append(ops(acked), d.op),
-		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.heldBack(d, acked))
+	acked := c.confirmedAck(d.seq, d.sent)
+	c.require(ackedRedelivered, acked == nil, append(ops(acked), d.op),
+		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.replayDelayHint(d, acked))
 
-	times, from := map[uint64]bool{d.number: true}, d.sent.From
-	for _, o := range c.bySeq[d.seq] {
-		if between := (span(o.sent.From, d.sent.To)); o.number < d.number && o.sent.To <= d.sent.To && c.counts(between) {
-			times[o.number], from = true, min(from, o.sent.From)
-			if o.count > 0 && o.count+1 == d.count && !c.troubled(between) {
-				c.judgeWait(o, d)
+	consumerSeqs, from := map[uint64]bool{d.consumerSeq: true}, d.sent.From
+	for _, o := range c.deliveriesBySeq[d.seq] {
+		if between := (span(o.sent.From, d.sent.To)); o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To &&
+			c.tracksDeliveries(between) {
+			consumerSeqs[o.consumerSeq], from = true, min(from, o.sent.From)
+			if o.count > 0 && o.count+1 == d.count && !c.unstable(between) {
+				c.checkAckWait(o, d)
 			}
 		}
 	}
-	if n := max(len(times), int(d.count)); c.configs.always(span(from, d.sent.To), (*consumerConfig).GivesUp) {
-		c.demand(deliveredTooOften, c.configs.ever(span(from, d.sent.To), func(x *consumerConfig) bool {
+	if n := max(len(consumerSeqs), int(d.count)); c.configs.always(span(from, d.sent.To), (*consumerConfig).GivesUp) {
+		c.require(deliveredTooOften, c.configs.ever(span(from, d.sent.To), func(x *consumerConfig) bool {
 			return n <= x.MaxDeliver
 		}), []*history.Op{d.op}, "%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
 	}
 }
 
-func (c *consumer) judgeWait(before, d *delivery) {
+// checkAckWait checks that redelivery d did not arrive before the ack wait or backoff of the
+// previous delivery had expired, unless a nak asked for that.
+func (c *consumer) checkAckWait(prev, d *delivery) {
 	due := int64(forever)
-	for _, x := range c.configs.during(span(before.sent.From, d.sent.To)) {
-		due = min(due, before.sent.From+x.Wait(before.count))
+	for _, x := range c.configs.during(span(prev.sent.From, d.sent.To)) {
+		due = min(due, prev.sent.From+x.Wait(prev.count))
 	}
 	for _, a := range c.acks[d.seq] {
-		if a.latest >= before.sent.From {
-			due = min(due, a.redelivery())
+		if a.effectBy >= prev.sent.From {
+			due = min(due, a.earliestRedelivery())
 		}
 	}
-	c.demand(deliveredTooSoon, d.sent.To >= due-clockSlack, []*history.Op{before.op, d.op},
+	c.require(deliveredTooSoon, d.sent.To >= due-clockSlack, []*history.Op{prev.op, d.op},
 		"%v delivered sequence %d again %d ms before its wait for the ack was over.", c, d.seq, (due-d.sent.To)/1e6)
 }
 
-func (c *consumer) judgePause(d *delivery) {
-	var pause *call   // the last that may have come before the delivery
-	var earlier int64 // when all before it had taken effect
+// checkPause checks that d was not sent while the consumer was paused. It applies only if the last
+// pause request certainly came after all others, and had reached every node.
+func (c *consumer) checkPause(d *delivery) {
+	var pause *call           // the last pause request that may have preceded the delivery
+	var earlierEffectBy int64 // by then, all earlier pause requests had taken effect
 	for _, x := range c.calls[apiPause] {
 		if x.From > d.sent.To {
 			break
 		}
 		if pause != nil {
-			earlier = max(earlier, pause.latest)
+			earlierEffectBy = max(earlierEffectBy, pause.effectBy)
 		}
 		pause = x
 	}
-	if pause == nil || earlier >= pause.From || pause.spread >= d.sent.From {
+	if pause == nil || earlierEffectBy >= pause.From || pause.propagatedBy >= d.sent.From {
 		return
 	}
-	state, ok := answer[struct {
+	state, ok := decodeResponse[struct {
 		Remaining int64 `json:"pause_remaining"`
 	}](pause)
-	if between := (span(pause.From, d.sent.To)); ok && !c.troubled(between) && c.remembers(between) {
-		c.demand(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
+	if between := (span(pause.From, d.sent.To)); ok && !c.unstable(between) && c.keepsState(between) {
+		c.require(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
 			"%v delivered sequence %d while it was paused.", c, d.seq)
 	}
 }
 
-// judgeWindow is given the first deliveries that were certainly unacknowledged at the one before,
-// and returns those after this one.
-func (c *consumer) judgeWindow(d *delivery, open []*delivery) []*delivery {
+// checkMaxAckPending checks that a first delivery does not exceed max_ack_pending. unacked holds
+// the first deliveries that were certainly unacknowledged at the previous call. It returns the
+// updated list.
+func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*delivery {
 	limited := func(x *consumerConfig) bool { return x.MaxAckPending > 0 }
 	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).GivesUp) {
-		return open
+		return unacked
 	}
-	open = slices.DeleteFunc(open, func(o *delivery) bool {
+	unacked = slices.DeleteFunc(unacked, func(o *delivery) bool {
 		e := c.stream.entry(o.seq)
-		return e == nil || o.seq >= d.seq || min(e.removed.From, c.released(e, d.sent.To)) <= d.sent.To ||
-			!c.counts(span(min(o.sent.From, d.sent.From), d.sent.To))
+		return e == nil || o.seq >= d.seq || min(e.removed.From, c.mayBeDoneSince(e, d.sent.To)) <= d.sent.To ||
+			!c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
 	})
-	room := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(open) < x.MaxAckPending })
-	c.demand(deliveredTooSoon, room, []*history.Op{d.op},
-		"%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.", c, d.seq, len(open))
-	return append(open, d)
+	hasRoom := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(unacked) < x.MaxAckPending })
+	c.require(deliveredTooSoon, hasRoom, []*history.Op{d.op},
+		"%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.", c, d.seq, len(unacked))
+	return append(unacked, d)
 }

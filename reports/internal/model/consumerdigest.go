@@ -5,23 +5,24 @@ import (
 	"strconv"
 )
 
-// consumerState is what one node reports about its own replica of a consumer.
+// consumerState is what one node reports about its replica of a consumer.
 type consumerState struct {
 	delivered, ackFloor     sequencePair
 	ackPending, redelivered uint64
-	pausedUntil             string // in RFC 3339 and UTC; "" for no pause
-	description             string // tells configurations apart
+	pausedUntil             string // RFC 3339 in UTC; "" if not paused
+	description             string // unique for each generated configuration, so it identifies the version
 }
 
-// sequencePair is a message's sequence in the stream, and that of its delivery by the consumer.
+// A sequencePair is a message's stream sequence and the consumer sequence of its delivery.
 type sequencePair struct{ stream, consumer uint64 }
 
-// consumerDigest matches the whole sentence that the package observe writes. Bundles store it, so this
-// wording must stay readable beside any new one.
+// consumerDigest matches the whole digest that package observe writes for a consumer replica.
+// Stored bundles contain this wording, so it must remain parsable even if the writer changes.
 var consumerDigest = regexp.MustCompile(`(?s)^delivered up to (\d+)/(\d+), acknowledged up to (\d+)/(\d+), ` +
 	`(\d+) unacknowledged, (\d+) redelivered(?:, paused until ([-\d]+T[\d:.]+Z))?(?:, described as (.+))?$`)
 
-// parseConsumerState reads the digest of a consumer's replica. It returns false unless it can read all of it.
+// parseConsumerState parses the digest of a consumer replica. It returns false unless the whole
+// digest is understood.
 func parseConsumerState(digest string) (consumerState, bool) {
 	match := consumerDigest.FindStringSubmatch(digest)
 	if match == nil {

@@ -8,38 +8,43 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// consumerReplica is a replica whose state is readable.
+// This file checks that a consumer's replicas agree at the end of a run. Correct replicas need not
+// be identical: each skips gaps and non-matching subjects at its own pace, and only the leader
+// cleans up after an abandoned delivery. The comparison ignores those differences.
+
+// A consumerReplica is a replica whose digest could be parsed.
 type consumerReplica struct {
 	history.Replica
 	consumerState
 }
 
-// judgeReplicas looks at what each node says about its own replica at the end. Nodes report only
-// durable consumers.
-func (c *consumer) judgeReplicas() {
-	var all []history.Replica
+// checkReplicas checks what each node reports about its replica of the consumer at the end of the
+// run. Nodes report only durable consumers.
+func (c *consumer) checkReplicas() {
+	var replicas []history.Replica
 	for _, r := range c.h.Replicas {
 		if r.Source == history.SourceConsumers && strings.HasSuffix(r.Target, "/"+c.stream.name+"/"+c.name) {
-			all = append(all, r)
+			replicas = append(replicas, r)
 		}
 	}
-	if len(all) == 0 || all[0].At < c.audit || c.stream.alive.To != forever {
+	if len(replicas) == 0 || replicas[0].At < c.auditStart || c.stream.alive.To != forever {
 		return
 	}
-	if at := all[0].At; c.deleter(since(at)) != nil {
-		c.judgePresence(true, since(at), "the monitoring of a node", nil)
-	} else if c.ends(at) > at && !c.ever((*consumerConfig).Paced) {
-		slices.SortFunc(all, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
-		c.compareReplicas(all)
+	if at := replicas[0].At; c.proofOfDeletion(since(at)) != nil {
+		c.checkPresence(true, since(at), "the monitoring of a node", nil)
+	} else if c.earliestEnd(at) > at && !c.ever((*consumerConfig).Paced) {
+		slices.SortFunc(replicas, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
+		c.compareReplicas(replicas)
 	}
 }
 
-// compareReplicas compares each replica with the first readable one, up to the first violation.
-func (c *consumer) compareReplicas(all []history.Replica) {
-	var readable []consumerReplica
-	for _, r := range all {
-		if !c.demand(consumerDiverged, r.Replicas == len(all), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
-			len(all), r.Node, r.Replicas) {
+// compareReplicas compares each replica with the first whose digest can be parsed. It stops at the
+// first violation.
+func (c *consumer) compareReplicas(replicas []history.Replica) {
+	var parsed []consumerReplica
+	for _, r := range replicas {
+		if !c.require(consumerDiverged, r.Replicas == len(replicas), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
+			len(replicas), r.Node, r.Replicas) {
 			return
 		}
 		state, ok := parseConsumerState(r.Digest)
@@ -49,30 +54,33 @@ func (c *consumer) compareReplicas(all []history.Replica) {
 			continue
 		}
 		replica := consumerReplica{r, state}
-		readable = append(readable, replica)
-		if !c.judgeAgreement(readable[0], replica) {
+		parsed = append(parsed, replica)
+		if !c.checkAgreement(parsed[0], replica) {
 			return
 		}
 	}
 }
 
-// judgeAgreement demands that two replicas have the same state, and reports whether they do.
-func (c *consumer) judgeAgreement(a, b consumerReplica) bool {
-	sameMessage := func(x, y sequencePair) bool { return c.lastOwed(x.stream, b.At) == c.lastOwed(y.stream, b.At) }
+// checkAgreement checks that two replicas have the same state, and reports whether they do.
+func (c *consumer) checkAgreement(a, b consumerReplica) bool {
+	sameMessage := func(x, y sequencePair) bool {
+		return c.lastRequiredSeq(x.stream, b.At) == c.lastRequiredSeq(y.stream, b.At)
+	}
 	for _, part := range []struct {
-		name string
-		same bool
-		lazy bool // only a leader corrects it after a delivery was abandoned
+		name       string
+		same       bool
+		leaderOnly bool // after an abandoned delivery, only the leader corrects this part
 	}{
 		{name: "configuration", same: a.pausedUntil == b.pausedUntil && a.description == b.description},
 		{name: "last delivery", same: sameMessage(a.delivered, b.delivered) && a.delivered.consumer == b.delivered.consumer},
-		{name: "unacknowledged messages", same: a.ackPending == b.ackPending, lazy: true},
-		// The floor's consumer sequence does not count: replicas number redeliveries differently.
-		{name: "ack floor", same: sameMessage(a.ackFloor, b.ackFloor), lazy: true},
-		{name: "redelivered messages", same: a.redelivered == b.redelivered, lazy: true},
+		{name: "unacknowledged messages", same: a.ackPending == b.ackPending, leaderOnly: true},
+		// The floor's consumer sequence is not compared, because replicas number redeliveries
+		// differently.
+		{name: "ack floor", same: sameMessage(a.ackFloor, b.ackFloor), leaderOnly: true},
+		{name: "redelivered messages", same: a.redelivered == b.redelivered, leaderOnly: true},
 	} {
-		agree := part.same || part.lazy && c.abandons(b.At)
-		if !c.demand(consumerDiverged, agree, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
+		agree := part.same || part.leaderOnly && c.mayHaveAbandoned(b.At)
+		if !c.require(consumerDiverged, agree, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
 			part.name, a.Node, a.Digest, b.Node, b.Digest) {
 			return false
 		}
@@ -80,28 +88,30 @@ func (c *consumer) judgeAgreement(a, b consumerReplica) bool {
 	return true
 }
 
-// abandons reports whether a delivery may have ended without an ack: by max_deliver, or because the
-// stream removed its message.
-func (c *consumer) abandons(at int64) bool {
-	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.released(e, at)) }
-	last, _ := c.lastInfo()
-	numbers := map[uint64]bool{}
+// mayHaveAbandoned reports whether a delivery may have ended without an ack by the given time,
+// because it reached max_deliver or because the stream removed its message.
+func (c *consumer) mayHaveAbandoned(at int64) bool {
+	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.mayBeDoneSince(e, at)) }
+	last, _ := c.lastAuditInfo()
+	consumerSeqs := map[uint64]bool{}
 	for _, d := range c.deliveries {
-		numbers[d.number] = true
+		consumerSeqs[d.consumerSeq] = true
 	}
-	unseen := last.Delivered.Number > uint64(len(numbers)) || !c.counts(span(c.starts[0].Invoke, at))
-	if c.stream.inherits || unseen && slices.ContainsFunc(c.stream.entries, removed) {
-		return true // any of them may have been lost on its way
+	mayHaveUnseenDeliveries := last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
+		!c.tracksDeliveries(span(c.creations[0].Invoke, at))
+	if c.stream.mayInherit || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
+		return true // a delivery that no client received may have been of a removed message
 	}
 	return c.ever((*consumerConfig).GivesUp) ||
 		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 
-// lastOwed moves a sequence of the stream back to the last message that matters to the consumer, or to 0.
-// Each replica passes over gaps and over other subjects at its own pace.
-func (c *consumer) lastOwed(seq uint64, at int64) uint64 {
-	for _, e := range slices.Backward(c.stream.between(0, seq)) {
-		if e.must(span(at, at)) && c.owes(e, at) {
+// lastRequiredSeq returns the highest sequence up to seq that was certainly in the stream at the
+// given time and that the consumer must deliver, or 0. Two replica positions are equivalent if this
+// is the same for both.
+func (c *consumer) lastRequiredSeq(seq uint64, at int64) uint64 {
+	for _, e := range slices.Backward(c.stream.entriesBetween(0, seq)) {
+		if e.mustBePresent(span(at, at)) && c.mustDeliver(e, at) {
 			return e.seq
 		}
 	}

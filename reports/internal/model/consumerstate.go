@@ -9,7 +9,15 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// The rules for consumers.
+// This file defines the consumer rules, and checks consumer info responses against the entries,
+// deliveries and acks.
+//
+// A delivery can be lost on its way to the client, so a message that no client received is not
+// necessarily a message that the consumer skipped. The consumer sequence bounds the number of lost
+// deliveries: if an info reports consumer sequence 10 and clients received 8 of those, at most 2
+// messages can have been delivered unseen.
+
+// The consumer rules.
 var (
 	consumerLost = &Rule{"consumer-lost",
 		"A consumer exists from its creation until it is deleted, or idle for its inactive threshold."}
@@ -37,7 +45,7 @@ func consumerRules() []*Rule {
 		consumerMiscounted}
 }
 
-// consumerInfo is a consumer's description of itself.
+// consumerInfo is a successful response to CONSUMER.INFO.
 type consumerInfo struct {
 	*call `json:"-"`
 
@@ -49,242 +57,264 @@ type consumerInfo struct {
 	Pending     int             `json:"num_pending"`
 }
 
+// sequences is a position in a consumer info.
 type sequences struct {
-	Number uint64 `json:"consumer_seq"`
-	Seq    uint64 `json:"stream_seq"`
+	ConsumerSeq uint64 `json:"consumer_seq"`
+	StreamSeq   uint64 `json:"stream_seq"`
 }
 
+// idle reports whether the consumer has nothing left to deliver and awaits no acks. With the replay
+// policy "original" that is unknown, because the info does not count a message that is being
+// delayed.
 func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 && !i.Config.Paced() }
 
 func (c *consumer) findInfos() {
 	for _, x := range c.calls[apiConsumerInfo] {
-		if i, ok := answer[consumerInfo](x); ok && i.Config != nil && x.effect == yes {
+		if i, ok := decodeResponse[consumerInfo](x); ok && i.Config != nil && x.effect == yes {
 			i.call = x
 			c.infos = append(c.infos, i)
 		}
 	}
 }
 
-// lastInfo returns the last of the audit.
-func (c *consumer) lastInfo() (consumerInfo, bool) {
-	if n := len(c.infos); n > 0 && c.infos[n-1].Invoke >= c.audit {
+// lastAuditInfo returns the last consumer info of the audit, if there is one.
+func (c *consumer) lastAuditInfo() (consumerInfo, bool) {
+	if n := len(c.infos); n > 0 && c.infos[n-1].Invoke >= c.auditStart {
 		return c.infos[n-1], true
 	}
 	return consumerInfo{}, false
 }
 
-func (s *stream) judgeConsumers() {
+func (s *stream) checkConsumers() {
 	for n, c := range s.consumers {
-		c.findLast()
-		c.judgeExistence()
-		c.judgeDeliveries()
-		for _, i := range c.infos {
-			c.judgeInfo(i)
+		c.findLastSequences()
+		c.checkExistence()
+		c.checkDeliveries()
+		for _, info := range c.infos {
+			c.checkInfo(info)
 		}
-		c.judgeProgress()
-		c.judgeReplicas()
-		for _, o := range s.consumers[:n] {
-			c.judgePartition(o)
+		c.checkProgress()
+		c.checkReplicas()
+		for _, other := range s.consumers[:n] {
+			c.checkDisjointFilters(other)
 		}
 	}
 }
 
-// judgeExistence looks at all calm answers that say whether the consumer exists.
-func (c *consumer) judgeExistence() {
+// checkExistence checks every response from a stable period that shows whether the consumer exists.
+func (c *consumer) checkExistence() {
 	for _, x := range c.calls[apiConsumerInfo] {
-		if x.calm && (x.effect == yes || x.code == errNoConsumer) {
-			c.judgePresence(x.effect == yes, span(x.Invoke, x.answered), "its info", x)
+		if x.stable && (x.effect == yes || x.errCode == errNoConsumer) {
+			c.checkPresence(x.effect == yes, span(x.Invoke, x.answeredAt), "its info", x)
 		}
 	}
 	for _, x := range c.stream.calls {
-		if x.api != apiConsumerNames || !x.calm {
+		if x.api != apiConsumerNames || !x.stable {
 			continue
 		}
-		page, understood := request[struct{ Offset int }](x)
-		if list, ok := answer[struct{ Consumers []string }](x); ok && understood && page.Offset == 0 {
-			c.judgePresence(slices.Contains(list.Consumers, c.name), x.Span, "the list of names", x)
+		page, understood := decodeRequest[struct{ Offset int }](x)
+		if list, ok := decodeResponse[struct{ Consumers []string }](x); ok && understood && page.Offset == 0 {
+			c.checkPresence(slices.Contains(list.Consumers, c.name), x.Span, "the list of names", x)
 		}
 	}
 }
 
-func (c *consumer) judgePresence(present bool, during Span, witness string, x *call) {
-	if by := c.creator(c.lately(during)); by != nil {
-		c.demand(consumerLost, present, ops(by, x), "%v is gone according to %s, although nothing deleted it.", c, witness)
+// checkPresence checks one report that the consumer was present or absent during the span.
+// reportedBy names the kind of report in the violation. x is its call, or nil.
+func (c *consumer) checkPresence(present bool, during Span, reportedBy string, x *call) {
+	if proof := c.proofOfExistence(c.withReplicaLag(during)); proof != nil {
+		c.require(consumerLost, present, ops(proof, x),
+			"%v is gone according to %s, although nothing deleted it.", c, reportedBy)
 	}
-	if by := c.deleter(during); by != nil {
-		c.demand(consumerReturned, !present, ops(by, x), "%v exists according to %s, although it was deleted.", c, witness)
-	}
-}
-
-func (c *consumer) judgeInfo(i consumerInfo) {
-	if c.vague {
-		return
-	}
-	c.judgeFloor(i)
-	if !i.calm {
-		return
-	}
-	c.demand(consumerChanged, c.configs.ever(i.Span, i.Config.Grants), ops(i.call),
-		"%v has a configuration that it was not last given: %v.", c, i.Config)
-	c.judgePosition(i)
-	// A push consumer is at rest only at the first info of the audit, before it gets a subscriber.
-	first := slices.IndexFunc(c.infos, func(o consumerInfo) bool { return o.Invoke >= c.audit })
-	if i.Invoke >= c.audit && (!i.Config.Pushes() || c.infos[first].call == i.call) {
-		c.judgePending(i)
-		c.judgeBooks(i)
+	if proof := c.proofOfDeletion(during); proof != nil {
+		c.require(consumerReturned, !present, ops(proof, x),
+			"%v exists according to %s, although it was deleted.", c, reportedBy)
 	}
 }
 
-// judgeFloor demands an ack for all that the consumer has put behind it. A stale answer must keep
-// to that too.
-func (c *consumer) judgeFloor(i consumerInfo) {
-	last, _ := c.lastInfo()
-	done := i.call == last.call && i.idle()
+// checkInfo checks one consumer info. The counters are checked only in the audit.
+func (c *consumer) checkInfo(info consumerInfo) {
+	if c.ambiguous {
+		return
+	}
+	c.checkAckFloor(info)
+	if !info.stable {
+		return
+	}
+	c.require(consumerChanged, c.configs.ever(info.Span, info.Config.Grants), ops(info.call),
+		"%v has a configuration that it was not last given: %v.", c, info.Config)
+	c.checkPosition(info)
+	// A push consumer's counters stand still only at the audit's first info, before the consumer
+	// gets a subscriber.
+	first := slices.IndexFunc(c.infos, func(o consumerInfo) bool { return o.Invoke >= c.auditStart })
+	if info.Invoke >= c.auditStart && (!info.Config.Pushes() || c.infos[first].call == info.call) {
+		c.checkNumPending(info)
+		c.checkDeliveryCounts(info)
+	}
+}
+
+// checkAckFloor checks that every required message at or below the ack floor was acked. If the
+// consumer is idle at the end of the audit, that applies to all messages stored before the audit.
+// The rule holds
+// even for a stale response.
+func (c *consumer) checkAckFloor(info consumerInfo) {
+	last, _ := c.lastAuditInfo()
+	drained := info.call == last.call && info.idle()
 	hint := ""
 	for _, e := range slices.Backward(c.stream.entries) {
-		if e.seq <= i.Floor.Seq && e.removed.From <= i.To {
+		if e.seq <= info.Floor.StreamSeq && e.removed.From <= info.To {
 			hint = " A later message may have been removed."
 		}
-		passed := e.seq <= i.Floor.Seq || done && e.stored.To < c.audit
-		inStream := e.stored.To != forever && i.To < e.removed.From
-		if !passed || !inStream || !c.owes(e, i.To) {
+		passed := e.seq <= info.Floor.StreamSeq || drained && e.stored.To < c.auditStart
+		inStream := e.stored.To != forever && info.To < e.removed.From
+		if !passed || !inStream || !c.mustDeliver(e, info.To) {
 			continue
 		}
-		if !c.demand(consumerSkipped, c.released(e, i.To) <= i.To || c.mayGiveUp(e, i), ops(e.by, i.call),
+		if !c.require(consumerSkipped, c.mayBeDoneSince(e, info.To) <= info.To ||
+			c.mayHaveExhausted(e, info), ops(e.publish, info.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
-			len(c.bySeq[e.seq]), hint+c.stream.overdue(e, i.To)) {
+			len(c.deliveriesBySeq[e.seq]), hint+c.stream.expiryHint(e, info.To)) {
 			return
 		}
 	}
 }
 
-// judgePosition demands that the consumer knows of earlier deliveries and acks.
-func (c *consumer) judgePosition(i consumerInfo) {
-	before := c.lately(i.Span)
+// checkPosition checks that the info reflects the latest delivery that the consumer must remember,
+// and the ack of that delivery.
+func (c *consumer) checkPosition(info consumerInfo) {
+	lagged := c.withReplicaLag(info.Span)
 	for _, d := range slices.Backward(c.deliveries) {
-		if !d.sent.Before(before) || !c.counts(span(d.sent.From, i.To)) {
+		if !d.sent.Before(lagged) || !c.tracksDeliveries(span(d.sent.From, info.To)) {
 			continue
 		}
-		c.demand(consumerRewound, i.Delivered.Number >= d.number && i.Delivered.Seq >= d.seq, []*history.Op{d.op, i.Op},
-			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, i.Delivered.Seq, d.seq)
-		if by := c.confirmed(d.seq, before); by != nil && i.Invoke >= c.audit && i.AckPending == 0 &&
+		c.require(consumerRewound, info.Delivered.ConsumerSeq >= d.consumerSeq &&
+			info.Delivered.StreamSeq >= d.seq, []*history.Op{d.op, info.Op},
+			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, info.Delivered.StreamSeq, d.seq)
+		if acked := c.confirmedAck(d.seq, lagged); acked != nil && info.Invoke >= c.auditStart && info.AckPending == 0 &&
 			!c.ever((*consumerConfig).GivesUp) {
-			c.demand(consumerRewound, i.Floor.Seq >= d.seq, ops(by, i.call),
-				"%v awaits no ack, but its ack floor %d is below the acknowledged sequence %d.", c, i.Floor.Seq, d.seq)
+			c.require(consumerRewound, info.Floor.StreamSeq >= d.seq, ops(acked, info.call),
+				"%v awaits no ack, but its ack floor %d is below the acknowledged sequence %d.", c, info.Floor.StreamSeq, d.seq)
 		}
 		return
 	}
 }
 
-// judgePending compares num_pending with the entries, if all of them are known.
-func (c *consumer) judgePending(i consumerInfo) {
-	if c.stream.open <= i.To || i.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.starts[0].Invoke < c.audit {
+// checkNumPending checks num_pending against the bounds that the entries give, provided that all
+// entries are known.
+func (c *consumer) checkNumPending(info consumerInfo) {
+	if c.stream.unknownTailSince <= info.To ||
+		info.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.creations[0].Invoke < c.auditStart {
 		return
 	}
-	least, most, during := 0, 0, c.lately(i.Span)
+	least, most, during := 0, 0, c.withReplicaLag(info.Span)
 	for _, e := range c.stream.entries {
-		if e.seq > i.Delivered.Seq && e.may(during) && c.mayWant(e, during) {
-			if most++; e.must(during) && c.owes(e, i.To) {
+		if e.seq > info.Delivered.StreamSeq && e.mayBePresent(during) && c.maySelect(e, during) {
+			if most++; e.mustBePresent(during) && c.mustDeliver(e, info.To) {
 				least++
 			}
 		}
 	}
-	if i.Config.Paced() {
-		least--
+	if info.Config.Paced() {
+		least-- // the info does not count a message that is being delayed
 	}
-	c.demand(consumerMiscounted, i.Pending >= least, ops(i.call),
-		"%v has a num_pending of %d, but at least %d messages wait for it.", c, i.Pending, least)
-	c.demand(consumerMiscounted, i.Pending <= most, ops(i.call),
-		"%v has a num_pending of %d, but at most %d messages wait for it.", c, i.Pending, most)
+	c.require(consumerMiscounted, info.Pending >= least, ops(info.call),
+		"%v has a num_pending of %d, but at least %d messages wait for it.", c, info.Pending, least)
+	c.require(consumerMiscounted, info.Pending <= most, ops(info.call),
+		"%v has a num_pending of %d, but at most %d messages wait for it.", c, info.Pending, most)
 }
 
-// judgeBooks compares the consumer's counts with all its deliveries. Each of its sequences that no
-// client saw may stand for one message.
-func (c *consumer) judgeBooks(i consumerInfo) {
-	if !c.counts(span(c.starts[0].Invoke, i.To)) || i.Config.Paced() {
+// checkDeliveryCounts checks the info's position, num_ack_pending and num_redelivered against all
+// deliveries. Each consumer sequence that no client received may account for one message.
+func (c *consumer) checkDeliveryCounts(info consumerInfo) {
+	if !c.tracksDeliveries(span(c.creations[0].Invoke, info.To)) || info.Config.Paced() {
 		return
 	}
 	seen, unacked := map[uint64]bool{}, map[uint64]bool{}
 	for _, d := range c.deliveries {
-		if d.number <= i.Delivered.Number {
-			if seen[d.number] = true; c.confirmed(d.seq, i.Span) == nil {
+		if d.consumerSeq <= info.Delivered.ConsumerSeq {
+			if seen[d.consumerSeq] = true; c.confirmedAck(d.seq, info.Span) == nil {
 				unacked[d.seq] = true
 			}
 		}
 	}
-	lost := int(i.Delivered.Number) - len(seen)
+	lost := int(info.Delivered.ConsumerSeq) - len(seen)
 	var missing []*entry
 	for _, e := range c.stream.entries {
-		if e.seq <= i.Delivered.Seq && len(c.bySeq[e.seq]) == 0 && e.stored.To != forever && i.To < e.removed.From &&
-			c.owes(e, i.To) {
+		if e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0 && e.stored.To != forever &&
+			info.To < e.removed.From &&
+			c.mustDeliver(e, info.To) {
 			missing = append(missing, e)
 		}
 	}
 	if len(missing) > lost {
-		c.demand(consumerSkipped, false, ops(missing[0].by, i.call),
+		c.require(consumerSkipped, false, ops(missing[0].publish, info.call),
 			"%v never delivered %d messages from sequence %d on, and only %d deliveries were lost on their way.", c,
 			len(missing), missing[0].seq, lost)
 	}
-	c.demand(consumerMiscounted, i.AckPending <= len(unacked)+lost, ops(i.call),
-		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, i.AckPending, len(unacked)+lost)
-	c.demand(consumerMiscounted, i.Redelivered <= i.AckPending || c.ever((*consumerConfig).GivesUp), ops(i.call),
-		"%v has a num_redelivered of %d, but awaits only %d acks.", c, i.Redelivered, i.AckPending)
+	c.require(consumerMiscounted, info.AckPending <= len(unacked)+lost, ops(info.call),
+		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, info.AckPending, len(unacked)+lost)
+	c.require(consumerMiscounted, info.Redelivered <= info.AckPending || c.ever((*consumerConfig).GivesUp), ops(info.call),
+		"%v has a num_redelivered of %d, but awaits only %d acks.", c, info.Redelivered, info.AckPending)
 }
 
-// judgeProgress demands that the audit got an answer, and could drain the consumer.
-func (c *consumer) judgeProgress() {
-	asked := c.calls[apiConsumerInfo]
-	if len(asked) == 0 || asked[len(asked)-1].Invoke < c.audit {
+// checkProgress checks that the consumer responded during the audit, and that it did not stop
+// delivering while messages were pending or due for redelivery.
+func (c *consumer) checkProgress() {
+	infoCalls := c.calls[apiConsumerInfo]
+	if len(infoCalls) == 0 || infoCalls[len(infoCalls)-1].Invoke < c.auditStart {
 		return
 	}
-	x := asked[len(asked)-1]
-	last, answered := c.lastInfo()
-	if by := c.creator(span(x.Invoke, x.Complete)); by != nil && x.code != errNoConsumer && x.code != errNoStream {
-		c.demand(consumerStalled, answered && last.To > x.Invoke-semantics.WireStall, ops(by, x),
-			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.reason, x.Err))
+	x := infoCalls[len(infoCalls)-1]
+	last, answered := c.lastAuditInfo()
+	if proof := c.proofOfExistence(span(x.Invoke, x.Complete)); proof != nil && x.errCode != errNoConsumer &&
+		x.errCode != errNoStream {
+		c.require(consumerStalled, answered && last.To > x.Invoke-semantics.WireStall, ops(proof, x),
+			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.errText, x.Err))
 	}
 	if !answered || last.Config.Paced() {
 		return
 	}
-	quiet := c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.audit })].To
+	quietSince := c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })].To
 	if n := len(c.deliveries); n > 0 {
-		quiet = max(quiet, c.deliveries[n-1].sent.To)
+		quietSince = max(quietSince, c.deliveries[n-1].sent.To)
 	}
-	idle := last.Invoke-quiet >= semantics.WireStall
-	// Flow control leaves redelivery to the client.
-	awaits := last.Config.AwaitsAcks() && last.AckPending > 0
+	silent := last.Invoke-quietSince >= semantics.WireStall
+	// With the flow control ack policy, redelivery is left to the client.
+	awaitsAcks := last.Config.AwaitsAcks() && last.AckPending > 0
 	windowFull := last.Config.MaxAckPending > 0 && last.AckPending >= last.Config.MaxAckPending
-	onlyRedelivers := awaits && (last.Pending == 0 || windowFull)
-	if idle && onlyRedelivers && last.Invoke < c.redeliversBy(last.Config, quiet)+semantics.WireStall/2 {
+	onlyRedelivers := awaitsAcks && (last.Pending == 0 || windowFull)
+	if silent && onlyRedelivers && last.Invoke < c.redeliveryDueBy(last.Config, quietSince)+semantics.WireStall/2 {
 		c.report.NotExamined = append(c.report.NotExamined,
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
 		return
 	}
-	c.demand(consumerStalled, last.Pending == 0 || !idle, ops(last.call),
+	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	overdue := idle && awaits && last.Pending == 0 && !c.stream.inherits // one that began anew lacks the messages
-	c.demand(consumerStalled, !overdue, ops(last.call),
+	// A stream that started over may no longer have the unacknowledged messages.
+	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayInherit
+	c.require(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
 
-// redeliversBy returns when all that was delivered by a time is due again.
-func (c *consumer) redeliversBy(config *consumerConfig, delivered int64) int64 {
+// redeliveryDueBy returns the time by which every unacknowledged message that was delivered by the
+// given time is due for redelivery, including nak delays.
+func (c *consumer) redeliveryDueBy(config *consumerConfig, delivered int64) int64 {
 	_, wait := config.Waits()
 	due := delivered + wait
 	for _, acks := range c.acks {
-		if asked := acks[len(acks)-1].redelivery(); asked != forever {
+		if asked := acks[len(acks)-1].earliestRedelivery(); asked != forever {
 			due = max(due, asked)
 		}
 	}
 	return due
 }
 
-// judgePartition compares the filters of two consumers of a work queue.
-func (c *consumer) judgePartition(o *consumer) {
-	mine, found := c.lastInfo()
-	other, foundOther := o.lastInfo()
-	if found && foundOther && !c.stream.inherits && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
-		c.demand(queueShared, !mine.Config.Collides(other.Config), ops(mine.call, other.call),
-			"%v shares subjects with the consumer %s [%s].", c, o.name, o.brackets(forever))
+// checkDisjointFilters checks that two consumers of a work queue have no subject in common.
+func (c *consumer) checkDisjointFilters(o *consumer) {
+	mine, found := c.lastAuditInfo()
+	other, foundOther := o.lastAuditInfo()
+	if found && foundOther && !c.stream.mayInherit && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
+		c.require(queueShared, !mine.Config.Collides(other.Config), ops(mine.call, other.call),
+			"%v shares subjects with the consumer %s [%s].", c, o.name, o.describe(forever))
 	}
 }

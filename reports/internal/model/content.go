@@ -8,162 +8,176 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// rewritten reports whether the server may change or drop a header before it stores a message.
-func rewritten(header string) bool {
+// This file checks that stored messages are the messages that clients published. It relies on
+// payloads being unique within a run, apart from retries, so that a payload identifies its publish
+// even if the ack was lost.
+
+// serverMayRewrite reports whether the server may change or drop the header before it stores a
+// message.
+func serverMayRewrite(header string) bool {
 	return strings.HasPrefix(header, "Nats-") && header != headerID && header != headerRollup
 }
 
-func rewritesHeader(m history.Message) bool {
+func hasRewritableHeader(m history.Message) bool {
 	for name := range m.Header {
-		if rewritten(name) {
+		if serverMayRewrite(name) {
 			return true
 		}
 	}
 	return false
 }
 
-// compareWithPublish demands that a client reads what the publisher of an entry sent.
-func (s *stream) compareWithPublish(e *entry, x sighting) {
-	sent, both := e.by.Wire.Message, []*history.Op{e.by.Op, x.op}
-	if !x.partial && x.Data != sent.Data && len(s.published[x.Data]) > 0 {
-		s.demand(sequenceReused, false, both, "%v has another message at sequence %d than the one that it acknowledged.",
+// compareWithPublish checks that observation x matches what was published as entry e. A payload
+// from another publish means that the sequence was reused; any other difference means that the
+// content changed.
+func (s *stream) compareWithPublish(e *entry, x observation) {
+	sent, evidence := e.publish.Wire.Message, []*history.Op{e.publish.Op, x.op}
+	if !x.noPayload && x.Data != sent.Data && len(s.publishesByPayload[x.Data]) > 0 {
+		s.require(sequenceReused, false, evidence, "%v has another message at sequence %d than the one that it acknowledged.",
 			s, e.seq)
 		return
 	}
-	same := x.partial || x.Data == sent.Data && x.Padding == sent.Padding
+	same := x.noPayload || x.Data == sent.Data && x.Padding == sent.Padding
 	for name, values := range sent.Header {
-		same = same && (x.bare || rewritten(name) || slices.Equal(values, x.Header[name]))
+		same = same && (x.noHeaders || serverMayRewrite(name) || slices.Equal(values, x.Header[name]))
 	}
-	s.demand(contentChanged, same, both, "%v changed the payload or the headers of sequence %d.", s, e.seq)
-	s.demand(contentChanged, x.Subject == "" || s.configs.ever(e.by.window(), func(c *streamConfig) bool {
-		return c.Stores(e.by.Key) == x.Subject || c.Stores(e.by.Key) == ""
-	}), both, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
-		e.seq, x.Subject, e.by.Key)
+	s.require(contentChanged, same, evidence, "%v changed the payload or the headers of sequence %d.", s, e.seq)
+	s.require(contentChanged, x.Subject == "" || s.configs.ever(e.publish.window(), func(c *streamConfig) bool {
+		return c.Stores(e.publish.Key) == x.Subject || c.Stores(e.publish.Key) == ""
+	}), evidence, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
+		e.seq, x.Subject, e.publish.Key)
 }
 
-// compareWithSightings demands that all readers of a sequence get the same message.
-func (s *stream) compareWithSightings(e *entry, x sighting) {
-	if len(e.seen) == 0 {
+// compareWithObservations checks that x agrees with the previous observation of the same entry.
+func (s *stream) compareWithObservations(e *entry, x observation) {
+	if len(e.observations) == 0 {
 		return
 	}
-	was := e.seen[len(e.seen)-1]
-	both := []*history.Op{was.op, x.op}
-	sameSubject := x.Subject == was.Subject || x.Subject == "" || was.Subject == ""
-	samePayload := x.partial || was.partial || x.Data == was.Data && x.Padding == was.Padding
+	prev := e.observations[len(e.observations)-1]
+	evidence := []*history.Op{prev.op, x.op}
+	sameSubject := x.Subject == prev.Subject || x.Subject == "" || prev.Subject == ""
+	samePayload := x.noPayload || prev.noPayload || x.Data == prev.Data && x.Padding == prev.Padding
 	same := sameSubject && samePayload
-	compared := e.by != nil && !e.by.interpreted // with the publish
-	if s.demand(sequenceReused, same || compared, both, "%v gave two different messages for sequence %d.", s, e.seq) {
-		s.demand(contentChanged, x.time == 0 || e.time == 0 || x.time == e.time || s.inherits, both,
+	comparedWithPublish := e.publish != nil && !e.publish.special // which has already reported any difference
+	if s.require(sequenceReused, same ||
+		comparedWithPublish, evidence, "%v gave two different messages for sequence %d.", s, e.seq) {
+		s.require(contentChanged, x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp ||
+			s.mayInherit, evidence,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
 }
 
-// findPublishers finds, by its payload, the publish of each entry that no ack explains.
-func (s *stream) findPublishers() {
-	placed, mine := map[*history.Op]*entry{}, map[*history.Op]*call{}
-	for _, c := range s.all() {
-		mine[c.Op] = c
+// matchPublishesByPayload finds the publish of each observed entry that no ack explains.
+func (s *stream) matchPublishesByPayload() {
+	placed, streamCalls := map[*history.Op]*entry{}, map[*history.Op]*call{}
+	for _, c := range s.allCalls() {
+		streamCalls[c.Op] = c
 	}
 	for _, e := range s.entries {
-		if e.by != nil {
-			placed[e.by.Op] = e
+		if e.publish != nil {
+			placed[e.publish.Op] = e
 		}
 	}
 	for _, e := range s.entries {
-		i := slices.IndexFunc(e.seen, func(x sighting) bool { return !x.partial && x.Data != "" })
-		if i >= 0 { // a message without a publisher breaks one of these
-			s.examine(neverSent)
-			s.examine(refusedStored)
-			s.examine(cameBack)
+		i := slices.IndexFunc(e.observations, func(x observation) bool { return !x.noPayload && x.Data != "" })
+		// Count the rules that checkUnexplainedMessage would report if this message had no publish.
+		if i >= 0 {
+			s.countCheck(neverSent)
+			s.countCheck(refusedStored)
+			s.countCheck(notRemoved)
 		}
-		if e.by != nil || i < 0 {
+		if e.publish != nil || i < 0 {
 			continue
 		}
-		sent := s.published[e.seen[i].Data]
+		sent := s.publishesByPayload[e.observations[i].Data]
 		k := slices.IndexFunc(sent, func(c *call) bool {
-			undecided := mine[c.Op] != nil && mine[c.Op].effect == maybe && placed[c.Op] == nil
+			undecided := streamCalls[c.Op] != nil && streamCalls[c.Op].effect == maybe && placed[c.Op] == nil
 			if !undecided || c.Invoke > e.stored.To {
 				return false
 			}
-			// A message that the server has made may have the same payload, under another subject.
-			return !s.generates() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject
+			// A server-generated message may have the same payload under another subject.
+			return !s.mayGenerate() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject
 		})
 		if k < 0 {
-			s.judgeStranger(e, e.seen[i], placed)
+			s.checkUnexplainedMessage(e, e.observations[i], placed)
 			continue
 		}
-		e.by, placed[sent[k].Op] = mine[sent[k].Op], e
-		if !e.by.interpreted && len(sent) == 1 {
-			s.compareWithPublish(e, e.seen[i])
+		e.publish, placed[sent[k].Op] = streamCalls[sent[k].Op], e
+		if !e.publish.special && len(sent) == 1 {
+			s.compareWithPublish(e, e.observations[i])
 		}
 	}
 }
 
-// mayHaveMade reports whether a message may come from the past of the stream, or from the server.
-func (s *stream) mayHaveMade(x sighting) bool {
+// mayBeGenerated reports whether the observed message may have been inherited from an earlier
+// incarnation, or generated or rewritten by the server.
+func (s *stream) mayBeGenerated(x observation) bool {
 	republished := x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name
-	sourced := x.bare || x.Get("Nats-Stream-Source") != ""
-	return s.inherits || republished || x.Get("Nats-Scheduler") != "" ||
-		slices.ContainsFunc(s.published[x.Data], func(c *call) bool { return c.interpreted }) ||
+	sourced := x.noHeaders || x.Get("Nats-Stream-Source") != ""
+	return s.mayInherit || republished || x.Get("Nats-Scheduler") != "" ||
+		slices.ContainsFunc(s.publishesByPayload[x.Data], func(c *call) bool { return c.special }) ||
 		s.configs.ever(since(0), func(c *streamConfig) bool {
 			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
 		})
 }
 
-// judgeStranger judges a stored message that no publish with an open outcome explains.
-func (s *stream) judgeStranger(e *entry, x sighting, placed map[*history.Op]*entry) {
-	sent := s.published[x.Data]
-	if s.mayHaveMade(x) {
+// checkUnexplainedMessage reports the violation for a stored message that matches no ack and no
+// publish with an unknown outcome, unless the server may have generated the message.
+func (s *stream) checkUnexplainedMessage(e *entry, x observation, placed map[*history.Op]*entry) {
+	sent := s.publishesByPayload[x.Data]
+	if s.mayBeGenerated(x) {
 		return
 	}
 	if len(sent) == 0 {
-		s.demand(neverSent, false, []*history.Op{x.op}, "%v has a message at sequence %d that no client sent.", s, e.seq)
+		s.require(neverSent, false, []*history.Op{x.op}, "%v has a message at sequence %d that no client sent.", s, e.seq)
 		return
 	}
 	for _, c := range sent {
 		if other := placed[c.Op]; other != nil {
-			s.demand(storedTwice, false, []*history.Op{c.Op, x.op}, "%v stored one publish twice, at sequences %d and %d.",
+			s.require(storedTwice, false, []*history.Op{c.Op, x.op}, "%v stored one publish twice, at sequences %d and %d.",
 				s, other.seq, e.seq)
 			return
 		}
 	}
 	c := sent[len(sent)-1]
-	switch both := []*history.Op{c.Op, x.op}; {
+	switch evidence := []*history.Op{c.Op, x.op}; {
 	case c.effect == no:
-		s.demand(refusedStored, false, both, "%v has a message at sequence %d that it had refused.", s, e.seq)
-	case c.latest < s.alive.From:
-		s.demand(cameBack, false, both, "%v has a message at sequence %d from before its creation.", s, e.seq)
+		s.require(refusedStored, false, evidence, "%v has a message at sequence %d that it had refused.", s, e.seq)
+	case c.effectBy < s.alive.From:
+		s.require(notRemoved, false, evidence, "%v has a message at sequence %d from before its creation.", s, e.seq)
 	default:
-		s.demand(neverSent, false, both, "%v has a message at sequence %d that no client sent to it.", s, e.seq)
+		s.require(neverSent, false, evidence, "%v has a message at sequence %d that no client sent to it.", s, e.seq)
 	}
 }
 
-// skipped returns the highest sequence up to which a purge may have moved the end of the stream.
-func (s *stream) skipped() (seq uint64) {
-	for _, c := range slices.Concat(s.calls, s.strays) {
+// maxPurgeSeq returns the highest sequence in any purge request. Such a purge may advance the
+// stream's last sequence without storing messages.
+func (s *stream) maxPurgeSeq() (seq uint64) {
+	for _, c := range slices.Concat(s.calls, s.ambiguousCalls) {
 		if c.api == apiPurge {
-			r, _ := request[purge](c)
+			r, _ := decodeRequest[purgeRequest](c)
 			seq = max(seq, r.Seq)
 		}
 	}
 	return seq
 }
 
-// judgeHoles demands a publish for each sequence whose publisher is unknown.
-func (s *stream) judgeHoles(holes []*entry) {
-	if s.generates() {
+// checkSequenceGaps checks that there are enough unplaced publishes to account for the entries that
+// no client acked or observed.
+func (s *stream) checkSequenceGaps(unexplained []*entry) {
+	if s.mayGenerate() {
 		return
 	}
-	left, skipped := len(s.unplaced), s.skipped()
-	for _, v := range s.configs { // any of the creations may have made this life
+	available, skipped := len(s.unplaced), s.maxPurgeSeq()
+	for _, v := range s.configs { // any of the create requests may have taken effect
 		skipped = max(skipped, v.value.FirstSeq)
 	}
-	for _, e := range holes {
-		if e.seq < skipped || len(e.seen) > 0 {
+	for _, e := range unexplained {
+		if e.seq < skipped || len(e.observations) > 0 {
 			continue
 		}
-		left--
-		if !s.demand(sequenceGap, left >= 0 && slices.ContainsFunc(s.unplaced, func(c *call) bool {
+		available--
+		if !s.require(sequenceGap, available >= 0 && slices.ContainsFunc(s.unplaced, func(c *call) bool {
 			return c.Invoke <= e.stored.To
 		}), nil, "%v used up sequence %d, and no publish can have got it.", s, e.seq) {
 			return

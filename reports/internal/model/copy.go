@@ -11,139 +11,162 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file checks mirrors and sources (ADR-59, ADR-60). A "copy" is a stream that mirrors or
+// sources another stream, and the "origin" is the stream that it reads from.
+//
+// Each message of a copy is traced back to its origin: in a mirror by its sequence, and in a
+// sourcing stream by its Nats-Stream-Source header. The copy must hold the origin's messages in
+// order, must not skip any, and must have caught up by the audit.
+//
+// Replication is asynchronous, so a gap is a violation only if the origin certainly still had the
+// message. For example, if the copy goes from origin sequence 4 to 6, that is wrong only if nothing
+// can have removed 5 from the origin before the copy stored 6.
+
 var (
 	copySkipped = &Rule{"copy-skipped",
 		"A mirror or a source skips only messages that its origin has removed (ADR-59, ADR-60)."}
-	copyForeign = &Rule{"copy-differs",
+	copyDiffers = &Rule{"copy-differs",
 		"A mirror or a source stores the messages of its origin that its filter, start and transforms select (ADR-59)."}
-	copyOrder   = &Rule{"copy-duplicated", "A source stores each message once, in the order of its origin (ADR-59)."}
-	copyStalled = &Rule{"copy-stalled", "A mirror or a source resumes by itself once it can reach its origin (ADR-59)."}
+	copyDuplicated = &Rule{"copy-duplicated", "A source stores each message once, in the order of its origin (ADR-59)."}
+	copyStalled    = &Rule{"copy-stalled", "A mirror or a source resumes by itself once it can reach its origin (ADR-59)."}
 )
 
 func copyRules() []*Rule {
-	return []*Rule{copySkipped, copyForeign, copyOrder, copyStalled, republished}
+	return []*Rule{copySkipped, copyDiffers, copyDuplicated, copyStalled, republishDiffers}
 }
 
-// always is the whole record.
-var always = span(0, forever)
+// wholeRun is the span of the entire history.
+var wholeRun = span(0, forever)
 
-// link is a mirror or one source of a stream, through all edits.
+// A link is the mirror setting or one source of a stream, merged over all versions of the stream's
+// configuration.
 type link struct {
-	source // with the latest start that it ever had
+	source // StartSeq is the highest that it ever had
 
-	copy     *stream
-	earliest uint64    // start that it ever had
-	lives    []*stream // of the origin
+	copy        *stream   // the stream that mirrors or sources
+	minStartSeq uint64    // the lowest StartSeq that it ever had
+	origins     []*stream // all incarnations of the origin
 }
 
-func (s *stream) links() (all []*link) {
-	for _, c := range s.configs.during(always) {
+// links returns the links through which s mirrors or sources other streams.
+func (s *stream) links() (links []*link) {
+	for _, c := range s.configs.during(wholeRun) {
 		for _, src := range c.Origins() {
-			i := slices.IndexFunc(all, func(l *link) bool { return l.ID() == src.ID() })
+			i := slices.IndexFunc(links, func(l *link) bool { return l.ID() == src.ID() })
 			if i < 0 {
-				all = append(all, &link{src, s, src.StartSeq, s.lives(s.account, src.Name, always)})
+				links = append(links, &link{src, s, src.StartSeq, s.incarnations(s.account, src.Name, wholeRun)})
 				continue
 			}
-			l := all[i]
-			l.earliest, l.StartSeq = min(l.earliest, src.StartSeq), max(l.StartSeq, src.StartSeq)
+			l := links[i]
+			l.minStartSeq, l.StartSeq = min(l.minStartSeq, src.StartSeq), max(l.StartSeq, src.StartSeq)
 			l.StartTime = cmp.Or(l.StartTime, src.StartTime)
 		}
 	}
-	return all
+	return links
 }
 
-// copiers returns the links by which other streams mirror or source this one.
-func (s *stream) copiers() (all []*link) {
+// copyLinks returns the links through which other streams mirror or source s.
+func (s *stream) copyLinks() (links []*link) {
 	for _, other := range s.streams {
-		all = append(all, slices.DeleteFunc(other.links(), func(l *link) bool { return !slices.Contains(l.lives, s) })...)
+		links = append(links, slices.DeleteFunc(other.links(),
+			func(l *link) bool { return !slices.Contains(l.origins, s) })...)
 	}
-	return all
+	return links
 }
 
-// mayBeCopied notes the removals that copying causes: the hidden consumer of a copy acknowledges
-// the messages that it selects, and a copied TTL ends a message as it did in the origin.
-func (s *stream) mayBeCopied() {
-	consumed, copiers, expiring := s.configs.ever(always, (*streamConfig).Consumes), s.copiers(), s.imports(headerTTL)
+// noteCopyRemovals records the removals that mirroring and sourcing can cause. In an origin, the
+// copy's internal consumer acks the messages that it selects. In a copy, a message expires by the
+// TTL that it had in the origin.
+func (s *stream) noteCopyRemovals() {
+	consumed, copiers, expiring := s.configs.ever(wholeRun, (*streamConfig).Consumes), s.copyLinks(),
+		s.mayCopyHeader(headerTTL)
 	for _, e := range s.entries {
 		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
 		mayBeAcked := consumed && slices.ContainsFunc(copiers, selects)
-		mayExpire := expiring && (e.Get(headerTTL) != "" || !e.hasHeaders())
+		mayExpire := expiring && (e.Get(headerTTL) != "" || !e.headersKnown())
 		if mayBeAcked || mayExpire {
-			e.remove(since(e.stored.From), "copying")
+			e.noteRemoval(since(e.stored.From), "copying")
 		}
 	}
 }
 
-// imports reports whether an origin may have had a message with a header.
-func (s *stream) imports(header string) bool {
+// mayCopyHeader reports whether an origin of s may have had a message with the given TTL or rollup
+// header.
+func (s *stream) mayCopyHeader(header string) bool {
 	return slices.ContainsFunc(s.links(), func(l *link) bool {
-		return slices.ContainsFunc(l.lives, func(origin *stream) bool {
+		return slices.ContainsFunc(l.origins, func(origin *stream) bool {
 			allows := func(c *streamConfig) bool { return c.AllowRollup || c.AllowTTL || c.Copies() }
 			sent := func(c *call) bool { return c.effect != no && c.Wire.Get(header) != "" }
-			return origin.configs.ever(always, allows) && (origin.generates() || slices.ContainsFunc(origin.all(), sent))
+			return origin.configs.ever(wholeRun, allows) &&
+				(origin.mayGenerate() || slices.ContainsFunc(origin.allCalls(), sent))
 		})
 	})
 }
 
-// trims reports whether limits may have removed the oldest messages.
-func (s *stream) trims() bool {
-	return s.configs.ever(always, func(c *streamConfig) bool { return c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0 })
+// mayRemoveOldest reports whether max_msgs, max_bytes or max_age may have removed the stream's
+// oldest messages.
+func (s *stream) mayRemoveOldest() bool {
+	return s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0 })
 }
 
-// thins reports whether anything but the retention policy may have removed messages from the
-// middle.
-func (s *stream) thins() bool {
-	return s.imports(headerRollup) || s.imports(headerTTL) ||
-		s.configs.ever(always, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
-		slices.ContainsFunc(s.all(), func(c *call) bool {
+// mayRemoveInterior reports whether anything other than the retention policy may have removed
+// messages from the middle of the stream.
+func (s *stream) mayRemoveInterior() bool {
+	return s.mayCopyHeader(headerRollup) || s.mayCopyHeader(headerTTL) ||
+		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
+		slices.ContainsFunc(s.allCalls(), func(c *call) bool {
 			return c.effect != no &&
 				(c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup)+c.Wire.Get(headerTTL) != "")
 		})
 }
 
-// refuses reports whether the stream may turn away a message that the server has for it.
-func (s *stream) refuses() bool { return s.refusesWhenFull() || s.refusesWithRoom() }
+// mayRejectInternal reports whether the stream may reject a message that comes from the server
+// itself, such as a sourced message, a scheduled message or a delete marker.
+func (s *stream) mayRejectInternal() bool { return s.rejectsWhenFull() || s.rejectsWhenNotFull() }
 
-func (s *stream) refusesWhenFull() bool {
-	return s.configs.ever(always, func(c *streamConfig) bool {
+func (s *stream) rejectsWhenFull() bool {
+	return s.configs.ever(wholeRun, func(c *streamConfig) bool {
 		return c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject)
 	})
 }
 
-func (s *stream) refusesWithRoom() bool {
-	return s.Quotas || s.configs.ever(always, func(c *streamConfig) bool { return c.MaxMsgSize > 0 || c.Sealed })
+func (s *stream) rejectsWhenNotFull() bool {
+	return s.Quotas || s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MaxMsgSize > 0 || c.Sealed })
 }
 
-// skipsRefused reports whether a copy may go on behind a message that it has refused. A full stream asks its source
-// for that message again, and a replicated mirror is never full.
-func (s *stream) skipsRefused() bool {
-	singleMirror := s.configs.ever(always, func(c *streamConfig) bool { return c.Mirror != nil && c.Replicas <= 1 })
-	if singleMirror || !s.atLeast("v2.15.0") {
-		return s.refuses()
+// maySkipRejected reports whether a copy may continue past a message that it rejected, leaving a
+// gap. From 2.15.0 on, being full allows that only for an R1 mirror: a full stream asks its source
+// for the message again, and a replicated mirror is never full.
+func (s *stream) maySkipRejected() bool {
+	singleMirror := s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil && c.Replicas <= 1 })
+	if singleMirror || !s.versionAtLeast("v2.15.0") {
+		return s.mayRejectInternal()
 	}
-	return s.refusesWithRoom()
+	return s.rejectsWhenNotFull()
 }
 
-// inventory says which sequences a stream had in the audit, once the clients had waited for it.
+// An inventory lists the sequences that a stream had in the audit, after the clients had waited for
+// it to catch up.
 type inventory struct {
 	First   uint64   `json:"first_seq"`
 	Last    uint64   `json:"last_seq"`
 	Deleted []uint64 `json:"deleted"`
 
-	call *call // that asked for it
+	call *call // the stream info request; nil if there is no inventory
 }
 
 func (v inventory) contains(seq uint64) bool {
 	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
 }
 
-// inventory returns the first one. Its call is nil if there is none.
-func (s *stream) inventory() inventory {
+// auditInventory returns the audit's first stream info that lists the deleted sequences, or the
+// zero value.
+func (s *stream) auditInventory() inventory {
 	for _, c := range s.calls {
-		if c.api != apiInfo || c.Invoke < s.audit || !strings.Contains(c.Wire.Data, "deleted_details") {
+		if c.api != apiInfo || c.Invoke < s.auditStart || !strings.Contains(c.Wire.Data, "deleted_details") {
 			continue
 		}
-		if info, ok := answer[struct{ State inventory }](c); ok {
+		if info, ok := decodeResponse[struct{ State inventory }](c); ok {
 			info.State.call = c
 			return info.State
 		}
@@ -151,131 +174,142 @@ func (s *stream) inventory() inventory {
 	return inventory{}
 }
 
-// atLeast reports whether the servers are of a release or a later one.
-func (m *model) atLeast(first string) bool {
-	return !spelling.ReleaseBefore(m.Version, first)
+// versionAtLeast reports whether the servers run the given release or a later one.
+func (m *model) versionAtLeast(release string) bool {
+	return !spelling.ReleaseBefore(m.Version, release)
 }
 
-func (s *stream) judgeCopies() {
+// checkCopies checks the mirror or each source of s.
+func (s *stream) checkCopies() {
 	for _, l := range s.links() {
 		switch {
-		case s.configs.ever(always, func(c *streamConfig) bool { return c.AllowCounter }): // see judgeSum
-		case s.inherits || slices.ContainsFunc(l.lives, func(o *stream) bool { return o.inherits }):
+		case s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowCounter }): // see checkSourcedCounters
+		case s.mayInherit || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayInherit }):
 			s.report.NotExamined = append(s.report.NotExamined,
 				fmt.Sprintf("What %s copied from %s: one of them may have begun again.", s.name, l.Name))
-		case s.configs.always(always, func(c *streamConfig) bool { return c.Mirror != nil }):
-			l.judgeMirror()
+		case s.configs.always(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }):
+			l.checkMirror()
 		default:
-			l.judgeSource()
+			l.checkSource()
 		}
 	}
 }
 
-// position is a sequence in one life of an origin.
+// A position is a sequence in one incarnation of an origin. origin is nil if the position is
+// unknown.
 type position struct {
 	origin *stream
 	seq    uint64
 }
 
-// trace checks an entry of the copy against the origin's sequence, and returns the life that had
-// it. That is nil if the model cannot tell.
-func (l *link) trace(e *entry, seq uint64) position {
+// traceToOrigin checks the copy's entry e against sequence seq of the origin, and returns that
+// position. It returns the zero value if it cannot tell which incarnation of the origin had the
+// message.
+func (l *link) traceToOrigin(e *entry, seq uint64) position {
 	var unknown []*stream
-	for _, origin := range l.lives {
+	for _, origin := range l.origins {
 		switch o := origin.entry(seq); {
 		case o == nil || o.Subject == "":
 			unknown = append(unknown, origin)
 		case o.Data == e.Data || e.Data == "" || o.Data == "": // a client may have seen only the headers
-			if len(l.lives) > 1 && (e.Data == "" || o.Data == "") {
+			if len(l.origins) > 1 && (e.Data == "" || o.Data == "") {
 				return position{}
 			}
 			subject, selected := l.Selects(o.Subject)
-			transforms := l.copy.configs.ever(always, func(c *streamConfig) bool { return c.Transform != nil })
-			started := seq >= l.earliest || len(l.lives) > 1 // some servers lower a start beyond the origin's end
-			l.copy.demand(copyForeign, selected && started && (subject == e.Subject || transforms), seenBy(e),
+			transforms := l.copy.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
+			// Some servers lower a start sequence that lies beyond the end of the origin.
+			started := seq >= l.minStartSeq || len(l.origins) > 1
+			l.copy.require(copyDiffers, selected && started && (subject == e.Subject || transforms), evidenceFor(e),
 				"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, seq, l.Name, e.Subject)
 			return position{origin, seq}
 		}
 	}
-	l.copy.demand(copyForeign, len(unknown) > 0 || l.hadBriefly(e, seq), seenBy(e),
+	l.copy.require(copyDiffers, len(unknown) > 0 || l.ackedByHiddenIncarnation(e, seq), evidenceFor(e),
 		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
-	if len(unknown) == 1 && len(l.lives) == 1 {
+	if len(unknown) == 1 && len(l.origins) == 1 {
 		return position{unknown[0], seq}
 	}
 	return position{}
 }
 
-// hadBriefly reports whether the origin acknowledged an entry at a sequence, in a life that the model does not
-// know. Deletions that overlap hide such a life.
-func (l *link) hadBriefly(e *entry, seq uint64) bool {
-	return slices.ContainsFunc(l.lives, func(origin *stream) bool {
-		return slices.ContainsFunc(origin.strays, func(c *call) bool {
+// ackedByHiddenIncarnation reports whether the origin acked e's payload at seq in an incarnation
+// that the model does not know. Overlapping deletions are merged into one discontinuity, which
+// hides any incarnation between them.
+func (l *link) ackedByHiddenIncarnation(e *entry, seq uint64) bool {
+	return slices.ContainsFunc(l.origins, func(origin *stream) bool {
+		return slices.ContainsFunc(origin.ambiguousCalls, func(c *call) bool {
 			return c.api == apiPublish && c.ack.Seq == seq && c.Wire.Data == e.Data
 		})
 	})
 }
 
-// seenBy returns the first operation that showed an entry.
-func seenBy(e *entry) []*history.Op {
-	if len(e.seen) == 0 {
-		return ops(e.by)
+// evidenceFor returns the first operation that observed e, or else its publish.
+func evidenceFor(e *entry) []*history.Op {
+	if len(e.observations) == 0 {
+		return ops(e.publish)
 	}
-	return []*history.Op{e.seen[0].op}
+	return []*history.Op{e.observations[0].op}
 }
 
-// owes reports whether the copy had to get an entry of its origin, if it was ready by a time.
-func (l *link) owes(origin *stream, o *entry, by int64) bool {
+// mustCopy reports whether the copy must have received the origin's entry o, given that it had
+// moved past o by time t.
+func (l *link) mustCopy(origin *stream, o *entry, t int64) bool {
 	_, selected := l.Selects(o.Subject)
 	if !selected || o.Subject == "" || o.seq < l.StartSeq {
 		return false
 	}
-	if o.stored.To >= origin.audit || l.mayDeduplicate(origin, o) {
+	if o.stored.To >= origin.auditStart || l.mayDeduplicate(origin, o) {
 		return false
 	}
-	return o.removed.From > by || l.drains(origin)
+	return o.removed.From > t || l.isOnlyRemover(origin)
 }
 
-// mayDeduplicate reports whether the copy may get the id of an entry twice: from another publish, or by another way.
+// mayDeduplicate reports whether the copy may drop o as a duplicate, because its message ID may
+// also arrive from another publish or through another link.
 func (l *link) mayDeduplicate(origin *stream, o *entry) bool {
 	id := o.Get(headerID)
-	return id != "" && (o.by == nil || len(l.copy.links()) > 1 || slices.ContainsFunc(origin.model.calls,
-		func(c *call) bool { return c.Op != o.by.Op && c.effect != no && c.Wire.Get(headerID) == id }))
+	return id != "" && (o.publish == nil || len(l.copy.links()) > 1 || slices.ContainsFunc(origin.model.calls,
+		func(c *call) bool { return c.Op != o.publish.Op && c.effect != no && c.Wire.Get(headerID) == id }))
 }
 
-// drains reports whether only this link removes the messages of an origin, after it has stored
-// them.
-func (l *link) drains(origin *stream) bool {
-	return origin.atLeast("v2.14.0") && origin.configs.always(always, (*streamConfig).Consumes) &&
-		!origin.trims() && !origin.thins() && len(l.copy.links()) == 1 &&
-		!slices.ContainsFunc(origin.all(), func(c *call) bool { return c.consumer != "" })
+// isOnlyRemover reports whether the origin's messages can be removed only by this link's acks. From
+// 2.14.0 on, those follow the storing of the message, so a removal from the origin does not justify
+// a gap.
+func (l *link) isOnlyRemover(origin *stream) bool {
+	return origin.versionAtLeast("v2.14.0") && origin.configs.always(wholeRun, (*streamConfig).Consumes) &&
+		!origin.mayRemoveOldest() && !origin.mayRemoveInterior() && len(l.copy.links()) == 1 &&
+		!slices.ContainsFunc(origin.allCalls(), func(c *call) bool { return c.consumer != "" })
 }
 
-// firstOwed returns the first entry after a position and before a sequence that the copy had to
-// get.
-func (l *link) firstOwed(after position, before uint64, by int64) *entry {
+// firstRequired returns the first origin entry strictly between after and before that the copy must
+// have received by time t, or nil.
+func (l *link) firstRequired(after position, before uint64, t int64) *entry {
 	for _, o := range after.origin.entries {
-		if after.seq < o.seq && o.seq < before && l.owes(after.origin, o, by) {
+		if after.seq < o.seq && o.seq < before && l.mustCopy(after.origin, o, t) {
 			return o
 		}
 	}
 	return nil
 }
 
-// beginning returns where the copy must begin, if the model knows. An interest stream drops the
-// messages that come before the hidden consumer.
-func (l *link) beginning() position {
-	if len(l.lives) != 1 || l.StartTime != "" ||
-		l.lives[0].configs.ever(always, func(c *streamConfig) bool { return c.Retention == semantics.Interest }) {
+// startPosition returns the position from which the copy must start, or the zero value if it is
+// unknown. It is unknown for an interest origin, which drops the messages that arrive before the
+// copy's internal consumer exists.
+func (l *link) startPosition() position {
+	if len(l.origins) != 1 || l.StartTime != "" ||
+		l.origins[0].configs.ever(wholeRun, func(c *streamConfig) bool { return c.Retention == semantics.Interest }) {
 		return position{}
 	}
-	return position{origin: l.lives[0]}
+	return position{origin: l.origins[0]}
 }
 
-func (l *link) judgeMirror() {
-	s, from, final := l.copy, l.beginning(), l.copy.inventory()
+// checkMirror checks a mirror's contents, gaps and progress. If the start position is unknown, the
+// first entry that can be traced takes its place.
+func (l *link) checkMirror() {
+	s, from, final := l.copy, l.startPosition(), l.copy.auditInventory()
 	for _, e := range s.entries {
 		if e.Subject != "" {
-			if at := l.trace(e, e.seq); from.origin == nil && len(l.lives) == 1 {
+			if at := l.traceToOrigin(e, e.seq); from.origin == nil && len(l.origins) == 1 {
 				from = at
 			}
 		}
@@ -283,117 +317,129 @@ func (l *link) judgeMirror() {
 	if from.origin == nil || final.call == nil {
 		return
 	}
-	l.judgeMirrorGaps(from, final)
-	l.judgeEnd(position{from.origin, max(from.seq, final.Last)}, final)
+	l.checkMirrorGaps(from, final)
+	l.checkCaughtUp(position{from.origin, max(from.seq, final.Last)}, final)
 }
 
-// judgeMirrorGaps demands that a mirror has the messages of its origin, from a position up to its own
-// last sequence.
-func (l *link) judgeMirrorGaps(from position, final inventory) {
+// checkMirrorGaps checks that the mirror has every required message after from, up to the mirror's
+// own last sequence.
+func (l *link) checkMirrorGaps(from position, final inventory) {
 	s := l.copy
-	if s.thins() || s.skipsRefused() || s.configs.ever(always, (*streamConfig).Consumes) {
-		return // the mirror may have made a gap itself
+	if s.mayRemoveInterior() || s.maySkipRejected() || s.configs.ever(wholeRun, (*streamConfig).Consumes) {
+		return // the mirror may have removed or rejected the message itself
 	}
 	for _, o := range from.origin.entries {
 		if o.seq <= from.seq || o.seq > final.Last {
 			continue
 		}
-		mayBeTrimmed := o.seq <= final.First && s.trims()
-		if mayBeTrimmed || !l.owes(from.origin, o, final.call.answered) {
+		mayBeTrimmed := o.seq <= final.First && s.mayRemoveOldest()
+		if mayBeTrimmed || !l.mustCopy(from.origin, o, final.call.answeredAt) {
 			continue
 		}
-		if !s.demand(copySkipped, final.contains(o.seq), ops(o.by, final.call),
+		if !s.require(copySkipped, final.contains(o.seq), ops(o.publish, final.call),
 			"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
 			return
 		}
 	}
 }
 
-// judgeSource follows the entries of one source. Behind an entry that no client saw, it no longer
-// knows what was copied last.
-func (l *link) judgeSource() {
-	s, final := l.copy, l.copy.inventory()
+// checkSource checks the entries that came from one source, in order. An entry that no client
+// observed may have come from this source too, so no gap is reported across such an entry.
+func (l *link) checkSource() {
+	s, final := l.copy, l.copy.auditInventory()
 	var last position
 	var lastEntry *entry
-	exact := final.call != nil && final.First <= 1 // a stream that lacks its first message starts a source by time
-	if exact {
-		last = l.beginning()
+	// A stream that no longer has its first message starts a source by time.
+	lastIsCertain := final.call != nil && final.First <= 1
+	if lastIsCertain {
+		last = l.startPosition()
 	}
 	for _, e := range s.entries {
 		if final.call != nil && e.seq > final.Last {
 			break
 		}
+		// The header is "NAME SEQUENCE FILTER DESTINATION", possibly followed by more fields.
 		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
 		if len(fields) < 4 || fields[0]+" "+fields[2]+" "+fields[3] != l.ID() {
-			exact = exact && (len(fields) >= 4 || e.by != nil)
+			lastIsCertain = lastIsCertain && (len(fields) >= 4 || e.publish != nil)
 			continue
 		}
-		at := l.trace(e, number(fields[1]))
-		if at.origin != nil && at.origin == last.origin && l.remembers(lastEntry, s.storedBy(e)) {
-			l.judgeStep(last, at, e, exact)
+		at := l.traceToOrigin(e, parseUint(fields[1]))
+		if at.origin != nil && at.origin == last.origin && l.remembersCopying(lastEntry, s.storedBy(e)) {
+			l.checkSourceStep(last, at, e, lastIsCertain)
 		}
-		last, lastEntry, exact = at, e, true
+		last, lastEntry, lastIsCertain = at, e, true
 	}
-	if !exact || last.origin == nil || final.call == nil {
+	if !lastIsCertain || last.origin == nil || final.call == nil {
 		return
 	}
 	endIsKnown := final.Last == 0 || s.entry(final.Last) != nil
-	if l.remembers(lastEntry, final.call.answered) && endIsKnown {
-		l.judgeEnd(last, final)
+	if l.remembersCopying(lastEntry, final.call.answeredAt) && endIsKnown {
+		l.checkCaughtUp(last, final)
 	}
 }
 
-// storedBy returns a time by which an entry was stored. Its timestamp may tell an earlier one than
-// the clients do.
+// storedBy returns a time by which e was stored. The message's timestamp may give a tighter bound
+// than the clients' observations do.
 func (s *stream) storedBy(e *entry) int64 {
-	if e.time == 0 || s.hadWrongClock() {
+	if e.timestamp == 0 || s.hadWrongClock() {
 		return e.stored.To
 	}
-	return min(e.stored.To, e.time-s.h.Start.UnixNano()+clockSlack)
+	return min(e.stored.To, e.timestamp-s.h.Start.UnixNano()+clockSlack)
 }
 
-// remembers reports whether a source still knew at a time that it had copied an entry. Older
-// servers know only what the copy still has, and so does one that has crashed. A source that an
-// edit has removed may begin again.
-func (l *link) remembers(e *entry, at int64) bool {
+// remembersCopying reports whether the source must still have known, at the given time, that it had
+// copied e.
+//
+// Servers before 2.15.0 recover that position from the messages that the copy still holds, and so
+// does a server that has crashed. A source that was removed from the configuration and added again
+// may start over.
+func (l *link) remembersCopying(e *entry, at int64) bool {
 	if e == nil {
 		return true
 	}
 	s, between := l.copy, span(e.stored.From, at)
-	return l.configured(between) && (e.removed.From > at || s.atLeast("v2.15.0") && !s.crashes(between))
+	return l.configuredThroughout(between) &&
+		(e.removed.From > at || s.versionAtLeast("v2.15.0") && !s.mayHaveCrashed(between))
 }
 
-func (l *link) configured(during Span) bool {
+// configuredThroughout reports whether the link was certainly in the copy's configuration for the
+// whole span.
+func (l *link) configuredThroughout(during Span) bool {
 	return l.copy.configs.always(during, func(c *streamConfig) bool {
 		return slices.ContainsFunc(c.Origins(), func(src source) bool { return src.ID() == l.ID() })
 	})
 }
 
-// crashes reports whether a node may have stopped during a span without saving its state.
-func (m *model) crashes(during Span) bool {
+// mayHaveCrashed reports whether a node may have stopped during the span without saving its state.
+func (m *model) mayHaveCrashed(during Span) bool {
 	return semantics.FaultsWith(m.h, losesBuffers).Overlap(during)
 }
 
-func (l *link) judgeStep(last, at position, e *entry, exact bool) {
+// checkSourceStep checks that entry e, copied from position at, follows position last in order and,
+// if lastIsCertain, without skipping a required message.
+func (l *link) checkSourceStep(last, at position, e *entry, lastIsCertain bool) {
 	s := l.copy
-	inOrder := s.demand(copyOrder, at.seq > last.seq, seenBy(e),
+	inOrder := s.require(copyDuplicated, at.seq > last.seq, evidenceFor(e),
 		"%v stored sequence %d of %s at %d, after sequence %d.", s, at.seq, l.Name, e.seq, last.seq)
-	if inOrder && exact && !s.skipsRefused() {
-		o := l.firstOwed(last, at.seq, s.storedBy(e))
-		s.demand(copySkipped, o == nil, seenBy(e), "%v skipped sequence %d of a source. %v had it.", s,
+	if inOrder && lastIsCertain && !s.maySkipRejected() {
+		o := l.firstRequired(last, at.seq, s.storedBy(e))
+		s.require(copySkipped, o == nil, evidenceFor(e), "%v skipped sequence %d of a source. %v had it.", s,
 			cmp.Or(o, e).seq, at.origin)
 	}
 }
 
-// judgeEnd demands that the copy had caught up in the audit.
-func (l *link) judgeEnd(last position, final inventory) {
+// checkCaughtUp checks that the origin had no required message after position last when the copy's
+// inventory was taken.
+func (l *link) checkCaughtUp(last position, final inventory) {
 	s, now := l.copy, final.call.window()
 	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
-	if s.refuses() || !last.origin.exists(span(s.audit, now.To)) || !l.configured(now) ||
-		last.origin.configs.ever(always, limitsAcks) {
+	if s.mayRejectInternal() || !last.origin.existedThroughout(span(s.auditStart, now.To)) ||
+		!l.configuredThroughout(now) ||
+		last.origin.configs.ever(wholeRun, limitsAcks) {
 		return
 	}
-	o := l.firstOwed(last, forever, now.To)
-	s.demand(copyStalled, o == nil, ops(final.call),
+	o := l.firstRequired(last, forever, now.To)
+	s.require(copyStalled, o == nil, ops(final.call),
 		"%v had not copied sequence %d of its origin after the faults. %v had it.", s, cmp.Or(o, &entry{}).seq, last.origin)
 }

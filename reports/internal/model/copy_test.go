@@ -99,8 +99,8 @@ func copyExamples() []example {
 			s.copyOfThree("", mirror+full+`,"num_replicas":3`)
 			s.inventory("C", 1, ifElse(broken, 3, 2), ifElse(broken, []int{2}, nil)...)
 		}},
-		{"twice", copyOrder, sources("", 1, 2, 2, 3)},
-		{"unless an edit removed the source", copyOrder, func(s *script, broken bool) {
+		{"twice", copyDuplicated, sources("", 1, 2, 2, 3)},
+		{"unless an edit removed the source", copyDuplicated, func(s *script, broken bool) {
 			s.copyOfThree("", source)
 			s.found("C", 1, "O.a", "a", "Nats-Stream-Source: O 1 > >")
 			if !broken {
@@ -115,11 +115,11 @@ func copyExamples() []example {
 			s.found("D", 2, "O.b", "b", "Nats-Stream-Source: O 2 > >")
 		}},
 		{"a source", copyStalled, sources("", 1, 2)},
-		{"against the filter", copyForeign, func(s *script, broken bool) {
+		{"against the filter", copyDiffers, func(s *script, broken bool) {
 			s.copyOfThree("", `"sources":[{"name":"O","filter_subject":"O.a"}]`)
 			s.sourced("O.a", ifElse(broken, []int{1, 2, 3}, []int{1, 3})...)
 		}},
-		{"a life within a slow deletion", copyForeign, func(s *script, broken bool) {
+		{"a life within a slow deletion", copyDiffers, func(s *script, broken bool) {
 			const remove, deleted = "$JS.API.STREAM.DELETE.O", `{"success":true}`
 			life := func(data string) {
 				s.createWith("O", `"subjects":["O.>"]`)
@@ -137,7 +137,7 @@ func copyExamples() []example {
 			s.beginAudit()
 			s.found("C", 1, "O.a", ifElse(broken, "other", "brief"), "Nats-Stream-Source: O 1 > >")
 		}},
-		{"another sequence in a mirror", copyForeign, func(s *script, broken bool) {
+		{"another sequence in a mirror", copyDiffers, func(s *script, broken bool) {
 			s.copyOfThree("", mirror)
 			s.found("C", ifElse(broken, 1, 3), "O.a", "c")
 		}},
@@ -149,7 +149,7 @@ func copyExamples() []example {
 			s.copyOfThree("", mirror)
 			s.inventory("C", 1, ifElse(broken, 2, 3))
 		}},
-		{"twice", republished, func(s *script, broken bool) {
+		{"twice", republishDiffers, func(s *script, broken bool) {
 			s.createWith("S", `"subjects":["S.>"],"republish":{"src":">","dest":"re.>"}`)
 			s.acked("S.a", 1, history.Message{Data: "a"})
 			for range ifElse(broken, 2, 1) {

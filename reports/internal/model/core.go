@@ -11,6 +11,12 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file checks core NATS publish/subscribe and request/reply.
+//
+// Core NATS delivers at most once, so a message may be lost during a fault. Routing, duplicates and
+// order are checked for the whole run, but delivery is required only for the probes that the audit
+// sends. Duplicates and order are not checked across a reconnect.
+
 var (
 	coreMisrouted = &Rule{"core-misrouted",
 		"A subscription receives only what was published to its subject, in its account or through an import."}
@@ -27,8 +33,8 @@ func coreRules() []*Rule {
 	return []*Rule{coreMisrouted, coreLost, coreTwice, coreReordered, coreReply, coreStale}
 }
 
-// The subjects of core NATS. The account peerAccount imports a stream and a service from the usual
-// one, and sees both behind peerPrefix.
+// The subjects and accounts of the core NATS workload. peerAccount imports a stream export and a
+// service export from the default account, and sees both under peerPrefix.
 const (
 	corePrefix      = "core."
 	exportedStream  = "core.a.>"
@@ -37,12 +43,13 @@ const (
 	peerPrefix      = "peer."
 )
 
-// coreSubscription is one with all that it received.
+// A coreSubscription is a Subscribe operation with the messages that it received. The operation's
+// Key is the subject, and its Value is the queue group, if any.
 type coreSubscription struct {
 	*history.Op
 
-	ended    int64 // when the client began to unsubscribe
-	received []*history.Op
+	unsubscribedAt int64 // when the client began to unsubscribe; forever if it did not
+	received       []*history.Op
 }
 
 func (s *coreSubscription) String() string {
@@ -56,17 +63,18 @@ func (s *coreSubscription) String() string {
 	return fmt.Sprintf("Subscription %s [%s] of %s", s.Key, strings.Join(options, ", "), s.Client)
 }
 
-// receiver is the same for subscriptions that share their messages.
-func (s *coreSubscription) receiver() string {
+// receiverID identifies the recipient that may get each message at most once: the queue group, or
+// else the subscription itself.
+func (s *coreSubscription) receiverID() string {
 	if s.Value == "" {
 		return fmt.Sprint(s.ID)
 	}
 	return s.Wire.Account + " " + s.Value
 }
 
-// subjectOf returns the subject under which the subscription must see a message, or "" if it must
-// not.
-func (s *coreSubscription) subjectOf(sent *history.Op) string {
+// expectedSubject returns the subject under which the subscription should receive a message, after
+// any import, or "" if it must not receive the message.
+func (s *coreSubscription) expectedSubject(sent *history.Op) string {
 	subject, from, to := sent.Key, sent.Wire.Account, s.Wire.Account
 	switch {
 	case from == to:
@@ -83,40 +91,42 @@ func (s *coreSubscription) subjectOf(sent *history.Op) string {
 	return subject
 }
 
-// coreTraffic is what clients did on the subjects of core NATS.
+// coreTraffic holds the operations on the core NATS subjects.
 type coreTraffic struct {
 	*model
 
-	subs     []*coreSubscription
-	sent     []*history.Op
-	byData   map[string]*history.Op
-	arrivals map[coreArrival]*history.Op
-	changes  map[string][]history.Conn // by client
+	subs          []*coreSubscription
+	sent          []*history.Op
+	sentByPayload map[string]*history.Op
+	arrivals      map[coreArrival]*history.Op
+	connEvents    map[string][]history.Conn // by client
 }
 
+// A coreArrival is a payload together with the receiverID that got it.
 type coreArrival struct{ data, receiver string }
 
-func (m *model) judgeCore() {
-	c := m.coreTraffic()
+func (m *model) checkCore() {
+	c := m.collectCoreTraffic()
 	for _, s := range c.subs {
-		c.judgeArrivals(s)
+		c.checkArrivals(s)
 	}
 	for _, op := range c.sent {
+		// Responders echo the request's payload.
 		for _, answer := range op.Wire.Answers {
-			m.demand(coreReply, answer.Data == op.Wire.Data, []*history.Op{op},
+			m.require(coreReply, answer.Data == op.Wire.Data, []*history.Op{op},
 				"The request %q to %s got the reply to %q.", op.Wire.Data, op.Key, answer.Data)
 		}
 	}
 	for _, op := range c.lastProbes() {
-		c.judgeInterest(op)
+		c.checkInterest(op)
 	}
 }
 
-func (m *model) coreTraffic() *coreTraffic {
-	c := &coreTraffic{model: m, byData: map[string]*history.Op{}, arrivals: map[coreArrival]*history.Op{},
-		changes: map[string][]history.Conn{}}
+func (m *model) collectCoreTraffic() *coreTraffic {
+	c := &coreTraffic{model: m, sentByPayload: map[string]*history.Op{}, arrivals: map[coreArrival]*history.Op{},
+		connEvents: map[string][]history.Conn{}}
 	for _, x := range m.h.Conns {
-		c.changes[x.Client] = append(c.changes[x.Client], x)
+		c.connEvents[x.Client] = append(c.connEvents[x.Client], x)
 	}
 	var ops []*history.Op
 	for i := range m.h.Ops {
@@ -129,13 +139,13 @@ func (m *model) coreTraffic() *coreTraffic {
 	for _, op := range ops {
 		switch s := subs[op.Prev]; {
 		case op.Kind == history.Sent:
-			c.sent, c.byData[op.Wire.Data] = append(c.sent, op), op
+			c.sent, c.sentByPayload[op.Wire.Data] = append(c.sent, op), op
 		case op.Kind == history.Subscribe:
-			s = &coreSubscription{Op: op, ended: forever}
+			s = &coreSubscription{Op: op, unsubscribedAt: forever}
 			c.subs, subs[uint64(op.ID)] = append(c.subs, s), s
 		case s == nil:
 		case op.Kind == history.Unsubscribe:
-			s.ended = op.Invoke
+			s.unsubscribedAt = op.Invoke
 		default:
 			s.received = append(s.received, op)
 		}
@@ -145,10 +155,11 @@ func (m *model) coreTraffic() *coreTraffic {
 
 func byID(a, b *history.Op) int { return cmp.Compare(a.ID, b.ID) }
 
-// steady reports whether a client kept one connection. One that moves can meet a message again.
-func (c *coreTraffic) steady(client string, from, to int64) bool {
+// stayedConnected reports whether the client kept the same connection between the two times. A
+// client that reconnects to another server can receive a message again.
+func (c *coreTraffic) stayedConnected(client string, from, to int64) bool {
 	connected := true
-	for _, x := range c.changes[client] {
+	for _, x := range c.connEvents[client] {
 		if x.At >= from && x.At <= to+semantics.ReconnectLag {
 			return false
 		}
@@ -159,63 +170,68 @@ func (c *coreTraffic) steady(client string, from, to int64) bool {
 	return connected
 }
 
-func (c *coreTraffic) judgeArrivals(s *coreSubscription) {
+// checkArrivals checks the messages of one subscription for wrong routing, duplicates and
+// reordering.
+func (c *coreTraffic) checkArrivals(s *coreSubscription) {
 	latest := map[string]*history.Op{} // by publisher
 	for _, got := range s.received {
 		data := got.Wire.Data
-		sent := c.byData[data]
-		if !c.demand(coreMisrouted, sent != nil && sent.Outcome != history.Failed && s.subjectOf(sent) == got.Key &&
+		sent := c.sentByPayload[data]
+		if !c.require(coreMisrouted, sent != nil && sent.Outcome != history.Failed && s.expectedSubject(sent) == got.Key &&
 			sent.Wire.Padding == got.Wire.Padding, []*history.Op{got},
 			"%s received %q on %s, where no client had published it.", s, data, got.Key) {
 			continue
 		}
-		arrival := coreArrival{data, s.receiver()}
+		arrival := coreArrival{data, s.receiverID()}
 		first := c.arrivals[arrival]
 		c.arrivals[arrival] = got
-		c.demand(coreTwice, first == nil || !c.steady(got.Client, sent.Invoke, got.Invoke) ||
-			!c.steady(first.Client, sent.Invoke, first.Invoke), []*history.Op{sent, cmp.Or(first, got), got},
+		c.require(coreTwice, first == nil || !c.stayedConnected(got.Client, sent.Invoke, got.Invoke) ||
+			!c.stayedConnected(first.Client, sent.Invoke, first.Invoke), []*history.Op{sent, cmp.Or(first, got), got},
 			"%s received %q, which had already been delivered.", s, data)
-		if later := latest[sent.Client]; later != nil && c.steady(sent.Client, sent.Invoke, later.Complete) &&
-			c.steady(s.Client, sent.Invoke, got.Invoke) {
-			c.demand(coreReordered, sent.Outcome != history.OK || later.Invoke <= sent.Complete,
-				[]*history.Op{sent, later, got}, "%s received %q after %q, which %s had published later.", s, data,
-				later.Wire.Data, sent.Client)
+		if prev := latest[sent.Client]; prev != nil && c.stayedConnected(sent.Client, sent.Invoke, prev.Complete) &&
+			c.stayedConnected(s.Client, sent.Invoke, got.Invoke) {
+			c.require(coreReordered, sent.Outcome != history.OK || prev.Invoke <= sent.Complete,
+				[]*history.Op{sent, prev, got}, "%s received %q after %q, which %s had published later.", s, data,
+				prev.Wire.Data, sent.Client)
 		}
 		latest[sent.Client] = sent
 	}
 }
 
-// lastProbes returns the last message of the audit from each client to each subject, for each set
-// of subscriptions. The earlier ones may have come before the interest had spread.
+// lastProbes returns the audit's last message for each combination of client, subject and number of
+// subscribers. Earlier probes may have been sent before the subscription interest had propagated.
 func (c *coreTraffic) lastProbes() []*history.Op {
 	last := map[string]*history.Op{}
 	for _, op := range c.sent {
-		if op.Invoke >= c.audit {
+		if op.Invoke >= c.auditStart {
 			last[fmt.Sprintln(op.Client, op.Key, len(c.subscribersOf(op)))] = op
 		}
 	}
 	return slices.SortedFunc(maps.Values(last), byID)
 }
 
+// subscribersOf returns the matching subscriptions that were active when the message was sent.
 func (c *coreTraffic) subscribersOf(sent *history.Op) []*coreSubscription {
 	return slices.DeleteFunc(slices.Clone(c.subs), func(s *coreSubscription) bool {
-		return s.Invoke > sent.Invoke || s.ended <= sent.Invoke || s.subjectOf(sent) == ""
+		return s.Invoke > sent.Invoke || s.unsubscribedAt <= sent.Invoke || s.expectedSubject(sent) == ""
 	})
 }
 
-func (c *coreTraffic) judgeInterest(probe *history.Op) {
-	if !c.steady(probe.Client, probe.Invoke, probe.Complete) {
+// checkInterest checks that a probe reached every matching subscription and queue group, or failed
+// with "no responders" if there were none.
+func (c *coreTraffic) checkInterest(probe *history.Op) {
+	if !c.stayedConnected(probe.Client, probe.Invoke, probe.Complete) {
 		return
 	}
 	subs := c.subscribersOf(probe)
 	if len(subs) == 0 {
-		c.demand(coreStale, probe.Err == "no-responders", []*history.Op{probe},
+		c.require(coreStale, probe.Err == "no-responders", []*history.Op{probe},
 			"Node %s still routed a request to %s after the faults, although all subscriptions had ended.", probe.Node,
 			probe.Key)
 	}
 	for _, s := range subs {
-		if c.steady(s.Client, probe.Invoke, probe.Complete) {
-			c.demand(coreLost, c.arrivals[coreArrival{probe.Wire.Data, s.receiver()}] != nil, []*history.Op{s.Op, probe},
+		if c.stayedConnected(s.Client, probe.Invoke, probe.Complete) {
+			c.require(coreLost, c.arrivals[coreArrival{probe.Wire.Data, s.receiverID()}] != nil, []*history.Op{s.Op, probe},
 				"%s did not receive messages to %s from node %s after the faults.", s, probe.Key, probe.Node)
 		}
 	}

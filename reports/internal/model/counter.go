@@ -7,6 +7,12 @@ import (
 	"strconv"
 )
 
+// This file checks counter streams (ADR-49). The ack of each increment carries the counter's new
+// value, which must be the previous acked value plus the increment. Increments that timed out may
+// have been stored in between, but each needs a sequence that no ack accounts for. For example, if
+// sequence 4 has the value 10, and +1 is acked at sequence 6 with the value 16, then sequence 5
+// must be an unacknowledged +5.
+
 var (
 	counterValue = &Rule{"counter-wrong", "The value of a counter is the sum of the increments that were stored (ADR-49)."}
 	counterSum   = &Rule{"counter-sum-wrong", "A counter with sources becomes the sum of their values (ADR-49)."}
@@ -16,56 +22,58 @@ func counterRules() []*Rule { return []*Rule{counterValue, counterSum} }
 
 const incrementHeader = "Nats-Incr"
 
-// signed returns the value of a decimal number, or 0.
-func signed(text string) int64 {
+// parseInt parses a signed decimal number. It returns 0 if text is not a number.
+func parseInt(text string) int64 {
 	n, _ := strconv.ParseInt(text, 10, 64)
 	return n
 }
 
-// increments returns those that were acknowledged, by sequence, and those that may have been
-// stored.
-func (s *stream) increments() (acked, open []*call) {
-	for _, c := range s.all() {
+// increments returns the acknowledged increments in sequence order, and the increments with an
+// unknown outcome.
+func (s *stream) increments() (acked, uncertain []*call) {
+	for _, c := range s.allCalls() {
 		switch {
 		case c.Wire.Get(incrementHeader) == "":
 		case c.effect == yes:
 			acked = append(acked, c)
 		case c.effect == maybe:
-			open = append(open, c)
+			uncertain = append(uncertain, c)
 		}
 	}
 	slices.SortStableFunc(acked, func(a, b *call) int { return cmp.Compare(a.ack.Seq, b.ack.Seq) })
-	return acked, open
+	return acked, uncertain
 }
 
-// judgeCounters compares each acknowledged value with the one before. Each sequence between the two
-// that no ack explains may hold one increment with an unknown outcome.
-func (s *stream) judgeCounters() {
-	acked, open := s.increments()
-	if s.inherits || s.trims() || slices.ContainsFunc(s.all(), func(c *call) bool {
+// checkCounters checks each acknowledged value against the previous value of the same subject. It
+// skips streams in which a purge, a deletion, max_msgs, max_bytes or max_age may have reset a
+// counter.
+func (s *stream) checkCounters() {
+	acked, uncertain := s.increments()
+	if s.mayInherit || s.mayRemoveOldest() || slices.ContainsFunc(s.allCalls(), func(c *call) bool {
 		return c.api == apiPurge || c.api == apiMsgDelete
 	}) {
 		return
 	}
+	// unexplained counts the sequences so far that no acked increment accounts for.
 	type step struct{ value, unexplained int64 }
 	last := map[string]step{} // by subject
 	for i, c := range acked {
-		before, now := last[c.Key], step{signed(c.ack.Value), int64(c.ack.Seq) - int64(i) - 1}
-		by := signed(c.Wire.Get(incrementHeader))
+		prev, cur := last[c.Key], step{parseInt(c.ack.Value), int64(c.ack.Seq) - int64(i) - 1}
+		increment := parseInt(c.Wire.Get(incrementHeader))
 		var candidates []int64
-		for _, o := range open {
-			if o.Key == c.Key && o.Invoke < c.answered {
-				candidates = append(candidates, signed(o.Wire.Get(incrementHeader)))
+		for _, o := range uncertain {
+			if o.Key == c.Key && o.Invoke < c.answeredAt {
+				candidates = append(candidates, parseInt(o.Wire.Get(incrementHeader)))
 			}
 		}
-		s.demand(counterValue, canSum(now.value-by-before.value, candidates, now.unexplained-before.unexplained), ops(c),
-			"%v added %d to %s at sequence %d, and went from %d to %d.", s, by, c.Key, c.ack.Seq, before.value, now.value)
-		last[c.Key] = now
+		s.require(counterValue, canSum(cur.value-increment-prev.value, candidates, cur.unexplained-prev.unexplained), ops(c),
+			"%v added %d to %s at sequence %d, and went from %d to %d.", s, increment, c.Key, c.ack.Seq, prev.value, cur.value)
+		last[c.Key] = cur
 	}
 }
 
-// canSum reports whether at most n of the terms may add up to a sum. For more than one, it checks
-// only the bounds.
+// canSum reports whether at most n of the terms may add up to sum. For n > 1 it checks only the
+// range of possible sums, so it can accept a wrong sum but never rejects a right one.
 func canSum(sum int64, terms []int64, n int64) bool {
 	if sum == 0 || n <= 1 {
 		return sum == 0 || n == 1 && slices.Contains(terms, sum)
@@ -77,32 +85,34 @@ func canSum(sum int64, terms []int64, n int64) bool {
 	return least <= sum && sum <= most
 }
 
-// judgeSum compares a counter that has only sources with their values in the audit.
-func (s *stream) judgeSum() {
-	final := s.inventory()
-	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || final.call == nil || s.inherits ||
-		s.refuses() {
+// checkSourcedCounters checks that each counter in a stream that is fed only by sources equals the
+// sum of the sources' values in the audit.
+func (s *stream) checkSourcedCounters() {
+	final := s.auditInventory()
+	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || final.call == nil || s.mayInherit ||
+		s.mayRejectInternal() {
 		return
 	}
 	want := map[string]int64{}
-	// An increment with an unknown outcome can arrive during the audit, when its client reconnects.
+	// An increment with an unknown outcome can still arrive during the audit, when its client
+	// reconnects. Each later entry of the subject in a source may be such an increment.
 	unknown, late := map[string][]int64{}, map[string]int64{}
 	for _, l := range s.links() {
-		if len(l.lives) != 1 || l.lives[0].inherits {
+		if len(l.origins) != 1 || l.origins[0].mayInherit {
 			return
 		}
-		acked, open := l.lives[0].increments()
+		acked, open := l.origins[0].increments()
 		last := map[string]*call{}
 		for _, c := range acked {
 			last[c.Key] = c
 		}
 		for key, c := range last {
-			if c.Invoke < s.audit {
+			if c.Invoke < s.auditStart {
 				return
 			}
 			subject, _ := l.Selects(key)
-			want[subject] += signed(c.ack.Value)
-			for _, e := range l.lives[0].entries {
+			want[subject] += parseInt(c.ack.Value)
+			for _, e := range l.origins[0].entries {
 				if e.seq > c.ack.Seq && e.Subject == key {
 					late[subject]++
 				}
@@ -110,7 +120,7 @@ func (s *stream) judgeSum() {
 		}
 		for _, c := range open {
 			subject, _ := l.Selects(c.Key)
-			unknown[subject] = append(unknown[subject], signed(c.Wire.Get(incrementHeader)))
+			unknown[subject] = append(unknown[subject], parseInt(c.Wire.Get(incrementHeader)))
 		}
 	}
 	for _, e := range slices.Backward(s.entries) {
@@ -122,7 +132,7 @@ func (s *stream) judgeSum() {
 			return // no client has read it
 		}
 		if sum, open := want[e.Subject]; open {
-			s.demand(counterSum, canSum(signed(got.Val)-sum, unknown[e.Subject], late[e.Subject]), seenBy(e),
+			s.require(counterSum, canSum(parseInt(got.Val)-sum, unknown[e.Subject], late[e.Subject]), evidenceFor(e),
 				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
 			delete(want, e.Subject)
 		}

@@ -10,64 +10,87 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// mostEntries bounds the sequences of one stream. More than that come from a wrong answer.
-const mostEntries = 1 << 18
+// This file builds a stream's entries: one for each sequence, with bounds on when its message was
+// stored and when it was removed.
+//
+// The stored span starts wide, and each piece of evidence narrows it. A message cannot be stored
+// before it is sent, it has been stored once it is acked or read, and sequences are assigned in
+// order. For example, if sequence 7 was acked at 3s, then sequence 6 was stored by 3s too, even if
+// no client ever saw it.
+//
+// The removed span starts as never. Anything that could remove the message lowers removed.From, and
+// anything that must remove it lowers removed.To (see removal.go). Reads are then compared with
+// both spans:
+//
+//	          stored              removed
+//	-------[From    To]--------[From    To]-------> time
+//	absent    either    present   either    absent
 
-// mostGenerated bounds the messages that a stream makes by itself in a short record.
-const mostGenerated = 1 << 12
+// maxEntries limits the number of entries of one stream. A sequence further than this from
+// first_seq is a violation, unless the stream can skip or generate sequences.
+const maxEntries = 1 << 18
 
-// entry is one sequence of a stream.
+// maxGenerated is the number of entries allowed for messages that the server generates itself, in
+// addition to those that the length of the history accounts for.
+const maxGenerated = 1 << 12
+
+// An entry is what the model knows about one sequence of a stream.
 type entry struct {
-	history.Message // as it is stored; Subject is "" if no client has seen it
+	history.Message // as stored; Subject is "" if it is unknown
 
 	seq             uint64
 	stored, removed Span
-	cause           string // of removed.To: "a purge"
-	by              *call  // that published it; nil if that is unknown, or the server did
-	was             *entry // in the life before, if it must have survived
-	seen            []sighting
-	size            amount // in the stream's account of bytes
-	time            int64  // its timestamp, if a client has seen it
+	removalCause    string        // what set removed.To, such as "a purge"
+	publish         *call         // nil if the publish is unknown, or the server generated the message
+	inheritedFrom   *entry        // the previous incarnation's entry, if it must have survived
+	observations    []observation // in order of during.To
+	size            amount        // what the message adds to the stream's byte count
+	timestamp       int64         // in Unix nanoseconds; 0 if no client saw it
 
-	// The leader had it at held or later, so what happened before did not remove it. A replica may
-	// have been faster: it may lack the entry from excused on.
-	held, excused int64
-	heldBy        *history.Op
-	// It stays until kept, unless the entry with the sequence displacer or a later one displaces it.
-	kept      int64
-	displacer uint64
-	limited   int64 // from when on a limit may have removed it; 0 if none may have
-	crowded   bool  // that limit was reached without the messages that were due to expire
-	expires   Span  // from when it is due until a timer without delay has removed it
+	// presentAt is a time at or after which the leader still had the message, so anything that
+	// finished earlier did not remove it there. mayLackSince is the earliest time at which anything
+	// could have removed the message, regardless of presentAt. It applies to replicas, which may be
+	// ahead of the leader.
+	presentAt, mayLackSince int64
+	presentOp               *history.Op // the operation that established presentAt
+	// keptUntil and firstEvictor split the possible removals into two kinds: the message stays
+	// until keptUntil, unless storing sequence firstEvictor or a later one evicts it. Sequences
+	// order evictions exactly, even when the publishes overlap in time.
+	keptUntil      int64
+	firstEvictor   uint64
+	evictableSince int64 // when a limit may first have evicted it; 0 if none can have
+	limitReached   bool  // that limit was exceeded even without the messages that were due to expire
+	expires        Span  // from when it is due to expire until it can no longer count toward a limit
 }
 
-// sighting is a stored message that a client got.
-type sighting struct {
-	history.Message // Subject is the stored one; Header may have more than what is stored
+// An observation is a stored message as a client received it: from a get, a consumer or a
+// republish.
+type observation struct {
+	history.Message // Subject is the stored subject; Header may include headers added in transit
 
-	seq     uint64
-	op      *history.Op // that got it
-	during  Span        // the node that answered had it at some moment of this span
-	time    int64       // its timestamp in ns since 1970; 0 if the answer has none
-	fresh   bool        // the only leader answered, so a removal before during.From is a violation
-	partial bool        // the answer has no payload
-	bare    bool        // the answer has no headers
-	header  int         // bytes of the stored header; 0 if they are unknown
+	seq        uint64
+	op         *history.Op // the operation that received the message
+	during     Span        // the responding node had the message at some moment of this span
+	timestamp  int64       // in Unix nanoseconds; 0 if the response has none
+	upToDate   bool        // the node was not stale, so a removal before during.From is a violation
+	noPayload  bool        // the response omits the payload
+	noHeaders  bool        // the response omits the headers
+	headerSize int         // size of the stored headers in bytes; 0 if unknown
 }
 
-// see adds a sighting. It must come before [stream.findEntries].
-func (s *stream) see(x sighting) { s.sightings = append(s.sightings, x) }
+// observe records an observation. It must be called before [stream.findEntries].
+func (s *stream) observe(x observation) { s.observations = append(s.observations, x) }
 
-// entry returns the entry of a sequence, or nil.
+// entry returns the entry for seq, or nil.
 func (s *stream) entry(seq uint64) *entry {
-	if rest := s.between(seq, seq); len(rest) > 0 {
-		return rest[0]
+	if found := s.entriesBetween(seq, seq); len(found) > 0 {
+		return found[0]
 	}
 	return nil
 }
 
-// between returns the entries from one sequence up to and including another.
-func (s *stream) between(first, last uint64) []*entry {
+// entriesBetween returns the entries with sequences from first to last, inclusive.
+func (s *stream) entriesBetween(first, last uint64) []*entry {
 	if len(s.entries) == 0 {
 		return nil
 	}
@@ -78,101 +101,115 @@ func (s *stream) between(first, last uint64) []*entry {
 	return s.entries[first-base : last-base+1]
 }
 
-// remove notes a cause for which an entry is removed within a span. To is forever if it may stay.
-func (e *entry) remove(when Span, cause string) {
-	e.mayRemove(when)
-	e.gone(when.To, cause)
+// noteRemoval records that cause may remove the message from when.From on, and must have removed it
+// by when.To. when.To is forever if the message may stay.
+func (e *entry) noteRemoval(when Span, cause string) {
+	e.allowRemoval(when)
+	e.requireRemoval(when.To, cause)
 }
 
-// mayRemove notes something that may remove the entry within a window, and not later.
-func (e *entry) mayRemove(window Span) {
-	if e.mayDisplace(window, math.MaxUint64) {
-		e.kept = min(e.kept, max(window.From, e.held))
+// allowRemoval records that something may remove the message within window, but not later.
+func (e *entry) allowRemoval(window Span) {
+	if e.allowEviction(window, math.MaxUint64) {
+		e.keptUntil = min(e.keptUntil, max(window.From, e.presentAt))
 	}
 }
 
-// mayDisplace notes that storing a later sequence may remove the entry. It returns false if a
-// client has seen that it did not.
-func (e *entry) mayDisplace(window Span, by uint64) bool {
-	if e.excused = min(e.excused, window.From); window.To < e.held {
+// allowEviction records that storing evictorSeq may remove the message within window. It returns
+// false if the leader was seen to have the message after the window, in which case only
+// mayLackSince changes.
+func (e *entry) allowEviction(window Span, evictorSeq uint64) bool {
+	if e.mayLackSince = min(e.mayLackSince, window.From); window.To < e.presentAt {
 		return false
 	}
-	e.removed.From, e.displacer = min(e.removed.From, max(window.From, e.held)), min(e.displacer, by)
+	e.removed.From, e.firstEvictor = min(e.removed.From, max(window.From, e.presentAt)), min(e.firstEvictor, evictorSeq)
 	return true
 }
 
-// gone notes a time by which the entry must have been removed.
-func (e *entry) gone(by int64, cause string) {
-	if by < e.removed.To {
-		e.removed.To, e.cause = by, cause
+// requireRemoval records that the message must have been removed by deadline.
+func (e *entry) requireRemoval(deadline int64, cause string) {
+	if deadline < e.removed.To {
+		e.removed.To, e.removalCause = deadline, cause
 	}
 }
 
-// must reports whether the entry was certainly in the stream throughout a span.
-func (e *entry) must(during Span) bool { return e.stored.Before(during) && during.Before(e.removed) }
+// mustBePresent reports whether the message was certainly in the stream for the whole span.
+func (e *entry) mustBePresent(during Span) bool {
+	return e.stored.Before(during) && during.Before(e.removed)
+}
 
-// may reports whether the entry can have been in the stream at some moment of a span.
-func (e *entry) may(during Span) bool { return !during.Before(e.stored) && !e.removed.Before(during) }
+// mayBePresent reports whether the message can have been in the stream at some moment of the span.
+func (e *entry) mayBePresent(during Span) bool {
+	return !during.Before(e.stored) && !e.removed.Before(during)
+}
 
-// precedes reports whether the entry was certainly in the stream when a later one arrived.
-func (e *entry) precedes(next *entry) bool { return e.kept > next.stored.To && e.displacer >= next.seq }
+// presentOnArrivalOf reports whether e was certainly still in the stream when the later entry next
+// arrived.
+func (e *entry) presentOnArrivalOf(next *entry) bool {
+	return e.keptUntil > next.stored.To && e.firstEvictor >= next.seq
+}
 
-// matches reports whether a filter certainly selects the entry. The filter "" selects all.
+// matches reports whether filter certainly matches the entry's subject. An empty filter matches
+// everything.
 func (e *entry) matches(filter string) bool {
 	return filter == "" || filter == ">" || e.Subject != "" && history.Matches(filter, e.Subject)
 }
 
 func (e *entry) mayMatch(filter string) bool { return e.Subject == "" || e.matches(filter) }
 
-// hasHeaders reports whether the record has those of the entry.
-func (e *entry) hasHeaders() bool {
-	return e.by != nil || e.was != nil || slices.ContainsFunc(e.seen, func(x sighting) bool { return !x.bare })
+// headersKnown reports whether the history shows which headers the message has.
+func (e *entry) headersKnown() bool {
+	return e.publish != nil || e.inheritedFrom != nil ||
+		slices.ContainsFunc(e.observations, func(x observation) bool { return !x.noHeaders })
 }
 
-// hold notes that the leader had the entry at some moment after the invocation of an operation.
-func (e *entry) hold(from int64, op *history.Op) {
-	if from > e.held {
-		e.held, e.heldBy = from, op
+// notePresent records that, according to op, the leader had the message at time from or later.
+func (e *entry) notePresent(from int64, op *history.Op) {
+	if from > e.presentAt {
+		e.presentAt, e.presentOp = from, op
 	}
 }
 
-// generates reports whether the stream may have entries that no client published to it.
-func (s *stream) generates() bool {
-	return s.inherits || s.configs.ever(since(0), func(c *streamConfig) bool {
+// mayGenerate reports whether the stream may have messages that no client published to this
+// incarnation: inherited, mirrored, sourced or scheduled messages, or delete markers.
+func (s *stream) mayGenerate() bool {
+	return s.mayInherit || s.configs.ever(since(0), func(c *streamConfig) bool {
 		return c.Copies() || c.AllowSchedule || c.MarkerTTL > 0
 	})
 }
 
-// findEntries makes an entry of each sequence, with all that acks and reads say about it.
+// findEntries creates the entries, and fills in everything that acks and reads reveal about them.
 func (s *stream) findEntries() {
 	s.makeEntries()
-	for _, was := range s.inherited() {
-		if e := s.entry(was.seq); e != nil {
-			e.was, e.Message, e.stored = was, was.Message, was.stored
+	for _, old := range s.inheritedEntries() {
+		if e := s.entry(old.seq); e != nil {
+			e.inheritedFrom, e.Message, e.stored = old, old.Message, old.stored
 		}
 	}
 	for _, c := range s.calls {
-		s.placeAck(c)
+		s.applyAck(c)
 	}
-	slices.SortStableFunc(s.sightings, func(a, b sighting) int { return cmp.Compare(a.during.To, b.during.To) })
-	for _, x := range s.sightings {
-		s.placeSighting(x)
+	slices.SortStableFunc(s.observations, func(a, b observation) int { return cmp.Compare(a.during.To, b.during.To) })
+	for _, x := range s.observations {
+		s.applyObservation(x)
 	}
-	s.findPublishers()
+	s.matchPublishesByPayload()
 	for _, r := range s.reads {
-		s.placeRead(r)
+		s.applyRead(r)
 	}
 	s.orderEntries()
 	s.findUnplaced()
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
-		if e.by == nil && (e.Subject == "" || s.inherits && e.was == nil) {
-			e.mayRemove(since(0)) // it may be a gap, or have a past or a TTL that the record lacks
+		if e.publish == nil && (e.Subject == "" || s.mayInherit && e.inheritedFrom == nil) {
+			// The sequence may be a gap, or its message may have a TTL or a past that the history does
+			// not show. Its absence proves nothing.
+			e.allowRemoval(since(0))
 		}
 	}
 }
 
-// firstSeq returns the sequence with which the stream began, or a lower one.
+// firstSeq returns a lower bound on the stream's first sequence.
 func (s *stream) firstSeq() uint64 {
 	first := uint64(math.MaxUint64)
 	for _, v := range s.configs {
@@ -181,62 +218,68 @@ func (s *stream) firstSeq() uint64 {
 	return first
 }
 
+// makeEntries creates an empty entry for each sequence up to the highest that any client saw.
 func (s *stream) makeEntries() {
 	first, last := s.firstSeq(), uint64(0)
 	note := func(seq uint64, op *history.Op) {
-		if seq < first || seq == endless {
+		if seq < first || seq == maxSeq {
 			return
 		}
-		near := s.generates() || seq < s.skipped()
-		for _, v := range s.configs { // an uncertain creation may have another first_seq
-			near = near || seq+1-max(v.value.FirstSeq, 1) <= mostEntries // an empty stream ends just before it
+		plausible := s.mayGenerate() || seq < s.maxPurgeSeq()
+		// An unconfirmed create request may have set another first_seq. The +1 is for an empty
+		// stream, whose last sequence is first_seq-1.
+		for _, v := range s.configs {
+			plausible = plausible || seq+1-max(v.value.FirstSeq, 1) <= maxEntries
 		}
-		if s.demand(sequenceGap, near, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
+		if s.require(sequenceGap, plausible, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}
 	}
 	for _, c := range s.calls {
 		note(c.ack.Seq, c.Op)
 	}
-	for _, x := range s.sightings {
+	for _, x := range s.observations {
 		note(x.seq, x.op)
 	}
 	for _, r := range s.reads {
-		note(r.reached, r.Op)
+		note(r.reachedSeq, r.Op)
 	}
-	for _, e := range s.inherited() {
+	for _, e := range s.inheritedEntries() {
 		last = max(last, e.seq)
 	}
-	// A mirror or a purge can jump over billions of sequences, and some rules are quadratic in the entries.
-	most := uint64(min(mostEntries, mostGenerated+4*len(s.h.Ops)))
-	for seq := max(first, last-min(last, most)); seq <= last; seq++ {
+	// A mirror or a purge can jump over billions of sequences, and some rules take quadratic time
+	// in the number of entries. So keep only the newest sequences.
+	maxCount := uint64(min(maxEntries, maxGenerated+4*len(s.h.Ops)))
+	for seq := max(first, last-min(last, maxCount)); seq <= last; seq++ {
 		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never, expires: never,
-			excused: forever, kept: forever, displacer: math.MaxUint64})
+			mayLackSince: forever, keptUntil: forever, firstEvictor: math.MaxUint64})
 	}
 }
 
-func (s *stream) placeAck(c *call) {
-	if c.api != apiPublish || c.ack.Seq == 0 || c.code != 0 {
+// applyAck links an acknowledged publish to the entry for its sequence.
+func (s *stream) applyAck(c *call) {
+	if c.api != apiPublish || c.ack.Seq == 0 || c.errCode != 0 {
 		return
 	}
-	s.demand(sequenceOrder, c.ack.Seq >= s.firstSeq(), ops(c), "%v acknowledged sequence %d, and its first_seq is %d.",
+	s.require(sequenceOrder, c.ack.Seq >= s.firstSeq(), ops(c), "%v acknowledged sequence %d, and its first_seq is %d.",
 		s, c.ack.Seq, s.firstSeq())
 	e := s.entry(c.ack.Seq)
 	if e == nil {
 		return
 	}
-	e.stored.To = min(e.stored.To, c.answered)
+	e.stored.To = min(e.stored.To, c.answeredAt)
 	if c.ack.Duplicate || strings.HasPrefix(c.Wire.Get("Nats-Batch-Commit"), "eob") {
-		return // the sequence is that of another message
+		return // the acked sequence belongs to another message
 	}
-	if s.demand(sequenceReused, e.by == nil && e.was == nil, ops(e.by, c),
+	if s.require(sequenceReused, e.publish == nil && e.inheritedFrom == nil, ops(e.publish, c),
 		"%v acknowledged two messages with sequence %d.", s, e.seq) {
-		e.by, e.Message = c, c.Wire.Message
+		e.publish, e.Message = c, c.Wire.Message
 		e.Subject = s.storedSubject(c)
 	}
 }
 
-// storedSubject returns the subject under which a publish is stored, or "" if that is not certain.
+// storedSubject returns the subject under which publish c is stored after the stream's subject
+// transform, or "" if that is uncertain.
 func (s *stream) storedSubject(c *call) string {
 	subject := s.configs.at(c.From).Stores(c.Key)
 	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.Stores(c.Key) != subject }) {
@@ -245,60 +288,68 @@ func (s *stream) storedSubject(c *call) string {
 	return subject
 }
 
-func (s *stream) placeSighting(x sighting) {
+// applyObservation checks an observation against what is known about its entry, and then adds the
+// observation to the entry.
+func (s *stream) applyObservation(x observation) {
 	e := s.entry(x.seq)
 	if e == nil {
 		return
 	}
-	if x.fresh {
-		e.hold(x.during.From, x.op)
+	if x.upToDate {
+		e.notePresent(x.during.From, x.op)
 	}
-	switch { // a replica may be ahead of its leader, and a consumer may read from it
-	case x.fresh && (e.by == nil || strings.Contains(x.op.Key, apiMsgGet)):
+	// A replica may be ahead of its leader, and a consumer may read from that replica. So of all
+	// the ways to read a client's message, only STREAM.MSG.GET proves that the leader has stored
+	// it.
+	switch {
+	case x.upToDate && (e.publish == nil || strings.Contains(x.op.Key, apiMsgGet)):
 		e.stored.To = min(e.stored.To, x.during.To)
-	case e.by == nil:
-		e.stored.To = min(e.stored.To, s.settled(x.during.To))
+	case e.publish == nil:
+		e.stored.To = min(e.stored.To, s.propagationDeadline(x.during.To))
 	}
-	if e.by != nil && !e.by.interpreted {
+	if e.publish != nil && !e.publish.special {
 		s.compareWithPublish(e, x)
 	}
-	s.compareWithSightings(e, x)
-	complete := func(x sighting) bool { return !x.partial && !x.bare }
-	if !slices.ContainsFunc(e.seen, complete) && (complete(x) || e.by == nil) {
+	s.compareWithObservations(e, x)
+	complete := func(x observation) bool { return !x.noPayload && !x.noHeaders }
+	if !slices.ContainsFunc(e.observations, complete) && (complete(x) || e.publish == nil) {
 		e.Message = x.Message
 	}
-	e.Subject, e.time, e.seen = cmp.Or(e.Subject, x.Subject), cmp.Or(e.time, x.time), append(e.seen, x)
+	e.Subject, e.timestamp, e.observations = cmp.Or(e.Subject, x.Subject), cmp.Or(e.timestamp, x.timestamp),
+		append(e.observations, x)
 }
 
-// placeRead takes from a read how far the stream had come, and what it held.
-func (s *stream) placeRead(r *read) {
-	if e := s.entry(r.reached); e != nil && r.fresh {
-		e.stored.To = min(e.stored.To, r.answered)
+// applyRead narrows the entries' times using the highest sequence that a read reached and, for a
+// stream info, the sequences that it shows to be present.
+func (s *stream) applyRead(r *read) {
+	if e := s.entry(r.reachedSeq); e != nil && r.upToDate {
+		e.stored.To = min(e.stored.To, r.answeredAt)
 	} else if e != nil {
-		e.stored.To = min(e.stored.To, s.settled(r.during.To))
+		e.stored.To = min(e.stored.To, s.propagationDeadline(r.during.To))
 	}
-	if r.state == nil || !r.fresh {
+	if r.state == nil || !r.upToDate {
 		return
 	}
-	if e := s.entry(r.state.Last + 1); e != nil && e.by == nil {
+	if e := s.entry(r.state.Last + 1); e != nil && e.publish == nil {
 		e.stored.From = max(e.stored.From, min(r.From, e.stored.To))
 	}
-	for _, e := range s.between(r.state.First, r.state.Last) {
-		if r.state.lists(e.seq) {
-			e.hold(r.From, r.Op)
+	for _, e := range s.entriesBetween(r.state.First, r.state.Last) {
+		if r.state.showsPresent(e.seq) {
+			e.notePresent(r.From, r.Op)
 		}
 	}
 }
 
-// orderEntries narrows the times of storing: a stream gives out its sequences in order.
+// orderEntries narrows the stored spans using the fact that a stream assigns sequences in order:
+// lower bounds propagate forward, and upper bounds backward.
 func (s *stream) orderEntries() {
-	var latest *entry // of the published ones so far, the one that was sent last
+	var latest *entry // among the entries so far, the one whose publish was sent last
 	for i, e := range s.entries {
-		if e.by != nil && (latest == nil || e.by.Invoke > latest.by.Invoke) {
-			latest, e.stored.From = e, max(e.stored.From, e.by.Invoke)
+		if e.publish != nil && (latest == nil || e.publish.Invoke > latest.publish.Invoke) {
+			latest, e.stored.From = e, max(e.stored.From, e.publish.Invoke)
 		}
 		if latest != nil {
-			inOrder := s.demand(sequenceOrder, latest.by.Invoke <= e.stored.To, ops(latest.by, e.by),
+			inOrder := s.require(sequenceOrder, latest.publish.Invoke <= e.stored.To, ops(latest.publish, e.publish),
 				"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq)
 			if !inOrder {
 				latest = nil
@@ -313,81 +364,86 @@ func (s *stream) orderEntries() {
 	}
 }
 
-// findUnplaced finds the publishes that may fill a hole or follow the last entry, and when the
-// first entry that no client knows of may follow.
+// findUnplaced sets s.unplaced and s.unknownTailSince. A publish is unplaced if it may have been
+// stored, either as an entry whose publish is unknown or after the last entry.
 func (s *stream) findUnplaced() {
-	placed, end, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
-	var holes []*entry
+	placed, tailFrom, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
+	var unexplained []*entry
 	for _, e := range s.entries {
-		end, last = e.stored.From, e.seq
-		if e.by != nil {
-			placed[e.by.Op] = true
+		tailFrom, last = e.stored.From, e.seq
+		if e.publish != nil {
+			placed[e.publish.Op] = true
 		} else {
-			holes = append(holes, e)
+			unexplained = append(unexplained, e)
 		}
 	}
 	for _, r := range s.reads {
-		if r.fresh && r.state != nil && r.state.Last <= last {
-			end = max(end, r.From)
+		if r.upToDate && r.state != nil && r.state.Last <= last {
+			tailFrom = max(tailFrom, r.From)
 		}
 	}
-	s.open = forever
-	if s.generates() {
-		s.open = end
+	s.unknownTailSince = forever
+	if s.mayGenerate() {
+		s.unknownTailSince = tailFrom
 	}
-	// TCP delivers what a client wrote before an outage up to as long after it, also on a closed connection.
-	// The replicas tell how many publishes came after the last read.
-	candidates := slices.DeleteFunc(s.all(), func(c *call) bool {
+	candidates := slices.DeleteFunc(s.allCalls(), func(c *call) bool {
 		hasSequence := placed[c.Op] || c.effect == yes && c.ack.Seq != 0
 		return c.api != apiPublish || c.effect == no || hasSequence
 	})
-	late := s.reportedBeyond(last)
+	// A publish can arrive after its effectBy: TCP may retransmit what a client wrote before an
+	// outage for as long again as the outage lasted, even on a closed connection. Allow that only
+	// for as many publishes as the replicas report sequences beyond the last entry.
+	extraSeqs := s.reportedBeyond(last)
 	for _, c := range candidates {
-		if c.latest >= end && late > 0 { // it explains one of them without a delay
-			late--
+		if c.effectBy >= tailFrom && extraSeqs > 0 { // this publish explains one without being late
+			extraSeqs--
 		}
 	}
 	for _, c := range candidates {
 		switch {
-		case c.latest >= end:
-			s.open = min(s.open, max(c.From, end))
-		case late > 0 && c.answered == forever:
-			s.open, late = min(s.open, end), late-1
-		case !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
+		case c.effectBy >= tailFrom:
+			s.unknownTailSince = min(s.unknownTailSince, max(c.From, tailFrom))
+		case extraSeqs > 0 && c.answeredAt == forever:
+			s.unknownTailSince, extraSeqs = min(s.unknownTailSince, tailFrom), extraSeqs-1
+		case !slices.ContainsFunc(unexplained, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
 			continue
 		}
 		s.unplaced = append(s.unplaced, c)
 	}
-	s.judgeHoles(holes)
+	s.checkSequenceGaps(unexplained)
 }
 
-// sizeOf returns the bytes that an entry counts for. A name that was created twice may have either storage.
+// sizeOf returns bounds on what an entry adds to the stream's byte count. If the stream had several
+// create requests, the storage type may be uncertain.
 func (s *stream) sizeOf(e *entry) amount {
 	inMemory := func(c *streamConfig) bool { return c.Storage == "memory" }
-	return bounds(e.sizeIn(s.configs.ever(always, inMemory)).Least, e.sizeIn(s.configs.always(always, inMemory)).Most)
+	return bounds(e.sizeIn(s.configs.ever(wholeRun, inMemory)).Least, e.sizeIn(s.configs.always(wholeRun, inMemory)).Most)
 }
 
+// sizeIn returns bounds on the entry's size in a memory store or a file store. The size is exact if
+// the payload and the stored headers are known.
 func (e *entry) sizeIn(memory bool) amount {
-	const added, largest = 512, 1 << 23
-	bytes := func(header int) int64 {
+	const maxAddedHeaderBytes, maxMessageBytes = 512, 1 << 23
+	storedBytes := func(header int) int64 {
 		return semantics.StoredBytes(len(e.Subject)+header+e.Padding+len(e.Data), header > 0, memory)
 	}
-	whole := false
-	for _, x := range e.seen {
-		if whole = whole || !x.partial; whole && !x.bare && (x.header > 0 || len(x.Header) == 0) {
-			return bounds(bytes(x.header), bytes(x.header))
+	payloadKnown := false
+	for _, x := range e.observations {
+		if payloadKnown = payloadKnown || !x.noPayload; payloadKnown && !x.noHeaders &&
+			(x.headerSize > 0 || len(x.Header) == 0) {
+			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
 		}
 	}
-	switch plain := e.by != nil && !e.by.interpreted && e.Subject != ""; {
-	case plain && !rewritesHeader(e.by.Wire.Message):
-		return bounds(bytes(headerBytes(e.by.Wire.Header)), bytes(headerBytes(e.by.Wire.Header)))
-	case plain, whole:
-		return bounds(bytes(0), bytes(headerBytes(e.Header))+added)
+	switch plain := e.publish != nil && !e.publish.special && e.Subject != ""; {
+	case plain && !hasRewritableHeader(e.publish.Wire.Message):
+		return bounds(storedBytes(headerBytes(e.publish.Wire.Header)), storedBytes(headerBytes(e.publish.Wire.Header)))
+	case plain, payloadKnown:
+		return bounds(storedBytes(0), storedBytes(headerBytes(e.Header))+maxAddedHeaderBytes)
 	}
-	return bounds(0, largest)
+	return bounds(0, maxMessageBytes)
 }
 
-// headerBytes returns the length of headers on the wire.
+// headerBytes returns the encoded size of a header block, or 0 if it is empty.
 func headerBytes(header map[string][]string) (n int) {
 	for name, values := range header {
 		for _, v := range values {

@@ -37,7 +37,7 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			first := s.request("s.a", history.Message{Data: "a"}, answerf(`{"stream":"S","seq":1}`))
 			first.Complete += ifElse(marked, int64(time.Second), 0)
 			first.Wire.Answers[0].At = first.Complete
-			s.request("s.b", withHeaders("b", headerSubjectSeq+": 0", headerWhichSubject+": s.*"),
+			s.request("s.b", withHeaders("b", headerExpectedSubjectSeq+": 0", headerExpectedSubject+": s.*"),
 				answerf(`{"stream":"S","seq":2}`))
 		},
 		"holding the message back": func(s story, marked bool) {

@@ -9,7 +9,11 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// streamState is the state in a stream's info.
+// This file checks stream info responses. The counters must be consistent with each other, within
+// the stream's limits, and between two bounds from the entries: the messages that must have been
+// present, and the messages that may have been.
+
+// streamState is the "state" object of a stream info.
 type streamState struct {
 	Msgs        int64            `json:"messages"`
 	Bytes       int64            `json:"bytes"`
@@ -21,7 +25,8 @@ type streamState struct {
 	Subjects    map[string]int64 `json:"subjects"`
 }
 
-// streamInfo is the answer to a creation, an edit or a request for it.
+// streamInfo is the response to a stream create, update or info request. A restore request has the
+// same config and state fields.
 type streamInfo struct {
 	Config  json.RawMessage
 	State   *streamState
@@ -31,46 +36,52 @@ type streamInfo struct {
 	}
 }
 
-// led reports whether a leader answered. Any replica answers for a stream that has none.
-func (i streamInfo) led() bool { return i.State != nil && (i.Cluster == nil || i.Cluster.Leader != "") }
+// fromLeader reports whether the info has a state that came from a leader. If a stream has no
+// leader, any replica may respond.
+func (i streamInfo) fromLeader() bool {
+	return i.State != nil && (i.Cluster == nil || i.Cluster.Leader != "")
+}
 
-// lists reports whether the state says that the stream holds a sequence between its first and last.
-func (t *streamState) lists(seq uint64) bool {
+// showsPresent reports whether the state proves that the stream holds seq, which must be between
+// First and Last. Beyond First, that needs the complete list of deleted sequences.
+func (t *streamState) showsPresent(seq uint64) bool {
 	_, deleted := slices.BinarySearch(t.Deleted, seq)
 	return t.Msgs > 0 && !deleted && (seq == t.First || int64(len(t.Deleted)) == t.NumDeleted)
 }
 
-func (s *stream) readInfo(r *read) {
-	info, _ := answer[streamInfo](r.call)
-	if !info.led() {
+// addInfoRead adds a stream info as a read. It shows the absence of everything before the first
+// sequence, after the last sequence, and in the list of deleted sequences.
+func (s *stream) addInfoRead(r *read) {
+	info, _ := decodeResponse[streamInfo](r.call)
+	if !info.fromLeader() {
 		return
 	}
-	t := info.State
-	slices.Sort(t.Deleted)
-	r.state, r.reached, s.reads = t, t.Last, append(s.reads, r)
-	first := t.First
-	if t.Msgs == 0 {
-		first = t.Last + 1
+	state := info.State
+	slices.Sort(state.Deleted)
+	r.state, r.reachedSeq, s.reads = state, state.Last, append(s.reads, r)
+	first := state.First
+	if state.Msgs == 0 {
+		first = state.Last + 1
 	}
-	r.lacks = []absence{{last: max(first, 1) - 1, passed: true}, {first: t.Last + 1, last: endless}}
-	for _, seq := range t.Deleted {
-		r.lacks = append(r.lacks, absence{first: seq, last: seq, passed: true})
+	r.absences = []absence{{last: max(first, 1) - 1, passed: true}, {first: state.Last + 1, last: maxSeq}}
+	for _, seq := range state.Deleted {
+		r.absences = append(r.absences, absence{first: seq, last: seq, passed: true})
 	}
 }
 
-// tally is what a stream may have held during a span.
+// A tally bounds the contents of a stream during a span.
 type tally struct {
 	msgs, bytes amount
-	subjects    map[string]amount // the messages of unknown subjects are under ""
+	subjects    map[string]amount // messages by subject; "" for unknown subjects
 }
 
 func (s *stream) tally(during Span) tally {
 	t := tally{subjects: map[string]amount{}}
 	for _, e := range s.entries {
 		n := bounds(0, 1)
-		if e.must(during) {
+		if e.mustBePresent(during) {
 			n.Least = 1
-		} else if !e.may(during) {
+		} else if !e.mayBePresent(during) {
 			continue
 		}
 		t.msgs = bounds(t.msgs.Least+n.Least, t.msgs.Most+1)
@@ -80,94 +91,100 @@ func (s *stream) tally(during Span) tally {
 	return t
 }
 
-// judgeStates demands that the counters in each info fit the messages.
-func (s *stream) judgeStates() {
+// checkStates checks the counters in each up-to-date stream info. It stops at the first violation,
+// because a wrong counter stays wrong.
+func (s *stream) checkStates() {
 	for _, r := range s.reads {
-		if r.state == nil || !r.fresh {
+		if r.state == nil || !r.upToDate {
 			continue
 		}
-		if !s.judgeState(r) {
+		if !s.checkState(r) {
 			return // a wrong counter stays wrong
 		}
-		if !s.judgeSubjects(r) {
+		if !s.checkSubjectCounts(r) {
 			return
 		}
 	}
 }
 
-// judgeState reports whether the state in an info is right. It stops at the first violation.
-func (s *stream) judgeState(r *read) bool {
-	t, model, evidence := r.state, s.tally(r.during), ops(r.call)
-	next := s.entry(t.Last + 1)
-	if extra := t.Msgs - model.msgs.Most; extra > 0 && extra <= int64(len(s.returnable(r.Invoke))) {
-		return s.demand(cameBack, false, evidence, "%v counts a message that was gone.%s", s, forgotten)
+// checkState checks the state in one stream info, and reports whether it is correct. It stops at
+// the first violation.
+func (s *stream) checkState(r *read) bool {
+	state, expected, evidence := r.state, s.tally(r.during), ops(r.call)
+	next := s.entry(state.Last + 1)
+	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.mayReappear(r.Invoke))) {
+		return s.require(notRemoved, false, evidence, "%v counts a message that was gone.%s", s, forgottenEvictionHint)
 	}
-	if !s.demand(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
-		"%v went back to the last sequence %d.", s, t.Last) {
+	if !s.require(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
+		"%v went back to the last sequence %d.", s, state.Last) {
 		return false
 	}
-	if !s.demand(wrongState, len(slices.Compact(slices.Clone(t.Deleted))) == len(t.Deleted), evidence,
+	if !s.require(wrongState, len(slices.Compact(slices.Clone(state.Deleted))) == len(state.Deleted), evidence,
 		"%v lists a deleted sequence twice.", s) {
 		return false
 	}
-	if !s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
-		"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) {
+	if !s.require(wrongState, state.Msgs == 0 || state.Msgs+state.NumDeleted == int64(state.Last-state.First+1), evidence,
+		"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, state.Msgs, state.NumDeleted, state.First,
+		state.Last) {
 		return false
 	}
-	if !s.demand(wrongState, model.msgs.Has(t.Msgs), evidence,
-		"%v counts %d messages, and holds from %d to %d.", s, t.Msgs, model.msgs.Least, model.msgs.Most) {
+	if !s.require(wrongState, expected.msgs.Has(state.Msgs), evidence,
+		"%v counts %d messages, and holds from %d to %d.", s, state.Msgs, expected.msgs.Least, expected.msgs.Most) {
 		return false
 	}
-	if !s.demand(wrongState, model.bytes.Has(t.Bytes), evidence,
-		"%v counts %d bytes, and holds from %d to %d.", s, t.Bytes, model.bytes.Least, model.bytes.Most) {
+	if !s.require(wrongState, expected.bytes.Has(state.Bytes), evidence,
+		"%v counts %d bytes, and holds from %d to %d.", s, state.Bytes, expected.bytes.Least, expected.bytes.Most) {
 		return false
 	}
-	if !s.judgeLimit(r, semantics.MaxMsgs, t.Msgs) {
+	if !s.checkLimit(r, semantics.MaxMsgs, state.Msgs) {
 		return false
 	}
-	return s.judgeLimit(r, semantics.MaxBytes, t.Bytes)
+	return s.checkLimit(r, semantics.MaxBytes, state.Bytes)
 }
 
-// judgeLimit demands that a count is within a limit of the stream. It returns false after a violation.
-func (s *stream) judgeLimit(r *read, l limit, n int64) bool {
-	most := s.loosest(l, r.during)
-	if s.configs.ever(r.during, l.Refuses) { // it may keep what a higher limit let in
-		if s.inherits {
+// checkLimit checks that the count n is within limit l, and reports whether it is.
+func (s *stream) checkLimit(r *read, l limit, n int64) bool {
+	allowed := s.highestLimit(l, r.during)
+	// With the discard policy "new", lowering a limit need not remove messages, so the highest
+	// earlier limit applies.
+	if s.configs.ever(r.during, l.Refuses) {
+		if s.mayInherit {
 			return true
 		}
-		most = s.loosest(l, span(0, r.during.To))
+		allowed = s.highestLimit(l, span(0, r.during.To))
 	}
-	if most == forever {
+	if allowed == forever {
 		return true
 	}
-	return s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name, most)
+	return s.require(overLimit, n <= allowed, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name, allowed)
 }
 
-// judgeSubjects judges the counts of subjects. The server takes them after the rest of the state.
-func (s *stream) judgeSubjects(r *read) bool {
-	q, understood := request[struct {
+// checkSubjectCounts checks the per-subject message counts, and reports whether they are correct.
+// The server collects them after the rest of the state, so they may include newer messages.
+func (s *stream) checkSubjectCounts(r *read) bool {
+	q, understood := decodeRequest[struct {
 		Filter string `json:"subjects_filter"`
 		Offset int
 	}](r.call)
 	if !understood || q.Filter == "" || !semantics.WellFormed(q.Filter) || q.Offset != 0 {
 		return true
 	}
-	if s.entry(r.state.Last+1) == nil && s.open <= r.during.To {
+	if s.entry(r.state.Last+1) == nil && s.unknownTailSince <= r.during.To {
 		return true // the counts may include later messages that no client saw
 	}
-	model := s.tally(r.during).subjects
-	subjects := slices.AppendSeq(slices.Collect(maps.Keys(model)), maps.Keys(r.state.Subjects))
+	expected := s.tally(r.during).subjects
+	subjects := slices.AppendSeq(slices.Collect(maps.Keys(expected)), maps.Keys(r.state.Subjects))
 	slices.Sort(subjects)
 	for _, subject := range slices.Compact(subjects) {
-		n, holds := r.state.Subjects[subject], bounds(model[subject].Least, model[subject].Most+model[""].Most)
+		n, allowed := r.state.Subjects[subject], bounds(expected[subject].Least, expected[subject].Most+expected[""].Most)
 		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
 			continue
 		}
-		if !s.demand(wrongState, holds.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
-			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.Least, holds.Most) {
+		if !s.require(wrongState, allowed.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
+			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, allowed.Least, allowed.Most) {
 			return false
 		}
-		if !s.judgeLimit(r, semantics.MaxPerSubject, n) {
+		if !s.checkLimit(r, semantics.MaxPerSubject, n) {
 			return false
 		}
 	}

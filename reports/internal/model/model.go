@@ -1,11 +1,3 @@
-// Package model is an executable model of JetStream and of core NATS, written from the
-// documentation and the ADRs. It says which answers and final states a history may have.
-//
-//	wire ──> calls ──> streams and consumers: lives, configurations
-//	                   └──> entries: stored when, removed when ──> rules ──> violations
-//
-// Clients see neither the moment at which a request takes effect, nor every outcome. So each fact
-// has a [Span] of time, and a rule demands only what holds in every execution that fits the record.
 package model
 
 import (
@@ -18,127 +10,136 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Options say what the record cannot.
+// Options describe the parts of the cluster's setup that the history does not show.
 type Options struct {
-	Version  string // of nats-server, such as "v2.12.4"; "" for the newest
+	Version  string // nats-server release, such as "v2.12.4"; "" for the newest
 	Unsynced bool   // servers acknowledge writes that a power failure may lose
-	Quotas   bool   // limits of the account or the servers may keep a stream from storing
+	Quotas   bool   // account or server limits may prevent a stream from storing a message
 
-	SyncInterval time.Duration // of periodic syncs; 0 for the default of nats-server
-	StreamPrefix string        // of the only streams to judge; "" judges everything
+	SyncInterval time.Duration // interval of periodic syncs; 0 for nats-server's default
+	StreamPrefix string        // if set, only streams with this name prefix are checked
 }
 
-// Rule is one promise of NATS.
+// A Rule is one guarantee of NATS that the model checks.
 type Rule struct {
-	Code    string // stable: "acked-missing"
-	Promise string // one sentence, after the document that makes it
+	Code    string // stable identifier, such as "acked-missing"
+	Promise string // the guarantee in one sentence, with its source where there is one
 }
 
-// Violation is one place where a history breaks a rule.
+// A Violation is one place where a history breaks a rule.
 type Violation struct {
 	Rule *Rule
-	// Text is one sentence: the object, what was promised, and what happened. The object's options
-	// follow its name in square brackets.
+	// Text names the object, what was expected and what happened. The object's options and past
+	// events follow its name in square brackets. Known bugs are recognized by matching this text;
+	// see context.go.
 	Text string
-	At   int64
-	Ops  []int64
+	At   int64   // latest time among Ops; 0 if there are none
+	Ops  []int64 // IDs of the operations that are the evidence
 }
 
-// Report is what the model says about a history.
+// A Report is the result of checking a history.
 type Report struct {
 	Violations  []Violation
-	Examined    map[*Rule]int // how often each rule could have been broken
-	NotExamined []string      // sentences
-	// Options has those of each stream at its end, by its name: "R3, file, max_msgs; after restart".
+	Examined    map[*Rule]int // how many times each rule was checked
+	NotExamined []string      // one sentence for each thing that could not be checked
+	// Options maps each stream name to the stream's final options and past events, for example "R3,
+	// file, max_msgs; after restart".
 	Options map[string]string
-	// States are the kinds of situations that the record has, for the guidance of a search.
+	// States lists the kinds of situations that occur in the history. Exploration uses them as a
+	// coverage signal.
 	States []string
-	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
-	// allows: a published message that nothing can have removed. Each stream that has any has a list.
+	// Firm lists the IDs of the STREAM.MSG.GET operations for which the model allows only one
+	// response: a published message that nothing can have removed. There is one list for each
+	// stream that has such operations. The checker's self-test corrupts these responses and expects
+	// a violation.
 	Firm [][]int64
 }
 
-// Rules lists all rules, the gravest first.
+// Rules returns all rules, the most severe first.
 func Rules() []*Rule {
 	return slices.Concat(streamRules(), consumerRules(), copyRules(), batchRules(), counterRules(), scheduleRules(),
 		coreRules())
 }
 
-// model is one history with all that follows from it.
+// model holds one history and everything that is inferred from it.
 type model struct {
 	Options
-	h         *history.History
-	report    Report
-	calls     []*call            // in the order of their invocation
-	streams   []*stream          // every life of every stream; those of one name are in order
-	published map[string][]*call // by payload
-	batches   []*batch
-	faults    semantics.Trouble
-	trouble   semantics.Spans // of faults and elections
-	outages   []outage
-	lies      int64  // from when on a disk may have ignored syncs; forever for never
-	clocks    Span   // from the first wrong clock on; never for none
-	audit     int64  // when it began; forever for none
-	current   string // the stream that a step is at; "" for none
+	h                  *history.History
+	report             Report
+	calls              []*call   // in order of invocation
+	streams            []*stream // all incarnations; those of one stream name are in chronological order
+	publishesByPayload map[string][]*call
+	batches            []*batch
+	faults             semantics.Trouble
+	unstablePeriods    semantics.Spans // merged; see stability.go
+	outages            []outage
+	fakeSyncSince      int64  // when a disk may first have ignored syncs; forever if none did
+	wrongClocks        Span   // starts at the first clock fault and never ends; never if there was none
+	auditStart         int64  // forever if the history has no audit
+	currentStream      string // name of the stream that forEachStream is visiting, or ""
 }
 
-// Check judges the operations of a history that have a [history.Wire].
+// Check checks the operations of h that have a [history.Wire] against all rules. The order of its
+// steps matters: each phase reads what the earlier phases have inferred.
 func Check(h *history.History, o Options) Report {
-	m := &model{Options: o, h: h, published: map[string][]*call{}, report: Report{Examined: map[*Rule]int{}}}
-	m.decode()
-	m.findTrouble()
+	m := &model{Options: o, h: h, publishesByPayload: map[string][]*call{}, report: Report{Examined: map[*Rule]int{}}}
+	// Decode the calls, and assign them to stream incarnations.
+	m.decodeCalls()
+	m.findUnstablePeriods()
 	m.findOutages()
 	for _, c := range m.calls {
 		m.findEffect(c)
 	}
-	m.markInterpreted()
+	m.markSpecialPublishes()
 	m.findBatches()
 	m.findStreams()
 
-	// What clients saw of the messages.
-	m.each((*stream).findReads)
+	// Collect the messages that clients observed, and build the entries from them.
+	m.forEachStream((*stream).findReads)
 	m.findConsumers()
-	m.seeRepublished()
-	m.each((*stream).seeBatches)
+	m.observeRepublished()
+	m.forEachStream((*stream).observeBatches)
 
-	m.each((*stream).findEntries)
+	m.forEachStream((*stream).findEntries)
 
-	// What may remove messages. The limits come last: they depend on all other removals.
-	m.each((*stream).consume)
-	m.each((*stream).mayBeScheduled)
-	m.each((*stream).mayBeCopied)
-	m.each((*stream).findRemovals)
+	// Work out when each entry may and must have been removed. findRemovals comes last, because
+	// what a limit evicts depends on all other removals.
+	m.forEachStream((*stream).noteRetentionRemovals)
+	m.forEachStream((*stream).noteScheduleRemovals)
+	m.forEachStream((*stream).noteCopyRemovals)
+	m.forEachStream((*stream).findRemovals)
 
-	// The rules.
-	m.each((*stream).judgeReads)
-	m.each((*stream).judgeReplicas)
-	m.each((*stream).judgeStates)
-	m.each((*stream).judgeMarkers)
-	m.each((*stream).judgePublishes)
-	m.each((*stream).judgeAdministration)
-	m.each((*stream).judgeLiveness)
-	m.judgeNames()
-	m.each((*stream).judgeConsumers)
-	m.each((*stream).judgeCopies)
-	m.each((*stream).judgeFastBatches)
-	m.each((*stream).judgeCounters)
-	m.each((*stream).judgeSum)
-	m.each((*stream).judgeSchedules)
-	m.judgeCore()
+	// Check the rules.
+	m.forEachStream((*stream).checkReads)
+	m.forEachStream((*stream).checkReplicas)
+	m.forEachStream((*stream).checkStates)
+	m.forEachStream((*stream).checkDeleteMarkers)
+	m.forEachStream((*stream).checkPublishes)
+	m.forEachStream((*stream).checkAdminCalls)
+	m.forEachStream((*stream).checkLiveness)
+	m.checkStreamLists()
+	m.forEachStream((*stream).checkConsumers)
+	m.forEachStream((*stream).checkCopies)
+	m.forEachStream((*stream).checkFastBatches)
+	m.forEachStream((*stream).checkCounters)
+	m.forEachStream((*stream).checkSourcedCounters)
+	m.forEachStream((*stream).checkSchedules)
+	m.checkCore()
 	m.report.Options = map[string]string{}
-	m.each(func(s *stream) { m.report.Options[s.name] = s.brackets(forever) })
-	m.report.States = m.states()
-	m.nameGaps()
+	m.forEachStream(func(s *stream) { m.report.Options[s.name] = s.describe(forever) })
+	m.report.States = m.coverageStates()
+	m.reportUnchecked()
 	return m.report
 }
 
-// nameGaps says what the rules of streams have left out.
-func (m *model) nameGaps() {
+// reportUnchecked adds a note to the report for each part of the history that the stream rules
+// could not check.
+func (m *model) reportUnchecked() {
 	for text, applies := range map[string]bool{
-		"The record has no audit, so the final state is unknown.": m.audit == forever,
+		"The record has no audit, so the final state is unknown.": m.auditStart == forever,
 		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
 			"Of its past, only what a sync or a snapshot had saved was demanded.": slices.ContainsFunc(m.streams,
-			func(s *stream) bool { return s.inherits }),
+			func(s *stream) bool { return s.mayInherit }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
 		"The replicas in the JetStream domain of a leaf.": slices.ContainsFunc(m.streams, (*stream).reportedInLeaf),
@@ -150,32 +151,38 @@ func (m *model) nameGaps() {
 	slices.Sort(m.report.NotExamined)
 }
 
-// each takes one step for all streams.
-func (m *model) each(step func(*stream)) {
+// forEachStream runs step on every incarnation. It sets currentStream, so that
+// [Options.StreamPrefix] can filter what the step reports.
+func (m *model) forEachStream(step func(*stream)) {
 	for _, s := range m.streams {
-		m.current = s.name
+		m.currentStream = s.name
 		step(s)
 	}
-	m.current = ""
+	m.currentStream = ""
 }
 
-func (m *model) selected() bool { return strings.HasPrefix(m.current, m.StreamPrefix) }
+// inScope reports whether results for the current stream belong in the report. Checks that run
+// outside forEachStream are in scope only if there is no prefix.
+func (m *model) inScope() bool { return strings.HasPrefix(m.currentStream, m.StreamPrefix) }
 
-// examine counts that a rule could have been broken.
-func (m *model) examine(r *Rule) {
-	if m.selected() {
+// countCheck records that rule r was checked once.
+func (m *model) countCheck(r *Rule) {
+	if m.inScope() {
 		m.report.Examined[r]++
 	}
 }
 
-// demand counts that a rule was examined, and adds a violation unless it holds. It returns holds.
-func (m *model) demand(r *Rule, holds bool, ops []*history.Op, format string, args ...any) bool {
-	m.examine(r)
-	if holds || !m.selected() {
+// require counts one check of rule r, and reports a violation if holds is false. It returns holds.
+//
+// Streams and consumers among args are formatted as they were at the time of the violation, so that
+// later configuration updates and faults do not appear in the text.
+func (m *model) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+	m.countCheck(r)
+	if holds || !m.inScope() {
 		return holds
 	}
 	v := Violation{Rule: r}
-	for _, op := range ops {
+	for _, op := range evidence {
 		v.Ops, v.At = append(v.Ops, op.ID), max(v.At, op.Invoke, op.Complete)
 	}
 	for i, arg := range args {

@@ -10,56 +10,66 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// A milestone is something in the past of a stream that helps to explain a violation.
-type milestone struct {
+// This file builds the context in the text of a violation: the options of the stream or consumer,
+// what had happened to it, and hints about the likely cause.
+//
+// The list of known bugs matches on this text, to tell a known bug from a new one. So the wording
+// is an interface, and an event should appear only where it may have played a part. Otherwise a
+// known bug could hide a new bug that has the same symptom.
+
+// A pastEvent is something that happened to a stream or a consumer and may explain a violation.
+type pastEvent struct {
 	at   int64 // negative if it did not happen
 	what string
 }
 
-// brackets has the options of the stream at a time, and what had happened to it:
-// "R3, file, max_msgs; after edit of max_msgs, purge with keep, restart". Known bugs are told by this.
-func (s *stream) brackets(at int64) string {
-	written := s.written()
-	all := slices.Concat(s.edits(written), s.requests(written, nil))
-	all = append(all, milestone{s.lastOutage(span(written, at), losesMemory), "restart"})
-	for _, e := range s.returnable(at) {
-		if e.crowded {
-			all = append(all, milestone{e.limited, "room under a limit"})
+// describe returns the stream's options at the given time, and its past events: "R3, file,
+// max_msgs; after edit of max_msgs, purge with keep, restart".
+func (s *stream) describe(at int64) string {
+	firstWrite := s.firstWriteTime()
+	events := slices.Concat(s.configEvents(firstWrite), s.requestEvents(firstWrite, nil))
+	events = append(events, pastEvent{s.lastOutage(span(firstWrite, at), losesMemory), "restart"})
+	for _, e := range s.mayReappear(at) {
+		if e.limitReached {
+			events = append(events, pastEvent{e.evictableSince, "room under a limit"})
 		}
 	}
-	return withPast(s.configs.at(at).String(), all, at)
+	return withPastEvents(s.configs.at(at).String(), events, at)
 }
 
-// brackets is the same for a consumer: "ack_explicit, filter_subject; after edit of filter, fault".
-func (c *consumer) brackets(at int64) string {
-	var all []milestone
+// describe returns the consumer's options at the given time, and its past events: "ack_explicit,
+// filter_subject; after edit of filter, fault".
+func (c *consumer) describe(at int64) string {
+	var events []pastEvent
 	for i, v := range c.configs[1:] {
 		if was := c.configs[i].value; !slices.Equal(was.Subjects(), v.value.Subjects()) {
-			all = append(all, milestone{v.set.From, "edit of filter"})
+			events = append(events, pastEvent{v.applied.From, "edit of filter"})
 		} else if was.Replicas != v.value.Replicas {
-			all = append(all, milestone{v.set.From, "edit of num_replicas"})
+			events = append(events, pastEvent{v.applied.From, "edit of num_replicas"})
 		}
 	}
-	for _, s := range c.starts[1:] {
-		all = append(all, milestone{s.Invoke, "second creation"})
+	for _, s := range c.creations[1:] {
+		events = append(events, pastEvent{s.Invoke, "second creation"})
 	}
 	for _, x := range c.calls[apiReset] {
-		all = append(all, milestone{x.Invoke, "reset"})
+		events = append(events, pastEvent{x.Invoke, "reset"})
 	}
-	for _, during := range c.trouble {
-		if during.To >= c.starts[0].Invoke {
-			all = append(all, milestone{max(during.From, 0), "fault"})
+	for _, during := range c.unstablePeriods {
+		if during.To >= c.creations[0].Invoke {
+			events = append(events, pastEvent{max(during.From, 0), "fault"})
 		}
 	}
-	return withPast(c.configs.at(at).String(), all, at)
+	return withPastEvents(c.configs.at(at).String(), events, at)
 }
 
-func withPast(options string, all []milestone, at int64) string {
-	slices.SortStableFunc(all, func(a, b milestone) int { return cmp.Compare(a.at, b.at) })
+// withPastEvents appends to options the distinct events up to the given time, in chronological
+// order.
+func withPastEvents(options string, events []pastEvent, at int64) string {
+	slices.SortStableFunc(events, func(a, b pastEvent) int { return cmp.Compare(a.at, b.at) })
 	var past []string
-	for _, m := range all {
-		if span(0, at).Has(m.at) && !slices.Contains(past, m.what) {
-			past = append(past, m.what)
+	for _, event := range events {
+		if span(0, at).Has(event.at) && !slices.Contains(past, event.what) {
+			past = append(past, event.what)
 		}
 	}
 	if len(past) == 0 {
@@ -68,12 +78,12 @@ func withPast(options string, all []milestone, at int64) string {
 	return fmt.Sprintf("%v; after %s", options, strings.Join(past, ", "))
 }
 
-// written returns when the stream may have got its first message.
-func (s *stream) written() int64 {
-	if s.inherits || s.configs.ever(since(0), (*streamConfig).Copies) {
+// firstWriteTime returns the earliest time at which the stream may have had a message, or forever.
+func (s *stream) firstWriteTime() int64 {
+	if s.mayInherit || s.configs.ever(since(0), (*streamConfig).Copies) {
 		return s.alive.From
 	}
-	for _, c := range s.all() {
+	for _, c := range s.allCalls() {
 		if c.api == apiPublish {
 			return c.Invoke
 		}
@@ -81,35 +91,38 @@ func (s *stream) written() int64 {
 	return forever
 }
 
-// edits names each option that was changed while the stream may have had messages.
-func (s *stream) edits(written int64) (all []milestone) {
+// configEvents returns an event for each option that an update may have changed at or after time
+// from.
+func (s *stream) configEvents(from int64) (events []pastEvent) {
 	settings := func(c *streamConfig) map[string]string {
 		on := c.Options()
 		on["num_replicas"], on["retention"] = fmt.Sprint(c.Replicas), c.Retention
 		return on
 	}
 	for i, v := range s.configs[1:] {
-		was, is := settings(s.configs[i].value), settings(v.value)
-		names := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(is))
+		before, after := settings(s.configs[i].value), settings(v.value)
+		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 		slices.Sort(names)
 		for _, name := range names {
-			if was[name] != is[name] && v.by.latest >= written {
-				all = append(all, milestone{v.set.From, "edit of " + name})
+			if before[name] != after[name] && v.setBy.effectBy >= from {
+				events = append(events, pastEvent{v.applied.From, "edit of " + name})
 			}
 		}
 	}
-	return all
+	return events
 }
 
-// requests names those that replicas may carry out in different ways: all, or those that touched an entry.
-func (s *stream) requests(written int64, touched *entry) (all []milestone) {
-	for _, c := range s.all() {
+// requestEvents returns an event for each request that replicas may apply differently. If touched
+// is not nil, only the requests that may have affected that entry count. Consumer changes before
+// time from are left out.
+func (s *stream) requestEvents(from int64, touched *entry) (events []pastEvent) {
+	for _, c := range s.allCalls() {
 		what := ""
 		switch {
-		case touched != nil && !s.touches(c, touched):
+		case touched != nil && !s.mayAffect(c, touched):
 		case c.api == apiMsgDelete && c.effect != yes:
-			if e := s.named(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.reason, "EOF")) {
-				what = "deletion ahead"
+			if e := s.deletionTarget(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.errText, "EOF")) {
+				what = "deletion ahead" // the sequence had not been stored yet
 			}
 		case c.effect == no:
 		case c.api == apiRestore:
@@ -117,7 +130,7 @@ func (s *stream) requests(written int64, touched *entry) (all []milestone) {
 		case c.api == apiPeerRemove:
 			what = "removal of a peer"
 		case c.api == apiPurge:
-			if r, _ := request[purge](c); r.Keep > 0 {
+			if r, _ := decodeRequest[purgeRequest](c); r.Keep > 0 {
 				what = "purge with keep"
 			} else if r.Filter != "" {
 				what = "filtered purge"
@@ -125,7 +138,7 @@ func (s *stream) requests(written int64, touched *entry) (all []milestone) {
 				what = "purge"
 			}
 		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
-			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).Consumes) {
+			if c.effectBy >= from && s.configs.ever(since(c.Invoke), (*streamConfig).Consumes) {
 				what = "change of consumers"
 			}
 		case strings.EqualFold(c.Wire.Get(headerTTL), "never") &&
@@ -133,68 +146,72 @@ func (s *stream) requests(written int64, touched *entry) (all []milestone) {
 			what = "TTL never"
 		}
 		if what != "" {
-			all = append(all, milestone{c.Invoke, what})
+			events = append(events, pastEvent{c.Invoke, what})
 		}
 	}
-	return all
+	return events
 }
 
-// touches reports whether a request published an entry, named it, or may have met it in the stream.
-func (s *stream) touches(c *call, e *entry) bool {
+// mayAffect reports whether call c published e, named it, or may have run while e was in the
+// stream.
+func (s *stream) mayAffect(c *call, e *entry) bool {
 	switch c.api {
 	case apiPublish:
-		return c == e.by
+		return c == e.publish
 	case apiMsgDelete:
-		return s.named(c) == e
+		return s.deletionTarget(c) == e
 	case apiPurge:
-		r, _ := request[purge](c)
-		return e.stored.From <= c.latest && e.mayMatch(r.Filter)
+		r, _ := decodeRequest[purgeRequest](c)
+		return e.stored.From <= c.effectBy && e.mayMatch(r.Filter)
 	}
-	return e.stored.From <= c.latest
+	return e.stored.From <= c.effectBy
 }
 
-// met ends a violation about a lost entry with what had touched it: " [the message; after purge, restart]".
-// A known bug explains the loss only if its trigger is there.
-func (s *stream) met(e *entry, at int64) string {
-	all := slices.Concat(s.edits(e.stored.From), s.requests(e.stored.From, e))
-	if e.by != nil && e.by.Wire.Get("Nats-Batch-Id") != "" {
-		all = append(all, milestone{e.stored.From, "batch"})
+// describeEntry returns the suffix of a violation about a lost message, which lists the events that
+// may have affected that message: " [the message; after purge, restart]". It returns "" if there
+// are none. A known bug explains the loss only if its trigger is in this list.
+func (s *stream) describeEntry(e *entry, at int64) string {
+	events := slices.Concat(s.configEvents(e.stored.From), s.requestEvents(e.stored.From, e))
+	if e.publish != nil && e.publish.Wire.Get("Nats-Batch-Id") != "" {
+		events = append(events, pastEvent{e.stored.From, "batch"})
 	}
-	unsynced := span(e.stored.From, min(at, s.trouble.FirstGap(e.stored.To, s.syncedWithin()).To))
-	all = append(all, milestone{s.lastOutage(unsynced, losesCache), "power failure"},
-		milestone{s.lastOutage(span(e.stored.From, at), losesMemory), "restart"})
-	if past := withPast("", all, at); past != "" {
+	unsynced := span(e.stored.From, min(at, s.unstablePeriods.FirstGap(e.stored.To, s.maxSyncDelay()).To))
+	events = append(events, pastEvent{s.lastOutage(unsynced, losesUnsynced), "power failure"},
+		pastEvent{s.lastOutage(span(e.stored.From, at), losesMemory), "restart"})
+	if past := withPastEvents("", events, at); past != "" {
 		return " [the message" + past + "]"
 	}
 	return ""
 }
 
-// forgotten ends a violation about messages of [stream.returnable].
-const forgotten = " A limit had removed it before a restart, and has room for it again."
+// forgottenEvictionHint is appended to a violation about an entry in [stream.mayReappear].
+const forgottenEvictionHint = " A limit had removed it before a restart, and has room for it again."
 
-// returnable lists the entries that a limit may have removed before a restart, and that would fit
-// into the stream again at a time. A file store forgets such removals unless it stops cleanly.
-func (s *stream) returnable(at int64) (all []*entry) {
+// mayReappear returns the entries that a limit may have evicted before a restart, and that fit
+// within the limits again at the given time. A file store forgets such evictions unless it stops
+// cleanly. Their return is still a violation; this list only classifies it.
+func (s *stream) mayReappear(at int64) (entries []*entry) {
 	restarted, now := s.lastOutage(span(0, at), losesMemory), span(min(at, forever-1), min(at, forever-1))
 	var msgs, bytes int64
 	subjects := map[string]int64{}
 	for _, e := range slices.Backward(s.entries) {
-		if e.must(now) && (e.limited == 0 || e.limited > at) {
+		if e.mustBePresent(now) && (e.evictableSince == 0 || e.evictableSince > at) {
 			msgs, bytes = msgs+1, bytes+e.size.Least
 			subjects[e.Subject]++
-		} else if e.limited != 0 && e.limited <= restarted && msgs < s.loosest(semantics.MaxMsgs, now) &&
-			bytes+e.size.Least <= s.loosest(semantics.MaxBytes, now) &&
-			subjects[e.Subject] < s.loosest(semantics.MaxPerSubject, now) {
-			all = append(all, e)
+		} else if e.evictableSince != 0 && e.evictableSince <= restarted && msgs < s.highestLimit(semantics.MaxMsgs, now) &&
+			bytes+e.size.Least <= s.highestLimit(semantics.MaxBytes, now) &&
+			subjects[e.Subject] < s.highestLimit(semantics.MaxPerSubject, now) {
+			entries = append(entries, e)
 		}
 	}
-	return all
+	return entries
 }
 
-// returned is [forgotten] if that may explain why an entry is there at a time, or else "".
-func (s *stream) returned(e *entry, at int64) string {
-	if e.limited != 0 && slices.Contains(s.returnable(at), e) {
-		return forgotten
+// reappearanceHint returns [forgottenEvictionHint] if that may explain why e is present at the
+// given time, and "" otherwise.
+func (s *stream) reappearanceHint(e *entry, at int64) string {
+	if e.evictableSince != 0 && slices.Contains(s.mayReappear(at), e) {
+		return forgottenEvictionHint
 	}
 	return ""
 }

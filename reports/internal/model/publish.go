@@ -9,52 +9,58 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Headers of a publish.
+// This file checks a stream's responses to publishes. A stored message must be allowed by the
+// configuration and by its Nats-Expected-* headers. A duplicate ack needs an earlier message with
+// the same ID. An error needs a cause that may have been true.
+
+// Publish headers.
 const (
-	headerID           = "Nats-Msg-Id"
-	headerRollup       = "Nats-Rollup"
-	headerTTL          = "Nats-TTL"
-	headerStream       = "Nats-Expected-Stream"
-	headerLastID       = "Nats-Expected-Last-Msg-Id"
-	headerLastSeq      = "Nats-Expected-Last-Sequence"
-	headerSubjectSeq   = "Nats-Expected-Last-Subject-Sequence"
-	headerWhichSubject = "Nats-Expected-Last-Subject-Sequence-Subject"
+	headerID                 = "Nats-Msg-Id"
+	headerRollup             = "Nats-Rollup"
+	headerTTL                = "Nats-TTL"
+	headerExpectedStream     = "Nats-Expected-Stream"
+	headerExpectedID         = "Nats-Expected-Last-Msg-Id"
+	headerExpectedSeq        = "Nats-Expected-Last-Sequence"
+	headerExpectedSubjectSeq = "Nats-Expected-Last-Subject-Sequence"
+	headerExpectedSubject    = "Nats-Expected-Last-Subject-Sequence-Subject"
 )
 
-// judgePublishes demands a reason for each stored message, each duplicate and each refusal.
-func (s *stream) judgePublishes() {
+// checkPublishes checks every stored message, duplicate ack and rejected publish.
+func (s *stream) checkPublishes() {
 	for _, e := range s.entries {
-		// Of several attempts with one payload, another one may have stored it.
-		if c := e.by; c != nil && !c.interpreted && (c.effect == yes || len(s.published[c.Wire.Data]) == 1) {
-			s.judgeAdmission(c)
-			s.judgeConditions(e, c)
+		// If an unconfirmed publish was retried with the same payload, another attempt may have
+		// stored the message.
+		if c := e.publish; c != nil && !c.special && (c.effect == yes || len(s.publishesByPayload[c.Wire.Data]) == 1) {
+			s.checkAdmission(c)
+			s.checkExpectations(e, c)
 		}
 	}
-	s.judgeMessageIDs()
+	s.checkDeduplication()
 	for _, c := range s.calls {
 		switch {
-		case c.api != apiPublish || c.interpreted:
+		case c.api != apiPublish || c.special:
 		case c.ack.Duplicate:
-			s.judgeDuplicate(c)
-		case c.code != 0 && c.calm && !s.inherits:
-			s.demand(wrongRefusal, s.mayRefuse(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.reason,
-				c.code)
+			s.checkDuplicateAck(c)
+		case c.errCode != 0 && c.stable && !s.mayInherit:
+			s.require(wrongRefusal, s.mayReject(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.errText,
+				c.errCode)
 		}
 	}
 }
 
-// forbids returns the error codes with which a configuration refuses a publish, whatever it holds.
-func forbids(x *streamConfig, c *call) (codes []int) {
+// rejectionCodes returns the error codes with which config rejects publish c, regardless of the
+// stream's contents.
+func rejectionCodes(config *streamConfig, c *call) (codes []int) {
 	m := c.Wire.Message
-	ttl, valid := semantics.ParseTTL(m.Get(headerTTL))
-	_, rolls := semantics.RollUpFilter(m.Get(headerRollup), "")
+	ttl, validTTL := semantics.ParseTTL(m.Get(headerTTL))
+	_, validRollup := semantics.RollUpFilter(m.Get(headerRollup), "")
 	for code, refuses := range map[int]bool{
-		errSealed:      x.Sealed,
-		errTooLarge:    x.MaxMsgSize > 0 && int64(headerBytes(m.Header)+m.Padding+len(m.Data)) > x.MaxMsgSize,
-		errWrongStream: cmp.Or(m.Get(headerStream), x.Name) != x.Name,
-		errTTLDisabled: (ttl != 0 || !valid) && !x.AllowTTL,
-		errInvalidTTL:  !valid,
-		errRollup:      m.Get(headerRollup) != "" && (!rolls || !x.AllowRollup || x.DenyPurge),
+		errSealed:      config.Sealed,
+		errTooLarge:    config.MaxMsgSize > 0 && int64(headerBytes(m.Header)+m.Padding+len(m.Data)) > config.MaxMsgSize,
+		errWrongStream: cmp.Or(m.Get(headerExpectedStream), config.Name) != config.Name,
+		errTTLDisabled: (ttl != 0 || !validTTL) && !config.AllowTTL,
+		errInvalidTTL:  !validTTL,
+		errRollup:      m.Get(headerRollup) != "" && (!validRollup || !config.AllowRollup || config.DenyPurge),
 	} {
 		if refuses {
 			codes = append(codes, code)
@@ -64,192 +70,207 @@ func forbids(x *streamConfig, c *call) (codes []int) {
 	return codes
 }
 
-func (s *stream) judgeAdmission(c *call) {
+// checkAdmission checks that some possible configuration allows the stored publish c.
+func (s *stream) checkAdmission(c *call) {
 	var codes []int
 	admits := s.configs.ever(c.window(), func(x *streamConfig) bool {
-		codes = forbids(x, c)
-		if x.Retention == semantics.Interest { // a message without interest is dropped unread
+		codes = rejectionCodes(x, c)
+		// A message without interest is acked and dropped before its TTL is checked.
+		if x.Retention == semantics.Interest {
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL || code == errTTLDisabled })
 		}
-		if overflows(c.Wire.Get(headerTTL)) {
+		if ttlOverflows(c.Wire.Get(headerTTL)) {
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL })
 		}
 		return len(codes) == 0 && x.Listens(c.Key)
 	})
-	s.demand(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
+	s.require(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
 }
 
-// expectedSubject returns the filter whose last sequence a publish names, or "" if that is not
-// certain.
+// expectedSubject returns the filter to which the publish's Nats-Expected-Last-Subject-Sequence
+// header applies, or "" if that is uncertain.
 func (s *stream) expectedSubject(c *call) string {
-	return cmp.Or(c.Wire.Get(headerWhichSubject), s.storedSubject(c))
+	return cmp.Or(c.Wire.Get(headerExpectedSubject), s.storedSubject(c))
 }
 
-// expects returns the sequence in a header of a publish, and whether it has one.
-func (c *call) expects(header string) (uint64, bool) {
+// expectedSeq parses a header of the publish as a sequence. It returns false if the header is
+// missing or invalid.
+func (c *call) expectedSeq(header string) (uint64, bool) {
 	seq, err := strconv.ParseUint(c.Wire.Get(header), 10, 63)
 	return seq, err == nil
 }
 
-// judgeConditions demands that what a stored publish expected was true.
-func (s *stream) judgeConditions(e *entry, c *call) {
-	if last, ok := c.expects(headerLastSeq); ok {
-		s.demand(conditionIgnored, last == e.seq-1, ops(c),
+// checkExpectations checks that the Nats-Expected-Last-* headers of publish c were true when it was
+// stored as e.
+func (s *stream) checkExpectations(e *entry, c *call) {
+	if last, ok := c.expectedSeq(headerExpectedSeq); ok {
+		s.require(conditionIgnored, last == e.seq-1, ops(c),
 			"%v stored a message at sequence %d that expected the last sequence %d.", s, e.seq, last)
 	}
-	if id, before := c.Wire.Get(headerLastID), s.entry(e.seq-1); id != "" && before != nil && before.by != nil {
-		s.demand(conditionIgnored, before.by.Wire.Get(headerID) == id, ops(before.by, c),
+	if id, prev := c.Wire.Get(headerExpectedID), s.entry(e.seq-1); id != "" && prev != nil && prev.publish != nil {
+		s.require(conditionIgnored, prev.publish.Wire.Get(headerID) == id, ops(prev.publish, c),
 			"%v stored a message at sequence %d that expected another last message id.", s, e.seq)
 	}
-	last, ok := c.expects(headerSubjectSeq)
+	last, ok := c.expectedSeq(headerExpectedSubjectSeq)
 	filter := s.expectedSubject(c)
 	if !ok || filter == "" {
 		return
 	}
-	named := s.entry(last)
-	mayHaveHad := named != nil && last < e.seq && named.mayMatch(filter) && named.may(c.window())
-	s.demand(conditionIgnored, last == 0 || mayHaveHad, ops(c),
+	expected := s.entry(last)
+	mayHaveHad := expected != nil && last < e.seq && expected.mayMatch(filter) && expected.mayBePresent(c.window())
+	s.require(conditionIgnored, last == 0 || mayHaveHad, ops(c),
 		"%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq, last)
-	for _, newer := range slices.Backward(s.between(last+1, e.seq-1)) {
-		if newer.precedes(e) && newer.matches(filter) {
+	for _, newer := range slices.Backward(s.entriesBetween(last+1, e.seq-1)) {
+		if newer.presentOnArrivalOf(e) && newer.matches(filter) {
 			what := "subject"
 			if inFlight := newer.stored.To >= c.Invoke; inFlight && filter != newer.Subject {
-				what = "wildcard filter" // these words tell a known bug
+				what = "wildcard filter" // the known bug expected-wildcard matches on these words
 			}
-			s.demand(conditionIgnored, false, ops(newer.by, c),
+			s.require(conditionIgnored, false, ops(newer.publish, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
-				last, what, newer.seq, s.returned(newer, newer.held))
+				last, what, newer.seq, s.reappearanceHint(newer, newer.presentAt))
 			return
 		}
 	}
 }
 
-// judgeMessageIDs demands that a message id is stored once within the duplicate window.
-func (s *stream) judgeMessageIDs() {
+// checkDeduplication checks that no message ID is stored twice within the duplicate window.
+func (s *stream) checkDeduplication() {
 	last := map[string]*entry{}
 	for _, e := range s.entries {
-		if e.by == nil || e.by.Wire.Get(headerID) == "" {
+		if e.publish == nil || e.publish.Wire.Get(headerID) == "" {
 			continue
 		}
-		id := e.by.Wire.Get(headerID)
+		id := e.publish.Wire.Get(headerID)
 		first := last[id]
 		if last[id] = e; first == nil {
 			continue
 		}
 		both := span(first.stored.From, e.stored.To)
-		// A node that starts or catches up learns the ids from the messages that are left.
-		unlearned := s.troubled(both) && first.excused <= both.To
-		s.demand(storedTwice, unlearned || !both.Before(s.clocks) || s.configs.ever(both, func(c *streamConfig) bool {
-			return both.To-both.From+clockSlack >= c.Duplicates
-		}), ops(first.by, e.by), "%v stored one message id at sequences %d and %d, within its duplicate window.", s,
-			first.seq, e.seq)
+		// A node that restarts or catches up rebuilds its message IDs from the messages that are
+		// still stored, so it may not know the ID of a removed message.
+		mayHaveForgotten := s.unstable(both) && first.mayLackSince <= both.To
+		s.require(storedTwice, mayHaveForgotten || !both.Before(s.wrongClocks) ||
+			s.configs.ever(both, func(c *streamConfig) bool {
+				return both.To-both.From+clockSlack >= c.Duplicates
+			}), ops(first.publish, e.publish), "%v stored one message id at sequences %d and %d, within its duplicate window.",
+			s, first.seq, e.seq)
 	}
 }
 
-func (s *stream) judgeDuplicate(c *call) {
+// checkDuplicateAck checks that a duplicate ack refers to a message with the same ID, and that this
+// message was still within the duplicate window.
+func (s *stream) checkDuplicateAck(c *call) {
 	e, id := s.entry(c.ack.Seq), c.Wire.Get(headerID)
-	if e == nil || e.by == nil {
+	if e == nil || e.publish == nil {
 		return
 	}
-	if !s.demand(wrongDuplicate, id != "" && e.by.Wire.Get(headerID) == id, ops(e.by, c),
+	if !s.require(wrongDuplicate, id != "" && e.publish.Wire.Get(headerID) == id, ops(e.publish, c),
 		"%v dropped a message as a duplicate of sequence %d, which has another id.", s, e.seq) {
 		return
 	}
 	age := span(e.stored.To, c.Invoke)
-	s.demand(wrongDuplicate, s.troubled(age) || !age.Before(s.clocks) || len(s.configs) > 1 ||
+	s.require(wrongDuplicate, s.unstable(age) || !age.Before(s.wrongClocks) || len(s.configs) > 1 ||
 		age.To-age.From <= s.configs[0].value.Duplicates+semantics.ExpiryGrace ||
-		s.configs[0].by.effect != yes, ops(e.by, c),
+		s.configs[0].setBy.effect != yes, ops(e.publish, c),
 		"%v dropped a message as a duplicate of sequence %d, long after its duplicate window.", s, e.seq)
 }
 
-// alone reports whether no other message can have been on its way into the stream during a call.
-func (s *stream) alone(c *call) bool {
+// noConcurrentPublish reports whether no other message can have been on its way into the stream
+// during call c.
+func (s *stream) noConcurrentPublish(c *call) bool {
 	overlaps := func(o *call) bool {
 		during := o.window()
-		if o.interpreted { // a batch is stored after its answers
-			during.To = o.spread
+		if o.special { // a batch may be stored after its responses
+			during.To = o.propagatedBy
 		}
 		return o != c && o.api == apiPublish && during.Overlaps(c.window())
 	}
-	return !s.generates() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.strays, overlaps)
+	return !s.mayGenerate() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.ambiguousCalls, overlaps)
 }
 
-// mayRefuse reports whether the state may justify the refusal of a publish. It does not know all
-// codes.
-func (s *stream) mayRefuse(c *call) bool {
-	switch c.code {
+// mayReject reports whether the stream's state may justify the error returned for publish c. Error
+// codes that the model does not know count as justified.
+func (s *stream) mayReject(c *call) bool {
+	switch c.errCode {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:
 		return s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return slices.Contains(forbids(x, c), c.code) || c.code == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
+			return slices.Contains(rejectionCodes(x, c), c.errCode) ||
+				c.errCode == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
 		})
 	case errWrongLastSeq:
-		// membershipd turns an expected id into an expected sequence.
-		return !s.alone(c) || s.mayMiss(c) || c.Wire.Get(headerLastID) != "" && s.mayMissID(c)
-	case errWrongLastUnknown, errDuplicateInWork: // another publish is not yet committed
-		return !s.alone(c)
+		// membershipd converts an expected message ID into an expected sequence.
+		return !s.noConcurrentPublish(c) || s.expectedSeqMayDiffer(c) ||
+			c.Wire.Get(headerExpectedID) != "" && s.expectedIDMayDiffer(c)
+	case errWrongLastUnknown, errDuplicateInProcess: // another publish is not yet committed
+		return !s.noConcurrentPublish(c)
 	case errWrongLastID:
-		return !s.alone(c) || s.mayMissID(c)
+		return !s.noConcurrentPublish(c) || s.expectedIDMayDiffer(c)
 	case errStore:
-		return !strings.HasPrefix(c.reason, "maximum") || s.mayBeFull(c)
+		return !strings.HasPrefix(c.errText, "maximum") || s.mayBeFull(c)
 	}
 	return true
 }
 
-// lastBefore returns the last entry that can have been stored during a call, or nil.
-func (s *stream) lastBefore(c *call) *entry {
+// lastPossibleEntry returns the last entry that may have been stored by the end of c's window, or
+// nil.
+func (s *stream) lastPossibleEntry(c *call) *entry {
 	for _, e := range slices.Backward(s.entries) {
-		if e.stored.From <= c.latest {
+		if e.stored.From <= c.effectBy {
 			return e
 		}
 	}
 	return nil
 }
 
-// mayMissID reports whether the last message may have had another id than a publish expected.
-func (s *stream) mayMissID(c *call) bool {
-	last := s.lastBefore(c)
-	return last == nil || last.by == nil || last.by.Wire.Get(headerID) != c.Wire.Get(headerLastID) ||
-		!last.must(c.window()) || s.troubled(span(last.stored.From, c.Invoke))
+// expectedIDMayDiffer reports whether the stream's last message ID may have differed from the ID
+// that publish c expected.
+func (s *stream) expectedIDMayDiffer(c *call) bool {
+	last := s.lastPossibleEntry(c)
+	return last == nil || last.publish == nil || last.publish.Wire.Get(headerID) != c.Wire.Get(headerExpectedID) ||
+		!last.mustBePresent(c.window()) || s.unstable(span(last.stored.From, c.Invoke))
 }
 
-// mayMiss reports whether a sequence that a publish expected may have been wrong.
-func (s *stream) mayMiss(c *call) bool {
-	last, has := s.lastBefore(c), s.firstSeq()-1
+// expectedSeqMayDiffer reports whether the last sequence of the stream or of the subject may have
+// differed from the sequence that publish c expected.
+func (s *stream) expectedSeqMayDiffer(c *call) bool {
+	last, lastSeq := s.lastPossibleEntry(c), s.firstSeq()-1
 	if last != nil {
-		has = last.seq
+		lastSeq = last.seq
 	}
-	if s.open <= c.latest || last != nil && !last.stored.Before(c.window()) {
+	if s.unknownTailSince <= c.effectBy || last != nil && !last.stored.Before(c.window()) {
 		return true
 	}
-	if want, ok := c.expects(headerLastSeq); c.Wire.Get(headerLastSeq) != "" && (!ok || want != has) {
+	if want, ok := c.expectedSeq(headerExpectedSeq); c.Wire.Get(headerExpectedSeq) != "" && (!ok || want != lastSeq) {
 		return true
 	}
-	if c.Wire.Get(headerSubjectSeq) == "" {
+	if c.Wire.Get(headerExpectedSubjectSeq) == "" {
 		return false
 	}
-	want, ok := c.expects(headerSubjectSeq)
-	filter, named := s.expectedSubject(c), s.entry(want)
+	want, ok := c.expectedSeq(headerExpectedSubjectSeq)
+	filter, expected := s.expectedSubject(c), s.entry(want)
 	if !ok || filter == "" {
 		return true
 	}
-	if want > 0 && (named == nil || !named.matches(filter) || !named.must(c.window())) {
+	if want > 0 && (expected == nil || !expected.matches(filter) || !expected.mustBePresent(c.window())) {
 		return true // the subject may lack the expected message
 	}
-	mayBeInSubject := func(e *entry) bool { return e.may(c.window()) && e.mayMatch(filter) }
-	return slices.ContainsFunc(s.between(want+1, has), mayBeInSubject)
+	mayBeInSubject := func(e *entry) bool { return e.mayBePresent(c.window()) && e.mayMatch(filter) }
+	return slices.ContainsFunc(s.entriesBetween(want+1, lastSeq), mayBeInSubject)
 }
 
-// mayBeFull reports whether a limit with the policy to discard new messages may have left no room.
+// mayBeFull reports whether a stream with the discard policy "new" may have had no room for publish
+// c.
 func (s *stream) mayBeFull(c *call) bool {
-	const record = 128 // more than a store adds to a message
-	t, crowded := s.tally(c.window()), !s.alone(c) || s.open <= c.latest
-	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + record)
+	const maxOverhead = 128 // upper bound on the bytes that a store adds to a message
+	t, countsUncertain := s.tally(c.window()), !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectBy
+	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + maxOverhead)
 	return s.configs.ever(c.window(), func(x *streamConfig) bool {
-		ofSubject := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most
+		subjectMsgs := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most
 		atMaxMsgs := x.MaxMsgs > 0 && t.msgs.Most >= x.MaxMsgs
 		atMaxBytes := x.MaxBytes > 0 && t.bytes.Most+size > x.MaxBytes
-		atMaxPerSubject := x.NewPerSubject && ofSubject >= x.MaxPerSubject
+		atMaxPerSubject := x.NewPerSubject && subjectMsgs >= x.MaxPerSubject
 		atLimit := atMaxMsgs || atMaxBytes || atMaxPerSubject
-		return x.DiscardsNew() && (crowded || atLimit)
+		return x.DiscardsNew() && (countsUncertain || atLimit)
 	})
 }

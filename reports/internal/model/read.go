@@ -14,29 +14,40 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// read is an answer about what a stream holds.
+// This file decodes reads (message gets, direct gets and stream infos), and checks them for lost
+// messages and for messages that should have been removed.
+//
+// A read reveals more than the messages that it returns. If a request for the next message on "a"
+// from sequence 3 returns sequence 7, then the node had no message on "a" from 3 to 6. Each such
+// range is an absence, and it is a violation if it covers an entry that must have been present.
+//
+// A stale node may lack a message simply because it has not received it yet. So an absence counts
+// only if the node had evidently passed that sequence, or had had enough stable time to receive it.
+
+// A read is a response that reveals some of a stream's contents.
 type read struct {
 	*call
-	during  Span
-	fresh   bool   // the only leader answered
-	reached uint64 // the node that answered had stored this sequence
-	lacks   []absence
-	state   *streamState // of a stream's info
+	during     Span   // the node was read at some moment of this span
+	upToDate   bool   // the sole leader responded
+	reachedSeq uint64 // the responding node had stored at least this sequence
+	absences   []absence
+	state      *streamState // set for a stream info only
 }
 
-// absence says that the stream had no message of a filter between two sequences, both included.
+// An absence says that the responding node had no message matching filter with a sequence from
+// first to last, inclusive.
 type absence struct {
 	first, last uint64
 	filter      string
-	from        int64 // it says nothing about messages with an earlier timestamp
-	passed      bool  // the node had stored all these sequences, however far it lags
+	startTime   int64 // if not 0, messages with an earlier timestamp are not covered
+	passed      bool  // the node had reached these sequences, so lag cannot explain the absence
 }
 
-// endless is a sequence beyond all others.
-const endless = math.MaxUint64
+// maxSeq is the end of an unbounded sequence range.
+const maxSeq = math.MaxUint64
 
-// get is the request for one or more messages.
-type get struct {
+// getRequest is the body of a STREAM.MSG.GET or DIRECT.GET request.
+type getRequest struct {
 	Seq       uint64     `json:"seq"`
 	LastFor   string     `json:"last_by_subj"`
 	NextFor   string     `json:"next_by_subj"`
@@ -49,28 +60,29 @@ type get struct {
 	NoHeaders bool       `json:"no_hdr"`
 }
 
-// findReads decodes the answers that show messages, or their absence.
+// findReads decodes the responses that show the presence or the absence of messages.
 func (s *stream) findReads() {
 	for _, c := range s.calls {
-		if c.answered == forever {
+		if c.answeredAt == forever {
 			continue
 		}
-		r := &read{call: c, during: span(c.Invoke, max(c.answered, c.Complete)), fresh: c.calm}
+		r := &read{call: c, during: span(c.Invoke, max(c.answeredAt, c.Complete)), upToDate: c.stable}
 		switch c.api {
 		case apiInfo:
-			s.readInfo(r)
+			s.addInfoRead(r)
 		case apiMsgGet:
-			s.readMessage(r)
+			s.addMsgGetRead(r)
 		case apiDirectGet:
-			s.readDirect(r)
+			s.addDirectGetRead(r)
 		}
 	}
 }
 
-func (s *stream) readMessage(r *read) {
-	q, understood := request[get](r.call)
-	q.MultiLast = nil // only a direct get has it
-	body, _ := answer[struct {
+// addMsgGetRead decodes a STREAM.MSG.GET call.
+func (s *stream) addMsgGetRead(r *read) {
+	q, understood := decodeRequest[getRequest](r.call)
+	q.MultiLast = nil // only direct gets support multi_last
+	body, _ := decodeResponse[struct {
 		Message *struct {
 			Subject    string
 			Seq        uint64
@@ -82,10 +94,11 @@ func (s *stream) readMessage(r *read) {
 	case !understood:
 	case m != nil:
 		data := bytes.TrimLeft(m.Data, string(history.Pad))
-		s.addRead(r, q, true, sighting{seq: m.Seq, time: m.Time.UnixNano(), header: len(m.Hdrs), bare: q.NoHeaders,
+		s.addRead(r, q, true, observation{seq: m.Seq, timestamp: m.Time.UnixNano(), headerSize: len(m.Hdrs),
+			noHeaders: q.NoHeaders,
 			Message: history.Message{Subject: m.Subject, Header: parseHeader(string(m.Hdrs)), Data: string(data),
 				Padding: r.Wire.Answers[0].Padding + len(m.Data) - len(data)}})
-	case r.code == errNoMessage:
+	case r.errCode == errNoMessage:
 		s.addRead(r, q, true)
 	}
 }
@@ -100,17 +113,19 @@ func parseHeader(text string) map[string][]string {
 	return header
 }
 
-func (s *stream) readDirect(r *read) {
+// addDirectGetRead decodes a DIRECT.GET call. Any replica may respond to a direct get, so the read
+// is up to date only for an R1 stream.
+func (s *stream) addDirectGetRead(r *read) {
 	const notFound, endOfBatch = 404, "204"
-	q, understood := request[get](r.call)
-	if q.LastFor = cmp.Or(r.rest, q.LastFor); !understood || q.NoHeaders {
+	q, understood := decodeRequest[getRequest](r.call)
+	if q.LastFor = cmp.Or(r.subjectTail, q.LastFor); !understood || q.NoHeaders {
 		return
 	}
-	r.fresh = r.calm && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
-	var got []sighting
-	complete := r.code == notFound && !s.mirroredDirectly()
+	r.upToDate = r.stable && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
+	var got []observation
+	complete := r.errCode == notFound && !s.mirrorMayRespond()
 	for _, m := range r.Wire.Answers {
-		last := func(name string) string { // a republished message has these headers twice
+		lastValue := func(name string) string { // a republished message has these headers twice
 			values := append([]string{""}, m.Header[name]...)
 			return values[len(values)-1]
 		}
@@ -120,44 +135,46 @@ func (s *stream) readDirect(r *read) {
 			complete = complete || ended && belowLimits
 			continue
 		}
-		stamp, err := time.Parse(time.RFC3339Nano, last("Nats-Time-Stamp"))
-		if last("Nats-Stream") != s.name || err != nil {
+		stamp, err := time.Parse(time.RFC3339Nano, lastValue("Nats-Time-Stamp"))
+		if lastValue("Nats-Stream") != s.name || err != nil {
 			return // a mirror answered
 		}
-		m.Subject = last("Nats-Subject")
-		got = append(got, sighting{Message: m, seq: number(last("Nats-Sequence")), time: stamp.UnixNano()})
+		m.Subject = lastValue("Nats-Subject")
+		got = append(got, observation{Message: m, seq: parseUint(lastValue("Nats-Sequence")), timestamp: stamp.UnixNano()})
 	}
 	if complete || len(got) > 0 {
 		s.addRead(r, q, complete, got...)
 	}
 }
 
-// mirroredDirectly reports whether a mirror may answer direct gets for the stream.
-func (s *stream) mirroredDirectly() bool {
+// mirrorMayRespond reports whether the stream has a mirror, which may respond to direct gets in its
+// place.
+func (s *stream) mirrorMayRespond() bool {
 	return slices.ContainsFunc(s.streams, func(o *stream) bool {
 		return o.configs.ever(since(0), func(c *streamConfig) bool { return c.Mirror != nil && c.Mirror.Name == s.name })
 	})
 }
 
-// addRead adds the messages of an answer, and the absences that follow from it. The answer is
-// complete if no limit of the request has cut it short.
-func (s *stream) addRead(r *read, q get, complete bool, got ...sighting) {
+// addRead checks that the request selects the returned messages, and records them along with the
+// absences that they imply. complete means that no limit in the request cut the response short.
+func (s *stream) addRead(r *read, q getRequest, complete bool, got ...observation) {
 	malformed := q.malformed()
 	for i, x := range got {
-		x.op, x.during, x.fresh = r.Op, r.during, r.fresh
-		s.demand(wrongMessage, malformed || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
+		x.op, x.during, x.upToDate = r.Op, r.during, r.upToDate
+		s.require(wrongMessage, malformed || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
 			"%v answered a get with sequence %d, which the request does not select.", s, x.seq)
-		s.see(x)
-		r.reached = max(r.reached, x.seq)
+		s.observe(x)
+		r.reachedSeq = max(r.reachedSeq, x.seq)
 	}
 	s.reads = append(s.reads, r)
 	if !malformed {
-		r.lacks = q.absences(got, complete)
+		r.absences = q.absences(got, complete)
 	}
 }
 
-// malformed reports whether the request has a value for which NATS promises no particular answer.
-func (q get) malformed() bool {
+// malformed reports whether the request has a value for which NATS guarantees no particular
+// response.
+func (q getRequest) malformed() bool {
 	badFilter := !semantics.WellFormed(q.LastFor, q.NextFor) || !semantics.WellFormed(q.MultiLast...) ||
 		slices.Contains(q.MultiLast, "")
 	negativeLimit := q.Batch < 0 || q.MaxBytes < 0
@@ -165,75 +182,80 @@ func (q get) malformed() bool {
 	return badFilter || negativeLimit || startOverflows
 }
 
-func (q get) selects(x sighting) bool {
+// selects reports whether x matches the request's sequence and subject criteria.
+func (q getRequest) selects(x observation) bool {
 	matches := func(filter string) bool { return filter == "" || history.Matches(filter, x.Subject) }
 	switch {
 	case len(q.MultiLast) > 0:
 		return slices.ContainsFunc(q.MultiLast, matches) && (q.UpToSeq == 0 || x.seq <= q.UpToSeq)
-	case q.exact():
+	case q.isBySequence():
 		return x.seq == q.Seq
 	}
 	return matches(q.LastFor) && matches(q.NextFor) && x.seq >= q.Seq
 }
 
-func (q get) exact() bool {
+// isBySequence reports whether the request asks for exactly the sequence Seq.
+func (q getRequest) isBySequence() bool {
 	return q.Seq > 0 && q.NextFor == "" && q.Batch == 0 && len(q.MultiLast) == 0
 }
 
-func (q get) absences(got []sighting, complete bool) (all []absence) {
+// absences returns the absences implied by a response with the messages got.
+func (q getRequest) absences(got []observation, complete bool) (absences []absence) {
 	switch {
 	case len(q.MultiLast) > 0:
-		return q.absencesOfMany(got, complete)
+		return q.multiLastAbsences(got, complete)
 	case q.LastFor != "" && len(got) > 0:
-		return []absence{{first: got[0].seq + 1, last: endless, filter: q.LastFor}}
+		return []absence{{first: got[0].seq + 1, last: maxSeq, filter: q.LastFor}}
 	case q.LastFor != "":
-		return []absence{{last: endless, filter: q.LastFor}}
-	case q.exact() && len(got) == 0:
+		return []absence{{last: maxSeq, filter: q.LastFor}}
+	case q.isBySequence() && len(got) == 0:
 		return []absence{{first: q.Seq, last: q.Seq}}
 	case q.Start != nil && q.NextFor == "" && q.Batch == 0 && len(got) == 0:
-		return nil // the server looks up a sequence first, and its message may be gone
+		// The server first maps the time to a sequence, and that sequence's message may be gone.
+		return nil
 	}
-	next := absence{first: q.Seq, last: endless, filter: q.NextFor}
+	next := absence{first: q.Seq, last: maxSeq, filter: q.NextFor}
 	if q.Start != nil {
-		next.from = q.Start.UnixNano()
+		next.startTime = q.Start.UnixNano()
 	}
 	for _, x := range got {
-		all, next.first = append(all, absence{next.first, x.seq - 1, next.filter, next.from, true}), x.seq+1
+		absences, next.first = append(absences, absence{next.first, x.seq - 1, next.filter, next.startTime, true}), x.seq+1
 	}
 	if complete && (len(got) == 0 || q.Batch > 0) {
-		all = append(all, next)
+		absences = append(absences, next)
 	}
-	return all
+	return absences
 }
 
-// absencesOfMany are those of a request for the last messages of several subjects.
-func (q get) absencesOfMany(got []sighting, complete bool) (all []absence) {
+// multiLastAbsences returns the absences implied by the response to a multi_last request.
+func (q getRequest) multiLastAbsences(got []observation, complete bool) (absences []absence) {
 	if q.UpToTime != nil {
 		return nil
 	}
-	last := cmp.Or(q.UpToSeq, endless)
+	last := cmp.Or(q.UpToSeq, maxSeq)
 	for _, x := range got {
-		all = append(all, absence{first: x.seq + 1, last: last, filter: x.Subject})
+		absences = append(absences, absence{first: x.seq + 1, last: last, filter: x.Subject})
 	}
 	if complete && len(got) == 0 && q.Seq == 0 {
 		for _, filter := range q.MultiLast {
-			all = append(all, absence{last: last, filter: filter})
+			absences = append(absences, absence{last: last, filter: filter})
 		}
 	}
-	return all
+	return absences
 }
 
-// lacking calls f with each entry that the node which answered a read had stored, and did not hold.
-func (s *stream) lacking(r *read, f func(*entry)) {
+// forEachMissing calls f for each entry that the responding node must have received, but did not
+// have.
+func (s *stream) forEachMissing(r *read, f func(*entry)) {
 	stored := r.during
-	if !r.fresh {
+	if !r.upToDate {
 		stored.From -= semantics.WireSpreads
 	}
-	recent := !s.troubled(stored) || r.Invoke >= s.audit && r.calm
-	for _, a := range r.lacks {
-		for _, e := range s.between(a.first, a.last) {
-			reachedNode := a.passed || recent && e.stored.Before(stored)
-			afterStartTime := a.from == 0 || e.time >= a.from && !s.hadWrongClock()
+	lagIsBounded := !s.unstable(stored) || r.Invoke >= s.auditStart && r.stable
+	for _, a := range r.absences {
+		for _, e := range s.entriesBetween(a.first, a.last) {
+			reachedNode := a.passed || lagIsBounded && e.stored.Before(stored)
+			afterStartTime := a.startTime == 0 || e.timestamp >= a.startTime && !s.hadWrongClock()
 			if reachedNode && e.matches(a.filter) && afterStartTime {
 				f(e)
 			}
@@ -241,110 +263,124 @@ func (s *stream) lacking(r *read, f func(*entry)) {
 	}
 }
 
-// noteAbsences takes the leader's word for what is gone.
+// noteAbsences records that the entries missing from an up-to-date read must stay removed. For
+// example, a deletion that timed out may or may not have taken effect, but once a read has missed
+// the message, it must not come back.
 func (s *stream) noteAbsences(r *read) {
-	if r.fresh {
-		s.lacking(r, func(e *entry) { e.gone(r.during.To, "") })
+	if r.upToDate {
+		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, "") })
 	}
 }
 
-// judgeReads demands that each read finds what must be there, and nothing that must be gone.
-func (s *stream) judgeReads() {
-	blamed := map[*entry]bool{}
+// checkReads checks that each read finds what must be present, and nothing that must be gone. It
+// also fills in [Report.Firm].
+func (s *stream) checkReads() {
+	lost := map[*entry]bool{}
 	for _, r := range s.reads {
-		reported := map[string]bool{} // one loss for each past, so that a known bug hides no other
-		s.examine(ackedMissing)
-		s.lacking(r, func(e *entry) {
-			if r.during.To >= e.removed.From || !r.fresh && r.during.To >= e.excused || blamed[e] {
+		// Report one loss for each distinct context, so that a known bug cannot hide another bug.
+		reported := map[string]bool{}
+		s.countCheck(ackedMissing)
+		s.forEachMissing(r, func(e *entry) {
+			if r.during.To >= e.removed.From || !r.upToDate && r.during.To >= e.mayLackSince || lost[e] {
 				return
 			}
-			if e.removed.To < e.held && e.held <= r.during.To {
-				return // it was rightly gone; judgePresence blames the node that still had it
+			if e.removed.To < e.presentAt && e.presentAt <= r.during.To {
+				return // correctly absent; checkStaysRemoved reports the read that still found it
 			}
-			met := s.met(e, r.during.To)
-			if !reported[met] {
-				s.reportAbsence(r, e, met)
+			context := s.describeEntry(e, r.during.To)
+			if !reported[context] {
+				s.reportAbsence(r, e, context)
 			}
-			blamed[e], reported[met] = true, true
+			lost[e], reported[context] = true, true
 		})
 	}
 	for _, e := range s.entries {
-		if blamed[e] {
+		if lost[e] {
 			continue
 		}
-		if !s.judgePresence(e) {
-			break // one removal that did not happen leaves many entries
+		if !s.checkStaysRemoved(e) {
+			break // one failed removal can leave many entries behind; report only the first
 		}
 	}
-	var firm []int64
+	var determined []int64
 	for _, e := range s.entries {
-		firm = append(firm, s.firmGets(e)...)
-		e.removed.From = min(e.removed.From, e.removed.To) // later rules need not repeat a violation
+		determined = append(determined, s.determinedGets(e)...)
+		// Accept the reported losses as removals, so that later rules do not report them again.
+		e.removed.From = min(e.removed.From, e.removed.To)
 	}
-	if len(firm) > 0 && s.selected() {
-		s.report.Firm = append(s.report.Firm, firm)
+	if len(determined) > 0 && s.inScope() {
+		s.report.Firm = append(s.report.Firm, determined)
 	}
 }
 
-func (s *stream) reportAbsence(r *read, e *entry, met string) {
+// reportAbsence reports that read r did not find e. context is the result of
+// [stream.describeEntry].
+func (s *stream) reportAbsence(r *read, e *entry, context string) {
 	what := fmt.Sprintf("sequence %d", e.seq)
 	if ttl := e.Get(headerTTL); ttl != "" {
 		what += " with the TTL " + ttl
 	}
-	switch evidence := ops(e.by, r.call); {
-	case !r.fresh:
-		s.demand(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, met)
-	case e.held > r.during.To && e.excused <= r.during.To:
-		s.demand(cameBack, false, append(evidence, e.heldBy), "%v had removed %s, and later had it again.%s", s, what,
-			s.returned(e, e.held))
-	case e.held > r.during.To:
-		s.demand(ackedMissing, false, append(evidence, e.heldBy), "%v did not find %s, and later had it again.%s", s, what,
-			met)
-	case e.by != nil && e.by.effect == yes:
-		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had acknowledged and nothing removed.%s", s, what, met)
+	switch evidence := ops(e.publish, r.call); {
+	case !r.upToDate:
+		s.require(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
+	case e.presentAt > r.during.To && e.mayLackSince <= r.during.To:
+		s.require(notRemoved, false, append(evidence, e.presentOp), "%v had removed %s, and later had it again.%s", s, what,
+			s.reappearanceHint(e, e.presentAt))
+	case e.presentAt > r.during.To:
+		s.require(ackedMissing, false, append(evidence, e.presentOp),
+			"%v did not find %s, and later had it again.%s", s, what,
+			context)
+	case e.publish != nil && e.publish.effect == yes:
+		s.require(ackedMissing, false, evidence,
+			"%v lost %s, which it had acknowledged and nothing removed.%s", s, what, context)
 	default:
-		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.%s", s, what, met)
+		s.require(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.%s", s, what, context)
 	}
 }
 
-// judgePresence demands that no client finds an entry after its removal.
-func (s *stream) judgePresence(e *entry) bool {
+// checkStaysRemoved checks that no client found e after it must have been removed, and reports
+// whether that holds. A replica that serves direct gets has [semantics.ExpiryGrace] of stable time
+// to apply the removal.
+func (s *stream) checkStaysRemoved(e *entry) bool {
 	if e.removed.To == forever {
 		return true
 	}
-	cause := cmp.Or(e.cause, "it was gone")
-	s.examine(cameBack)
-	if e.held > e.removed.To {
-		return s.demand(cameBack, false, append(ops(e.by), e.heldBy), "%v still had sequence %d after %s.%s", s, e.seq,
-			cause, s.returned(e, e.held))
+	cause := cmp.Or(e.removalCause, "it was gone")
+	s.countCheck(notRemoved)
+	if e.presentAt > e.removed.To {
+		return s.require(notRemoved, false, append(ops(e.publish), e.presentOp),
+			"%v still had sequence %d after %s.%s", s, e.seq,
+			cause, s.reappearanceHint(e, e.presentAt))
 	}
-	for _, x := range e.seen {
-		if x.fresh || !strings.Contains(x.op.Key, apiDirectGet) || s.troubled(x.during) {
+	for _, x := range e.observations {
+		if x.upToDate || !strings.Contains(x.op.Key, apiDirectGet) || s.unstable(x.during) {
 			continue
 		}
-		if x.during.From > s.trouble.FirstGap(e.removed.To, semantics.ExpiryGrace).To {
-			return s.demand(cameBack, false, append(ops(e.by), x.op),
-				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.returned(e, x.during.From))
+		if x.during.From > s.unstablePeriods.FirstGap(e.removed.To, semantics.ExpiryGrace).To {
+			return s.require(notRemoved, false, append(ops(e.publish), x.op),
+				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, x.during.From))
 		}
 	}
 	return true
 }
 
-func (s *stream) firmGets(e *entry) (ids []int64) {
-	if e.by == nil || e.by.interpreted || e.by.effect != yes {
+// determinedGets returns the IDs of the gets for which e was the only allowed response.
+func (s *stream) determinedGets(e *entry) (ids []int64) {
+	if e.publish == nil || e.publish.special || e.publish.effect != yes {
 		return nil
 	}
-	for _, x := range e.seen {
-		if x.fresh && strings.Contains(x.op.Key, apiMsgGet) && e.stored.Before(x.during) && x.during.To < e.excused &&
-			!s.troubled(x.during) && !asksByTime(x.op) {
+	for _, x := range e.observations {
+		if x.upToDate && strings.Contains(x.op.Key, apiMsgGet) && e.stored.Before(x.during) && x.during.To < e.mayLackSince &&
+			!s.unstable(x.during) && !asksByTime(x.op) {
 			ids = append(ids, x.op.ID)
 		}
 	}
 	return ids
 }
 
-// asksByTime reports whether a get may rightly find nothing, see [get.absences].
+// asksByTime reports whether a get has a start time. Such a get is allowed to find nothing; see
+// [getRequest.absences].
 func asksByTime(op *history.Op) bool {
-	var q get
+	var q getRequest
 	return json.Unmarshal([]byte(op.Wire.Data), &q) == nil && q.Start != nil
 }

@@ -8,78 +8,90 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// purge is the request of one.
-type purge struct {
+// This file works out when each entry may have been removed, and when it must have been, by purges,
+// deletions, expiry, rollups and limits.
+//
+// The two bounds use opposite assumptions. A limit may evict a message if enough newer messages may
+// be present, and must evict it if enough newer messages are certainly present. For example, with
+// max_msgs 2 and the acked messages 1 and 2, a third publish that times out allows the removal of
+// message 1. A third publish that is acked requires it.
+
+// purgeRequest is the body of a STREAM.PURGE request.
+type purgeRequest struct {
 	Filter string `json:"filter"`
 	Seq    uint64 `json:"seq"`
 	Keep   int    `json:"keep"`
 }
 
-// findRemovals finds when each entry may and must have been removed. It comes after the removals by
-// consumers and schedules.
+// findRemovals records the remaining causes of removal. It must run after the removals by
+// consumers, schedules and copies have been recorded.
 //
-// A limit removes an entry if enough newer ones are present. "May" counts those that may be
-// present, and "must" those that are. A newer entry that the same limit has removed still counts
-// for "must", because that limit takes the oldest first. This fixes the order of the steps.
+// The order of the steps matters. For "must", a limit counts the newer entries that nothing else
+// may have removed, so all other causes come first. A newer entry that max_msgs or max_bytes may
+// have evicted still counts, because those limits evict the oldest first. So for these two limits,
+// "must" runs before "may".
 func (s *stream) findRemovals() {
 	for _, e := range s.entries {
-		if e.was != nil {
-			e.mayRemove(since(e.was.excused))
+		if e.inheritedFrom != nil {
+			e.allowRemoval(since(e.inheritedFrom.mayLackSince))
 		}
 	}
-	for _, c := range s.all() {
+	for _, c := range s.allCalls() {
 		switch {
 		case c.effect == no:
 		case c.api == apiPurge:
-			s.purge(c)
+			s.notePurge(c)
 		case c.api == apiMsgDelete:
-			s.deleteMessage(c)
+			s.noteDeletion(c)
 		}
 	}
-	s.expire()
-	s.rollUp()
+	s.noteExpiry()
+	s.noteRollups()
 	for _, r := range s.reads {
 		s.noteAbsences(r)
 	}
-	s.limitSubjects()
+	s.notePerSubjectEvictions()
 	for _, l := range []limit{semantics.MaxMsgs, semantics.MaxBytes} {
-		s.mustDisplace(s.entries, l)
+		s.noteCertainEvictions(s.entries, l)
 	}
 	for _, l := range []limit{semantics.MaxMsgs, semantics.MaxBytes} {
-		s.mayDisplace(s.entries, l)
+		s.notePossibleEvictions(s.entries, l)
 	}
 	for _, c := range s.calls {
 		if c.api == apiPurge && c.effect == yes {
-			s.purgeAllBut(c)
+			s.notePurgeWithKeep(c)
 		}
 	}
 }
 
-func (s *stream) purge(c *call) {
-	r, understood := request[purge](c)
+// notePurge records what purge c may remove and, unless it has a keep count, what it must remove. A
+// request with an invalid filter may remove anything.
+func (s *stream) notePurge(c *call) {
+	r, understood := decodeRequest[purgeRequest](c)
 	if !semantics.WellFormed(r.Filter) {
 		r.Filter, understood = "", false
 	}
 	newer := 0
 	for _, e := range slices.Backward(s.entries) {
-		if c.latest < e.stored.From || !e.mayMatch(r.Filter) || r.Seq > 0 && e.seq >= r.Seq {
+		if c.effectBy < e.stored.From || !e.mayMatch(r.Filter) || r.Seq > 0 && e.seq >= r.Seq {
 			continue
 		}
-		if newer >= r.Keep || s.open <= c.latest {
-			e.mayRemove(span(c.From, c.spread))
+		if newer >= r.Keep || s.unknownTailSince <= c.effectBy {
+			e.allowRemoval(span(c.From, c.propagatedBy))
 		}
-		if e.may(c.window()) {
+		if e.mayBePresent(c.window()) {
 			newer++
 		}
 		if understood && r.Keep == 0 && e.matches(r.Filter) && e.stored.Before(c.Span) {
-			e.gone(c.To, "a purge")
+			e.requireRemoval(c.To, "a purge")
 		}
 	}
 }
 
-// purgeAllBut notes what a confirmed purge that keeps some messages has certainly removed.
-func (s *stream) purgeAllBut(c *call) {
-	r, _ := request[purge](c)
+// notePurgeWithKeep records what a confirmed purge with a keep count must have removed. It counts
+// the newer entries that are certainly present, so it runs after all other causes.
+func (s *stream) notePurgeWithKeep(c *call) {
+	r, _ := decodeRequest[purgeRequest](c)
 	if r.Keep <= 0 || !semantics.WellFormed(r.Filter) {
 		return
 	}
@@ -89,35 +101,36 @@ func (s *stream) purgeAllBut(c *call) {
 			continue
 		}
 		if newer >= r.Keep {
-			e.gone(c.To, "a purge with keep")
-		} else if e.must(c.Span) {
+			e.requireRemoval(c.To, "a purge with keep")
+		} else if e.mustBePresent(c.Span) {
 			newer++
 		}
 	}
 }
 
-// named returns the entry that a request to delete a message names, or nil.
-func (s *stream) named(c *call) *entry {
-	r, _ := request[struct{ Seq uint64 }](c)
+// deletionTarget returns the entry that the message deletion c names, or nil.
+func (s *stream) deletionTarget(c *call) *entry {
+	r, _ := decodeRequest[struct{ Seq uint64 }](c)
 	return s.entry(r.Seq)
 }
 
-func (s *stream) deleteMessage(c *call) {
-	if e := s.named(c); e != nil && e.stored.From <= c.latest {
-		e.mayRemove(span(c.From, c.spread))
-		e.gone(c.To, "its deletion")
+func (s *stream) noteDeletion(c *call) {
+	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectBy {
+		e.allowRemoval(span(c.From, c.propagatedBy))
+		e.requireRemoval(c.To, "its deletion")
 	}
 }
 
-// overflows reports whether the value of Nats-TTL is a number that is too large to be a time. Servers
-// may refuse it, or take it for any other.
-func overflows(ttl string) bool {
+// ttlOverflows reports whether a Nats-TTL value is a number that does not fit in 32 bits. A server
+// may reject such a value, or treat it as any other TTL.
+func ttlOverflows(ttl string) bool {
 	_, err := strconv.ParseUint(ttl, 10, 32)
 	return errors.Is(err, strconv.ErrRange)
 }
 
-// overdue returns a hint if a message is older than its stream allows. It may have expired and come back.
-func (s *stream) overdue(e *entry, at int64) string {
+// expiryHint returns a hint if e should have expired by the given time, in which case it may have
+// expired and come back. Otherwise it returns "".
+func (s *stream) expiryHint(e *entry, at int64) string {
 	ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 	if later(e.stored.To, s.configs.at(forever).Life(ttl).Most) < at {
 		return " It has outlived its expiry."
@@ -125,76 +138,81 @@ func (s *stream) overdue(e *entry, at int64) string {
 	return ""
 }
 
-func (s *stream) expire() {
+// noteExpiry records when each entry may and must expire, by max_age or by its TTL, under each
+// version of the configuration.
+func (s *stream) noteExpiry() {
 	for _, e := range s.entries {
 		ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 		for _, v := range s.configs {
-			life, born := v.value.Life(ttl), e.stored.From
-			if v.value.Mirror != nil || e.by == nil && s.inherits {
-				born = 0 // it has kept its timestamp
+			lifetime, storedAt := v.value.Life(ttl), e.stored.From
+			if v.value.Mirror != nil || e.publish == nil && s.mayInherit {
+				storedAt = 0 // the message keeps its original timestamp, which may be older
 			}
-			if (!e.hasHeaders() || overflows(e.Get(headerTTL))) && v.value.AllowTTL {
-				life = bounds(0, forever)
+			if (!e.headersKnown() || ttlOverflows(e.Get(headerTTL))) && v.value.AllowTTL {
+				lifetime = bounds(0, forever)
 			}
-			if life.Least == forever || v.until < e.stored.From {
+			if lifetime.Least == forever || v.replacedBy < e.stored.From {
 				continue
 			}
-			if from := s.faults.Expires(born, life.Least); from <= v.until {
-				e.mayRemove(span(max(from, v.set.From), v.until))
+			if from := s.faults.Expires(storedAt, lifetime.Least); from <= v.replacedBy {
+				e.allowRemoval(span(max(from, v.applied.From), v.replacedBy))
 			}
-			due := max(later(e.stored.To, life.Most), v.set.To)
-			grace := s.trouble.FirstGap(due, semantics.ExpiryGrace) // timers begin anew with a restart or a new leader
-			if grace.Before(s.clocks) &&
-				s.configs.always(grace, func(c *streamConfig) bool { return c.Life(ttl).Most <= life.Most }) {
-				e.gone(grace.To, "its expiry")
-				freesRoom := s.trouble.FirstGap(due, semantics.ExpiredTakesRoom).To
+			due := max(later(e.stored.To, lifetime.Most), v.applied.To)
+			// Timers start over after a restart or a leader change, so the whole grace period must be
+			// stable.
+			grace := s.unstablePeriods.FirstGap(due, semantics.ExpiryGrace)
+			if grace.Before(s.wrongClocks) &&
+				s.configs.always(grace, func(c *streamConfig) bool { return c.Life(ttl).Most <= lifetime.Most }) {
+				e.requireRemoval(grace.To, "its expiry")
+				freesRoom := s.unstablePeriods.FirstGap(due, semantics.ExpiredTakesRoom).To
 				e.expires = span(min(e.expires.From, due), min(e.expires.To, freesRoom))
 			}
 		}
 	}
 }
 
-// rollUp removes what messages with the header Nats-Rollup replace.
-func (s *stream) rollUp() {
+// noteRollups records what messages with a Nats-Rollup header may and must remove.
+func (s *stream) noteRollups() {
 	allows := func(c *streamConfig) bool { return c.AllowRollup && !c.DenyPurge }
-	if !s.configs.ever(since(0), allows) && !s.imports(headerRollup) {
+	if !s.configs.ever(since(0), allows) && !s.mayCopyHeader(headerRollup) {
 		return
 	}
-	// Copies and delete markers can be roll-ups that no client sent or saw.
-	unrecorded := func(l *link) bool { return s.inherits || len(l.lives) == 0 }
-	makes := s.imports(headerRollup) || slices.ContainsFunc(s.links(), unrecorded) ||
-		s.configs.ever(always, func(c *streamConfig) bool { return c.MarkerTTL > 0 })
-	exposed := s.exposedToRollUps()
+	// Copied messages and delete markers can be rollups that no client sent or observed.
+	unrecorded := func(l *link) bool { return s.mayInherit || len(l.origins) == 0 }
+	mayGenerateRollups := s.mayCopyHeader(headerRollup) || slices.ContainsFunc(s.links(), unrecorded) ||
+		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MarkerTTL > 0 })
+	exposedSince := s.markerExposure()
 	for i, next := range s.entries {
-		filter, rolls := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
-		hidden := makes && !next.hasHeaders()
-		if !rolls && !hidden {
+		filter, isRollup := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
+		mayBeRollup := mayGenerateRollups && !next.headersKnown()
+		if !isRollup && !mayBeRollup {
 			continue
 		}
-		certain := rolls && next.Subject != "" && s.configs.always(next.stored, allows)
+		certain := isRollup && next.Subject != "" && s.configs.always(next.stored, allows)
 		for _, e := range s.entries[:i] {
-			if e.mayMatch(filter) && (rolls || exposed[e] <= next.stored.To) {
-				e.mayDisplace(next.stored, next.seq)
+			if e.mayMatch(filter) && (isRollup || exposedSince[e] <= next.stored.To) {
+				e.allowEviction(next.stored, next.seq)
 			}
 			if certain && e.matches(filter) {
-				e.gone(next.stored.To, "a roll-up")
+				e.requireRemoval(next.stored.To, "a roll-up")
 			}
 		}
 	}
 	for _, e := range s.entries {
-		if makes {
-			e.mayRemove(since(max(s.open, exposed[e])))
+		// Rollups may also be among the messages that have no entry.
+		if mayGenerateRollups {
+			e.allowRemoval(since(max(s.unknownTailSince, exposedSince[e])))
 		}
 		for _, c := range s.unplaced {
-			filter, rolls := semantics.RollUpFilter(c.Wire.Get(headerRollup), s.storedSubject(c))
-			if rolls && e.stored.From <= c.latest && e.mayMatch(filter) {
-				e.mayRemove(c.window())
+			filter, isRollup := semantics.RollUpFilter(c.Wire.Get(headerRollup), s.storedSubject(c))
+			if isRollup && e.stored.From <= c.effectBy && e.mayMatch(filter) {
+				e.allowRemoval(c.window())
 			}
 		}
 	}
 }
 
-// weight is what an entry counts towards a limit.
+// weight returns what e counts toward limit l: its size, or 1.
 func weight(l limit, e *entry) amount {
 	if l.Bytes {
 		return e.size
@@ -202,18 +220,21 @@ func weight(l limit, e *entry) amount {
 	return bounds(1, 1)
 }
 
-// loosest returns the highest value of a limit during a span, or forever if it may have been off.
-func (s *stream) loosest(l limit, during Span) (most int64) {
+// highestLimit returns the highest value that limit l may have had during the span, or forever if
+// it may have been off.
+func (s *stream) highestLimit(l limit, during Span) (highest int64) {
 	if !s.configs.always(during, l.On) {
 		return forever
 	}
 	for _, c := range s.configs.during(during) {
-		most = max(most, l.Of(c))
+		highest = max(highest, l.Of(c))
 	}
-	return most
+	return highest
 }
 
-func (s *stream) limitSubjects() {
+// notePerSubjectEvictions applies max_msgs_per_subject to each subject. An entry with an unknown
+// subject counts toward every subject for "may", and toward none for "must".
+func (s *stream) notePerSubjectEvictions() {
 	if !s.configs.ever(since(0), semantics.MaxPerSubject.On) {
 		return
 	}
@@ -226,77 +247,78 @@ func (s *stream) limitSubjects() {
 		for subject := range possible {
 			possible[subject] = append(possible[subject], e)
 		}
-		e.mayRemove(since(0))
+		e.allowRemoval(since(0))
 	}
 	for subject := range known {
-		s.mustDisplace(known[subject], semantics.MaxPerSubject)
-		s.mayDisplace(possible[subject], semantics.MaxPerSubject)
+		s.noteCertainEvictions(known[subject], semantics.MaxPerSubject)
+		s.notePossibleEvictions(possible[subject], semantics.MaxPerSubject)
 	}
 }
 
-// mustDisplace notes which entries a limit has certainly removed when each one is stored.
-func (s *stream) mustDisplace(entries []*entry, l limit) {
+// noteCertainEvictions records, for each of the entries, which older entries limit l must have
+// evicted by the time it was stored.
+func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
 	if !s.configs.ever(since(0), l.On) {
 		return
 	}
-	oldest := 0 // that the limit may have left
+	oldest := 0 // index of the oldest entry that the limit may have kept
 	for i, next := range entries {
-		room := s.loosest(l, next.stored)
+		room := s.highestLimit(l, next.stored)
 		if s.configs.ever(next.stored, l.Refuses) {
-			continue // it need not drop anything, also after an edit has lowered it
+			continue // the policy "new" need not evict, even after an update lowered the limit
 		}
 		for k := i; k >= oldest && room != forever; k-- {
 			if e := entries[k]; next.stored.Before(e.removed) {
 				room -= weight(l, e).Least
 			}
 			for ; room < 0 && oldest <= k; oldest++ {
-				entries[oldest].gone(next.stored.To, l.Name)
+				entries[oldest].requireRemoval(next.stored.To, l.Name)
 			}
 		}
 	}
 }
 
-// leftBy reports whether an entry takes no room any more at a time.
-func (e *entry) leftBy(t int64) bool {
+// freedBy reports whether e certainly no longer counts toward any limit at time t.
+func (e *entry) freedBy(t int64) bool {
 	gone := min(e.removed.To, e.expires.To)
-	return gone < t && e.held <= gone
+	return gone < t && e.presentAt <= gone
 }
 
-// mayDisplace notes which entries a limit may remove when each one is stored, or when an edit
-// lowers the limit before the next one.
-func (s *stream) mayDisplace(entries []*entry, l limit) {
+// notePossibleEvictions records which of the entries limit l may evict, either when a newer entry
+// is stored or when a configuration update lowers the limit.
+func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 	if !s.configs.ever(since(0), l.On) {
 		return
 	}
 	var present []*entry
 	for i, last := range entries {
-		present = append(slices.DeleteFunc(present, func(e *entry) bool { return e.leftBy(last.stored.From) }), last)
-		newest := since(last.stored.From)
+		present = append(slices.DeleteFunc(present, func(e *entry) bool { return e.freedBy(last.stored.From) }), last)
+		whileNewest := since(last.stored.From)
 		if i+1 < len(entries) {
-			newest.To = entries[i+1].stored.To
+			whileNewest.To = entries[i+1].stored.To
 		}
 		for k, v := range s.configs {
-			edited := k > 0 && newest.Overlaps(span(v.set.From, v.by.spread))
-			if !l.On(v.value) || !newest.Overlaps(span(v.set.From, v.until)) {
+			updated := k > 0 && whileNewest.Overlaps(span(v.applied.From, v.setBy.propagatedBy))
+			if !l.On(v.value) || !whileNewest.Overlaps(span(v.applied.From, v.replacedBy)) {
 				continue
 			}
-			if l.Refuses(v.value) && !edited && !v.value.Copies() {
-				continue // the stream refuses the new message, and keeps the old ones
+			if l.Refuses(v.value) && !updated && !v.value.Copies() {
+				continue // the stream rejects the new message and keeps the old ones
 			}
-			window, room := span(max(last.stored.From, v.set.From), last.stored.To), l.Of(v.value)
-			if edited {
-				window.To = max(window.To, v.by.spread)
+			window, room := span(max(last.stored.From, v.applied.From), last.stored.To), l.Of(v.value)
+			if updated {
+				window.To = max(window.To, v.setBy.propagatedBy)
 			}
-			overdue := int64(0) // the weight of the newer ones that should have expired
+			overdue := int64(0) // weight of the newer entries that were due to expire
 			for _, e := range slices.Backward(present) {
-				if edited && e.leftBy(window.From) {
+				if updated && e.freedBy(window.From) {
 					continue
 				}
 				if room -= weight(l, e).Most; room < 0 {
-					e.mayDisplace(window, last.seq)
-					e.crowded = e.crowded || room+overdue < 0
-					if window.From <= e.removed.To && (e.limited == 0 || window.From < e.limited) {
-						e.limited = window.From
+					e.allowEviction(window, last.seq)
+					e.limitReached = e.limitReached || room+overdue < 0
+					if window.From <= e.removed.To && (e.evictableSince == 0 || window.From < e.evictableSince) {
+						e.evictableSince = window.From
 					}
 				}
 				if e.expires.From < last.stored.From {
@@ -305,35 +327,37 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 			}
 		}
 	}
-	s.mayDisplaceUnseen(present, l)
+	s.noteTailEvictions(present, l)
 }
 
-// mayDisplaceUnseen notes which entries a limit may remove for messages that follow the last known one.
-func (s *stream) mayDisplaceUnseen(present []*entry, l limit) {
+// noteTailEvictions records which of the present entries limit l may evict to make room for unknown
+// messages after the last entry.
+func (s *stream) noteTailEvictions(present []*entry, l limit) {
 	room := int64(forever)
-	for _, c := range s.configs.during(since(s.open)) {
+	for _, c := range s.configs.during(since(s.unknownTailSince)) {
 		if l.On(c) {
 			room = min(room, l.Of(c))
 		}
 	}
 	for _, c := range s.unplaced {
-		e := &entry{Message: c.Wire.Message, by: c}
+		e := &entry{Message: c.Wire.Message, publish: c}
 		e.Subject = s.storedSubject(c)
 		e.size = s.sizeOf(e)
 		room -= weight(l, e).Most
 	}
 	for _, e := range slices.Backward(present) {
-		if room -= weight(l, e).Most; room < 0 || s.generates() {
-			e.mayRemove(since(s.open))
+		if room -= weight(l, e).Most; room < 0 || s.mayGenerate() {
+			e.allowRemoval(since(s.unknownTailSince))
 		}
 	}
 }
 
-// mayBeScheduled lets the server remove any schedule.
-func (s *stream) mayBeScheduled() {
+// noteScheduleRemovals allows any schedule message to be removed at any time, because the server
+// removes schedules by itself. schedule.go checks that they fire.
+func (s *stream) noteScheduleRemovals() {
 	for _, e := range s.entries {
 		if e.Get("Nats-Schedule") != "" {
-			e.mayRemove(since(0))
+			e.allowRemoval(since(0))
 		}
 	}
 }

@@ -7,54 +7,62 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// judgeReplicas demands of each replica, up to its last sequence, the messages that nothing can have removed.
-// Clients read only the leader. Of two replicas that differ, this tells whether one has lost a message.
-func (s *stream) judgeReplicas() {
-	namesake := func(o *stream) bool { return o != s && o.name == s.name && (o.account != s.account || !s.past.amnesia) }
-	if s.audit == forever || !s.exists(span(s.audit, forever-1)) || slices.ContainsFunc(s.streams, namesake) {
+// checkReplicas checks that each replica has, up to its own last sequence, the acknowledged
+// messages that nothing can have removed. Clients mostly read from the leader, so they would miss a
+// loss on a follower.
+//
+// The check uses only a replica's first sequence, last sequence and message count. A loss in the
+// middle shows only if the count is lower than the number of required messages.
+func (s *stream) checkReplicas() {
+	sameName := func(o *stream) bool {
+		return o != s && o.name == s.name && (o.account != s.account || !s.startedBy.dataLoss)
+	}
+	if s.auditStart == forever || !s.existedThroughout(span(s.auditStart, forever-1)) ||
+		slices.ContainsFunc(s.streams, sameName) {
 		return // a node may report another stream of this name
 	}
-	for _, r := range s.replicas() {
-		var firm []*entry
+	for _, r := range s.replicaReports() {
+		var required []*entry
 		reported := map[string]bool{}
-		for _, e := range s.between(0, r.Last) {
-			if e.by == nil || e.by.effect != yes || min(e.excused, e.removed.From) <= r.At {
+		for _, e := range s.entriesBetween(0, r.Last) {
+			if e.publish == nil || e.publish.effect != yes || min(e.mayLackSince, e.removed.From) <= r.At {
 				continue
 			}
 			if e.seq >= r.First {
-				firm = append(firm, e)
-			} else if met := s.met(e, r.At); !reported[met] {
-				reported[met] = true
-				s.demand(ackedMissing, false, ops(e.by, s.calls[len(s.calls)-1]),
-					"%v has a replica on %s that lacks sequence %d, which nothing removed.%s", s, r.Node, e.seq, met)
+				required = append(required, e)
+			} else if context := s.describeEntry(e, r.At); !reported[context] {
+				reported[context] = true
+				s.require(ackedMissing, false, ops(e.publish, s.calls[len(s.calls)-1]),
+					"%v has a replica on %s that lacks sequence %d, which nothing removed.%s", s, r.Node, e.seq, context)
 			}
 		}
-		s.examine(ackedMissing)
-		if r.Msgs >= uint64(len(firm)) {
+		s.countCheck(ackedMissing)
+		if r.Msgs >= uint64(len(required)) {
 			continue
 		}
-		var pasts []string // any of them may be the lost one
-		for _, e := range firm {
-			pasts = append(pasts, s.met(e, r.At))
+		var contexts []string // any of the required messages may be the lost one
+		for _, e := range required {
+			contexts = append(contexts, s.describeEntry(e, r.At))
 		}
-		slices.Sort(pasts)
-		s.demand(ackedMissing, false, nil, "%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
-			r.Node, r.Msgs, len(firm), strings.Join(slices.Compact(pasts), ""))
+		slices.Sort(contexts)
+		s.require(ackedMissing, false, nil, "%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
+			r.Node, r.Msgs, len(required), strings.Join(slices.Compact(contexts), ""))
 	}
 }
 
-// replicas returns what the nodes have reported about streams of this name.
-func (s *stream) replicas() (all []history.Replica) {
+// replicaReports returns what the nodes reported about streams with this name, in any account.
+func (s *stream) replicaReports() (reports []history.Replica) {
 	for _, r := range s.h.Replicas {
 		if _, name, _ := strings.Cut(r.Target, "/"); name == s.name && r.Source == history.SourceJsz {
-			all = append(all, r)
+			reports = append(reports, r)
 		}
 	}
-	return all
+	return reports
 }
 
-// reportedInLeaf reports whether a node in the domain of a leaf has a stream of this name, or a consumer of it.
-// Their targets are "ACCOUNT/STREAM[/CONSUMER] in DOMAIN". The model knows no domains, and judges none of them.
+// reportedInLeaf reports whether a node in a leaf's JetStream domain reported a stream with this
+// name, or one of its consumers. Such targets have the form "ACCOUNT/STREAM[/CONSUMER] in DOMAIN".
+// The model does not support domains, and does not check these replicas.
 func (s *stream) reportedInLeaf() bool {
 	return slices.ContainsFunc(s.h.Replicas, func(r history.Replica) bool {
 		group, _, inLeaf := strings.Cut(r.Target, " in ")
@@ -63,10 +71,11 @@ func (s *stream) reportedInLeaf() bool {
 	})
 }
 
-// reportedBeyond counts the sequences after one that a replica has at the end.
+// reportedBeyond returns the largest number of sequences after seq that any replica has at the end
+// of the run.
 func (s *stream) reportedBeyond(seq uint64) (n uint64) {
-	for _, r := range s.replicas() {
-		if s.alive.To == forever && r.At >= s.audit && r.Last > seq {
+	for _, r := range s.replicaReports() {
+		if s.alive.To == forever && r.At >= s.auditStart && r.Last > seq {
 			n = max(n, r.Last-seq)
 		}
 	}

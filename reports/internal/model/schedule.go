@@ -9,6 +9,13 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file checks message schedules (ADR-51). A schedule is a stored message with a Nats-Schedule
+// header. When it fires, the server stores its payload on the target subject, with a Nats-Scheduler
+// header. Payloads are unique, so the payload links a firing to its schedule.
+//
+// Every firing is checked for its target and its time. A one-time schedule must also fire exactly
+// once. Whether a repeating schedule keeps firing is not checked.
+
 var (
 	scheduleLost  = &Rule{"schedule-never-fired", "A schedule fires unless it is replaced or removed (ADR-51)."}
 	scheduleTwice = &Rule{"schedule-fired-twice", "A schedule with @at fires once (ADR-51)."}
@@ -20,45 +27,47 @@ func scheduleRules() []*Rule { return []*Rule{scheduleLost, scheduleTwice, sched
 
 const (
 	scheduleHeader  = "Nats-Schedule"
-	schedulerHeader = "Nats-Scheduler" // the subject of the schedule that a message comes from, or cancels
+	schedulerHeader = "Nats-Scheduler" // subject of the schedule that produced the message, or that it cancels
 )
 
-// markInterpreted keeps the rules for plain messages away from increments and schedules.
-func (m *model) markInterpreted() {
+// markSpecialPublishes exempts counter increments, schedules and schedule cancellations from the
+// rules for plain publishes.
+func (m *model) markSpecialPublishes() {
 	for _, c := range m.calls {
 		if c.Wire.Get(incrementHeader)+c.Wire.Get(scheduleHeader)+c.Wire.Get(schedulerHeader) != "" {
-			c.interpreted = true
+			c.special = true
 		}
 	}
 }
 
-// A schedule is a publish with Nats-Schedule, and what became of it.
+// A schedule is a publish with a Nats-Schedule header, together with its firings.
 type schedule struct {
 	publish    *call
-	once       bool      // it has the form "@at TIME"; any other repeats
-	due        time.Time // that time
+	once       bool      // the header has the form "@at TIME"; all other forms repeat
+	due        time.Time // TIME, if once is set
 	firings    []*entry
-	successors []*call // the publishes that may have replaced or cancelled it
+	successors []*call // publishes that may have replaced or cancelled the schedule
 }
 
-func (s *stream) judgeSchedules() {
-	if s.inherits || !s.configs.ever(always, func(c *streamConfig) bool { return c.AllowSchedule }) {
+func (s *stream) checkSchedules() {
+	if s.mayInherit || !s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule }) {
 		return
 	}
-	final := s.inventory()
-	firingsKnown := s.readAll(final)
+	final := s.auditInventory()
+	firingsKnown := s.allMessagesKnown(final)
 	for _, sch := range s.schedules() {
 		for _, e := range sch.firings {
-			s.judgeFiring(sch, e)
+			s.checkFiring(sch, e)
 		}
 		if sch.once {
-			s.judgeAtMostOnce(sch)
-			s.judgeAtLeastOnce(sch, final, firingsKnown)
+			s.checkFiredAtMostOnce(sch)
+			s.checkFiredAtLeastOnce(sch, final, firingsKnown)
 		}
 	}
 }
 
-func (s *stream) schedules() (all []schedule) {
+// schedules returns the schedules that were published to the stream.
+func (s *stream) schedules() (schedules []schedule) {
 	firings := map[string][]*entry{} // by payload
 	for _, e := range s.entries {
 		if e.Get(schedulerHeader) != "" {
@@ -66,7 +75,7 @@ func (s *stream) schedules() (all []schedule) {
 		}
 	}
 	writes := map[string][]*call{} // by the subject of the schedule that they would replace or cancel
-	for _, c := range s.all() {
+	for _, c := range s.allCalls() {
 		if c.api == apiPublish && c.effect != no {
 			cancelled := c.Wire.Get(schedulerHeader)
 			writes[c.Key] = append(writes[c.Key], c)
@@ -83,77 +92,80 @@ func (s *stream) schedules() (all []schedule) {
 			cameEarlier := o.effect == yes && o.ack.Seq < c.ack.Seq
 			return o == c || cameEarlier
 		})
-		all = append(all, schedule{publish: c, once: err == nil, due: due, firings: firings[c.Wire.Data],
+		schedules = append(schedules, schedule{publish: c, once: err == nil, due: due, firings: firings[c.Wire.Data],
 			successors: successors})
 	}
-	return all
+	return schedules
 }
 
-func (s *stream) judgeAtMostOnce(sch schedule) {
+func (s *stream) checkFiredAtMostOnce(sch schedule) {
 	if n := len(sch.firings); n > 0 {
-		s.demand(scheduleTwice, n == 1, append(ops(sch.publish), seenBy(sch.firings[n-1])...),
-			"%v fired the schedule %q %d times.%s", s, sch.publish.Wire.Data, n, s.interrupted(sch.firings[0]))
+		s.require(scheduleTwice, n == 1, append(ops(sch.publish), evidenceFor(sch.firings[n-1])...),
+			"%v fired the schedule %q %d times.%s", s, sch.publish.Wire.Data, n, s.crashHint(sch.firings[0]))
 	}
 }
 
-// judgeAtLeastOnce knows that a stream removes a schedule when it fires.
-func (s *stream) judgeAtLeastOnce(sch schedule, final inventory, firingsKnown bool) {
-	if sch.publish.effect != yes || final.call == nil || s.refuses() || s.hadWrongClock() {
+// checkFiredAtLeastOnce checks that a one-time schedule fired. A stream removes such a schedule
+// when it fires, so the schedule must either be gone and have a firing, or still be stored and not
+// yet be overdue.
+func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKnown bool) {
+	if sch.publish.effect != yes || final.call == nil || s.mayRejectInternal() || s.hadWrongClock() {
 		return
 	}
 	seq, evidence := sch.publish.ack.Seq, ops(sch.publish, final.call)
 	switch {
 	case final.contains(seq):
-		deadline := max(int64(sch.due.Sub(s.h.Start)), s.audit) + semantics.WireSchedule
-		s.demand(scheduleLost, final.call.Invoke < deadline, evidence,
+		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.WireSchedule
+		s.require(scheduleLost, final.call.Invoke < deadline, evidence,
 			"%v still has the schedule at sequence %d, long after its time and the faults.", s, seq)
 	case firingsKnown && len(sch.successors) == 0:
-		s.demand(scheduleLost, len(sch.firings) > 0, evidence,
+		s.require(scheduleLost, len(sch.firings) > 0, evidence,
 			"%v lost the schedule at sequence %d without firing it.", s, seq)
 	}
 }
 
-// interrupted is a sentence if a node crashed just as a message was stored, or else "".
-func (s *stream) interrupted(e *entry) string {
-	at := e.time - s.h.Start.UnixNano()
-	if e.time == 0 || s.lastOutage(span(at, at+semantics.WireSpreads), history.FaultKills) < 0 {
+// crashHint returns a hint if a node crashed just after e was stored, and "" otherwise.
+func (s *stream) crashHint(e *entry) string {
+	at := e.timestamp - s.h.Start.UnixNano()
+	if e.timestamp == 0 || s.lastOutage(span(at, at+semantics.WireSpreads), history.FaultKills) < 0 {
 		return ""
 	}
 	return " A node crashed right after the first."
 }
 
-// readAll reports whether clients have read every message that the stream ever stored, but for
-// schedules.
-func (s *stream) readAll(final inventory) bool {
+// allMessagesKnown reports whether the model knows every message that the stream ever stored, other
+// than schedules. Only then does a missing firing prove that a schedule did not fire.
+func (s *stream) allMessagesKnown(final inventory) bool {
 	for seq := final.First; seq <= final.Last; seq++ {
 		if e := s.entry(seq); final.contains(seq) && (e == nil || e.Subject == "") {
 			return false
 		}
 	}
-	return !s.trims() && !s.thins() && !s.configs.ever(always, (*streamConfig).Consumes)
+	return !s.mayRemoveOldest() && !s.mayRemoveInterior() && !s.configs.ever(wholeRun, (*streamConfig).Consumes)
 }
 
-// judgeFiring judges the target and the time of one message of a schedule.
-func (s *stream) judgeFiring(sch schedule, e *entry) {
+// checkFiring checks that firing e has the schedule's target subject, is not early, and does not
+// come after the schedule was replaced or cancelled.
+func (s *stream) checkFiring(sch schedule, e *entry) {
 	c := sch.publish
-	evidence := append(ops(c), seenBy(e)...)
-	s.demand(scheduleWrong, c.effect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
+	evidence := append(ops(c), evidenceFor(e)...)
+	s.require(scheduleWrong, c.effect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
 		"%v fired the schedule %q to %s, which no stored schedule asked for.", s, c.Wire.Data, e.Subject)
-	i := slices.IndexFunc(e.seen, func(x sighting) bool { return x.time != 0 })
+	i := slices.IndexFunc(e.observations, func(x observation) bool { return x.timestamp != 0 })
 	if i < 0 || s.hadWrongClock() {
 		return
 	}
-	stamp := time.Unix(0, e.seen[i].time)
-	s.demand(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
+	stamp := time.Unix(0, e.observations[i].timestamp)
+	s.require(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
 		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, sch.due.Sub(stamp))
-	for _, end := range sch.successors {
-		if c.effect != yes || end.effect != yes {
+	for _, successor := range sch.successors {
+		if c.effect != yes || successor.effect != yes {
 			continue
 		}
 		// A firing may already be on its way when the schedule ends.
-		inTime := e.seq < end.ack.Seq || int64(stamp.Sub(s.h.Start)) < s.settled(end.answered)
-		if !s.demand(scheduleWrong, inTime, append(evidence, end.Op),
-			"%v fired the schedule %q after sequence %d had ended it.", s, c.Wire.Data, end.ack.Seq) {
+		inTime := e.seq < successor.ack.Seq || int64(stamp.Sub(s.h.Start)) < s.propagationDeadline(successor.answeredAt)
+		if !s.require(scheduleWrong, inTime, append(evidence, successor.Op),
+			"%v fired the schedule %q after sequence %d had ended it.", s, c.Wire.Data, successor.ack.Seq) {
 			return
 		}
 	}

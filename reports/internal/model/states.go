@@ -6,26 +6,27 @@ import (
 	"slices"
 )
 
-// states names the situations of a history without their particulars. For each kind of stream these are
-// the outcomes of requests, the causes of removals, and the requests that met each other.
-func (m *model) states() []string {
+// coverageStates returns the kinds of situations that occur in the history, without names,
+// sequences or times. They are the call outcomes and the causes of removals for each kind of
+// stream, and the pairs of APIs whose calls overlapped.
+func (m *model) coverageStates() []string {
 	seen := map[string]bool{}
 	for _, s := range m.streams {
 		config := s.configs.at(forever)
 		kind := fmt.Sprintln(config.Storage, config.Retention, config.Replicas > 1)
 		for _, e := range s.entries {
-			seen[kind+"removal by "+e.cause] = true
+			seen[kind+"removal by "+e.removalCause] = true
 		}
-		var last *call
+		var prev *call
 		for _, c := range s.calls {
-			seen[fmt.Sprint(kind, c.api, c.code, c.effect)] = true
+			seen[fmt.Sprint(kind, c.api, c.errCode, c.effect)] = true
 			if c.effect != yes {
 				continue
 			}
-			if last != nil && last.Overlaps(c.Span) {
-				seen[last.api+" meets "+c.api] = true
+			if prev != nil && prev.Overlaps(c.Span) {
+				seen[prev.api+" meets "+c.api] = true
 			}
-			last = c
+			prev = c
 		}
 	}
 	return slices.Sorted(maps.Keys(seen))

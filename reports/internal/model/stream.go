@@ -9,54 +9,72 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// stream is one life of a stream: from its creation to its deletion.
+// This file splits the history of each stream name into incarnations, and assigns calls to them.
+//
+// A stream that is deleted and created again starts over with its sequences, so the rules must not
+// compare messages across the deletion. The same goes for a fault that is allowed to destroy the
+// stream's data (see dataloss.go). Both are discontinuities, and each period between two
+// discontinuities in which the stream may have existed is one incarnation:
+//
+//	create, publish (seq 1), delete, create, publish (seq 1)
+//	|------ first incarnation -----| |-- second incarnation --|
+//
+// If the deletion timed out, the second incarnation may really be the first one continuing. It is
+// then marked mayInherit, and the rules that need a stream's complete history skip it.
+
+// A stream is one incarnation of a JetStream stream, from its creation to its deletion or the next
+// other discontinuity.
 type stream struct {
 	*model
 	account, name    string
 	created, deleted Span
-	alive            Span // in which any node may have answered for it
-	// inherits is set if the life may continue an earlier one: a deletion may have failed, a snapshot
-	// was restored, or the stream may have lost its memory. It may then have messages and consumers
-	// that its own calls do not explain.
-	inherits bool
-	before   *stream // the life before; nil for none
-	past     rupture // between the two
-	configs  timeline[streamConfig]
-	// calls are those that certainly went to this life, and strays those that may have gone to another
-	// life or stream. A stray is a copy whose effect is maybe, and its answer proves nothing.
-	calls, strays []*call
+	alive            Span // when any node may have responded for this incarnation
+	// mayInherit is set if this incarnation may continue an earlier one: a deletion may have
+	// failed, a snapshot was restored, or a fault may or may not have destroyed the data. The
+	// stream may then have messages and consumers that its own calls do not explain.
+	mayInherit bool
+	prev       *stream       // previous incarnation, or nil
+	startedBy  discontinuity // the discontinuity that precedes this incarnation
+	configs    timeline[streamConfig]
+	// calls holds the calls that can have reached only this incarnation. ambiguousCalls holds those
+	// that may have reached another incarnation or stream instead. They are copies whose effect is
+	// maybe, and their responses prove nothing. Both are in order of invocation.
+	calls, ambiguousCalls []*call
 
-	consumers []*consumer
-	over      int64  // from then on it is deleted, and no further deletion is open
-	acked     uint64 // the highest sequence that it acknowledged before its deletion
-	reads     []*read
-	sightings []sighting
-	entries   []*entry // by sequence, without gaps
-	unplaced  []*call  // publishes that may have been stored, at a sequence that no client saw
-	open      int64    // from this time on it may have entries beyond the known ones; forever if not
+	consumers    []*consumer
+	goneBy       int64  // by then the stream is deleted, and no other deletion is in flight
+	maxAckedSeq  uint64 // highest sequence acknowledged before the deletion
+	reads        []*read
+	observations []observation
+	entries      []*entry // one for each sequence, in order and without gaps
+	unplaced     []*call  // publishes that may have been stored at a sequence that no client saw
+	// unknownTailSince is the time from which the stream may have sequences beyond the last entry,
+	// or forever if it cannot have any.
+	unknownTailSince int64
 }
 
-// title is the beginning of a violation at a time: "Stream S1 [R3, file, max_msgs]".
-func (s *stream) title(at int64) string { return fmt.Sprintf("Stream %s [%s]", s.name, s.brackets(at)) }
+// title describes the stream in a violation, as it was at the given time: "Stream S1 [R3, file,
+// max_msgs]".
+func (s *stream) title(at int64) string { return fmt.Sprintf("Stream %s [%s]", s.name, s.describe(at)) }
 
 func (s *stream) String() string { return s.title(forever) }
 
-// exists reports whether the stream certainly existed throughout a span.
-func (s *stream) exists(during Span) bool {
+// existedThroughout reports whether the stream certainly existed for the whole span.
+func (s *stream) existedThroughout(during Span) bool {
 	return s.created.Before(during) && during.Before(s.deleted)
 }
 
-// lives returns the lives of a stream that may have existed during a span.
-func (m *model) lives(account, name string, during Span) (all []*stream) {
+// incarnations returns the incarnations of the named stream that may have existed during the span.
+func (m *model) incarnations(account, name string, during Span) (found []*stream) {
 	for _, s := range m.streams {
 		if s.account == account && s.name == name && s.alive.Overlaps(during) {
-			all = append(all, s)
+			found = append(found, s)
 		}
 	}
-	return all
+	return found
 }
 
-// findStreams divides the history of each name into lives, and gives each life its calls.
+// findStreams creates the incarnations of every stream, and assigns the calls to them.
 func (m *model) findStreams() {
 	type name struct{ account, stream string }
 	var names []name
@@ -70,131 +88,149 @@ func (m *model) findStreams() {
 		}
 	}
 	for _, n := range names {
-		m.findLives(byName[n])
+		m.findIncarnations(byName[n])
 	}
 	for _, c := range m.calls {
 		if c.api != apiPublish && c.stream != "" {
-			m.assign(c)
+			m.assignCall(c)
 		}
 	}
+	// A publish without a response is routed by its subject, which needs the configurations. So
+	// the API calls are assigned first, and the publishes last.
 	m.streams = slices.DeleteFunc(m.streams, func(s *stream) bool { return !s.findConfigs() })
 	for _, c := range m.calls {
 		if c.api == apiPublish {
-			m.assign(c)
+			m.assignCall(c)
 		}
 	}
 	for _, s := range m.streams {
 		slices.SortStableFunc(s.calls, byInvocation)
-		slices.SortStableFunc(s.strays, byInvocation)
+		slices.SortStableFunc(s.ambiguousCalls, byInvocation)
 	}
 }
 
-// A rupture is a time in which a stream may have been deleted, or may have lost its contents.
-type rupture struct {
-	window  Span
-	done    int64 // when a deletion was confirmed; forever for none
-	spread  int64 // until when a node may have answered for the stream as it was before
-	amnesia bool  // the stream may begin anew without a creation
-	deletes bool  // the stream itself may be gone, and not only its messages
-	reach   int64 // it takes only what was written within this time; forever for all
+// A discontinuity is a period in which a stream may have been deleted or may have lost its data.
+type discontinuity struct {
+	window          Span
+	confirmedAt     int64 // when a deletion was confirmed; forever if none was
+	propagatedBy    int64 // until then, a node may still respond with the earlier state
+	dataLoss        bool  // caused by a fault, so the stream may start over without a create request
+	mayDeleteStream bool  // the stream itself may be gone, not only its messages
+	lossWindow      int64 // only writes younger than this can be lost; forever if all can
 }
 
-// ruptures returns those of the stream of some calls.
-func (m *model) ruptures(calls []*call) []rupture {
-	all := m.forgettings(calls)
+// discontinuities returns the permitted data losses and the possible deletions of one stream, given
+// all calls to that stream name.
+func (m *model) discontinuities(calls []*call) []discontinuity {
+	found := m.permittedLosses(calls)
 	for _, c := range calls {
-		if c.api == apiDelete && c.effect != no && !c.disproved(calls) {
-			all = append(all, rupture{c.window(), c.To, c.spread, false, true, forever})
+		if c.api == apiDelete && c.effect != no && !c.deletionDisproved(calls) {
+			found = append(found, discontinuity{c.window(), c.To, c.propagatedBy, false, true, forever})
 		}
 	}
-	return all
+	return found
 }
 
-// disproved reports whether a stream has outlived an unconfirmed deletion, and no call can have created it again.
-func (c *call) disproved(calls []*call) bool {
-	i := slices.IndexFunc(calls, func(o *call) bool { return o.served() && o.From > c.spread })
+// deletionDisproved reports whether the unconfirmed deletion c must have failed: the stream
+// responded afterwards, and none of the calls can have created it again.
+func (c *call) deletionDisproved(calls []*call) bool {
+	i := slices.IndexFunc(calls, func(o *call) bool { return o.provesStreamExists() && o.From > c.propagatedBy })
 	return c.effect == maybe && i >= 0 && !slices.ContainsFunc(calls, func(o *call) bool {
-		return o.creates() && o.window().Overlaps(span(c.From, calls[i].To))
+		return o.mayCreateStream() && o.window().Overlaps(span(c.From, calls[i].To))
 	})
 }
 
-// creates reports whether a call may have created its stream.
-func (c *call) creates() bool {
+// mayCreateStream reports whether the call may have created its stream.
+func (c *call) mayCreateStream() bool {
 	return (c.api == apiCreate || c.api == apiRestore) && c.config != nil && c.effect != no
 }
 
-// served reports whether the answer shows that a node had the stream.
-func (c *call) served() bool {
-	return c.effect == yes && (c.api == apiPublish || c.api == apiInfo && c.calm)
+// provesStreamExists reports whether the response shows that a node had the stream.
+func (c *call) provesStreamExists() bool {
+	return c.effect == yes && (c.api == apiPublish || c.api == apiInfo && c.stable)
 }
 
-// joined returns ruptures in order, without overlaps.
-func joined(all []rupture) (merged []rupture) {
-	slices.SortStableFunc(all, func(a, b rupture) int { return cmp.Compare(a.window.From, b.window.From) })
-	for _, r := range all {
+// mergeDiscontinuities sorts list in place, and returns its discontinuities with the overlapping
+// ones merged. mayDeleteStream is not merged; read it from the original list.
+func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
+	slices.SortStableFunc(list, func(a, b discontinuity) int { return cmp.Compare(a.window.From, b.window.From) })
+	for _, r := range list {
 		if n := len(merged); n == 0 || merged[n-1].window.To < r.window.From {
 			merged = append(merged, r)
 		}
-		d := &merged[len(merged)-1]
-		d.window.To, d.done, d.spread = max(d.window.To, r.window.To), min(d.done, r.done), max(d.spread, r.spread)
-		d.amnesia, d.reach = d.amnesia || r.amnesia, max(d.reach, r.reach)
+		last := &merged[len(merged)-1]
+		last.window.To, last.confirmedAt, last.propagatedBy = max(last.window.To, r.window.To),
+			min(last.confirmedAt, r.confirmedAt), max(last.propagatedBy, r.propagatedBy)
+		last.dataLoss, last.lossWindow = last.dataLoss || r.dataLoss, max(last.lossWindow, r.lossWindow)
 	}
 	return merged
 }
 
-// findLives adds a life for each time between two ruptures in which the stream may have existed.
-func (m *model) findLives(calls []*call) {
-	var before *stream
-	past, all := rupture{window: span(-1, -1)}, m.ruptures(calls)
-	for _, next := range append(joined(all), rupture{window: never, done: forever, spread: forever}) {
+// findIncarnations adds an incarnation for each period between two discontinuities in which the
+// stream may have existed. calls holds all calls to one stream name.
+func (m *model) findIncarnations(calls []*call) {
+	var prev *stream
+	opening, unmerged := discontinuity{window: span(-1, -1)}, m.discontinuities(calls)
+	// A sentinel at each end gives the first and the last period their boundaries.
+	for _, next := range append(mergeDiscontinuities(unmerged),
+		discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}) {
 		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
-			deleted: span(next.window.From, next.done), over: max(next.done, next.window.To), before: before, past: past}
-		s.findCreation(calls, all, next.window)
-		survives := before != nil && before.deleted.To == forever
-		if before != nil && past.amnesia && (survives || before.deleted.To >= past.window.From) {
-			s.created.From, s.inherits = past.window.From, true
+			deleted: span(next.window.From, next.confirmedAt), goneBy: max(next.confirmedAt, next.window.To), prev: prev,
+			startedBy: opening}
+		s.findCreation(calls, unmerged, next.window)
+		prevMaySurvive := prev != nil && prev.deleted.To == forever
+		// After a data loss, the stream can exist without a new create request.
+		if prev != nil && opening.dataLoss && (prevMaySurvive || prev.deleted.To >= opening.window.From) {
+			s.created.From, s.mayInherit = opening.window.From, true
 		}
 		switch {
 		case s.created.From != forever:
-			if s.inherits = s.inherits || survives; survives {
-				s.created.From = past.window.From
+			if s.mayInherit = s.mayInherit || prevMaySurvive; prevMaySurvive {
+				s.created.From = opening.window.From
 			}
-			if before != nil && before.deleted.From != past.window.From { // a deletion came first
-				s.before = nil
+			// The previous incarnation ended at an earlier deletion, so no entries carry over.
+			if prev != nil && prev.deleted.From != opening.window.From {
+				s.prev = nil
 			}
-			s.alive = span(s.created.From, next.spread)
-			m.streams, before = append(m.streams, s), s
-		case survives:
-			before.deleted.To, before.alive.To, before.over = next.done, next.spread, s.over
+			s.alive = span(s.created.From, next.propagatedBy)
+			m.streams, prev = append(m.streams, s), s
+		case prevMaySurvive:
+			// Nothing created the stream in this period, but its deletion may have failed. Extend the
+			// previous incarnation instead of adding one.
+			prev.deleted.To, prev.alive.To, prev.goneBy = next.confirmedAt, next.propagatedBy, s.goneBy
 		}
-		past = next
+		opening = next
 	}
 }
 
-// findCreation finds when the stream was created before the next rupture, or within it. It certainly exists
-// after an answer that shows it, unless a rupture can have deleted it since.
-func (s *stream) findCreation(calls []*call, ruptures []rupture, next Span) {
-	past := s.past.window
+// findCreation sets s.created. next is the window of the discontinuity that ends the incarnation.
+//
+// The stream may exist from the first call that may have created it. It certainly exists once a
+// response shows it, unless a discontinuity may have deleted it after that response.
+func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, next Span) {
+	opening := s.startedBy.window
 	for _, c := range calls {
-		if c.creates() && c.window().Overlaps(span(past.From, next.To)) {
-			s.created.From = min(s.created.From, max(c.From, past.From))
-			s.inherits = s.inherits || c.api == apiRestore
+		if c.mayCreateStream() && c.window().Overlaps(span(opening.From, next.To)) {
+			s.created.From = min(s.created.From, max(c.From, opening.From))
+			s.mayInherit = s.mayInherit || c.api == apiRestore
 		}
-		confirmed := (c.api == apiCreate || c.api == apiRestored) && c.effect == yes
-		if (confirmed || c.served()) && c.To < next.From && !slices.ContainsFunc(ruptures, func(r rupture) bool {
-			over := c.From > r.spread || confirmed && c.From > r.window.To
-			return r.deletes && r.window.From < next.From && !over && !s.spares(r, c.To)
-		}) {
-			s.created.To = min(s.created.To, max(c.To, past.To))
+		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.effect == yes
+		if (confirmed || c.provesStreamExists()) && c.To < next.From &&
+			!slices.ContainsFunc(discontinuities, func(r discontinuity) bool {
+				finished := c.From > r.propagatedBy || confirmed && c.From > r.window.To
+				return r.mayDeleteStream && r.window.From < next.From && !finished && !s.survives(r, c.To)
+			}) {
+			s.created.To = min(s.created.To, max(c.To, opening.To))
 		}
 	}
 }
 
-// assign gives a call to the lives that it may have reached.
-func (m *model) assign(c *call) {
+// assignCall adds a call to the incarnations that it may have reached. If there are several, the
+// call is ambiguous in each of them.
+func (m *model) assignCall(c *call) {
 	var reached []*stream
 	for _, s := range m.streams {
-		if s.account != c.account || !s.alive.Overlaps(c.window()) || s.outlived(c) {
+		if s.account != c.account || !s.alive.Overlaps(c.window()) || s.ackedByLaterIncarnation(c) {
 			continue
 		}
 		if s.name == c.stream || c.stream == "" && c.effect != no &&
@@ -206,70 +242,73 @@ func (m *model) assign(c *call) {
 		if len(reached) == 1 {
 			s.calls = append(s.calls, c)
 			if !c.ack.Duplicate && c.To < s.deleted.From {
-				s.acked = max(s.acked, c.ack.Seq)
+				s.maxAckedSeq = max(s.maxAckedSeq, c.ack.Seq)
 			}
-		} else if stray := *c; c.effect != no {
-			stray.effect, stray.To = maybe, forever
-			s.strays = append(s.strays, &stray)
+		} else if ambiguous := *c; c.effect != no {
+			ambiguous.effect, ambiguous.To = maybe, forever
+			s.ambiguousCalls = append(s.ambiguousCalls, &ambiguous)
 		}
 	}
 }
 
-// outlived reports whether an ack must be of a later life: this one is deleted, and had given out
-// the sequence before.
-func (s *stream) outlived(c *call) bool {
-	return s.over < c.From && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.acked
+// ackedByLaterIncarnation reports whether the ack of publish c must come from a later incarnation:
+// s was already deleted, and had used that sequence before.
+func (s *stream) ackedByLaterIncarnation(c *call) bool {
+	return s.goneBy < c.From && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.maxAckedSeq
 }
 
-// all returns the calls and the strays in the order of their invocation.
-func (s *stream) all() []*call {
-	all := slices.Concat(s.calls, s.strays)
-	slices.SortStableFunc(all, byInvocation)
-	return all
+// allCalls returns a new slice of s.calls and s.ambiguousCalls, in order of invocation.
+func (s *stream) allCalls() []*call {
+	calls := slices.Concat(s.calls, s.ambiguousCalls)
+	slices.SortStableFunc(calls, byInvocation)
+	return calls
 }
 
-// continued returns the lives that this one may go on with.
-func (s *stream) continued() []*stream {
-	if !s.inherits {
+// predecessors returns the incarnations that s may be a continuation of.
+func (s *stream) predecessors() []*stream {
+	if !s.mayInherit {
 		return nil
 	}
-	return s.lives(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
+	return s.incarnations(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
 }
 
-// findConfigs makes the timeline of configurations, and reports whether it has any.
+// findConfigs builds the timeline of the stream's configurations, and reports whether there are
+// any.
 func (s *stream) findConfigs() bool {
-	for _, before := range s.continued() {
-		s.configs = append(s.configs, before.configs...)
+	for _, earlier := range s.predecessors() {
+		s.configs = append(s.configs, earlier.configs...)
 	}
-	shown := s.shownConfig()
-	for _, c := range s.all() {
+	observed := s.observedConfig()
+	for _, c := range s.allCalls() {
 		if c.config == nil || c.effect == no {
 			continue
 		}
-		if c.effect == maybe && shown != nil && queues(c.config) != queues(shown) {
-			continue // the stream's retention shows that this call had no effect on it
+		if c.effect == maybe && observed != nil && isWorkQueue(c.config) != isWorkQueue(observed) {
+			continue // the observed retention shows that this call had no effect
 		}
 		config := c.config
-		if info, ok := answer[struct{ Config json.RawMessage }](c); ok && semantics.ParseConfig(info.Config) != nil {
-			config = semantics.ParseConfig(info.Config) // with what the server has filled in
+		if info, ok := decodeResponse[struct{ Config json.RawMessage }](c); ok && semantics.ParseConfig(info.Config) != nil {
+			config = semantics.ParseConfig(info.Config) // includes the server's defaults
 		}
 		s.configs.add(c, config)
 	}
 	return len(s.configs) > 0
 }
 
-// shownConfig returns a configuration that this life has certainly had, or nil.
-func (s *stream) shownConfig() *streamConfig {
+// observedConfig returns a configuration that this incarnation certainly had according to a stream
+// info response, or nil.
+func (s *stream) observedConfig() *streamConfig {
 	for _, c := range s.calls {
-		if c.api != apiInfo || c.effect != yes || s.inherits || !s.exists(c.window()) {
+		if c.api != apiInfo || c.effect != yes || s.mayInherit || !s.existedThroughout(c.window()) {
 			continue
 		}
-		if info, ok := answer[struct{ Config json.RawMessage }](c); ok {
+		if info, ok := decodeResponse[struct{ Config json.RawMessage }](c); ok {
 			return semantics.ParseConfig(info.Config)
 		}
 	}
 	return nil
 }
 
-// queues reports a work queue. No edit makes one, or ends it.
-func queues(c *streamConfig) bool { return c.Retention == semantics.WorkQueue }
+// isWorkQueue reports whether c has work queue retention. A configuration update cannot change a
+// stream to or from this policy.
+func isWorkQueue(c *streamConfig) bool { return c.Retention == semantics.WorkQueue }

@@ -95,7 +95,7 @@ func removes(name, options string, tell func(s story)) []example {
 			s.finds(2, ifElse(broken, second, "b"))
 		}
 	}
-	return []example{told(name, cameBack, options, write("a", "b")), told(name, ackedMissing, options, write("", ""))}
+	return []example{told(name, notRemoved, options, write("a", "b")), told(name, ackedMissing, options, write("", ""))}
 }
 
 func removalExamples() (all []example) {
@@ -110,7 +110,7 @@ func removalExamples() (all []example) {
 	add("purge with keep", "", func(s story) { s.api(apiPurge+".S", `{"keep":1,"filter":"s.*"}`, `{}`) })
 	add("deletion", "", func(s story) { s.api(apiMsgDelete+".S", `{"seq":1}`, `{}`) })
 	return append(all,
-		told("max_age", cameBack, `"max_age":1000000000,`, func(s story, broken bool) {
+		told("max_age", notRemoved, `"max_age":1000000000,`, func(s story, broken bool) {
 			s.fill("a")
 			s.wait(time.Minute)
 			s.finds(1, ifElse(broken, "a", ""))
@@ -120,7 +120,7 @@ func removalExamples() (all []example) {
 			s.wait(time.Minute)
 			s.finds(1, "")
 		}),
-		told("roll-up", cameBack, `"allow_rollup_hdrs":true,`, func(s story, broken bool) {
+		told("roll-up", notRemoved, `"allow_rollup_hdrs":true,`, func(s story, broken bool) {
 			s.fill("a")
 			s.send("b", acked(2), headerRollup, "sub")
 			s.finds(1, ifElse(broken, "a", ""))
@@ -199,9 +199,10 @@ func publishExamples() []example {
 			s.send("a", acked(1), headerID, "x")
 			s.send("b", `{"stream":"S","seq":1,"duplicate":true}`, headerID, ifElse(broken, "y", "x"))
 		}),
-		expects(headerLastSeq, "2", "1"), expects(headerSubjectSeq, "2", "0"), expects(headerLastID, "second", "first"),
+		expects(headerExpectedSeq, "2", "1"), expects(headerExpectedSubjectSeq, "2", "0"),
+		expects(headerExpectedID, "second", "first"),
 		told("refused", refusedStored, "", func(s story, broken bool) {
-			s.send("a", ifElse(broken, refused(errWrongStream, ""), ""), headerStream, ifElse(broken, "T", "S"))
+			s.send("a", ifElse(broken, refused(errWrongStream, ""), ""), headerExpectedStream, ifElse(broken, "T", "S"))
 			s.finds(1, "a")
 		}),
 		told("stranger", neverSent, "", func(s story, broken bool) {
@@ -217,7 +218,7 @@ func publishExamples() []example {
 		}),
 		told("condition", wrongRefusal, "", func(s story, broken bool) {
 			s.fill("a")
-			s.send("b", refused(errWrongLastSeq, ""), headerSubjectSeq, ifElse(broken, "1", "0"))
+			s.send("b", refused(errWrongLastSeq, ""), headerExpectedSubjectSeq, ifElse(broken, "1", "0"))
 		}),
 		told("full", wrongRefusal, `"discard":"new","max_msgs":2,`, func(s story, broken bool) {
 			s.fill(ifElse(broken, []string{"a"}, []string{"a", "b"})...)
@@ -284,7 +285,7 @@ func streamExamples() []example {
 			s.wait(time.Minute)
 			s.api(apiNames, "", `{"streams":["S"]}`)
 		}),
-		told("created again", cameBack, "", func(s story, broken bool) {
+		told("created again", notRemoved, "", func(s story, broken bool) {
 			s.fill("a")
 			s.api(apiDelete+".S", "", `{}`)
 			s.wait(time.Minute)
@@ -307,7 +308,7 @@ func TestADeposedLeaderMayAnswer(t *testing.T) {
 	s.event("fault", "partition[n1]#1")
 	s.fill("a")
 	s.finds(1, "")
-	s.send("b", refused(errWrongLastSeq, ""), headerLastSeq, "1")
+	s.send("b", refused(errWrongLastSeq, ""), headerExpectedSeq, "1")
 	s.event("mark", Audit)
 	s.finds(2, "b")
 	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
@@ -348,7 +349,7 @@ func TestAMessageIsForgottenOnlyWithARestartAndRoomForIt(t *testing.T) {
 		s.event("mark", Audit)
 		s.finds(1, "a")
 		r := Check(&s.History, Options{})
-		if len(r.Violations) != 1 || strings.HasSuffix(r.Violations[0].Text, forgotten) != (x.restart && x.room) {
+		if len(r.Violations) != 1 || strings.HasSuffix(r.Violations[0].Text, forgottenEvictionHint) != (x.restart && x.room) {
 			t.Errorf("%+v: violations %+v", x, r.Violations)
 		}
 	}
@@ -370,10 +371,10 @@ func TestStatesTellSituationsApartAndNotTheirParticulars(t *testing.T) {
 func TestAJumpOfSequencesMakesFewEntries(t *testing.T) {
 	t.Parallel()
 	const far = 1 << 32
-	s := &stream{inherits: true, sightings: []sighting{{seq: far}},
+	s := &stream{mayInherit: true, observations: []observation{{seq: far}},
 		configs: timeline[streamConfig]{{value: &streamConfig{}}},
 		model:   &model{h: &history.History{}, report: Report{Examined: map[*Rule]int{}}}}
-	if s.makeEntries(); s.entry(far) == nil || len(s.entries) > mostGenerated+1 {
+	if s.makeEntries(); s.entry(far) == nil || len(s.entries) > maxGenerated+1 {
 		t.Errorf("%d entries; the last is %v", len(s.entries), s.entry(far))
 	}
 }
@@ -402,7 +403,7 @@ func TestMaxAgeEndsALongerTTL(t *testing.T) {
 	s.wait(90 * time.Second)
 	s.finds(1, "a")
 	for _, v := range Check(&s.History, Options{}).Violations {
-		if v.Rule == cameBack {
+		if v.Rule == notRemoved {
 			return
 		}
 	}

@@ -1,6 +1,6 @@
 package model
 
-// The rules of streams, after the JetStream documentation and the ADRs.
+// The stream rules, taken from the JetStream documentation and the ADRs.
 var (
 	ackedMissing = &Rule{"acked-missing",
 		"JetStream (streams): a stored message stays until a limit, a consumer or a request removes it."}
@@ -18,7 +18,7 @@ var (
 		"JetStream (headers): a stream stores a message only if what its Nats-Expected headers say is true."}
 	refusedStored = &Rule{"refused-stored", "JetStream (publishing): a refused publish leaves no message."}
 	neverSent     = &Rule{"never-sent", "JetStream (streams): a stream holds only what was published to its subjects."}
-	cameBack      = &Rule{"not-removed",
+	notRemoved    = &Rule{"not-removed",
 		"JetStream (streams, ADR-10, ADR-43): what a limit, a purge, a roll-up or a deletion has removed stays gone."}
 	streamCameBack = &Rule{"stream-came-back", "JetStream (streams): a deleted stream stays gone."}
 	configLost     = &Rule{"config-lost", "JetStream (streams): a confirmed configuration holds until the next edit."}
@@ -40,6 +40,6 @@ var (
 
 func streamRules() []*Rule {
 	return []*Rule{ackedMissing, streamLost, sequenceReused, contentChanged, storedTwice, wrongDuplicate,
-		conditionIgnored, refusedStored, neverSent, cameBack, streamCameBack, configLost, streamStalled, sequenceOrder,
+		conditionIgnored, refusedStored, neverSent, notRemoved, streamCameBack, configLost, streamStalled, sequenceOrder,
 		sequenceGap, wrongMessage, overLimit, wrongState, wronglyAccepted, wrongRefusal, markerMissing}
 }

@@ -2,9 +2,10 @@ package model
 
 import "github.com/unibus/unibus/reports/internal/semantics"
 
-// Short names for what nearly every rule uses.
+// Local names for the types of package semantics that most rules use.
 type (
-	// Span is the time within which something happened.
+	// Span bounds the time of an event: it cannot have happened before From, and has certainly happened
+	// by To. To is forever if it may not have happened at all.
 	Span           = semantics.Span
 	amount         = semantics.Amount
 	streamConfig   = semantics.StreamConfig
@@ -15,7 +16,7 @@ type (
 
 const forever = semantics.Forever
 
-// never is the span of what certainly did not happen.
+// never is the span of an event that certainly did not happen.
 var never = since(forever)
 
 func span(from, to int64) Span        { return semantics.Between(from, to) }

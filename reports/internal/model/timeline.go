@@ -1,55 +1,64 @@
 package model
 
-// version is one state of something that requests replace as a whole, such as a configuration.
+// A timeline answers the question "which configurations may have been active during this span?".
+// There can be several: an update takes time to reach all nodes, concurrent updates may be applied
+// in either order, and an update that timed out may or may not have been applied. A rule therefore
+// allows a behavior if some possible version allows it (ever), and requires a behavior only if all
+// of them do (always).
+
+// A version is one value of something that requests replace as a whole, such as a configuration.
 type version[T any] struct {
-	value *T
-	set   Span  // when it took effect
-	by    *call // that set it
-	until int64 // when another version has certainly replaced it on all nodes
+	value      *T
+	applied    Span // when the version took effect
+	setBy      *call
+	replacedBy int64 // by then, all nodes have certainly replaced it; forever if they may not have
 }
 
-// timeline has all versions that something may have had, in the order of their requests.
+// A timeline holds every version that may have been applied, in order of invocation.
 type timeline[T any] []version[T]
 
-// add appends the version that a call sets. The calls must come in the order of their invocation.
+// add appends the version that call c sets. Calls must be added in order of invocation. An earlier
+// version counts as replaced only if c is confirmed and certainly came after it.
 func (l *timeline[T]) add(c *call, value *T) {
 	for i := range *l {
-		if v := &(*l)[i]; c.effect == yes && v.by.latest < c.From {
-			v.until = min(v.until, c.spread)
+		if v := &(*l)[i]; c.effect == yes && v.setBy.effectBy < c.From {
+			v.replacedBy = min(v.replacedBy, c.propagatedBy)
 		}
 	}
 	*l = append(*l, version[T]{value, c.Span, c, forever})
 }
 
-// during returns the values that may have been in force at some moment of a span.
+// during returns the values that may have been active at some moment of s.
 func (l timeline[T]) during(s Span) (values []*T) {
 	for _, v := range l {
-		if s.Overlaps(span(v.set.From, v.until)) {
+		if s.Overlaps(span(v.applied.From, v.replacedBy)) {
 			values = append(values, v.value)
 		}
 	}
 	return values
 }
 
-// ever reports whether is may have held at some moment of a span.
-func (l timeline[T]) ever(s Span, is func(*T) bool) bool {
+// ever reports whether pred holds for some value that may have been active during s.
+func (l timeline[T]) ever(s Span, pred func(*T) bool) bool {
 	for _, v := range l {
-		if s.Overlaps(span(v.set.From, v.until)) && is(v.value) {
+		if s.Overlaps(span(v.applied.From, v.replacedBy)) && pred(v.value) {
 			return true
 		}
 	}
 	return false
 }
 
-// always reports whether is held in all versions of a span, and there is one.
-func (l timeline[T]) always(s Span, is func(*T) bool) bool {
-	return l.ever(s, is) && !l.ever(s, func(v *T) bool { return !is(v) })
+// always reports whether pred holds for every value that may have been active during s. It returns
+// false if there is no such value.
+func (l timeline[T]) always(s Span, pred func(*T) bool) bool {
+	return l.ever(s, pred) && !l.ever(s, func(v *T) bool { return !pred(v) })
 }
 
-// at returns the last version that may have been set by a time, or else the first.
+// at returns the last value that may have been applied by time t, or the first value if none was.
+// The timeline must not be empty.
 func (l timeline[T]) at(t int64) *T {
 	i := len(l) - 1
-	for i > 0 && l[i].set.From > t {
+	for i > 0 && l[i].applied.From > t {
 		i--
 	}
 	return l[i].value

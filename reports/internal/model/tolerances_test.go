@@ -65,7 +65,7 @@ func tolerancePairs() []tolerancePair {
 		},
 	}, {
 		tolerance: "WireRemoval", excused: 2400 * ms, blamed: 2600 * ms,
-		rule: cameBack, stream: `"retention":"workqueue",`,
+		rule: notRemoved, stream: `"retention":"workqueue",`,
 		tell: func(s story, afterIdle time.Duration) {
 			s.makes("C", "")
 			s.fill("a")
@@ -77,7 +77,7 @@ func tolerancePairs() []tolerancePair {
 		},
 	}, {
 		tolerance: "ExpiryGrace", excused: 4900 * ms, blamed: 5100 * ms,
-		rule: cameBack, stream: `"max_age":1000000000,`,
+		rule: notRemoved, stream: `"max_age":1000000000,`,
 		tell: func(s story, afterExpiry time.Duration) {
 			s.fill("a")
 			s.wait(time.Second + afterExpiry)

@@ -8,85 +8,99 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Audit is the name of the mark at which the clients begin to read everything back.
+// This file finds the unstable periods: the times at which a deposed leader or a lagging replica
+// may respond. They cover faults, node restarts, leader step-downs and peer changes, each with time
+// to recover.
+//
+// Most rules depend on this. In an unstable period a read may be stale, and an error does not prove
+// that a request had no effect. A success still counts: an acked message must not be lost, whenever
+// it was acked.
+
+// Audit is the name of the history mark at which the clients start reading everything back.
 const Audit = "audit"
 
 const clockSlack = semantics.ClockSlack
 
-// changesPeers matches the subjects of requests that change the leader or the peers of a group.
+// changesPeers matches the subjects of requests that change the leader or the peers of a Raft
+// group.
 var changesPeers = regexp.MustCompile(`STEPDOWN|MOVE|EVACUATE`)
 
-// findTrouble finds the times in which deposed leaders and lagging replicas may answer.
-func (m *model) findTrouble() {
-	m.audit, m.clocks = forever, never
+// findUnstablePeriods sets m.unstablePeriods, along with m.auditStart, m.faults and m.wrongClocks.
+func (m *model) findUnstablePeriods() {
+	m.auditStart, m.wrongClocks = forever, never
 	if at, ok := m.h.Mark(Audit); ok {
-		m.audit = at
+		m.auditStart = at
 	}
 	m.faults = semantics.TroubleOf(m.h)
 	if m.faults.Clocks.To != 0 {
-		m.clocks = since(m.faults.Clocks.From)
+		m.wrongClocks = since(m.faults.Clocks.From)
 	}
-	all := semantics.Spans(append(m.faults.Each, m.rescalings()...))
+	periods := semantics.Spans(append(m.faults.Each, m.peerChanges()...))
 	for _, c := range m.calls {
 		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(c.Key) {
-			all = append(all, span(c.Invoke, c.Invoke+semantics.Election))
+			periods = append(periods, span(c.Invoke, c.Invoke+semantics.Election))
 		}
 	}
-	for i, s := range all {
-		if s.From < m.audit { // the harness has waited for the cluster
-			all[i].To = min(s.To, m.audit-1)
+	for i, s := range periods {
+		// The harness waits for the cluster before the audit, so earlier instability ends there.
+		if s.From < m.auditStart {
+			periods[i].To = min(s.To, m.auditStart-1)
 		}
 	}
-	m.trouble = all.Merged()
+	m.unstablePeriods = periods.Merged()
 }
 
-// rescalings are the times after edits that may have changed the peers of a stream or a consumer.
-func (m *model) rescalings() (all []Span) {
+// peerChanges returns the periods after configuration updates that may have changed the peers of a
+// stream or a consumer.
+func (m *model) peerChanges() (all []Span) {
 	peers := map[string]string{}
 	for _, c := range m.calls {
-		key, now := c.account+" "+c.stream+" "+c.consumer, c.peers()
-		if now == "" || c.Outcome == history.Failed || c.invalid() {
+		key, requested := c.account+" "+c.stream+" "+c.consumer, c.peerSettings()
+		if requested == "" || c.Outcome == history.Failed || c.hasInvalidConfig() {
 			continue
 		}
-		if was, known := peers[key]; !known {
-			peers[key] = now
-		} else if was != now {
-			peers[key] = "" // several
+		if earlier, known := peers[key]; !known {
+			peers[key] = requested
+		} else if earlier != requested {
+			peers[key] = "" // uncertain from now on, so every later request counts as a change
 			all = append(all, span(c.Invoke, c.Invoke+semantics.Election))
 		}
 	}
 	return all
 }
 
-// peers is all in a request that decides which nodes hold a stream or a consumer, or "".
-func (c *call) peers() string {
+// peerSettings returns the settings in the request that determine which nodes host a stream or a
+// consumer, or "" if the request has no configuration.
+func (c *call) peerSettings() string {
 	if c.config != nil {
 		return c.config.Peers()
 	}
 	if c.api == apiConsumerCreate {
-		if r, _ := request[consumerRequest](c); r.Config != nil {
+		if r, _ := decodeRequest[consumerRequest](c); r.Config != nil {
 			return strconv.Itoa(r.Config.Replicas)
 		}
 	}
 	return ""
 }
 
-// troubled reports whether a fault, an election or their aftermath overlaps a span.
-func (m *model) troubled(s Span) bool { return m.trouble.Overlap(s) }
+// unstable reports whether an unstable period overlaps s.
+func (m *model) unstable(s Span) bool { return m.unstablePeriods.Overlap(s) }
 
-// settled returns when all nodes know what one of them knew at t.
-func (m *model) settled(t int64) int64 {
+// propagationDeadline returns the time by which all nodes know what one node knew at t. Propagation
+// takes at most [semantics.WireSpreads], extends to the end of any unstable period that it runs
+// into, and finishes before the audit.
+func (m *model) propagationDeadline(t int64) int64 {
 	end := later(t, semantics.WireSpreads)
-	for _, s := range m.trouble {
+	for _, s := range m.unstablePeriods {
 		if s.Overlaps(span(t, end)) {
 			end = max(end, s.To)
 		}
 	}
-	if t < m.audit {
-		return min(end, m.audit-1)
+	if t < m.auditStart {
+		return min(end, m.auditStart-1)
 	}
 	return end
 }
 
 // hadWrongClock reports whether a fault has moved the clock of some node.
-func (m *model) hadWrongClock() bool { return m.clocks != never }
+func (m *model) hadWrongClock() bool { return m.wrongClocks != never }
