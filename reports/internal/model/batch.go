@@ -58,13 +58,15 @@ func (b *batch) sentCompletely() bool {
 func (m *model) findBatches() {
 	byID := map[string]*batch{}
 	for _, c := range m.calls {
-		id, commits := c.Wire.Get("Nats-Batch-Id"), c.Wire.Get("Nats-Batch-Commit") != ""
+		id := c.Wire.Get("Nats-Batch-Id")
+		commits := c.Wire.Get("Nats-Batch-Commit") != ""
 		// A fast batch's reply subject ends in ID.FLOW.GAPMODE.SEQUENCE.OPERATION.$FI. Operation 2 is
 		// the commit.
 		tokens := strings.Split(c.Wire.Reply, ".")
 		fast := len(tokens) >= 6 && tokens[len(tokens)-1] == "$FI"
 		if fast {
-			id, commits = tokens[len(tokens)-6], tokens[len(tokens)-2] == "2"
+			id = tokens[len(tokens)-6]
+			commits = tokens[len(tokens)-2] == "2"
 		}
 		if id == "" {
 			continue
@@ -73,7 +75,8 @@ func (m *model) findBatches() {
 			byID[id] = &batch{id: id, fast: fast}
 			m.batches = append(m.batches, byID[id])
 		}
-		if byID[id].sent = append(byID[id].sent, c); commits {
+		byID[id].sent = append(byID[id].sent, c)
+		if commits {
 			byID[id].commit = c
 		}
 	}
@@ -89,7 +92,8 @@ func (m *model) findBatches() {
 // resolveAtomicBatch gives each message of b the outcome of the commit. If the commit was acked,
 // each message also gets its own sequence and becomes a plain publish.
 func (m *model) resolveAtomicBatch(b *batch) {
-	outcome, stored := call{effect: no, Span: never}, b.storedOnCommit()
+	outcome := call{effect: no, Span: never}
+	stored := b.storedOnCommit()
 	if b.commit != nil && (b.sentCompletely() || b.commit.effect == yes) {
 		outcome = *b.commit
 	}
@@ -99,19 +103,29 @@ func (m *model) resolveAtomicBatch(b *batch) {
 		if !m.require(batchVoid, acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stored)) {
-			outcome.effect, outcome.To, outcome.ack = maybe, forever, pubAck{}
+			outcome.effect = maybe
+			outcome.To = forever
+			outcome.ack = pubAck{}
 		}
 	}
 	for i, c := range b.sent {
-		c.special, c.ack = true, pubAck{}
+		c.special = true
+		c.ack = pubAck{}
 		if i == len(stored) || outcome.effect == no {
 			c.effect, c.Span = no, never
 			continue
 		}
-		c.effect, c.Span, c.effectBy, c.propagatedBy = outcome.effect, outcome.Span, outcome.effectBy, outcome.propagatedBy
-		c.stream, c.answeredAt, c.stable, c.errCode = outcome.stream, outcome.answeredAt, outcome.stable, outcome.errCode
+		c.effect = outcome.effect
+		c.Span = outcome.Span
+		c.effectBy = outcome.effectBy
+		c.propagatedBy = outcome.propagatedBy
+		c.stream = outcome.stream
+		c.answeredAt = outcome.answeredAt
+		c.stable = outcome.stable
+		c.errCode = outcome.errCode
 		if c.effect == yes {
-			c.special, c.ack = false, pubAck{Stream: c.stream, Seq: outcome.ack.Seq - uint64(len(stored)-1-i)}
+			c.special = false
+			c.ack = pubAck{Stream: c.stream, Seq: outcome.ack.Seq - uint64(len(stored)-1-i)}
 		}
 	}
 }
@@ -121,8 +135,13 @@ func (m *model) resolveAtomicBatch(b *batch) {
 func (m *model) resolveFastBatch(b *batch) {
 	acked := b.commit != nil && b.commit.effect == yes && b.commit.ack.Count == uint64(len(b.sent))
 	for _, c := range b.sent {
-		if c.special = true; c.Outcome != history.Failed && (!acked || c != b.commit) {
-			c.effect, c.Span, c.ack, c.errCode, c.stream = maybe, since(c.Invoke), pubAck{}, 0, ""
+		c.special = true
+		if c.Outcome != history.Failed && (!acked || c != b.commit) {
+			c.effect = maybe
+			c.Span = since(c.Invoke)
+			c.ack = pubAck{}
+			c.errCode = 0
+			c.stream = ""
 			c.effectBy = m.propagationDeadline(max(c.Complete, c.Invoke) + semantics.Election)
 			c.propagatedBy = c.effectBy
 		}
@@ -193,7 +212,8 @@ func (s *stream) checkFastBatches() {
 		}
 		remaining := b.sent[:len(b.sent)-1]
 		for seq := b.commit.ack.Seq - 1; len(remaining) > 0; seq-- {
-			e, next := s.entry(seq), remaining[len(remaining)-1]
+			e := s.entry(seq)
+			next := remaining[len(remaining)-1]
 			if e == nil || e.Subject == "" || e.Data == "" {
 				break
 			}

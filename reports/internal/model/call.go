@@ -139,7 +139,10 @@ func byInvocation(a, b *call) int {
 // configuration, if any.
 func (c *call) decodeSubject() {
 	parsed := history.ParseAPICall(c.Key)
-	c.api, c.stream, c.consumer, c.subjectTail = parsed.API, parsed.Stream, parsed.Consumer, parsed.Rest
+	c.api = parsed.API
+	c.stream = parsed.Stream
+	c.consumer = parsed.Consumer
+	c.subjectTail = parsed.Rest
 	if c.api == apiCreate || c.api == apiUpdate {
 		c.config = semantics.ParseConfig([]byte(c.Wire.Data))
 	}
@@ -157,7 +160,8 @@ func (c *call) decodeOutcome() {
 	first := c.Wire.Answers[0]
 	c.answeredAt = cmp.Or(first.At, c.Complete)
 	if status := parseUint(serverStatus(first)); status >= 400 {
-		c.errCode, c.errText = int(status), first.Get("Description")
+		c.errCode = int(status)
+		c.errText = first.Get("Description")
 		return
 	}
 	var body struct {
@@ -172,7 +176,8 @@ func (c *call) decodeOutcome() {
 		return // a stored message or another client's reply, not an API response
 	}
 	if body.Error != nil {
-		c.errCode, c.errText = cmp.Or(body.Error.Code, body.Error.Status), body.Error.Reason
+		c.errCode = cmp.Or(body.Error.Code, body.Error.Status)
+		c.errText = body.Error.Reason
 	}
 	if c.api == apiPublish {
 		c.ack, c.stream = body.pubAck, body.Stream
@@ -193,12 +198,16 @@ func serverStatus(m history.Message) string {
 func (m *model) findEffect(c *call) {
 	end := min(c.answeredAt, max(c.Complete, c.Invoke))
 	c.stable = !m.unstable(span(c.Invoke, end))
-	c.effect, c.Span, c.effectBy = maybe, since(c.Invoke), m.propagationDeadline(end)
+	c.effect = maybe
+	c.Span = since(c.Invoke)
+	c.effectBy = m.propagationDeadline(end)
 	c.propagatedBy = c.effectBy
 	switch {
 	case c.Outcome == history.Failed && c.answeredAt == forever, c.errCode != 0 && c.certainlyRefused(),
 		c.ack.Duplicate && c.stable, c.hasInvalidConfig() && (c.errCode != 0 || c.answeredAt == forever):
-		c.effect, c.Span, c.effectBy = no, never, end
+		c.effect = no
+		c.Span = never
+		c.effectBy = end
 	case c.ack.Duplicate:
 		// With two leaders, one may have reported a duplicate while the other stored the message.
 	case c.api == apiRestore:
@@ -206,7 +215,9 @@ func (m *model) findEffect(c *call) {
 		c.effectBy = m.propagationDeadline(end + semantics.Election)
 		c.propagatedBy = c.effectBy
 	case c.answeredAt != forever && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0):
-		c.effect, c.To, c.effectBy = yes, c.answeredAt, c.answeredAt
+		c.effect = yes
+		c.To = c.answeredAt
+		c.effectBy = c.answeredAt
 	case c.stable && c.answeredAt == forever && c.Outcome != history.OK && c.Invoke < m.auditStart:
 		// A timeout in a stable period means that something is slow for a reason that the history
 		// does not show. Allow as much time as for an election.

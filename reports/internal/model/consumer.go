@@ -122,7 +122,8 @@ func (c *consumer) addCall(x *call) {
 		return
 	}
 	if r, ok := decodeRequest[consumerRequest](x); ok && r.Config != nil {
-		if c.configs.add(x, r.Config); r.Action != "update" {
+		c.configs.add(x, r.Config)
+		if r.Action != "update" {
 			c.creations = append(c.creations, &creation{call: x, config: r.Config})
 		}
 	}
@@ -157,7 +158,8 @@ func (c *consumer) findStateLosses() {
 func (c *consumer) minReplicas(config *consumerConfig) int {
 	n := math.MaxInt
 	for _, s := range c.stream.configs.during(since(c.creations[0].Invoke)) {
-		if n = min(n, s.Replicas); config.Replicas == 0 && config.Durable == "" && !s.Consumes() {
+		n = min(n, s.Replicas)
+		if config.Replicas == 0 && config.Durable == "" && !s.Consumes() {
 			return 1
 		}
 	}

@@ -91,13 +91,15 @@ func (m *model) findPushDeliveries() {
 		// The message was sent after the subscription began. In a stable period, it was also sent
 		// shortly before it arrived.
 		d := &delivery{op.Wire.Message, meta, op, span(subscribedAt[op.Prev], op.Invoke)}
-		if d.Subject = op.Key; !m.unstable(m.withReplicaLag(span(op.Invoke, op.Invoke))) {
+		d.Subject = op.Key
+		if !m.unstable(m.withReplicaLag(span(op.Invoke, op.Invoke))) {
 			d.sent.From = max(d.sent.From, op.Invoke-semantics.WireSpreads)
 		}
 		incarnations := m.incarnations(op.Wire.Account, stream, d.sent)
 		for _, s := range incarnations {
 			if c := s.consumer(name); c != nil {
-				c.deliveries, c.ambiguous = append(c.deliveries, d), c.ambiguous || len(incarnations) > 1
+				c.deliveries = append(c.deliveries, d)
+				c.ambiguous = c.ambiguous || len(incarnations) > 1
 			}
 		}
 	}
@@ -116,7 +118,8 @@ func (c *consumer) findDeliveries() {
 	slices.SortStableFunc(c.deliveries, func(a, b *delivery) int { return cmp.Compare(a.sent.To, b.sent.To) })
 	c.deliveriesBySeq = map[uint64][]*delivery{}
 	for _, d := range c.deliveries {
-		if c.deliveriesBySeq[d.seq] = append(c.deliveriesBySeq[d.seq], d); !c.ambiguous {
+		c.deliveriesBySeq[d.seq] = append(c.deliveriesBySeq[d.seq], d)
+		if !c.ambiguous {
 			during := span(d.sent.From-semantics.WireSpreads, d.sent.To)
 			c.stream.observe(observation{Message: d.Message, seq: d.seq, op: d.op, during: during, timestamp: d.timestamp,
 				upToDate: !c.unstable(during), noPayload: d.Get("Nats-Msg-Size") != ""})
@@ -181,7 +184,8 @@ func (c *consumer) checkDeliveries() {
 
 // checkSelection checks d against the consumer's filters, start position and headers_only setting.
 func (c *consumer) checkSelection(d *delivery) {
-	e, evidence := c.stream.entry(d.seq), []*history.Op{d.op}
+	e := c.stream.entry(d.seq)
+	evidence := []*history.Op{d.op}
 	if e == nil || c.ambiguous {
 		return
 	}
@@ -219,11 +223,13 @@ func (c *consumer) checkRedelivery(d *delivery) {
 	c.require(ackedRedelivered, acked == nil, append(ops(acked), d.op),
 		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.replayDelayHint(d, acked))
 
-	consumerSeqs, from := map[uint64]bool{d.consumerSeq: true}, d.sent.From
+	consumerSeqs := map[uint64]bool{d.consumerSeq: true}
+	from := d.sent.From
 	for _, o := range c.deliveriesBySeq[d.seq] {
 		if between := (span(o.sent.From, d.sent.To)); o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To &&
 			c.tracksDeliveries(between) {
-			consumerSeqs[o.consumerSeq], from = true, min(from, o.sent.From)
+			consumerSeqs[o.consumerSeq] = true
+			from = min(from, o.sent.From)
 			if o.count > 0 && o.count+1 == d.count && !c.unstable(between) {
 				c.checkAckWait(o, d)
 			}

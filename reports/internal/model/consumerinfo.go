@@ -206,10 +206,13 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 		info.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.creations[0].Invoke < c.auditStart {
 		return
 	}
-	least, most, during := 0, 0, c.withReplicaLag(info.Span)
+	least := 0
+	most := 0
+	during := c.withReplicaLag(info.Span)
 	for _, e := range c.stream.entries {
 		if e.seq > info.Delivered.StreamSeq && e.mayBePresent(during) && c.maySelect(e, during) {
-			if most++; e.mustBePresent(during) && c.mustDeliver(e, info.To) {
+			most++
+			if e.mustBePresent(during) && c.mustDeliver(e, info.To) {
 				least++
 			}
 		}
@@ -229,10 +232,12 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	if !c.tracksDeliveries(span(c.creations[0].Invoke, info.To)) || info.Config.Paced() {
 		return
 	}
-	seen, unacked := map[uint64]bool{}, map[uint64]bool{}
+	seen := map[uint64]bool{}
+	unacked := map[uint64]bool{}
 	for _, d := range c.deliveries {
 		if d.consumerSeq <= info.Delivered.ConsumerSeq {
-			if seen[d.consumerSeq] = true; c.confirmedAck(d.seq, info.Span) == nil {
+			seen[d.consumerSeq] = true
+			if c.confirmedAck(d.seq, info.Span) == nil {
 				unacked[d.seq] = true
 			}
 		}

@@ -37,7 +37,8 @@ func (s *creation) lastKey(e *entry) string {
 // removals have been recorded.
 func (c *consumer) findLastSequences() {
 	for _, s := range c.creations {
-		s.certainLast, s.possibleLast = map[string]uint64{}, map[string]uint64{}
+		s.certainLast = map[string]uint64{}
+		s.possibleLast = map[string]uint64{}
 		during := c.withReplicaLag(s.window())
 		for _, e := range c.stream.entries {
 			if e.Subject != "" && s.config.Selects(e.Subject) && e.mustBePresent(during) {
@@ -168,8 +169,10 @@ func (s *stream) noteRetentionRemovals() {
 	if i < 0 {
 		return
 	}
-	queue, hidden := s.configs[i].value.Retention == semantics.WorkQueue, s.hasHiddenConsumers()
-	alwaysConsumes, copied := s.configs.always(since(0), (*streamConfig).Consumes), len(s.copyLinks()) > 0
+	queue := s.configs[i].value.Retention == semantics.WorkQueue
+	hidden := s.hasHiddenConsumers()
+	alwaysConsumes := s.configs.always(since(0), (*streamConfig).Consumes)
+	copied := len(s.copyLinks()) > 0
 	for _, e := range s.entries {
 		when := since(e.stored.From)
 		switch {
@@ -244,7 +247,8 @@ func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
 		!c.tracksDeliveries(span(0, info.To)) {
 		return limited
 	}
-	seen, maxDeliveries := map[uint64]bool{}, len(c.deliveriesBySeq[e.seq])
+	seen := map[uint64]bool{}
+	maxDeliveries := len(c.deliveriesBySeq[e.seq])
 	for _, d := range c.deliveries {
 		if d.consumerSeq <= info.Delivered.ConsumerSeq {
 			seen[d.consumerSeq] = true
@@ -273,7 +277,8 @@ func (s *stream) drainedAt(e *entry, queue bool) int64 {
 		if c.ever((*consumerConfig).GivesUp) && c.confirmedAck(e.seq, last.Span) == nil {
 			return forever // a message that has reached max_deliver stays in the stream
 		}
-		t, taken = max(t, last.answeredAt), true
+		t = max(t, last.answeredAt)
+		taken = true
 	}
 	if queue && !taken {
 		return forever

@@ -31,7 +31,8 @@ func hasRewritableHeader(m history.Message) bool {
 // from another publish means that the sequence was reused; any other difference means that the
 // content changed.
 func (s *stream) compareWithPublish(e *entry, x observation) {
-	sent, evidence := e.publish.Wire.Message, []*history.Op{e.publish.Op, x.op}
+	sent := e.publish.Wire.Message
+	evidence := []*history.Op{e.publish.Op, x.op}
 	if !x.noPayload && x.Data != sent.Data && len(s.publishesByPayload[x.Data]) > 0 {
 		s.require(sequenceReused, false, evidence, "%v has another message at sequence %d than the one that it acknowledged.",
 			s, e.seq)
@@ -69,7 +70,8 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 
 // matchPublishesByPayload finds the publish of each observed entry that no ack explains.
 func (s *stream) matchPublishesByPayload() {
-	placed, streamCalls := map[*history.Op]*entry{}, map[*history.Op]*call{}
+	placed := map[*history.Op]*entry{}
+	streamCalls := map[*history.Op]*call{}
 	for _, c := range s.allCalls() {
 		streamCalls[c.Op] = c
 	}
@@ -168,7 +170,8 @@ func (s *stream) checkSequenceGaps(unexplained []*entry) {
 	if s.mayGenerate() {
 		return
 	}
-	available, skipped := len(s.unplaced), s.maxPurgeSeq()
+	available := len(s.unplaced)
+	skipped := s.maxPurgeSeq()
 	for _, v := range s.configs { // any of the create requests may have taken effect
 		skipped = max(skipped, v.value.FirstSeq)
 	}

@@ -96,11 +96,13 @@ func (s *stream) firstWriteTime() int64 {
 func (s *stream) configEvents(from int64) (events []pastEvent) {
 	settings := func(c *streamConfig) map[string]string {
 		on := c.Options()
-		on["num_replicas"], on["retention"] = fmt.Sprint(c.Replicas), c.Retention
+		on["num_replicas"] = fmt.Sprint(c.Replicas)
+		on["retention"] = c.Retention
 		return on
 	}
 	for i, v := range s.configs[1:] {
-		before, after := settings(s.configs[i].value), settings(v.value)
+		before := settings(s.configs[i].value)
+		after := settings(v.value)
 		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 		slices.Sort(names)
 		for _, name := range names {
@@ -191,7 +193,8 @@ const forgottenEvictionHint = " A limit had removed it before a restart, and has
 // within the limits again at the given time. A file store forgets such evictions unless it stops
 // cleanly. Their return is still a violation; this list only classifies it.
 func (s *stream) mayReappear(at int64) (entries []*entry) {
-	restarted, now := s.lastOutage(span(0, at), losesMemory), span(min(at, forever-1), min(at, forever-1))
+	restarted := s.lastOutage(span(0, at), losesMemory)
+	now := span(min(at, forever-1), min(at, forever-1))
 	var msgs, bytes int64
 	subjects := map[string]int64{}
 	for _, e := range slices.Backward(s.entries) {

@@ -58,7 +58,8 @@ func (s *stream) links() (links []*link) {
 				continue
 			}
 			l := links[i]
-			l.minStartSeq, l.StartSeq = min(l.minStartSeq, src.StartSeq), max(l.StartSeq, src.StartSeq)
+			l.minStartSeq = min(l.minStartSeq, src.StartSeq)
+			l.StartSeq = max(l.StartSeq, src.StartSeq)
 			l.StartTime = cmp.Or(l.StartTime, src.StartTime)
 		}
 	}
@@ -78,8 +79,9 @@ func (s *stream) copyLinks() (links []*link) {
 // copy's internal consumer acks the messages that it selects. In a copy, a message expires by the
 // TTL that it had in the origin.
 func (s *stream) noteCopyRemovals() {
-	consumed, copiers, expiring := s.configs.ever(wholeRun, (*streamConfig).Consumes), s.copyLinks(),
-		s.mayCopyHeader(headerTTL)
+	consumed := s.configs.ever(wholeRun, (*streamConfig).Consumes)
+	copiers := s.copyLinks()
+	expiring := s.mayCopyHeader(headerTTL)
 	for _, e := range s.entries {
 		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
 		mayBeAcked := consumed && slices.ContainsFunc(copiers, selects)
@@ -306,7 +308,9 @@ func (l *link) startPosition() position {
 // checkMirror checks a mirror's contents, gaps and progress. If the start position is unknown, the
 // first entry that can be traced takes its place.
 func (l *link) checkMirror() {
-	s, from, final := l.copy, l.startPosition(), l.copy.auditInventory()
+	s := l.copy
+	from := l.startPosition()
+	final := l.copy.auditInventory()
 	for _, e := range s.entries {
 		if e.Subject != "" {
 			if at := l.traceToOrigin(e, e.seq); from.origin == nil && len(l.origins) == 1 {
@@ -346,7 +350,8 @@ func (l *link) checkMirrorGaps(from position, final inventory) {
 // checkSource checks the entries that came from one source, in order. An entry that no client
 // observed may have come from this source too, so no gap is reported across such an entry.
 func (l *link) checkSource() {
-	s, final := l.copy, l.copy.auditInventory()
+	s := l.copy
+	final := l.copy.auditInventory()
 	var last position
 	var lastEntry *entry
 	// A stream that no longer has its first message starts a source by time.
@@ -368,7 +373,9 @@ func (l *link) checkSource() {
 		if at.origin != nil && at.origin == last.origin && l.remembersCopying(lastEntry, s.storedBy(e)) {
 			l.checkSourceStep(last, at, e, lastIsCertain)
 		}
-		last, lastEntry, lastIsCertain = at, e, true
+		last = at
+		lastEntry = e
+		lastIsCertain = true
 	}
 	if !lastIsCertain || last.origin == nil || final.call == nil {
 		return
@@ -398,7 +405,8 @@ func (l *link) remembersCopying(e *entry, at int64) bool {
 	if e == nil {
 		return true
 	}
-	s, between := l.copy, span(e.stored.From, at)
+	s := l.copy
+	between := span(e.stored.From, at)
 	return l.configuredThroughout(between) &&
 		(e.removed.From > at || s.versionAtLeast("v2.15.0") && !s.mayHaveCrashed(between))
 }
@@ -432,7 +440,8 @@ func (l *link) checkSourceStep(last, at position, e *entry, lastIsCertain bool) 
 // checkCaughtUp checks that the origin had no required message after position last when the copy's
 // inventory was taken.
 func (l *link) checkCaughtUp(last position, final inventory) {
-	s, now := l.copy, final.call.window()
+	s := l.copy
+	now := final.call.window()
 	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
 	if s.mayRejectInternal() || !last.origin.existedThroughout(span(s.auditStart, now.To)) ||
 		!l.configuredThroughout(now) ||

@@ -75,7 +75,9 @@ func (s *coreSubscription) receiverID() string {
 // expectedSubject returns the subject under which the subscription should receive a message, after
 // any import, or "" if it must not receive the message.
 func (s *coreSubscription) expectedSubject(sent *history.Op) string {
-	subject, from, to := sent.Key, sent.Wire.Account, s.Wire.Account
+	subject := sent.Key
+	from := sent.Wire.Account
+	to := s.Wire.Account
 	switch {
 	case from == to:
 	case to == peerAccount && history.Matches(exportedStream, subject):
@@ -139,10 +141,12 @@ func (m *model) collectCoreTraffic() *coreTraffic {
 	for _, op := range ops {
 		switch s := subs[op.Prev]; {
 		case op.Kind == history.Sent:
-			c.sent, c.sentByPayload[op.Wire.Data] = append(c.sent, op), op
+			c.sent = append(c.sent, op)
+			c.sentByPayload[op.Wire.Data] = op
 		case op.Kind == history.Subscribe:
 			s = &coreSubscription{Op: op, unsubscribedAt: forever}
-			c.subs, subs[uint64(op.ID)] = append(c.subs, s), s
+			c.subs = append(c.subs, s)
+			subs[uint64(op.ID)] = s
 		case s == nil:
 		case op.Kind == history.Unsubscribe:
 			s.unsubscribedAt = op.Invoke

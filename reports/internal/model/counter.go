@@ -58,7 +58,8 @@ func (s *stream) checkCounters() {
 	type step struct{ value, unexplained int64 }
 	last := map[string]step{} // by subject
 	for i, c := range acked {
-		prev, cur := last[c.Key], step{parseInt(c.ack.Value), int64(c.ack.Seq) - int64(i) - 1}
+		prev := last[c.Key]
+		cur := step{parseInt(c.ack.Value), int64(c.ack.Seq) - int64(i) - 1}
 		increment := parseInt(c.Wire.Get(incrementHeader))
 		var candidates []int64
 		for _, o := range uncertain {
@@ -80,7 +81,8 @@ func canSum(sum int64, terms []int64, n int64) bool {
 	}
 	var least, most int64
 	for _, t := range terms {
-		least, most = least+min(t, 0), most+max(t, 0)
+		least = least + min(t, 0)
+		most = most + max(t, 0)
 	}
 	return least <= sum && sum <= most
 }
@@ -96,7 +98,8 @@ func (s *stream) checkSourcedCounters() {
 	want := map[string]int64{}
 	// An increment with an unknown outcome can still arrive during the audit, when its client
 	// reconnects. Each later entry of the subject in a source may be such an increment.
-	unknown, late := map[string][]int64{}, map[string]int64{}
+	unknown := map[string][]int64{}
+	late := map[string]int64{}
 	for _, l := range s.links() {
 		if len(l.origins) != 1 || l.origins[0].mayInherit {
 			return

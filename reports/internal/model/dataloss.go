@@ -204,7 +204,8 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 		namedPeers := 0
 		if info, _ := decodeResponse[streamInfo](c); info.Cluster != nil && info.Cluster.Leader != "" {
 			group := info.Cluster
-			holders, namedPeers = append(holders, group.Leader), 1+len(group.Replicas)
+			holders = append(holders, group.Leader)
+			namedPeers = 1 + len(group.Replicas)
 			for _, r := range group.Replicas {
 				holders = append(holders, r.Name)
 			}

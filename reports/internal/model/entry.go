@@ -95,7 +95,8 @@ func (s *stream) entriesBetween(first, last uint64) []*entry {
 		return nil
 	}
 	base := s.entries[0].seq
-	if first, last = max(first, base), min(last, base+uint64(len(s.entries))-1); first > last {
+	first, last = max(first, base), min(last, base+uint64(len(s.entries))-1)
+	if first > last {
 		return nil
 	}
 	return s.entries[first-base : last-base+1]
@@ -119,10 +120,12 @@ func (e *entry) allowRemoval(window Span) {
 // false if the leader was seen to have the message after the window, in which case only
 // mayLackSince changes.
 func (e *entry) allowEviction(window Span, evictorSeq uint64) bool {
-	if e.mayLackSince = min(e.mayLackSince, window.From); window.To < e.presentAt {
+	e.mayLackSince = min(e.mayLackSince, window.From)
+	if window.To < e.presentAt {
 		return false
 	}
-	e.removed.From, e.firstEvictor = min(e.removed.From, max(window.From, e.presentAt)), min(e.firstEvictor, evictorSeq)
+	e.removed.From = min(e.removed.From, max(window.From, e.presentAt))
+	e.firstEvictor = min(e.firstEvictor, evictorSeq)
 	return true
 }
 
@@ -183,7 +186,9 @@ func (s *stream) findEntries() {
 	s.makeEntries()
 	for _, old := range s.inheritedEntries() {
 		if e := s.entry(old.seq); e != nil {
-			e.inheritedFrom, e.Message, e.stored = old, old.Message, old.stored
+			e.inheritedFrom = old
+			e.Message = old.Message
+			e.stored = old.stored
 		}
 	}
 	for _, c := range s.calls {
@@ -220,7 +225,8 @@ func (s *stream) firstSeq() uint64 {
 
 // makeEntries creates an empty entry for each sequence up to the highest that any client saw.
 func (s *stream) makeEntries() {
-	first, last := s.firstSeq(), uint64(0)
+	first := s.firstSeq()
+	last := uint64(0)
 	note := func(seq uint64, op *history.Op) {
 		if seq < first || seq == maxSeq {
 			return
@@ -315,8 +321,9 @@ func (s *stream) applyObservation(x observation) {
 	if !slices.ContainsFunc(e.observations, complete) && (complete(x) || e.publish == nil) {
 		e.Message = x.Message
 	}
-	e.Subject, e.timestamp, e.observations = cmp.Or(e.Subject, x.Subject), cmp.Or(e.timestamp, x.timestamp),
-		append(e.observations, x)
+	e.Subject = cmp.Or(e.Subject, x.Subject)
+	e.timestamp = cmp.Or(e.timestamp, x.timestamp)
+	e.observations = append(e.observations, x)
 }
 
 // applyRead narrows the entries' times using the highest sequence that a read reached and, for a
@@ -346,7 +353,8 @@ func (s *stream) orderEntries() {
 	var latest *entry // among the entries so far, the one whose publish was sent last
 	for i, e := range s.entries {
 		if e.publish != nil && (latest == nil || e.publish.Invoke > latest.publish.Invoke) {
-			latest, e.stored.From = e, max(e.stored.From, e.publish.Invoke)
+			latest = e
+			e.stored.From = max(e.stored.From, e.publish.Invoke)
 		}
 		if latest != nil {
 			inOrder := s.require(sequenceOrder, latest.publish.Invoke <= e.stored.To, ops(latest.publish, e.publish),
@@ -367,7 +375,9 @@ func (s *stream) orderEntries() {
 // findUnplaced sets s.unplaced and s.unknownTailSince. A publish is unplaced if it may have been
 // stored, either as an entry whose publish is unknown or after the last entry.
 func (s *stream) findUnplaced() {
-	placed, tailFrom, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
+	placed := map[*history.Op]bool{}
+	tailFrom := s.alive.From
+	last := s.firstSeq() - 1
 	var unexplained []*entry
 	for _, e := range s.entries {
 		tailFrom, last = e.stored.From, e.seq
@@ -404,7 +414,8 @@ func (s *stream) findUnplaced() {
 		case c.effectBy >= tailFrom:
 			s.unknownTailSince = min(s.unknownTailSince, max(c.From, tailFrom))
 		case extraSeqs > 0 && c.answeredAt == forever:
-			s.unknownTailSince, extraSeqs = min(s.unknownTailSince, tailFrom), extraSeqs-1
+			s.unknownTailSince = min(s.unknownTailSince, tailFrom)
+			extraSeqs = extraSeqs - 1
 		case !slices.ContainsFunc(unexplained, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
 			continue
 		}
@@ -429,7 +440,8 @@ func (e *entry) sizeIn(memory bool) amount {
 	}
 	payloadKnown := false
 	for _, x := range e.observations {
-		if payloadKnown = payloadKnown || !x.noPayload; payloadKnown && !x.noHeaders &&
+		payloadKnown = payloadKnown || !x.noPayload
+		if payloadKnown && !x.noHeaders &&
 			(x.headerSize > 0 || len(x.Header) == 0) {
 			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
 		}

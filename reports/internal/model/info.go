@@ -58,7 +58,9 @@ func (s *stream) addInfoRead(r *read) {
 	}
 	state := info.State
 	slices.Sort(state.Deleted)
-	r.state, r.reachedSeq, s.reads = state, state.Last, append(s.reads, r)
+	r.state = state
+	r.reachedSeq = state.Last
+	s.reads = append(s.reads, r)
 	first := state.First
 	if state.Msgs == 0 {
 		first = state.Last + 1
@@ -110,7 +112,9 @@ func (s *stream) checkStates() {
 // checkState checks the state in one stream info, and reports whether it is correct. It stops at
 // the first violation.
 func (s *stream) checkState(r *read) bool {
-	state, expected, evidence := r.state, s.tally(r.during), ops(r.call)
+	state := r.state
+	expected := s.tally(r.during)
+	evidence := ops(r.call)
 	next := s.entry(state.Last + 1)
 	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.mayReappear(r.Invoke))) {
 		return s.require(notRemoved, false, evidence, "%v counts a message that was gone.%s", s, forgottenEvictionHint)
@@ -176,7 +180,8 @@ func (s *stream) checkSubjectCounts(r *read) bool {
 	subjects := slices.AppendSeq(slices.Collect(maps.Keys(expected)), maps.Keys(r.state.Subjects))
 	slices.Sort(subjects)
 	for _, subject := range slices.Compact(subjects) {
-		n, allowed := r.state.Subjects[subject], bounds(expected[subject].Least, expected[subject].Most+expected[""].Most)
+		n := r.state.Subjects[subject]
+		allowed := bounds(expected[subject].Least, expected[subject].Most+expected[""].Most)
 		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
 			continue
 		}

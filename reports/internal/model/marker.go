@@ -16,7 +16,8 @@ func (s *stream) markerExposure() map[*entry]int64 {
 	if s.mayInherit || len(s.links()) > 0 || slices.ContainsFunc(s.allCalls(), schedules) {
 		return nil // the stream may have messages on subjects that no request shows
 	}
-	exposedSince, mayBeEmptiedSince := map[*entry]int64{}, map[string]int64{}
+	exposedSince := map[*entry]int64{}
+	mayBeEmptiedSince := map[string]int64{}
 	for _, c := range s.unplaced {
 		mayBeEmptiedSince[s.storedSubject(c)] = 0
 	}

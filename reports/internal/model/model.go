@@ -183,7 +183,8 @@ func (m *model) require(r *Rule, holds bool, evidence []*history.Op, format stri
 	}
 	v := Violation{Rule: r}
 	for _, op := range evidence {
-		v.Ops, v.At = append(v.Ops, op.ID), max(v.At, op.Invoke, op.Complete)
+		v.Ops = append(v.Ops, op.ID)
+		v.At = max(v.At, op.Invoke, op.Complete)
 	}
 	for i, arg := range args {
 		if object, ok := arg.(interface{ title(at int64) string }); ok && v.At > 0 {

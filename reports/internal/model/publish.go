@@ -143,7 +143,8 @@ func (s *stream) checkDeduplication() {
 		}
 		id := e.publish.Wire.Get(headerID)
 		first := last[id]
-		if last[id] = e; first == nil {
+		last[id] = e
+		if first == nil {
 			continue
 		}
 		both := span(first.stored.From, e.stored.To)
@@ -161,7 +162,8 @@ func (s *stream) checkDeduplication() {
 // checkDuplicateAck checks that a duplicate ack refers to a message with the same ID, and that this
 // message was still within the duplicate window.
 func (s *stream) checkDuplicateAck(c *call) {
-	e, id := s.entry(c.ack.Seq), c.Wire.Get(headerID)
+	e := s.entry(c.ack.Seq)
+	id := c.Wire.Get(headerID)
 	if e == nil || e.publish == nil {
 		return
 	}
@@ -234,7 +236,8 @@ func (s *stream) expectedIDMayDiffer(c *call) bool {
 // expectedSeqMayDiffer reports whether the last sequence of the stream or of the subject may have
 // differed from the sequence that publish c expected.
 func (s *stream) expectedSeqMayDiffer(c *call) bool {
-	last, lastSeq := s.lastPossibleEntry(c), s.firstSeq()-1
+	last := s.lastPossibleEntry(c)
+	lastSeq := s.firstSeq() - 1
 	if last != nil {
 		lastSeq = last.seq
 	}
@@ -248,7 +251,8 @@ func (s *stream) expectedSeqMayDiffer(c *call) bool {
 		return false
 	}
 	want, ok := c.expectedSeq(headerExpectedSubjectSeq)
-	filter, expected := s.expectedSubject(c), s.entry(want)
+	filter := s.expectedSubject(c)
+	expected := s.entry(want)
 	if !ok || filter == "" {
 		return true
 	}
@@ -263,7 +267,8 @@ func (s *stream) expectedSeqMayDiffer(c *call) bool {
 // c.
 func (s *stream) mayBeFull(c *call) bool {
 	const maxOverhead = 128 // upper bound on the bytes that a store adds to a message
-	t, countsUncertain := s.tally(c.window()), !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectBy
+	t := s.tally(c.window())
+	countsUncertain := !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectBy
 	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + maxOverhead)
 	return s.configs.ever(c.window(), func(x *streamConfig) bool {
 		subjectMsgs := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most

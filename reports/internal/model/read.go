@@ -118,7 +118,8 @@ func parseHeader(text string) map[string][]string {
 func (s *stream) addDirectGetRead(r *read) {
 	const notFound, endOfBatch = 404, "204"
 	q, understood := decodeRequest[getRequest](r.call)
-	if q.LastFor = cmp.Or(r.subjectTail, q.LastFor); !understood || q.NoHeaders {
+	q.LastFor = cmp.Or(r.subjectTail, q.LastFor)
+	if !understood || q.NoHeaders {
 		return
 	}
 	r.upToDate = r.stable && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
@@ -160,7 +161,9 @@ func (s *stream) mirrorMayRespond() bool {
 func (s *stream) addRead(r *read, q getRequest, complete bool, got ...observation) {
 	malformed := q.malformed()
 	for i, x := range got {
-		x.op, x.during, x.upToDate = r.Op, r.during, r.upToDate
+		x.op = r.Op
+		x.during = r.during
+		x.upToDate = r.upToDate
 		s.require(wrongMessage, malformed || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
 			"%v answered a get with sequence %d, which the request does not select.", s, x.seq)
 		s.observe(x)
@@ -219,7 +222,8 @@ func (q getRequest) absences(got []observation, complete bool) (absences []absen
 		next.startTime = q.Start.UnixNano()
 	}
 	for _, x := range got {
-		absences, next.first = append(absences, absence{next.first, x.seq - 1, next.filter, next.startTime, true}), x.seq+1
+		absences = append(absences, absence{next.first, x.seq - 1, next.filter, next.startTime, true})
+		next.first = x.seq + 1
 	}
 	if complete && (len(got) == 0 || q.Batch > 0) {
 		absences = append(absences, next)

@@ -144,7 +144,8 @@ func (s *stream) noteExpiry() {
 	for _, e := range s.entries {
 		ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 		for _, v := range s.configs {
-			lifetime, storedAt := v.value.Life(ttl), e.stored.From
+			lifetime := v.value.Life(ttl)
+			storedAt := e.stored.From
 			if v.value.Mirror != nil || e.publish == nil && s.mayInherit {
 				storedAt = 0 // the message keeps its original timestamp, which may be older
 			}
@@ -238,10 +239,12 @@ func (s *stream) notePerSubjectEvictions() {
 	if !s.configs.ever(since(0), semantics.MaxPerSubject.On) {
 		return
 	}
-	known, possible := map[string][]*entry{}, map[string][]*entry{}
+	known := map[string][]*entry{}
+	possible := map[string][]*entry{}
 	for _, e := range s.entries {
 		if e.Subject != "" {
-			known[e.Subject], possible[e.Subject] = append(known[e.Subject], e), append(possible[e.Subject], e)
+			known[e.Subject] = append(known[e.Subject], e)
+			possible[e.Subject] = append(possible[e.Subject], e)
 			continue
 		}
 		for subject := range possible {
@@ -305,7 +308,8 @@ func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 			if l.Refuses(v.value) && !updated && !v.value.Copies() {
 				continue // the stream rejects the new message and keeps the old ones
 			}
-			window, room := span(max(last.stored.From, v.applied.From), last.stored.To), l.Of(v.value)
+			window := span(max(last.stored.From, v.applied.From), last.stored.To)
+			room := l.Of(v.value)
 			if updated {
 				window.To = max(window.To, v.setBy.propagatedBy)
 			}
@@ -314,7 +318,8 @@ func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 				if updated && e.freedBy(window.From) {
 					continue
 				}
-				if room -= weight(l, e).Most; room < 0 {
+				room -= weight(l, e).Most
+				if room < 0 {
 					e.allowEviction(window, last.seq)
 					e.limitReached = e.limitReached || room+overdue < 0
 					if window.From <= e.removed.To && (e.evictableSince == 0 || window.From < e.evictableSince) {
@@ -346,7 +351,8 @@ func (s *stream) noteTailEvictions(present []*entry, l limit) {
 		room -= weight(l, e).Most
 	}
 	for _, e := range slices.Backward(present) {
-		if room -= weight(l, e).Most; room < 0 || s.mayGenerate() {
+		room -= weight(l, e).Most
+		if room < 0 || s.mayGenerate() {
 			e.allowRemoval(since(s.unknownTailSince))
 		}
 	}

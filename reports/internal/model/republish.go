@@ -27,8 +27,11 @@ func (m *model) observeRepublished() {
 		if len(incarnations) != 1 {
 			continue
 		}
-		s, x := incarnations[0], observation{Message: op.Wire.Message, seq: parseUint(op.Wire.Get("Nats-Sequence")), op: op}
-		x.Subject, x.noPayload, x.during = x.Get("Nats-Subject"), x.Get("Nats-Msg-Size") != "", span(s.alive.From, op.Invoke)
+		s := incarnations[0]
+		x := observation{Message: op.Wire.Message, seq: parseUint(op.Wire.Get("Nats-Sequence")), op: op}
+		x.Subject = x.Get("Nats-Subject")
+		x.noPayload = x.Get("Nats-Msg-Size") != ""
+		x.during = span(s.alive.From, op.Invoke)
 		s.observe(x)
 		m.require(republishDiffers, slices.ContainsFunc(s.configs.during(x.during), func(c *streamConfig) bool {
 			return c.Republish != nil && transformsTo(c.Republish.Transform, x.Subject, op.Key)

@@ -112,7 +112,8 @@ func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKno
 	if sch.publish.effect != yes || final.call == nil || s.mayRejectInternal() || s.hadWrongClock() {
 		return
 	}
-	seq, evidence := sch.publish.ack.Seq, ops(sch.publish, final.call)
+	seq := sch.publish.ack.Seq
+	evidence := ops(sch.publish, final.call)
 	switch {
 	case final.contains(seq):
 		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.WireSchedule

@@ -55,7 +55,8 @@ func (m *model) findUnstablePeriods() {
 func (m *model) peerChanges() (all []Span) {
 	peers := map[string]string{}
 	for _, c := range m.calls {
-		key, requested := c.account+" "+c.stream+" "+c.consumer, c.peerSettings()
+		key := c.account + " " + c.stream + " " + c.consumer
+		requested := c.peerSettings()
 		if requested == "" || c.Outcome == history.Failed || c.hasInvalidConfig() {
 			continue
 		}

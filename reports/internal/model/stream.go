@@ -159,9 +159,11 @@ func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
 			merged = append(merged, r)
 		}
 		last := &merged[len(merged)-1]
-		last.window.To, last.confirmedAt, last.propagatedBy = max(last.window.To, r.window.To),
-			min(last.confirmedAt, r.confirmedAt), max(last.propagatedBy, r.propagatedBy)
-		last.dataLoss, last.lossWindow = last.dataLoss || r.dataLoss, max(last.lossWindow, r.lossWindow)
+		last.window.To = max(last.window.To, r.window.To)
+		last.confirmedAt = min(last.confirmedAt, r.confirmedAt)
+		last.propagatedBy = max(last.propagatedBy, r.propagatedBy)
+		last.dataLoss = last.dataLoss || r.dataLoss
+		last.lossWindow = max(last.lossWindow, r.lossWindow)
 	}
 	return merged
 }
@@ -170,7 +172,8 @@ func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
 // stream may have existed. calls holds all calls to one stream name.
 func (m *model) findIncarnations(calls []*call) {
 	var prev *stream
-	opening, unmerged := discontinuity{window: span(-1, -1)}, m.discontinuities(calls)
+	opening := discontinuity{window: span(-1, -1)}
+	unmerged := m.discontinuities(calls)
 	// A sentinel at each end gives the first and the last period their boundaries.
 	for _, next := range append(mergeDiscontinuities(unmerged),
 		discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}) {
@@ -185,7 +188,8 @@ func (m *model) findIncarnations(calls []*call) {
 		}
 		switch {
 		case s.created.From != forever:
-			if s.mayInherit = s.mayInherit || prevMaySurvive; prevMaySurvive {
+			s.mayInherit = s.mayInherit || prevMaySurvive
+			if prevMaySurvive {
 				s.created.From = opening.window.From
 			}
 			// The previous incarnation ended at an earlier deletion, so no entries carry over.
@@ -193,11 +197,14 @@ func (m *model) findIncarnations(calls []*call) {
 				s.prev = nil
 			}
 			s.alive = span(s.created.From, next.propagatedBy)
-			m.streams, prev = append(m.streams, s), s
+			m.streams = append(m.streams, s)
+			prev = s
 		case prevMaySurvive:
 			// Nothing created the stream in this period, but its deletion may have failed. Extend the
 			// previous incarnation instead of adding one.
-			prev.deleted.To, prev.alive.To, prev.goneBy = next.confirmedAt, next.propagatedBy, s.goneBy
+			prev.deleted.To = next.confirmedAt
+			prev.alive.To = next.propagatedBy
+			prev.goneBy = s.goneBy
 		}
 		opening = next
 	}
