@@ -100,7 +100,6 @@ func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bo
 // checkMessageDeletion checks that a message deletion fails with "not found" only if the message
 // may have been absent.
 func (s *stream) checkMessageDeletion(c *call) {
-	const errNoSequence = 10043
 	notFound := c.errCode == errNoSequence || c.errCode == errMsgDelete && strings.Contains(c.errText, "no message found")
 	if e := s.deletionTarget(c); e != nil && c.stable && notFound {
 		s.require(ackedMissing, !e.mustBePresent(c.window()), ops(e.publish, c),
@@ -195,9 +194,9 @@ func (s *stream) checkLiveness() {
 // stalled reports whether the call got no response, or an error that means the stream is
 // unavailable. A stream that is merely full has not stalled.
 func (c *call) stalled() bool {
-	const sequenceMismatch, offline = 10063, 10118
-	return c.answeredAt == forever || slices.Contains([]int{errUnavailable, sequenceMismatch, offline}, c.errCode) ||
-		c.errCode == errStore && !strings.HasPrefix(c.errText, "maximum")
+	unavailable := slices.Contains([]int{errUnavailable, errSequenceMismatch, errStreamOffline}, c.errCode)
+	storeFailed := c.errCode == errStore && !strings.HasPrefix(c.errText, "maximum")
+	return c.answeredAt == forever || unavailable || storeFailed
 }
 
 // failureText describes why the call failed, for the text of a violation.

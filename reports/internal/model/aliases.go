@@ -19,6 +19,9 @@ const forever = semantics.Forever
 // never is the span of an event that certainly did not happen.
 var never = since(forever)
 
+// wholeRun is the span of the entire history.
+var wholeRun = since(0)
+
 func span(from, to int64) Span        { return semantics.Between(from, to) }
 func since(t int64) Span              { return semantics.Since(t) }
 func later(t, d int64) int64          { return semantics.Later(t, d) }

@@ -159,7 +159,7 @@ func (c *call) decodeOutcome() {
 	}
 	first := c.Wire.Answers[0]
 	c.answeredAt = cmp.Or(first.At, c.Complete)
-	if status := parseUint(serverStatus(first)); status >= 400 {
+	if status := parseUint(serverStatus(first)); status >= firstErrorStatus {
 		c.errCode = int(status)
 		c.errText = first.Get("Description")
 		return
@@ -202,9 +202,14 @@ func (m *model) findEffect(c *call) {
 	c.Span = since(c.Invoke)
 	c.effectBy = m.propagationDeadline(end)
 	c.propagatedBy = c.effectBy
+
+	unanswered := c.answeredAt == forever
+	failedInClient := c.Outcome == history.Failed && unanswered
+	refused := c.errCode != 0 && c.certainlyRefused()
+	deduplicated := c.ack.Duplicate && c.stable
+	invalid := c.hasInvalidConfig() && (c.errCode != 0 || unanswered)
 	switch {
-	case c.Outcome == history.Failed && c.answeredAt == forever, c.errCode != 0 && c.certainlyRefused(),
-		c.ack.Duplicate && c.stable, c.hasInvalidConfig() && (c.errCode != 0 || c.answeredAt == forever):
+	case failedInClient, refused, deduplicated, invalid:
 		c.effect = no
 		c.Span = never
 		c.effectBy = end
@@ -214,37 +219,55 @@ func (m *model) findEffect(c *call) {
 		// The response only starts the restore. The snapshot is uploaded afterwards.
 		c.effectBy = m.propagationDeadline(end + semantics.Election)
 		c.propagatedBy = c.effectBy
-	case c.answeredAt != forever && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0):
+	case !unanswered && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0):
 		c.effect = yes
 		c.To = c.answeredAt
 		c.effectBy = c.answeredAt
-	case c.stable && c.answeredAt == forever && c.Outcome != history.OK && c.Invoke < m.auditStart:
+	case c.stable && unanswered && c.Outcome != history.OK && c.Invoke < m.auditStart:
 		// A timeout in a stable period means that something is slow for a reason that the history
 		// does not show. Allow as much time as for an election.
-		c.effectBy = m.propagationDeadline(end + semantics.Election) // something is slow that no event tells of
+		c.effectBy = m.propagationDeadline(end + semantics.Election)
 		c.propagatedBy = c.effectBy
 	}
 }
 
 // JetStream error codes (err_code).
 const (
-	errUnavailable        = 10008
-	errNoMessage          = 10037
-	errTooLarge           = 10054
-	errMsgDelete          = 10057
-	errNameInUse          = 10058
-	errNoStream           = 10059
-	errWrongStream        = 10060
-	errWrongLastID        = 10070
-	errWrongLastSeq       = 10071
-	errStore              = 10077
-	errSealed             = 10109
-	errPurge              = 10110
-	errRollup             = 10111
-	errDuplicateInProcess = 10158
-	errWrongLastUnknown   = 10164
-	errInvalidTTL         = 10165
-	errTTLDisabled        = 10166
+	errBadRequest           = 10003
+	errUnavailable          = 10008
+	errConsumerCreateFailed = 10012
+	errNoConsumer           = 10014
+	errInvalidJSON          = 10025
+	errNoMessage            = 10037
+	errNoSequence           = 10043
+	errCreateFailed         = 10049
+	errDeleteFailed         = 10050
+	errGeneral              = 10051
+	errTooLarge             = 10054
+	errMsgDelete            = 10057
+	errNoStream             = 10059
+	errWrongStream          = 10060
+	errSequenceMismatch     = 10063
+	errUpdateFailed         = 10069
+	errWrongLastID          = 10070
+	errWrongLastSeq         = 10071
+	errStore                = 10077
+	errSealed               = 10109
+	errRollup               = 10111
+	errStreamOffline        = 10118
+	errConsumerOffline      = 10119
+	errDuplicateInProcess   = 10158
+	errWrongLastUnknown     = 10164
+	errInvalidTTL           = 10165
+	errTTLDisabled          = 10166
+)
+
+// Codes of status messages. A status from firstErrorStatus on is an error, and is stored in
+// call.errCode.
+const (
+	firstErrorStatus   = 400
+	statusNotFound     = 404
+	statusNoResponders = 503
 )
 
 // certainlyRefused reports whether the call's error proves that it had no effect.
@@ -253,12 +276,11 @@ const (
 // response. So most errors are proof only in a stable period. Some are never proof, because a
 // single replica may send them after the request has been committed.
 func (c *call) certainlyRefused() bool {
-	const badRequest, invalidJSON, createFailed, deleteFailed, updateFailed = 10003, 10025, 10049, 10050, 10069
-	const general, consumerCreateFailed, offline, consumerOffline, noResponders = 10051, 10012, 10118, 10119, 503
 	switch c.errCode {
-	case badRequest, invalidJSON, errWrongStream, errInvalidTTL, noResponders:
+	case errBadRequest, errInvalidJSON, errWrongStream, errInvalidTTL, statusNoResponders:
 		return true
-	case errUnavailable, createFailed, deleteFailed, updateFailed, general, consumerCreateFailed, offline, consumerOffline:
+	case errUnavailable, errCreateFailed, errDeleteFailed, errUpdateFailed, errGeneral, errConsumerCreateFailed,
+		errStreamOffline, errConsumerOffline:
 		return false
 	}
 	return c.stable

@@ -30,7 +30,8 @@ const (
 	apiReset          = "CONSUMER.RESET"
 )
 
-const errNoConsumer = 10014
+// ephemeralInactiveThreshold is nats-server's default inactive threshold for ephemeral consumers.
+const ephemeralInactiveThreshold = int64(5 * time.Second)
 
 // A consumer stands for all consumers that had one name in one stream incarnation.
 type consumer struct {
@@ -170,11 +171,11 @@ func (c *consumer) minReplicas(config *consumerConfig) int {
 }
 
 // ever reports whether pred holds for any configuration that the consumer may have had.
-func (c *consumer) ever(pred func(*consumerConfig) bool) bool { return c.configs.ever(since(0), pred) }
+func (c *consumer) ever(pred func(*consumerConfig) bool) bool { return c.configs.ever(wholeRun, pred) }
 
 // always reports whether pred holds for every configuration that the consumer may have had.
 func (c *consumer) always(pred func(*consumerConfig) bool) bool {
-	return c.configs.always(since(0), pred)
+	return c.configs.always(wholeRun, pred)
 }
 
 // keepsState reports whether the consumer must have kept its committed state for the whole span.
@@ -216,9 +217,9 @@ func (c *consumer) earliestEnd(t int64) int64 {
 func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 	limit := int64(forever)
 	if config.Durable == "" {
-		limit = int64(5 * time.Second)
+		limit = ephemeralInactiveThreshold
 	}
-	for _, s := range c.stream.configs.during(since(0)) {
+	for _, s := range c.stream.configs.during(wholeRun) {
 		var inherited consumerConfig
 		if json.Unmarshal(s.Fields["consumer_limits"], &inherited) == nil && inherited.Inactive > 0 {
 			limit = min(limit, inherited.Inactive)

@@ -35,8 +35,13 @@ func parseAckSubject(subject string) (stream, consumer string, meta deliveryMeta
 	if x.api != apiAck || len(tokens) < 5 {
 		return "", "", meta, false
 	}
-	return x.stream, x.consumer, deliveryMeta{parseUint(tokens[0]), parseUint(tokens[1]), parseUint(tokens[2]),
-		int64(parseUint(tokens[3]))}, true
+	meta = deliveryMeta{
+		count:       parseUint(tokens[0]),
+		seq:         parseUint(tokens[1]),
+		consumerSeq: parseUint(tokens[2]),
+		timestamp:   int64(parseUint(tokens[3])),
+	}
+	return x.stream, x.consumer, meta, true
 }
 
 // A delivery is a message that a consumer sent to a client.
@@ -226,8 +231,8 @@ func (c *consumer) checkRedelivery(d *delivery) {
 	consumerSeqs := map[uint64]bool{d.consumerSeq: true}
 	from := d.sent.From
 	for _, o := range c.deliveriesBySeq[d.seq] {
-		if between := (span(o.sent.From, d.sent.To)); o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To &&
-			c.tracksDeliveries(between) {
+		between := span(o.sent.From, d.sent.To)
+		if o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To && c.tracksDeliveries(between) {
 			consumerSeqs[o.consumerSeq] = true
 			from = min(from, o.sent.From)
 			if o.count > 0 && o.count+1 == d.count && !c.unstable(between) {
@@ -278,7 +283,7 @@ func (c *consumer) checkPause(d *delivery) {
 	state, ok := decodeResponse[struct {
 		Remaining int64 `json:"pause_remaining"`
 	}](pause)
-	if between := (span(pause.From, d.sent.To)); ok && !c.unstable(between) && c.keepsState(between) {
+	if between := span(pause.From, d.sent.To); ok && !c.unstable(between) && c.keepsState(between) {
 		c.require(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
 			"%v delivered sequence %d while it was paused.", c, d.seq)
 	}

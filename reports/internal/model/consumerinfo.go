@@ -155,8 +155,7 @@ func (c *consumer) checkInfo(info consumerInfo) {
 
 // checkAckFloor checks that every required message at or below the ack floor was acked. If the
 // consumer is idle at the end of the audit, that applies to all messages stored before the audit.
-// The rule holds
-// even for a stale response.
+// The rule holds even for a stale response.
 func (c *consumer) checkAckFloor(info consumerInfo) {
 	last, _ := c.lastAuditInfo()
 	drained := info.call == last.call && info.idle()
@@ -170,8 +169,8 @@ func (c *consumer) checkAckFloor(info consumerInfo) {
 		if !passed || !inStream || !c.mustDeliver(e, info.To) {
 			continue
 		}
-		if !c.require(consumerSkipped, c.mayBeDoneSince(e, info.To) <= info.To ||
-			c.mayHaveExhausted(e, info), ops(e.publish, info.call),
+		mayBeDone := c.mayBeDoneSince(e, info.To) <= info.To || c.mayHaveExhausted(e, info)
+		if !c.require(consumerSkipped, mayBeDone, ops(e.publish, info.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
 			len(c.deliveriesBySeq[e.seq]), hint+c.stream.expiryHint(e, info.To)) {
 			return
@@ -187,8 +186,8 @@ func (c *consumer) checkPosition(info consumerInfo) {
 		if !d.sent.Before(lagged) || !c.tracksDeliveries(span(d.sent.From, info.To)) {
 			continue
 		}
-		c.require(consumerRewound, info.Delivered.ConsumerSeq >= d.consumerSeq &&
-			info.Delivered.StreamSeq >= d.seq, []*history.Op{d.op, info.Op},
+		covered := info.Delivered.ConsumerSeq >= d.consumerSeq && info.Delivered.StreamSeq >= d.seq
+		c.require(consumerRewound, covered, []*history.Op{d.op, info.Op},
 			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, info.Delivered.StreamSeq, d.seq)
 		if acked := c.confirmedAck(d.seq, lagged); acked != nil && info.Invoke >= c.auditStart && info.AckPending == 0 &&
 			!c.ever((*consumerConfig).GivesUp) {
@@ -245,9 +244,9 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	lost := int(info.Delivered.ConsumerSeq) - len(seen)
 	var missing []*entry
 	for _, e := range c.stream.entries {
-		if e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0 && e.stored.To != forever &&
-			info.To < e.removed.From &&
-			c.mustDeliver(e, info.To) {
+		passedUnseen := e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0
+		inStream := e.stored.To != forever && info.To < e.removed.From
+		if passedUnseen && inStream && c.mustDeliver(e, info.To) {
 			missing = append(missing, e)
 		}
 	}

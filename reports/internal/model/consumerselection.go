@@ -69,8 +69,8 @@ func (c *consumer) startIncludes(s *creation, e *entry, until int64) certainty {
 	case e.stored.From > s.effectBy && policy != semantics.DeliverByTime:
 		return yes
 	case policy == semantics.DeliverByTime:
-		if after := e.timestamp >= s.config.StartTime.UnixNano(); after ||
-			e.timestamp != 0 && stable && e.stored.Before(during) {
+		after := e.timestamp >= s.config.StartTime.UnixNano()
+		if after || e.timestamp != 0 && stable && e.stored.Before(during) {
 			return certaintyOf(after)
 		}
 	case !stable || !e.stored.Before(during) || s.certainLast == nil:
@@ -171,7 +171,7 @@ func (s *stream) noteRetentionRemovals() {
 	}
 	queue := s.configs[i].value.Retention == semantics.WorkQueue
 	hidden := s.hasHiddenConsumers()
-	alwaysConsumes := s.configs.always(since(0), (*streamConfig).Consumes)
+	alwaysConsumes := s.configs.always(wholeRun, (*streamConfig).Consumes)
 	copied := len(s.copyLinks()) > 0
 	for _, e := range s.entries {
 		when := since(e.stored.From)
@@ -243,8 +243,8 @@ func (c *consumer) allowsRemovalSince(e *entry) int64 {
 // Each consumer sequence that no client received may have been a delivery of e. With ack_all,
 // giving up on a later message also moves the consumer past e.
 func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
-	if limited := c.ever((*consumerConfig).GivesUp); !limited || info.call == nil ||
-		!c.tracksDeliveries(span(0, info.To)) {
+	limited := c.ever((*consumerConfig).GivesUp)
+	if !limited || info.call == nil || !c.tracksDeliveries(span(0, info.To)) {
 		return limited
 	}
 	seen := map[uint64]bool{}

@@ -60,10 +60,10 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	samePayload := x.noPayload || prev.noPayload || x.Data == prev.Data && x.Padding == prev.Padding
 	same := sameSubject && samePayload
 	comparedWithPublish := e.publish != nil && !e.publish.special // which has already reported any difference
-	if s.require(sequenceReused, same ||
-		comparedWithPublish, evidence, "%v gave two different messages for sequence %d.", s, e.seq) {
-		s.require(contentChanged, x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp ||
-			s.mayInherit, evidence,
+	if s.require(sequenceReused, same || comparedWithPublish, evidence,
+		"%v gave two different messages for sequence %d.", s, e.seq) {
+		sameTimestamp := x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp
+		s.require(contentChanged, sameTimestamp || s.mayInherit, evidence,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
 }
@@ -116,9 +116,9 @@ func (s *stream) matchPublishesByPayload() {
 func (s *stream) mayBeGenerated(x observation) bool {
 	republished := x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name
 	sourced := x.noHeaders || x.Get("Nats-Stream-Source") != ""
-	return s.mayInherit || republished || x.Get("Nats-Scheduler") != "" ||
+	return s.mayInherit || republished || x.Get(schedulerHeader) != "" ||
 		slices.ContainsFunc(s.publishesByPayload[x.Data], func(c *call) bool { return c.special }) ||
-		s.configs.ever(since(0), func(c *streamConfig) bool {
+		s.configs.ever(wholeRun, func(c *streamConfig) bool {
 			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
 		})
 }

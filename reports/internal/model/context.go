@@ -80,7 +80,7 @@ func withPastEvents(options string, events []pastEvent, at int64) string {
 
 // firstWriteTime returns the earliest time at which the stream may have had a message, or forever.
 func (s *stream) firstWriteTime() int64 {
-	if s.mayInherit || s.configs.ever(since(0), (*streamConfig).Copies) {
+	if s.mayInherit || s.configs.ever(wholeRun, (*streamConfig).Copies) {
 		return s.alive.From
 	}
 	for _, c := range s.allCalls() {

@@ -35,9 +35,6 @@ func copyRules() []*Rule {
 	return []*Rule{copySkipped, copyDiffers, copyDuplicated, copyStalled, republishDiffers}
 }
 
-// wholeRun is the span of the entire history.
-var wholeRun = span(0, forever)
-
 // A link is the mirror setting or one source of a stream, merged over all versions of the stream's
 // configuration.
 type link struct {
@@ -444,8 +441,7 @@ func (l *link) checkCaughtUp(last position, final inventory) {
 	now := final.call.window()
 	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
 	if s.mayRejectInternal() || !last.origin.existedThroughout(span(s.auditStart, now.To)) ||
-		!l.configuredThroughout(now) ||
-		last.origin.configs.ever(wholeRun, limitsAcks) {
+		!l.configuredThroughout(now) || last.origin.configs.ever(wholeRun, limitsAcks) {
 		return
 	}
 	o := l.firstRequired(last, forever, now.To)

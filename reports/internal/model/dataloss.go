@@ -136,7 +136,8 @@ func (m *model) permittedLosses(calls []*call) (losses []discontinuity) {
 		existed := configActiveSpan(c, calls)
 		add := func(traits history.FaultTraits, lossWindow int64, mayDeleteStream bool) {
 			for _, during := range m.quorumOutages(c.config.Replicas, holders, existed, traits) {
-				losses = append(losses, discontinuity{during, forever, during.To, true, mayDeleteStream, lossWindow})
+				losses = append(losses, discontinuity{window: during, confirmedAt: forever, propagatedBy: during.To,
+					dataLoss: true, mayDeleteStream: mayDeleteStream, lossWindow: lossWindow})
 			}
 		}
 		async := c.config.PersistMode == "async"

@@ -176,7 +176,7 @@ func (e *entry) notePresent(from int64, op *history.Op) {
 // mayGenerate reports whether the stream may have messages that no client published to this
 // incarnation: inherited, mirrored, sourced or scheduled messages, or delete markers.
 func (s *stream) mayGenerate() bool {
-	return s.mayInherit || s.configs.ever(since(0), func(c *streamConfig) bool {
+	return s.mayInherit || s.configs.ever(wholeRun, func(c *streamConfig) bool {
 		return c.Copies() || c.AllowSchedule || c.MarkerTTL > 0
 	})
 }
@@ -209,7 +209,7 @@ func (s *stream) findEntries() {
 		if e.publish == nil && (e.Subject == "" || s.mayInherit && e.inheritedFrom == nil) {
 			// The sequence may be a gap, or its message may have a TTL or a past that the history does
 			// not show. Its absence proves nothing.
-			e.allowRemoval(since(0))
+			e.allowRemoval(wholeRun)
 		}
 	}
 }
@@ -441,8 +441,7 @@ func (e *entry) sizeIn(memory bool) amount {
 	payloadKnown := false
 	for _, x := range e.observations {
 		payloadKnown = payloadKnown || !x.noPayload
-		if payloadKnown && !x.noHeaders &&
-			(x.headerSize > 0 || len(x.Header) == 0) {
+		if payloadKnown && !x.noHeaders && (x.headerSize > 0 || len(x.Header) == 0) {
 			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
 		}
 	}

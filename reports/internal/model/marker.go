@@ -52,8 +52,9 @@ func (s *stream) checkDeleteMarkers() {
 	}
 	for i, e := range s.entries {
 		expiresLater := func(o *entry) bool { return o.mayMatch(e.Subject) && o.expires.To > e.expires.To }
-		if e.publish == nil || e.publish.special || e.stored.From < clientRemovalsEnd || e.expires.To >= final.call.Invoke ||
-			final.contains(e.seq) || s.unstable(span(e.stored.From, e.expires.To)) ||
+		plain := e.publish != nil && !e.publish.special
+		expired := e.stored.From >= clientRemovalsEnd && e.expires.To < final.call.Invoke && !final.contains(e.seq)
+		if !plain || !expired || s.unstable(span(e.stored.From, e.expires.To)) ||
 			slices.ContainsFunc(s.entries[:i], expiresLater) {
 			continue
 		}

@@ -151,11 +151,11 @@ func (s *stream) checkDeduplication() {
 		// A node that restarts or catches up rebuilds its message IDs from the messages that are
 		// still stored, so it may not know the ID of a removed message.
 		mayHaveForgotten := s.unstable(both) && first.mayLackSince <= both.To
-		s.require(storedTwice, mayHaveForgotten || !both.Before(s.wrongClocks) ||
-			s.configs.ever(both, func(c *streamConfig) bool {
-				return both.To-both.From+clockSlack >= c.Duplicates
-			}), ops(first.publish, e.publish), "%v stored one message id at sequences %d and %d, within its duplicate window.",
-			s, first.seq, e.seq)
+		windowMayHavePassed := !both.Before(s.wrongClocks) || s.configs.ever(both, func(c *streamConfig) bool {
+			return both.To-both.From+clockSlack >= c.Duplicates
+		})
+		s.require(storedTwice, mayHaveForgotten || windowMayHavePassed, ops(first.publish, e.publish),
+			"%v stored one message id at sequences %d and %d, within its duplicate window.", s, first.seq, e.seq)
 	}
 }
 

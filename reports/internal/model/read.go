@@ -116,7 +116,7 @@ func parseHeader(text string) map[string][]string {
 // addDirectGetRead decodes a DIRECT.GET call. Any replica may respond to a direct get, so the read
 // is up to date only for an R1 stream.
 func (s *stream) addDirectGetRead(r *read) {
-	const notFound, endOfBatch = 404, "204"
+	const endOfBatch = "204"
 	q, understood := decodeRequest[getRequest](r.call)
 	q.LastFor = cmp.Or(r.subjectTail, q.LastFor)
 	if !understood || q.NoHeaders {
@@ -124,7 +124,7 @@ func (s *stream) addDirectGetRead(r *read) {
 	}
 	r.upToDate = r.stable && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
 	var got []observation
-	complete := r.errCode == notFound && !s.mirrorMayRespond()
+	complete := r.errCode == statusNotFound && !s.mirrorMayRespond()
 	for _, m := range r.Wire.Answers {
 		lastValue := func(name string) string { // a republished message has these headers twice
 			values := append([]string{""}, m.Header[name]...)
@@ -152,7 +152,7 @@ func (s *stream) addDirectGetRead(r *read) {
 // place.
 func (s *stream) mirrorMayRespond() bool {
 	return slices.ContainsFunc(s.streams, func(o *stream) bool {
-		return o.configs.ever(since(0), func(c *streamConfig) bool { return c.Mirror != nil && c.Mirror.Name == s.name })
+		return o.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil && c.Mirror.Name == s.name })
 	})
 }
 
@@ -332,8 +332,7 @@ func (s *stream) reportAbsence(r *read, e *entry, context string) {
 			s.reappearanceHint(e, e.presentAt))
 	case e.presentAt > r.during.To:
 		s.require(ackedMissing, false, append(evidence, e.presentOp),
-			"%v did not find %s, and later had it again.%s", s, what,
-			context)
+			"%v did not find %s, and later had it again.%s", s, what, context)
 	case e.publish != nil && e.publish.effect == yes:
 		s.require(ackedMissing, false, evidence,
 			"%v lost %s, which it had acknowledged and nothing removed.%s", s, what, context)
@@ -353,8 +352,7 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 	s.countCheck(notRemoved)
 	if e.presentAt > e.removed.To {
 		return s.require(notRemoved, false, append(ops(e.publish), e.presentOp),
-			"%v still had sequence %d after %s.%s", s, e.seq,
-			cause, s.reappearanceHint(e, e.presentAt))
+			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.presentAt))
 	}
 	for _, x := range e.observations {
 		if x.upToDate || !strings.Contains(x.op.Key, apiDirectGet) || s.unstable(x.during) {

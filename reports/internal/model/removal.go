@@ -175,7 +175,7 @@ func (s *stream) noteExpiry() {
 // noteRollups records what messages with a Nats-Rollup header may and must remove.
 func (s *stream) noteRollups() {
 	allows := func(c *streamConfig) bool { return c.AllowRollup && !c.DenyPurge }
-	if !s.configs.ever(since(0), allows) && !s.mayCopyHeader(headerRollup) {
+	if !s.configs.ever(wholeRun, allows) && !s.mayCopyHeader(headerRollup) {
 		return
 	}
 	// Copied messages and delete markers can be rollups that no client sent or observed.
@@ -236,7 +236,7 @@ func (s *stream) highestLimit(l limit, during Span) (highest int64) {
 // notePerSubjectEvictions applies max_msgs_per_subject to each subject. An entry with an unknown
 // subject counts toward every subject for "may", and toward none for "must".
 func (s *stream) notePerSubjectEvictions() {
-	if !s.configs.ever(since(0), semantics.MaxPerSubject.On) {
+	if !s.configs.ever(wholeRun, semantics.MaxPerSubject.On) {
 		return
 	}
 	known := map[string][]*entry{}
@@ -250,7 +250,7 @@ func (s *stream) notePerSubjectEvictions() {
 		for subject := range possible {
 			possible[subject] = append(possible[subject], e)
 		}
-		e.allowRemoval(since(0))
+		e.allowRemoval(wholeRun)
 	}
 	for subject := range known {
 		s.noteCertainEvictions(known[subject], semantics.MaxPerSubject)
@@ -261,7 +261,7 @@ func (s *stream) notePerSubjectEvictions() {
 // noteCertainEvictions records, for each of the entries, which older entries limit l must have
 // evicted by the time it was stored.
 func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
-	if !s.configs.ever(since(0), l.On) {
+	if !s.configs.ever(wholeRun, l.On) {
 		return
 	}
 	oldest := 0 // index of the oldest entry that the limit may have kept
@@ -290,7 +290,7 @@ func (e *entry) freedBy(t int64) bool {
 // notePossibleEvictions records which of the entries limit l may evict, either when a newer entry
 // is stored or when a configuration update lowers the limit.
 func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
-	if !s.configs.ever(since(0), l.On) {
+	if !s.configs.ever(wholeRun, l.On) {
 		return
 	}
 	var present []*entry
@@ -362,8 +362,8 @@ func (s *stream) noteTailEvictions(present []*entry, l limit) {
 // removes schedules by itself. schedule.go checks that they fire.
 func (s *stream) noteScheduleRemovals() {
 	for _, e := range s.entries {
-		if e.Get("Nats-Schedule") != "" {
-			e.allowRemoval(since(0))
+		if e.Get(scheduleHeader) != "" {
+			e.allowRemoval(wholeRun)
 		}
 	}
 }

@@ -22,8 +22,7 @@ import (
 // If the deletion timed out, the second incarnation may really be the first one continuing. It is
 // then marked mayInherit, and the rules that need a stream's complete history skip it.
 
-// A stream is one incarnation of a JetStream stream, from its creation to its deletion or the next
-// other discontinuity.
+// A stream is one incarnation of a JetStream stream: its lifetime between two discontinuities.
 type stream struct {
 	*model
 	account, name    string
@@ -53,8 +52,8 @@ type stream struct {
 	unknownTailSince int64
 }
 
-// title describes the stream in a violation, as it was at the given time: "Stream S1 [R3, file,
-// max_msgs]".
+// title describes the stream in a violation, as it was at the given time:
+// "Stream S1 [R3, file, max_msgs]".
 func (s *stream) title(at int64) string { return fmt.Sprintf("Stream %s [%s]", s.name, s.describe(at)) }
 
 func (s *stream) String() string { return s.title(forever) }
@@ -125,7 +124,8 @@ func (m *model) discontinuities(calls []*call) []discontinuity {
 	found := m.permittedLosses(calls)
 	for _, c := range calls {
 		if c.api == apiDelete && c.effect != no && !c.deletionDisproved(calls) {
-			found = append(found, discontinuity{c.window(), c.To, c.propagatedBy, false, true, forever})
+			found = append(found, discontinuity{window: c.window(), confirmedAt: c.To, propagatedBy: c.propagatedBy,
+				mayDeleteStream: true, lossWindow: forever})
 		}
 	}
 	return found
@@ -175,8 +175,8 @@ func (m *model) findIncarnations(calls []*call) {
 	opening := discontinuity{window: span(-1, -1)}
 	unmerged := m.discontinuities(calls)
 	// A sentinel at each end gives the first and the last period their boundaries.
-	for _, next := range append(mergeDiscontinuities(unmerged),
-		discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}) {
+	final := discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}
+	for _, next := range append(mergeDiscontinuities(unmerged), final) {
 		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
 			deleted: span(next.window.From, next.confirmedAt), goneBy: max(next.confirmedAt, next.window.To), prev: prev,
 			startedBy: opening}
@@ -222,11 +222,11 @@ func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, ne
 			s.mayInherit = s.mayInherit || c.api == apiRestore
 		}
 		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.effect == yes
-		if (confirmed || c.provesStreamExists()) && c.To < next.From &&
-			!slices.ContainsFunc(discontinuities, func(r discontinuity) bool {
-				finished := c.From > r.propagatedBy || confirmed && c.From > r.window.To
-				return r.mayDeleteStream && r.window.From < next.From && !finished && !s.survives(r, c.To)
-			}) {
+		mayUndo := func(r discontinuity) bool {
+			finished := c.From > r.propagatedBy || confirmed && c.From > r.window.To
+			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.survives(r, c.To)
+		}
+		if (confirmed || c.provesStreamExists()) && c.To < next.From && !slices.ContainsFunc(discontinuities, mayUndo) {
 			s.created.To = min(s.created.To, max(c.To, opening.To))
 		}
 	}
