@@ -18,8 +18,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-//go:embed script_test.go.txt
-var scriptHelpers []byte
+var (
+	//go:embed script_test.go.txt
+	scriptHelpers []byte
+	//go:embed connections_test.go.txt
+	connectionHelpers []byte
+	//go:embed subscriptions_test.go.txt
+	subscriptionHelpers []byte
+	//go:embed backups_test.go.txt
+	backupHelpers []byte
+)
 
 // A ScriptTest is a finding whose plan has a script, as a Go test that needs only nats.go.
 type ScriptTest struct {
@@ -50,7 +58,8 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	var readme bytes.Buffer
 	_, _ = fmt.Fprintf(&readme, "```\n%s\n```\n\nThis installs the release of nats-server below, and starts it on this "+
 		"machine. `NATS_SERVER=/path/to/nats-server`\ntests another build. A failure that begins with `BUG` is a "+
-		"reproduction.\n\n", "go test -mod=mod -v -count=5 -failfast .")
+		"reproduction. One that begins with `another failure`, such as a step that could not be sent, shows "+
+		"nothing.\n\n", "go test -mod=mod -v -count=5 -failfast .")
 	if len(w.omitted) > 0 {
 		readme.WriteString("**The test cannot report a bug until you add these parts by hand, and remove `c.omitted` and " +
 			"`t.Skip` from\n`reproduce_test.go`:**\n\n")
@@ -67,7 +76,8 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 		return nil, err
 	}
 	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
-		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers,
+		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers, "connections_test.go": connectionHelpers,
+		"subscriptions_test.go": subscriptionHelpers, "backups_test.go": backupHelpers,
 		"wire_test.go": []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
 	if err := addExpecting(all); err != nil {
 		return nil, err
@@ -133,16 +143,25 @@ type testWriter struct {
 
 	omitted []string // the steps and configuration among script.missing
 	faults  int      // written so far
+
+	earlier       []steps.Step // the steps before the present step
+	justConverged bool         // and no step has placed a stream since
 }
 
 func (w *testWriter) translate() {
 	s := w.Plan.Script
-	w.add("c.begin()\n")
+	w.add("c.begin()")
+	w.connect()
+	w.justConverged = true
 	for i, step := range s.Steps {
 		if step.Line > 0 && (i == 0 || step.Line != s.Steps[i-1].Line) {
 			w.add("// line %d", step.Line)
 		}
+		w.earlier = s.Steps[:i]
 		w.step(step)
+	}
+	if slices.ContainsFunc(s.Steps, func(step steps.Step) bool { return step.Async && step.Written() }) {
+		w.add("c.writtenInFlight.Wait()")
 	}
 	w.omitted = slices.Clone(w.missing)
 	if len(w.omitted) > 0 {
@@ -177,7 +196,22 @@ func (w *testWriter) translate() {
 	}
 }
 
+// connect opens the connections of the written steps.
+func (w *testWriter) connect() {
+	var clients []steps.Client
+	for _, s := range w.Plan.Script.Steps {
+		if s.Written() && !slices.Contains(clients, s.Client) {
+			clients = append(clients, s.Client)
+		}
+	}
+	if len(clients) > 0 {
+		w.add("c.connectWritten(%s)", clientLiterals(clients...))
+	}
+	w.add("\n")
+}
+
 func (w *testWriter) recover() {
+	w.justConverged = len(w.heals) == 0
 	switch {
 	case len(w.heals) > 0:
 	case w.Stalls:
@@ -194,6 +228,11 @@ func (w *testWriter) step(s steps.Step) {
 			w.add("time.Sleep(%d * time.Millisecond)", ms)
 		}
 	case steps.Converge:
+		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
+		if s.Written() && len(w.heals) > 0 && w.earlier[len(w.earlier)-1].Line != s.Line {
+			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
+				"fault first", s.Line))
+		}
 		w.recover()
 	case steps.Intact: // plain nats-server heals nothing
 	case steps.Fault:
@@ -202,19 +241,24 @@ func (w *testWriter) step(s steps.Step) {
 		w.add("%s", w.heals[s.Fault.Label])
 		delete(w.heals, s.Fault.Label)
 	case steps.Subscribe:
-		w.add("c.subscribe(%q, %q, %q, %q, %q)", s.Node, s.Account, s.Subject, s.Queue, s.Ack)
-		w.step(steps.Step{Do: steps.Wait, For: faults.Duration(s.Spreads())})
+		w.add("c.subscribe(request{%s})", fieldsOf(s)+field("queue: %q", s.Queue)+field("ack: %q", s.Ack))
 	case steps.Received:
-		w.add("c.expectReceived(request{%s})", field("subject: %q", s.Subject)+wantOf(s))
+		w.add("c.expectReceived(request{%s})", fieldsOf(s)+w.subscribers(s)+wantOf(s))
 	case steps.Unsubscribe:
-		w.add("c.unsubscribe(%q)", s.Subject)
+		w.add("c.unsubscribe(request{%s})", fieldsOf(s)+w.subscribers(s))
 	case steps.Request, steps.Send:
 		w.request(s)
 	}
 }
 
+// subscribers returns the field that lists the clients whose subscriptions a step refers to.
+func (w *testWriter) subscribers(s steps.Step) string {
+	return fmt.Sprintf("subscribers: []client{%s}, ", clientLiterals(s.Subscribers(w.earlier)...))
+}
+
 func (w *testWriter) inject(s steps.Step) {
 	w.faults++
+	w.justConverged = false
 	f, victims := s.Fault, fmt.Sprint("victims", w.faults)
 	code, plain := signals[f.Verb]
 	group := strings.TrimSuffix(f.Target.Stream+"/"+f.Target.Consumer, "/")
@@ -223,7 +267,7 @@ func (w *testWriter) inject(s steps.Step) {
 		w.lackFault(s)
 		return
 	case f.Verb == "step-down" && group != "" && len(f.Args) == 0:
-		w.add("c.stepDown(%q, %t)", group, s.Line > 0)
+		w.add("c.stepDown(%q, %d)", group, s.Line)
 		w.recover()
 		return
 	case plain && len(f.Target.Nodes) > 0:
@@ -235,6 +279,9 @@ func (w *testWriter) inject(s steps.Step) {
 	default:
 		w.lackFault(s)
 		return
+	}
+	if s.Written() && f.Verb != "wipe" { // only a wipe needs no running daemon
+		w.add("c.checkVictims(%d, %q, %s)", s.Line, f.Verb, victims)
 	}
 	w.add(code[0], victims)
 	w.heals[f.Label] = strings.ReplaceAll(code[1], "%s", victims)
@@ -254,12 +301,16 @@ func (w *testWriter) lackFault(s steps.Step) {
 }
 
 func (w *testWriter) request(s steps.Step) {
+	if w.justConverged && s.Written() && s.Places() && len(w.Plan.Layout().Members()) > 1 {
+		w.justConverged = false
+		w.add("c.awaitPlacement(%s)", clientLiterals(s.Client))
+	}
 	switch call := s.Call(); call.API {
 	case steps.Snapshot:
-		w.add("c.snapshot(%q, %#q)", call.Stream, s.Data)
+		w.add("c.snapshot(%q, request{%s})", call.Stream, transferOf(s)+field("data: %#q", s.Data))
 		return
 	case steps.Restore:
-		w.add("c.restore(%q)", call.Stream)
+		w.add("c.restore(%q, request{%s})", call.Stream, transferOf(s))
 		return
 	case steps.Publish:
 		s.Seq = 0
@@ -271,18 +322,33 @@ func (w *testWriter) request(s steps.Step) {
 	if len(s.Header) > 0 {
 		header = strings.ReplaceAll(fmt.Sprintf("header: %#v, ", s.Header), ":[]string{", ":{")
 	}
-	w.add("c.do(request{%s})", field("subject: %q", s.Subject)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
-		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("node: %q", s.Node)+
-		field("account: %q", s.Account)+field("noReply: %t", s.Do == steps.Send)+field("async: %t", s.Async)+
-		field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness)+field("ack: %q", s.Ack)+wantOf(s))
+	w.add("c.do(request{%s})", fieldsOf(s)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
+		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("noReply: %t", s.Do == steps.Send)+
+		field("async: %t", s.Async)+field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness)+field("ack: %q", s.Ack)+
+		wantOf(s))
+}
+
+// fieldsOf returns the fields that every step of a client has.
+func fieldsOf(s steps.Step) string {
+	return field("line: %d", s.Line) + field("subject: %q", s.Subject) + field("node: %q", s.Node) +
+		field("account: %q", s.Account) + field("optional: %t", s.Optional)
+}
+
+// transferOf returns the fields of a backup or a restore. The default client takes a recorded transfer, and the next
+// step waits for it.
+func transferOf(s steps.Step) string {
+	if !s.Written() {
+		return field("subject: %q", s.Subject)
+	}
+	return fieldsOf(s) + field("async: %t", s.Async)
 }
 
 // wantOf returns the fields of a request that say what its author expects.
 func wantOf(s steps.Step) string {
 	if !s.Wants() {
-		return field("needed: %t", s.Line > 0 && !s.Optional)
+		return ""
 	}
-	code := field("line: %d", s.Line) + field("reads: %t", s.Reads()) + field("gist: %q", s.Want)
+	code := field("reads: %t", s.Reads()) + field("gist: %q", s.Want)
 	if s.Expect == nil {
 		return code
 	}
@@ -301,6 +367,14 @@ func field[T comparable](format string, value T) string {
 		return ""
 	}
 	return fmt.Sprintf(format+", ", value)
+}
+
+func clientLiterals(clients ...steps.Client) string {
+	var all []string
+	for _, c := range clients {
+		all = append(all, "client{"+field("node: %q", c.Node)+field("account: %q", c.Account)+"}")
+	}
+	return strings.Join(all, ", ")
 }
 
 func literals(ids []cluster.NodeID) string {

@@ -3,6 +3,7 @@ package export
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -39,7 +40,8 @@ func TestOnlyATestWithAllFaultsCanReportABug(t *testing.T) {
 			}
 		}
 	}
-	if n := strings.Count(string(scriptHelpers), `"BUG`); n != 1 {
+	all := slices.Concat(scriptHelpers, connectionHelpers, subscriptionHelpers, backupHelpers)
+	if n := strings.Count(string(all), `"BUG`); n != 1 {
 		t.Errorf("%d places report a bug; only clients.bug may, because it knows what the test omits", n)
 	}
 }
