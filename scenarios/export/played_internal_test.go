@@ -24,12 +24,15 @@ var writtenScripts = map[string]struct {
 	file   string
 	output []string
 }{
-	"reconnects": {oneNode + `script:
-- subscribe: news
-- kill: {target: n1, label: down}
+	// The second fault keeps the cluster from converging between the heal and the publish.
+	"reconnects": {threeNodes + `script:
+- {subscribe: news, from: n2}
+- kill: {target: n2, label: down}
+- kill: {target: n3, label: longer}
 - heal: down
-- publish: {subject: news, core: true}
-- {received: news, want: {messages: 1, within: 5s}}`, []string{passes}},
+- {publish: {subject: news, core: true}, from: n2}
+- {received: news, want: {messages: 1, within: 5s}}
+- heal: longer`, []string{passes}},
 
 	"subscribers": {threeNodes + `script:
 - {subscribe: s, from: n2}
