@@ -1,7 +1,22 @@
-// Package absence records why a replica lacks messages.
+// Package absence records why a stream replica lacks messages.
 //
-// A store keeps no trace of most removals, so a deleted message and a lost one look alike. Nearly all absences are
-// removals. A Record therefore lists the others, and only until all replicas agree on them.
+// A store keeps no trace of most removals, so a deleted message and a lost one look alike. Package compare must tell
+// them apart: if two replicas lack a message that the third has, the third copy should go if they deleted it, and
+// must stay if they lost it.
+//
+// Nearly all missing messages were removed on purpose, so a Record lists only the exceptions, and treats every other
+// missing sequence as Removed:
+//
+//   - Lost: at a start, the Raft log showed the message, but the store lacked it and nothing explains its removal.
+//   - Unseen: the replica never stored the message, or dropped it for no known cause. A leader's snapshot, for
+//     example, gives no reasons for the sequences that it lists as deleted.
+//
+// Unseen is the safe answer in case of doubt, because only Removed lets a vote delete another replica's copy. The
+// lists are saved in absent.json in the stream's directory. A sequence stays listed until Settle is called for it,
+// once the replicas agree that it is gone.
+//
+// changes.go classifies removals as they happen. evictions.go additionally tracks the messages that the stream's
+// limits have evicted.
 package absence
 
 import (
@@ -23,53 +38,56 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// Reason is a replica's word on a message that it lacks. Nodes of different releases exchange it: only add values.
+// A Reason says why a replica lacks a message. Nodes of different releases exchange these numbers, so only append
+// new values.
 type Reason int
 
-// The reasons.
+// The reasons for a missing message.
 const (
 	Unknown   Reason = iota // the node runs a release that keeps no record
-	Removed                 // it has applied a deletion, a purge, a limit or an expiry
-	Unseen                  // it never stored the message, or dropped it without a cause that it knows
-	Lost                    // its Raft log shows the message, and nothing that has removed it
-	Unreached               // the replica ends before that sequence
+	Removed                 // the replica applied a deletion, an ack, a purge, a limit or an expiry
+	Unseen                  // it never stored the message, or dropped it for no known cause
+	Lost                    // its Raft log shows the message, and no removal of it
+	Unreached               // the sequence is beyond the replica's last sequence
 )
 
 const (
 	fileName = "absent.json" // in the stream's directory
-	maxSpans = 4096          // of unseen messages, and of evicted ones; older ones merge
+	maxSpans = 4096          // in a set of unseen or evicted sequences; see insertBounded
 )
 
-// Record belongs to one replica of a stream. A nil Record is empty.
+// A Record tracks why one stream replica lacks messages. A nil Record is empty, and supports all methods except Add,
+// Opened and Repeat.
 type Record struct {
 	store     server.StreamStore
 	config    func() server.StreamConfig
 	expiry    *seam.Expiry
-	isolation *sync.RWMutex
-	path      string // "" for a stream in memory
-	repeats   atomic.Bool
+	isolation *sync.RWMutex // see isApplying
+	path      string        // "" for a stream in memory
+	repeating atomic.Bool   // see Repeat
 
-	saving sync.Mutex
-	saved  file
+	saveMu sync.Mutex // guards saved and the file; acquired before mu
+	saved  savedState // the file's current contents
 
-	mu      sync.Mutex
-	gaps    gaps
-	evicted evictions
-	agreed  limits // see Agrees; zero if unknown
-	stored  uint64 // the store has skipped the sequences after this one
+	mu           sync.Mutex
+	gaps         gaps
+	evicted      evictionState
+	agreedLimits limits // see NoteAgreement; zero if unknown
+	lastStored   uint64 // the highest sequence accounted for; the store skipped any later ones, so they are unseen
 }
 
-// file may only gain fields.
-type file struct {
+// savedState is the format of absent.json. Other releases read it, so only add fields.
+type savedState struct {
 	gaps
 
 	Agreed limits `json:"agreed_limits,omitzero"`
 }
 
-func (f file) equal(other file) bool {
+func (f savedState) equal(other savedState) bool {
 	return slices.Equal(f.Lost, other.Lost) && slices.Equal(f.Unseen, other.Unseen) && f.Agreed == other.Agreed
 }
 
+// gaps holds the missing sequences whose reason is not Removed.
 type gaps struct {
 	Lost   seqset.Set `json:"lost,omitempty"`
 	Unseen seqset.Set `json:"unseen,omitempty"`
@@ -79,22 +97,25 @@ func (g gaps) without(s seqset.Set) gaps { return gaps{g.Lost.Without(s), g.Unse
 
 func (g gaps) empty() bool { return len(g.Lost)+len(g.Unseen) == 0 }
 
-// Follow records the changes of a replica from now on. dir is "" for a stream in memory. Unless the server has just
-// opened the stream from its files, what it lacks so far counts as unseen.
+// Follow returns a Record that tracks a replica's changes from now on. dir is the stream's directory, or "" for a
+// stream in memory.
+//
+// If opened is true, the server has just opened the stream from its files, and Follow loads the saved record.
+// Otherwise, or if that record is unreadable, everything that the replica lacks so far counts as unseen.
 func Follow(m seam.Machine, dir string, opened bool) *Record {
 	r := &Record{store: m.Store(), config: m.Config, expiry: m.Expiry(), isolation: m.Isolation()}
 	if dir != "" {
 		r.path = filepath.Join(dir, fileName)
 	}
-	r.stored, r.evicted.limits = r.state().LastSeq, limitsOf(m.Config())
+	r.lastStored, r.evicted.limits = r.state().LastSeq, limitsOf(m.Config())
 	loaded := false
 	if opened {
 		loaded = r.load() == nil
 	}
 	if !loaded {
-		r.addUnseen(r.absent())
+		r.addUnseen(r.missingFromStore())
 	}
-	seam.AfterUpdates(r.store, r.changed)
+	seam.AfterUpdates(r.store, r.onStoreUpdate)
 	return r
 }
 
@@ -103,14 +124,16 @@ func (r *Record) state() (s server.StreamState) {
 	return s
 }
 
-// absent returns all sequences if the store cannot list its messages.
-func (r *Record) absent() seqset.Set {
+// missingFromStore returns the sequences up to the last one that the store lacks. If the store cannot list its
+// messages, it returns all of them.
+func (r *Record) missingFromStore() seqset.Set {
 	all := seqset.Range(1, r.state().LastSeq)
 	held, _ := seqset.InStore(r.store)
 	return all.Without(held)
 }
 
-// Why takes a sequence that the replica lacks.
+// Why returns the reason for a missing message. The caller must know that the replica lacks seq. A nil Record
+// returns Unseen.
 func (r *Record) Why(seq uint64) Reason {
 	if r == nil {
 		return Unseen
@@ -123,13 +146,13 @@ func (r *Record) Why(seq uint64) Reason {
 		return Unreached
 	case r.gaps.Lost.Has(seq):
 		return Lost
-	case seq > r.stored || r.gaps.Unseen.Has(seq):
+	case seq > r.lastStored || r.gaps.Unseen.Has(seq):
 		return Unseen
 	}
 	return Removed
 }
 
-// Lost returns the sequences with that reason. The caller must not change them.
+// Lost returns the sequences whose reason is Lost. The caller must not modify the set.
 func (r *Record) Lost() seqset.Set {
 	if r == nil {
 		return nil
@@ -149,7 +172,7 @@ func (r *Record) HasUnseen() bool {
 	return len(r.gaps.Unseen) > 0
 }
 
-// Add notes what a start has found missing.
+// Add records the messages that were found missing when the stream started.
 func (r *Record) Add(lost, unseen seqset.Set) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -157,19 +180,20 @@ func (r *Record) Add(lost, unseen seqset.Set) {
 	r.addUnseen(unseen)
 }
 
-// Settle takes sequences for removed from now on, because no replica has to keep them.
+// Settle marks sequences as Removed, because a comparison has shown that no replica is to keep them.
 func (r *Record) Settle(gone seqset.Set) error {
 	if r == nil || len(gone) == 0 {
 		return nil
 	}
-	r.saving.Lock()
-	defer r.saving.Unlock()
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
 	last, uneven := r.state().LastSeq, evictsUnevenly(r.config())
 	r.mu.Lock()
 	r.skipTo(min(last, gone[len(gone)-1].Last))
 	r.gaps = r.gaps.without(gone)
 	r.evicted.forget(gone)
-	if uneven { // a replica that applies the log again may keep one of them
+	// Remember them as evicted: a replica that applies the log again may evict differently, and keep one of them.
+	if uneven {
 		r.evicted.settled = seqset.Union(r.evicted.settled, gone)
 	}
 	r.mu.Unlock()
@@ -179,32 +203,34 @@ func (r *Record) Settle(gone seqset.Set) error {
 	return r.save()
 }
 
-// Save makes the record outlast a restart.
+// Save writes the record to disk if it has changed. It does nothing for a stream in memory.
 func (r *Record) Save() error {
 	if r == nil {
 		return nil
 	}
-	r.saving.Lock()
-	defer r.saving.Unlock()
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
 	return r.save()
 }
 
+// save requires r.saveMu.
 func (r *Record) save() error {
 	last := r.state().LastSeq
 	r.mu.Lock()
-	now := file{gaps{r.gaps.Lost, seqset.Union(r.gaps.Unseen, seqset.Range(r.stored+1, last))}, r.agreed}
+	state := savedState{gaps{r.gaps.Lost, seqset.Union(r.gaps.Unseen, seqset.Range(r.lastStored+1, last))}, r.agreedLimits}
 	r.mu.Unlock()
-	if r.path == "" || now.equal(r.saved) {
+	if r.path == "" || state.equal(r.saved) {
 		return nil
 	}
-	content, _ := json.Marshal(now) // numbers
+	content, _ := json.Marshal(state) // cannot fail: it holds only numbers
 	if err := durable.Replace(r.path, content); err != nil {
 		return fmt.Errorf("note the missing messages: %w", err)
 	}
-	r.saved = now
+	r.saved = state
 	return nil
 }
 
+// load reads the saved record. A missing file is an empty record.
 func (r *Record) load() error {
 	content, err := os.ReadFile(r.path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -213,8 +239,8 @@ func (r *Record) load() error {
 	if err := cmp.Or(err, json.Unmarshal(content, &r.saved)); err != nil {
 		return err
 	}
-	r.agreed = r.saved.Agreed
-	absent := r.absent() // a repair may have brought messages back
+	r.agreedLimits = r.saved.Agreed
+	absent := r.missingFromStore() // a repair may have brought messages back
 	r.gaps = gaps{seqset.Union(r.saved.Lost).Within(absent), seqset.Union(r.saved.Unseen).Within(absent)}
 	return nil
 }

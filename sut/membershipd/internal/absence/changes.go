@@ -7,36 +7,45 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// Repeat announces removals that a crash has undone, until done is called.
+// This file classifies a store's changes as they happen.
+//
+// The store's callback says that messages are gone, but not why. A removal is explained if the stream is applying a
+// publish, a deletion or a purge at that moment, or if its limits or expiry can account for it. Any other removal
+// makes the sequence Unseen, as does a sequence that the store skips.
+
+// Repeat makes the record ignore removals until done is called. Use it while repeating removals that a crash has
+// undone, which would otherwise count as unexplained.
 func (r *Record) Repeat() (done func()) {
-	r.repeats.Store(true)
-	return func() { r.repeats.Store(false) }
+	r.repeating.Store(true)
+	return func() { r.repeating.Store(false) }
 }
 
-// changed takes the store's report that it has so many more messages. seq is 0 for several.
-func (r *Record) changed(msgs int64, seq uint64, subject string) {
+// onStoreUpdate is the store's callback. delta is the change in the number of messages, and seq is the affected
+// sequence, or 0 if there may be several.
+func (r *Record) onStoreUpdate(delta int64, seq uint64, subject string) {
 	switch {
-	case msgs > 0:
+	case delta > 0:
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.skipTo(seq - 1)
-		r.stored = max(r.stored, seq)
-	case r.repeats.Load():
+		r.lastStored = max(r.lastStored, seq)
+	case r.repeating.Load():
 	case seq > 0:
 		r.noteEviction(seq)
 		r.removedOne(seq, subject)
 	default:
 		r.noteEviction(0)
-		r.removedSeveral(msgs < 0)
+		r.removedSeveral(delta < 0)
 	}
 }
 
+// removedOne classifies the removal of a single message.
 func (r *Record) removedOne(seq uint64, subject string) {
-	explained := r.applies() || r.limitsExplain(seq, subject)
+	explained := r.isApplying() || r.limitsExplain(seq, subject)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if explained {
-		r.gaps.Unseen.Remove(seq) // spans may have merged across it
+		r.gaps.Unseen.Remove(seq) // insertBounded may have merged spans across it
 	} else {
 		r.addUnseen(seqset.Range(seq, seq))
 	}
@@ -60,13 +69,14 @@ func (r *Record) superseded(seq uint64, subject string) bool {
 	return err == nil && last.Seq > seq
 }
 
-// removedSeveral follows a purge, a lower limit, a leader's snapshot or a truncation. The store does not say which
-// messages are gone.
-func (r *Record) removedSeveral(some bool) {
+// removedSeveral classifies a purge, a lowered limit, a leader's snapshot or a truncation. The store does not say
+// which messages are gone, so an unexplained removal makes all missing sequences unseen, apart from the oldest ones
+// if the limits explain those.
+func (r *Record) removedSeveral(anyRemoved bool) {
 	var unseen seqset.Set
-	state, applies := r.state(), r.applies()
-	if !applies && some {
-		unseen = r.absent()
+	state, applying := r.state(), r.isApplying()
+	if !applying && anyRemoved {
+		unseen = r.missingFromStore()
 		if TrimsFront(r.config()) {
 			unseen = unseen.Within(seqset.Range(state.FirstSeq, state.LastSeq))
 		}
@@ -74,11 +84,11 @@ func (r *Record) removedSeveral(some bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.state().LastSeq < r.stored:
+	case r.state().LastSeq < r.lastStored: // truncated: the sequences will be used again
 		cut := seqset.Range(state.LastSeq+1, seqset.Endless)
-		r.stored, r.gaps = state.LastSeq, r.gaps.without(cut)
+		r.lastStored, r.gaps = state.LastSeq, r.gaps.without(cut)
 		r.evicted.forget(cut)
-	case applies: // a purge may cover what is lost
+	case applying: // a purge may have covered the lost messages, so their loss is no longer proven
 		r.addUnseen(r.gaps.Lost)
 		r.gaps.Lost = nil
 	default:
@@ -86,8 +96,9 @@ func (r *Record) removedSeveral(some bool) {
 	}
 }
 
-// applies reports whether the stream is applying a publish, a deletion or a purge.
-func (r *Record) applies() bool {
+// isApplying reports whether the stream is applying a publish, a deletion or a purge. nats-server holds the stream's
+// isolation lock during each of them.
+func (r *Record) isApplying() bool {
 	idle := r.isolation.TryRLock()
 	if idle {
 		r.isolation.RUnlock()
@@ -100,19 +111,21 @@ func TrimsFront(cfg server.StreamConfig) bool {
 	return cfg.MaxAge > 0 || cfg.Discard == server.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
 }
 
+// skipTo marks the sequences after r.lastStored, up to seq, as unseen. The caller must hold r.mu.
 func (r *Record) skipTo(seq uint64) {
-	if seq > r.stored {
-		r.addUnseen(seqset.Range(r.stored+1, seq))
-		r.stored = seq
+	if seq > r.lastStored {
+		r.addUnseen(seqset.Range(r.lastStored+1, seq))
+		r.lastStored = seq
 	}
 }
 
-func (r *Record) addUnseen(more seqset.Set) { insert(&r.gaps.Unseen, more) }
+func (r *Record) addUnseen(more seqset.Set) { insertBounded(&r.gaps.Unseen, more) }
 
-// insert keeps a set within maxSpans.
-func insert(s *seqset.Set, more seqset.Set) {
-	for _, x := range more {
-		s.Insert(x)
+// insertBounded adds more to s. When s exceeds maxSpans, its older half is merged into one span, so s may then also
+// contain sequences that were never added.
+func insertBounded(s *seqset.Set, more seqset.Set) {
+	for _, span := range more {
+		s.Insert(span)
 		if all := *s; len(all) > maxSpans {
 			all[maxSpans/2].First = all[0].First
 			*s = all[maxSpans/2:]

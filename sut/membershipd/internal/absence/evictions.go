@@ -8,39 +8,56 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// Evictions is a replica's word on what the stream's limits have removed. Nodes of different releases exchange it:
-// only add fields.
+// This file tracks evictions: removals that make room for a new message under max_msgs, max_bytes or
+// max_msgs_per_subject.
+//
+// With some configurations, healthy replicas evict different messages. For example, a write finds replica A at
+// max_msgs, while a TTL has just made room on replica B. A evicts its oldest message, and B keeps it. Package
+// compare uses these records to avoid treating that as damage.
+//
+// Evictions are tracked only in memory. After a restart, a replica can only presume which messages it had evicted.
+
+// Evictions is a replica's report of the messages that the stream's limits have evicted. Nodes of different releases
+// exchange it, so only add fields.
 type Evictions struct {
-	// The replica has evicted these for a new message, or has seen that all replicas lacked them. Spans merge, so
-	// this holds only for sequences that it lacks.
+	// Known holds the sequences that the replica evicted for a new message, or that it saw all replicas lack. Spans
+	// may have been merged, so Known is valid only for sequences that the replica lacks.
 	Known seqset.Set `json:"known,omitempty"`
-	// It had removed these before its start, or has heard that another replica evicted them.
+	// Presumed holds the sequences that the replica had removed before its start, or that another replica reported
+	// as evicted.
 	Presumed seqset.Set `json:"presumed,omitempty"`
-	// It is ready for a healing that brings these back. A release before 0.7.0 wants none.
+	// Wanted holds the sequences that the replica is ready to get back in a resync. Releases before 0.7.0 leave it
+	// empty.
 	Wanted seqset.Set `json:"wanted,omitempty"`
 }
 
-// evictions is the part of a Record behind Evictions. It stays empty while the stream evicts evenly.
-type evictions struct {
-	recent, settled, presumed seqset.Set
+// evictionState is the part of a Record that Evictions reports. It stays empty for streams whose replicas all evict
+// the same messages.
+type evictionState struct {
+	recent   seqset.Set // evicted since the start
+	settled  seqset.Set // missing on all replicas; see Settle
+	presumed seqset.Set // see Evictions.Presumed
 
-	limits  limits // see NoteLimits
-	routine routine
+	limits  limits // as of the last call of Opened or NoteLimits
+	routine routineEvictions
 }
 
-// routine is what a replica has evicted in its ordinary work: by the same limits, and since it was last away.
-type routine struct {
-	at     seqset.Set
+// routineEvictions holds what a replica has evicted in normal operation: under one set of limits, and since its last
+// probation.
+type routineEvictions struct {
+	seqs   seqset.Set
 	limits limits
-	last   time.Time
+	lastAt time.Time
 }
 
+// limits holds the stream limits that evict messages.
 type limits struct {
 	Msgs       int64 `json:"msgs"`
 	Bytes      int64 `json:"bytes"`
 	PerSubject int64 `json:"per_subject"`
 }
 
+// limitsOf ignores max_msgs and max_bytes with "discard: new", where they reject writes instead of evicting.
 func limitsOf(cfg server.StreamConfig) limits {
 	l := limits{PerSubject: cfg.MaxMsgsPer}
 	if cfg.Discard == server.DiscardOld {
@@ -49,47 +66,54 @@ func limitsOf(cfg server.StreamConfig) limits {
 	return l
 }
 
-// ExpiresUnlogged reports whether messages expire out of order, and without an entry. Markers are entries.
+// ExpiresUnlogged reports whether a stream's messages can expire out of order and without a Raft log entry. That is
+// the case with per-message TTLs, unless the stream has delete markers, which go through the log.
 func ExpiresUnlogged(cfg server.StreamConfig) bool {
 	return cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0
 }
 
-// evictsUnevenly reports whether sound replicas can evict different messages. Each removes some messages at a moment
-// of its own, so a write finds one replica at a limit while another has room.
+// evictsUnevenly reports whether healthy replicas can evict different messages. That takes a limit, and removals
+// that each replica performs at its own pace: unlogged expiry, or acks in a work queue or interest stream.
 func evictsUnevenly(cfg server.StreamConfig) bool {
 	l := limitsOf(cfg)
-	counts := l.Msgs > 0 || l.Bytes > 0 || l.PerSubject > 1 // a subject's only message goes in any case
-	return counts && (ExpiresUnlogged(cfg) || cfg.Retention != server.LimitsPolicy)
+	// With one message per subject, the previous message goes on every replica, whether or not it had expired.
+	hasLimit := l.Msgs > 0 || l.Bytes > 0 || l.PerSubject > 1
+	return hasLimit && (ExpiresUnlogged(cfg) || cfg.Retention != server.LimitsPolicy)
 }
 
-// Opened takes the stream's settings at a start, after Add. A store's files do not tell an eviction from another
-// removal. A replica presumes nothing if its limits have changed since it last agreed with the others.
+// Opened initializes the presumed evictions when a stream starts. Call it after Add.
+//
+// A store's files do not distinguish evictions from other removals, so every removed message that a limit could have
+// evicted is presumed evicted. Nothing is presumed if the limits have changed since the replica last agreed with its
+// peers.
 func (r *Record) Opened(cfg server.StreamConfig) {
 	var gone seqset.Set
 	if evictsUnevenly(cfg) {
-		gone = r.absent()
+		gone = r.missingFromStore()
 	}
+	// max_msgs and max_bytes evict only the oldest messages.
 	if cfg.MaxMsgsPer <= 1 {
 		gone = gone.Within(seqset.Range(1, r.state().FirstSeq))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.agreed != (limits{}) && r.agreed != limitsOf(cfg) {
+	if r.agreedLimits != (limits{}) && r.agreedLimits != limitsOf(cfg) {
 		gone = nil
 	}
-	r.evicted = evictions{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
+	r.evicted = evictionState{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
 }
 
-// Agrees follows a comparison that has found nothing wrong with the replica.
-func (r *Record) Agrees() error {
+// NoteAgreement saves the limits under which a comparison has found the replica to agree with its peers. Opened uses
+// them after a restart.
+func (r *Record) NoteAgreement() error {
 	if r == nil || !evictsUnevenly(r.config()) {
 		return nil
 	}
-	r.saving.Lock()
-	defer r.saving.Unlock()
+	r.saveMu.Lock()
+	defer r.saveMu.Unlock()
 	r.mu.Lock()
-	r.agreed = r.evicted.limits
-	known := r.agreed == r.saved.Agreed
+	r.agreedLimits = r.evicted.limits
+	known := r.agreedLimits == r.saved.Agreed
 	r.mu.Unlock()
 	if known {
 		return nil
@@ -97,10 +121,11 @@ func (r *Record) Agrees() error {
 	return r.save()
 }
 
-// noteEviction takes each removal; seq is 0 for several. It leaves out what a replica evicts while its expiry is held:
-// that replica may be full of overdue messages, or may have missed an edit.
+// noteEviction records a removal if it is an eviction. seq is 0 for several messages. It ignores evictions while
+// expiry is suspended, because the replica may then be full of overdue messages, or may have missed a configuration
+// update.
 func (r *Record) noteEviction(seq uint64) {
-	if !r.applies() {
+	if !r.isApplying() {
 		return
 	}
 	cfg := r.config()
@@ -110,48 +135,52 @@ func (r *Record) noteEviction(seq uint64) {
 	state := r.state()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if state.LastSeq <= r.stored { // the store reports a new message after those that it evicts
+	// The store reports evictions before the new message that caused them. So this is an eviction only if the store
+	// has a message that it has not reported yet.
+	if state.LastSeq <= r.lastStored {
 		return
 	}
 	gone := seqset.Range(seq, seq)
-	if seq == 0 { // whole blocks
+	if seq == 0 { // whole blocks were dropped from the front
 		gone = seqset.Range(1, max(state.FirstSeq, 1)-1)
 	}
 	e := &r.evicted
 	if e.routine.limits != limitsOf(cfg) {
-		e.routine = routine{limits: limitsOf(cfg)}
+		e.routine = routineEvictions{limits: limitsOf(cfg)}
 	}
-	e.routine.last = time.Now()
-	insert(&e.routine.at, gone)
-	insert(&e.recent, gone)
+	e.routine.lastAt = time.Now()
+	insertBounded(&e.routine.seqs, gone)
+	insertBounded(&e.recent, gone)
 }
 
-// Routine returns which of these sequences the present limits have evicted, and when they last evicted any.
-func (r *Record) Routine(at seqset.Set) (_ seqset.Set, last time.Time) {
+// RoutineEvictions returns the part of seqs that the current limits have evicted in normal operation, and the time
+// of the latest such eviction.
+func (r *Record) RoutineEvictions(seqs seqset.Set) (_ seqset.Set, last time.Time) {
 	if r == nil {
 		return nil, last
 	}
-	now := limitsOf(r.config())
+	current := limitsOf(r.config())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.evicted.routine.limits != now {
+	if r.evicted.routine.limits != current {
 		return nil, last
 	}
-	return at.Within(r.evicted.routine.at), r.evicted.routine.last
+	return seqs.Within(r.evicted.routine.seqs), r.evicted.routine.lastAt
 }
 
-// BreakRoutine takes a replica that was away. It may have been full only because it had missed some news.
-func (r *Record) BreakRoutine() {
+// ResetRoutine makes the evictions so far count as not routine. Call it for a replica on probation, which may have
+// been full only because it had missed an update.
+func (r *Record) ResetRoutine() {
 	if r == nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.evicted.routine = routine{}
+	r.evicted.routine = routineEvictions{}
 }
 
-// Evicts reports whether Evictions can have anything to tell.
-func (r *Record) Evicts() bool {
+// MayHaveEvictions reports whether Evictions may have anything to report.
+func (r *Record) MayHaveEvictions() bool {
 	if r == nil {
 		return false
 	}
@@ -161,34 +190,37 @@ func (r *Record) Evicts() bool {
 	return uneven || len(r.evicted.recent)+len(r.evicted.presumed) > 0
 }
 
-// Evictions speaks of these sequences.
-func (r *Record) Evictions(at seqset.Set) Evictions {
+// Evictions reports which of seqs were evicted. It leaves Wanted to the caller.
+func (r *Record) Evictions(seqs seqset.Set) Evictions {
 	if r == nil {
 		return Evictions{}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	recent := at.Within(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen) // spans may have merged
-	return Evictions{Known: seqset.Union(recent, at.Within(r.evicted.settled)), Presumed: at.Within(r.evicted.presumed)}
+	// Merged spans may cover sequences that are missing for other reasons.
+	recent := seqs.Within(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen)
+	return Evictions{Known: seqset.Union(recent, seqs.Within(r.evicted.settled)),
+		Presumed: seqs.Within(r.evicted.presumed)}
 }
 
-// NoteLimits forgets the evictions of a replica that was away, if it has got other limits since the last call.
-// It may have applied the former ones for too long.
-func (r *Record) NoteLimits(away bool) {
+// NoteLimits records the stream's current limits. If they have changed since the last call and the replica is on
+// probation, it forgets all evictions, because the replica may have applied the old limits for too long.
+func (r *Record) NoteLimits(onProbation bool) {
 	if r == nil {
 		return
 	}
-	now := limitsOf(r.config())
+	current := limitsOf(r.config())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if away && now != r.evicted.limits {
-		r.evicted = evictions{}
+	if onProbation && current != r.evicted.limits {
+		r.evicted = evictionState{}
 	}
-	r.evicted.limits = now
+	r.evicted.limits = current
 }
 
-// Presume takes what any replica has evicted. That one may be down next time, or may have forgotten.
-func (r *Record) Presume(evicted seqset.Set) {
+// PresumeEvicted records sequences that some replica has reported as evicted. That replica may be down at the next
+// comparison, or may have restarted and forgotten.
+func (r *Record) PresumeEvicted(evicted seqset.Set) {
 	if r == nil || len(evicted) == 0 {
 		return
 	}
@@ -197,7 +229,7 @@ func (r *Record) Presume(evicted seqset.Set) {
 	r.evicted.presumed = seqset.Union(r.evicted.presumed, evicted)
 }
 
-func (e *evictions) forget(s seqset.Set) {
+func (e *evictionState) forget(s seqset.Set) {
 	e.recent, e.settled, e.presumed = e.recent.Without(s), e.settled.Without(s), e.presumed.Without(s)
-	e.routine.at = e.routine.at.Without(s)
+	e.routine.seqs = e.routine.seqs.Without(s)
 }

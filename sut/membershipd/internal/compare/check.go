@@ -12,204 +12,241 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file implements a check: it compares one local replica with its peers, confirms any difference, and records
+// or clears the replica's finding.
+//
+// To be cheap, a check reads only a sample of the sequences on which the surveys disagree, plus the sequences that
+// earlier checks or other nodes have flagged as suspect. A resync repeats the comparison on all messages before it
+// changes anything.
+
 const (
-	// confirmAfter outlasts the little that a leader does ahead of its log.
-	confirmAfter = time.Second
-	smallStream  = 256 << 10 // bytes; its contents are part of the first check
+	// confirmDelay is the time between the round that finds a difference and the round that confirms it. A leader
+	// makes a few changes before they are in its Raft log, and the delay lets the followers receive them.
+	confirmDelay = time.Second
+	// smallStreamBytes is the size up to which a stream's first check also compares all contents.
+	smallStreamBytes = 256 << 10
 )
 
-// finding is a confirmed difference of this node's replica.
+// A finding is a confirmed difference between a local replica and its peers.
 type finding struct {
-	what      string
-	waits     string // why it is not healed yet
-	fenced    bool   // another replica is better
-	decided   bool   // by the latest round
-	outvoted  bool   // fenced, and some round has decided it; a replica that falls silent or joins does not undo that
-	doubt     doubt
-	tolerated bool // by /healthz, because only the rest of an upgrade can decide it
+	location string // where the replica differs, such as "in messages from 6 to 25"
+	status   string // what is being done about it, or why nothing is; shown to the operator
+	fenced   bool   // another replica is better than this one
+	decided  bool   // the latest round had enough responses to be final; see tally.decided
+
+	// outvoted is set if the replica is fenced and any round so far was decided. It pauses the stream's unreplicated
+	// consumers. Unlike decided, it stays set when a peer stops responding or a new peer joins.
+	outvoted bool
+
+	ambiguity ambiguity
+
+	// tolerated keeps the finding from failing /healthz. Only upgrading the remaining nodes can settle it, and an
+	// unhealthy node would stop the upgrade.
+	tolerated bool
 }
 
-// check compares which sequences the replicas have, and acts if this node's replica is outvoted.
+// check runs one check of a replica, passes the result to its probation, and schedules the next check. An incomplete
+// check is retried with exponential backoff.
 func (c *Comparer) check(ctx context.Context, r *replica) {
 	began := time.Now()
-	o, err := c.judge(ctx, r)
-	c.report(ctx, r, o, err, began)
+	rd, err := c.checkOnce(ctx, r)
+	c.reportToProbation(ctx, r, rd, err, began)
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}
 	migrating := r.Migrating()
 	defer c.wake.Send()
-	c.update(func() {
-		concluded := err == nil && o.decided() || errors.Is(err, errAlone)
-		r.busy, r.checked = false, r.checked || concluded
-		c.checks--
-		r.periodic = time.Now().Add(checkInterval)
-		if err == nil && o.voters == o.size && !o.partial && !o.putOff && !r.chosen && r.finding == nil {
-			r.retry, r.notBefore = 0, time.Now().Add(confirmAfter)
+	c.withLock(func() {
+		concluded := err == nil && rd.decided() || errors.Is(err, errAlone)
+		r.checking, r.checked = false, r.checked || concluded
+		c.runningChecks--
+		r.nextPeriodicAt = time.Now().Add(checkInterval)
+		if err == nil && rd.responders == rd.groupSize && !rd.partial && !rd.resyncDeferred && !r.chosen && r.finding == nil {
+			r.retryDelay, r.notBefore = 0, time.Now().Add(confirmDelay)
 			return
 		}
-		limit := maxRetry
-		if err == nil && r.finding == nil { // the replica that is away checks itself when it returns
+		limit := maxRetryDelay
+		// Nothing is wrong so far, and a peer that is down checks itself when it returns. Retry slowly.
+		if err == nil && r.finding == nil {
 			limit = checkInterval
 		}
-		if migrating && c.Heal && r.finding != nil && r.finding.doubt == certain {
-			limit = migrationRetry
+		if migrating && c.Heal && r.finding != nil && r.finding.ambiguity == unambiguous {
+			limit = migrationRetryDelay
 		}
-		r.retry = min(max(2*r.retry, hurry), limit)
-		r.due, r.notBefore = true, time.Now().Add(r.retry)
+		r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), limit)
+		r.due, r.notBefore = true, time.Now().Add(r.retryDelay)
+		// Urgent retries do not wait for the next poll.
 		if !r.checked || r.finding != nil {
-			time.AfterFunc(r.retry, c.wake.Send)
+			time.AfterFunc(r.retryDelay, c.wake.Send)
 		}
 	})
 }
 
-func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
-	if c.trace(ctx, r.Node, &r.lineage) {
+// checkOnce compares the replica with its peers. It records a finding and attempts a resync if the replica is
+// outvoted, and clears the finding otherwise. It returns the last round, or nil with an error.
+func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
+	if c.detectFork(ctx, r.Node, &r.fork) {
 		return nil, c.rejoin(ctx, r)
 	}
 	var suspected seqset.Set
-	var known *finding
+	var previous *finding
 	var first, chosen bool
-	c.update(func() { suspected, known, first, chosen = r.suspected, r.finding, !r.checked, r.chosen })
-	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStream
-	o, err := c.compare(ctx, r, suspected, whole)
+	c.withLock(func() { suspected, previous, first, chosen = r.suspected, r.finding, !r.checked, r.chosen })
+	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStreamBytes
+	rd, err := c.runRound(ctx, r, suspected, whole)
 	if err != nil {
 		return nil, err
 	}
-	if chosen && len(o.disputes) == 0 && !slices.ContainsFunc(o.surveys, func(a answer) bool { return a.Differs }) {
-		c.update(func() { r.chosen = false })
+	// The operator's choice has served its purpose once all replicas agree.
+	if chosen && len(rd.disputes) == 0 && !slices.ContainsFunc(rd.surveys,
+		func(resp response) bool { return resp.Differs }) {
+		c.withLock(func() { r.chosen = false })
 	}
-	at := o.outvoted(o.own)
-	if len(at) > 0 && known == nil {
-		if r.stream == nil { // the others do answer, so a probation must wait for the confirmation
+	seqs := rd.outvoted(rd.self)
+	if len(seqs) > 0 && previous == nil {
+		// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
+		if r.stream == nil {
 			c.Probation.Compared(r.Machine(), time.Now(), probation.Pending)
 		}
-		end := o.surveys[o.own].End
-		await.Sleep(ctx, confirmAfter)
-		if o, err = c.compare(ctx, r, at.Sample(), false); err != nil {
+		end := rd.surveys[rd.self].End
+		await.Sleep(ctx, confirmDelay)
+		if rd, err = c.runRound(ctx, r, seqs.Sample(), false); err != nil {
 			return nil, err
 		}
-		at = at.Within(o.outvoted(o.own))
-		// At each roll-up a consumer's leader stores its deliveries ahead of its log. Another end confirms nothing.
-		if r.stream != nil && o.surveys[o.own].End != end {
-			at = messages(at)
+		seqs = seqs.Within(rd.outvoted(rd.self))
+		// At each roll-up, a consumer's leader stores its deliveries ahead of its log, so its end can differ briefly
+		// and repeatedly. A difference in the ends is confirmed only if the local end has not moved.
+		if r.stream != nil && rd.surveys[rd.self].End != end {
+			seqs = withoutEndMarker(seqs)
 		}
 	}
-	if len(at) == 0 {
-		o.tell(ctx)
-		switch jobs, err := c.lostJobs(ctx, r, o); {
+	if len(seqs) == 0 {
+		rd.notifyPeers(ctx)
+		switch jobs, err := c.lostJobs(ctx, r, rd); {
 		case err != nil:
 			return nil, err
 		case len(jobs) > 0:
-			c.setFinding(r, &finding{what: inMessages(jobs), doubt: awaited, waits: r.advice(awaited)})
-		case known != nil && known.fenced && !r.replaced && len(o.unproven.Within(suspected)) > 0:
-			// The difference is still there, and counts again when the migration has ended.
+			c.setFinding(r, &finding{location: describeRange(jobs), ambiguity: awaitingReplica,
+				status: r.resolveHint(awaitingReplica)})
+		case previous != nil && previous.fenced && !r.replaced && len(rd.unproven.Within(suspected)) > 0:
+			// Keep the fence. The difference is still there, and counts again once the migration has ended.
 		default:
-			c.clear(r, o, suspected)
+			c.clearFinding(r, rd, suspected)
 		}
-		return o, nil
+		return rd, nil
 	}
-	c.suspect(r, o, at)
-	// A decided verdict stays: it may be on all messages, and this round has read a sample.
-	if doubt, _ := o.doubt(); known == nil || !known.decided || !o.decided() || doubt != known.doubt {
-		c.note(r, o)
+	c.rememberSuspects(r, rd, seqs)
+	// Keep a decided finding that this round agrees with. It may be based on all messages, whereas this round has
+	// read only a sample.
+	if amb, _ := rd.ambiguity(); previous == nil || !previous.decided || !rd.decided() || amb != previous.ambiguity {
+		c.recordFinding(r, rd)
 	}
-	c.tryHeal(ctx, r, o)
-	return o, nil
+	c.tryResync(ctx, r, rd)
+	return rd, nil
 }
 
-// compare examines these sequences and a sample of the uneven ones, or else the whole stream.
-func (c *Comparer) compare(ctx context.Context, r *replica, at seqset.Set, whole bool) (*round, error) {
-	o, err := c.begin(ctx, r, false)
+// runRound compares the replicas at seqs and at a sample of the sequences that only some replicas have. If whole is
+// set, it compares all sequences.
+func (c *Comparer) runRound(ctx context.Context, r *replica, seqs seqset.Set, whole bool) (*round, error) {
+	rd, err := c.beginRound(ctx, r, false)
 	if err != nil {
 		return nil, err
 	}
-	all, uneven, err := o.sequences(ctx)
+	all, uneven, err := rd.sequences(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if whole {
-		at = all
+		seqs = all
 	}
-	return o, o.examine(ctx, seqset.Union(at, uneven))
+	return rd, rd.compareAt(ctx, seqset.Union(seqs, uneven))
 }
 
-// suspect sets what the next check reads. That must meet a doubt again.
-func (c *Comparer) suspect(r *replica, o *round, at seqset.Set) {
-	_, doubted := o.doubt()
-	c.update(func() { r.suspected = seqset.Union(at.Sample(), doubted.Sample()) })
+// rememberSuspects sets the sequences that the next check reads. Ambiguous sequences are sampled separately, so that
+// the next check is sure to see the ambiguity again.
+func (c *Comparer) rememberSuspects(r *replica, rd *round, seqs seqset.Set) {
+	_, ambiguous := rd.ambiguity()
+	c.withLock(func() { r.suspected = seqset.Union(seqs.Sample(), ambiguous.Sample()) })
 }
 
-// note records that a round has outvoted this node's replica.
-func (c *Comparer) note(r *replica, o *round) {
-	f := &finding{what: "in its last sequence", waits: "it is being healed", fenced: !slices.Contains(o.best(), o.own),
-		decided: o.decided(), tolerated: o.upgrading && !o.decided()}
-	if at := messages(o.outvoted(o.own)); len(at) > 0 {
-		f.what = inMessages(at)
+// recordFinding records that a round has outvoted the local replica.
+func (c *Comparer) recordFinding(r *replica, rd *round) {
+	f := &finding{location: "in its last sequence", status: "it is being healed",
+		fenced:  !slices.Contains(rd.best(), rd.self),
+		decided: rd.decided(), tolerated: rd.upgrading && !rd.decided()}
+	if seqs := withoutEndMarker(rd.outvoted(rd.self)); len(seqs) > 0 {
+		f.location = describeRange(seqs)
 	}
-	if f.doubt, _ = o.doubt(); f.doubt != certain {
-		f.waits, f.tolerated = r.advice(f.doubt), f.tolerated || o.untold && f.doubt == unexplained
+	if f.ambiguity, _ = rd.ambiguity(); f.ambiguity != unambiguous {
+		f.status, f.tolerated = r.resolveHint(f.ambiguity), f.tolerated ||
+			rd.missingEvidence && f.ambiguity == unexplainedRemoval
 	}
 	c.setFinding(r, f)
 }
 
-func inMessages(at seqset.Set) string {
-	return fmt.Sprintf("in messages from %d to %d", at[0].First, at[len(at)-1].Last)
+// describeRange formats the extent of a non-empty set for finding.location.
+func describeRange(seqs seqset.Set) string {
+	return fmt.Sprintf("in messages from %d to %d", seqs[0].First, seqs[len(seqs)-1].Last)
 }
 
+// setFinding replaces the replica's finding, and updates the fences to match.
 func (c *Comparer) setFinding(r *replica, f *finding) {
-	c.update(func() {
+	c.withLock(func() {
 		if r.finding == nil {
-			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.what)
+			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.location)
 		}
 		f.outvoted = f.fenced && (f.decided || r.finding != nil && r.finding.outvoted)
 		r.finding = f
 	})
-	c.fenceAll()
+	c.updateFences()
 	c.Changed()
 }
 
-// clear acts on a round that has found nothing wrong with this node's replica.
-func (c *Comparer) clear(r *replica, o *round, examined seqset.Set) {
-	if !o.decided() && len(o.disputes) == 0 {
+// clearFinding handles a round that did not outvote the local replica. It drops the finding, lifts the fence, and
+// stops suspecting the examined sequences.
+func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
+	// Too few replicas responded. The difference may be with a replica that did not.
+	if !rd.decided() && len(rd.disputes) == 0 {
 		return
 	}
 	record := c.Absences(r.Machine())
-	err := errors.Join(c.dropLeftovers(r, o), record.Settle(o.settled))
+	err := errors.Join(c.dropLeftovers(r, rd), record.Settle(rd.settled))
 	if r.stream == nil {
-		err = errors.Join(err, record.Agrees())
+		err = errors.Join(err, record.NoteAgreement())
 	}
 	if err != nil {
 		c.Log.Debug("the next check tidies up", "what", r.name, "error", err)
 	}
-	var was *finding
-	c.update(func() {
-		was, r.finding, r.suspected = r.finding, nil, r.suspected.Without(examined)
+	var previous *finding
+	c.withLock(func() {
+		previous, r.finding, r.suspected = r.finding, nil, r.suspected.Without(examined)
 		if r.replaced {
-			c.healed.Add(func() string { return r.name + ": differed " + was.what })
+			c.resynced.Add(func() string { return r.name + ": differed " + previous.location })
 		}
-		r.replaced, r.overruled, r.keptInDoubt, r.aside = false, false, false, nil
+		r.replaced, r.overruled, r.disputeSaved, r.quarantined = false, false, false, nil
 	})
-	if was != nil {
+	if previous != nil {
 		c.Log.Warn("this node's replica agrees with the others again", "what", r.name)
-		c.fenceAll()
+		c.updateFences()
 		c.Changed()
 	}
 }
 
-// dropLeftovers makes up for the removals that a replica has missed.
-func (c *Comparer) dropLeftovers(r *replica, o *round) error {
+// dropLeftovers applies the removals that the replica has missed: of acknowledged or expired messages, and of
+// messages that a majority has evicted. A consumer's follower forgets its pending entries for removed messages;
+// nats-server does that only on the leader.
+func (c *Comparer) dropLeftovers(r *replica, rd *round) error {
 	switch {
 	case !c.Heal || r.stream != nil && r.Node.Leader():
 		return nil
 	case r.stream != nil:
-		return r.DropRemoved(slices.Collect(o.leftovers.All))
+		return r.DropRemoved(slices.Collect(rd.leftovers.All))
 	}
-	if _, err := c.keep(r, o.skipped); err != nil {
+	if _, err := c.quarantine(r, rd.skipped); err != nil {
 		return err
 	}
-	for seq := range seqset.Union(o.leftovers, o.outlived).All {
-		_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
+	for seq := range seqset.Union(rd.leftovers, rd.evictedByMajority).All {
+		_, _ = r.Store().RemoveMsg(seq) // the message may be gone by now
 	}
 	return nil
 }

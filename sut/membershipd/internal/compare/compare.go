@@ -1,18 +1,3 @@
-// Package compare finds replicas that differ although they have applied the same Raft log, and heals
-// them. ../../REPLICAS.md has the reasoning.
-//
-//	a start, a catch-up, an edit, 30 s ──> which sequences exist?      check.go ─┐
-//	new messages; all at each interval ──> equal contents?          contents.go ─┴─> round.go, verdict.go
-//	a limit has evicted the message on some replicas ──> a vote only if it is needed evicted.go
-//
-//	this node's replica is outvoted twice ──> it neither leads nor answers reads     fence.go
-//	  ──> what only it has is kept aside ──> it is copied from the leader            keep.go, heal.go, empty.go
-//	  no replica is complete ──> a follower collects the messages of all             merge.go
-//	  nothing explains why a message must go ──> the operator decides                resolve.go
-//	its log has committed entries that its leader lacks                              fork.go
-//	the group is being scaled or moved ──> only a held replica asks                  migration.go
-//
-//	its leader is lost during a catch-up ──> it copies from the followers            stranded.go
 package compare
 
 import (
@@ -41,76 +26,88 @@ import (
 )
 
 const (
-	lookInterval  = time.Second
-	checkInterval = 30 * time.Second
-	maxRetry      = 5 * time.Second
-	maxChecks     = 8 // at a time
-	// A node that has started and is current waits so long at most for the next of its first checks.
-	startLimit = 3 * time.Second
-	hurry      = 50 * time.Millisecond
+	pollInterval      = time.Second      // between two polls of the local replicas
+	checkInterval     = 30 * time.Second // between periodic checks of a replica that keeps changing
+	maxRetryDelay     = 5 * time.Second  // before a failed check or scan is retried
+	maxParallelChecks = 8                // per node
+	// startupStallTimeout is how long a node that has caught up stays unhealthy while none of its first checks
+	// completes.
+	startupStallTimeout = 3 * time.Second
+	minRetryDelay       = 50 * time.Millisecond // the first delay of a check's exponential backoff
 )
 
-// Config is what a Comparer needs.
+// Config holds a Comparer's settings and dependencies.
 type Config struct {
-	Server      *server.Server // started
-	System      *nats.Conn     // in its system account
-	Log         *slog.Logger
-	DataDir     string
-	Keys        store.Keys
-	Heal        bool
-	Rate        int64                  // of contents, in bytes a second; 0 for none
-	Interval    time.Duration          // between two passes over all contents
-	Up          func() map[string]bool // the other nodes, by name
+	Server   *server.Server // must have started
+	System   *nats.Conn     // connected to Server's system account
+	Log      *slog.Logger
+	DataDir  string
+	Keys     store.Keys
+	Heal     bool          // resync replicas that differ; if false, they are only reported and fenced
+	Rate     int64         // bytes per second that the content scan may read; 0 disables the scan
+	Interval time.Duration // between two full passes of the content scan
+
+	// Up reports which other nodes are reachable, by node name.
+	Up func() map[string]bool
+	// VerifyAhead returns the last sequence up to which the server can read a stream, starting at seq, without
+	// hitting a damaged block.
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
-	Absences    func(seam.Machine) *absence.Record
-	Emptied     func(seam.Machine) // for a refill
-	Probation   *probation.Watch
-	Leadership  *leadership.Owner
-	Diverged    *diverged.Dir
-	Changed     func() // the result of Amend
+	// Absences returns the record of why a stream replica lacks messages. The record may be nil.
+	Absences func(seam.Machine) *absence.Record
+	// Emptied is called after a stream replica has been emptied for a resync.
+	Emptied func(seam.Machine)
+
+	Probation  *probation.Watch
+	Leadership *leadership.Owner
+	Diverged   *diverged.Dir // receives quarantined messages
+
+	// Changed is called when the result of Comparer.Amend may have changed.
+	Changed func()
 }
 
-// Comparer looks after the replicas of one node.
+// A Comparer checks one node's replicas against their peers, resyncs the replicas that differ, and responds to the
+// other nodes' Comparers.
 type Comparer struct {
 	Config
-	self  string
-	since time.Time
-	js    *seam.JetStream
-	raft  *seam.Raft
-	wake  tick.Signal
+	self      string // this node's Raft peer ID
+	createdAt time.Time
+	js        *seam.JetStream
+	raft      *seam.Raft
+	wake      tick.Signal // makes Run look for due checks
 
-	wasCurrent atomic.Bool // the node, since its start
-	runs       atomic.Bool
-	meta       lineage
-	started    atomic.Bool // the first checks are over
-	readBytes  atomic.Int64
-	uncompared atomic.Uint64
+	wasCurrent  atomic.Bool   // all of the node's groups have had a leader and caught up, at some time since the start
+	running     atomic.Bool   // Run has set js and raft, and serves requests
+	metaFork    forkState     // whether the meta group's log has forked
+	startupDone atomic.Bool   // the first checks no longer keep the node unhealthy
+	readBytes   atomic.Int64  // read to compute digests, for any node
+	uncompared  atomic.Uint64 // sequences that the content scan has yet to compare
 
-	lister sync.Mutex
-	listed uint64 // the index of the meta group that replicas is complete for
-	healer sync.Mutex
-	fencer sync.Mutex
-	fences map[*replica]*fence
+	listMu      sync.Mutex // serializes refreshReplicas, and guards listedIndex
+	listedIndex uint64     // the meta group's index for which replicas is complete; 0 forces a refresh
+	resyncMu    sync.Mutex // allows one resync at a time
+	fenceMu     sync.Mutex // guards fences
+	fences      map[*replica]*fence
 
-	mu       sync.Mutex // never held while calling the server
-	replicas []*replica
-	byGroup  map[string]*replica
-	checks   int
-	start    stall.Clock // of the first checks
-	healed   health.List
+	// mu guards the fields below, and most fields of each replica. It is never held while calling the server.
+	mu            sync.Mutex
+	replicas      []*replica          // streams first; the slice is replaced, never modified
+	byGroup       map[string]*replica // by Raft group name
+	runningChecks int
+	startupClock  stall.Clock // measures the progress of the first checks
+	resynced      health.List // completed resyncs, for Status
 }
 
-// New starts nothing.
+// New returns a Comparer. It does nothing until Run is called.
 func New(cfg Config) *Comparer {
-	return &Comparer{Config: cfg, self: cfg.Server.NodeName(), since: time.Now(), wake: tick.NewSignal(),
+	return &Comparer{Config: cfg, self: cfg.Server.NodeName(), createdAt: time.Now(), wake: tick.NewSignal(),
 		fences: map[*replica]*fence{}}
 }
 
-// Run compares until ctx ends.
+// Run schedules checks, runs the content scan and serves the other nodes' requests, until ctx is done.
 func (c *Comparer) Run(ctx context.Context) error {
 	js, raft := seam.OpenJetStream(c.Server), seam.OpenRaft(c.Server)
 	if js == nil || raft == nil {
-		return nil // the server stops
+		return nil // the server is shutting down
 	}
 	c.js, c.raft = js, raft
 	c.Diverged.Refresh()
@@ -118,26 +115,26 @@ func (c *Comparer) Run(ctx context.Context) error {
 	defer tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sub, err := c.System.Subscribe(subject+c.self, func(m *nats.Msg) { go c.respond(ctx, m) })
+	sub, err := c.System.Subscribe(subjectPrefix+c.self, func(m *nats.Msg) { go c.serveRequest(ctx, m) })
 	if err != nil {
 		return fmt.Errorf("listen for comparisons: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	c.runs.Store(true)
-	c.Probation.CompareWith(c.hurry)
-	tasks.Go(func() { c.traceMeta(ctx) })
+	c.running.Store(true)
+	c.Probation.CompareWith(c.checkNow)
+	tasks.Go(func() { c.watchMetaFork(ctx) })
 	if c.Rate > 0 {
-		tasks.Go(func() { c.walk(ctx) })
+		tasks.Go(func() { c.scanContents(ctx) })
 	}
-	for look := time.NewTimer(0); ctx.Err() == nil; {
+	for pollTimer := time.NewTimer(0); ctx.Err() == nil; {
 		select {
 		case <-ctx.Done():
 		case <-c.wake:
-		case <-look.C:
-			c.look()
-			look.Reset(tick.Next(lookInterval))
+		case <-pollTimer.C:
+			c.poll()
+			pollTimer.Reset(tick.Next(pollInterval))
 		}
-		c.endStart()
+		c.finishStartup()
 		for _, r := range c.takeDue() {
 			tasks.Go(func() { c.check(ctx, r) })
 		}
@@ -145,84 +142,90 @@ func (c *Comparer) Run(ctx context.Context) error {
 	return nil
 }
 
-// endStart lets the node become healthy once each replica was compared.
-func (c *Comparer) endStart() {
-	if !c.wasCurrent.Load() || c.started.Load() {
+// finishStartup lets the node become healthy once every replica has been checked, or once the first checks have
+// stalled for startupStallTimeout.
+func (c *Comparer) finishStartup() {
+	if !c.wasCurrent.Load() || c.startupDone.Load() {
 		return
 	}
-	c.list()
-	var waits bool
-	c.update(func() {
-		left := 0
+	c.refreshReplicas()
+	var waiting bool
+	c.withLock(func() {
+		unchecked := 0
 		for _, r := range c.replicas {
-			if r.initial && !r.checked { // new consumers must not prolong the start
-				left++
+			// Only initial replicas count as progress, so that new consumers cannot prolong the startup.
+			if r.initial && !r.checked {
+				unchecked++
 			}
 		}
-		stalled := c.start.Stalled(left) > startLimit
-		waits = !stalled && slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked })
+		stalled := c.startupClock.Stalled(unchecked) > startupStallTimeout
+		waiting = !stalled && slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked })
 	})
-	if !waits {
-		c.started.Store(true)
+	if !waiting {
+		c.startupDone.Store(true)
 		c.Changed()
 	}
 }
 
-func (c *Comparer) update(change func()) {
+func (c *Comparer) withLock(change func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change()
 }
 
-// Amend counts the replicas that differ as not current. A nil Comparer adds none.
+// Amend adds the replicas that differ to d.Behind, which makes the node unhealthy. During startup it also keeps an
+// otherwise healthy node unhealthy until its replicas have been checked. It does nothing on a nil Comparer.
 func (c *Comparer) Amend(d *health.Data) {
 	if c == nil {
 		return
 	}
+	// Clip the slice so that appending cannot write to an array that the caller shares.
 	d.Behind.First = slices.Clip(d.Behind.First)
-	if !c.started.Load() && d.Examined && d.Behind.Count+d.Leaderless.Count == 0 {
+	if !c.startupDone.Load() && d.Examined && d.Behind.Count+d.Leaderless.Count == 0 {
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
+		// The node has just caught up. Retry the checks that failed before, without their backoff.
 		if c.wasCurrent.CompareAndSwap(false, true) {
-			c.update(func() {
+			c.withLock(func() {
 				for _, r := range c.replicas {
-					r.retry, r.notBefore = 0, time.Time{}
+					r.retryDelay, r.notBefore = 0, time.Time{}
 				}
 			})
 			c.wake.Send()
 		}
 	}
-	c.describe(&d.Behind, false)
+	c.listDifferences(&d.Behind, false)
 }
 
-// Status is zero for a nil Comparer.
+// Status reports the differences, resyncs and quarantine files of this node. It is zero for a nil Comparer.
 func (c *Comparer) Status() (s health.Replicas) {
 	if c == nil {
 		return s
 	}
 	s.ReadBytes, s.Uncompared = c.readBytes.Load(), c.uncompared.Load()
-	c.describe(&s.Differ, true)
-	c.update(func() { s.Healed = c.healed })
+	c.listDifferences(&s.Differ, true)
+	c.withLock(func() { s.Healed = c.resynced })
 	for _, path := range c.Diverged.Files() {
 		s.Kept.Add(func() string { return escape(path) })
 	}
 	return s
 }
 
-func (c *Comparer) describe(l *health.List, tolerated bool) {
+// listDifferences adds a line to l for each finding, and one if the meta group's log has forked.
+func (c *Comparer) listDifferences(l *health.List, includeTolerated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.replicas {
-		if f := r.finding; f != nil && (tolerated || !f.tolerated) {
-			l.Add(func() string { return r.name + ": differs from other replicas " + f.what + "; " + escape(f.waits) })
+		if f := r.finding; f != nil && (includeTolerated || !f.tolerated) {
+			l.Add(func() string { return r.name + ": differs from other replicas " + f.location + "; " + escape(f.status) })
 		}
 	}
-	if c.meta.forked.Load() {
-		l.Add(func() string { return metaForked })
+	if c.metaFork.forked.Load() {
+		l.Add(func() string { return metaForkedMessage })
 	}
 }
 
-// escape keeps names that users chose from controlling a terminal.
+// escape escapes control characters, so that user-chosen names are safe to print on a terminal.
 func escape(s string) string {
 	q := strconv.Quote(s)
-	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`) // a command keeps its quotes
+	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`) // a suggested shell command needs its quotes
 }

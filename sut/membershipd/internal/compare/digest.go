@@ -14,97 +14,115 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file computes digests: one number per sequence that says what a replica has there.
+//
+// Replicas remove expired and acknowledged messages at their own pace. Such messages get a marker instead of a
+// checksum, so that a round can tell a pending removal from a real difference.
+
 const (
-	pageCost    = 4 << 20         // ends the answer to a read
-	messageCost = 1 << 10         // at least, so that the rate limits the number of small messages too
-	expirySlack = 2 * time.Second // the server expires messages by a coarse clock
+	// maxPageCost is the number of bytes after which a response to verbRead ends.
+	maxPageCost = 4 << 20
+	// minMessageCost is the least that a sequence counts for, in bytes, so that the scan's rate also limits the
+	// number of small messages.
+	minMessageCost = 1 << 10
+	// expirySlack is how long before its expiry a message counts as expired. The server expires messages by a coarse
+	// clock.
+	expirySlack = 2 * time.Second
 )
 
-// What a replica has at a sequence. Higher values are checksums.
+// Special digests. A stream's checksums are digestPresent or higher.
 const (
-	absent uint64 = iota
-	moot          // the message expires, or is not for this consumer
-	acked         // the stream may remove the message at any time
-	present
+	digestAbsent     uint64 = iota // the stream lacks the message, or it is not outstanding for the consumer
+	digestIrrelevant               // the message is expiring; for a consumer, it is filtered out or gone from the stream
+	digestAcked                    // the message is acknowledged, so the stream may remove it at any time
+	digestPresent                  // the message is outstanding for the consumer
 )
 
-// A summer returns what a replica has at a sequence, and how many bytes it has read for that.
-type summer func(seq uint64) (sum uint64, size int, err error)
+// A digestFunc returns a replica's digest at a sequence, and the number of bytes that it read.
+type digestFunc func(seq uint64) (sum uint64, size int, err error)
 
-// readAhead is what Config.VerifyAhead has allowed beyond the latest reads. The cursors of several nodes take turns,
-// and each would otherwise verify its block again for every page.
-type readAhead []seqset.Span
+// verifiedSpans holds, for each recent scan cursor, the sequences ahead of it that Config.VerifyAhead has already
+// verified. The cursors of several nodes take turns, and each would otherwise verify its block again for every page.
+// A span is used up as it is read, so that no reader relies on an old verification.
+type verifiedSpans []seqset.Span
 
-const maxCursors = 6 // each of five replicas has one for recent messages, and one runs the pass
+const maxCursors = 6 // one recent cursor for each of up to five replicas, plus the pass
 
-// take returns the span that begins closest before a sequence; the zero Span if none has it.
-func (all *readAhead) take(seq uint64) (closest seqset.Span) {
-	for _, x := range *all {
-		if closest.First < x.First && x.First <= seq && seq <= x.Last {
-			closest = x
+// take removes and returns the span that contains seq and begins closest to it, or the zero Span if there is none.
+func (spans *verifiedSpans) take(seq uint64) (closest seqset.Span) {
+	for _, span := range *spans {
+		if closest.First < span.First && span.First <= seq && seq <= span.Last {
+			closest = span
 		}
 	}
-	if i := slices.Index(*all, closest); i >= 0 {
-		*all = slices.Delete(*all, i, i+1)
+	if i := slices.Index(*spans, closest); i >= 0 {
+		*spans = slices.Delete(*spans, i, i+1)
 	}
 	return closest
 }
 
-func (all *readAhead) put(x seqset.Span) { *all = append((*all)[max(len(*all)+1-maxCursors, 0):], x) }
+// put adds a span, dropping the oldest if there are maxCursors already.
+func (spans *verifiedSpans) put(span seqset.Span) {
+	*spans = append((*spans)[max(len(*spans)+1-maxCursors, 0):], span)
+}
 
-func (c *Comparer) read(r *replica, q request) (a answer, err error) {
-	var sumOf summer
+// readDigests responds to verbRead with the digests of the first requested sequences, up to maxPageCost.
+func (c *Comparer) readDigests(r *replica, req request) (resp response, err error) {
+	var digestOf digestFunc
 	if r.stream == nil {
-		sumOf, a.End, err = r.streamSummer(time.Unix(0, q.After.Time).Add(expirySlack))
+		digestOf, resp.End, err = r.streamDigester(time.Unix(0, req.After.Time).Add(expirySlack))
 	} else {
-		sumOf, a.End, err = r.consumerSummer()
+		digestOf, resp.End, err = r.consumerDigester()
 	}
 	if err != nil {
-		return a, err
+		return resp, err
 	}
+	// A background read verifies each block first, because the server freezes a stream when it hits damage. Other
+	// reads treat all sequences as verified.
 	verified := seqset.Span{Last: seqset.Endless}
-	if q.Gently && len(q.Spans) > 0 {
-		c.update(func() { verified = r.verified.take(q.Spans[0].First) })
-		defer c.update(func() { r.verified.put(verified) })
+	if req.Background && len(req.Spans) > 0 {
+		c.withLock(func() { verified = r.verified.take(req.Spans[0].First) })
+		defer c.withLock(func() { r.verified.put(verified) })
 	}
-	for seq := range q.Spans.All {
+	for seq := range req.Spans.All {
 		if seq < verified.First || seq > verified.Last {
 			if verified.Last > 0 {
 				r.DoneReading(verified.Last)
 			}
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {
-				return a, err
+				return resp, err
 			}
 			verified.Last = last
 		}
 		verified.First = seq + 1
-		sum, size, err := sumOf(seq)
+		digest, size, err := digestOf(seq)
 		if err != nil {
-			return a, fmt.Errorf("read message %d: %w", seq, err)
+			return resp, fmt.Errorf("read message %d: %w", seq, err)
 		}
 		c.readBytes.Add(int64(size))
-		a.Sums = binary.LittleEndian.AppendUint64(a.Sums, sum)
-		if a.Cost += max(int64(size), messageCost); a.Cost >= pageCost {
+		resp.Digests = binary.LittleEndian.AppendUint64(resp.Digests, digest)
+		if resp.Cost += max(int64(size), minMessageCost); resp.Cost >= maxPageCost {
 			break
 		}
 	}
-	if q.Testify {
-		a.Testimonies, err = c.testify(r, q.Spans, len(a.Sums)/sumSize)
+	if req.WantEvidence {
+		resp.Evidence, err = c.collectEvidence(r, req.Spans, len(resp.Digests)/digestSize)
 	}
-	return a, err
+	return resp, err
 }
 
-// testify speaks of the first n sequences. The replica will say the same after a restart.
-func (c *Comparer) testify(r *replica, at seqset.Set, n int) (all testimonies, _ error) {
+// collectEvidence returns evidence for the first n of seqs. It saves the absence record, so that the replica gives
+// the same reasons after a restart.
+func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evidenceList, _ error) {
 	blocks := r.Machine().Blocks()
 	var unreadable []uint64
 	if blocks != nil {
 		unreadable = blocks.Dropped()
 	}
 	record, load := c.Absences(r.Machine()), r.Loader()
-	for seq := range at.All {
-		if len(all) == n {
+	for seq := range seqs.All {
+		if len(list) == n {
 			break
 		}
 		m, err := load(seq)
@@ -113,21 +131,23 @@ func (c *Comparer) testify(r *replica, at seqset.Set, n int) (all testimonies, _
 		case err != nil:
 			return nil, err
 		case m != nil:
-			all = append(all, testimony{Time: m.Time})
+			list = append(list, evidence{Time: m.Time})
 		case dropped:
-			all = append(all, testimony{Absent: absence.Lost})
+			list = append(list, evidence{Absent: absence.Lost})
 		default:
-			all = append(all, testimony{Absent: record.Why(seq)})
+			list = append(list, evidence{Absent: record.Why(seq)})
 		}
 	}
-	return all, record.Save()
+	return list, record.Save()
 }
 
-func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) {
+// streamDigester returns the stream's digestFunc and last sequence. Messages that have expired by now are
+// irrelevant. The checksum covers timestamp, subject, headers and payload.
+func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err error) {
 	cfg, load := r.StreamConfig(), r.Loader()
-	var consumers []deliveries
-	for _, m := range r.removers() {
-		d, err := deliveriesOf(m)
+	var consumers []consumerState
+	for _, m := range r.removingConsumers() {
+		d, err := consumerStateOf(m)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -138,14 +158,14 @@ func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) 
 	return func(seq uint64) (uint64, int, error) {
 		m, err := load(seq)
 		if m == nil {
-			return absent, 0, err
+			return digestAbsent, 0, err
 		}
 		size := len(m.Subject) + len(m.Header) + len(m.Body)
 		if m.Expired(&cfg, now) {
-			return moot, size, nil
+			return digestIrrelevant, size, nil
 		}
 		if isAcked(cfg.Retention, consumers, m) {
-			return acked, size, nil
+			return digestAcked, size, nil
 		}
 		head = head[:0]
 		for _, n := range []int64{m.Time, int64(len(m.Subject)), int64(len(m.Header))} {
@@ -155,19 +175,20 @@ func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) 
 		hash.Reset()
 		hash.Write(head)
 		hash.Write(m.Body)
-		return max(hash.Sum64(), present), size, nil
+		return max(hash.Sum64(), digestPresent), size, nil
 	}, r.state().LastSeq, err
 }
 
-// isAcked follows the server: a work queue keeps jobs without a consumer, and both kinds of stream keep
-// messages that have used up max_deliver.
-func isAcked(retention server.RetentionPolicy, consumers []deliveries, m *seam.Message) bool {
+// isAcked reports whether the retention policy allows removing m. It follows nats-server: a work queue keeps
+// messages that match no consumer, and both work queues and interest streams keep messages that have used up
+// max_deliver.
+func isAcked(retention server.RetentionPolicy, consumers []consumerState, m *seam.Message) bool {
 	done := retention == server.InterestPolicy
 	for _, d := range consumers {
 		if !d.matches(m.Subject) {
 			continue
 		}
-		if d.owes(m.Seq) || d.Redelivered[m.Seq] > 0 {
+		if d.isOutstanding(m.Seq) || d.Redelivered[m.Seq] > 0 {
 			return false
 		}
 		done = true
@@ -175,52 +196,55 @@ func isAcked(retention server.RetentionPolicy, consumers []deliveries, m *seam.M
 	return done
 }
 
-// consumerSummer says which messages a consumer still owes. Its bare numbers would not do: only its
-// leader moves them past messages that are purged.
-func (r *replica) consumerSummer() (_ summer, end uint64, err error) {
-	d, err := deliveriesOf(r.Member)
+// consumerDigester returns the consumer's digestFunc, which tells whether a message is outstanding, and its number
+// of deliveries. Comparing ack floors and delivered sequences directly would give false positives, because only the
+// leader moves them past purged messages.
+func (r *replica) consumerDigester() (_ digestFunc, end uint64, err error) {
+	d, err := consumerStateOf(r.Member)
 	if err != nil {
 		return nil, 0, err
 	}
 	load := r.Loader()
 	return func(seq uint64) (uint64, int, error) {
-		if !d.owes(seq) {
-			return absent, 0, nil
+		if !d.isOutstanding(seq) {
+			return digestAbsent, 0, nil
 		}
 		m, err := load(seq)
 		if m == nil || !d.matches(m.Subject) {
-			return moot, 0, err
+			return digestIrrelevant, 0, err
 		}
-		return present, len(m.Body), nil
+		return digestPresent, len(m.Body), nil
 	}, d.Delivered.Consumer, nil
 }
 
-// deliveries is the state of a consumer's replica.
-type deliveries struct {
+// consumerState is the state of a consumer replica, with its filter subjects.
+type consumerState struct {
 	*server.ConsumerState
 	filters []string
 }
 
-func deliveriesOf(m seam.Member) (d deliveries, err error) {
+func consumerStateOf(m seam.Member) (d consumerState, err error) {
 	d.ConsumerState, d.filters, err = m.ConsumerState()
 	return d, err
 }
 
-func (d deliveries) owes(seq uint64) bool {
+// isOutstanding reports whether seq is undelivered or awaits its ack. It ignores the filters.
+func (d consumerState) isOutstanding(seq uint64) bool {
 	return seq > d.Delivered.Stream || seq > d.AckFloor.Stream && d.Pending[seq] != nil
 }
 
-func (d deliveries) owed() seqset.Set {
+// outstanding returns all sequences for which isOutstanding is true, including all future ones.
+func (d consumerState) outstanding() seqset.Set {
 	owed := seqset.Range(d.Delivered.Stream+1, seqset.Endless)
 	for seq := range d.Pending {
-		if d.owes(seq) {
+		if d.isOutstanding(seq) {
 			owed = append(owed, seqset.Span{First: seq, Last: seq})
 		}
 	}
 	return seqset.Union(owed)
 }
 
-func (d deliveries) matches(subject string) bool {
+func (d consumerState) matches(subject string) bool {
 	return len(d.filters) == 0 ||
 		slices.ContainsFunc(d.filters, func(f string) bool { return server.SubjectMatchesFilter(subject, f) })
 }

@@ -10,10 +10,25 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// empty drops the messages of a paused stream, and all that was derived from them. failed is its count of publishes
-// that got no sequence.
+// This file empties a stream replica for a resync. Dropping the messages is not enough, because state derived from
+// them would corrupt the new contents:
+//
+//   - How far each consumer has searched for acknowledged messages, and acks that arrived before their message: an
+//     interest stream would remove the restored messages again.
+//   - TTLs and schedules, also on disk: they would hit other messages with the same sequences, or miss the
+//     restored messages.
+//   - The positions of sources: a replica that gives up its history would skip messages of the origin stream.
+//   - The duplicate window and num_pending: they would describe other messages.
+//   - Local replicas of consumers with max_deliver or cumulative acks: a failed job would count as acknowledged,
+//     or a message would never be redelivered.
+//
+// This file handles the files on disk and the consumer replicas. seam.Member's Empty and Rederive reset the state in
+// memory.
+
+// empty drops a paused stream's messages and all state derived from them. failed is the stream's new count of
+// replicated publishes that were not given a sequence.
 func (c *Comparer) empty(ctx context.Context, r *replica, failed uint64) error {
-	c.renewConsumers(ctx, r)
+	c.resyncConsumers(ctx, r)
 	if err := c.dropIndexes(r); err != nil {
 		return err
 	}
@@ -21,27 +36,29 @@ func (c *Comparer) empty(ctx context.Context, r *replica, failed uint64) error {
 	return r.Empty(failed)
 }
 
-// renewConsumers copies from their leaders those consumers that the stream's gaps may have changed. No comparison
-// would find these changes.
-func (c *Comparer) renewConsumers(ctx context.Context, stream *replica) {
-	for _, r := range c.all() {
+// resyncConsumers replaces the stream's local consumer followers with their leaders' state, if the stream's missing
+// messages may have changed them. No comparison would detect these changes.
+func (c *Comparer) resyncConsumers(ctx context.Context, stream *replica) {
+	for _, r := range c.allReplicas() {
 		if r.stream != stream || !r.actsOnGaps() || r.Node.Leader() {
 			continue
 		}
-		r.healing.Store(true)
+		r.resyncing.Store(true)
 		s, err := c.adoptSnapshot(ctx, r, r.Node.GroupLeader())
 		if err == nil {
 			err = c.replace(ctx, r, s)
 		}
-		r.healing.Store(false)
-		if err != nil { // it may get a leader only when the stream is healed
+		r.resyncing.Store(false)
+		// Go on regardless: the consumer may be unable to elect a leader until the stream is resynced.
+		if err != nil {
 			c.Log.Warn("a consumer keeps its own state while its stream is healed", "what", r.name, "why", err)
 		}
 	}
 }
 
-// actsOnGaps reports whether a consumer's follower changes its state when its stream lacks a message. It forgets that
-// the message has used up max_deliver. With cumulative acks, it puts the redelivery off for good.
+// actsOnGaps reports whether a consumer's follower changes its state when its stream lacks a message. With
+// max_deliver, it forgets that the message has used up its deliveries. With cumulative acks, it postpones the
+// redelivery forever.
 func (r *replica) actsOnGaps() (acts bool) {
 	r.Machine().Ledgers().Named(r.asset.ConsumerName, func(l seam.Ledger) {
 		cfg := l.Config()
@@ -50,7 +67,8 @@ func (r *replica) actsOnGaps() (acts bool) {
 	return acts
 }
 
-// dropIndexes removes what would describe the old blocks. The new ones get the same numbers.
+// dropIndexes removes a file store's index files and its list of lost messages. The refilled store reuses the block
+// numbers, so stale indexes would appear to describe the new blocks.
 func (c *Comparer) dropIndexes(r *replica) error {
 	blocks := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
 	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)

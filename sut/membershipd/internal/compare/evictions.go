@@ -11,103 +11,130 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// restAfter its last eviction, a replica counts as no longer being at its limit.
-const restAfter = 10 * time.Second
+// This file handles differences that a stream's limits cause between healthy replicas.
+//
+// Each replica removes expired and acknowledged messages at its own pace. For example, with max_msgs 10, a write can
+// find ten messages on replica A while a TTL has just left nine on replica B. A evicts its oldest message and B
+// keeps it. Neither is damaged, and a resync would not last. So the replicas record their evictions (see package
+// absence), and a round treats an evicted message as follows:
+//
+//   - A majority lacks it: there is no vote. If a majority knows that it evicted the message, the others remove it
+//     too.
+//   - No majority lacks it, and no consumer needs it: there is no vote, and the replicas stay different.
+//   - No majority lacks it, and a consumer needs it: the vote takes place, so the replicas that lack it are
+//     resynced. This is deferred until all of them are ready; see evictionsOf.
 
-// excuse takes what each replica lacks, and adds to o.evicted what the stream's limits have taken from one of them.
-// There is no vote on such a message, unless a consumer needs it and no majority lacks it.
-func (o *round) excuse(ctx context.Context, lacking []seqset.Set) error {
-	if !slices.ContainsFunc(o.surveys, func(a answer) bool { return a.Evicts }) {
+// evictionQuietPeriod is how long after its last eviction a replica stops counting as being at its limit.
+const evictionQuietPeriod = 10 * time.Second
+
+// allowEvictions asks the replicas which of the missing sequences were evicted, and adds the sequences that need no
+// vote to rd.evicted. lacking holds the missing sequences of each replica.
+func (rd *round) allowEvictions(ctx context.Context, lacking []seqset.Set) error {
+	if !slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Evicts }) {
 		return nil
 	}
-	for part := range slices.Chunk(seqset.Union(lacking...).Without(o.evicted), maxSpans) {
-		answers, errs := o.askAll(ctx, request{Verb: evictions, Spans: part})
+	for part := range slices.Chunk(seqset.Union(lacking...).Without(rd.evicted), maxSpans) {
+		responses, errs := rd.askAll(ctx, request{Verb: verbEvictions, Spans: part})
 		for i, err := range errs {
-			if err != nil && o.surveys[i].Evicts { // an earlier release does not know the request
+			// Ignore errors from replicas that reported no evictions: older releases do not know this request.
+			if err != nil && rd.surveys[i].Evicts {
 				return err
 			}
 		}
-		e := o.weigh(part, answers, lacking)
-		o.evicted = seqset.Union(o.evicted, e.excused)
-		o.outlived = seqset.Union(o.outlived, e.byMost.Without(lacking[o.own]))
-		o.putOff = o.putOff || len(e.putOff.Within(lacking[o.own])) > 0
-		o.c.Absences(o.r.Machine()).Presume(e.excused)
+		e := rd.classifyEvictions(part, responses, lacking)
+		rd.evicted = seqset.Union(rd.evicted, e.allowed)
+		rd.evictedByMajority = seqset.Union(rd.evictedByMajority, e.byMajority.Without(lacking[rd.self]))
+		rd.resyncDeferred = rd.resyncDeferred || len(e.deferred.Within(lacking[rd.self])) > 0
+		rd.c.Absences(rd.r.Machine()).PresumeEvicted(e.allowed)
 	}
 	return nil
 }
 
-// excuses is what follows from the replicas' words on their evictions.
-type excuses struct {
-	excused seqset.Set
-	putOff  seqset.Set // those of them that will be healed when the replicas are ready
-	byMost  seqset.Set // a majority knows that it has evicted them
+// An evictionVerdict is what follows from the replicas' reports of their evictions.
+type evictionVerdict struct {
+	allowed    seqset.Set // evicted sequences on which there is no vote
+	deferred   seqset.Set // the part of allowed that a resync will restore once the replicas are ready
+	byMajority seqset.Set // sequences that a majority knows it has evicted
 }
 
-func (t *tally) weigh(at seqset.Set, said []answer, lacking []seqset.Set) excuses {
+// classifyEvictions applies the rules at the top of this file to seqs. responses and lacking have one element per
+// replica.
+func (t *tally) classifyEvictions(seqs seqset.Set, responses []response, lacking []seqset.Set) evictionVerdict {
 	var evicted, needed, unwanted seqset.Set
-	known, gone := make([]seqset.Set, len(said)), make([]seqset.Set, len(said))
-	for i, a := range said {
-		gone[i] = at.Within(lacking[i])
-		known[i] = a.Evictions.Known.Within(gone[i])
-		evicted = seqset.Union(evicted, known[i], a.Evictions.Presumed)
-		needed = seqset.Union(needed, a.Owed)
-		unwanted = seqset.Union(unwanted, gone[i].Without(a.Evictions.Wanted))
+	known, gone := make([]seqset.Set, len(responses)), make([]seqset.Set, len(responses))
+	for i, resp := range responses {
+		gone[i] = seqs.Within(lacking[i])
+		known[i] = resp.Evictions.Known.Within(gone[i])
+		evicted = seqset.Union(evicted, known[i], resp.Evictions.Presumed)
+		needed = seqset.Union(needed, resp.Outstanding)
+		unwanted = seqset.Union(unwanted, gone[i].Without(resp.Evictions.Wanted))
 	}
-	due := evicted.Within(needed).Without(t.inMost(gone))
-	return excuses{excused: evicted.Without(due.Without(unwanted)), putOff: due.Within(unwanted), byMost: t.inMost(known)}
+	toRestore := evicted.Within(needed).Without(t.inMajority(gone))
+	return evictionVerdict{allowed: evicted.Without(toRestore.Without(unwanted)), deferred: toRestore.Within(unwanted),
+		byMajority: t.inMajority(known)}
 }
 
-// inMost takes a set for each replica, and returns what a majority of the group has in it.
-func (t *tally) inMost(sets []seqset.Set) seqset.Set {
-	moreThan := make([]seqset.Set, t.size/2+1) // so many replicas
+// inMajority takes one set per replica, and returns the sequences that are in the sets of a majority of the whole
+// group.
+func (t *tally) inMajority(sets []seqset.Set) seqset.Set {
+	moreThan := make([]seqset.Set, t.groupSize/2+1) // moreThan[n] holds the sequences in more than n sets
 	for _, set := range sets {
-		for n := t.size / 2; n > 0; n-- {
+		for n := t.groupSize / 2; n > 0; n-- {
 			moreThan[n] = seqset.Union(moreThan[n], moreThan[n-1].Within(set))
 		}
 		moreThan[0] = seqset.Union(moreThan[0], set)
 	}
-	return moreThan[t.size/2]
+	return moreThan[t.groupSize/2]
 }
 
-// evicts brings the replica's record up to date, and reports whether it is worth asking for evictions.
-func (c *Comparer) evicts(r *replica) bool {
+// refreshEvictions updates the replica's absence record with its current limits and probation state, and reports
+// whether the replica may have evictions to report.
+func (c *Comparer) refreshEvictions(r *replica) bool {
 	if r.stream != nil {
 		return false
 	}
-	record, away := c.Absences(r.Machine()), c.Probation.Holds(r.Machine())
-	record.NoteLimits(away)
+	record, onProbation := c.Absences(r.Machine()), c.Probation.Holds(r.Machine())
+	record.NoteLimits(onProbation)
 	var refilled bool
-	c.update(func() { refilled = r.replaced })
-	if away && !refilled {
-		record.BreakRoutine()
+	c.withLock(func() { refilled = r.replaced })
+	if onProbation && !refilled {
+		record.ResetRoutine()
 	}
-	return record.Evicts()
+	return record.MayHaveEvictions()
 }
 
-// evictionsOf answers for this node's replica. While that evicts routinely, it would differ again right after a
-// healing. So it wants those messages back only at rest, and not soon after another healing.
-func (c *Comparer) evictionsOf(r *replica, at seqset.Set) answer {
+// evictionsOf responds to verbEvictions for the local replica.
+//
+// A replica that keeps evicting at its limit would differ again right after a resync. So it asks for routinely
+// evicted messages only once it has evicted nothing for evictionQuietPeriod, and has not been resynced for
+// maxResyncBackoff.
+func (c *Comparer) evictionsOf(r *replica, seqs seqset.Set) response {
 	record := c.Absences(r.Machine())
-	a := answer{Evicts: c.evicts(r), Evictions: record.Evictions(at), Owed: r.needed(at)}
-	var healed time.Time
-	c.update(func() { healed = r.lastHeal })
-	a.Evictions.Wanted = at
-	if routine, last := record.Routine(at); time.Since(last) < restAfter || time.Since(healed) < maxHealPause {
-		a.Evictions.Wanted = at.Without(routine)
+	resp := response{Evicts: c.refreshEvictions(r), Evictions: record.Evictions(seqs),
+		Outstanding: r.neededByConsumers(seqs)}
+	var lastResyncAt time.Time
+	c.withLock(func() { lastResyncAt = r.lastResyncAt })
+	resp.Evictions.Wanted = seqs
+	if routine, last := record.RoutineEvictions(seqs); time.Since(last) < evictionQuietPeriod ||
+		time.Since(lastResyncAt) < maxResyncBackoff {
+		resp.Evictions.Wanted = seqs.Without(routine)
 	}
-	return a
+	return resp
 }
 
-// needed returns the sequences that a consumer on this node has not finished. It ignores filters, because the replica
-// may lack the messages. A queue needs all: its job may have no consumer yet, and a read tells what is acknowledged.
-func (r *replica) needed(at seqset.Set) (owed seqset.Set) {
+// neededByConsumers returns the part of seqs that some consumer on this node has not finished. It ignores consumer
+// filters, because the replica may lack the messages and so cannot know their subjects.
+//
+// A work queue or interest stream needs all of seqs: a job may have no consumer yet, and the digests show later
+// which messages are acknowledged.
+func (r *replica) neededByConsumers(seqs seqset.Set) (owed seqset.Set) {
 	if r.StreamConfig().Retention != server.LimitsPolicy {
-		return at
+		return seqs
 	}
 	r.Machine().Ledgers().All(func(l seam.Ledger) {
-		if state, err := l.Store().State(); err == nil { // else it has closed
-			owed = append(owed, deliveries{ConsumerState: state}.owed()...)
+		if state, err := l.Store().State(); err == nil { // an error means that the consumer has closed
+			owed = append(owed, consumerState{ConsumerState: state}.outstanding()...)
 		}
 	})
-	return at.Within(seqset.Union(owed))
+	return seqs.Within(seqset.Union(owed))
 }

@@ -10,21 +10,34 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// lastResort is longer than an election. Only the fenced replica's log may be long enough to win one.
-const lastResort = 10 * time.Second
+// This file fences replicas that differ, so that clients do not read from them. A fenced replica and its stream's
+// local consumers do not lead, and the stream answers no direct gets. Once the vote is decided, the stream's
+// unreplicated consumers pause too. A fenced replica still votes and stores log entries, so the group keeps its
+// quorum.
+//
+// The fenced replica may have the longest Raft log, in which case no other replica can win an election. So if a
+// quorum is up but has had no leader for fenceWaiverTimeout, the fenced replica may lead until another replica has
+// caught up.
 
-// fence keeps a replica from leading and from answering reads. It still votes, and stores its log.
+// fenceWaiverTimeout is how long a quorum may be without a leader before a fenced replica is allowed to lead. It is
+// longer than an election takes.
+const fenceWaiverTimeout = 10 * time.Second
+
+// A fence is the state of one fenced replica.
 type fence struct {
-	hopeful time.Time // when the group last had a leader, or no quorum to elect one
-	waived  bool
+	// waiverClockStart is when a waiver was last pointless: the group had another leader, an up-to-date successor,
+	// or no quorum.
+	waiverClockStart time.Time
+	waived           bool // the replica may lead despite the fence
 }
 
-// fenceAll fences the replicas that differ and their consumers, and frees the others.
-func (c *Comparer) fenceAll() {
-	c.fencer.Lock()
-	defer c.fencer.Unlock()
-	wanted := map[*replica]bool{} // whether it is outvoted
-	c.update(func() {
+// updateFences fences the replicas whose finding calls for it, along with their consumers, and lifts all other
+// fences. It runs at every poll, which also renews the consumers' pauses.
+func (c *Comparer) updateFences() {
+	c.fenceMu.Lock()
+	defer c.fenceMu.Unlock()
+	wanted := map[*replica]bool{} // the replicas to fence; the value is finding.outvoted
+	c.withLock(func() {
 		for _, r := range c.replicas {
 			for _, cause := range []*replica{r, r.stream} {
 				if cause != nil && cause.finding != nil && cause.finding.fenced {
@@ -36,53 +49,55 @@ func (c *Comparer) fenceAll() {
 	for r := range c.fences {
 		if _, stays := wanted[r]; !stays {
 			delete(c.fences, r)
-			c.withhold(r, leadership.Fence, false)
-			c.withhold(r, leadership.Outvoted, false)
-			c.withhold(r, leadership.Differs, false)
+			c.setHold(r, leadership.Fence, false)
+			c.setHold(r, leadership.Outvoted, false)
+			c.setHold(r, leadership.Differs, false)
 		}
 	}
 	for r, outvoted := range wanted {
 		if c.fences[r] == nil {
-			c.fences[r] = &fence{hopeful: time.Now()}
+			c.fences[r] = &fence{waiverClockStart: time.Now()}
 		}
-		c.withhold(r, leadership.Differs, true)
-		c.withhold(r, leadership.Outvoted, outvoted)
+		c.setHold(r, leadership.Differs, true)
+		c.setHold(r, leadership.Outvoted, outvoted)
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
 
+// keepFromLeading makes a fenced replica step down and stay a follower, unless its fence is waived.
 func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 	if s, known := c.raft.Status(r.Node); known {
-		up, nodes := c.Up(), 1
+		up, nodesUp := c.Up(), 1
 		for _, id := range s.Members {
 			if up[c.js.NodeName(id)] {
-				nodes++
+				nodesUp++
 			}
 		}
-		relieved := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
+		hasSuccessor := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
 			return p.ID != c.self && p.Current
 		})
-		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence {
-			f.hopeful = time.Now()
+		if hasSuccessor || nodesUp < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence {
+			f.waiverClockStart = time.Now()
 		}
-		waived := time.Since(f.hopeful) > lastResort
+		waived := time.Since(f.waiverClockStart) > fenceWaiverTimeout
 		if waived && !f.waived {
 			c.Log.Warn("no other replica is elected: one that differs may lead until another has its log", "what", r.name)
 		}
 		f.waived = waived
 	}
-	// A consumer's only voter must lead to hand over its state. It is paused if its stream is outvoted.
+	// A consumer's only voter must lead to hand over its state during a scale or move. It delivers nothing if its
+	// stream is outvoted, because it is paused then.
 	held := !f.waived && (r.stream == nil || !seam.OnlyVoter(r.Node))
-	c.withhold(r, leadership.Fence, held)
+	c.setHold(r, leadership.Fence, held)
 	if held {
 		c.Leadership.StepDown(r.Node, leadership.Fence)
 	}
 }
 
-// withhold gives a replica one of the fence's reasons, or takes it back.
-func (c *Comparer) withhold(r *replica, why leadership.Reason, held bool) {
+// setHold holds or releases a replica for the given reason.
+func (c *Comparer) setHold(r *replica, why leadership.Reason, held bool) {
 	if held {
-		_ = c.Leadership.Hold(r.Member, why) // only the pause of a log can fail
+		_ = c.Leadership.Hold(r.Member, why) // fails only for reasons that pause the log
 	} else {
 		c.Leadership.Release(r.Member, why)
 	}

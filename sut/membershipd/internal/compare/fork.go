@@ -15,83 +15,90 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// A log has forked if it has committed entries that its leader lacks. A quorum has then lost them, as when its
-// data directories were replaced by older copies. nats-server lets such a follower ignore its leader, and says nothing.
+// This file detects and repairs a forked Raft log: a follower's log with committed entries that its leader lacks.
+//
+// That happens only if a quorum has lost committed entries, for example because two data directories were replaced
+// with older copies. nats-server lets such a follower ignore its leader and reports nothing. A normal round cannot
+// compare the replica, because the same log index means different entries on the two sides.
 
-// lineage is what a member knows of that.
-type lineage struct {
-	forked atomic.Bool
-	sound  atomic.Uint64 // the term whose leader has all its committed entries
+// forkState records whether a Raft node's log has forked.
+type forkState struct {
+	forked       atomic.Bool
+	verifiedTerm atomic.Uint64 // the latest term whose leader was found to have all of the node's committed entries
 }
 
-// trace asks the leader once in each term, and each time while the log has forked. It leaves out logs in memory:
-// package calls empties those.
-func (c *Comparer) trace(ctx context.Context, node server.RaftNode, l *lineage) bool {
+// detectFork updates l, and reports whether the node's log has forked. It asks the leader once per term, and on
+// every call while the log is forked. If the leader cannot be asked, the previous result stands. It skips logs in
+// memory, which package calls handles.
+func (c *Comparer) detectFork(ctx context.Context, node server.RaftNode, l *forkState) bool {
 	s, known := c.raft.Status(node)
 	if node.Leader() {
 		l.forked.Store(false)
 	}
-	if !known || s.InMemory || s.State != server.Follower || s.Leader == "" || s.Term == l.sound.Load() {
+	if !known || s.InMemory || s.State != server.Follower || s.Leader == "" || s.Term == l.verifiedTerm.Load() {
 		return l.forked.Load()
 	}
-	ctx, cancel := context.WithTimeout(ctx, confirmAfter)
+	ctx, cancel := context.WithTimeout(ctx, confirmDelay)
 	defer cancel()
-	a, err := c.ask(ctx, s.Leader, request{Verb: bound,
+	resp, err := c.ask(ctx, s.Leader, request{Verb: verbBound,
 		Follower: seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()}})
-	if err == nil && a.Bound != nil {
-		l.forked.Store(a.Bound.Index < s.Commit || s.Commit == s.LastIndex && s.Commit > 0 && a.Bound.Term < s.LastTerm)
+	if err == nil && resp.Bound != nil {
+		l.forked.Store(resp.Bound.Index < s.Commit || s.Commit == s.LastIndex && s.Commit > 0 && resp.Bound.Term < s.LastTerm)
 		if !l.forked.Load() {
-			l.sound.Store(s.Term)
+			l.verifiedTerm.Store(s.Term)
 		}
 	}
 	return l.forked.Load()
 }
 
-// traceMeta does that for the meta group, until ctx ends.
-func (c *Comparer) traceMeta(ctx context.Context) {
-	for tick.Wait(ctx, lookInterval) {
-		was, meta := c.meta.forked.Load(), seam.MetaNode(c.Server)
+// watchMetaFork runs detectFork for the meta group until ctx is done. A forked meta log is only reported.
+func (c *Comparer) watchMetaFork(ctx context.Context) {
+	for tick.Wait(ctx, pollInterval) {
+		was, meta := c.metaFork.forked.Load(), seam.MetaNode(c.Server)
 		if meta == nil {
 			continue
 		}
-		if forked := c.trace(ctx, meta, &c.meta); forked != was {
+		if forked := c.detectFork(ctx, meta, &c.metaFork); forked != was {
 			c.Changed()
 		}
 	}
 }
 
-const metaForked = "the meta group has two histories, and this node misses changes of streams: stop it, " +
+const metaForkedMessage = "the meta group has two histories, and this node misses changes of streams: stop it, " +
 	"move its data directory away, and start it again"
 
 var errForked = errors.New("the replica's log has forked")
 
-// rejoin empties a replica whose log has forked, so that it copies its leader. If messages would go, it waits for
-// the operator.
+// rejoin fences a replica whose log has forked, and then empties the replica and its log so that nats-server copies
+// the leader. If the replica has messages that the leader lacks, rejoin quarantines them and waits for the
+// operator's decision first.
+//
+// It always returns an error, errForked if nothing failed, because no comparison has taken place.
 func (c *Comparer) rejoin(ctx context.Context, r *replica) error {
-	var known *finding
+	var previous *finding
 	var overruled bool
-	c.update(func() { known, overruled = r.finding, r.overruled })
-	if known != nil && known.doubt == forked && r.keptInDoubt && !overruled {
+	c.withLock(func() { previous, overruled = r.finding, r.overruled })
+	if previous != nil && previous.ambiguity == twoHistories && r.disputeSaved && !overruled {
 		return errForked
 	}
-	f := &finding{what: "in its Raft log", waits: "it is being healed", fenced: true, decided: true}
-	surplus, err := c.beyondLeader(ctx, r)
+	f := &finding{location: "in its Raft log", status: "it is being healed", fenced: true, decided: true}
+	surplus, err := c.missingFromLeader(ctx, r)
 	if err != nil {
-		f.waits = err.Error()
+		f.status = err.Error()
 	}
 	if len(surplus) > 0 {
-		f.what = inMessages(surplus)
+		f.location = describeRange(surplus)
 	}
 	if len(surplus) > 0 && !overruled {
-		f.doubt, f.waits = forked, r.advice(forked)
+		f.ambiguity, f.status = twoHistories, r.resolveHint(twoHistories)
 	} else if !c.Heal {
-		f.waits = halted
+		f.status = haltedMessage
 	}
 	c.setFinding(r, f)
 	if err != nil {
 		return err
 	}
-	if err := c.keepInDoubt(r, surplus); err != nil || f.doubt != certain || !c.Heal {
+	if err := c.quarantineDisputed(r, surplus); err != nil || f.ambiguity != unambiguous || !c.Heal {
 		return cmp.Or(err, errForked)
 	}
 	s, _ := c.raft.Status(r.Node)
@@ -104,26 +111,27 @@ func (c *Comparer) rejoin(ctx context.Context, r *replica) error {
 	}
 	if done {
 		c.Log.Warn("this node gives up its own history of a replica, and copies the leader", "what", r.name)
-		r.lineage.forked.Store(false)
+		r.fork.forked.Store(false)
 		c.noteReplaced(r)
 	}
 	return cmp.Or(err, errForked)
 }
 
-// beyondLeader returns the messages of a replica that its leader lacks, however far each has applied its log.
-func (c *Comparer) beyondLeader(ctx context.Context, r *replica) (surplus seqset.Set, _ error) {
+// missingFromLeader returns the replica's messages that the leader lacks or has with different contents. It does not
+// wait for any log index, since the indexes of forked logs are not comparable.
+func (c *Comparer) missingFromLeader(ctx context.Context, r *replica) (surplus seqset.Set, _ error) {
 	if r.stream != nil || r.expendable() {
 		return nil, nil
 	}
-	at, err := seqset.InStore(r.Store())
-	for err == nil && len(at) > 0 {
-		q := request{Verb: read, Group: r.asset.Group, Spans: at[:min(len(at), maxSpans)],
-			After: moment{Time: time.Now().UnixNano()}}
-		own, errOwn := c.read(r, q)
-		leader, errLeader := c.ask(ctx, r.Node.GroupLeader(), q)
+	seqs, err := seqset.InStore(r.Store())
+	for err == nil && len(seqs) > 0 {
+		req := request{Verb: verbRead, Group: r.asset.Group, Spans: seqs[:min(len(seqs), maxSpans)],
+			After: watermark{Time: time.Now().UnixNano()}}
+		own, errOwn := c.readDigests(r, req)
+		leader, errLeader := c.ask(ctx, r.Node.GroupLeader(), req)
 		err = errors.Join(errOwn, errLeader)
-		for i := range min(len(own.Sums), len(leader.Sums)) / sumSize {
-			if seq := at.Pop(); own.sum(i) >= acked && own.sum(i) != leader.sum(i) {
+		for i := range min(len(own.Digests), len(leader.Digests)) / digestSize {
+			if seq := seqs.Pop(); own.digest(i) >= digestAcked && own.digest(i) != leader.digest(i) {
 				surplus.Add(seq, seq)
 			}
 		}
@@ -131,7 +139,8 @@ func (c *Comparer) beyondLeader(ctx context.Context, r *replica) (surplus seqset
 	return surplus, err
 }
 
-// expendable is true of the bucket that each node writes anew every second.
+// expendable reports whether losing the replica's messages is harmless. That is true only of the nodes bucket, which
+// every node rewrites each second.
 func (r *replica) expendable() bool {
 	return r.asset.Account == streams.AccountControl && r.asset.Stream == streams.BucketStream(streams.BucketNodes)
 }

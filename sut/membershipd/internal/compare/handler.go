@@ -16,117 +16,131 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file is the responding side of a comparison: it handles requests about this node's replicas. A request
+// carries a watermark, and a replica responds only after it has applied its logs up to there. See round.go for why
+// that separates lag from real differences.
+
 const (
-	applyLimit = 3 * time.Second // for a replica that is behind to apply any entry
-	applyPoll  = 10 * time.Millisecond
+	// applyTimeout is how long to wait for a lagging replica that makes no progress.
+	applyTimeout      = 3 * time.Second
+	applyPollInterval = 10 * time.Millisecond
 )
 
 var errNotCurrent = errors.New("the replica is not current")
 
-// answer tells about one of this node's replicas.
-func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) {
-	if q.Verb == bound {
-		return answer{Bound: c.raft.Bound(q.Follower)}, nil
+// handle executes a request from any node, including this one.
+func (c *Comparer) handle(ctx context.Context, req request) (resp response, err error) {
+	if req.Verb == verbBound {
+		return response{Bound: c.raft.Bound(req.Follower)}, nil
 	}
-	r := c.find(q.Group)
+	r := c.find(req.Group)
+	// These verbs must also work on a replica that is not comparable, such as one without a leader.
 	switch {
 	case r == nil:
-		return a, errNotCurrent
-	case q.Verb == fetch:
-		return c.fetch(r, q)
-	case q.Verb == choose:
-		return c.choose(r, q.Chosen), nil
-	case !c.current(r) || !c.reach(ctx, r, q.After):
-		return a, errNotCurrent
+		return resp, errNotCurrent
+	case req.Verb == verbFetch:
+		return c.fetch(r, req)
+	case req.Verb == verbChoose:
+		return c.choose(r, req.Chosen), nil
+	case !c.isComparable(r) || !c.waitForWatermark(ctx, r, req.After):
+		return resp, errNotCurrent
 	}
-	switch q.Verb {
-	case survey:
-		a, err = r.survey(q.Brief)
-		a.Evicts = c.evicts(r)
-		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
-	case read:
-		behind := slices.ContainsFunc(c.logs(r), q.After.lacksAcks)
+	switch req.Verb {
+	case verbSurvey:
+		resp, err = r.survey(req.Brief)
+		resp.Evicts = c.refreshEvictions(r)
+		c.withLock(func() { resp.Chosen, resp.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
+	case verbRead:
+		// Sample the migration state both before and after the read, because it can change in between.
+		behind := slices.ContainsFunc(c.relevantLogs(r), req.After.lacksAcks)
 		migrated, hadConsumers := r.Migrating(), c.hasAllConsumers(r)
-		a, err = c.read(r, q)
-		a.AcksBehind, a.Migrating = behind, migrated || r.Migrating()
-		a.KnowsAcks = a.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
-	case evictions:
-		a = c.evictionsOf(r, q.Spans)
-	case lend:
-		a, err = r.lend(q.Spans)
-	case suspect:
-		c.update(func() {
-			r.suspected, r.due = seqset.Union(r.suspected, q.Spans).Sample(), true
+		resp, err = c.readDigests(r, req)
+		resp.AcksBehind, resp.Migrating = behind, migrated || r.Migrating()
+		resp.KnowsAcks = resp.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
+	case verbEvictions:
+		resp = c.evictionsOf(r, req.Spans)
+	case verbLend:
+		resp, err = r.lend(req.Spans)
+	case verbSuspect:
+		c.withLock(func() {
+			r.suspected, r.due = seqset.Union(r.suspected, req.Spans).Sample(), true
 			if r.finding == nil {
 				r.notBefore = time.Time{}
 			}
 		})
 		c.wake.Send()
-	case snapshot:
+	case verbSnapshot:
 		if !r.Node.Leader() || r.Node.IsObserver() {
-			return a, errors.New("the replica does not lead")
+			return resp, errors.New("the replica does not lead")
 		}
-		a.Snapshot, err = c.raft.TakeSnapshot(r.Member)
+		resp.Snapshot, err = c.raft.TakeSnapshot(r.Member)
 		c.js.Log(r.Member).SpreadCommit()
 	default:
-		err = fmt.Errorf("unknown request %q", q.Verb)
+		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
-	a.At = moment{Commits: map[string]uint64{}, Time: time.Now().UnixNano()}
-	for _, l := range c.logs(r) {
-		a.At.Commits[l.Node.Group()] = l.Commit
+	// Take the watermark after the read, so that it covers everything the response reflects.
+	resp.At = watermark{Commits: map[string]uint64{}, Time: time.Now().UnixNano()}
+	for _, l := range c.relevantLogs(r) {
+		resp.At.Commits[l.Node.Group()] = l.Commit
 	}
-	if !c.current(r) {
-		return a, errNotCurrent
+	if !c.isComparable(r) {
+		return resp, errNotCurrent
 	}
-	return a, err
+	return resp, err
 }
 
-// current reports whether the replica's state should be the result of its log.
-func (c *Comparer) current(r *replica) bool {
+// isComparable reports whether the replica's state should be exactly the result of its Raft log. That requires a
+// healthy, caught-up voter that is not being resynced, has not forked, and is not in a membership change.
+func (c *Comparer) isComparable(r *replica) bool {
 	now := c.js.Replica(r.asset)
-	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && follows(now) && !r.healing.Load() &&
-		!r.lineage.forked.Load() && !r.Node.MembershipChangeInProgress() && r.Node.Healthy() &&
+	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && isCaughtUp(now) && !r.resyncing.Load() &&
+		!r.fork.forked.Load() && !r.Node.MembershipChangeInProgress() && r.Node.Healthy() &&
 		slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
-func follows(l seam.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
+// isCaughtUp reports whether the group has a leader and the local replica has caught up with it.
+func isCaughtUp(l seam.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
 
-// logs lists the Raft logs whose entries change a replica.
-func (c *Comparer) logs(r *replica) []seam.Replica {
+// relevantLogs returns the Raft logs whose entries can change a replica: its own, the meta group's, its stream's if
+// it is a consumer, and the logs of the consumers whose acks remove its messages.
+func (c *Comparer) relevantLogs(r *replica) []seam.Replica {
 	logs := []seam.Replica{c.js.Log(r.Member)}
-	if !c.meta.forked.Load() {
+	if !c.metaFork.forked.Load() {
 		logs = append(logs, c.js.Meta())
 	}
 	if r.stream != nil {
 		logs = append(logs, c.js.Log(r.stream.Member))
 	}
-	for _, consumer := range r.removers() {
+	for _, consumer := range r.removingConsumers() {
 		logs = append(logs, c.js.Log(consumer))
 	}
 	return slices.DeleteFunc(logs, func(l seam.Replica) bool { return l.Node == nil })
 }
 
-// removers are the consumers whose acks remove a stream's messages.
-func (r *replica) removers() []seam.Member {
+// removingConsumers returns the local replicated consumers whose acks remove the stream's messages. Only work queues
+// and interest streams have any.
+func (r *replica) removingConsumers() []seam.Member {
 	if r.stream != nil || r.StreamConfig().Retention == server.LimitsPolicy {
 		return nil
 	}
 	return r.Consumers()
 }
 
-// reach waits until the replica has applied all entries up to a moment. A stream does not wait for consumers without
-// a leader: after a start they elect one only when it has been compared.
-func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
+// waitForWatermark waits until the replica has applied all relevant logs up to m, and reports whether it has.
+//
+// A stream does not wait for consumers that have no leader. After a start, probation keeps them from electing one
+// until the stream has been compared, so the wait would be circular.
+func (c *Comparer) waitForWatermark(ctx context.Context, r *replica, m watermark) bool {
 	if len(m.Commits) == 0 {
 		return true
 	}
-	for _, l := range c.logs(r) {
+	for _, l := range c.relevantLogs(r) {
 		l.SpreadCommit()
 	}
-	return approach(ctx, func() (left uint64) {
-		for _, l := range c.logs(r) {
+	return waitWhileProgressing(ctx, func() (left uint64) {
+		for _, l := range c.relevantLogs(r) {
 			electing := r.stream == nil && l.Node != r.Node && l.Node.Group() != streams.MetaGroup && l.Node.Leaderless()
-			if m.isAhead(l) && !electing {
+			if m.isAheadOf(l) && !electing {
 				left += m.Commits[l.Node.Group()] - l.Processed
 			}
 		}
@@ -134,34 +148,41 @@ func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 	})
 }
 
-// drain waits until a paused replica has applied what it had committed.
+// drain waits until a paused replica has applied the entries that it had already committed, or stops making
+// progress.
 func (c *Comparer) drain(ctx context.Context, r *replica) {
 	goal := c.js.Log(r.Member).Commit
-	approach(ctx, func() uint64 { return goal - min(goal, c.js.Log(r.Member).Processed) })
+	waitWhileProgressing(ctx, func() uint64 { return goal - min(goal, c.js.Log(r.Member).Processed) })
 }
 
-func (m moment) isAhead(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
+// isAheadOf reports whether log l has yet to apply entries that the watermark covers.
+func (m watermark) isAheadOf(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
 
-// lacksAcks also covers a new consumer that waits for its first leader. Until that leader has chosen its start,
-// it seems to need every message, also those that other replicas have removed as acknowledged.
-func (m moment) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.isAhead(l) }
+// lacksAcks reports whether log l may be missing acks that other replicas have applied.
+//
+// That includes a new consumer that has applied nothing because it awaits its first leader. Until that leader has
+// chosen the start sequence, the consumer appears to need every message, even messages that other replicas have
+// removed as acknowledged.
+func (m watermark) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.isAheadOf(l) }
 
-// approach waits until nothing is left. It gives up only when that stops shrinking.
-func approach(ctx context.Context, left func() uint64) bool {
+// waitWhileProgressing waits until remaining returns 0. It returns false if ctx is done, or if the value has not
+// decreased for applyTimeout. A fixed deadline would be too short for a large backlog.
+func waitWhileProgressing(ctx context.Context, remaining func() uint64) bool {
 	var clock stall.Clock
-	for now := left(); now > 0; now = left() {
-		stalled := clock.Stalled(int(now))
-		if stalled > applyLimit || !await.Sleep(ctx, applyPoll) {
+	for n := remaining(); n > 0; n = remaining() {
+		stalled := clock.Stalled(int(n))
+		if stalled > applyTimeout || !await.Sleep(ctx, applyPollInterval) {
 			return false
 		}
 	}
 	return true
 }
 
-func soon(ctx context.Context, done func() bool) bool {
-	ctx, cancel := context.WithTimeout(ctx, applyLimit)
+// waitBriefly polls done for up to applyTimeout, and reports whether it returned true.
+func waitBriefly(ctx context.Context, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
-	return await.Until(ctx, applyPoll, done)
+	return await.Until(ctx, applyPollInterval, done)
 }
 
 func (r *replica) state() (s server.StreamState) {
@@ -169,29 +190,30 @@ func (r *replica) state() (s server.StreamState) {
 	return s
 }
 
-// survey reads no messages.
-func (r *replica) survey(brief bool) (a answer, err error) {
+// survey returns the replica's end and its sequences: a stream's stored messages, or a consumer's outstanding ones.
+// A brief survey of a stream omits the sequences. No messages are read.
+func (r *replica) survey(brief bool) (resp response, err error) {
 	if r.stream == nil {
 		state := r.state()
-		a.First, a.End = state.FirstSeq, state.LastSeq
+		resp.First, resp.End = state.FirstSeq, state.LastSeq
 		if !brief {
-			a.State, err = r.Store().EncodedStreamState(0, false)
+			resp.State, err = r.Store().EncodedStreamState(0, false)
 		}
-		return a, err
+		return resp, err
 	}
-	s, err := deliveriesOf(r.Member)
+	s, err := consumerStateOf(r.Member)
 	if err != nil {
-		return a, err
+		return resp, err
 	}
-	return answer{End: s.Delivered.Consumer, Owed: s.owed()}, nil
+	return response{End: s.Delivered.Consumer, Outstanding: s.outstanding()}, nil
 }
 
-// sequences decodes the answer to a survey.
-func (a answer) sequences() (seqset.Set, error) {
-	if a.State == nil {
-		return a.Owed, nil
+// sequences returns the sequences in the response to a survey.
+func (resp response) sequences() (seqset.Set, error) {
+	if resp.State == nil {
+		return resp.Outstanding, nil
 	}
-	s, err := server.DecodeStreamState(a.State)
+	s, err := server.DecodeStreamState(resp.State)
 	if err != nil {
 		return nil, err
 	}

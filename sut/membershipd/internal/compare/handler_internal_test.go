@@ -19,7 +19,7 @@ func TestAWaitEndsOnlyWithoutProgress(t *testing.T) {
 		for stuckAt := range uint64(2) {
 			began := time.Now()
 			left := func() uint64 { return max(uint64(max(100-time.Since(began)/time.Second, 0)), stuckAt) }
-			if reached := approach(t.Context(), left); reached != (stuckAt == 0) || left() != stuckAt {
+			if reached := waitWhileProgressing(t.Context(), left); reached != (stuckAt == 0) || left() != stuckAt {
 				t.Errorf("stuck at %d: the wait returns %t with %d left", stuckAt, reached, left())
 			}
 		}
@@ -31,7 +31,7 @@ func TestAConsumerWithoutAStartPutsOffTheVote(t *testing.T) {
 		committed, processed uint64
 		lacks                bool
 	}{{0, 0, true}, {3, 2, true}, {3, 3, false}, {0, 2, false}} {
-		asked := moment{Commits: map[string]uint64{"C": c.committed}}
+		asked := watermark{Commits: map[string]uint64{"C": c.committed}}
 		if got := asked.lacksAcks(seam.Replica{Node: consumerNode{}, Processed: c.processed}); got != c.lacks {
 			t.Errorf("%+v: got %t", c, got)
 		}

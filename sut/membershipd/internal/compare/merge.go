@@ -15,18 +15,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// merge heals a follower when no replica is complete. A store takes no message in its middle. So the follower
-// writes the winning messages of all replicas to a file, and fills its store from that. After a crash the file
-// stays, as one that is kept aside.
-func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
-	if o.outvoted(o.own).Has(0) {
+// merge resyncs a follower when no replica is complete, for example when the leader lacks message 3 and the
+// followers lack message 5. The follower then has the best replica, and the others resync from it once it leads.
+//
+// A store can only append, so the gaps cannot be filled in place. Instead the follower writes the winning messages
+// of all replicas to a file, empties its store and refills it from the file. If the node crashes in between, the
+// file remains and is reported like any quarantine file.
+func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
+	if rd.outvoted(rd.self).Has(0) { // its end differs, which a merge cannot fix
 		return errors.New("it waits for a complete replica")
 	}
 	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
 		return err
 	}
 	defer c.Leadership.Release(r.Member, leadership.Healing)
-	before, err := c.snapshotAtRest(ctx, r)
+	before, err := c.snapshotPaused(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -34,39 +37,40 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	if err != nil {
 		return err
 	}
-	file, err := c.Diverged.Write(r.asset, o.winners(ctx, seqset.Held(state), before.Index))
+	file, err := c.Diverged.Write(r.asset, rd.winningMessages(ctx, seqset.Held(state), before.Index))
 	if err != nil {
 		return fmt.Errorf("collect the messages of all replicas: %w", err)
 	}
-	kept, err := c.keep(r, o.surplus(o.own))
+	quarantined, err := c.quarantine(r, rd.surplus(rd.self))
 	if err != nil {
 		return errors.Join(err, file.Remove())
 	}
-	c.Log.Warn("this node merges the other replicas into its own", "what", r.name, "kept", kept.Path)
-	r.healing.Store(true)
-	defer r.healing.Store(false)
+	c.Log.Warn("this node merges the other replicas into its own", "what", r.name, "kept", quarantined.Path)
+	r.resyncing.Store(true)
+	defer r.resyncing.Store(false)
 	defer c.noteReplaced(r)
 	if err := c.refill(ctx, r, state, file); err != nil {
-		// The server gets the rest from the leader.
+		// Keep the file, and let the server fetch the rest from the leader.
 		return errors.Join(err, c.Leadership.Replay(r.Member, leadership.Healing))
 	}
-	c.Absences(r.Machine()).Presume(o.evicted) // the refill has emptied the record
+	c.Absences(r.Machine()).PresumeEvicted(rd.evicted) // the refill has cleared the record
 
-	if _, err := c.snapshotAtRest(context.WithoutCancel(ctx), r); err != nil { // the earlier one lists them as deleted
+	// Replace the earlier snapshot even during a shutdown, because it lists the restored messages as deleted.
+	if _, err := c.snapshotPaused(context.WithoutCancel(ctx), r); err != nil {
 		return err
 	}
-	return errors.Join(c.Absences(r.Machine()).Settle(o.gone()), file.Remove())
+	return errors.Join(c.Absences(r.Machine()).Settle(rd.removedByVote()), file.Remove())
 }
 
-// snapshotAtRest makes the state of a paused follower its snapshot.
-func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
+// snapshotPaused takes a snapshot of a paused follower's state, and installs it as the follower's Raft snapshot.
+func (c *Comparer) snapshotPaused(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
 	c.drain(ctx, r)
-	if !soon(ctx, func() (done bool) {
+	if !waitBriefly(ctx, func() (done bool) {
 		if l := c.js.Log(r.Member); l.Processed != l.Commit {
 			return false
 		}
 		s, err = c.raft.TakeSnapshot(r.Member)
-		if err == nil && s.Index == c.js.Log(r.Member).Commit { // else the leader has sent a later one
+		if err == nil && s.Index == c.js.Log(r.Member).Commit { // otherwise the leader has sent a later snapshot
 			done, err = c.raft.InstallSnapshot(r.Member, s)
 		}
 		return done
@@ -76,6 +80,8 @@ func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftS
 	return s, err
 }
 
+// refill empties the stream, appends the file's messages, and restores the last sequence and source positions from
+// state.
 func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamReplicatedState,
 	from diverged.File) error {
 	if err := c.empty(ctx, r, state.Failed); err != nil {
@@ -89,33 +95,36 @@ func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamR
 	return r.SkipTo(state.LastSeq)
 }
 
-// gone returns the disputed sequences that no replica is to have.
-func (t *tally) gone() seqset.Set { return t.where(func(d *dispute) bool { return d.winner == lacks }) }
+// removedByVote returns the disputed sequences that no replica should have.
+func (t *tally) removedByVote() seqset.Set {
+	return t.where(func(d *dispute) bool { return d.winner == sideAbsent })
+}
 
-// winners yields this replica's messages, with those of the winning side wherever it is outvoted. The others first
-// apply the log up to index, so they send nothing that this replica knows to be deleted.
-func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) diverged.Source {
+// winningMessages yields the merged stream in order: the local messages in held, except that the winning side's
+// message is used wherever the local replica is outvoted. Peers first apply the log up to index, so they send no
+// message that the local replica knows to be deleted.
+func (rd *round) winningMessages(ctx context.Context, held seqset.Set, index uint64) diverged.Source {
 	type part struct {
 		seqset.Span
 		node string
 	}
 	var parts []part
-	for _, x := range held.Without(o.outvoted(o.own)) {
-		parts = append(parts, part{x, o.c.self})
+	for _, span := range held.Without(rd.outvoted(rd.self)) {
+		parts = append(parts, part{span, rd.c.self})
 	}
-	for _, d := range o.disputes {
-		if d.sides[o.own] != d.winner && d.winner != lacks {
-			for _, x := range d.at {
-				parts = append(parts, part{x, o.nodes[slices.Index(d.sides, d.winner)]})
+	for _, d := range rd.disputes {
+		if d.sides[rd.self] != d.winner && d.winner != sideAbsent {
+			for _, span := range d.seqs {
+				parts = append(parts, part{span, rd.nodes[slices.Index(d.sides, d.winner)]})
 			}
 		}
 	}
 	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.First, b.First) })
 	return func(each func(*seam.Message) error) error {
 		for _, p := range parts {
-			from := diverged.Stored(o.r.Member, seqset.Set{p.Span})
-			if p.node != o.c.self {
-				from = o.borrowed(ctx, p.node, p.Span, index)
+			from := diverged.Stored(rd.r.Member, seqset.Set{p.Span})
+			if p.node != rd.c.self {
+				from = rd.borrowedMessages(ctx, p.node, p.Span, index)
 			}
 			if err := cmp.Or(ctx.Err(), from(each)); err != nil {
 				return err
@@ -125,41 +134,43 @@ func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) dive
 	}
 }
 
-func (o *round) borrowed(ctx context.Context, node string, at seqset.Span, index uint64) diverged.Source {
-	group := o.r.asset.Group
+// borrowedMessages yields another node's messages in span, once that node has applied the log up to index.
+func (rd *round) borrowedMessages(ctx context.Context, node string, span seqset.Span, index uint64) diverged.Source {
+	group := rd.r.asset.Group
 	return func(each func(*seam.Message) error) error {
-		for at.First <= at.Last {
-			a, err := o.c.ask(ctx, node, request{Verb: lend, Group: group, Spans: seqset.Set{at},
-				After: moment{Commits: map[string]uint64{group: index}}})
+		for span.First <= span.Last {
+			resp, err := rd.c.ask(ctx, node, request{Verb: verbLend, Group: group, Spans: seqset.Set{span},
+				After: watermark{Commits: map[string]uint64{group: index}}})
 			if err != nil {
 				return err
 			}
-			for _, m := range a.Lent {
+			for _, m := range resp.Lent {
 				if err := each(m.Message()); err != nil {
 					return err
 				}
 			}
-			at.First = a.End + 1
+			span.First = resp.End + 1
 		}
 		return nil
 	}
 }
 
-// lend returns the first messages at these sequences, up to End.
-func (r *replica) lend(at seqset.Set) (a answer, err error) {
+// lend responds to verbLend with about maxFetchBytes of the messages at seqs. End is the last sequence that the
+// response covers.
+func (r *replica) lend(seqs seqset.Set) (resp response, err error) {
 	load := r.Loader()
-	for seq := range at.All {
+	for seq := range seqs.All {
 		m, err := load(seq)
 		if err != nil {
-			return a, err
+			return resp, err
 		}
-		a.End, a.Cost = seq, a.Cost+messageCost
+		resp.End, resp.Cost = seq, resp.Cost+minMessageCost
 		if m != nil {
-			a.Lent, a.Cost = append(a.Lent, diverged.LineOf(m)), a.Cost+int64(len(m.Header)+len(m.Body))
+			resp.Lent, resp.Cost = append(resp.Lent, diverged.LineOf(m)), resp.Cost+int64(len(m.Header)+len(m.Body))
 		}
-		if a.Cost >= fetchBytes {
+		if resp.Cost >= maxFetchBytes {
 			break
 		}
 	}
-	return a, nil
+	return resp, nil
 }

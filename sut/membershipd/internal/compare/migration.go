@@ -10,30 +10,31 @@ import (
 
 // This file has the rules for a stream or consumer that is migrating: being scaled or moved.
 //
-// A migration can wait for a held replica. For example, nats-server drops a stream's old replicas only after each
-// consumer has a leader on a node that stays, and a replica that differs may not lead. So comparisons and resyncs
-// must not wait for the migration, or neither would end. Every voter that is current answers as usual. But only a
-// replica that needs a verdict begins a comparison; all others wait until the group is stable.
+// A migration can wait for a held replica, that is, one that is fenced or on probation. For example, nats-server
+// drops a stream's old replicas only after each consumer has a leader on a node that stays, and a replica that
+// differs may not lead. So comparisons and resyncs must not wait for the migration, or neither would end. Every
+// comparable voter responds as usual, but only a replica that needs a verdict begins a round. All others wait until
+// the group is stable.
 //
 // The replicas of a migrating work queue or interest stream differ for good reasons. Consumers leave a node before
 // their stream does, and arrive after it, so some replicas do not see the acks. In such a stream a missing message
-// counts only if it was certainly lost, or if a held replica cannot explain its absence; see countLoss.
+// counts only in the cases that countLoss lists.
 
-// migrationRetry is the longest pause between two checks of a migrating replica that needs a resync. A leader that
-// is to hand over to a fenced replica steps down again and again, so most checks fail for lack of a leader.
-const migrationRetry = 100 * time.Millisecond
+// migrationRetryDelay is the longest delay between two checks of a migrating replica that needs a resync. A leader
+// that is to hand over to a fenced replica steps down again and again, so most checks fail for lack of a leader.
+const migrationRetryDelay = 100 * time.Millisecond
 
 var errMigrating = errors.New("the replica is being scaled or moved")
 
-// needsVerdict reports whether a replica is held until it has been compared, or another node has seen it differ.
+// needsVerdict reports whether a replica has a finding, is suspected of differing, or is on probation.
 func (c *Comparer) needsVerdict(r *replica) (needed bool) {
-	c.update(func() { needed = r.finding != nil || len(r.suspected) > 0 })
+	c.withLock(func() { needed = r.finding != nil || len(r.suspected) > 0 })
 	return needed || r.stream == nil && c.Probation.Holds(r.Machine())
 }
 
 // hasAllConsumers reports whether this node has a replica of every consumer whose acks remove the stream's messages.
 func (c *Comparer) hasAllConsumers(r *replica) bool {
-	local := len(r.removers())
+	local := len(r.removingConsumers())
 	return local > 0 && local == len(c.js.ConsumerNames(r.asset.Account, r.asset.Stream))
 }
 
@@ -47,30 +48,35 @@ func (c *Comparer) hasAllConsumers(r *replica) bool {
 // consumers have not arrived would never agree, and the migration would not end.
 func (c *Comparer) mustExplainGaps(r *replica) bool {
 	var resynced bool
-	c.update(func() { resynced = r.replaced })
+	c.withLock(func() { resynced = r.replaced })
 	return !resynced && c.needsVerdict(r)
 }
 
-// countLoss counts a missing message if a replica that knows all acks still needs it. Unless a replica has removed
-// the message, it also counts if one testifies that it has lost it, or if this node's replica must explain its gaps
-// and cannot.
-func (o *round) countLoss(seq uint64, sums []uint64, said testimonies) {
-	unexplainedGap := o.explainsGaps && said != nil && said[o.own].Absent == absence.Unseen
-	lost := (said.give(absence.Lost) || unexplainedGap) && !said.give(absence.Removed)
-	for i, sum := range sums {
-		lost = lost || o.knowsAcks[i] && sum >= present
+// countLoss replaces classify while a work queue or interest stream migrates. It votes on a missing message only if:
+//
+//   - a replica that has seen all acks still needs the message; or
+//   - no replica has removed the message, and either one replica has lost it, or the local replica must explain
+//     its gaps and cannot (see mustExplainGaps).
+//
+// It adds all other differences to rd.unproven.
+func (rd *round) countLoss(seq uint64, digests []uint64, ev evidenceList) {
+	unexplainedGap := rd.explainsGaps && ev != nil && ev[rd.self].Absent == absence.Unseen
+	lost := (ev.hasReason(absence.Lost) || unexplainedGap) && !ev.hasReason(absence.Removed)
+	for i, digest := range digests {
+		lost = lost || rd.knowsAcks[i] && digest >= digestPresent
 	}
-	if !lost || slices.Contains(sums, moot) || o.evicted.Has(seq) || !slices.Contains(sums, absent) {
-		o.unproven.Add(seq, seq)
+	if !lost || slices.Contains(digests, digestIrrelevant) || rd.evicted.Has(seq) ||
+		!slices.Contains(digests, digestAbsent) {
+		rd.unproven.Add(seq, seq)
 		return
 	}
 	// A replica of an interest stream without its consumers reports every message as acked, and sends no checksum.
 	// So the vote is only about who has the message.
-	presence := make([]uint64, len(sums))
-	for i, sum := range sums {
-		if sum != absent {
-			presence[i] = present
+	presence := make([]uint64, len(digests))
+	for i, digest := range digests {
+		if digest != digestAbsent {
+			presence[i] = digestPresent
 		}
 	}
-	o.vote(seq, presence, said)
+	rd.vote(seq, presence, ev)
 }

@@ -13,12 +13,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// hurry checks a replica on probation as soon as it can. It returns false if the replica is not compared.
-func (c *Comparer) hurry(group string) bool {
+// This file connects checks to package probation, which keeps a returning stream replica from serving until a check
+// has shown that it agrees with its peers.
+
+// checkNow schedules an immediate check of a replica on probation, unless a check is running or has found a
+// difference already. It returns false if the Comparer does not know the group.
+func (c *Comparer) checkNow(group string) bool {
 	r := c.find(group)
 	if r != nil {
-		c.update(func() {
-			if !r.busy && r.finding == nil {
+		c.withLock(func() {
+			if !r.checking && r.finding == nil {
 				r.due, r.notBefore = true, time.Time{}
 			}
 		})
@@ -27,27 +31,28 @@ func (c *Comparer) hurry(group string) bool {
 	return r != nil
 }
 
-// report tells a stream's probation the result of a check. o is nil after an error.
-func (c *Comparer) report(ctx context.Context, r *replica, o *round, err error, began time.Time) {
+// reportToProbation passes a check's result to the stream's probation, if it has one. rd is nil if the check failed.
+func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round, err error, began time.Time) {
 	if r.stream != nil || !c.Probation.Holds(r.Machine()) {
 		return
 	}
 	var f finding
-	c.update(func() { f = *cmp.Or(r.finding, &f) })
+	c.withLock(func() { f = *cmp.Or(r.finding, &f) })
 	result := probation.Agrees
 	switch {
-	case f.fenced || f.doubt == awaited:
+	case f.fenced || f.ambiguity == awaitingReplica:
 		result = probation.Differs
-	case f.decided && f.doubt == certain && c.Heal: // it is the best one until another has merged
+	// Outvoted but not fenced: the replica is incomplete, but the best one until a follower has merged.
+	case f.decided && f.ambiguity == unambiguous && c.Heal:
 		result = probation.Pending
-	case o == nil:
+	case rd == nil:
 		record := c.Absences(r.Machine())
 		result = failedCheck{err: err, lost: len(record.Lost()) > 0, unseen: record.HasUnseen(),
 			leads: r.Node.Leader()}.result()
-	case !c.reachMeta(ctx, o.after):
+	case !c.waitForMeta(ctx, rd.after):
 		result = probation.Unanswered
-	case o.voters < o.size && len(c.Absences(r.Machine()).Lost()) > 0 && len(o.disputes) == 0:
-		result = probation.Unanswered // the silent replica may have what these have lost
+	case rd.responders < rd.groupSize && len(c.Absences(r.Machine()).Lost()) > 0 && len(rd.disputes) == 0:
+		result = probation.Unanswered // the replica that did not respond may have the lost messages
 	}
 	c.Probation.Compared(r.Machine(), began, result)
 }
@@ -76,35 +81,39 @@ func (f failedCheck) result() probation.Result {
 	return probation.Unanswered
 }
 
-// reachMeta waits for the settings that the other replicas had. A node that thaws first hears old heartbeats.
-func (c *Comparer) reachMeta(ctx context.Context, m moment) bool {
+// waitForMeta waits until this node has applied the meta group's log as far as its peers had, and so has their
+// stream configuration. A node that resumes after a freeze cannot tell that by itself, because it first receives old
+// heartbeats.
+func (c *Comparer) waitForMeta(ctx context.Context, m watermark) bool {
 	goal := m.Commits[streams.MetaGroup]
-	return approach(ctx, func() uint64 { return goal - min(goal, c.js.Meta().Processed) })
+	return waitWhileProgressing(ctx, func() uint64 { return goal - min(goal, c.js.Meta().Processed) })
 }
 
-// lostJobs returns what a queue on probation must wait for: jobs that all replicas which answer have lost, while
-// another is silent. A consumer would pass over them, and the server would then remove the last copy as acknowledged.
-func (c *Comparer) lostJobs(ctx context.Context, r *replica, o *round) (jobs seqset.Set, err error) {
-	var abandons bool
-	c.update(func() { abandons = r.abandons })
-	age := r.StreamConfig().MaxAge
-	if o.voters == o.size || abandons || !c.Probation.Holds(r.Machine()) {
+// lostJobs returns a sample of the unacknowledged messages that a work queue or interest stream on probation must
+// wait for: messages that the local replica has lost and no responding replica has, while some replica is not
+// responding. If the probation ended, a consumer would skip them, and the server would later remove the last copy as
+// acknowledged.
+func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs seqset.Set, err error) {
+	var abandoned bool
+	c.withLock(func() { abandoned = r.lostJobsAbandoned })
+	maxAge := r.StreamConfig().MaxAge
+	if rd.responders == rd.groupSize || abandoned || !c.Probation.Holds(r.Machine()) {
 		return nil, nil
 	}
-	if age > 0 && time.Since(c.since) > age { // the jobs have expired
+	if maxAge > 0 && time.Since(c.createdAt) > maxAge { // the jobs have expired
 		return nil, nil
 	}
-	var at seqset.Set
-	for _, consumer := range r.removers() {
-		d, err := deliveriesOf(consumer)
+	var seqs seqset.Set
+	for _, consumer := range r.removingConsumers() {
+		d, err := consumerStateOf(consumer)
 		if err != nil {
 			return nil, err
 		}
-		at = seqset.Union(at, c.Absences(r.Machine()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
+		seqs = seqset.Union(seqs, c.Absences(r.Machine()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
 	}
-	for err == nil && len(at) > 0 {
-		_, err = o.read(ctx, &at, true, func(seq uint64, sums []uint64, said testimonies) {
-			if slices.Max(sums) == absent && !said.give(absence.Removed) {
+	for err == nil && len(seqs) > 0 {
+		_, err = rd.readPage(ctx, &seqs, true, func(seq uint64, digests []uint64, ev evidenceList) {
+			if slices.Max(digests) == digestAbsent && !ev.hasReason(absence.Removed) {
 				jobs.Add(seq, seq)
 			}
 		})

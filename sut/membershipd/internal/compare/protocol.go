@@ -16,91 +16,103 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file defines the protocol between Comparers: JSON requests and responses over NATS, in the system account.
+// Nodes of different releases talk to each other, so never change or remove a JSON key or a verb.
+
 const (
-	subject     = "unibus.compare." // and a node's id, in the system account
-	answerLimit = 10 * time.Second  // for each chunk
-	chunkSize   = 60 << 10          // below the least max_payload
-	maxSpans    = 1000              // so that a request is one chunk
+	subjectPrefix   = "unibus.compare." // followed by the receiving node's peer ID
+	responseTimeout = 10 * time.Second  // for each chunk of a response
+	chunkSize       = 60 << 10          // below the smallest max_payload
+	maxSpans        = 1000              // per request, so that a request fits in one message
 )
 
+// A verb is the type of a request.
 type verb string
 
 const (
-	survey   verb = "survey"   // which sequences do you have?
-	read     verb = "read"     // what do you have at these sequences?
-	suspect  verb = "suspect"  // compare yourself at these sequences
-	snapshot verb = "snapshot" // to the leader
-	fetch    verb = "fetch"    // send the messages at these sequences
-	lend     verb = "lend"     // the same, for a merge
-	bound    verb = "bound"    // to the leader: how far can this log match yours?
-	choose   verb = "choose"   // an operator has chosen a replica
+	verbSurvey   verb = "survey"   // which sequences do you have?
+	verbRead     verb = "read"     // what are your digests at these sequences?
+	verbSuspect  verb = "suspect"  // check your replica at these sequences
+	verbSnapshot verb = "snapshot" // to the leader: take a snapshot and send it
+	verbFetch    verb = "fetch"    // send these messages, for a stranded replica
+	verbLend     verb = "lend"     // send these messages, for a merge
+	verbBound    verb = "bound"    // to the leader: how far can this follower's log match yours?
+	verbChoose   verb = "choose"   // do you await a decision? If Chosen is set, here it is
 
-	evictions verb = "evictions" // which of these sequences have the limits removed?
+	verbEvictions verb = "evictions" // which of these sequences have the stream's limits evicted?
 )
 
-// Nodes of different releases exchange requests and answers: only add fields.
+// A request asks a node about its replica of one Raft group.
 type request struct {
-	Verb   verb       `json:"verb"`
-	Group  string     `json:"group"` // a stream that is created again has another one
-	After  moment     `json:"after"`
-	Spans  seqset.Set `json:"spans,omitempty"`
-	Gently bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
-	Brief  bool       `json:"brief,omitempty"`  // a survey may leave the State out
+	Verb       verb       `json:"verb"`
+	Group      string     `json:"group"` // the Raft group's name, which changes if the stream is recreated
+	After      watermark  `json:"after"` // the replica must have applied this much before it responds
+	Spans      seqset.Set `json:"spans,omitempty"`
+	Background bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead has verified
+	Brief      bool       `json:"brief,omitempty"`  // a survey may omit response.State
 
-	Snapshot seam.Position `json:"snapshot,omitzero"` // of the replica that fetches
-	Follower seam.Follower `json:"follower,omitzero"`
-	Testify  bool          `json:"testify,omitempty"`
-	Chosen   string        `json:"chosen,omitempty"` // the id of a node
+	Snapshot     seam.Position `json:"snapshot,omitzero"` // verbFetch: the requester's snapshot
+	Follower     seam.Follower `json:"follower,omitzero"` // verbBound
+	WantEvidence bool          `json:"testify,omitempty"` // verbRead: include response.Evidence
+	Chosen       string        `json:"chosen,omitempty"`  // verbChoose: the chosen node's peer ID
 }
 
-type answer struct {
-	Error    string            `json:"error,omitempty"`
-	At       moment            `json:"at"`              // no earlier than all that the answer tells
-	First    uint64            `json:"first,omitempty"` // a stream's first sequence
-	End      uint64            `json:"end"`             // a stream's last sequence, a consumer's deliveries
-	State    []byte            `json:"state,omitempty"` // of a stream, as in a Raft snapshot
-	Owed     seqset.Set        `json:"owed,omitempty"`  // by a consumer, or by any of a stream
-	Sums     []byte            `json:"sums,omitempty"`  // for the first sequences of the request
-	Cost     int64             `json:"cost,omitempty"`  // in bytes
-	Snapshot seam.RaftSnapshot `json:"snapshot,omitzero"`
-	Messages []copied          `json:"messages,omitempty"`
+// A response is the reply to a request. Which fields are set depends on the verb.
+type response struct {
+	Error string    `json:"error,omitempty"`
+	At    watermark `json:"at"`              // covers everything that the response reflects
+	First uint64    `json:"first,omitempty"` // a stream's first sequence
+	// End is a stream's last sequence or a consumer's number of deliveries. For verbFetch and verbLend, it is the
+	// last sequence that the response covers.
+	End         uint64            `json:"end"`
+	State       []byte            `json:"state,omitempty"` // a stream's sequences, encoded as in a Raft snapshot
+	Outstanding seqset.Set        `json:"owed,omitempty"`  // for a consumer; for verbEvictions, for any local consumer
+	Digests     []byte            `json:"sums,omitempty"`  // for the first requested sequences, digestSize bytes each
+	Cost        int64             `json:"cost,omitempty"`  // bytes read
+	Snapshot    seam.RaftSnapshot `json:"snapshot,omitzero"`
+	Messages    []catchUpMessage  `json:"messages,omitempty"`
 
-	Testimonies testimonies     `json:"testimonies,omitempty"` // one for each sum
-	Lent        []diverged.Line `json:"lent,omitempty"`
-	Bound       *seam.Position  `json:"bound,omitempty"`
-	AcksBehind  bool            `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
-	Migrating   bool            `json:"migrating,omitempty"`   // it is being scaled or moved
-	KnowsAcks   bool            `json:"knows_acks,omitempty"`  // it migrates, and has the acks of all consumers
-	Chosen      bool            `json:"chosen,omitempty"`      // by an operator
-	Differs     bool            `json:"differs,omitempty"`
-	Doubts      bool            `json:"doubts,omitempty"` // it waits for an operator
-	Forked      bool            `json:"forked,omitempty"`
+	Evidence       evidenceList    `json:"testimonies,omitempty"` // one for each digest
+	Lent           []diverged.Line `json:"lent,omitempty"`
+	Bound          *seam.Position  `json:"bound,omitempty"`
+	AcksBehind     bool            `json:"acks_behind,omitempty"` // some relevant log may be missing acks; see lacksAcks
+	Migrating      bool            `json:"migrating,omitempty"`   // the group is being scaled or moved
+	KnowsAcks      bool            `json:"knows_acks,omitempty"`  // it is migrating, but has all consumers' acks
+	Chosen         bool            `json:"chosen,omitempty"`      // the operator has chosen this replica
+	Differs        bool            `json:"differs,omitempty"`     // it has a finding, or suspected sequences
+	AwaitsDecision bool            `json:"doubts,omitempty"`      // its finding is ambiguous
+	Forked         bool            `json:"forked,omitempty"`      // its Raft log has forked
 
-	Evicts    bool              `json:"evicts,omitempty"` // it is worth asking for evictions
+	Evicts    bool              `json:"evicts,omitempty"` // it may have something to report for verbEvictions
 	Evictions absence.Evictions `json:"evictions,omitzero"`
 }
 
-const sumSize = 8
+const digestSize = 8
 
-func (a answer) sum(i int) uint64 { return binary.LittleEndian.Uint64(a.Sums[i*sumSize:]) }
-
-// moment covers everything that removes messages: Raft logs and the clock.
-type moment struct {
-	Commits map[string]uint64 `json:"commits,omitempty"` // by Raft group
-	Time    int64             `json:"time"`
+func (resp response) digest(i int) uint64 {
+	return binary.LittleEndian.Uint64(resp.Digests[i*digestSize:])
 }
 
-func (m *moment) advance(to moment) {
+// A watermark is a point in everything that can add or remove a replica's messages: the relevant Raft logs, and the
+// clock, by which messages expire.
+type watermark struct {
+	Commits map[string]uint64 `json:"commits,omitempty"` // commit index by Raft group
+	Time    int64             `json:"time"`              // Unix nanoseconds
+}
+
+// advance raises each part of m to at least its value in to.
+func (m *watermark) advance(to watermark) {
 	m.Time = max(m.Time, to.Time)
 	for group, index := range to.Commits {
 		m.Commits[group] = max(m.Commits[group], index)
 	}
 }
 
-// ask takes the id of a node, which may be this one.
-func (c *Comparer) ask(ctx context.Context, node string, q request) (a answer, err error) {
+// ask sends a request to the node with the given peer ID, which may be this node, and waits for the response. It
+// returns nats.ErrNoResponders if the node is not listening.
+func (c *Comparer) ask(ctx context.Context, node string, req request) (resp response, err error) {
 	if node == c.self {
-		return c.answer(ctx, q)
+		return c.handle(ctx, req)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -112,47 +124,49 @@ func (c *Comparer) ask(ctx context.Context, node string, q request) (a answer, e
 		}
 	})
 	if err != nil {
-		return a, err
+		return resp, err
 	}
 	defer inbox.Unsubscribe() //nolint:errcheck // fails only on a closed connection
-	body, _ := json.Marshal(q)
-	if err := c.System.PublishRequest(subject+node, inbox.Subject, body); err != nil {
-		return a, err
+	body, _ := json.Marshal(req)
+	if err := c.System.PublishRequest(subjectPrefix+node, inbox.Subject, body); err != nil {
+		return resp, err
 	}
 	var whole []byte
 	for size := uint64(1); uint64(len(whole)) < size; {
 		select {
 		case <-ctx.Done():
-			return a, ctx.Err()
-		case <-time.After(answerLimit):
-			return a, context.DeadlineExceeded
+			return resp, ctx.Err()
+		case <-time.After(responseTimeout):
+			return resp, context.DeadlineExceeded
 		case m := <-chunks:
 			total, n := binary.Uvarint(m.Data)
-			if n <= 0 { // only the server answers without a body
-				return a, nats.ErrNoResponders
+			if n <= 0 { // an empty body is the server's "no responders" status
+				return resp, nats.ErrNoResponders
 			}
 			size, whole = total, append(whole, m.Data[n:]...)
 		}
 	}
-	if err := json.Unmarshal(whole, &a); err != nil || a.Error == "" {
-		return a, err
+	if err := json.Unmarshal(whole, &resp); err != nil || resp.Error == "" {
+		return resp, err
 	}
-	return a, errors.New(c.js.NodeName(node) + ": " + a.Error)
+	return resp, errors.New(c.js.NodeName(node) + ": " + resp.Error)
 }
 
-// respond sends the answer in chunks. Each begins with the size of all.
-func (c *Comparer) respond(ctx context.Context, m *nats.Msg) {
-	var q request
-	var a answer
-	err := json.Unmarshal(m.Data, &q)
+// serveRequest handles a request from another node. The response can exceed max_payload, so it is sent in chunks,
+// each prefixed with the total size as a uvarint.
+func (c *Comparer) serveRequest(ctx context.Context, m *nats.Msg) {
+	var req request
+	var resp response
+	err := json.Unmarshal(m.Data, &req)
 	if err == nil {
-		a, err = c.answer(ctx, q)
+		resp, err = c.handle(ctx, req)
 	}
 	if err != nil {
-		a = answer{Error: err.Error()}
+		resp = response{Error: err.Error()}
 	}
-	body, _ := json.Marshal(a)
+	body, _ := json.Marshal(resp)
 	for chunk := range slices.Chunk(body, chunkSize) {
-		_ = m.Respond(append(binary.AppendUvarint(nil, uint64(len(body))), chunk...)) // the node asks again
+		// If a chunk cannot be sent, the request fails and a later check repeats it.
+		_ = m.Respond(append(binary.AppendUvarint(nil, uint64(len(body))), chunk...))
 	}
 }

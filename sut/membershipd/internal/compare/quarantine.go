@@ -7,31 +7,32 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// keep writes a replica's messages aside. Of a consumer it logs the state.
-func (c *Comparer) keep(r *replica, at seqset.Set) (diverged.File, error) {
+// quarantine saves the stream's messages at seqs in a new file, except for the messages that quarantineDisputed has
+// saved already. It returns the zero File if there is nothing to save. For a consumer, it logs the state instead.
+func (c *Comparer) quarantine(r *replica, seqs seqset.Set) (diverged.File, error) {
 	if r.stream != nil {
-		a, err := r.survey(false)
-		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", a.End,
-			"unacknowledged", a.Owed[:min(len(a.Owed), maxSpans)])
+		resp, err := r.survey(false)
+		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", resp.End,
+			"unacknowledged", resp.Outstanding[:min(len(resp.Outstanding), maxSpans)])
 		return diverged.File{}, err
 	}
-	if at = at.Without(r.aside); len(at) == 0 {
+	if seqs = seqs.Without(r.quarantined); len(seqs) == 0 {
 		return diverged.File{}, nil
 	}
 	defer c.Diverged.Refresh()
-	f, err := c.Diverged.Write(r.asset, diverged.Stored(r.Member, at))
+	f, err := c.Diverged.Write(r.asset, diverged.Stored(r.Member, seqs))
 	if err != nil {
 		return f, fmt.Errorf("keep aside what only this replica has: %w", err)
 	}
 	return f, nil
 }
 
-// keepInDoubt lets the operator read the messages in question. It also saves them from the leader's log, which goes
-// on and may delete their sequences.
-func (c *Comparer) keepInDoubt(r *replica, at seqset.Set) error {
-	_, err := c.keep(r, at)
+// quarantineDisputed saves messages that await the operator's decision, so that the operator can read them. The file
+// also protects them from the leader's log, which the replica keeps applying and which may delete their sequences.
+func (c *Comparer) quarantineDisputed(r *replica, seqs seqset.Set) error {
+	_, err := c.quarantine(r, seqs)
 	if err == nil {
-		r.keptInDoubt, r.aside = true, seqset.Union(r.aside, at)
+		r.disputeSaved, r.quarantined = true, seqset.Union(r.quarantined, seqs)
 	}
 	return err
 }

@@ -12,81 +12,100 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// startTail is how many bytes at the end of a stream a node compares after its start. It may have applied
-// them from a Raft log with other settings than its peers. The server compacts a log at 8 MiB.
-const startTail = 16 << 20
+// This file tracks the node's replicas, and decides when each is due for a check.
 
-// replica is a stream or a consumer on this node.
+// startupTailBytes is how much of a stream's tail the content scan compares first after a start. The node may have
+// applied those messages from its Raft log under a different configuration than its peers did. The server compacts a
+// log at 8 MiB.
+const startupTailBytes = 16 << 20
+
+// A replica is this node's replica of a replicated stream or consumer.
 type replica struct {
 	seam.Member
-	asset   seam.Asset
-	name    string
-	stream  *replica // of a consumer
-	healing atomic.Bool
-	lineage lineage
-	initial bool                // it was listed before the node was current
-	config  server.StreamConfig // under Comparer.lister
-	contents
+	asset     seam.Asset
+	name      string      // escaped, for logs and status output
+	stream    *replica    // a consumer's stream; nil if this replica is itself a stream
+	resyncing atomic.Bool // the contents are being replaced, so they must not be compared
+	fork      forkState
+	initial   bool                // it existed before the node first caught up
+	config    server.StreamConfig // as last seen, to detect updates; guarded by Comparer.listMu
+	scanState
 
-	// Only its check uses these.
-	nextHeal    time.Time
-	healPause   time.Duration
-	keptInDoubt bool
-	aside       seqset.Set // what it has kept in doubt
+	// Only the replica's check uses these fields, and at most one check runs at a time.
+	nextResyncAt  time.Time // no resync is attempted earlier
+	resyncBackoff time.Duration
+	disputeSaved  bool       // quarantineDisputed has succeeded for the current finding
+	quarantined   seqset.Set // the sequences that quarantineDisputed has saved
 
-	// Comparer.mu guards the rest.
-	due, busy, checked  bool
-	chosen, overruled   bool // by an operator; the second while its log has forked
-	abandons            bool // an operator has given up its lost jobs
-	replaced            bool // until it agrees; only its check writes this and lastHeal
-	lastHeal            time.Time
-	retry               time.Duration
-	notBefore, periodic time.Time
-	seen                progress // at the last periodic look
-	sure                uint64   // the last sequence at the look before that
-	unsureAfter         *uint64  // see contents.recent
-	suspected           seqset.Set
-	finding             *finding
-	verified            readAhead
+	// Comparer.mu guards the remaining fields.
+	due        bool // a check should start at notBefore
+	checking   bool // a check is running
+	checked    bool // some check has reached a decision, or found no peer to compare with
+	notBefore  time.Time
+	retryDelay time.Duration
+
+	nextPeriodicAt time.Time
+	lastProgress   progress // at the latest periodic poll
+	trustedSeq     uint64   // the last sequence as of the periodic poll before that; a rescan starts after it
+	rescanAfter    *uint64  // if set, the recent cursor must scan the messages after this sequence
+	verified       verifiedSpans
+
+	suspected seqset.Set // sequences that the next check must read
+	finding   *finding   // nil unless the replica is known to differ
+
+	// The operator's decisions; see resolve.go.
+	chosen            bool // this replica wins every vote
+	overruled         bool // its log has forked, and another replica was chosen
+	lostJobsAbandoned bool // stop waiting for the messages that lostJobs returns
+
+	// Only the replica's check writes these two fields, so the check may read them without the lock.
+	replaced     bool // it was resynced, and no check has confirmed the result yet
+	lastResyncAt time.Time
 }
 
+// progress tells whether a replica has changed between two polls: its applied log index, message count and last
+// sequence.
 type progress struct{ index, messages, last uint64 }
 
 func (r *replica) closed() bool { return r.Node.State() == server.Closed }
 
-// doubt asks for a check, and for a comparison of the latest contents.
-func (r *replica) doubt() {
-	r.due, r.retry, r.notBefore = true, 0, time.Time{}
-	if r.unsureAfter == nil {
-		r.unsureAfter = new(r.sure)
+// requestCheck schedules an immediate check, and a content scan of the latest messages. The caller must hold
+// Comparer.mu.
+func (r *replica) requestCheck() {
+	r.due, r.retryDelay, r.notBefore = true, 0, time.Time{}
+	if r.rescanAfter == nil {
+		r.rescanAfter = new(r.trustedSeq)
 	}
 }
 
-func (c *Comparer) all() (all []*replica) {
-	c.update(func() { all = c.replicas })
-	return all
+func (c *Comparer) allReplicas() (replicas []*replica) {
+	c.withLock(func() { replicas = c.replicas })
+	return replicas
 }
 
+// find returns the local replica of a Raft group, or nil.
 func (c *Comparer) find(group string) (r *replica) {
-	c.update(func() { r = c.byGroup[group] })
-	if r == nil && !c.started.Load() { // the other node may be starting too
-		c.list()
-		c.update(func() { r = c.byGroup[group] })
+	c.withLock(func() { r = c.byGroup[group] })
+	// During startup, a peer's request can arrive before a poll has found the replica.
+	if r == nil && !c.startupDone.Load() {
+		c.refreshReplicas()
+		c.withLock(func() { r = c.byGroup[group] })
 	}
 	return r
 }
 
-// list follows the assignments of the meta group.
-func (c *Comparer) list() {
-	c.lister.Lock()
-	defer c.lister.Unlock()
+// refreshReplicas updates c.replicas from the meta group's assignments, and requests a check of each replica whose
+// stream configuration has changed.
+func (c *Comparer) refreshReplicas() {
+	c.listMu.Lock()
+	defer c.listMu.Unlock()
 	meta := c.js.Meta()
-	if !meta.Running || meta.Processed == c.listed && !slices.ContainsFunc(c.all(), (*replica).closed) {
+	if !meta.Running || meta.Processed == c.listedIndex && !slices.ContainsFunc(c.allReplicas(), (*replica).closed) {
 		return
 	}
-	c.listed = meta.Processed
-	var all []*replica
-	var config server.StreamConfig // one allocation for all
+	c.listedIndex = meta.Processed
+	var replicas []*replica
+	var config server.StreamConfig // declared outside the loop, so that it is allocated only once
 	byGroup, streams := map[string]*replica{}, map[[2]string]*replica{}
 	for _, a := range c.js.Assets() {
 		if len(a.Peers) < 2 || !slices.Contains(a.Peers, c.self) {
@@ -95,7 +114,7 @@ func (c *Comparer) list() {
 		m := c.js.Member(a)
 		key := [2]string{a.Account, a.Stream}
 		if m.Node == nil || a.Consumer != nil && streams[key] == nil {
-			c.listed = 0
+			c.listedIndex = 0 // it has not started yet, so refresh again next time
 			continue
 		}
 		r := c.byGroup[a.Group]
@@ -103,71 +122,74 @@ func (c *Comparer) list() {
 			r = newReplica(a, m, streams[key])
 			r.initial = !c.wasCurrent.Load()
 		}
-		all, byGroup[a.Group] = append(all, r), r
+		replicas, byGroup[a.Group] = append(replicas, r), r
 		if a.Consumer == nil {
 			streams[key] = r
 		}
 		if config = m.StreamConfig(); !reflect.DeepEqual(&config, &r.config) {
 			r.config = config
-			c.update(r.doubt)
+			c.withLock(r.requestCheck)
 		}
 	}
-	c.update(func() { c.replicas, c.byGroup = all, byGroup })
+	c.withLock(func() { c.replicas, c.byGroup = replicas, byGroup })
 }
 
 func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
 	r := &replica{Member: m, asset: a, stream: stream, name: escape(a.Name()), due: true}
 	s := r.state()
-	r.seen.last = s.LastSeq
-	if s.Bytes > startTail {
-		r.sure = s.LastSeq - min(s.LastSeq, s.Msgs/(s.Bytes/startTail))
+	r.lastProgress.last = s.LastSeq
+	// Estimate where the tail begins from the average message size.
+	if s.Bytes > startupTailBytes {
+		r.trustedSeq = s.LastSeq - min(s.LastSeq, s.Msgs/(s.Bytes/startupTailBytes))
 	}
 	return r
 }
 
-// look finds the replicas that need a check.
-func (c *Comparer) look() {
-	c.list()
+// poll marks replicas as due if they are behind, or have changed since their last periodic check. It also renews the
+// fences, and notices quarantine files that the operator has removed.
+func (c *Comparer) poll() {
+	c.refreshReplicas()
 	now := time.Now()
-	for _, r := range c.all() {
+	for _, r := range c.allReplicas() {
 		l := c.js.Log(r.Member)
-		behind, periodic := !follows(l), false
-		c.update(func() {
+		behind, periodicDue := !isCaughtUp(l), false
+		c.withLock(func() {
 			if behind {
-				r.doubt()
+				r.requestCheck()
 			}
-			periodic = !r.due && !r.busy && now.After(r.periodic)
+			periodicDue = !r.due && !r.checking && now.After(r.nextPeriodicAt)
 		})
-		if periodic {
+		if periodicDue {
 			s := r.state()
 			p := progress{l.Processed, s.Msgs, s.LastSeq}
-			c.update(func() {
-				r.due = r.due || p != r.seen
-				r.sure, r.seen, r.periodic = r.seen.last, p, now.Add(checkInterval)
+			c.withLock(func() {
+				r.due = r.due || p != r.lastProgress
+				r.trustedSeq, r.lastProgress, r.nextPeriodicAt = r.lastProgress.last, p, now.Add(checkInterval)
 			})
 		}
 	}
-	c.fenceAll()
+	c.updateFences()
 	if len(c.Diverged.Files()) > 0 {
 		c.Diverged.Refresh()
 	}
 }
 
-// takeDue returns the replicas whose check begins now. Those that have waited longest come first.
+// takeDue returns the replicas whose check should start now, and marks them as being checked. It respects
+// maxParallelChecks, and prefers the replicas that have waited longest.
 func (c *Comparer) takeDue() (due []*replica) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
 	for _, r := range c.replicas {
-		if r.due && !r.busy && !now.Before(r.notBefore) {
+		if r.due && !r.checking && !now.Before(r.notBefore) {
 			due = append(due, r)
 		}
 	}
 	slices.SortStableFunc(due, func(a, b *replica) int { return a.notBefore.Compare(b.notBefore) })
-	due = due[:min(len(due), maxChecks-c.checks)]
-	c.checks += len(due)
+	due = due[:min(len(due), maxParallelChecks-c.runningChecks)]
+	c.runningChecks += len(due)
 	for _, r := range due {
-		r.due, r.busy = false, true
+		r.due, r.checking = false, true
 	}
 	return due
 }

@@ -13,21 +13,28 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// advice names the command with which the operator ends a doubt.
-func (r *replica) advice(d doubt) string {
+// This file implements "membershipd resolve", with which the operator settles an ambiguous difference by choosing a
+// replica. The choice is kept only in memory. The chosen replica announces it in its surveys and wins every vote,
+// until all replicas agree with it.
+
+// resolveHint describes an ambiguity, and gives the command that settles it.
+func (r *replica) resolveHint(a ambiguity) string {
 	name := r.asset.Account + "/" + r.asset.Stream
 	if !shellWord.MatchString(name) {
 		name = "'" + strings.ReplaceAll(name, "'", `'"'"'`) + "'"
 	}
-	return d.String() + "; decide with: membershipd resolve " + name + " --keep NODE"
+	return a.String() + "; decide with: membershipd resolve " + name + " --keep NODE"
 }
 
+// shellWord matches the names that need no quoting in a shell.
 var shellWord = regexp.MustCompile(`^[\w/-]+$`)
 
-// Resolve declares one node's copy of a stream right, where the nodes cannot tell. They heal the others after it has
-// returned. It calls record once the choice is valid, and before it takes effect.
+// Resolve declares that the stream's replica on node req.Keep is the right one. It fails unless some replica awaits
+// a decision. The other replicas are resynced after it returns.
+//
+// Resolve calls record after validating the choice and before applying it, and stops if record fails.
 func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, record func() error) error {
-	if c == nil || !c.runs.Load() {
+	if c == nil || !c.running.Load() {
 		return control.Errorf(control.Unavailable, "this node compares no replicas: ask another one")
 	}
 	assets := c.js.Assets()
@@ -40,58 +47,60 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	if !slices.Contains(assets[i].Peers, chosen) {
 		return control.Errorf(control.NotFound, "%q has no replica of that stream", req.Keep)
 	}
-	nodes, doubts := []string{chosen}, false
+	// First find out whether a decision is needed, and which nodes can be told.
+	nodes, awaitsDecision := []string{chosen}, false
 	for _, node := range assets[i].Peers {
 		needed := node == chosen || node == c.self || c.Up()[c.js.NodeName(node)]
-		a, err := c.askForDoubts(ctx, node, group, needed)
+		resp, err := c.queryAmbiguity(ctx, node, group, needed)
 		switch {
-		case err != nil && !needed:
+		case err != nil && !needed: // the node is down
 		case err != nil:
 			return control.Errorf(control.Unavailable, "cannot ask %s: %v", c.js.NodeName(node), err)
-		case node == chosen && a.Forked:
+		case node == chosen && resp.Forked:
 			return control.Errorf(control.Conflict, "the others have gone on without the Raft log of %s. Keep another "+
 				"node, and publish again what %[1]s has in %s/; or stop all nodes, and run 'membershipd recover' on %[1]s",
 				req.Keep, diverged.Name)
 		case node != chosen:
 			nodes = append(nodes, node)
 		}
-		doubts = doubts || a.Doubts
+		awaitsDecision = awaitsDecision || resp.AwaitsDecision
 	}
-	if !doubts {
+	if !awaitsDecision {
 		return control.Errorf(control.Conflict, "no replica of that stream waits for a decision")
 	}
 	if err := record(); err != nil {
 		return err
 	}
 	for _, node := range nodes {
-		if _, err := c.ask(ctx, node, request{Verb: choose, Group: group, Chosen: chosen}); err != nil {
+		if _, err := c.ask(ctx, node, request{Verb: verbChoose, Group: group, Chosen: chosen}); err != nil {
 			return control.Errorf(control.Unknown, "cannot tell %s, so repeat the command: %v", c.js.NodeName(node), err)
 		}
 	}
 	return nil
 }
 
-// askForDoubts waits only briefly for a node that counts as down. It may have just returned with the doubt.
-func (c *Comparer) askForDoubts(ctx context.Context, node, group string, needed bool) (answer, error) {
+// queryAmbiguity asks a node whether its replica awaits a decision. A node that appears to be down (needed is false)
+// is asked too, with a short timeout, because it may have just returned with the disputed replica.
+func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, needed bool) (response, error) {
 	if !needed {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Second/4) // the whole request has two seconds
+		ctx, cancel = context.WithTimeout(ctx, time.Second/4) // the whole resolve request has two seconds
 		defer cancel()
 	}
-	return c.ask(ctx, node, request{Verb: choose, Group: group})
+	return c.ask(ctx, node, request{Verb: verbChoose, Group: group})
 }
 
-// choose takes the operator's choice, or "" to learn whether one is needed. The chosen replica says so in its
-// surveys, until the others agree with it.
-func (c *Comparer) choose(r *replica, node string) (a answer) {
+// choose responds to verbChoose. It reports whether the replica awaits a decision and, unless node is empty, records
+// that the operator has chosen that node's replica.
+func (c *Comparer) choose(r *replica, node string) (resp response) {
 	defer c.wake.Send()
-	c.update(func() {
-		a.Forked, a.Doubts = r.lineage.forked.Load(), r.finding != nil && r.finding.doubt != certain
+	c.withLock(func() {
+		resp.Forked, resp.AwaitsDecision = r.fork.forked.Load(), r.finding != nil && r.finding.ambiguity != unambiguous
 		if node != "" {
-			r.chosen, r.overruled = node == c.self, a.Forked
-			r.abandons = r.abandons || a.Doubts && r.finding.doubt == awaited
-			r.doubt()
+			r.chosen, r.overruled = node == c.self, resp.Forked
+			r.lostJobsAbandoned = r.lostJobsAbandoned || resp.AwaitsDecision && r.finding.ambiguity == awaitingReplica
+			r.requestCheck()
 		}
 	})
-	return a
+	return resp
 }

@@ -13,107 +13,123 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file resyncs a replica that differs, by reusing nats-server's own catch-up:
+//
+//	1. Quarantine the messages that the leader lacks.
+//	2. Pause the follower, and install a fresh snapshot from the leader. The follower keeps its term, its vote
+//	   and all later log entries.
+//	3. Empty the store, and replay the snapshot. nats-server finds the store behind the snapshot, and fetches
+//	   the messages from the leader. It does the same after a crash.
+//
+// A consumer's snapshot contains its whole state, so a consumer simply adopts it.
+
 const (
-	// The pause after a replica was replaced grows, so that a cause which persists makes no loop.
-	firstHealPause = 5 * time.Second
-	healPauseGrows = 3
-	maxHealPause   = time.Hour
-	copyPoll       = 100 * time.Millisecond
+	// The delay between resyncs of one replica grows, so that a persistent cause does not lead to a resync loop.
+	minResyncBackoff    = 5 * time.Second
+	resyncBackoffFactor = 3
+	maxResyncBackoff    = time.Hour
+	copyPollInterval    = 100 * time.Millisecond
 )
 
-const halted = "it is not healed, because of --on-corruption=halt"
+const haltedMessage = "it is not healed, because of --on-corruption=halt"
 
-// tryHeal heals one replica at a time, or notes why it does not.
-func (c *Comparer) tryHeal(ctx context.Context, r *replica, o *round) {
-	waits := func(why string) {
-		c.update(func() {
-			if r.finding.doubt == certain { // else it names the command
-				r.finding.waits = why
+// tryResync resyncs the replica if that is possible now, and otherwise updates the finding's status with the reason.
+// It does nothing while another of the node's replicas is being resynced.
+func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
+	setStatus := func(why string) {
+		c.withLock(func() {
+			if r.finding.ambiguity == unambiguous { // otherwise the status names the resolve command
+				r.finding.status = why
 			}
 		})
 	}
-	switch doubt, _ := o.doubt(); {
-	case doubt != certain && r.keptInDoubt:
-	case doubt == certain && !c.Heal:
-		waits(halted)
-	case doubt == certain && !o.decided():
-		waits(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", o.voters, o.size))
-	case time.Now().Before(r.nextHeal):
+	switch amb, _ := rd.ambiguity(); {
+	case amb != unambiguous && r.disputeSaved: // quarantined already; wait for the operator
+	case amb == unambiguous && !c.Heal:
+		setStatus(haltedMessage)
+	case amb == unambiguous && !rd.decided():
+		setStatus(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", rd.responders, rd.groupSize))
+	case time.Now().Before(r.nextResyncAt):
 		if r.replaced {
-			waits("it differs again after a repair; the next one begins at " + r.nextHeal.UTC().Format(time.RFC3339))
+			setStatus("it differs again after a repair; the next one begins at " + r.nextResyncAt.UTC().Format(time.RFC3339))
 		}
-	case c.healer.TryLock():
-		defer c.healer.Unlock()
-		if err := c.heal(ctx, r); err != nil && ctx.Err() == nil {
+	case c.resyncMu.TryLock():
+		defer c.resyncMu.Unlock()
+		if err := c.resync(ctx, r); err != nil && ctx.Err() == nil {
 			c.Log.Warn("a replica that differs is not healed yet", "what", r.name, "why", err)
-			waits(err.Error())
+			setStatus(err.Error())
 		}
 	}
 }
 
-// heal compares all messages first. That finds those which only this replica has, and proves that the
-// leader's copy is the best one and can be read.
-func (c *Comparer) heal(ctx context.Context, r *replica) error {
+// resync compares all messages, and then copies the leader or merges the replicas. The full comparison finds the
+// messages that only this replica has, and proves that the leader's replica is the best one and is readable. If the
+// result is ambiguous, resync only quarantines the disputed messages.
+func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	began := time.Now()
 	var suspected seqset.Set
-	c.update(func() { suspected = r.suspected })
-	soon(ctx, func() bool { return c.current(r) }) // it may have just stepped down
-	o, err := c.compare(ctx, r, suspected, r.stream == nil)
-	r.nextHeal = time.Now().Add(max(time.Second, healPauseGrows*time.Since(began)))
+	c.withLock(func() { suspected = r.suspected })
+	waitBriefly(ctx, func() bool { return c.isComparable(r) }) // it may have just stepped down
+	rd, err := c.runRound(ctx, r, suspected, r.stream == nil)
+	// A full comparison is expensive, so space out the attempts in proportion to its duration.
+	r.nextResyncAt = time.Now().Add(max(time.Second, resyncBackoffFactor*time.Since(began)))
 	if err != nil {
 		return err
 	}
-	at := o.outvoted(o.own)
-	if len(at) == 0 {
-		return nil // the next check tells
+	seqs := rd.outvoted(rd.self)
+	if len(seqs) == 0 {
+		return nil // the next check clears the finding
 	}
-	c.suspect(r, o, at)
-	c.note(r, o)
-	if doubt, _ := o.doubt(); doubt != certain {
-		return c.keepInDoubt(r, o.surplus(o.own))
+	c.rememberSuspects(r, rd, seqs)
+	c.recordFinding(r, rd)
+	if amb, _ := rd.ambiguity(); amb != unambiguous {
+		return c.quarantineDisputed(r, rd.surplus(rd.self))
 	}
-	switch best, leader := o.best(), slices.Index(o.nodes, r.Node.GroupLeader()); {
-	case !o.decided() || !c.Heal:
+	switch best, leader := rd.best(), slices.Index(rd.nodes, r.Node.GroupLeader()); {
+	case !rd.decided() || !c.Heal:
 		return nil
-	case !slices.Contains(best, leader) || leader == o.own || r.stream != nil && slices.Contains(best, o.own):
-		o.tell(ctx)
+	case !slices.Contains(best, leader) || leader == rd.self || r.stream != nil && slices.Contains(best, rd.self):
+		rd.notifyPeers(ctx)
 		return errors.New("it waits for other replicas that differ")
-	case r.stream == nil && len(messages(o.outvoted(leader))) > 0:
-		return c.merge(ctx, r, o)
+	case r.stream == nil && len(withoutEndMarker(rd.outvoted(leader))) > 0: // even the best replica is incomplete
+		return c.merge(ctx, r, rd)
 	default:
-		return c.copyLeader(ctx, r, o, o.nodes[leader])
+		return c.copyLeader(ctx, r, rd, rd.nodes[leader])
 	}
 }
 
-func (c *Comparer) copyLeader(ctx context.Context, r *replica, o *round, leader string) error {
-	kept, err := c.keep(r, o.surplus(o.own))
+// copyLeader quarantines the replica's surplus messages, and replaces its contents with the leader's.
+func (c *Comparer) copyLeader(ctx context.Context, r *replica, rd *round, leader string) error {
+	quarantined, err := c.quarantine(r, rd.surplus(rd.self))
 	if err != nil {
 		return err
 	}
-	r.healing.Store(true)
-	defer r.healing.Store(false)
+	r.resyncing.Store(true)
+	defer r.resyncing.Store(false)
 	s, err := c.adoptSnapshot(ctx, r, leader)
 	if err != nil {
-		return errors.Join(err, kept.Remove())
+		return errors.Join(err, quarantined.Remove()) // the replica still has the messages
 	}
-	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept.Path)
+	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", quarantined.Path)
 	defer c.noteReplaced(r)
 	return c.replace(ctx, r, s)
 }
 
+// noteReplaced records a resync, and increases the backoff before the next one.
 func (c *Comparer) noteReplaced(r *replica) {
-	if time.Since(r.lastHeal) > 2*maxHealPause {
-		r.healPause = 0
+	if time.Since(r.lastResyncAt) > 2*maxResyncBackoff {
+		r.resyncBackoff = 0
 	}
-	r.healPause = min(max(healPauseGrows*r.healPause, firstHealPause), maxHealPause)
-	r.nextHeal = time.Now().Add(r.healPause)
-	r.keptInDoubt, r.aside = false, nil
-	c.update(func() { r.replaced, r.lastHeal, r.retry = true, time.Now(), 0 })
+	r.resyncBackoff = min(max(resyncBackoffFactor*r.resyncBackoff, minResyncBackoff), maxResyncBackoff)
+	r.nextResyncAt = time.Now().Add(r.resyncBackoff)
+	// The same sequences now hold different messages, which a new dispute must quarantine again.
+	r.disputeSaved, r.quarantined = false, nil
+	c.withLock(func() { r.replaced, r.lastResyncAt, r.retryDelay = true, time.Now(), 0 })
 	c.Diverged.Refresh()
 }
 
-// adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never
-// copy from each other.
+// adoptSnapshot pauses the replica and installs a fresh snapshot from the leader. On success the replica stays
+// paused until replace is called. A paused replica cannot lead, so two replicas never copy from each other.
 func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s seam.RaftSnapshot, _ error) {
 	if leader == "" {
 		return s, errors.New("the group has no leader")
@@ -123,10 +139,10 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	}
 	c.drain(ctx, r)
 	group := r.asset.Group
-	a, err := c.ask(ctx, leader, request{Verb: snapshot, Group: group,
-		After: moment{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})
-	if err == nil && !soon(ctx, func() (done bool) {
-		done, err = c.raft.InstallSnapshot(r.Member, a.Snapshot)
+	resp, err := c.ask(ctx, leader, request{Verb: verbSnapshot, Group: group,
+		After: watermark{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})
+	if err == nil && !waitBriefly(ctx, func() (done bool) {
+		done, err = c.raft.InstallSnapshot(r.Member, resp.Snapshot)
 		return done || err != nil
 	}) {
 		err = errNotCurrent
@@ -135,11 +151,11 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 		c.Leadership.Release(r.Member, leadership.Healing)
 		return s, fmt.Errorf("get the leader's snapshot: %w", err)
 	}
-	return a.Snapshot, nil
+	return resp.Snapshot, nil
 }
 
-// replace makes the replica one that is behind its snapshot. The server then fills it from the leader,
-// also after a crash.
+// replace discards the state of a replica that adoptSnapshot has paused, and waits until the server has refilled it
+// from snapshot s and the leader.
 func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot) error {
 	var err error
 	if r.stream == nil {
@@ -150,7 +166,8 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 	if err := c.Leadership.Replay(r.Member, leadership.Healing); err != nil {
 		return err
 	}
-	await.Until(ctx, copyPoll, func() bool { return r.closed() || !seam.Paused(r.Node) })
-	r.Rederive() // again: a check of the server may have spanned the refill
+	await.Until(ctx, copyPollInterval, func() bool { return r.closed() || !seam.Paused(r.Node) })
+	// Reset the derived state again: a background check in the server may have run across the refill.
+	r.Rederive()
 	return err
 }

@@ -16,41 +16,57 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// round is one comparison of a group's replicas. It pauses none of them.
+// This file compares the replicas of a group without pausing them.
 //
-// A message is stored once, and removed once. So if one replica lacks it, another that has applied at
-// least as much must lack it too. Each request therefore waits for the moment of all earlier answers.
+// Writes continue during a round, so two responses never describe the same instant. To tell lag from a real
+// difference, a round relies on each sequence being stored once and removed once. Every response carries a
+// watermark, and every request makes the replicas wait for the watermarks of all earlier responses. A sequence whose
+// digests differ is read a second time, and counts only if no digest has changed.
+//
+// For example, A has message 7 and B does not. If B was merely behind, it has applied the publish before the second
+// read. If B had applied a deletion, A has now applied it too. Either way a digest changes, and the sequence is
+// ignored.
+
+// A round is one comparison of a group's replicas, run by the local replica r. Replicas are identified by their
+// index in nodes.
 type round struct {
 	tally
 	c *Comparer
 	r *replica
 
-	nodes     []string // that answer, by number
-	own       int
-	upgrading bool // a node runs a release that does not compare
-	untold    bool // a node runs one that gives no testimonies
-	gently    bool
-	after     moment
-	surveys   []answer
-	end       uint64       // that all must reach; 0 once that is known
-	leftovers seqset.Set   // messages of this replica that await a removal which will not come
-	skipped   seqset.Set   // those of them that another replica has lost: a consumer may have passed over them
-	evicted   seqset.Set   // by the stream's limits, on some replicas
-	outlived  seqset.Set   // those of them that this replica has, and a majority has evicted
-	putOff    bool         // this replica is to get some of them back later
-	settled   seqset.Set   // what all replicas have reached, and lack
-	partial   bool         // some replica may not have applied all acks
-	keepers   map[int]bool // other replicas with such messages, which this one lacks
+	nodes       []string   // the peer IDs of the replicas that responded to the survey, with the leader first
+	self        int        // the local replica's index in nodes
+	surveys     []response // by replica
+	after       watermark  // covers all responses so far
+	background  bool       // the round belongs to the content scan; see request.Background
+	requiredEnd uint64     // if the surveyed ends differed, the end that all must have reached by the next read; else 0
 
-	lossesOnly   bool       // a work queue or interest stream is being scaled or moved; see migration.go
-	knowsAcks    []bool     // by replica, at the latest read
-	explainsGaps bool       // see mustExplainGaps
+	upgrading       bool // some node is up but takes no requests, as with a release before 0.4.0
+	missingEvidence bool // some node runs a release that sends no evidence
+	partial         bool // some replica may not have applied all acks, so only proven losses count
+
+	// Leftovers are acknowledged or expired messages that a replica has missed the removal of.
+	leftovers          seqset.Set   // of the local replica
+	skipped            seqset.Set   // leftovers that another replica has lost, so a consumer may have skipped them
+	peersWithLeftovers map[int]bool // the other replicas that have leftovers
+	settled            seqset.Set   // sequences that every replica has reached and none has
+
+	// See evictions.go.
+	evicted           seqset.Set // evicted on some replicas, and exempt from the vote
+	evictedByMajority seqset.Set // evicted by a majority, but still on the local replica
+	resyncDeferred    bool       // a later resync should restore some evicted messages to the local replica
+
+	// See migration.go.
+	lossesOnly   bool       // a work queue or interest stream is being scaled or moved
+	knowsAcks    []bool     // response.KnowsAcks of each replica, at the latest read
+	explainsGaps bool       // the result of mustExplainGaps
 	unproven     seqset.Set // the differences that did not count because of lossesOnly
 }
 
-// begin surveys the replicas. It fails unless this one and another answer. A brief survey has no sequences.
-func (c *Comparer) begin(ctx context.Context, r *replica, brief bool) (*round, error) {
-	if !c.current(r) {
+// beginRound starts a round by surveying the group's voters. It fails unless the local replica and at least one
+// other respond. A brief survey omits the stream's sequences.
+func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*round, error) {
+	if !c.isComparable(r) {
 		return nil, errNotCurrent
 	}
 	if r.Migrating() && !c.needsVerdict(r) {
@@ -60,209 +76,227 @@ func (c *Comparer) begin(ctx context.Context, r *replica, brief bool) (*round, e
 	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
-	o := &round{tally: tally{size: len(nodes)}, c: c, r: r, after: moment{Commits: map[string]uint64{}},
-		keepers: map[int]bool{}, explainsGaps: c.mustExplainGaps(r)}
-	o.nodes = slices.DeleteFunc(nodes, func(id string) bool {
-		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.since) > answerLimit // unknown at first
+	rd := &round{tally: tally{groupSize: len(nodes)}, c: c, r: r, after: watermark{Commits: map[string]uint64{}},
+		peersWithLeftovers: map[int]bool{}, explainsGaps: c.mustExplainGaps(r)}
+	// Skip the nodes that are down, except right after the start, when their state is not yet known.
+	rd.nodes = slices.DeleteFunc(nodes, func(id string) bool {
+		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.createdAt) > responseTimeout
 	})
-	answers, errs := o.askAll(ctx, request{Verb: survey, Brief: brief})
-	nodes, o.nodes = o.nodes, nil
+	responses, errs := rd.askAll(ctx, request{Verb: verbSurvey, Brief: brief})
+	nodes, rd.nodes = rd.nodes, nil
 	for i, id := range nodes {
-		o.upgrading = o.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
+		rd.upgrading = rd.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
 		if errs[i] == nil {
-			o.nodes, o.surveys = append(o.nodes, id), append(o.surveys, answers[i])
+			rd.nodes, rd.surveys = append(rd.nodes, id), append(rd.surveys, responses[i])
 		}
 	}
-	o.voters, o.own = len(o.nodes), slices.Index(o.nodes, c.self)
+	rd.responders, rd.self = len(rd.nodes), slices.Index(rd.nodes, c.self)
 	switch {
-	case o.own >= 0 && o.voters > 1:
+	case rd.self >= 0 && rd.responders > 1:
 	case slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }):
 		return nil, errors.Join(errs...)
 	default:
 		return nil, errAlone
 	}
-	mirror := r.stream == nil && r.StreamConfig().Mirror != nil // its leader alone skips to the origin's start
-	for i, a := range o.surveys {
-		if a.Chosen {
-			o.chosen = &i
+	// The ends of a mirror's replicas may differ: only the leader skips ahead to the origin's first sequence.
+	mirror := r.stream == nil && r.StreamConfig().Mirror != nil
+	for i, resp := range rd.surveys {
+		if resp.Chosen {
+			rd.chosen = &i
 		}
-		if a.End != o.surveys[0].End && !mirror {
-			o.end = max(o.end, a.End, o.surveys[0].End)
+		if resp.End != rd.surveys[0].End && !mirror {
+			rd.requiredEnd = max(rd.requiredEnd, resp.End, rd.surveys[0].End)
 		}
 	}
-	return o, nil
+	return rd, nil
 }
 
 var errAlone = errors.New("no other replica answers")
 
-func (o *round) askAll(ctx context.Context, q request) ([]answer, []error) {
-	q.Group, q.After, q.Gently = o.r.asset.Group, o.after, o.gently
-	answers, errs := make([]answer, len(o.nodes)), make([]error, len(o.nodes))
-	_ = await.Each(len(o.nodes), func(i int) error {
-		answers[i], errs[i] = o.c.ask(ctx, o.nodes[i], q)
+// askAll sends a request to all of the round's replicas in parallel, and advances the round's watermark. It returns
+// a response and an error for each replica.
+func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) {
+	req.Group, req.After, req.Background = rd.r.asset.Group, rd.after, rd.background
+	responses, errs := make([]response, len(rd.nodes)), make([]error, len(rd.nodes))
+	_ = await.Each(len(rd.nodes), func(i int) error {
+		responses[i], errs[i] = rd.c.ask(ctx, rd.nodes[i], req)
 		return nil
 	})
-	for _, a := range answers {
-		o.after.advance(a.At)
+	for _, resp := range responses {
+		rd.after.advance(resp.At)
 	}
-	return answers, errs
+	return responses, errs
 }
 
-// sequences returns those that any replica has, and a sample of those that each one lacks. Evicted messages
-// do not crowd others out of it.
-func (o *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
-	sets, lacking := make([]seqset.Set, o.voters), make([]seqset.Set, o.voters)
-	for i, a := range o.surveys {
-		if i > 0 && a.State != nil && bytes.Equal(a.State, o.surveys[0].State) {
+// sequences decodes the surveys. It returns all sequences that any replica has, and a sample of the sequences that
+// only some replicas have. It also sets rd.settled.
+func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
+	sets, lacking := make([]seqset.Set, rd.responders), make([]seqset.Set, rd.responders)
+	for i, resp := range rd.surveys {
+		if i > 0 && resp.State != nil && bytes.Equal(resp.State, rd.surveys[0].State) {
 			sets[i] = sets[0]
 			continue
 		}
-		if sets[i], err = a.sequences(); err != nil {
+		if sets[i], err = resp.sequences(); err != nil {
 			return nil, nil, err
 		}
 	}
 	all = sets[0]
-	var beyond seqset.Set // the sets are large, and nearly equal
+	// The sets are large and nearly equal, so collect their differences instead of building each union.
+	var extra seqset.Set
 	for _, set := range sets[1:] {
-		beyond = seqset.Union(beyond, set.Without(all))
+		extra = seqset.Union(extra, set.Without(all))
 	}
-	if len(beyond) > 0 {
-		all = seqset.Union(all, beyond)
+	if len(extra) > 0 {
+		all = seqset.Union(all, extra)
 	}
 	for i, set := range sets {
 		lacking[i] = all.Without(set)
 	}
-	if err := o.excuse(ctx, lacking); err != nil {
+	if err := rd.allowEvictions(ctx, lacking); err != nil {
 		return nil, nil, err
 	}
 	for _, set := range lacking {
-		uneven = seqset.Union(uneven, set.Sample(), set.Without(o.evicted).Sample())
+		// Sample a second time without the evicted messages, which could otherwise crowd out real differences.
+		uneven = seqset.Union(uneven, set.Sample(), set.Without(rd.evicted).Sample())
 	}
-	if o.voters == o.size && o.r.stream == nil {
-		shortest := slices.MinFunc(o.surveys, func(a, b answer) int { return cmp.Compare(a.End, b.End) })
-		o.settled = seqset.Range(1, shortest.End).Without(all)
+	if rd.responders == rd.groupSize && rd.r.stream == nil {
+		shortest := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.End, b.End) })
+		rd.settled = seqset.Range(1, shortest.End).Without(all)
 	}
 	return all, uneven, nil
 }
 
-// examine compares the replicas at all these sequences.
-func (o *round) examine(ctx context.Context, at seqset.Set) (err error) {
-	for at = messages(at); err == nil && (len(at) > 0 || o.end > 0); {
-		_, err = o.page(ctx, &at)
+// compareAt compares the replicas at all of seqs, and compares their ends if the surveys disagreed.
+func (rd *round) compareAt(ctx context.Context, seqs seqset.Set) (err error) {
+	for seqs = withoutEndMarker(seqs); err == nil && (len(seqs) > 0 || rd.requiredEnd > 0); {
+		_, err = rd.comparePage(ctx, &seqs)
 	}
 	return err
 }
 
-// page compares the first sequences, and removes them from the set.
-func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error) {
-	var again seqset.Set
-	first, lacking := map[uint64][]uint64{}, make([]seqset.Set, o.voters)
-	cost, err = o.read(ctx, at, false, func(seq uint64, sums []uint64, _ testimonies) {
-		if slices.Min(sums) == slices.Max(sums) {
+// comparePage compares one page of sequences from the front of *seqs, and removes them from the set. Sequences that
+// differ are read twice. It returns the cost of the first read, in bytes.
+func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64, err error) {
+	var differing seqset.Set
+	firstRead, lacking := map[uint64][]uint64{}, make([]seqset.Set, rd.responders)
+	cost, err = rd.readPage(ctx, seqs, false, func(seq uint64, digests []uint64, _ evidenceList) {
+		if slices.Min(digests) == slices.Max(digests) {
 			return
 		}
-		again.Add(seq, seq)
-		first[seq] = slices.Clone(sums)
-		for i, sum := range sums {
-			if sum == absent {
+		differing.Add(seq, seq)
+		firstRead[seq] = slices.Clone(digests)
+		for i, digest := range digests {
+			if digest == digestAbsent {
 				lacking[i].Add(seq, seq)
 			}
 		}
 	})
 	if err == nil {
-		err = o.excuse(ctx, lacking) // what was evicted since the survey
+		err = rd.allowEvictions(ctx, lacking) // messages may have been evicted since the survey
 	}
-	testify := o.r.stream == nil && !o.r.expendable()
-	for err == nil && len(again) > 0 {
-		_, err = o.read(ctx, &again, testify, func(seq uint64, sums []uint64, said testimonies) {
-			if slices.Equal(sums, first[seq]) {
-				o.count(seq, sums, said)
+	wantEvidence := rd.r.stream == nil && !rd.r.expendable()
+	for err == nil && len(differing) > 0 {
+		_, err = rd.readPage(ctx, &differing, wantEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
+			if slices.Equal(digests, firstRead[seq]) {
+				rd.classify(seq, digests, ev)
 			}
 		})
 	}
 	return cost, err
 }
 
-// count takes a difference that two reads have shown.
-func (o *round) count(seq uint64, sums []uint64, said testimonies) {
-	lost := said.give(absence.Lost)
-	live := !slices.Contains(sums, moot) && !slices.Contains(sums, acked)
+// classify handles a difference that two reads have shown. It votes on a live message. An expiring or acknowledged
+// message is at most a leftover.
+func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
+	lost := ev.hasReason(absence.Lost)
+	live := !slices.Contains(digests, digestIrrelevant) && !slices.Contains(digests, digestAcked)
 	switch {
-	case o.lossesOnly:
-		o.countLoss(seq, sums, said)
-	case o.partial && !lost: // an ack may explain it
-	case live && o.evicted.Has(seq):
+	case rd.lossesOnly:
+		rd.countLoss(seq, digests, ev)
+	case rd.partial && !lost: // an ack may explain the difference
+	case live && rd.evicted.Has(seq): // the stream's limits explain it
 	case live:
-		o.vote(seq, sums, said)
-	case !o.mayGo(sums):
-	case o.awaitsRemoval(sums[o.own]):
-		o.leftovers.Add(seq, seq)
-		if lost && sums[o.own] == acked && o.c.Probation.Holds(o.r.Machine()) { // else it has served them
-			o.skipped.Add(seq, seq)
+		rd.vote(seq, digests, ev)
+	case !rd.mayRemove(digests): // too few replicas have removed it
+	case rd.awaitsRemoval(digests[rd.self]):
+		rd.leftovers.Add(seq, seq)
+		// Only a replica on probation quarantines it. Any other replica has been serving the message.
+		if lost && digests[rd.self] == digestAcked && rd.c.Probation.Holds(rd.r.Machine()) {
+			rd.skipped.Add(seq, seq)
 		}
-	case sums[o.own] == absent && o.c.Heal: // or two nodes that do not heal would keep telling each other
-		for i, sum := range sums {
-			o.keepers[i] = o.keepers[i] || sum == acked
+	// Without Heal, leftovers are never dropped, and two nodes would keep notifying each other.
+	case digests[rd.self] == digestAbsent && rd.c.Heal:
+		for i, digest := range digests {
+			rd.peersWithLeftovers[i] = rd.peersWithLeftovers[i] || digest == digestAcked
 		}
 	}
 }
 
-// awaitsRemoval reports whether a message stays until the leader proposes to remove it.
-func (o *round) awaitsRemoval(sum uint64) bool {
-	leadersJob := o.r.stream != nil || o.r.StreamConfig().SubjectDeleteMarkerTTL > 0
-	return sum == acked || sum == moot && leadersJob && !o.r.Node.Leader()
+// awaitsRemoval reports whether a message with this digest would stay on the local replica until the leader proposes
+// its removal. Otherwise the replica's own expiry takes care of it.
+func (rd *round) awaitsRemoval(digest uint64) bool {
+	leaderRemoves := rd.r.stream != nil || rd.r.StreamConfig().SubjectDeleteMarkerTTL > 0
+	return digest == digestAcked || digest == digestIrrelevant && leaderRemoves && !rd.r.Node.Leader()
 }
 
-// mayGo reports whether a majority lacks a message, or any replica does and the leader has no use for it.
-func (o *round) mayGo(sums []uint64) bool {
-	leaderDone := o.nodes[0] == o.r.Node.GroupLeader() && (sums[0] == absent || sums[0] == acked)
-	return leaderDone && slices.Contains(sums, absent) ||
-		o.voters > o.size/2 && slices.Sorted(slices.Values(sums))[o.size/2] == absent
+// mayRemove reports whether an expiring or acknowledged message may be removed from the replicas that still have it:
+// either a majority lacks it, or some replica lacks it and the leader has no use for it.
+func (rd *round) mayRemove(digests []uint64) bool {
+	leaderDone := rd.nodes[0] == rd.r.Node.GroupLeader() && (digests[0] == digestAbsent || digests[0] == digestAcked)
+	return leaderDone && slices.Contains(digests, digestAbsent) ||
+		rd.responders > rd.groupSize/2 && slices.Sorted(slices.Values(digests))[rd.groupSize/2] == digestAbsent
 }
 
-func (o *round) read(ctx context.Context, at *seqset.Set, testify bool,
-	each func(seq uint64, sums []uint64, said testimonies)) (cost int64, err error) {
-	answers, errs := o.askAll(ctx, request{Verb: read, Spans: (*at)[:min(len(*at), maxSpans)], Testify: testify})
+// readPage reads one page of digests from all replicas. It removes the sequences that all responses cover from the
+// front of *seqs, and calls each for every one. The slices passed to each are indexed by replica, and are reused
+// between calls. It returns the highest cost of any response.
+func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bool,
+	each func(seq uint64, digests []uint64, ev evidenceList)) (cost int64, err error) {
+	responses, errs := rd.askAll(ctx, request{Verb: verbRead, Spans: (*seqs)[:min(len(*seqs), maxSpans)],
+		WantEvidence: wantEvidence})
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
 	}
-	n, sums := pageCost, make([]uint64, o.voters)
-	o.knowsAcks = make([]bool, o.voters)
-	for i, a := range answers {
-		o.knowsAcks[i] = a.KnowsAcks
-		n, cost = min(n, len(a.Sums)/sumSize), max(cost, a.Cost)
-		o.untold = o.untold || testify && len(a.Testimonies) == 0
-		o.partial = o.partial || a.AcksBehind && o.r.StreamConfig().Retention == server.InterestPolicy
-		if a.Migrating && o.r.stream == nil && o.r.StreamConfig().Retention != server.LimitsPolicy {
-			o.lossesOnly, o.partial = true, true
+	covered, digests := maxPageCost, make([]uint64, rd.responders)
+	rd.knowsAcks = make([]bool, rd.responders)
+	for i, resp := range responses {
+		rd.knowsAcks[i] = resp.KnowsAcks
+		covered, cost = min(covered, len(resp.Digests)/digestSize), max(cost, resp.Cost)
+		rd.missingEvidence = rd.missingEvidence || wantEvidence && len(resp.Evidence) == 0
+		rd.partial = rd.partial || resp.AcksBehind && rd.r.StreamConfig().Retention == server.InterestPolicy
+		if resp.Migrating && rd.r.stream == nil && rd.r.StreamConfig().Retention != server.LimitsPolicy {
+			rd.lossesOnly, rd.partial = true, true
 		}
-		if a.End >= o.end {
-			sums[i] = present
+		if resp.End >= rd.requiredEnd {
+			digests[i] = digestPresent
 		}
 	}
-	o.vote(0, sums, nil)
-	o.end = 0
-	var said testimonies
-	if testify {
-		said = make(testimonies, o.voters)
+	// Vote on the ends: a replica that has not reached requiredEnd counts as lacking the end marker.
+	rd.vote(0, digests, nil)
+	rd.requiredEnd = 0
+	var ev evidenceList
+	if wantEvidence {
+		ev = make(evidenceList, rd.responders)
 	}
-	for k := 0; k < n && len(*at) > 0; k++ {
-		for i, a := range answers {
-			sums[i] = a.sum(k)
-			if k < len(a.Testimonies) {
-				said[i] = a.Testimonies[k]
+	for k := 0; k < covered && len(*seqs) > 0; k++ {
+		for i, resp := range responses {
+			digests[i] = resp.digest(k)
+			if k < len(resp.Evidence) {
+				ev[i] = resp.Evidence[k]
 			}
 		}
-		each(at.Pop(), sums, said)
+		each(seqs.Pop(), digests, ev)
 	}
 	return cost, ctx.Err()
 }
 
-// tell makes the replicas that were outvoted, or have leftovers, look for themselves. A node heals only its own.
-func (o *round) tell(ctx context.Context) {
-	for i, node := range o.nodes {
-		if at := o.outvoted(i); len(at) > 0 || o.keepers[i] {
-			_, _ = o.c.ask(ctx, node, request{Verb: suspect, Group: o.r.asset.Group, Spans: at.Sample()}) // or next time
+// notifyPeers asks the replicas that are outvoted or have leftovers to check themselves, because a node resyncs only
+// its own replicas. Errors are ignored, since a later round notifies them again.
+func (rd *round) notifyPeers(ctx context.Context) {
+	for i, node := range rd.nodes {
+		if seqs := rd.outvoted(i); len(seqs) > 0 || rd.peersWithLeftovers[i] {
+			_, _ = rd.c.ask(ctx, node, request{Verb: verbSuspect, Group: rd.r.asset.Group, Spans: seqs.Sample()})
 		}
 	}
 }

@@ -12,139 +12,160 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
+// This file implements the content scan, which compares the subject, headers, payload and timestamp of messages in
+// the background, at no more than Config.Rate. Checks compare mainly which sequences exist, so they would miss a
+// message whose contents differ.
+//
+// Each stream has two cursors. The recent cursor covers what this node applied around a start, a catch-up or a
+// configuration update, and has priority. The pass cursor covers the whole stream and then follows new messages;
+// only one node per stream runs it.
+//
+// The scan records no findings. It asks the outvoted replicas to check themselves, and retries the same page until
+// all replicas agree on it.
+
 const (
-	contentsInterval = time.Minute // between two comparisons of a stream's new messages
-	pagesInTurn      = 16          // of one stream
+	scanInterval = time.Minute // between two scans of a stream's new messages
+	pagesPerTurn = 16          // pages of one stream before the scan moves to the next stream
 )
 
-// cursor moves through a stream: the sequences after done and up to goal are left.
+// A cursor is a scan's position in a stream. The sequences in (done, goal] remain to be compared.
 type cursor struct {
 	done, goal uint64
 	notBefore  time.Time
-	listed     seqset.Set // by one survey for all turns: up to goal, messages can only go
+	// seqs holds the remaining sequences that any replica has, or nil before the first turn. One survey serves all
+	// turns, because messages up to goal can only disappear. Surveying in each turn would make a pass quadratic.
+	seqs seqset.Set
 }
 
-func (k *cursor) left() uint64 { return k.goal - min(k.done, k.goal) }
+func (cur *cursor) remaining() uint64 { return cur.goal - min(cur.done, cur.goal) }
 
-// moveTo passes the sequences before next, and the gap that follows.
-func (k *cursor) moveTo(next uint64) {
-	if k.listed = k.listed.From(next); len(k.listed) == 0 {
-		k.done, k.listed = k.goal, nil
+// moveTo advances the cursor to the first existing sequence at or after next.
+func (cur *cursor) moveTo(next uint64) {
+	if cur.seqs = cur.seqs.From(next); len(cur.seqs) == 0 {
+		cur.done, cur.seqs = cur.goal, nil
 		return
 	}
-	k.listed[0].First = max(k.listed[0].First, next)
-	k.done = k.listed[0].First - 1
+	cur.seqs[0].First = max(cur.seqs[0].First, next)
+	cur.done = cur.seqs[0].First - 1
 }
 
-// contents is how far a stream's messages are compared. Only walk uses it.
-type contents struct {
-	recent  cursor // what this node has applied around a start, a catch-up or an edit
-	pass    cursor // all messages, and then the new ones; one node does that for its group
-	planned time.Time
-	passed  time.Time // when the pass from the first message was over
+// scanState is the content scan's progress in one stream. Only the scanContents goroutine uses it.
+type scanState struct {
+	recent        cursor // messages applied around a start, a catch-up or a configuration update
+	pass          cursor // all messages, and then the new ones
+	passPlannedAt time.Time
+	passEndedAt   time.Time // when the pass that began at the first message ended; zero until then
 }
 
-// walk compares contents at a bounded rate, until ctx ends.
-func (c *Comparer) walk(ctx context.Context) {
-	for worked := false; ctx.Err() == nil && (worked || tick.Wait(ctx, lookInterval)); {
-		if !c.started.Load() && time.Since(c.since) < answerLimit {
-			continue // the start comes first
+// scanContents runs the content scan until ctx is done, giving each stream a turn in round-robin order.
+func (c *Comparer) scanContents(ctx context.Context) {
+	for worked := false; ctx.Err() == nil && (worked || tick.Wait(ctx, pollInterval)); {
+		if !c.startupDone.Load() && time.Since(c.createdAt) < responseTimeout {
+			continue // the first checks have priority
 		}
 		worked = false
 		var left uint64
-		for _, r := range c.all() {
+		for _, r := range c.allReplicas() {
 			if r.stream == nil {
 				c.planRecent(r)
 				c.planPass(r)
-				advanced := c.advance(ctx, r, &r.recent)
-				if !advanced { // recent messages come first
-					advanced = c.advance(ctx, r, &r.pass)
+				advanced := c.advanceCursor(ctx, r, &r.recent)
+				if !advanced { // recent messages have priority
+					advanced = c.advanceCursor(ctx, r, &r.pass)
 				}
 				worked = worked || advanced
-				left += max(r.recent.left(), r.pass.left())
+				left += max(r.recent.remaining(), r.pass.remaining())
 			}
 		}
 		c.uncompared.Store(left)
 	}
 }
 
+// planRecent extends the recent cursor over the messages that requestCheck has flagged. It waits until the replica
+// has no check due or running.
 func (c *Comparer) planRecent(r *replica) {
 	var after *uint64
-	c.update(func() {
-		if r.checked && !r.due && !r.busy {
-			after, r.unsureAfter = r.unsureAfter, nil
+	c.withLock(func() {
+		if r.checked && !r.due && !r.checking {
+			after, r.rescanAfter = r.rescanAfter, nil
 		}
 	})
 	if after == nil {
 		return
 	}
-	if r.recent.left() == 0 || *after < r.recent.done {
+	if r.recent.remaining() == 0 || *after < r.recent.done {
 		r.recent.done = *after
 	}
-	r.recent.goal, r.recent.listed = r.state().LastSeq, nil
+	r.recent.goal, r.recent.seqs = r.state().LastSeq, nil
 }
 
+// planPass gives a finished pass cursor its next goal: the new messages, or the whole stream once Config.Interval
+// has elapsed since the last full pass.
 func (c *Comparer) planPass(r *replica) {
-	if r.pass.left() > 0 || time.Since(r.planned) < min(contentsInterval, c.Interval) {
+	if r.pass.remaining() > 0 || time.Since(r.passPlannedAt) < min(scanInterval, c.Interval) {
 		return
 	}
-	r.planned = time.Now()
+	r.passPlannedAt = time.Now()
+	// The group name's hash picks the one voter that runs the pass, which spreads the streams over the nodes.
 	nodes := slices.Sorted(slices.Values(r.Node.VotingPeerNames()))
 	if len(nodes) == 0 || nodes[crc32.ChecksumIEEE([]byte(r.asset.Group))%uint32(len(nodes))] != c.self {
 		return
 	}
 	switch {
-	case r.pass.goal == 0:
-	case r.passed.IsZero():
-		r.passed = time.Now()
-	case time.Since(r.passed) >= c.Interval:
-		r.pass.done, r.passed = 0, time.Time{}
+	case r.pass.goal == 0: // the first pass has not begun
+	case r.passEndedAt.IsZero():
+		r.passEndedAt = time.Now()
+	case time.Since(r.passEndedAt) >= c.Interval:
+		r.pass.done, r.passEndedAt = 0, time.Time{}
 	}
 	r.pass.goal = r.state().LastSeq
 }
 
-// advance reports whether the cursor has moved. It passes only messages that all replicas agree on.
-func (c *Comparer) advance(ctx context.Context, r *replica, k *cursor) bool {
-	if k.left() == 0 || time.Now().Before(k.notBefore) {
+// advanceCursor runs one turn of a cursor if it is due, and reports whether the cursor moved.
+func (c *Comparer) advanceCursor(ctx context.Context, r *replica, cur *cursor) bool {
+	if cur.remaining() == 0 || time.Now().Before(cur.notBefore) {
 		return false
 	}
-	before := k.done
-	wait, err := c.turn(ctx, r, k)
+	before := cur.done
+	wait, err := c.scanTurn(ctx, r, cur)
 	if err != nil {
 		c.Log.Debug("contents were not compared", "what", r.name, "error", err)
 	}
-	k.notBefore = time.Now().Add(wait)
-	return k.done > before
+	cur.notBefore = time.Now().Add(wait)
+	return cur.done > before
 }
 
-func (c *Comparer) turn(ctx context.Context, r *replica, k *cursor) (wait time.Duration, _ error) {
-	o, err := c.begin(ctx, r, k.listed != nil)
-	if err != nil || o.voters < o.size {
-		return maxRetry, err
+// scanTurn compares up to pagesPerTurn pages, and returns how long to wait before the cursor's next turn. It
+// requires a response from every replica, and advances only past messages on which all agree.
+func (c *Comparer) scanTurn(ctx context.Context, r *replica, cur *cursor) (wait time.Duration, _ error) {
+	rd, err := c.beginRound(ctx, r, cur.seqs != nil)
+	if err != nil || rd.responders < rd.groupSize {
+		return maxRetryDelay, err
 	}
-	o.gently = true
-	if k.listed == nil {
-		all, _, err := o.sequences(ctx)
+	rd.background = true
+	if cur.seqs == nil {
+		all, _, err := rd.sequences(ctx)
 		if err != nil {
-			return maxRetry, err
+			return maxRetryDelay, err
 		}
-		k.listed = all.Within(seqset.Range(k.done+1, k.goal))
+		cur.seqs = all.Within(seqset.Range(cur.done+1, cur.goal))
 	}
-	first := slices.MinFunc(o.surveys, func(a, b answer) int { return cmp.Compare(a.First, b.First) }).First
-	k.moveTo(max(first, k.done+1))
-	for pages := 0; pages < pagesInTurn && k.left() > 0; pages++ {
-		began, at := time.Now(), slices.Clone(k.listed[:min(len(k.listed), maxSpans)])
-		next := at[len(at)-1].Last + 1
-		cost, err := o.page(ctx, &at)
-		o.tell(ctx)
+	first := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.First, b.First) }).First
+	cur.moveTo(max(first, cur.done+1))
+	for pages := 0; pages < pagesPerTurn && cur.remaining() > 0; pages++ {
+		began, seqs := time.Now(), slices.Clone(cur.seqs[:min(len(cur.seqs), maxSpans)])
+		next := seqs[len(seqs)-1].Last + 1
+		cost, err := rd.comparePage(ctx, &seqs)
+		rd.notifyPeers(ctx)
+		// Enforce the rate limit.
 		await.Sleep(ctx, time.Duration(cost)*time.Second/time.Duration(c.Rate)-time.Since(began))
-		if err != nil || len(o.disputes) > 0 || o.partial {
-			return maxRetry, err
+		if err != nil || len(rd.disputes) > 0 || rd.partial {
+			return maxRetryDelay, err
 		}
-		if len(at) > 0 {
-			next = at[0].First
+		if len(seqs) > 0 {
+			next = seqs[0].First
 		}
-		k.moveTo(next)
+		cur.moveTo(next)
 	}
 	return 0, nil
 }

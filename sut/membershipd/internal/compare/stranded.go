@@ -13,23 +13,31 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-const fetchBytes = 1 << 20 // of one answer, plus a message
+// This file rescues a stranded replica: a follower that lost its leader in the middle of a catch-up.
+//
+// A follower receives the leader's snapshot first, and the messages afterwards. If the leader is lost in between,
+// the follower cannot lead. If it has the longest Raft log, no other replica can win an election either. nats-server
+// fetches messages only from a leader, so the stream would stay down. The stranded replica therefore fetches the
+// messages from the other followers.
 
-// copied is a message as in a catch-up.
-type copied struct {
+// maxFetchBytes ends a response to verbFetch or verbLend. The last message may exceed it.
+const maxFetchBytes = 1 << 20
+
+// A catchUpMessage is a message encoded as in nats-server's catch-up.
+type catchUpMessage struct {
 	Seq     uint64 `json:"seq"`
 	Command []byte `json:"command"`
 }
 
-// CatchUp fills a replica that is behind its snapshot from other followers. The server asks only a leader,
-// and none can be elected while such a replica has the longest log. The goroutine that applies the log must
-// call it, and then apply the snapshot again. stream is ACCOUNT/NAME.
+// CatchUp fills a stream replica that is behind its snapshot with messages from the other followers. stream has the
+// form ACCOUNT/NAME. The goroutine that applies the stream's log must call it, and must then apply the snapshot
+// again.
 func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 	set := workaround.FromContext(ctx)
 	if !set.On(workaround.LeaderlessCatchUp) {
 		return
 	}
-	for _, r := range c.all() {
+	for _, r := range c.allReplicas() {
 		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream {
 			continue
 		}
@@ -44,6 +52,8 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 	}
 }
 
+// catchUp copies the snapshot's missing messages from each peer in turn. It gives up on messages only if the stream
+// is in memory and every peer has confirmed that it has no more.
 func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 	index, encoded, err := r.Node.LoadLastSnapshot()
 	if err != nil {
@@ -55,15 +65,15 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 	}
 	wanted := seqset.Held(goal)
 	missing := func() seqset.Set { return wanted.Without(seqset.Range(0, r.state().LastSeq)) }
-	var doubts error
+	var copyErr error
 	for _, node := range slices.Sorted(slices.Values(r.Node.PeerNames())) {
 		if node != c.self {
-			doubts = errors.Join(doubts, c.copyFrom(ctx, node, r, index, missing))
+			copyErr = errors.Join(copyErr, c.copyFrom(ctx, node, r, index, missing))
 		}
 	}
 	if rest := missing(); len(rest) > 0 {
-		if doubts != nil || r.Store().Type() == server.FileStorage { // a disk may come back
-			return errors.Join(fmt.Errorf("no replica has sent the messages from %d on", rest[0].First), doubts)
+		if copyErr != nil || r.Store().Type() == server.FileStorage { // a disk that has them may come back
+			return errors.Join(fmt.Errorf("no replica has sent the messages from %d on", rest[0].First), copyErr)
 		}
 		c.Log.Error("messages of a stream in memory are LOST: each node that had them has restarted", "what", r.name,
 			"from", rest[0].First, "to", goal.LastSeq)
@@ -72,7 +82,8 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 	return r.SkipTo(goal.LastSeq)
 }
 
-// copyFrom returns nil when the node has no more to give for the snapshot at index.
+// copyFrom appends the missing messages that one node has. It returns nil once nothing is missing, or the node has
+// no more messages for the snapshot at index.
 func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64,
 	missing func() seqset.Set) error {
 	group := r.asset.Group
@@ -80,67 +91,69 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 		if name := c.js.NodeName(node); !c.Up()[name] {
 			return fmt.Errorf("%s is down", name)
 		}
-		a, err := c.ask(ctx, node, request{Verb: fetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
-			After: moment{Commits: map[string]uint64{group: index}}, Snapshot: c.raft.SnapshotAt(r.Node)})
-		if err != nil || a.End == 0 {
+		resp, err := c.ask(ctx, node, request{Verb: verbFetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
+			After: watermark{Commits: map[string]uint64{group: index}}, Snapshot: c.raft.SnapshotAt(r.Node)})
+		if err != nil || resp.End == 0 {
 			return err
 		}
-		for _, m := range a.Messages {
+		for _, m := range resp.Messages {
 			if err := r.Append(m.Seq, m.Command); err != nil {
 				return err
 			}
 		}
-		if err := r.SkipTo(a.End); err != nil {
+		if err := r.SkipTo(resp.End); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// fetch returns the first messages of a request. Those up to End that it leaves out were removed.
+// fetch responds to verbFetch with the first of the requested messages. Sequences up to End that the response omits
+// were removed. An End of 0 means that the replica has no more.
 //
-// A replica that differs answers too: it cannot be resynced without a leader, and the election waits for this
+// A replica that differs responds too: it cannot be resynced without a leader, and the election waits for this
 // catch-up. But it stops at the first message that it lacks, because that message may be lost rather than removed.
-func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
+func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
 	var differs, otherHistory bool
-	c.update(func() {
+	c.withLock(func() {
 		differs = r.finding != nil
-		otherHistory = differs && (r.finding.doubt == forked || r.lineage.forked.Load())
+		otherHistory = differs && (r.finding.ambiguity == twoHistories || r.fork.forked.Load())
 	})
 	if now := c.js.Replica(r.asset); otherHistory || now.Node != r.Node || now.Err != nil || !now.Running {
-		return a, errNotCurrent
+		return resp, errNotCurrent
 	}
-	informed := c.raft.CommitUpTo(r.Node, q.Snapshot)
+	// The requester's snapshot proves which entries are committed, so this follower can apply them without a leader.
+	commitAdvanced := c.raft.CommitUpTo(r.Node, req.Snapshot)
 	logged, committed, _ := r.Node.Progress()
-	applies := c.js.Replica(r.asset).Processed < committed
+	stillApplying := c.js.Replica(r.asset).Processed < committed
 	load := r.Loader()
-	for seq := range q.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.Endless)).All {
+	for seq := range req.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.Endless)).All {
 		m, err := load(seq)
 		if err != nil {
-			return a, err
+			return resp, err
 		}
 		if m == nil && differs {
-			if a.End == 0 {
-				return a, fmt.Errorf("it differs from the other replicas, and lacks message %d", seq)
+			if resp.End == 0 {
+				return resp, fmt.Errorf("it differs from the other replicas, and lacks message %d", seq)
 			}
 			break
 		}
 		if m != nil {
 			command := m.Command()
-			a.Messages, a.Cost = append(a.Messages, copied{seq, command}), a.Cost+int64(len(command))
+			resp.Messages, resp.Cost = append(resp.Messages, catchUpMessage{seq, command}), resp.Cost+int64(len(command))
 		}
-		a.End = seq
-		if a.Cost >= fetchBytes {
+		resp.End = seq
+		if resp.Cost >= maxFetchBytes {
 			break
 		}
 	}
 	switch {
-	case r.state().LastSeq < a.End: // it was cut back meanwhile
-		return a, errNotCurrent
-	case a.End == 0 && informed && applies:
-		return a, errors.New("it is still applying its log")
-	case a.End == 0 && !informed && committed < min(logged, q.After.Commits[q.Group]):
-		return a, errors.New("its log has entries that it cannot apply without a leader")
+	case r.state().LastSeq < resp.End: // the store was truncated meanwhile
+		return resp, errNotCurrent
+	case resp.End == 0 && commitAdvanced && stillApplying:
+		return resp, errors.New("it is still applying its log")
+	case resp.End == 0 && !commitAdvanced && committed < min(logged, req.After.Commits[req.Group]):
+		return resp, errors.New("its log has entries that it cannot apply without a leader")
 	}
-	return a, nil
+	return resp, nil
 }

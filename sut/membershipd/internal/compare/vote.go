@@ -8,164 +8,185 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// tally collects where the replicas of a group disagree. They have numbers, and the leader is first.
+// This file decides which replica is right.
+//
+// The replicas vote on each sequence at which they differ. A plain majority would be unsafe: if two replicas lack a
+// message that the third has, they may have deleted it, or both may have lost it. So each replica also gives
+// evidence, which is its message's timestamp or the reason why it lacks the message. With three replicas:
+//
+//	A        B        C      result
+//	has      has      any    the message wins, even if that undoes a deletion
+//	lost     unseen   has    the message wins, because no replica has removed it
+//	removed  unseen   has    the absence wins
+//	removed  lost     has    ambiguous: the operator decides
+//
+// The replica that is outvoted least often is the best one.
+
+// A tally collects the votes of a round. Replicas are identified by index, with the leader first if it responded.
 type tally struct {
-	size     int // of the group, with the replicas that did not answer
-	voters   int
-	chosen   *int // the replica that an operator has declared right
-	disputes []*dispute
+	groupSize  int // the number of voters in the Raft group, including any that did not respond
+	responders int
+	chosen     *int // the replica that the operator has declared right, or nil
+	disputes   []*dispute
 }
 
-// dispute is all sequences at which the replicas split in the same way.
+// A dispute holds all sequences at which the replicas split in the same way, with the same result.
 type dispute struct {
-	sides  []byte // by replica: lacks, or equal numbers for equal messages
-	winner byte
-	doubt  doubt
-	at     seqset.Set
+	sides     []byte // by replica: sideAbsent, or a number shared by the replicas with the same digest
+	winner    byte   // one of the sides
+	ambiguity ambiguity
+	seqs      seqset.Set
 }
 
-const lacks = 0
+// sideAbsent is the side of the replicas that lack the message.
+const sideAbsent = 0
 
-// A doubt keeps the nodes from healing: a message would go, and nothing explains that. The winner serves meanwhile.
-type doubt int
+// An ambiguity prevents a resync: messages would be lost, and nothing proves that they should be. The winning side
+// serves until the operator decides. Higher values are more severe.
+type ambiguity int
 
 const (
-	certain doubt = iota
-	awaited       // see lostJobs
-	unexplained
-	forked
+	unambiguous        ambiguity = iota
+	awaitingReplica              // only a replica that is down may have the messages; see lostJobs
+	unexplainedRemoval           // the reasons for an absence conflict, or are unknown
+	twoHistories                 // the replicas use one sequence for different messages, or the log has forked
 )
 
-func (d doubt) String() string {
-	switch d {
-	case awaited:
+func (a ambiguity) String() string {
+	switch a {
+	case awaitingReplica:
 		return "only a replica that is away may have these jobs, so the consumers wait for it"
-	case forked:
+	case twoHistories:
 		return "the stream has two histories"
 	}
 	return "the nodes cannot tell whether these were deleted"
 }
 
-// testimony is what a replica of a stream adds to its sum, about a disputed sequence.
-type testimony struct {
-	Time   int64          `json:"t,omitempty"` // of its message
-	Absent absence.Reason `json:"a,omitempty"`
+// evidence is what a stream replica reports about a disputed sequence, in addition to its digest.
+type evidence struct {
+	Time   int64          `json:"t,omitempty"` // the message's timestamp, if the replica has it
+	Absent absence.Reason `json:"a,omitempty"` // why the replica lacks the message otherwise
 }
 
-type testimonies []testimony
+type evidenceList []evidence
 
-func (all testimonies) give(reason absence.Reason) bool {
-	return slices.Contains(all, testimony{Absent: reason})
+// hasReason reports whether some replica lacks the message for this reason.
+func (list evidenceList) hasReason(reason absence.Reason) bool {
+	return slices.Contains(list, evidence{Absent: reason})
 }
 
-// vote takes what each replica has at a sequence. The sequence 0 stands for their ends. That has no testimonies, nor
-// has a consumer.
-func (t *tally) vote(seq uint64, sums []uint64, said testimonies) {
-	if slices.Min(sums) == slices.Max(sums) {
+// vote decides one sequence, given each replica's digest and evidence. ev is nil where there is no evidence, as for
+// consumers and for the end marker (sequence 0).
+func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
+	if slices.Min(digests) == slices.Max(digests) {
 		return
 	}
-	d := &dispute{sides: make([]byte, len(sums))}
-	for i, sum := range sums {
-		if sum != absent {
-			d.sides[i] = byte(slices.Index(sums, sum) + 1)
+	d := &dispute{sides: make([]byte, len(digests))}
+	for i, digest := range digests {
+		if digest != digestAbsent {
+			d.sides[i] = byte(slices.Index(digests, digest) + 1)
 		}
 	}
 	d.winner = plurality(d.sides)
 	switch {
 	case t.chosen != nil:
 		d.winner = d.sides[*t.chosen]
-	case said != nil:
-		d.hear(said)
+	case ev != nil:
+		d.applyEvidence(ev)
 	}
 	i := slices.IndexFunc(t.disputes, func(x *dispute) bool {
-		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.doubt == d.doubt
+		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.ambiguity == d.ambiguity
 	})
 	if i < 0 {
 		i, t.disputes = len(t.disputes), append(t.disputes, d)
 	}
-	t.disputes[i].at.Add(seq, seq)
+	t.disputes[i].seqs.Add(seq, seq)
 }
 
-// plurality is the side with most replicas. In a tie a message beats its absence, and then the leader wins.
+// plurality returns the side with the most replicas. In a tie, a message beats its absence, and then the side of the
+// first replica, which is the leader, wins.
 func plurality(sides []byte) byte {
 	weight := func(side byte) int { return 2*bytes.Count(sides, []byte{side}) + int(min(side, 1)) }
 	return slices.MaxFunc(sides, func(a, b byte) int { return weight(a) - weight(b) })
 }
 
-// hear corrects the vote: a message loses only to a removal that a replica has applied, or to another form of itself.
-func (d *dispute) hear(said testimonies) {
+// applyEvidence corrects the plurality's result. A message may lose only to a removal that some replica has applied,
+// or to another version of the same message, meaning one with the same timestamp.
+func (d *dispute) applyEvidence(ev evidenceList) {
 	var holders []byte
 	var times []int64
-	var lackers testimonies
+	var lackers evidenceList
 	for i, side := range d.sides {
-		if side == lacks {
-			lackers = append(lackers, said[i])
+		if side == sideAbsent {
+			lackers = append(lackers, ev[i])
 			continue
 		}
 		holders = append(holders, side)
-		if said[i].Time != 0 { // an earlier release does not tell
-			times = append(times, said[i].Time)
+		if ev[i].Time != 0 { // older releases send no evidence
+			times = append(times, ev[i].Time)
 		}
 	}
-	switch removed := lackers.give(absence.Removed); {
+	switch removed := lackers.hasReason(absence.Removed); {
 	case len(slices.Compact(times)) > 1:
-		d.doubt = forked
-	case d.winner != lacks:
-	case lackers.give(absence.Unreached): // their next message takes this sequence
-		d.doubt = forked
-	case removed && lackers.give(absence.Lost), !removed && lackers.give(absence.Unknown):
-		d.doubt = unexplained
+		d.ambiguity = twoHistories
+	case d.winner != sideAbsent: // a message has won, so nothing is lost
+	case lackers.hasReason(absence.Unreached): // the winners will reuse this sequence for their next message
+		d.ambiguity = twoHistories
+	case removed && lackers.hasReason(absence.Lost), !removed && lackers.hasReason(absence.Unknown):
+		d.ambiguity = unexplainedRemoval
 	case !removed:
 		d.winner = plurality(holders)
 	}
 }
 
-func (t *tally) where(wanted func(*dispute) bool) (at seqset.Set) {
+// where returns the sequences of all disputes that match.
+func (t *tally) where(wanted func(*dispute) bool) (seqs seqset.Set) {
 	for _, d := range t.disputes {
 		if wanted(d) {
-			at = seqset.Union(at, d.at)
+			seqs = seqset.Union(seqs, d.seqs)
 		}
 	}
-	return at
+	return seqs
 }
 
-// outvoted returns where a replica is not on the winning side.
+// outvoted returns the sequences at which replica i is not on the winning side. They can include the end marker.
 func (t *tally) outvoted(i int) seqset.Set {
 	return t.where(func(d *dispute) bool { return d.sides[i] != d.winner })
 }
 
-// surplus returns the messages that healing takes from a replica.
+// surplus returns the messages that replica i has and a resync would remove or replace.
 func (t *tally) surplus(i int) seqset.Set {
-	return messages(t.where(func(d *dispute) bool { return d.sides[i] != lacks && d.sides[i] != d.winner }))
+	return withoutEndMarker(t.where(func(d *dispute) bool { return d.sides[i] != sideAbsent && d.sides[i] != d.winner }))
 }
 
-// messages leaves out the sequence that stands for the ends.
-func messages(at seqset.Set) seqset.Set { return at.Without(seqset.Range(0, 0)) }
+// withoutEndMarker removes sequence 0, which stands for a difference in the replicas' ends.
+func withoutEndMarker(seqs seqset.Set) seqset.Set { return seqs.Without(seqset.Range(0, 0)) }
 
-// doubt returns the gravest one, and where there are any.
-func (t *tally) doubt() (gravest doubt, at seqset.Set) {
+// ambiguity returns the most severe ambiguity of any dispute, and all ambiguous sequences.
+func (t *tally) ambiguity() (worst ambiguity, seqs seqset.Set) {
 	for _, d := range t.disputes {
-		gravest = max(gravest, d.doubt)
+		worst = max(worst, d.ambiguity)
 	}
-	return gravest, t.where(func(d *dispute) bool { return d.doubt != certain })
+	return worst, t.where(func(d *dispute) bool { return d.ambiguity != unambiguous })
 }
 
-// best returns the replica that is outvoted least often, and those that equal it. So it is never empty.
-func (t *tally) best() (all []int) {
-	counts := make([]uint64, t.voters)
+// best returns the replica that is outvoted least often, together with all replicas that are identical to it. The
+// result is never empty.
+func (t *tally) best() (replicas []int) {
+	counts := make([]uint64, t.responders)
 	for i := range counts {
 		counts[i] = t.outvoted(i).Len()
 	}
 	first := slices.Index(counts, slices.Min(counts))
 	for i := range counts {
 		if !slices.ContainsFunc(t.disputes, func(d *dispute) bool { return d.sides[i] != d.sides[first] }) {
-			all = append(all, i)
+			replicas = append(replicas, i)
 		}
 	}
-	return all
+	return replicas
 }
 
-// decided reports whether no replica that is silent could change the result.
+// decided reports whether the result is final, meaning that the replicas that did not respond could not change it.
 func (t *tally) decided() bool {
-	return t.voters == t.size || t.chosen != nil || len(t.best()) > t.size/2
+	return t.responders == t.groupSize || t.chosen != nil || len(t.best()) > t.groupSize/2
 }

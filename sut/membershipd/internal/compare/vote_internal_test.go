@@ -29,7 +29,7 @@ func TestVerdict(t *testing.T) {
 		"two of five are too few":  {[]string{"a", "a", "-"}, 5, []int{0, 1}, false},
 		"three of five are enough": {[]string{"-", "a", "a", "a"}, 5, []int{1, 2, 3}, true},
 	} {
-		v := tally{size: c.size, voters: len(c.replicas)}
+		v := tally{groupSize: c.size, responders: len(c.replicas)}
 		for seq := range c.replicas[0] {
 			var sums []uint64
 			for _, r := range c.replicas {
@@ -47,21 +47,21 @@ func TestAnEvictionExcusesNoNeededMessage(t *testing.T) {
 	at := seqset.Range(1, 1)
 	// h and n have the message, and n has a consumer that needs it. The rest lack it: K knows of the eviction,
 	// P presumes it, B is busy at its limit or runs an earlier release, and L has lost the message.
-	words := map[rune]answer{'h': {}, 'n': {Owed: at},
+	words := map[rune]response{'h': {}, 'n': {Outstanding: at},
 		'K': {Evictions: absence.Evictions{Known: at, Wanted: at}}, 'B': {Evictions: absence.Evictions{Known: at}},
 		'P': {Evictions: absence.Evictions{Presumed: at, Wanted: at}}, 'L': {Evictions: absence.Evictions{Wanted: at}}}
-	for replicas, want := range map[string]excuses{
+	for replicas, want := range map[string]evictionVerdict{
 		"hnK": {}, "hnP": {}, "nK": {}, "hhL": {}, "hhnKP": {}, "nLL": {},
-		"hhK": {excused: at}, "hhP": {excused: at}, "nKP": {excused: at}, "nKB": {excused: at, byMost: at},
-		"hnB": {excused: at, putOff: at}, "hhnBL": {excused: at, putOff: at},
+		"hhK": {allowed: at}, "hhP": {allowed: at}, "nKP": {allowed: at}, "nKB": {allowed: at, byMajority: at},
+		"hnB": {allowed: at, deferred: at}, "hhnBL": {allowed: at, deferred: at},
 	} {
-		said, lacking := make([]answer, len(replicas)), make([]seqset.Set, len(replicas))
+		said, lacking := make([]response, len(replicas)), make([]seqset.Set, len(replicas))
 		for i, r := range replicas {
 			if said[i] = words[r]; unicode.IsUpper(r) {
 				lacking[i] = at
 			}
 		}
-		if got := (&tally{size: len(said)}).weigh(at, said, lacking); fmt.Sprint(got) != fmt.Sprint(want) {
+		if got := (&tally{groupSize: len(said)}).classifyEvictions(at, said, lacking); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Errorf("%s: got %+v, want %+v", replicas, got, want)
 		}
 	}
@@ -69,28 +69,28 @@ func TestAnEvictionExcusesNoNeededMessage(t *testing.T) {
 
 func TestOnlyARemovalOutvotesAMessage(t *testing.T) {
 	// a and b are two forms of one message, and x is another message. The rest lack it.
-	words := map[rune]testimony{'a': {Time: 1}, 'b': {Time: 1}, 'x': {Time: 2}, 'R': {Absent: absence.Removed},
+	words := map[rune]evidence{'a': {Time: 1}, 'b': {Time: 1}, 'x': {Time: 2}, 'R': {Absent: absence.Removed},
 		'U': {Absent: absence.Unseen}, 'L': {Absent: absence.Lost}, 'E': {Absent: absence.Unreached}, '?': {}}
 	for replicas, want := range map[string]struct {
 		winner int
-		doubt  doubt
+		doubt  ambiguity
 	}{
-		"RRa": {0, certain}, "RUa": {0, certain}, "R?a": {0, certain}, "RUUaa": {0, certain},
-		"LLa": {2, certain}, "LUa": {2, certain}, "UUa": {2, certain}, "LLLLa": {4, certain},
-		"Raa": {1, certain}, "Eaa": {1, certain}, "Ra": {1, certain}, "baa": {1, certain},
-		"RLa": {0, unexplained}, "??a": {0, unexplained}, "L?a": {0, unexplained},
-		"EEa": {0, forked}, "xaa": {1, forked}, "xRa": {0, forked},
+		"RRa": {0, unambiguous}, "RUa": {0, unambiguous}, "R?a": {0, unambiguous}, "RUUaa": {0, unambiguous},
+		"LLa": {2, unambiguous}, "LUa": {2, unambiguous}, "UUa": {2, unambiguous}, "LLLLa": {4, unambiguous},
+		"Raa": {1, unambiguous}, "Eaa": {1, unambiguous}, "Ra": {1, unambiguous}, "baa": {1, unambiguous},
+		"RLa": {0, unexplainedRemoval}, "??a": {0, unexplainedRemoval}, "L?a": {0, unexplainedRemoval},
+		"EEa": {0, twoHistories}, "xaa": {1, twoHistories}, "xRa": {0, twoHistories},
 	} {
-		sums, said := make([]uint64, len(replicas)), make(testimonies, len(replicas))
+		sums, said := make([]uint64, len(replicas)), make(evidenceList, len(replicas))
 		for i, r := range replicas {
 			said[i] = words[r]
 			if said[i].Time != 0 {
 				sums[i] = uint64(r)
 			}
 		}
-		v := tally{size: len(sums), voters: len(sums)}
+		v := tally{groupSize: len(sums), responders: len(sums)}
 		v.vote(1, sums, said)
-		if doubt, _ := v.doubt(); v.best()[0] != want.winner || doubt != want.doubt {
+		if doubt, _ := v.ambiguity(); v.best()[0] != want.winner || doubt != want.doubt {
 			t.Errorf("%s: the best are %v with the doubt %d, want %+v", replicas, v.best(), doubt, want)
 		}
 	}

@@ -1,5 +1,13 @@
-// Package diverged saves messages in the data directory before a replica gives them up. An operator reads the files,
-// and removes them.
+// Package diverged quarantines messages: it saves them in the data directory before a replica gives them up, so that
+// an operator can inspect and republish them.
+//
+// Each call of Dir.Write creates one file, with one JSON message per line:
+//
+//	diverged/TIMESTAMP/ACCOUNT/STREAM/messages.jsonl
+//
+// If the store is encrypted, the file is encrypted with age, using the store's key as the passphrase, and its name
+// ends in ".age". The node's status reports each file until the operator removes it. Package compare also uses such
+// a file as temporary storage when it merges replicas.
 package diverged
 
 import (
@@ -26,39 +34,40 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 )
 
-// Name is that of the folder, in the data directory.
+// Name is the name of the quarantine directory within the data directory.
 const Name = "diverged"
 
 const (
-	bufferSize = 1 << 20
-	scryptCost = 14 // 16 MiB; the store's own files are no harder to attack
+	bufferSize       = 1 << 20
+	scryptWorkFactor = 14 // takes 16 MiB; the store's own files are no harder to attack
 )
 
-// Dir is the folder of one node.
+// Dir is a node's quarantine directory.
 type Dir struct {
 	DataDir string
-	Key     string // of the store; "" if it is not encrypted
+	Key     string // the store's encryption key; "" if the store is not encrypted
 
-	listed atomic.Pointer[[]string]
+	files atomic.Pointer[[]string]
 }
 
-// Refresh finds the files that the operator has not removed yet.
+// Refresh rereads the list that Files returns.
 func (d *Dir) Refresh() {
 	paths, _ := fs.Glob(os.DirFS(d.DataDir), Name+"/*/*/*/*") // the pattern is well-formed
-	d.listed.Store(&paths)
+	d.files.Store(&paths)
 }
 
-// Files returns what the last Refresh has found, relative to the data directory.
-func (d *Dir) Files() []string { return *cmp.Or(d.listed.Load(), new([]string)) }
+// Files returns the quarantine files as of the last Refresh, with paths relative to the data directory.
+func (d *Dir) Files() []string { return *cmp.Or(d.files.Load(), new([]string)) }
 
-// A Source calls each for messages in order, until that fails. A message is valid only during the call.
+// A Source calls each for a series of messages in sequence order, and stops at the first error. A message is valid
+// only during the call.
 type Source func(each func(*seam.Message) error) error
 
-// Stored yields the messages that a replica has at these sequences.
-func Stored(replica seam.Member, at seqset.Set) Source {
+// Stored returns a Source of the messages that a replica has at seqs.
+func Stored(replica seam.Member, seqs seqset.Set) Source {
 	return func(each func(*seam.Message) error) error {
 		load := replica.Loader()
-		for seq := range at.All {
+		for seq := range seqs.All {
 			m, err := load(seq)
 			if m != nil {
 				err = each(m)
@@ -71,14 +80,14 @@ func Stored(replica seam.Member, at seqset.Set) Source {
 	}
 }
 
-// Line is a message in a file.
+// A Line is one message in a quarantine file.
 type Line struct {
 	server.StoredMsg
 
-	RawSubject []byte `json:"raw_subject,omitempty"` // if it is not UTF-8, which JSON would change
+	RawSubject []byte `json:"raw_subject,omitempty"` // set if the subject is not UTF-8, which JSON would corrupt
 }
 
-// LineOf copies a message.
+// LineOf returns a Line with a copy of m's data.
 func LineOf(m *seam.Message) Line {
 	l := Line{StoredMsg: server.StoredMsg{Subject: strings.Clone(m.Subject), Sequence: m.Seq,
 		Header: slices.Clone(m.Header), Data: slices.Clone(m.Body), Time: time.Unix(0, m.Time).UTC()}}
@@ -94,21 +103,22 @@ func (l Line) Message() *seam.Message {
 		Seq: l.Sequence, Time: l.Time.UnixNano()}
 }
 
-// File is alone below its root. It is zero for none.
+// A File is a quarantine file. root is its timestamp directory, which holds no other file. The zero File stands for
+// no file.
 type File struct{ root, Path string }
 
-// Remove deletes the file and its folders.
+// Remove deletes the file and its directories. It does nothing for the zero File.
 func (f File) Remove() error { return os.RemoveAll(f.root) }
 
-// Write makes a new file durable, or leaves none.
-func (d *Dir) Write(of seam.Asset, from Source) (File, error) {
+// Write saves a stream's messages in a new file, and syncs it. On failure it leaves no file behind.
+func (d *Dir) Write(asset seam.Asset, from Source) (File, error) {
 	root := filepath.Join(d.DataDir, Name, time.Now().UTC().Format("20060102T150405.000000Z"))
-	f, write := File{root, filepath.Join(root, of.Account, of.Stream, "messages.jsonl")}, writeMessages
+	f, write := File{root, filepath.Join(root, asset.Account, asset.Stream, "messages.jsonl")}, writeMessages
 	if d.Key != "" {
 		f.Path, write = f.Path+".age", d.writeEncrypted
 	}
 	if err := errors.Join(durable.MkdirAll(filepath.Dir(root)), os.Mkdir(root, 0o700)); err != nil {
-		return File{}, err // another check may own that root
+		return File{}, err // do not remove root: a concurrent Write may own it
 	}
 	err := cmp.Or(durable.SyncDir(filepath.Dir(root)),
 		d.create(f.Path, func(w io.Writer) error { return write(w, from) }))
@@ -118,20 +128,22 @@ func (d *Dir) Write(of seam.Asset, from Source) (File, error) {
 	return f, nil
 }
 
-// spare keeps a file out of the disk's reserve.
-type spare struct {
+// A reserveGuard is a Writer that fails rather than use the disk space reserved for writes that a node cannot
+// refuse.
+type reserveGuard struct {
 	io.Writer
 
 	dir string
 }
 
-func (s spare) Write(b []byte) (int, error) {
+func (s reserveGuard) Write(b []byte) (int, error) {
 	if v := space.Measure(s.dir); v.Size > 0 && v.Free-int64(len(b)) < v.Reserve() {
 		return 0, errors.New("the disk is too full")
 	}
 	return s.Writer.Write(b)
 }
 
+// create makes a new file with the output of write, and syncs the file and its directory.
 func (d *Dir) create(path string, write func(io.Writer) error) error {
 	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
@@ -140,21 +152,21 @@ func (d *Dir) create(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(spare{f, d.DataDir}, bufferSize)
+	w := bufio.NewWriterSize(reserveGuard{f, d.DataDir}, bufferSize)
 	return errors.Join(write(w), w.Flush(), f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path)))
 }
 
 func (d *Dir) writeEncrypted(w io.Writer, from Source) error {
-	to, err := age.NewScryptRecipient(d.Key)
+	recipient, err := age.NewScryptRecipient(d.Key)
 	if err != nil {
 		return err
 	}
-	to.SetWorkFactor(scryptCost)
-	sealed, err := age.Encrypt(w, to)
+	recipient.SetWorkFactor(scryptWorkFactor)
+	encrypted, err := age.Encrypt(w, recipient)
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeMessages(sealed, from), sealed.Close())
+	return errors.Join(writeMessages(encrypted, from), encrypted.Close())
 }
 
 func writeMessages(w io.Writer, from Source) error {
@@ -162,7 +174,7 @@ func writeMessages(w io.Writer, from Source) error {
 	return from(func(m *seam.Message) error { return lines.Encode(LineOf(m)) })
 }
 
-// Read calls each for the messages of a file.
+// Read calls each for every message in a file, and stops at the first error.
 func (d *Dir) Read(file File, each func(*seam.Message) error) error {
 	f, err := os.Open(file.Path)
 	if err != nil {
@@ -185,9 +197,9 @@ func (d *Dir) decrypt(stored io.Reader) (io.Reader, error) {
 	if d.Key == "" {
 		return stored, nil
 	}
-	key, err := age.NewScryptIdentity(d.Key)
+	identity, err := age.NewScryptIdentity(d.Key)
 	if err != nil {
 		return nil, err
 	}
-	return age.Decrypt(stored, key)
+	return age.Decrypt(stored, identity)
 }

@@ -8,34 +8,42 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file imposes and lifts each effect in nats-server.
+//
+// The server also uses observer mode and paused logs itself, for example after a write error or during a catch-up.
+// Lifting an effect must not undo that, so a hold records in setByUs whether the daemon set the flag.
+
 // An effect is what a reason withholds from a replica.
 type effect string
 
 const (
-	lead       effect = "lead"        // the member is an observer; one that leads goes on until it steps down
-	applying   effect = "applying"    // as a follower, the member only stores its log, and does not campaign
-	directGets effect = "direct gets" // the stream leaves them to its other replicas
-	deliveries effect = "deliveries"  // the stream's consumers with one replica pause
+	lead       effect = "lead"        // the Raft node does not campaign; a leader stays until it steps down
+	applying   effect = "applying"    // a follower only stores its log, and does not campaign
+	directGets effect = "direct gets" // the stream leaves direct gets to its other replicas
+	deliveries effect = "deliveries"  // the stream's unreplicated consumers pause
 )
 
 var errLeads = errors.New("the replica leads its group")
 
-// A target is one effect on either a Raft member or a stream. A stream can outlive its member.
+// A target identifies a hold: one effect on either a Raft node or a stream. The two are kept apart because a stream
+// can outlive its Raft node.
 type target struct {
 	effect effect
 	node   server.RaftNode
 	stream seam.Machine
 }
 
-// on returns false if the replica lacks the part that the effect concerns.
-func (e effect) on(m seam.Member) (target, bool) {
+// targetOf returns the effect's target for a replica. It returns false if the effect does not apply, because the
+// replica has no Raft node or is not a stream.
+func (e effect) targetOf(m seam.Member) (target, bool) {
 	if e == lead || e == applying {
 		return target{effect: e, node: m.Node}, m.Node != nil
 	}
 	return target{effect: e, stream: m.Machine()}, m.IsStream()
 }
 
-// closed takes no lock.
+// closed reports whether the target's Raft node or stream has stopped. It takes no lock, so it may be called under
+// Owner.mu.
 func (t target) closed() bool {
 	if t.node != nil {
 		return t.node.State() == server.Closed
@@ -44,15 +52,15 @@ func (t target) closed() bool {
 }
 
 // impose begins or renews the effect.
-func (h *hold) impose(m seam.Member, why Reason) error {
+func (h *hold) impose(m seam.Member, reason Reason) error {
 	switch h.effect {
 	case lead:
 		if !seam.Observes(h.node) {
 			h.node.SetObserver(true)
-			h.ours = true
+			h.setByUs = true
 		}
 	case applying:
-		return h.pauseLog(why)
+		return h.pauseLog(reason)
 	case directGets:
 		m.StopDirectGets()
 	case deliveries:
@@ -61,32 +69,34 @@ func (h *hold) impose(m seam.Member, why Reason) error {
 	return nil
 }
 
-func (h *hold) pauseLog(why Reason) error {
+// pauseLog stops a Raft node from applying entries. It fails on a leader, except for Restore.
+func (h *hold) pauseLog(reason Reason) error {
 	switch {
-	case why == Restore: // its receiver leads
+	case reason == Restore: // the node that receives a restore is the leader
 		seam.HoldFollower(h.node)
 	case h.node.State() == server.Leader:
 		return errLeads
-	case seam.Paused(h.node) && !h.ours:
+	case seam.Paused(h.node) && !h.setByUs: // the server has paused it, and will resume it
 		return nil
 	default:
 		if err := h.node.PauseApply(); err != nil {
 			return err
 		}
 	}
-	h.ours = true
+	h.setByUs = true
 	return nil
 }
 
-// lift ends an effect, unless the server wants it too.
+// lift ends an effect, unless the server needs it too: it set the flag itself, has had a write error, or is
+// stopping.
 func (o *Owner) lift(h *hold, m seam.Member) {
 	switch h.effect {
 	case lead:
-		if h.ours && m.WriteErr() == nil && !o.stopping.Load() {
+		if h.setByUs && m.WriteErr() == nil && !o.stopping.Load() {
 			h.node.SetObserver(false)
 		}
 	case applying:
-		if h.ours {
+		if h.setByUs {
 			h.node.ResumeApply()
 		}
 	case directGets:

@@ -9,36 +9,42 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// A hold has the reasons for one target.
+// This file tracks the reasons for each hold. For example, if a consumer is held for both Probation and Fence, it
+// has one hold on the effect lead with two reasons, and may campaign again only after both are released. Reasons are
+// a set and not a count, so one Release undoes any number of Hold calls with the same reason.
+
+// A hold is an effect on one target, with the reasons for it.
 type hold struct {
 	target
 
-	// mu comes before the server's locks. No call takes that of two holds, so a stream that hangs delays no other.
+	// mu guards the fields below, and is acquired before any server lock. No call locks two holds at once, so a
+	// stream that hangs delays no other.
 	mu      sync.Mutex
 	reasons map[Reason]bool
-	ours    bool // the daemon has set the member's flag; the server ends what it has begun itself
-	pauses  seam.Pauses
-	gone    bool // from Owner.holds
+	setByUs bool        // the daemon set the Raft node's flag, and so must clear it
+	pauses  seam.Pauses // the paused consumers, for the effect deliveries
+	removed bool        // no longer in Owner.holds; see lockHold
 }
 
-// Hold withholds from a replica what the reason's row lists. Without a Node, only a stream's reads are concerned.
-// Repeat the call while deliveries are withheld: their pause lasts a minute. One Release ends all repetitions.
+// Hold imposes the reason's effects on a replica; see the reasons table. If m has no Node, only the effects on a
+// stream's reads apply. Hold does not make a leader step down.
 //
-// It fails only for a leader that is to stop applying.
-func (o *Owner) Hold(m seam.Member, why Reason) (err error) {
-	o.each(m, reasons[why].withholds, func(h *hold) {
-		if failed := h.impose(m, why); failed != nil {
-			err = failed
+// Repeat the call while deliveries are withheld, because a consumer's pause lasts only a minute. Hold fails only for
+// a reason that pauses the log, if the replica is the leader.
+func (o *Owner) Hold(m seam.Member, reason Reason) (err error) {
+	o.forEachHold(m, reasons[reason].withholds, func(h *hold) {
+		if imposeErr := h.impose(m, reason); imposeErr != nil {
+			err = imposeErr
 			return
 		}
-		h.reasons[why] = true
+		h.reasons[reason] = true
 	})
 	return err
 }
 
 // Holds reports whether a replica is held for this reason.
-func (o *Owner) Holds(m seam.Member, why Reason) (held bool) {
-	o.each(m, reasons[why].withholds, func(h *hold) { held = held || h.reasons[why] })
+func (o *Owner) Holds(m seam.Member, reason Reason) (held bool) {
+	o.forEachHold(m, reasons[reason].withholds, func(h *hold) { held = held || h.reasons[reason] })
 	return held
 }
 
@@ -62,83 +68,90 @@ func (o *Owner) Extend(stream seam.Member, consumer string) {
 
 // pause pauses the consumer if its stream's deliveries are withheld, and reports whether the consumer is paused.
 func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
-	o.each(stream, []effect{deliveries}, func(h *hold) {
+	o.forEachHold(stream, []effect{deliveries}, func(h *hold) {
 		paused = len(h.reasons) > 0 && h.pauses.Begin(stream, consumer)
 	})
 	return paused
 }
 
-// Release takes a reason back, if the replica has it.
-func (o *Owner) Release(m seam.Member, why Reason) {
-	o.each(m, reasons[why].withholds, func(h *hold) {
-		last := h.reasons[why] && len(h.reasons) == 1
-		delete(h.reasons, why)
+// Release removes a reason from a replica, and lifts the effects that have no other reason. It does nothing if the
+// replica is not held for that reason.
+func (o *Owner) Release(m seam.Member, reason Reason) {
+	o.forEachHold(m, reasons[reason].withholds, func(h *hold) {
+		last := h.reasons[reason] && len(h.reasons) == 1
+		delete(h.reasons, reason)
 		if last && !h.closed() {
 			o.lift(h, m)
 		}
 	})
 }
 
-// LeaveToServer is Release for a stream that is about to apply its snapshot. Its log stays paused. The server resumes
-// it after the catch-up, whatever other reasons there are.
-func (o *Owner) LeaveToServer(m seam.Member, why Reason) {
-	o.each(m, []effect{applying}, func(h *hold) {
-		delete(h.reasons, why)
-		h.ours = false
+// LeaveToServer removes a reason from a stream that is about to apply its snapshot, but leaves its log paused. The
+// server resumes the log after the catch-up, even if other reasons remain.
+func (o *Owner) LeaveToServer(m seam.Member, reason Reason) {
+	o.forEachHold(m, []effect{applying}, func(h *hold) {
+		delete(h.reasons, reason)
+		h.setByUs = false
 	})
 }
 
-// Replay is Release for a paused replica that must first apply its snapshot. If it cannot, it stays held.
-func (o *Owner) Replay(m seam.Member, why Reason) error {
+// Replay makes a paused replica apply its snapshot again, and then releases it. If the snapshot cannot be read, the
+// replica stays held.
+func (o *Owner) Replay(m seam.Member, reason Reason) error {
 	if !m.Node.DrainAndReplaySnapshot() {
 		return errors.New("the replica cannot read its snapshot; restart this node")
 	}
 	if m.IsStream() {
-		o.LeaveToServer(m, why)
+		o.LeaveToServer(m, reason)
 		return nil
 	}
-	o.each(m, []effect{applying}, func(h *hold) { h.ours = true }) // the server resumes no consumer after a replay
-	o.Release(m, why)
+	// The server does not resume a consumer after a replay, so Release must.
+	o.forEachHold(m, []effect{applying}, func(h *hold) { h.setByUs = true })
+	o.Release(m, reason)
 	return nil
 }
 
-// each calls change under the lock of each hold that these effects have on a replica.
-func (o *Owner) each(m seam.Member, effects []effect, change func(*hold)) {
+// forEachHold calls change for the replica's hold of each effect that applies to it, with that hold locked.
+func (o *Owner) forEachHold(m seam.Member, effects []effect, change func(*hold)) {
 	for _, e := range effects {
-		if t, concerned := e.on(m); concerned {
-			h := o.lock(t)
+		if t, ok := e.targetOf(m); ok {
+			h := o.lockHold(t)
 			change(h)
-			o.unlock(h)
+			o.unlockHold(h)
 		}
 	}
 }
 
-func (o *Owner) lock(t target) *hold {
+// lockHold returns the target's hold, locked. It retries if the hold was removed while it waited for the lock.
+func (o *Owner) lockHold(t target) *hold {
 	for {
 		h := o.holdOf(t)
 		h.mu.Lock()
-		if !h.gone {
+		if !h.removed {
 			return h
 		}
 		h.mu.Unlock()
 	}
 }
 
-// unlock forgets a hold that has no reason.
-func (o *Owner) unlock(h *hold) {
+// unlockHold unlocks a hold, and removes it if it has no reason.
+func (o *Owner) unlockHold(h *hold) {
 	defer h.mu.Unlock()
 	if len(h.reasons) == 0 {
-		h.gone = true
+		h.removed = true
 		o.mu.Lock()
 		defer o.mu.Unlock()
 		delete(o.holds, h.target)
 	}
 }
 
+// holdOf returns the target's hold, creating it if necessary.
 func (o *Owner) holdOf(t target) *hold {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if n := len(o.holds); n >= o.sweepAt || n < o.sweepAt/4 { // whenever their number has doubled or halved
+	// A deleted replica may never be released. Drop such holds whenever the number of holds has doubled or halved,
+	// which keeps the amortized cost constant.
+	if n := len(o.holds); n >= o.sweepAt || n < o.sweepAt/4 {
 		maps.DeleteFunc(o.holds, func(t target, _ *hold) bool { return t.closed() })
 		o.sweepAt = 2 * len(o.holds)
 	}

@@ -14,90 +14,98 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file counts and logs leader moves. A node can move thousands of leaders at once, so moves with the same
+// reason and action are logged together.
+
 const (
-	gatherFor    = 250 * time.Millisecond // moves within this time share a line of the log
+	batchWindow  = 250 * time.Millisecond // moves within this time are logged together
 	namesPerLine = 20
-	// Names need the lock of JetStream, which a disk that hangs can keep. A stop must not wait for that.
-	namesWithin, namesWithinAtStop = 10 * time.Second, 100 * time.Millisecond
+	// Looking up stream and consumer names needs JetStream's lock, which a hung disk can keep locked. A shutdown
+	// must not wait for that.
+	nameLookupTimeout, nameLookupTimeoutAtStop = 10 * time.Second, 100 * time.Millisecond
 )
 
 // An action is how a leader was moved.
 type action string
 
 const (
-	stepDown action = "step-down"
-	campaign action = "campaign"
-	request  action = "request" // the leader, on any node, has stepped down when this one asked
+	stepDown   action = "step-down"
+	campaign   action = "campaign"
+	apiRequest action = "request" // this node asked the leader, on any node, to step down
 )
 
-// A batch is the moves of one line.
+// A batch holds the moves that are logged together.
 type batch struct {
-	why    Reason
+	reason Reason
 	action action
-	groups []string // Raft groups, or what they belong to
+	groups []string // Raft group names, or stream and consumer names
 }
 
-// journal counts moves at once, and logs them a moment later. So its callers wait for no lock of the server.
+// A journal counts moves immediately and logs them a moment later, so that its callers never wait for a server lock.
 type journal struct {
 	log    *slog.Logger
 	counts [numReasons]atomic.Uint64
 
 	mu      sync.Mutex
 	batches []batch
-	timer   *time.Timer // nil without batches
+	timer   *time.Timer // flushes the batches; nil if there are none
 }
 
-// Moves returns how many leaders each reason has moved. It has all reasons that can, also for a nil Owner.
+// Moves returns the number of leader moves by reason. It has an entry for every reason that can move a leader, even
+// on a nil Owner.
 func (o *Owner) Moves() map[Reason]uint64 {
 	moves := map[Reason]uint64{}
-	for why := range numReasons {
+	for reason := range numReasons {
 		switch {
-		case reasons[why].moves == never:
+		case reasons[reason].moves == movesNever:
 		case o == nil:
-			moves[why] = 0
+			moves[reason] = 0
 		default:
-			moves[why] = o.journal.counts[why].Load()
+			moves[reason] = o.journal.counts[reason].Load()
 		}
 	}
 	return moves
 }
 
-func (o *Owner) record(why Reason, how action, group string) {
+// record counts a move, and queues it for the log.
+func (o *Owner) record(reason Reason, act action, group string) {
 	if o == nil {
 		return
 	}
 	j := &o.journal
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.counts[why].Add(1)
-	i := slices.IndexFunc(j.batches, func(b batch) bool { return b.why == why && b.action == how })
+	j.counts[reason].Add(1)
+	i := slices.IndexFunc(j.batches, func(b batch) bool { return b.reason == reason && b.action == act })
 	if i < 0 {
-		i, j.batches = len(j.batches), append(j.batches, batch{why: why, action: how})
+		i, j.batches = len(j.batches), append(j.batches, batch{reason: reason, action: act})
 	}
 	j.batches[i].groups = append(j.batches[i].groups, group)
 	if j.timer == nil {
-		j.timer = time.AfterFunc(gatherFor, func() { o.flush(namesWithin) })
+		j.timer = time.AfterFunc(batchWindow, func() { o.flush(nameLookupTimeout) })
 	}
 }
 
-// flush logs the moves so far. A group whose asset is not found in time appears under its own name.
-func (o *Owner) flush(within time.Duration) {
+// flush logs the queued moves, by stream or consumer name. If the lookup exceeds the timeout or finds nothing, it
+// logs the Raft group's name instead.
+func (o *Owner) flush(timeout time.Duration) {
 	batches := o.journal.take()
 	if len(batches) == 0 {
 		return
 	}
-	var found map[string]string
-	_, inTime := await.AtMost(within, func() { found = namesOfGroups(o.srv) })
+	var assetNames map[string]string
+	_, inTime := await.AtMost(timeout, func() { assetNames = namesOfGroups(o.srv) })
 	for _, b := range batches {
 		for i, group := range b.groups {
-			if inTime && found[group] != "" {
-				b.groups[i] = found[group]
+			if inTime && assetNames[group] != "" {
+				b.groups[i] = assetNames[group]
 			}
 		}
 		o.journal.write(b)
 	}
 }
 
+// take removes and returns the queued batches.
 func (j *journal) take() (batches []batch) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -108,21 +116,23 @@ func (j *journal) take() (batches []batch) {
 	return batches
 }
 
-// write names the first groups of a batch, and the others only at the level DEBUG. Consumers come last.
+// write logs a batch, streams before consumers. It logs the first namesPerLine names at INFO or WARN, and the rest
+// at DEBUG.
 func (j *journal) write(b batch) {
 	slices.Sort(b.groups)
 	slices.SortStableFunc(b.groups, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
 	log := j.log.Info
-	if reasons[b.why].moves == atFault {
+	if reasons[b.reason].moves == movesOnFault {
 		log = j.log.Warn
 	}
 	for names := range slices.Chunk(b.groups, namesPerLine) {
-		log("this node moves leaders", "reason", b.why.String(), "action", string(b.action), "why", reasons[b.why].why,
+		log("this node moves leaders", "reason", b.reason.String(), "action", string(b.action), "why", reasons[b.reason].why,
 			"groups", len(b.groups), "what", strings.Join(names, ", "))
 		log = j.log.Debug
 	}
 }
 
+// namesOfGroups maps Raft group names to stream and consumer names.
 func namesOfGroups(srv *server.Server) map[string]string {
 	names := map[string]string{}
 	if js := seam.OpenJetStream(srv); js != nil {

@@ -57,7 +57,7 @@ func TestAThousandMovesShareALine(t *testing.T) {
 				ConsumerName: fmt.Sprint(i)}, AuditStuck)
 		}
 		o.Requested(seam.Asset{Account: "A", Stream: "S"}, AuditStuck)
-		await.Sleep(t.Context(), gatherFor)
+		await.Sleep(t.Context(), batchWindow)
 		synctest.Wait()
 		first, rest, _ := strings.Cut(log.String(), "\n")
 		if !strings.Contains(first, `level=WARN msg="this node moves leaders" reason=audit-stuck action=request`) ||

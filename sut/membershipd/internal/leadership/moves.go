@@ -9,102 +9,107 @@ import (
 )
 
 const (
-	campaignWithin = 3 * time.Second // a later campaign is that of the server's own timer
-	campaignPoll   = 50 * time.Millisecond
+	// campaignTimeout is how long after Campaign an election is attributed to it, and not to the server's own timer.
+	campaignTimeout      = 3 * time.Second
+	campaignPollInterval = 50 * time.Millisecond
 )
 
-// StepDown hands the lead to the successor, or to any member. It reports whether this one led. It takes no lock of a
-// stream or a consumer.
-func (o *Owner) StepDown(node server.RaftNode, why Reason, successor ...string) bool {
+// StepDown makes a leader hand over to the successor, or to any peer, and reports whether the Raft node was the
+// leader. It takes no stream or consumer lock.
+func (o *Owner) StepDown(node server.RaftNode, reason Reason, successor ...string) bool {
 	led := node.StepDown(successor...) == nil
 	if led {
-		o.record(why, stepDown, node.Group())
+		o.record(reason, stepDown, node.Group())
 	}
 	return led
 }
 
-// StepDownNow makes a leader a follower, and writes nothing to its log. It returns false if the status is outdated.
-func (o *Owner) StepDownNow(raft *seam.Raft, node server.RaftNode, was seam.RaftStatus, why Reason) bool {
-	done := raft.StepDown(node, was)
+// StepDownNow makes a leader a follower without appending to its log, so it names no successor. It returns false if
+// the Raft node's state has changed since status was read.
+func (o *Owner) StepDownNow(raft *seam.Raft, node server.RaftNode, status seam.RaftStatus, reason Reason) bool {
+	done := raft.StepDown(node, status)
 	if done {
-		o.record(why, stepDown, node.Group())
+		o.record(reason, stepDown, node.Group())
 	}
 	return done
 }
 
-// Campaign lets a member's election timer expire within 0.8 s. It fails on a leader.
-func (o *Owner) Campaign(node server.RaftNode, why Reason) error {
+// Campaign makes a Raft node's election timer expire within 0.8 s. It fails on a leader.
+func (o *Owner) Campaign(node server.RaftNode, reason Reason) error {
 	term := node.Term()
-	err := node.Campaign() // after CampaignImmediately it would count the votes of empty logs for good
+	// Do not use CampaignImmediately: the node would count the votes of peers with empty logs from then on.
+	err := node.Campaign()
 	if err == nil && o != nil {
 		if _, watched := o.candidates.LoadOrStore(node, true); !watched {
-			go o.watchCampaign(node, term, why)
+			go o.watchCampaign(node, term, reason)
 		}
 	}
 	return err
 }
 
-// watchCampaign records a campaign if the member votes for itself in a later term. It does not if it is held, hears a
-// leader, or is asked for its vote first.
-func (o *Owner) watchCampaign(node server.RaftNode, term uint64, why Reason) {
+// watchCampaign records a campaign only if it really takes place, meaning that the Raft node votes for itself in a
+// later term. It does not if it is held, hears a leader, or is asked for its vote first.
+func (o *Owner) watchCampaign(node server.RaftNode, term uint64, reason Reason) {
 	defer o.candidates.Delete(node)
-	for began := time.Now(); node.Term() == term && time.Since(began) < campaignWithin; {
+	for began := time.Now(); node.Term() == term && time.Since(began) < campaignTimeout; {
 		select {
 		case <-node.QuitC():
 			return
-		case <-time.After(campaignPoll):
+		case <-time.After(campaignPollInterval):
 		}
 	}
 	if raft := seam.OpenRaft(o.srv); raft != nil {
 		if s := raft.AwaitStatus(node); s.Term > term && s.Vote == node.ID() {
-			o.record(why, campaign, node.Group())
+			o.record(reason, campaign, node.Group())
 		}
 	}
 }
 
-// CampaignNow lets an eligible member's election timer expire now. It returns false if the status is outdated.
-func (o *Owner) CampaignNow(raft *seam.Raft, node server.RaftNode, was seam.RaftStatus, why Reason) bool {
-	begun := raft.Campaign(node, was)
+// CampaignNow makes an eligible Raft node's election timer expire immediately. It returns false if the node's state
+// has changed since status was read.
+func (o *Owner) CampaignNow(raft *seam.Raft, node server.RaftNode, status seam.RaftStatus, reason Reason) bool {
+	begun := raft.Campaign(node, status)
 	if begun {
-		o.record(why, campaign, node.Group())
+		o.record(reason, campaign, node.Group())
 	}
 	return begun
 }
 
-// Requested records that a leader has stepped down because this node called JetStream's API.
-func (o *Owner) Requested(a seam.Asset, why Reason) { o.record(why, request, a.Name()) }
+// Requested records that a leader has stepped down because this node asked it to through the JetStream API.
+func (o *Owner) Requested(a seam.Asset, reason Reason) { o.record(reason, apiRequest, a.Name()) }
 
-// Resign gives up the lead of all groups for good, and returns their members.
-func (o *Owner) Resign(why Reason) []server.RaftNode {
+// Resign makes all of the server's Raft nodes step down and never lead again, and returns them.
+func (o *Owner) Resign(reason Reason) []server.RaftNode {
 	o.stopping.Store(true)
-	groups := o.groups()
-	for _, node := range groups {
+	nodes := o.raftNodes()
+	for _, node := range nodes {
 		node.SetObserver(true)
-		o.StepDown(node, why)
+		o.StepDown(node, reason)
 	}
-	return groups
+	return nodes
 }
 
-// Stopping must precede a stop in which the server itself gives up the lead of all groups. The first reason counts.
-func (o *Owner) Stopping(why Reason) {
-	defer o.flush(namesWithinAtStop) // the process may end before the timer
+// Stopping records the step-downs that the server is about to perform as it stops, and keeps later releases from
+// letting a replica lead. Call it before stopping the server. It records nothing after an earlier Stopping or Resign.
+func (o *Owner) Stopping(reason Reason) {
+	defer o.flush(nameLookupTimeoutAtStop) // the process may exit before the journal's timer fires
 	if o.stopping.Swap(true) {
 		return
 	}
-	for _, node := range o.groups() {
+	for _, node := range o.raftNodes() {
 		if node.State() == server.Leader {
-			o.record(why, stepDown, node.Group())
+			o.record(reason, stepDown, node.Group())
 		}
 	}
 }
 
-// StopRaft ends all groups, so that they take no snapshots when the server stops.
-func (o *Owner) StopRaft(why Reason) {
-	o.Stopping(why)
+// StopRaft stops all Raft nodes, so that they take no snapshots when the server shuts down.
+func (o *Owner) StopRaft(reason Reason) {
+	o.Stopping(reason)
 	seam.StopRaft(o.srv)
 }
 
-func (o *Owner) groups() []server.RaftNode {
+func (o *Owner) raftNodes() []server.RaftNode {
 	if raft := seam.OpenRaft(o.srv); raft != nil {
 		return raft.Groups()
 	}

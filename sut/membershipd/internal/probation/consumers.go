@@ -12,24 +12,25 @@ import (
 // This file keeps the consumers of a replica on probation from leading, with one exception.
 //
 // A consumer with one replica has no Raft group. To move or scale it, nats-server creates a group with that replica
-// as the only voter. That member must lead to add the next node and to hand over its state, and the stream's own move
-// waits for it. If it could not lead, an operator could not remove a bad replica that is not resynced, as with
+// as the only voter. That Raft node must lead to add the next peer and to hand over its state, and the stream's own
+// move waits for it. If it could not lead, an operator could not remove a bad replica that is not resynced, as with
 // --on-corruption halt. So it may lead until the move ends. It stays paused meanwhile; see seam.Pauses.
 //
-// A consumer that moves to this node gets no exception. It goes on at its old node until the probation ends.
+// A consumer that moves to this node gets no exception. It keeps running on its old node until the probation ends.
 
-// A heldConsumer is this node's Raft member of a consumer whose stream is on probation.
+// A heldConsumer is the local Raft node of a consumer whose stream is on probation.
 type heldConsumer struct {
 	seam.Member
 	handsOver bool // it may lead, because it is or was the only voter
 }
 
+// mustHandOver reports whether the exception applies: the consumer is the only voter, or was and is still migrating.
 func (c *heldConsumer) mustHandOver() bool {
 	return seam.OnlyVoter(c.Node) || c.handsOver && c.Migrating()
 }
 
-// keepFromLeading stops a consumer's member from campaigning, but does not make it step down. It reports false if
-// the member may lead after all.
+// keepFromLeading stops a consumer from campaigning, but does not make it step down. It returns false if the
+// consumer may lead after all.
 func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
 	r.whileHeld(func() {
 		i := slices.IndexFunc(r.consumers, func(c *heldConsumer) bool { return c.Node == consumer.Node })
@@ -45,8 +46,8 @@ func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
 	return held
 }
 
-// reviewConsumers begins and ends the exception. A member becomes the only voter when an operator removes its peers.
-// It still leads at the end of a scale-up, and must step down then.
+// reviewConsumers grants and revokes the exception as the consumers' groups change. A consumer becomes the only
+// voter when an operator removes its peers. It still leads at the end of a scale-up, and must step down then.
 func (r *replica) reviewConsumers() {
 	r.whileHeld(func() {
 		for _, c := range r.consumers {
@@ -64,15 +65,16 @@ func (r *replica) reviewConsumers() {
 	})
 }
 
-// consumerStarts holds a consumer's new Raft member if its stream is on probation or fenced.
+// onConsumerStart holds a consumer's new Raft node if its stream is on probation or fenced.
 //
-// The fence would reach the member only within a second. That is enough for a move to make it the leader, which drops
-// the pending messages that the replica lacks. So a fenced replica begins a probation, which ends with the fence.
-func (w *Watch) consumerStarts(e seam.Event) {
-	r := w.starting(e)
+// The fence can take up to a second to reach the new Raft node. That is enough for a move to make it the leader,
+// which drops the pending messages that the replica lacks. So a fenced replica begins a probation, which ends with
+// the fence.
+func (w *Watch) onConsumerStart(e seam.Event) {
+	r := w.holdIfStarting(e)
 	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
 	if r == nil && ok && w.Leadership.Holds(m.Member(), leadership.Differs) {
-		r, _ = w.hold(e.Account, m)
+		r, _ = w.beginProbation(e.Account, m)
 	}
 	node := seam.RaftNode(w.Server, e.Group)
 	if r != nil && node != nil && r.keepFromLeading(r.machine.ConsumerMember(e.Consumer, node)) {

@@ -14,32 +14,39 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// contact tells whether a running node may have missed an edit: it was cut off, or frozen.
+// This file begins probations on a running node that may have missed a configuration update.
+//
+// A node has lost contact if it has not heard the meta leader for contactTimeout, or if it was frozen for that long,
+// which shows as a gap between two contact checks. After a freeze all timers fire at once, so a stream could expire
+// messages by an outdated max_age before the periodic check runs. Each expiry timer therefore runs the check first.
+
+// contact is the state of the contact check. mu guards all fields.
 type contact struct {
-	mu     sync.Mutex
-	looked time.Time
-	heard  time.Time // the meta leader
+	mu            sync.Mutex
+	checkedAt     time.Time
+	leaderHeardAt time.Time // when the node last heard the meta leader
 
 	standIns standIns
 }
 
-// watchContact puts replicas on probation again, until ctx ends.
+// watchContact runs the periodic contact check until ctx is done.
 func (w *Watch) watchContact(ctx context.Context) {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for n := 0; tick.Wait(ctx, idlePause); n++ {
+	for n := 0; tick.Wait(ctx, contactCheckInterval); n++ {
 		w.endStandIns()
 		w.checkContact()
 		if n%2 == 0 {
-			timers = w.precedeTimers(ctx, timers)
+			timers = w.hookExpiryTimers(ctx, timers)
 		}
 	}
 }
 
-// precedeTimers has each expiry by max_age check the contact first. After a freeze all timers fire at once.
-func (w *Watch) precedeTimers(ctx context.Context,
+// hookExpiryTimers makes the expiry timer of each stream with a max_age call checkContact first. It must be
+// repeated, because an empty store drops its timer. known is the result of the previous call.
+func (w *Watch) hookExpiryTimers(ctx context.Context,
 	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for m, maxAge := range w.exposed {
+	for m, maxAge := range w.updatableStreams {
 		if maxAge == 0 {
 			continue
 		}
@@ -57,77 +64,87 @@ func (w *Watch) precedeTimers(ctx context.Context,
 	return timers
 }
 
+// checkContact begins probations if the node has lost contact. Unless the node was frozen, it spares the streams
+// that are still in contact with their own group.
 func (w *Watch) checkContact() {
 	w.contact.mu.Lock()
 	defer w.contact.mu.Unlock()
-	gap := time.Since(w.contact.looked)
-	if gap < idlePause/2 {
+	gap := time.Since(w.contact.checkedAt)
+	if gap < contactCheckInterval/2 {
 		return
 	}
-	frozen := !w.contact.looked.IsZero() && gap > silence
-	defer func() { w.contact.looked = time.Now() }()
-	if !w.metaSilent() && !frozen {
+	frozen := !w.contact.checkedAt.IsZero() && gap > contactTimeout
+	defer func() { w.contact.checkedAt = time.Now() }()
+	if !w.metaLeaderSilent() && !frozen {
 		return
 	}
-	for m := range w.exposed {
-		if w.returned.Load() { // else the stream waits for the settings, and its consumers may not run yet
+	for m := range w.updatableStreams {
+		// During the start, the stream waits for its configuration anyway, and its consumers may not be running yet.
+		if w.configSynced.Load() {
 			w.contact.standIns.add(m, frozen)
 		}
-		if frozen || !w.follows(m.Group()) {
-			w.lostTouch(m)
+		if frozen || !w.inContactWithGroup(m.Group()) {
+			w.holdAfterLostContact(m)
 		}
 	}
 }
 
-// MissesEdit begins a probation of a replica that gets new limits at another point than its peers. Its consumers step
-// down: they would pass over what only this replica evicts, and a work queue would then remove that everywhere.
+// MissesEdit begins or restarts the probation of a replica that gets new limits at a different point in its log than
+// its peers. For example, a lagging replica can get a lower limit before an earlier purge, and evict too much.
+//
+// The consumers that the replica leads step down. They would skip the messages that only this replica evicts, and a
+// work queue would then remove those messages everywhere.
 func (w *Watch) MissesEdit(account string, m seam.Machine) {
 	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || m.Group() == nil {
 		return
 	}
-	r, _ := w.hold(account, m)
+	r, _ := w.beginProbation(account, m)
+	// If the previous probation is already ending, wait for that and begin a new one.
 	for !r.restart() {
-		<-r.serves
-		r, _ = w.hold(account, m)
+		<-r.done
+		r, _ = w.beginProbation(account, m)
 	}
-	for _, consumer := range r.reads.Consumers() {
+	for _, consumer := range r.stream.Consumers() {
 		if r.keepFromLeading(consumer) {
 			w.Leadership.StepDown(consumer.Node, leadership.MissedEdit)
 		}
 	}
-	r.mute()
+	r.suspend()
 }
 
-// lostTouch may be called again during a probation, in which the replica can have got a max_age.
-func (w *Watch) lostTouch(m seam.Machine) {
-	r, began := w.hold(streams.AccountBus, m)
-	// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
+// holdAfterLostContact puts a replica on probation. It may be called again during the probation, and then suspends a
+// replica that has been given a max_age since.
+func (w *Watch) holdAfterLostContact(m seam.Machine) {
+	r, began := w.beginProbation(streams.AccountBus, m)
+	// Only max_age removes messages while no log entries arrive. Other streams may go on serving stale reads.
 	if m.Config().MaxAge > 0 {
-		r.mute()
+		r.suspend()
 	}
 	if began {
-		for _, consumer := range r.reads.Consumers() {
+		for _, consumer := range r.stream.Consumers() {
 			r.keepFromLeading(consumer)
 		}
 	}
 }
 
-// metaSilent is false during a quick election.
-func (w *Watch) metaSilent() bool {
+// metaLeaderSilent reports whether the node has not heard a meta leader for contactTimeout, so a quick election does
+// not count. The caller must hold w.contact.mu.
+func (w *Watch) metaLeaderSilent() bool {
 	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return false
 	}
 	if s, known := w.raft.Status(meta); !known || meta.Leader() {
-		w.contact.heard = time.Now()
-	} else if s.Heard.After(w.contact.heard) {
-		w.contact.heard = s.Heard
+		w.contact.leaderHeardAt = time.Now()
+	} else if s.Heard.After(w.contact.leaderHeardAt) {
+		w.contact.leaderHeardAt = s.Heard
 	}
-	return time.Since(w.contact.heard) > silence
+	return time.Since(w.contact.leaderHeardAt) > contactTimeout
 }
 
-// follows reports whether a stream is in touch with its own group.
-func (w *Watch) follows(node server.RaftNode) bool {
+// inContactWithGroup reports whether a stream leads with a quorum, or has recently heard its leader. It is also true
+// if the stream has no Raft node, or the node's status is unavailable.
+func (w *Watch) inContactWithGroup(node server.RaftNode) bool {
 	if node == nil {
 		return true
 	}
@@ -138,12 +155,12 @@ func (w *Watch) follows(node server.RaftNode) bool {
 	if node.Leader() && node.Quorum() {
 		return true
 	}
-	return s.State == server.Follower && time.Since(s.Heard) < silence
+	return s.State == server.Follower && time.Since(s.Heard) < contactTimeout
 }
 
-// exposed yields the replicas that a missed edit can harm, each with its max_age. That includes those without
-// limits, because the edit may set their first one.
-func (w *Watch) exposed(yield func(seam.Machine, time.Duration) bool) {
+// updatableStreams yields the replicated application streams, each with its max_age. That includes streams without
+// limits, because a missed update may have set their first limit.
+func (w *Watch) updatableStreams(yield func(seam.Machine, time.Duration) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return // the server is stopping

@@ -1,12 +1,26 @@
-// Package probation keeps a replica that was away from acting on what it knew. Its stream may have got other
-// settings meanwhile, and its files may have lost messages. ../../REPLICAS.md has the reasoning.
+// Package probation keeps a stream replica that was away from serving until it is known to be up to date.
 //
-//	the node starts, or loses touch ──> no expiry, no reads, no lead of a consumer
-//	  ──> it has the current settings ──> after a start, it now applies its log
-//	  ──> it has caught up            ──> it is compared
-//	  ──> it agrees                   ──> overdue messages expire, and it serves
+// While a node is down, frozen or cut off, its streams' configuration can change, and its files can lose messages.
+// Suppose that an operator raises max_age meanwhile. If the node started with the old value, it would delete
+// messages that it should keep. And a consumer that reads from a replica with a gap skips those messages for good.
 //
-// It votes and stores its log throughout, and may lead its stream. So replicas that return together are a quorum.
+// So a returning replica is put on probation, and goes through these steps:
+//
+//  1. After a start, it waits for the current stream configuration before it applies its Raft log, if an
+//     outdated configuration could remove messages (start.go).
+//  2. It catches up with its stream leader.
+//  3. Package compare checks it against its peers, and reports a Result (replica.go).
+//  4. Once it agrees, it is released: overdue messages expire, and it serves again.
+//
+// Until then, its consumers do not campaign (consumers.go). It is usually also suspended: it expires no messages,
+// answers no gets, and its unreplicated consumers pause. A running node begins probations too, when it loses contact
+// or applies new limits out of order (contact.go).
+//
+// Probation must not cause an outage. A replica on probation votes, stores log entries and may lead its stream, so
+// replicas that return together form a quorum. The waits for the configuration and for a comparison have timeouts.
+// Only a replica that is known to differ stays on probation indefinitely, until it is resynced or removed.
+//
+// REPLICAS.md in sut/membershipd describes the behaviour and its limits for operators.
 package probation
 
 import (
@@ -30,135 +44,146 @@ import (
 )
 
 const (
-	// A node that has heard no leader for so long may have missed an edit.
-	silence = seam.LeaderSilence
-	// A stream can have a quorum while the meta group has none. It then goes on with the settings that it has.
-	settingsLimit = 10 * time.Second
-	// A replica that has caught up waits so long for another to answer, and so long for any result. Comparisons
-	// queue, so both times count from the last progress of Watch.unproven.
-	answerLimit  = 3 * time.Second
-	compareLimit = 30 * time.Second
+	// contactTimeout is how long a node may go without hearing a leader before it may have missed a configuration
+	// update.
+	contactTimeout = seam.LeaderSilence
+	// configTimeout is how long to wait for a meta leader. A stream can have a quorum while the meta group has none,
+	// and then goes on with the configuration that it has.
+	configTimeout = 10 * time.Second
+	// A replica that has caught up serves without a comparison after unansweredTimeout if the result is Unanswered,
+	// and after compareTimeout if it is Pending. Comparisons queue up, so both timeouts restart whenever
+	// Watch.withoutVerdict reaches a new low.
+	unansweredTimeout = 3 * time.Second
+	compareTimeout    = 30 * time.Second
 
-	minPause, maxPause = 5 * time.Millisecond, 100 * time.Millisecond // between two looks at the replicas
-	idlePause          = 500 * time.Millisecond
+	minPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond // between polls of held replicas
+	contactCheckInterval             = 500 * time.Millisecond
 )
 
-// Config is what a Watch needs.
+// Config holds a Watch's settings and dependencies.
 type Config struct {
-	Server      *server.Server // not started
-	Alone       bool           // the node starts as the only one, so it has missed nothing
-	Campaigns   bool           // a consumer that is released does not wait for its election timer
+	Server      *server.Server // must not have started yet
+	Alone       bool           // the node starts as the only one, so it cannot have missed anything
+	Campaigns   bool           // a released consumer campaigns without waiting for its election timer
 	Log         *slog.Logger
 	Workarounds *workaround.Set
 	Leadership  *leadership.Owner
-	// Applies is called just before a replica on probation begins to apply its log. With the workaround off,
-	// it is called for every replica.
+	// Applies is called just before a replica on probation begins to apply its log after a start. If the probation
+	// workaround is off, it is called for every replica.
 	Applies func(seam.Machine)
-	// Released is called when replicas have begun to serve, and may campaign.
+	// Released is called after each probation has ended, when the replica's consumers may campaign.
 	Released func()
 }
 
-// Watch looks after the replicated streams of one node.
+// A Watch begins and ends the probations of one node's replicated streams.
 type Watch struct {
 	Config
 	js   *seam.JetStream
 	raft *seam.Raft
 	wake tick.Signal
 
-	returned atomic.Bool // the node has had the current settings since its start
-	compare  atomic.Pointer[func(group string) bool]
-	contact  contact
-	unproven atomic.Int64 // probations, also past ones, that never had a verdict: giving up is no progress
+	// configSynced is set once the node has caught up with the meta group after its start. Streams that start later
+	// are not put on probation.
+	configSynced atomic.Bool
+	requestCheck atomic.Pointer[func(group string) bool] // see CompareWith
+	contact      contact
+	// withoutVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
+	// of comparisons is moving. Probations that timed out stay in the count, because giving up is not progress.
+	withoutVerdict atomic.Int64
 
-	mu   sync.Mutex // never held while calling the server
-	held map[seam.Machine]*replica
+	mu   sync.Mutex                // never held while calling the server
+	held map[seam.Machine]*replica // the replicas on probation
 }
 
-// New starts nothing.
+// New returns a Watch. Call Attach before the server starts, and Run afterwards.
 func New(cfg Config) *Watch {
 	w := &Watch{Config: cfg, wake: tick.NewSignal(), held: map[seam.Machine]*replica{}}
-	w.contact.standIns.of = map[seam.Machine]seam.StandIn{}
-	w.returned.Store(cfg.Alone)
+	w.contact.standIns.byStream = map[seam.Machine]seam.StandIn{}
+	w.configSynced.Store(cfg.Alone)
 	return w
 }
 
-// Run releases replicas, until ctx ends.
+// Run advances and ends probations, and watches for lost contact, until ctx is done.
 func (w *Watch) Run(ctx context.Context) error {
 	if !w.Workarounds.On(workaround.Probation) {
 		return nil
 	}
 	js, raft := seam.OpenJetStream(w.Server), seam.OpenRaft(w.Server)
 	if js == nil || raft == nil {
-		return nil // the server stops
+		return nil // the server is shutting down
 	}
 	w.js, w.raft = js, raft
-	if err := w.holdGets(ctx); err != nil {
+	if err := w.interceptGets(ctx); err != nil {
 		return err
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { w.watchContact(ctx) })
-	now := view{led: time.Now(), changed: time.Now()}
+	meta := metaView{leaderHeardAt: time.Now(), changedAt: time.Now()}
 	for ctx.Err() == nil {
-		began, all := time.Now(), w.all()
-		w.observe(&now)
-		for _, r := range all {
-			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &now) }) {
+		began, held := time.Now(), w.heldReplicas()
+		w.observe(&meta)
+		for _, r := range held {
+			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &meta) }) {
 				tasks.Go(func() { w.release(r) })
 			}
 		}
-		await.Sleep(ctx, 4*min(time.Since(began), maxPause)) // many replicas leave time for the catch-up itself
-		var again <-chan time.Time
-		if len(all) > 0 || !w.returned.Load() {
-			again = time.After(min(minPause+time.Since(now.changed)/50, maxPause))
+		// With many replicas a poll is expensive. Sleep in proportion, to leave CPU time for the catch-up itself.
+		await.Sleep(ctx, 4*min(time.Since(began), maxPollInterval))
+		var nextPoll <-chan time.Time
+		if len(held) > 0 || !w.configSynced.Load() {
+			// Poll quickly after a change, when a release is likely, and then ever more slowly.
+			nextPoll = time.After(min(minPollInterval+time.Since(meta.changedAt)/50, maxPollInterval))
 		}
 		select {
 		case <-ctx.Done():
 		case <-w.wake:
-		case <-again:
+		case <-nextPoll:
 		}
 	}
 	return nil
 }
 
-// view is what a look at the replicas knows of the node.
-type view struct {
-	assigned   bool      // the server has started the streams and consumers that it knew
-	informed   bool      // it has the current settings
-	led        time.Time // when it last heard a meta leader, or was still starting its groups
-	informedAt time.Time
-	firstTerm  uint64    // of the meta group, at the start
-	voted      bool      // for the meta leader, since then
-	metaTerm   uint64    // see spread
-	changed    time.Time // the latest reason to hurry
+// A metaView is what Run knows about the node's state in the meta group.
+type metaView struct {
+	running         bool      // the server has started the streams and consumers that it knew about
+	configCurrent   bool      // the node hears a meta leader and has caught up with it
+	leaderHeardAt   time.Time // when the node last heard a meta leader, or was still starting its groups
+	configCurrentAt time.Time // when configCurrent last became true
+	firstTerm       uint64    // the meta group's term when it was first observed
+	voted           bool      // the node had voted in a later term when configCurrent became true
+	announcedTerm   uint64    // see announceCommit
+	changedAt       time.Time // when the node or one of its replicas last caught up
 }
 
-func (w *Watch) observe(v *view) {
+// observe updates v from the meta group's current state.
+func (w *Watch) observe(v *metaView) {
 	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return
 	}
-	led, log := w.hears(meta), w.js.Meta()
-	informed := led && log.Running && log.CaughtUp()
-	if led || !log.Running {
-		v.led = time.Now()
+	hasLeader, log := w.hearsLeader(meta), w.js.Meta()
+	current := hasLeader && log.Running && log.CaughtUp()
+	if hasLeader || !log.Running {
+		v.leaderHeardAt = time.Now()
 	}
-	if led {
-		spread(log, &v.metaTerm)
+	if hasLeader {
+		announceCommit(log, &v.announcedTerm)
 	}
 	v.firstTerm = cmp.Or(v.firstTerm, meta.Term())
-	if informed && !v.informed {
+	if current && !v.configCurrent {
 		s, _ := w.raft.Status(meta)
-		v.changed, v.informedAt, v.voted = time.Now(), time.Now(), s.Vote != "" && s.Term > v.firstTerm
+		v.changedAt, v.configCurrentAt, v.voted = time.Now(), time.Now(), s.Vote != "" && s.Term > v.firstTerm
 	}
-	v.assigned, v.informed = log.Running, informed
-	if informed {
-		w.returned.Store(true)
+	v.running, v.configCurrent = log.Running, current
+	if current {
+		w.configSynced.Store(true)
 	}
 }
 
-// hears reports whether a member leads, or has lately heard its leader. It is false while the member is locked.
-func (w *Watch) hears(node server.RaftNode) bool {
+// hearsLeader reports whether a Raft node leads, has recently heard its leader, or is in a catch-up that makes
+// progress. For a follower it is false while the server holds the Raft node's lock.
+func (w *Watch) hearsLeader(node server.RaftNode) bool {
 	s, _ := w.raft.Status(node)
 	if node.Leader() {
 		return true
@@ -166,20 +191,21 @@ func (w *Watch) hears(node server.RaftNode) bool {
 	if s.State != server.Follower {
 		return false
 	}
-	return time.Since(s.Heard) < silence || s.Catching && !stalled(s)
+	return time.Since(s.Heard) < contactTimeout || s.Catching && !catchUpStalled(s)
 }
 
-func stalled(s seam.RaftStatus) bool { return s.CatchupStalled > silence }
+func catchUpStalled(s seam.RaftStatus) bool { return s.CatchupStalled > contactTimeout }
 
-// spread has a new leader tell its commit once. Its followers would wait a second for that.
-func spread(l seam.Replica, told *uint64) {
-	if l.Node != nil && l.Node.Leader() && l.Node.Term() != *told {
-		*told = l.Node.Term()
+// announceCommit makes a new leader send its commit index right away, once per term. Its followers would otherwise
+// wait a second for the next heartbeat.
+func announceCommit(l seam.Replica, announcedTerm *uint64) {
+	if l.Node != nil && l.Node.Leader() && l.Node.Term() != *announcedTerm {
+		*announcedTerm = l.Node.Term()
 		l.SpreadCommit()
 	}
 }
 
-func (w *Watch) all() []*replica {
+func (w *Watch) heldReplicas() []*replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Values(w.held))
@@ -191,15 +217,16 @@ func (w *Watch) find(m seam.Machine) *replica {
 	return w.held[m]
 }
 
-// Holds reports whether a replica is on probation.
+// Holds reports whether a stream replica is on probation.
 func (w *Watch) Holds(m seam.Machine) bool { return w.find(m) != nil }
 
-// Amend keeps a node from being healthy while a replica does not serve.
+// Amend keeps an otherwise healthy node unhealthy while a replica awaits its comparison. Package compare reports the
+// replicas that differ.
 func (w *Watch) Amend(d *health.Data) {
 	if d.Behind.Count+d.Leaderless.Count > 0 {
 		return
 	}
-	if slices.ContainsFunc(w.all(), func(r *replica) bool { return r.result() != Differs }) {
+	if slices.ContainsFunc(w.heldReplicas(), func(r *replica) bool { return r.result() != Differs }) {
 		d.Behind.First = nil
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 	}

@@ -12,66 +12,73 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Result is that of a comparison.
+// This file implements the probation of one stream replica, from beginProbation through the polls in advance to
+// release. A probation can be restarted, after which only comparisons that began later count.
+
+// A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
 
-// The results.
+// The results of a comparison.
 const (
-	Pending    Result = iota
-	Unanswered        // too few replicas took part
-	Differs           // another replica is better
-	Agrees
+	Pending    Result = iota // no result yet; the probation ends after compareTimeout
+	Unanswered               // too few replicas took part; the probation ends after unansweredTimeout
+	Differs                  // another replica is better, or may be; the probation has no timeout
+	Agrees                   // the probation ends
 )
 
-// replica is a stream on probation.
+// A replica is a stream replica on probation.
 type replica struct {
-	machine seam.Machine
-	asset   seam.Asset
-	reads   seam.Member // without a Node: the stream itself may lead
-	owner   *leadership.Owner
-	expiry  *seam.Expiry
-	muted   atomic.Bool   // it answers no read, and expires nothing
-	apply   chan struct{} // closed when it may apply its log
-	serves  chan struct{} // closed when its probation ends
-	verdict atomic.Int32
-	proven  sync.Once
+	machine      seam.Machine
+	asset        seam.Asset
+	stream       seam.Member // has no Node, so holding it withholds reads but lets the stream lead
+	owner        *leadership.Owner
+	expiry       *seam.Expiry
+	suspended    atomic.Bool   // it serves no reads and expires nothing
+	mayApply     chan struct{} // closed when it may apply its log
+	done         chan struct{} // closed when the probation has ended
+	verdict      atomic.Int32  // the latest Result
+	firstVerdict sync.Once     // decrements Watch.withoutVerdict
 
-	// Only Run uses these.
-	applies, expires bool
-	current, asked   time.Time   // since when it has caught up; when it asked for a comparison
-	term             uint64      // see spread
-	wait             stall.Clock // since current
+	// Only the Run goroutine uses these fields.
+	applying      bool        // mayApply is closed
+	expiryResumed bool        // expiry was resumed early, because the replica differs
+	caughtUpAt    time.Time   // when it caught up; zero while it is behind
+	requestedAt   time.Time   // when it last requested a comparison
+	announcedTerm uint64      // see announceCommit
+	stallClock    stall.Clock // runs from caughtUpAt
 
 	mu        sync.Mutex
-	since     time.Time // what was found earlier does not count
-	ending    bool      // its release has begun
-	released  bool
+	since     time.Time // when the probation began or restarted; comparisons that began earlier do not count
+	ending    bool      // Run has decided to release it
+	released  bool      // release has lifted the holds, so no new hold may be added
 	consumers []*heldConsumer
 }
 
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
 
-// hold begins a probation, or returns the one that runs.
-func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
+// beginProbation returns the stream's probation, and whether this call began it.
+func (w *Watch) beginProbation(account string, m seam.Machine) (r *replica, began bool) {
 	if r := w.find(m); r != nil {
 		return r, false
 	}
-	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, reads: m.Member(),
-		expiry: m.Expiry(), since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
+	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, stream: m.Member(),
+		expiry: m.Expiry(), since: time.Now(), mayApply: make(chan struct{}), done: make(chan struct{}),
 		owner: w.Leadership}
 	w.mu.Lock()
-	first := cmp.Or(w.held[m], r)
-	w.held[m] = first
+	// Another goroutine may have begun one in the meantime.
+	registered := cmp.Or(w.held[m], r)
+	w.held[m] = registered
 	w.mu.Unlock()
-	if first == r {
-		w.unproven.Add(1)
+	if registered == r {
+		w.withoutVerdict.Add(1)
 		w.Workarounds.Count(workaround.Probation)
 	}
 	w.wake.Send()
-	return first, first == r
+	return registered, registered == r
 }
 
-// restart takes back what has spoken for the replica so far. It returns false if the release has begun.
+// restart discards any result other than Differs, so that the replica needs a new comparison. It returns false if it
+// is too late, because the probation is already ending.
 func (r *replica) restart() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -82,7 +89,8 @@ func (r *replica) restart() bool {
 	return !r.ending
 }
 
-// endIf reports whether the release begins now: over says so, and no restart has come meanwhile.
+// endIf marks the probation as ending if over returns true and no restart has happened during that call. It returns
+// true at most once. over runs without the lock.
 func (r *replica) endIf(over func(since time.Time) bool) bool {
 	r.mu.Lock()
 	since, ending := r.since, r.ending
@@ -96,20 +104,20 @@ func (r *replica) endIf(over func(since time.Time) bool) bool {
 	return r.ending
 }
 
-// mute stops reads and expiry for the rest of the probation.
-func (r *replica) mute() {
+// suspend stops the replica's reads and expiry for the rest of the probation.
+func (r *replica) suspend() {
 	r.whileHeld(func() {
 		if r.ending {
 			return
 		}
-		if !r.muted.Swap(true) {
+		if !r.suspended.Swap(true) {
 			r.expiry.Hold()
-			r.withhold(r.reads)
+			r.withhold(r.stream)
 		}
 	})
 }
 
-// whileHeld calls f unless the probation has ended.
+// whileHeld calls f with r.mu held, unless the replica has been released.
 func (r *replica) whileHeld(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -118,88 +126,102 @@ func (r *replica) whileHeld(f func()) {
 	}
 }
 
-// withhold takes the stream's reads, or one of its consumers.
+// withhold holds r.stream or one of the stream's consumers for the reason Probation.
 func (r *replica) withhold(m seam.Member) {
-	_ = r.owner.Hold(m, leadership.Probation) // only the pause of a log can fail
+	_ = r.owner.Hold(m, leadership.Probation) // fails only for reasons that pause the log
 }
 
-// advance reports whether a probation is over.
-func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
-	if !v.assigned {
+// advance moves a probation through the steps in the package comment, and reports whether it is over. since is the
+// probation's start or latest restart.
+func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
+	if !v.running {
 		return false
 	}
 	node := r.machine.Group()
-	if now, _ := seam.MachineOf(w.Server, r.asset.Account, r.asset.Stream); now != r.machine || node == nil {
-		return now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
+	if machine, _ := seam.MachineOf(w.Server, r.asset.Account, r.asset.Stream); machine != r.machine || node == nil {
+		// The stream was deleted or recreated, or has no Raft group. With the current configuration, no group means
+		// that it is no longer replicated.
+		return machine != r.machine || v.configCurrent || time.Since(v.leaderHeardAt) > configTimeout
 	}
-	if r.muted.Load() {
-		r.whileHeld(func() { r.withhold(r.reads) })
+	// Renew the hold, because the consumers' pauses expire.
+	if r.suspended.Load() {
+		r.whileHeld(func() { r.withhold(r.stream) })
 	}
 	r.reviewConsumers()
-	led := w.hears(node)
+	hasLeader := w.hearsLeader(node)
 	log := w.js.Replica(r.asset)
-	if !r.applies && (v.informed && r.foresees(log, v) || time.Since(v.led) > settingsLimit) {
-		r.applies = true
-		close(r.apply)
+	if !r.applying && (v.configCurrent && r.knowsNextWrite(log, v) || time.Since(v.leaderHeardAt) > configTimeout) {
+		r.applying = true
+		close(r.mayApply)
 	}
-	spread(log, &r.term)
+	announceCommit(log, &r.announcedTerm)
 	switch {
 	case node.Leaderless() || log.Copying || !log.CaughtUp():
-		r.current = time.Time{}
-	case !led:
-	case r.current.Before(since):
-		r.current, r.wait, v.changed = time.Now(), stall.Clock{}, time.Now()
+		r.caughtUpAt = time.Time{}
+	case !hasLeader: // wait, but do not start over
+	case r.caughtUpAt.Before(since):
+		r.caughtUpAt, r.stallClock, v.changedAt = time.Now(), stall.Clock{}, time.Now()
 		fallthrough
 	default:
-		stalled := w.stalled(r)
-		uninformed := min(time.Since(r.current), time.Since(v.led))
-		if v.informed || uninformed > settingsLimit {
-			return w.compared(r, node.Group(), stalled)
+		stalled := w.stalledFor(r)
+		withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(v.leaderHeardAt))
+		if v.configCurrent || withoutMetaLeader > configTimeout {
+			return w.mayServe(r, node.Group(), stalled)
 		}
 	}
 	return false
 }
 
-// stalled returns how long a replica that has caught up has seen no progress of the node's comparisons.
-func (w *Watch) stalled(r *replica) time.Duration { return r.wait.Stalled(int(w.unproven.Load())) }
+// stalledFor returns how long a replica that has caught up has been waiting without the node's comparisons making
+// progress.
+func (w *Watch) stalledFor(r *replica) time.Duration {
+	return r.stallClock.Stalled(int(w.withoutVerdict.Load()))
+}
 
-// foresees reports whether a replica knows the next write, if it needs to: a message with a TTL counts against a
-// limit only if it was still alive then. A leader that has such a write is heard within two heartbeats. A node that
-// has helped to elect the meta leader expects none.
-func (r *replica) foresees(log seam.Replica, v *view) bool {
+// knowsNextWrite reports whether the replica knows enough about the writes that it missed to start applying its log.
+// That matters only with per-message TTLs: a message counts against a limit only if it was still alive at the next
+// write.
+//
+// A leader that has such a write is heard within two heartbeats, so the wait ends then. A node that took part in
+// electing the meta leader expects no such write.
+func (r *replica) knowsNextWrite(log seam.Replica, v *metaView) bool {
 	if log.Goal > 0 && log.Commit >= log.Goal || !r.machine.Config().AllowMsgTTL {
 		return true
 	}
-	return v.voted && log.Goal == 0 || time.Since(v.informedAt) > 2*seam.RaftHeartbeat
+	return v.voted && log.Goal == 0 || time.Since(v.configCurrentAt) > 2*seam.RaftHeartbeat
 }
 
-// compared takes a replica that has caught up. It reports whether that may serve.
-func (w *Watch) compared(r *replica, group string, stalled time.Duration) bool {
+// mayServe reports whether a replica that has caught up may serve, because it agrees with its peers or has waited
+// too long. Otherwise it requests a comparison, at growing intervals.
+func (w *Watch) mayServe(r *replica, group string, stalled time.Duration) bool {
 	result := r.result()
 	switch {
 	case result == Agrees:
 		return true
 	case result == Differs:
-		if !r.expires { // it may wait long for a person, and must not fill the disk
-			r.expires = true
+		// The replica may wait a long time for the operator. Let it expire messages, or it could fill the disk.
+		if !r.expiryResumed {
+			r.expiryResumed = true
 			r.machine.Store().Ready()
 		}
 		return false
-	case result == Unanswered && stalled > answerLimit || stalled > compareLimit:
+	case result == Unanswered && stalled > unansweredTimeout || stalled > compareTimeout:
 		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
-	case r.asked.Before(r.current) || time.Since(r.asked) > 2*minPause+min(time.Since(r.current), answerLimit)/4:
-		r.asked = time.Now()
-		if ask := w.compare.Load(); ask == nil || !(*ask)(group) {
+	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > 2*minPollInterval+min(time.Since(r.caughtUpAt),
+		unansweredTimeout)/4:
+		r.requestedAt = time.Now()
+		if ask := w.requestCheck.Load(); ask == nil || !(*ask)(group) {
 			r.verdict.CompareAndSwap(int32(Pending), int32(Unanswered))
 		}
 	}
 	return false
 }
 
+// release ends a probation. Expiry resumes first, so that a file store drops its overdue messages before it serves.
 func (w *Watch) release(r *replica) {
-	if r.muted.Load() {
+	if r.suspended.Load() {
 		r.expiry.Resume()
 	}
 	r.whileHeld(func() {
@@ -207,39 +229,42 @@ func (w *Watch) release(r *replica) {
 		for _, consumer := range r.consumers {
 			r.owner.Release(consumer.Member, leadership.Probation)
 			if w.Campaigns && consumer.Node.Leaderless() {
-				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // or its timer expires
+				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // on failure, its election timer does the job
 			}
 		}
-		r.owner.Release(r.reads, leadership.Probation)
+		r.owner.Release(r.stream, leadership.Probation)
 	})
 	w.mu.Lock()
 	delete(w.held, r.machine)
 	w.mu.Unlock()
-	close(r.serves)
+	close(r.done)
 	w.Released()
 }
 
-// CompareWith sets how a replica asks for its comparison. ask returns false if there will be none.
+// CompareWith sets the function that requests a comparison of a Raft group's local replica. ask returns false if
+// there will be no comparison.
 func (w *Watch) CompareWith(ask func(group string) bool) {
-	w.compare.Store(&ask)
+	w.requestCheck.Store(&ask)
 }
 
-// Compared takes the result of a comparison, and when that began.
+// Compared reports the result of a comparison that began at the given time. It does nothing if the stream is not on
+// probation.
 func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
 	if r := w.find(m); r != nil {
-		w.take(r, began, result)
+		w.applyResult(r, began, result)
 	}
 }
 
-func (w *Watch) take(r *replica, began time.Time, result Result) {
-	r.record(began, result)
+func (w *Watch) applyResult(r *replica, began time.Time, result Result) {
+	r.recordResult(began, result)
 	if result := r.result(); result == Agrees || result == Differs {
-		r.proven.Do(func() { w.unproven.Add(-1) })
+		r.firstVerdict.Do(func() { w.withoutVerdict.Add(-1) })
 	}
 	w.wake.Send()
 }
 
-func (r *replica) record(began time.Time, result Result) {
+// recordResult stores a result, unless its comparison began before the probation's start or latest restart.
+func (r *replica) recordResult(began time.Time, result Result) {
 	r.whileHeld(func() {
 		if !began.Before(r.since) {
 			r.verdict.Store(int32(result))

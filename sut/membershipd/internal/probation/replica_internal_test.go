@@ -10,15 +10,15 @@ func TestARestartNeedsANewComparison(t *testing.T) {
 	r := &replica{since: earlier}
 	agrees := func(time.Time) bool { return r.result() == Agrees }
 
-	r.record(earlier, Agrees)
+	r.recordResult(earlier, Agrees)
 	if r.endIf(func(since time.Time) bool { return agrees(since) && r.restart() }) {
 		t.Fatal("the probation ends although it was restarted during the decision")
 	}
-	r.record(earlier, Agrees)
+	r.recordResult(earlier, Agrees)
 	if r.endIf(agrees) {
 		t.Fatal("a comparison from before the restart ends the probation")
 	}
-	r.record(time.Now(), Agrees)
+	r.recordResult(time.Now(), Agrees)
 	if !r.endIf(agrees) || r.endIf(agrees) {
 		t.Fatal("a new comparison does not end the probation exactly once")
 	}

@@ -8,41 +8,47 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// standIns take the place of the consumers that were created while a node did not hear the meta leader.
+// This file protects the messages of consumers that were created while the node was out of contact.
 //
-// A follower of an interest stream removes what the consumers that it knows have acknowledged. If it gets their acks
-// before the news of another consumer, it would lack that consumer's messages. With a stand-in it removes only what
-// its leader does.
+// A follower of an interest stream removes a message once all consumers that it knows have acknowledged it. If it
+// receives those acks before it learns of a new consumer, it removes messages that the new consumer needs. A
+// stand-in is a placeholder consumer that acknowledges nothing, so the follower removes only what its leader
+// removes.
+
+// standIns holds the node's stand-in consumers.
 type standIns struct {
-	of     map[seam.Machine]seam.StandIn
-	needed time.Time // when the node last lacked the meta leader
+	byStream map[seam.Machine]seam.StandIn
+	neededAt time.Time // when the node was last out of contact
 }
 
-// add takes any replica of a node that is out of touch. After a freeze, a leader is about to be deposed.
+// add gives a stream a stand-in if it is an interest stream's follower with replicated consumers. After a freeze a
+// leader counts as a follower, because it is about to be deposed.
 func (s *standIns) add(m seam.Machine, frozen bool) {
-	s.needed = time.Now()
-	if _, has := s.of[m]; has || m.Config().Retention != server.InterestPolicy {
+	s.neededAt = time.Now()
+	if _, has := s.byStream[m]; has || m.Config().Retention != server.InterestPolicy {
 		return
 	}
-	if follows := frozen || !leads(m); follows && len(m.Member().Consumers()) > 0 {
-		s.of[m] = m.AddPassiveStandIn()
+	if isFollower := frozen || !isLeader(m); isFollower && len(m.Member().Consumers()) > 0 {
+		s.byStream[m] = m.AddPassiveStandIn()
 	}
 }
 
-// endStandIns waits beyond the old heartbeats that a node hears first. A leader does not wait: it removes for all.
+// endStandIns deletes the stand-ins once the node has been in contact for contactTimeout and has caught up with the
+// meta group. Catching up alone proves nothing, because a returning node first receives old heartbeats. A stream
+// leader loses its stand-in at once, since it removes messages on behalf of all replicas.
 func (w *Watch) endStandIns() {
 	w.contact.mu.Lock()
 	defer w.contact.mu.Unlock()
 	s := &w.contact.standIns
-	if len(s.of) == 0 {
+	if len(s.byStream) == 0 {
 		return
 	}
-	informed := time.Since(s.needed) > silence && w.js.Meta().CaughtUp()
-	for m, standIn := range s.of {
-		if informed || leads(m) {
-			// It searches the stream, and a late look at the contact would pass for a freeze.
+	configCurrent := time.Since(s.neededAt) > contactTimeout && w.js.Meta().CaughtUp()
+	for m, standIn := range s.byStream {
+		if configCurrent || isLeader(m) {
+			// Deleting scans the stream. If that delayed the next contact check, the delay would look like a freeze.
 			go standIn.Delete() //nolint:errcheck // it has no store that could fail
-			delete(s.of, m)
+			delete(s.byStream, m)
 		}
 	}
 }

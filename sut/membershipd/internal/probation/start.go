@@ -11,7 +11,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// Attach must come before the hooks that give an opened stream its max_age.
+// This file begins probations when the node starts. It hooks into the server, because a replica must be held before
+// it first expires a message or applies a log entry.
+
+// Attach registers the Watch's hooks. Call it before registering the hooks that give an opened stream its max_age,
+// so that expiry is suspended first.
 func (w *Watch) Attach(events *seam.Events) {
 	if !w.Workarounds.On(workaround.Probation) {
 		events.On(seam.StreamStarts, func(e seam.Event) {
@@ -21,44 +25,46 @@ func (w *Watch) Attach(events *seam.Events) {
 		})
 		return
 	}
-	events.On(seam.StreamOpened, func(e seam.Event) { w.starting(e) })
+	events.On(seam.StreamOpened, func(e seam.Event) { w.holdIfStarting(e) })
 	events.On(seam.StreamStarts, func(e seam.Event) {
-		if r := w.starting(e); r != nil {
-			w.awaitSettings(r)
+		if r := w.holdIfStarting(e); r != nil {
+			w.awaitConfig(r)
 		}
 	})
-	events.On(seam.ConsumerStarts, w.consumerStarts)
+	events.On(seam.ConsumerStarts, w.onConsumerStart)
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
-		w.starting(e)
+		w.holdIfStarting(e)
 		if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
-			w.Leadership.Extend(m.Member(), e.Consumer) // also if only a fence withholds deliveries
+			w.Leadership.Extend(m.Member(), e.Consumer) // also covers a fenced replica that is not on probation
 		}
 	})
 }
 
-// starting returns nil unless an event's stream is on probation. That includes the replicas which a node creates
-// while it returns: they were in memory, or on a disk that is gone.
-func (w *Watch) starting(e seam.Event) *replica {
+// holdIfStarting returns the probation of the event's stream, or nil. Until the node has first caught up with the
+// meta group, it begins a probation for every replicated stream. That includes replicas that the node creates from
+// scratch, because they were in memory or on a disk that is gone.
+func (w *Watch) holdIfStarting(e seam.Event) *replica {
 	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
-	if !ok || w.returned.Load() {
+	if !ok || w.configSynced.Load() {
 		return w.find(m)
 	}
 	// During a scale-down or a move, a stream that is configured with one replica still has a Raft group.
 	if m.Config().Replicas < 2 && m.Group() == nil {
 		return w.find(m)
 	}
-	r, _ := w.hold(e.Account, m)
-	r.mute()
+	r, _ := w.beginProbation(e.Account, m)
+	r.suspend()
 	return r
 }
 
-// awaitSettings holds up the goroutine that applies a stream's log, if outdated settings could remove messages.
-func (w *Watch) awaitSettings(r *replica) {
+// awaitConfig blocks the goroutine that applies a stream's log until the node has the current configuration, if an
+// outdated one could do harm.
+func (w *Watch) awaitConfig(r *replica) {
 	quit := r.machine.MonitorQuit()
-	if node := r.machine.Group(); node != nil && editsMatter(r.asset.Account, r.machine.Config()) {
+	if node := r.machine.Group(); node != nil && staleConfigMatters(r.asset.Account, r.machine.Config()) {
 		select {
-		case <-r.apply:
-		case <-r.serves:
+		case <-r.mayApply:
+		case <-r.done:
 		case <-quit:
 		case <-node.QuitC():
 		}
@@ -66,9 +72,9 @@ func (w *Watch) awaitSettings(r *replica) {
 	w.Applies(r.machine)
 }
 
-// editsMatter reports whether a replica that has missed an edit can remove or rename what the others keep. The
-// limits of the control plane never change.
-func editsMatter(account string, c server.StreamConfig) bool {
+// staleConfigMatters reports whether a replica that has missed a configuration update could remove messages that its
+// peers keep, or store them under other subjects. The control plane's limits never change.
+func staleConfigMatters(account string, c server.StreamConfig) bool {
 	if account == streams.AccountControl {
 		return false
 	}
@@ -76,27 +82,28 @@ func editsMatter(account string, c server.StreamConfig) bool {
 	return hasLimits || c.Retention == server.InterestPolicy || c.SubjectTransform != nil
 }
 
-// holdGets delays the gets that a stream's leader answers. It drops one that has waited for longer than clients do.
-func (w *Watch) holdGets(ctx context.Context) error {
+// interceptGets delays message get requests to a suspended stream leader until its probation ends. Unlike direct
+// gets, these cannot be left to another replica. A request is dropped once its client has probably timed out.
+func (w *Watch) interceptGets(ctx context.Context) error {
 	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
 		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Stream())
 		r := w.find(m)
-		if r == nil || !r.muted.Load() || !leads(m) {
+		if r == nil || !r.suspended.Load() || !isLeader(m) {
 			c.Proceed()
 			return
 		}
 		go func() {
 			select {
-			case <-r.serves:
+			case <-r.done:
 				c.Proceed()
-			case <-time.After(2 * answerLimit):
+			case <-time.After(2 * unansweredTimeout):
 			case <-ctx.Done():
 			}
 		}()
 	})
 }
 
-func leads(m seam.Machine) bool {
+func isLeader(m seam.Machine) bool {
 	node := m.Group()
 	return node != nil && node.State() == server.Leader
 }
