@@ -10,8 +10,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Call is a request to the JetStream API. Every node of the cluster gets it, and one leader answers.
-// Its methods may be called later, from any goroutine. Without one of them, this node drops it.
+// This file intercepts requests to the JetStream API and the server's responses. The server dispatches each request to
+// an internal subscription. Intercept replaces that subscription with one that calls our handler first, so repeated
+// calls for a subject build a chain that ends in the server's handler.
+
+// A Call is an intercepted request to the JetStream API. Every node of the cluster receives the request, and the
+// responsible leader responds.
+//
+// The handler may call [Call.Proceed] or [Call.Refuse] after it has returned, from any goroutine. If it calls neither,
+// this node drops the request.
 type Call struct {
 	Account *server.Account
 	Subject string
@@ -23,29 +30,30 @@ type Call struct {
 	next   func(body []byte)
 }
 
-// Stream returns the name in a call whose subject ends with it, as those below STREAM do.
+// Stream returns the last token of the subject, which is the stream name in requests such as STREAM.CREATE.
 func (c *Call) Stream() string { return c.Subject[strings.LastIndexByte(c.Subject, '.')+1:] }
 
-// Proceed runs the next handler, at last the one of nats-server. Call it at most once.
+// Proceed passes the request to the next handler in the chain. Call it at most once.
 func (c *Call) Proceed() { c.next(c.Body) }
 
-// Refuse answers with an error. Only the node that would have answered may call it.
+// Refuse responds with an error. Only the node that would have responded to the request may call it.
 func (c *Call) Refuse(why *server.ApiError) {
 	answer, _ := json.Marshal(server.ApiResponse{Type: server.JSApiSystemResponseType, Error: why}) // cannot fail
 	sendAPIErrResponse(c.srv, c.sender, c.Account, c.Subject, c.reply, string(c.Body), string(answer))
 }
 
-// apiHandler is a msgHandler of nats-server.
+// apiHandler has the signature of nats-server's msgHandler.
 type apiHandler func(sub *subscription, c *client, account *server.Account, subject, reply string, raw []byte)
 
-// Intercept puts handle before the present handler of a subject such as server.JSApiStreamUpdate.
-// JetStream must run. handle runs in one of the few workers of the API, so it must not block.
+// Intercept makes handle the first handler for an API subject such as server.JSApiStreamUpdate. JetStream must be
+// running. handle runs in the API's small worker pool, so it must not block.
 func Intercept(srv *server.Server, subject string, handle func(*Call)) error {
 	js := serverJS.of(srv).Load()
 	if js == nil {
 		return server.NewJSNotEnabledError()
 	}
-	// Workers read a subscription without a lock. So another one takes its place, in one step.
+	// Workers read a subscription's callback without a lock, so we cannot modify it. Replace the whole subscription
+	// under the sublist's lock instead.
 	handlers := *jsHandlers.of(js)
 	handlers.Lock()
 	defer handlers.Unlock()
@@ -54,24 +62,25 @@ func Intercept(srv *server.Server, subject string, handle func(*Call)) error {
 		return fmt.Errorf("%w: %s has no handler of %s", ErrServer, server.VERSION, subject)
 	}
 	wrapper := newSubscription()
-	for own := range subs {
-		*subSubject.of(wrapper), *subHandler.of(wrapper) = []byte(subject), subHandler.of(own).after(handle, srv)
+	for previous := range subs {
+		*subSubject.of(wrapper), *subHandler.of(wrapper) = []byte(subject), subHandler.of(previous).precededBy(handle, srv)
 	}
 	clear(subs)
 	subs[wrapper] = struct{}{}
 	return nil
 }
 
-// subscriptionsOf returns those of exactly that subject.
+// subscriptionsOf returns the sublist's own set of subscriptions to exactly this subject, with wildcards taken
+// literally. The caller must hold the sublist's lock.
 func subscriptionsOf(list *server.Sublist, subject string) map[*subscription]struct{} {
 	var found *node
 	level := *sublistRoot.of(list)
 	for token := range strings.SplitSeq(subject, ".") {
 		switch token {
 		case "*":
-			found = *levelAnyToken.of(level)
+			found = *levelPartialWildcard.of(level)
 		case ">":
-			found = *levelAnyRest.of(level)
+			found = *levelFullWildcard.of(level)
 		default:
 			found = (*levelLiterals.of(level))[token]
 		}
@@ -83,41 +92,44 @@ func subscriptionsOf(list *server.Sublist, subject string) map[*subscription]str
 	return *nodeSubs.of(found)
 }
 
-// An envelope is the decoded header of a request.
-type envelope struct {
+// requestInfo is the decoded header of an API request.
+type requestInfo struct {
 	sender  *server.ClientInfo
 	account *server.Account
 	header  []byte
 }
 
-// envelopes takes an envelope from one handler to the next, by the client that holds the request.
-var envelopes sync.Map
+// decodedRequests passes a requestInfo down the handler chain, so that our handlers decode each request only once. It
+// maps the *client that carries the request to its *requestInfo.
+var decodedRequests sync.Map
 
-func envelopeOf(srv *server.Server, c *client, raw []byte) (*envelope, error) {
-	if e, passed := envelopes.Load(c); passed {
-		return e.(*envelope), nil
+func decodeRequest(srv *server.Server, c *client, raw []byte) (*requestInfo, error) {
+	if e, passed := decodedRequests.Load(c); passed {
+		return e.(*requestInfo), nil
 	}
 	sender, account, header, _, err := getRequestInfo(srv, c, raw)
-	return &envelope{sender, account, header}, err
+	return &requestInfo{sender, account, header}, err
 }
 
-// A loan lets a call use the client of a worker, which needs it again for its next request. A client is large, so
-// only a call that proceeds later gets a copy.
-type loan struct {
+// A borrowedClient lets a Call use the client of an API worker, which holds the request's parse state. The worker
+// reuses that client for its next request, so a Call that proceeds after its handler has returned needs a copy. A
+// client is large, so the copy is made only in that case.
+type borrowedClient struct {
 	mu     sync.Mutex
 	client *client
 	used   bool
 }
 
-func (l *loan) use(f func(*client)) {
+func (l *borrowedClient) use(f func(*client)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.used = true
 	f(l.client)
 }
 
-// end waits for a use that has begun.
-func (l *loan) end() {
+// giveBack returns the client to the worker. It waits for a use that is in progress, and makes the copy if the client
+// has not been used yet.
+func (l *borrowedClient) giveBack() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if worker := l.client; !l.used {
@@ -126,47 +138,49 @@ func (l *loan) end() {
 	}
 }
 
-func (h apiHandler) after(handle func(*Call), srv *server.Server) apiHandler {
+// precededBy returns a handler that calls handle, and runs h when the Call proceeds.
+func (h apiHandler) precededBy(handle func(*Call), srv *server.Server) apiHandler {
 	return func(sub *subscription, worker *client, system *server.Account, subject, reply string, raw []byte) {
-		e, err := envelopeOf(srv, worker, raw)
+		info, err := decodeRequest(srv, worker, raw)
 		if err != nil {
-			h(sub, worker, system, subject, reply, raw) // it reports the error
+			h(sub, worker, system, subject, reply, raw) // the server's handler reports the error
 			return
 		}
-		lent := &loan{client: worker}
-		defer lent.end()
+		borrowed := &borrowedClient{client: worker}
+		defer borrowed.giveBack()
 		next := func(body []byte) {
-			lent.use(func(c *client) {
-				envelopes.Store(c, e)
-				defer envelopes.Delete(c)
-				h(sub, c, system, subject, reply, slices.Concat(e.header, body))
+			borrowed.use(func(c *client) {
+				decodedRequests.Store(c, info)
+				defer decodedRequests.Delete(c)
+				h(sub, c, system, subject, reply, slices.Concat(info.header, body))
 			})
 		}
-		handle(&Call{Account: e.account, Subject: subject, Body: raw[len(e.header):], srv: srv, reply: reply,
-			sender: e.sender, next: next})
+		handle(&Call{Account: info.account, Subject: subject, Body: raw[len(info.header):], srv: srv, reply: reply,
+			sender: info.sender, next: next})
 	}
 }
 
-// Answer is a message of the JetStream API to a client.
+// An Answer is a response of the JetStream API to a client.
 type Answer struct {
 	Account       *server.Account
 	Subject, Body string
 }
 
-// Send sends an answer that was withheld.
+// Send sends a response that was withheld by [WithholdAnswers].
 func (a Answer) Send(srv *server.Server) error {
 	return sendInternalAccountMsg(srv, a.Account, a.Subject, a.Body)
 }
 
-// WithholdAnswers asks withhold about each answer of a type such as server.JSApiStreamCreateResponseType. It replaces
-// the function of an earlier call. withhold must not block, nor call the server.
+// WithholdAnswers calls withhold for each API response of the given type, such as server.JSApiStreamCreateResponseType.
+// If withhold returns true, the server does not send the response. withhold runs under the lock of the server's send
+// queue, so it must not block or call the server. It replaces the function of any earlier call, whatever its type.
 func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool) {
 	queue, ok := serverQueues.of(srv).Load(sendQueueName)
 	if !ok {
-		return // the server stops
+		return // the server is shutting down
 	}
 	prefix := fmt.Sprintf(`{"type":%q`, kind)
-	sendQueue.sieve(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
+	sendQueue.setFilter(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
 		text, _ := (*sendBody.of(m)).(string)
 		if !strings.HasPrefix(text, prefix) || *sendClient.of(m) == nil {
 			return false
@@ -175,4 +189,5 @@ func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool
 	})
 }
 
+// sendQueueName is the name under which the server registers the queue of its outgoing internal messages.
 const sendQueueName = "System sendQ"

@@ -73,13 +73,13 @@ func TestHandlersDecodeARequestOnce(t *testing.T) {
 func TestOnlyALateCallCopiesTheWorkersClient(t *testing.T) {
 	srv, worker := new(server.Server), newClient()
 	*clientServer.of(worker) = srv
-	prompt, late := loan{client: worker}, loan{client: worker}
+	prompt, late := borrowedClient{client: worker}, borrowedClient{client: worker}
 	prompt.use(func(*client) {})
-	prompt.end()
+	prompt.giveBack()
 	if prompt.client != worker {
 		t.Error("a call that has proceeded gets a copy")
 	}
-	late.end()
+	late.giveBack()
 	*clientServer.of(worker) = nil
 	late.use(func(c *client) {
 		if *clientServer.of(c) != srv {

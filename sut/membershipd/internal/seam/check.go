@@ -16,17 +16,17 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// ErrUntested means that the embedded nats-server is neither a tested release nor a later patch of one.
+// ErrUntested means that the embedded nats-server is neither a tested release nor a later patch release of one.
 var ErrUntested = errors.New("the daemon is not tested with this version of nats-server")
 
-// digests has a file for each tested release. TestServerDigests writes it.
+// digests has one file for each tested release, written by TestServerDigests. Only the file names matter at run time.
 //
 //go:embed tested/*.sum
 var digests embed.FS
 
-// Tested lists the releases of nats-server with which the daemon is tested, such as v2.15.3. The oldest is first.
+// Tested returns the releases of nats-server that the daemon is tested with, such as v2.15.3, oldest first.
 func Tested() (versions []string) {
-	files, _ := fs.ReadDir(digests, "tested") // it is embedded
+	files, _ := fs.ReadDir(digests, "tested") // an embedded directory is always readable
 	for _, f := range files {
 		versions = append(versions, strings.TrimSuffix(f.Name(), ".sum"))
 	}
@@ -34,17 +34,19 @@ func Tested() (versions []string) {
 	return versions
 }
 
-// Check says whether the daemon can run with the embedded server. It touches no store of a node.
+// Check returns an error if the daemon cannot run with the embedded server, and reports whether the server's version is
+// untested. It does not touch the node's data.
 //
-// A later patch of a tested release runs as untested. Any other version gets [ErrUntested], unless allowUntested is
-// set. Every server must have all private fields. An untested or modified one must also pass a self-test.
+// A later patch release of a tested release is accepted. Any other untested version fails with [ErrUntested], unless
+// allowUntested is set. Every server must have all the private fields in layout.go, and an untested or modified server
+// must also pass a self-test.
 func Check(allowUntested bool) (untested bool, err error) {
-	untested, err = judge("v"+server.VERSION, Tested(), allowUntested)
+	untested, err = checkVersion("v"+server.VERSION, Tested(), allowUntested)
 	if err := cmp.Or(Resolved(), err); err != nil {
 		return untested, err
 	}
-	// In the simulation the faults of a run would hit the scratch servers too.
-	if runtime.GOOS != "wasip1" && (untested || modified()) {
+	// The simulation runs on wasip1. Skip the self-test there, because injected faults would hit its servers too.
+	if runtime.GOOS != "wasip1" && (untested || serverIsModified()) {
 		return untested, selfTestOnce()
 	}
 	return untested, nil
@@ -52,15 +54,17 @@ func Check(allowUntested bool) (untested bool, err error) {
 
 var selfTestOnce = sync.OnceValue(selfTest)
 
-// modified reports whether the build has a fork or another commit, which may have kept the version of a release.
-func modified() bool {
+// serverIsModified reports whether the binary was built with a fork or an unreleased commit of nats-server. Such a
+// server may still report the version of a tested release.
+func serverIsModified() bool {
 	build, ok := debug.ReadBuildInfo()
 	return ok && slices.ContainsFunc(build.Deps, func(m *debug.Module) bool {
 		return m.Path == "github.com/nats-io/nats-server/v2" && (m.Replace != nil || m.Version != "v"+server.VERSION)
 	})
 }
 
-func judge(version string, tested []string, allowUntested bool) (untested bool, err error) {
+// checkVersion applies the version rules of [Check].
+func checkVersion(version string, tested []string, allowUntested bool) (untested bool, err error) {
 	if slices.Contains(tested, version) {
 		return false, nil
 	}

@@ -13,7 +13,7 @@ func TestJudgeVersions(t *testing.T) {
 	for version, runs := range map[string]bool{"v2.15.3": true, "v2.15.4": true, "v2.15.10": true, "v2.15.2": false,
 		"v2.15.6-RC.1": false, "v2.16.0": false, "v2.14.9": false, "v3.15.6": false, "vnext": false} {
 		for _, allow := range []bool{false, true} {
-			untested, err := judge(version, tested, allow)
+			untested, err := checkVersion(version, tested, allow)
 			if untested == slices.Contains(tested, version) || errors.Is(err, ErrUntested) == (runs || allow) {
 				t.Errorf("%s, allowed %v: untested is %v, with the error %v", version, allow, untested, err)
 			}
@@ -36,22 +36,23 @@ func TestServerPassesSelfTest(t *testing.T) {
 }
 
 func TestSelfTestNamesRewordedLines(t *testing.T) {
-	own := texts
-	defer func() { texts = own }()
-	texts = slices.Clone(own)
-	for i := range texts {
-		texts[i].format += "!"
+	own := logPatterns
+	defer func() { logPatterns = own }()
+	logPatterns = slices.Clone(own)
+	for i := range logPatterns {
+		logPatterns[i].format += "!"
 	}
 	err := selfTest()
-	for _, x := range texts {
-		if !errors.Is(err, ErrServer) || strings.Contains(err.Error(), `"`+x.format) != slices.Contains(provoked, x.kind) {
+	for _, x := range logPatterns {
+		if !errors.Is(err, ErrServer) ||
+			strings.Contains(err.Error(), `"`+x.format) != slices.Contains(selfTestEvents, x.kind) {
 			t.Errorf("%q: got %v", x.format, err)
 		}
 	}
 }
 
 func TestCheckNamesEveryMissingField(t *testing.T) {
-	defer func(own []error) { missing = own }(missing)
+	defer func(own []error) { layoutErrors = own }(layoutErrors)
 	type unknown opaque
 	find[raft, uint64]("gone")
 	find[raft, int64]("term")
@@ -61,7 +62,7 @@ func TestCheckNamesEveryMissingField(t *testing.T) {
 	find[stream, *ipQueue[*pubMsg]]("msgs")
 	find[memStore, func(*inMsg) bool]("pmsgcb")
 	find[jsPubMsg, string]("subj") // promoted
-	mirrors[ddentry, MsgID]("id", "ts", "seq")
+	checkSameLayout[ddentry, MsgID]("id", "ts", "seq")
 	_, err := Check(true)
 	for name := range strings.FieldsSeq("raft.gone raft.term raft.commit.seq unknown.closed consumer.mset stream.msgs " +
 		"memStore.pmsgcb jsPubMsg.subj ddentry") {

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Dismiss puts an -ERR behind all that a client is still to get, and then closes its connection.
+// Dismiss queues an -ERR with the given text after the client's pending output, and then closes the connection.
 func Dismiss(c server.ClientAuthentication, text string) {
 	if client, err := clientOf(c); err == nil {
 		sendErr(client, text)
@@ -18,8 +18,8 @@ func Dismiss(c server.ClientAuthentication, text string) {
 	}
 }
 
-// AdvertiseWebsocket makes a server tell the others of a websocket port that is not its own. Call it
-// before the server starts. all returns the websocket addresses of the cluster.
+// AdvertiseWebsocket makes a server advertise to the cluster a websocket port that it does not listen on itself. Call
+// it before the server starts. The returned function lists the cluster's websocket addresses.
 func AdvertiseWebsocket(srv *server.Server, o *server.WebsocketOpts) (all func() []string, err error) {
 	if err := Resolved(); err != nil {
 		return nil, err
@@ -32,18 +32,20 @@ func AdvertiseWebsocket(srv *server.Server, o *server.WebsocketOpts) (all func()
 	}, err
 }
 
-// SetListener makes a server that has not started accept its clients from l. At its shutdown the server waits for
-// the end of its accept loop. Call ended if that loop never ran; it blocks until the server has heard it.
+// SetListener makes a server that has not started yet accept its clients from l.
+//
+// On shutdown, the server waits for its accept loop to end. If that loop never ran, call ended in its place. ended
+// blocks until the server has received the signal.
 func SetListener(srv *server.Server, l net.Listener) (ended func(), err error) {
 	if err := Resolved(); err != nil {
 		return nil, err
 	}
 	*serverListener.of(srv) = l
-	done := *serverLoopEnded.of(srv)
+	done := *serverLoopDone.of(srv)
 	return func() { done <- true }, nil
 }
 
-// clientOf fails for another implementation than the server's.
+// clientOf returns the server's client behind c. It fails if c is another implementation of the interface.
 func clientOf(c server.ClientAuthentication) (*client, error) {
 	if t := reflect.TypeOf(c); t.Kind() != reflect.Pointer || t.Elem() != clientType {
 		return nil, fmt.Errorf("%w: a client is a %T", ErrServer, c)
@@ -51,32 +53,35 @@ func clientOf(c server.ClientAuthentication) (*client, error) {
 	return pointerIn[client](c), Resolved()
 }
 
-// SetPermissions changes a client's permissions between two of its messages. It ends the subscriptions that they do
-// not allow, and tells the client.
+// SetPermissions atomically replaces the permissions of a connected client. It removes the subscriptions that are no
+// longer allowed, and notifies the client.
 //
-// RegisterUser cannot do that: for a moment, wildcard subscriptions would deliver denied messages, and the client
-// could not answer the requests that it has got. So RegisterUser prepares them for a client that does not exist.
+// Calling RegisterUser on the client would not do: for a moment its wildcard subscriptions would deliver denied
+// messages, and it could not reply to requests that it has already received. So we call RegisterUser on a blank client,
+// and copy the resulting permissions.
 func SetPermissions(c server.ClientAuthentication, p *server.Permissions) error {
 	live, err := clientOf(c)
 	if err != nil {
 		return err
 	}
 	blank := reflect.New(clientType).Interface().(server.ClientAuthentication)
-	next := pointerIn[client](blank)
+	prepared := pointerIn[client](blank)
 	clientLock.of(live).Lock()
-	*clientServer.of(next) = *clientServer.of(live)
+	*clientServer.of(prepared) = *clientServer.of(live)
 	blank.RegisterUser(&server.User{Permissions: p})
-	copyPermissions(live, next)
-	// What the client may still answer stays, unless it may not answer at all.
+	copyPermissions(live, prepared)
+	// Keep the reply subjects that the client may still publish to, unless the response permission was added or
+	// removed.
 	if replies := clientReplies.of(live); (*replies == nil) != (p.Response == nil) {
-		*replies = *clientReplies.of(next)
+		*replies = *clientReplies.of(prepared)
 	}
 	clientLock.of(live).Unlock()
 	processSubsOnConfigReload(live, nil)
 	return nil
 }
 
-// LimitClient sets what nats-server can set only for users whose rights are in a JWT. payload and pending are bytes.
+// LimitClient sets a client's maximum number of subscriptions, maximum payload and maximum pending output, the last two
+// in bytes. nats-server itself has per-user limits only for users defined by a JWT.
 func LimitClient(c server.ClientAuthentication, subscriptions, payload int32, pending int64) error {
 	live, err := clientOf(c)
 	if err != nil {
@@ -89,15 +94,15 @@ func LimitClient(c server.ClientAuthentication, subscriptions, payload int32, pe
 	return nil
 }
 
-// ClientLoad is what a client holds of the server's memory.
+// ClientLoad describes the server memory that a client occupies.
 type ClientLoad struct {
 	Pending, MaxPending int64 // bytes
 	Subscriptions       int
-	Closed              bool // it holds nothing any more
+	Closed              bool // the client's buffers have been freed
 }
 
-// WatchClient returns a function that reads a client's load. The server's monitoring would miss a client that
-// it has given up, whose buffers stay until the write deadline.
+// WatchClient returns a function that reports a client's current load. The server's monitoring API would miss a client
+// that the server is closing, although that client's buffers remain until the write deadline.
 func WatchClient(c server.ClientAuthentication) (func() ClientLoad, error) {
 	live, err := clientOf(c)
 	if err != nil {

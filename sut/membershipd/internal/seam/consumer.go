@@ -9,66 +9,71 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// opAck is the first byte of an ack in the Raft log of a consumer.
+// This file accesses the delivery state of consumers. That state exists twice: the consumer leader works from a copy in
+// memory, and every replica has a copy in its consumer store. The leader updates the stores through the consumer's Raft
+// log, so its memory can be ahead of them. Each method says which copy it uses.
+
+// opAck is the server's updateAcksOp: the first byte of an ack in a consumer's Raft log.
 const opAck = 8
 
-// Ledgers reaches what the consumers of one stream have delivered.
+// Ledgers gives access to the [Ledger] of each consumer of one stream replica.
 type Ledgers struct{ stream *stream }
 
-// Ledgers returns those of the stream's consumers, also of later ones.
+// Ledgers returns access to the stream's consumers, including consumers that are created later.
 func (m Machine) Ledgers() Ledgers { return Ledgers(m) }
 
 func consumersOf(s *stream) []*consumer {
-	streamListLock.of(s).RLock()
-	defer streamListLock.of(s).RUnlock()
-	return slices.Clone(*streamList.of(s))
+	streamConsumersLock.of(s).RLock()
+	defer streamConsumersLock.of(s).RUnlock()
+	return slices.Clone(*streamConsumers.of(s))
 }
 
 func consumerNode(c *consumer) server.RaftNode { return consumerRaft.under(consumerLock, c) }
 
-// All calls f under the lock of each consumer.
+// All calls f for each running consumer, with that consumer's lock held.
 func (l Ledgers) All(f func(Ledger)) {
 	for _, consumer := range consumersOf(l.stream) {
 		Ledger{consumer}.Locked(f)
 	}
 }
 
-// Each calls f under the lock of each consumer that expects acks and selects a subject. Without a literal subject
-// it takes all that expect acks.
+// Each is like All, but visits only the consumers that require acks and whose filters match subject. If subject is
+// empty or has wildcards, it visits all consumers that require acks.
 func (l Ledgers) Each(subject string, f func(Ledger)) {
-	ifAcked := func(c Ledger) {
+	ifAcksRequired := func(c Ledger) {
 		if c.Config().AckPolicy != server.AckNone {
 			f(c)
 		}
 	}
 	if subject == "" || !server.IsValidLiteralSubject(subject) {
-		l.All(ifAcked)
+		l.All(ifAcksRequired)
 		return
 	}
 	selected := make([]*consumer, 0, 8)
-	streamListLock.of(l.stream).RLock()
+	streamConsumersLock.of(l.stream).RLock()
 	if list := *streamByFilter.of(l.stream); list != nil {
 		list.Match(subject, func(c *consumer) { selected = append(selected, c) })
 	}
-	streamListLock.of(l.stream).RUnlock() // since 2.15.4 each lookup of a consumer takes it
+	// Unlock the list before waiting for consumers: since 2.15.4, every consumer lookup needs this lock.
+	streamConsumersLock.of(l.stream).RUnlock()
 	for _, c := range selected {
-		Ledger{c}.Locked(ifAcked)
+		Ledger{c}.Locked(ifAcksRequired)
 	}
 }
 
-// Named calls f under the lock of one consumer.
+// Named calls f with the named consumer's lock held. It does nothing if that consumer is not running here.
 func (l Ledgers) Named(name string, f func(Ledger)) {
 	if consumer := lookupConsumer(l.stream, name); consumer != nil {
 		Ledger{consumer}.Locked(f)
 	}
 }
 
-// Ledger is what one consumer has delivered. A leader has that in memory, ahead of its store. All methods
-// but Locked need the consumer's lock.
+// A Ledger is the delivery state of one consumer replica: its pending messages, ack floor and redelivery counts. Unless
+// a method says otherwise, the caller must hold the consumer's lock: see [Ledger.Locked].
 type Ledger struct{ c *consumer }
 
-// Locked calls f under the lock, if the consumer runs and has a store. f must not look a consumer up: the locks of the
-// stream come before that of a consumer.
+// Locked acquires the consumer's lock and calls f. It skips f if the consumer is closed or has no store. f must not
+// look up a consumer, because the stream's locks must be taken before a consumer's.
 func (l Ledger) Locked(f func(Ledger)) {
 	consumerLock.of(l.c).Lock()
 	defer consumerLock.of(l.c).Unlock()
@@ -77,16 +82,16 @@ func (l Ledger) Locked(f func(Ledger)) {
 	}
 }
 
-// Name is that of the consumer.
+// Name returns the consumer's name.
 func (l Ledger) Name() string { return *consumerName.of(l.c) }
 
-// Config must not be changed.
+// Config returns the consumer's configuration, which the caller must not modify.
 func (l Ledger) Config() *server.ConsumerConfig { return consumerConfig.of(l.c) }
 
-// Store has the replicated state.
+// Store returns the consumer store, which holds the replicated state.
 func (l Ledger) Store() server.ConsumerStore { return *consumerStore.of(l.c) }
 
-// Term returns 0 unless this replica leads.
+// Term returns the term in which this replica leads the consumer, or 0 if it is not the leader.
 func (l Ledger) Term() uint64 {
 	if !consumerLeader.of(l.c).Load() {
 		return 0
@@ -94,18 +99,20 @@ func (l Ledger) Term() uint64 {
 	return *consumerTerm.of(l.c)
 }
 
-// Pending returns the leader's unacknowledged messages.
+// Pending returns the leader's own map of delivered but unacknowledged messages, by stream sequence.
 func (l Ledger) Pending() map[uint64]*server.Pending { return *consumerPending.of(l.c) }
 
-// Overdue reports whether a pending message only waits for a client to take it again.
+// Overdue reports whether a pending message is queued for redelivery, and only waits for a client to take it.
 func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
-// Redelivered reports whether the leader has counted a second delivery of a message, and no ack since.
+// Redelivered reports whether the leader has a redelivery count for a message. An ack clears that count.
 func (l Ledger) Redelivered(seq uint64) bool { return (*consumerRedelivered.of(l.c))[seq] > 0 }
 
-// Listing reports whether a consumer with the policy last_per_subject is still at its first messages.
+// Listing reports whether a consumer with the deliver policy last_per_subject is still working through its skip list:
+// the last message of each subject, as listed by the server when the consumer started.
 func (l Ledger) Listing() bool { return len(*l.skipList()) > 0 }
 
+// skipList returns a pointer, never nil, to the stream sequences that remain in the consumer's skip list.
 func (l Ledger) skipList() *[]uint64 {
 	if list := *consumerSkipList.of(l.c); list != nil {
 		return skipListSeqs.of(list)
@@ -113,37 +120,40 @@ func (l Ledger) skipList() *[]uint64 {
 	return new([]uint64)
 }
 
-// PassListed drops the next of those messages while they are gone. The last one stays: it ends the list.
+// PassListed drops sequences from the front of the skip list (see [Ledger.Listing]) for as long as gone returns true.
+// It never drops the final entry, which the server needs in order to finish the list.
 func (l Ledger) PassListed(gone func(seq uint64) bool) {
 	for list := l.skipList(); len(*list) > 1 && gone((*list)[0]); {
 		*list = (*list)[1:]
 	}
 }
 
-// Wake has the leader look for messages to deliver.
+// Wake makes the leader look for messages to deliver.
 func (l Ledger) Wake() { signalNewMessages(l.c) }
 
-// Recount takes num_pending from the stream's store. It returns false, and leaves the count, while [Ledger.Listing].
-// After that the consumer delivers all messages, but the server would count one for each subject.
+// Recount recomputes num_pending from the stream's store. While [Ledger.Listing] is true, it does nothing and returns
+// false.
 func (l Ledger) Recount() bool {
 	if l.Listing() {
 		return false
 	}
+	// Once past its skip list, a last_per_subject consumer delivers every message, but the server would still count
+	// only one for each subject. So count as if the policy were all.
 	policy := &l.Config().DeliverPolicy
-	own := *policy
+	configured := *policy
 	*policy = server.DeliverAll
-	_, _ = streamNumPending(l.c) // after an error the count stays
-	*policy = own
+	_, _ = streamNumPending(l.c) // an error leaves the count unchanged
+	*policy = configured
 	return true
 }
 
-// Undelivered is the leader's count for num_pending.
-func (l Ledger) Undelivered() int64 { return *consumerUndelivered.of(l.c) }
+// Undelivered returns the leader's cached num_pending: the number of matching messages not yet delivered.
+func (l Ledger) Undelivered() int64 { return *consumerNumPending.of(l.c) }
 
-// Floor points to the leader's ack floor.
-func (l Ledger) Floor() *uint64 { return consumerFloor.of(l.c) }
+// Floor returns a pointer to the leader's ack floor, as a stream sequence.
+func (l Ledger) Floor() *uint64 { return consumerAckFloor.of(l.c) }
 
-// FirstPending returns the highest number if nothing is pending.
+// FirstPending returns the lowest stream sequence that is pending, or math.MaxUint64 if none is.
 func (l Ledger) FirstPending() uint64 {
 	first := uint64(math.MaxUint64)
 	for seq := range l.Pending() {
@@ -152,12 +162,15 @@ func (l Ledger) FirstPending() uint64 {
 	return first
 }
 
-// LowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back, the last
-// ack moves the floor past that one too. The server would never deliver it again, and ignore its ack of the policy all.
+// LowerFloor moves the leader's ack floor below all pending messages, if it is not there already.
+//
+// While a consumer delays a message to pace its deliveries, an ack of the last pending message moves the floor past the
+// delayed message too. The server would then never redeliver that message, and with the ack policy all it would ignore
+// the message's ack.
 func (l Ledger) LowerFloor() { *l.Floor() = min(*l.Floor(), l.FirstPending()-1) }
 
-// Forget takes a pending message out of the leader's memory, and leaves the stores alone. It returns
-// the consumer's part of the advisory.
+// Forget removes a message, which must be pending, from the leader's memory as an ack would. It does not update the
+// consumer stores. It returns a termination advisory with only the consumer name, sequences and delivery count set.
 func (l Ledger) Forget(seq uint64) server.JSConsumerDeliveryTerminatedAdvisory {
 	redelivered := *consumerRedelivered.of(l.c)
 	a := server.JSConsumerDeliveryTerminatedAdvisory{Consumer: *consumerName.of(l.c), StreamSeq: seq,
@@ -170,22 +183,23 @@ func (l Ledger) Forget(seq uint64) server.JSConsumerDeliveryTerminatedAdvisory {
 	return a
 }
 
-// Announce publishes an advisory.
+// Announce publishes an advisory that the delivery of a message was terminated.
 func (l Ledger) Announce(a server.JSConsumerDeliveryTerminatedAdvisory) {
 	sendConsumerAdvisory(l.c, server.JSAdvisoryConsumerMsgTerminatedPre+"."+a.Stream+"."+a.Consumer, a)
 }
 
-// cumulativeStore is the store of a server before 2.15.4, which has only one kind of ack.
-type cumulativeStore interface {
+// ackStoreBefore2154 is the consumer store's ack method before nats-server 2.15.4.
+type ackStoreBefore2154 interface {
 	UpdateAcks(delivery, seq uint64) error
 }
 
-// selectiveStore is that of later servers.
-type selectiveStore interface {
+// ackStoreSince2154 is the consumer store's ack method since nats-server 2.15.4.
+type ackStoreSince2154 interface {
 	UpdateAcks(delivery, seq uint64, onlyThis bool) error
 }
 
-// Ack writes an ack to the stores of all replicas.
+// Ack records an ack in the consumer stores of all replicas, through the Raft log if there is one. It does not update
+// the leader's memory.
 func (l Ledger) Ack(delivery, seq uint64) {
 	if l.replicated() {
 		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
@@ -194,12 +208,13 @@ func (l Ledger) Ack(delivery, seq uint64) {
 	}
 }
 
-// AckHere writes an ack to this replica's store. For a message that is not pending it ends the count of redeliveries.
+// AckHere records an ack in this replica's consumer store only. If the message is not pending, that clears its
+// redelivery count.
 func (l Ledger) AckHere(delivery, seq uint64) {
 	switch store := any(l.Store()).(type) {
-	case cumulativeStore:
+	case ackStoreBefore2154:
 		_ = store.UpdateAcks(delivery, seq)
-	case selectiveStore:
+	case ackStoreSince2154:
 		_ = store.UpdateAcks(delivery, seq, false)
 	}
 }
@@ -208,25 +223,29 @@ func (l Ledger) replicated() bool {
 	return *consumerRaft.of(l.c) != nil && !*consumerLocal.of(l.c)
 }
 
-// Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
-// a reset is on its way: after that, the stores would take it for a delivery, and pass the messages before it.
+// Postpone records in the consumer stores of all replicas that the ack wait of a pending message starts at until, in
+// Unix nanoseconds.
+//
+// It does nothing while a consumer reset is in flight. The stores would apply the update after the reset, mistake it
+// for a new delivery, and skip the messages before it.
 func (l Ledger) Postpone(delivery, seq uint64, until int64) {
 	if !resetIsPending(l.c) {
 		updateDelivered(l.c, delivery, seq, 1, until)
 	}
 }
 
-// BeforeAckWait has the leader call f before it looks for overdue acks, until its term ends.
+// BeforeAckWait makes the leader call f, with the consumer's lock held, before each check for expired ack waits. It
+// replaces the consumer's ack wait timer, and keeps doing so until the leader's term ends.
 func (l Ledger) BeforeAckWait(f func(Ledger)) {
-	timer, due, term := consumerTimer.of(l.c), consumerDue.of(l.c), l.Term()
+	timer, due, term := consumerAckTimer.of(l.c), consumerAckTimerEnd.of(l.c), l.Term()
 	if *timer == nil {
-		*due = time.Now().Add(time.Hour) // the next delivery brings it forward
+		*due = time.Now().Add(time.Hour) // the next delivery resets the timer to an earlier time
 	} else {
 		(*timer).Stop()
 	}
 	*timer = time.AfterFunc(time.Until(*due), func() {
 		l.Locked(f)
-		checkPending(l.c) // it drops the timer if nothing is pending
+		checkPending(l.c) // clears the timer if nothing is pending, so install it again below
 		l.Locked(func(l Ledger) {
 			if l.Term() == term {
 				l.BeforeAckWait(f)
@@ -235,8 +254,8 @@ func (l Ledger) BeforeAckWait(f func(Ledger)) {
 	})
 }
 
-// RestartAckWait looks for unacknowledged messages of an account that were delivered after the given
-// time. Their ack wait begins again now. It returns how many there were.
+// RestartAckWait restarts the ack wait of each pending message, in all consumers of the account, whose delivery time is
+// later than after. It changes only the leaders' memory, and returns the number of such messages.
 func RestartAckWait(account *server.Account, after time.Time) (restarted int, err error) {
 	for _, m := range Machines(account) {
 		m.Ledgers().All(func(l Ledger) {

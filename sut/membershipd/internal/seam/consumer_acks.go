@@ -9,64 +9,84 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The place of the consumer sequence among the tokens of an ack subject. The long form has a domain and an account.
+// This file corrects acks for consumers with the ack policy all, before the server processes them.
+//
+// An ack's subject carries a stream sequence and a consumer sequence. If the message is pending, the server uses the
+// consumer sequence of its first delivery. But the message may not be pending: it was removed from the stream, has
+// exhausted max_deliver, or was delivered by an earlier consumer of the same name. Then two things go wrong:
+//
+//   - The leader takes the consumer sequence in the subject as its ack floor. It confirms but ignores later acks up to
+//     that sequence, even for messages that are still pending.
+//   - The consumer stores ignore the ack, so the earlier messages that it covers stay pending there.
+//
+// For example, messages 1 and 2 are delivered with consumer sequences 1 and 2, and message 1 is redelivered with 3.
+// If message 1 is above the ack floor but no longer pending when that delivery is acked, the floor rises to consumer
+// sequence 3, and the ack of message 2 is ignored. So we lower the consumer sequence in the first ack to 1.
+
+// An ack subject has a short form, and a long form that adds a domain and an account. These are the number of tokens in
+// the short form, and the index of the consumer sequence in each form.
 const (
 	shortAckTokens, deliveryInShortAck = 9, 6
 	deliveryInLongAck                  = 8
 )
 
-// VetAcks corrects the acks of the policy all whose message is not pending: it was removed, has used up max_deliver,
-// or came from an earlier life of the consumer. The server takes the consumer sequence of such an ack as its floor,
-// and confirms but ignores all acks up to there. The stores ignore the ack itself. A second call does nothing.
-// corrected is called for each such ack.
+// VetAcks starts correcting acks for messages that are not pending, which the server mishandles under the ack policy
+// all. It calls corrected for each such ack. It does nothing for other ack policies, or if it was called before.
 func (l Ledger) VetAcks(corrected func()) {
+	// The ack queue has a size limit only once a filter is installed.
 	if queue := *consumerAcks.of(l.c); l.Config().AckPolicy == server.AckAll && *ackQueue.limit.of(queue) == 0 {
-		ackQueue.sieve(queue, (&ackDetour{ledger: l, queue: queue, corrected: corrected}).take)
+		ackQueue.setFilter(queue, (&ackCorrector{ledger: l, queue: queue, corrected: corrected}).hold)
 	}
 }
 
-// ackDetour holds acks until it has the consumer's lock, and keeps their order. They arrive in the loop of a
-// connection and under the queue's lock, where nobody may wait for the consumer's.
-type ackDetour struct {
+// An ackCorrector takes acks out of a consumer's ack queue, corrects them, and puts them back in the same order. The
+// correction needs the consumer's lock, so it runs in a separate goroutine: acks arrive in a connection's read loop and
+// under the queue's lock, where we must not wait for the consumer's lock.
+type ackCorrector struct {
 	ledger    Ledger
 	queue     *ipQueue[*jsAckMsg]
 	corrected func()
-	held      []*jsAckMsg // the queue's lock guards it
-	failed    failedJobs  // the consumer's lock guards it
+	held      []*jsAckMsg       // guarded by the queue's lock
+	exhausted exhaustedMessages // guarded by the consumer's lock
 }
 
-func (d *ackDetour) take(ack *jsAckMsg) bool {
+// hold is the queue's filter. It keeps every ack, and the first ack of a batch starts the goroutine for that batch.
+func (d *ackCorrector) hold(ack *jsAckMsg) bool {
 	if d.held = append(d.held, ack); len(d.held) == 1 {
-		go d.ledger.Locked(d.pass)
+		go d.ledger.Locked(d.correctHeld)
 	}
 	return true
 }
 
-func (d *ackDetour) pass(l Ledger) {
+// correctHeld corrects the held acks and hands them to the server. The caller must hold the consumer's lock.
+func (d *ackCorrector) correctHeld(l Ledger) {
 	lock := ackQueue.lock.of(d.queue)
 	lock.Lock()
 	acks := d.held
 	d.held = nil
 	lock.Unlock()
 	if !consumerLeader.of(l.c).Load() {
-		return // the server has dropped its queue too
+		return // the server also drops its queued acks when it stops leading
 	}
 	var highest uint64
 	for _, ack := range acks {
-		if !settles((*ackMsg.of(ack))[max(*ackHeader.of(ack), 0):]) {
+		if !isAck((*ackMsg.of(ack))[max(*ackHeader.of(ack), 0):]) {
 			continue
 		}
-		if seq := d.vet(l, ackSubject.of(ack)); seq < *consumerNextSeq.of(l.c) {
+		if seq := d.correct(l, ackSubject.of(ack)); seq < *consumerNextSeq.of(l.c) {
 			highest = max(highest, seq)
 		}
 	}
-	d.endFailedJobs(l, highest) // last: the server confirms an ack once a replica has applied one of its sequence
+	// Do this after all corrections: the server confirms a client's ack as soon as a replica has applied any ack with
+	// the same sequence.
+	d.ackExhausted(l, highest)
 	ackQueue.deliver(d.queue, acks...)
 }
 
-// vet keeps the consumer sequence of an ack below those of later messages, and tells the stores what it covers.
-// It returns the stream sequence.
-func (d *ackDetour) vet(l Ledger, subject *string) uint64 {
+// correct handles one ack, and returns its stream sequence. If the message is above the ack floor but not pending, it
+// lowers the consumer sequence in the subject below that of every later pending message. If the leader is then going to
+// accept the ack, it also records in the stores an ack of the last pending message that the ack covers.
+func (d *ackCorrector) correct(l Ledger, subject *string) uint64 {
 	seq, delivery, _, _, _ := ackReplyInfo(*subject)
 	if seq <= *l.Floor() && l.Pending()[seq] != nil {
 		l.LowerFloor()
@@ -75,49 +95,51 @@ func (d *ackDetour) vet(l Ledger, subject *string) uint64 {
 		return seq
 	}
 	d.corrected()
-	var covered uint64
+	var lastCovered uint64
 	delivery = min(delivery, *consumerNextDelivery.of(l.c)-1)
 	for other, p := range l.Pending() {
 		if other > seq {
 			delivery = min(delivery, p.Sequence-1)
 		} else {
-			covered = max(covered, other)
+			lastCovered = max(lastCovered, other)
 		}
 	}
 	*subject = withDelivery(*subject, delivery)
-	taken := delivery > *consumerDeliveryFloor.of(l.c) && (seq < *consumerNextSeq.of(l.c) || l.Config().FlowControl)
-	if taken && covered > 0 {
-		l.Ack(l.Pending()[covered].Sequence, covered)
+	accepted := delivery > *consumerDeliveryFloor.of(l.c) && (seq < *consumerNextSeq.of(l.c) || l.Config().FlowControl)
+	if accepted && lastCovered > 0 {
+		l.Ack(l.Pending()[lastCovered].Sequence, lastCovered)
 	}
 	return seq
 }
 
-// endFailedJobs lets an ack cover the messages that have used up max_deliver. An interest stream would keep them.
-func (d *ackDetour) endFailedJobs(l Ledger, upTo uint64) {
+// ackExhausted acks the messages up to the stream sequence upTo that have exhausted max_deliver. They are no longer
+// pending, so a cumulative ack would miss them, and an interest stream would keep them.
+func (d *ackCorrector) ackExhausted(l Ledger, upTo uint64) {
 	if l.Config().MaxDeliver <= 0 {
 		return
 	}
-	failed := d.failed.take(*consumerRedelivered.of(l.c), l.Pending(), *l.Floor(), upTo)
-	for _, seq := range failed {
+	exhausted := d.exhausted.take(*consumerRedelivered.of(l.c), l.Pending(), *l.Floor(), upTo)
+	for _, seq := range exhausted {
 		l.Ack(*consumerDeliveryFloor.of(l.c), seq)
 	}
-	if stream := *consumerStream.of(l.c); len(failed) > 0 && !l.replicated() {
-		go func() { // the stream's lock comes before the consumer's
-			for _, seq := range failed {
+	if stream := *consumerStream.of(l.c); len(exhausted) > 0 && !l.replicated() {
+		go func() { // we hold the consumer's lock, which must not be taken before the stream's
+			for _, seq := range exhausted {
 				ackInStream(stream, l.c, seq)
 			}
 		}()
 	}
 }
 
-// settles reports whether the server takes a body for an ack.
-func settles(body []byte) bool {
-	said := string(body)
-	return said == "" || said == string(server.AckAck) || said == string(server.AckOK) ||
-		strings.HasPrefix(said, string(server.AckNext)) || strings.HasPrefix(said, string(server.AckTerm))
+// isAck reports whether the server treats a message with this body as an ack. That includes +NXT and +TERM, but not a
+// nak or an in-progress notice.
+func isAck(body []byte) bool {
+	text := string(body)
+	return text == "" || text == string(server.AckAck) || text == string(server.AckOK) ||
+		strings.HasPrefix(text, string(server.AckNext)) || strings.HasPrefix(text, string(server.AckTerm))
 }
 
-// withDelivery replaces the consumer sequence in a valid ack subject.
+// withDelivery returns a valid ack subject with its consumer sequence replaced by delivery.
 func withDelivery(subject string, delivery uint64) string {
 	tokens, i := strings.Split(subject, "."), deliveryInLongAck
 	if len(tokens) == shortAckTokens {
@@ -127,25 +149,29 @@ func withDelivery(subject string, delivery uint64) string {
 	return strings.Join(tokens, ".")
 }
 
-// failedJobs finds the messages that have used up max_deliver: a leader counts their redeliveries, and they are not
-// pending. A search goes on where the last one ended, so an ack costs no more than the sequences that it covers.
-type failedJobs struct {
-	counts  map[uint64]uint64 // the server makes a new map for each term, and after a reset
-	cleared uint64            // counts has no failed job up to this sequence
+// exhaustedMessages finds the messages that have exhausted max_deliver: the leader still has a redelivery count for
+// them, but they are not pending. Each search resumes where the previous one ended, so the cost of an ack is limited by
+// the number of sequences that it newly covers.
+type exhaustedMessages struct {
+	counts  map[uint64]uint64 // the map searched last; the server replaces it in each term and after a reset
+	cleared uint64            // counts has no exhausted message up to this sequence
 }
 
-// take removes the failed jobs up to a sequence from counts, and returns them in order.
-func (f *failedJobs) take(counts map[uint64]uint64, pending map[uint64]*server.Pending, floor, upTo uint64) []uint64 {
+// take removes the exhausted messages up to the sequence upTo from counts, and returns their sequences in order.
+// counts, pending and floor are the leader's redelivery counts, pending messages and ack floor.
+func (f *exhaustedMessages) take(counts map[uint64]uint64, pending map[uint64]*server.Pending,
+	floor, upTo uint64) []uint64 {
 	if reflect.ValueOf(counts).UnsafePointer() != reflect.ValueOf(f.counts).UnsafePointer() {
-		*f = failedJobs{counts: counts}
+		*f = exhaustedMessages{counts: counts}
 	}
-	var failed []uint64
+	var exhausted []uint64
 	check := func(seq uint64) {
 		if _, counted := counts[seq]; counted && seq <= upTo && pending[seq] == nil {
-			failed = append(failed, seq)
+			exhausted = append(exhausted, seq)
 			delete(counts, seq)
 		}
 	}
+	// Walk the range of sequences or the map, whichever is smaller.
 	if upTo <= f.cleared+uint64(len(counts)) {
 		for seq := f.cleared + 1; seq <= upTo; seq++ {
 			check(seq)
@@ -154,8 +180,8 @@ func (f *failedJobs) take(counts map[uint64]uint64, pending map[uint64]*server.P
 		for seq := range counts {
 			check(seq)
 		}
-		slices.Sort(failed)
+		slices.Sort(exhausted)
 	}
-	f.cleared = min(max(f.cleared, upTo), floor) // a message above the ack floor can still fail
-	return failed
+	f.cleared = min(max(f.cleared, upTo), floor) // a message above the ack floor may still become exhausted
+	return exhausted
 }

@@ -12,7 +12,7 @@ import (
 func TestFailedJobsAreThoseOfAFullSearch(t *testing.T) {
 	t.Parallel()
 	rng := rand.New(rand.NewPCG(1, 1))
-	var jobs failedJobs
+	var jobs exhaustedMessages
 	for range 200 { // each is a term, or follows a reset
 		const last = 40
 		counts, pending := map[uint64]uint64{}, map[uint64]*server.Pending{}

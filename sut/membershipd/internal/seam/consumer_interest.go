@@ -10,17 +10,23 @@ import (
 	"github.com/nats-io/nuid"
 )
 
-// EndInterestChecks keeps the server from looking for acknowledged messages in this stream. It
-// returns false while the server is doing that. Call [Ledgers.CheckInterest] from then on.
+// This file controls when a stream with interest or work queue retention removes acked messages. Besides removing a
+// message on its ack, the server runs interest checks: each consumer scans the stream for messages that it has acked,
+// starting at its check floor. The server only ever raises that floor.
+
+// EndInterestChecks disables the server's interest checks for this stream, by setting the flag that says that a check
+// is running. It returns false if the flag was already set. After it returns true, the caller must run the checks with
+// [Ledgers.CheckInterest].
 func (m Machine) EndInterestChecks() bool {
-	return streamChecking.of(m.stream).CompareAndSwap(false, true)
+	return streamInterestCheck.of(m.stream).CompareAndSwap(false, true)
 }
 
-// ResumeInterestChecks takes back an EndInterestChecks that has returned true.
-func (m Machine) ResumeInterestChecks() { streamChecking.of(m.stream).Store(false) }
+// ResumeInterestChecks undoes a call of EndInterestChecks that returned true.
+func (m Machine) ResumeInterestChecks() { streamInterestCheck.of(m.stream).Store(false) }
 
-// CheckInterest has each chosen consumer remove the messages that it has acknowledged. It returns a sequence before
-// which no consumer will deliver anything; 0 if there is none.
+// CheckInterest makes each consumer for which choose returns true remove the messages that it has acked. It returns the
+// lowest check floor of all consumers, below which none of them will deliver anything, or 0 if there is no such
+// sequence.
 func (l Ledgers) CheckInterest(state *server.StreamState, choose func(Ledger) bool) (floor uint64, err error) {
 	for i, c := range consumersOf(l.stream) {
 		var chosen bool
@@ -29,18 +35,20 @@ func (l Ledgers) CheckInterest(state *server.StreamState, choose func(Ledger) bo
 			err = errors.Join(err, checkStateForInterest(c, state))
 		}
 		consumerLock.of(c).RLock()
-		if checked := *consumerChecked.of(c); i == 0 || checked < floor {
-			floor = checked
+		if checkFloor := *consumerCheckFloor.of(c); i == 0 || checkFloor < floor {
+			floor = checkFloor
 		}
 		consumerLock.of(c).RUnlock()
 	}
 	return floor, err
 }
 
-// CheckFloor is the sequence at which the next search for acknowledged messages begins.
-func (l Ledger) CheckFloor() *uint64 { return consumerChecked.of(l.c) }
+// CheckFloor returns a pointer to the stream sequence at which the consumer's next interest check begins.
+func (l Ledger) CheckFloor() *uint64 { return consumerCheckFloor.of(l.c) }
 
-// SortByAckFloor sets the order in which the server assigns the consumers of a restored stream.
+// SortByAckFloor sorts the stream's list of consumers by ascending ack floor. The server assigns the consumers of a
+// restored stream in the order of that list. Followers create them one by one, and an interest stream keeps only what
+// its consumers so far need, so the consumer that needs the oldest messages must come first.
 func (l Ledgers) SortByAckFloor() {
 	floors := map[*consumer]uint64{}
 	for _, c := range consumersOf(l.stream) {
@@ -52,27 +60,29 @@ func (l Ledgers) SortByAckFloor() {
 		}
 		consumerLock.of(c).RUnlock()
 	}
-	streamListLock.of(l.stream).Lock()
-	defer streamListLock.of(l.stream).Unlock()
-	slices.SortStableFunc(*streamList.of(l.stream), func(a, b *consumer) int {
+	streamConsumersLock.of(l.stream).Lock()
+	defer streamConsumersLock.of(l.stream).Unlock()
+	slices.SortStableFunc(*streamConsumers.of(l.stream), func(a, b *consumer) int {
 		return cmp.Compare(floors[a], floors[b])
 	})
 }
 
-// StandIn is a consumer of one replica alone, in memory. It delivers nothing, so an interest stream keeps what its
-// filters match. Clients do not see it.
+// A StandIn is a placeholder consumer that makes an interest stream keep the messages that match its filters. It exists
+// only in the memory of one replica, delivers nothing, and is invisible to clients.
 type StandIn struct{ consumer *consumer }
 
-// standInSubject gets no messages.
+// standInSubject is a subject to which nothing is published.
 const standInSubject = "$JS.STANDIN"
 
-// AddStandIn begins at the stream's first message.
+// AddStandIn adds a stand-in with the given filters, starting at the stream's first message.
 //
-// The limits of the stream, the account and the server can refuse a new consumer, or let it expire. So the server
-// does not create this one: it is only an entry in the stream's list, without a goroutine, timer or subscription.
+// A regular consumer would not do, because the limits of the stream, the account or the server can reject it or make it
+// expire. So we bypass the server's creation code: a stand-in is only an entry in the stream's consumer list, with no
+// goroutine, timer or subscription.
 func (m Machine) AddStandIn(filters []string) StandIn { return m.addStandIn(newConsumer(), filters) }
 
-// AddPassiveStandIn keeps all that the replica stores, but does not make it store a message.
+// AddPassiveStandIn adds a stand-in that keeps every message that the replica stores, but does not count as interest
+// when the replica decides whether to store a new message.
 func (m Machine) AddPassiveStandIn() StandIn {
 	c := newConsumer()
 	*consumerSignals.of(c) = []string{standInSubject}
@@ -82,9 +92,9 @@ func (m Machine) AddPassiveStandIn() StandIn {
 func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
 	*consumerName.of(c), *consumerStreamName.of(c) = nuid.Next(), m.Config().Name
 	*consumerConfig.of(c) = server.ConsumerConfig{Direct: true, AckPolicy: server.AckNone, FilterSubjects: filters,
-		DeliverSubject: standInSubject} // a pull consumer would need a queue of requests
+		DeliverSubject: standInSubject} // a pull consumer would need a request queue
 	*consumerDirect.of(c), *consumerNextSeq.of(c), *consumerNextDelivery.of(c) = true, 1, 1
-	consumerLeader.of(c).Store(true) // the server would look for a follower's ack floor in its store
+	consumerLeader.of(c).Store(true) // for a follower, the server would read the ack floor from a store
 	for _, subject := range filters {
 		f := newFilter()
 		*filterSubject.of(f), *filterTokens.of(f) = subject, strings.Split(subject, ".")
@@ -104,18 +114,18 @@ func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
 	return StandIn{c}
 }
 
-// Release lets a stand-in give up the messages that its consumer has delivered, and removes those that are
-// acknowledged by now.
-func (s StandIn) Release(of Ledger, delivered uint64, state *server.StreamState) {
+// Release hands the messages up to the sequence delivered over to the real consumer that the stand-in covers for, and
+// removes those that have been acked in the meantime. The caller must not hold that consumer's lock.
+func (s StandIn) Release(owner Ledger, delivered uint64, state *server.StreamState) {
 	consumerLock.of(s.consumer).Lock()
-	before := *consumerFloor.of(s.consumer)
-	*consumerFloor.of(s.consumer), *consumerChecked.of(s.consumer) = delivered, delivered+1
+	before := *consumerAckFloor.of(s.consumer)
+	*consumerAckFloor.of(s.consumer), *consumerCheckFloor.of(s.consumer) = delivered, delivered+1
 	consumerLock.of(s.consumer).Unlock()
 	if before < delivered {
-		of.Locked(func(l Ledger) { *consumerChecked.of(l.c) = min(*consumerChecked.of(l.c), before+1) })
-		_ = checkStateForInterest(of.c, state) // the periodic check tries again
+		owner.Locked(func(l Ledger) { *consumerCheckFloor.of(l.c) = min(*consumerCheckFloor.of(l.c), before+1) })
+		_ = checkStateForInterest(owner.c, state) // the periodic check retries
 	}
 }
 
-// Delete also removes the messages that no other consumer here needs.
+// Delete removes the stand-in, and the messages that no other consumer on this replica needs.
 func (s StandIn) Delete() error { return deleteWithoutAdvisory(s.consumer) }

@@ -39,7 +39,7 @@ func TestEachLeavesTheListOfConsumersUnlocked(t *testing.T) {
 	m, _ := MachineOf(srv, "$G", "S")
 	var visited []string
 	m.Ledgers().Each("b", func(l Ledger) {
-		if list := streamListLock.of(m.stream); servertest.Eventually(list.TryLock) {
+		if list := streamConsumersLock.of(m.stream); servertest.Eventually(list.TryLock) {
 			visited = append(visited, l.Name())
 			list.Unlock()
 		}

@@ -8,72 +8,84 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Ack is what a worker says of a job: an ack, a nak or another word. It has not reached its consumer yet.
+// This file lets the caller process the acks of an unreplicated work queue in place of the server, so that the removal
+// of an acked message can be part of a Deferral. A job is a message in a work queue.
+
+// An Ack is a client's response to a delivery (an ack, nak, term and so on) that has not reached its consumer yet.
 type Ack struct {
 	to  *consumer
 	msg *jsAckMsg
 }
 
-// DivertAcks offers take each Ack of a consumer with the policy explicit. If take returns true, it must later call
-// [Ack.Finish] or [Ack.Pass]. It must not block, nor call the server. A second call does nothing.
+// DivertAcks calls take for each response to a consumer with the ack policy explicit. If take returns true, the server
+// does not see the response until the caller calls [Ack.Finish] or [Ack.Pass]. take runs under the ack queue's lock, so
+// it must not block or call the server. DivertAcks does nothing for other ack policies, or if it was called before.
 func (l Ledger) DivertAcks(take func(Ack) bool) {
+	// The ack queue has a size limit only once a filter is installed.
 	if queue := *consumerAcks.of(l.c); l.Config().AckPolicy == server.AckExplicit && *ackQueue.limit.of(queue) == 0 {
-		ackQueue.sieve(queue, func(msg *jsAckMsg) bool { return take(Ack{l.c, msg}) })
+		ackQueue.setFilter(queue, func(msg *jsAckMsg) bool { return take(Ack{l.c, msg}) })
 	}
 }
 
-// Job returns the sequence of the message that a plain ack is for, and 0 for any other word.
+// Job returns the stream sequence of the acked message if the response is a plain ack, and 0 otherwise.
 func (a Ack) Job() uint64 {
-	said := (*ackMsg.of(a.msg))[max(*ackHeader.of(a.msg), 0):]
-	if len(said) > 0 && !slices.Equal(said, server.AckAck) {
+	body := (*ackMsg.of(a.msg))[max(*ackHeader.of(a.msg), 0):]
+	if len(body) > 0 && !slices.Equal(body, server.AckAck) {
 		return 0
 	}
 	seq, _, _, _, _ := ackReplyInfo(*ackSubject.of(a.msg))
 	return seq
 }
 
-// Pass leaves it to the server.
+// Pass hands the response to the server.
 func (a Ack) Pass() { ackQueue.deliver(*consumerAcks.of(a.to), a.msg) }
 
-// Finish notes the ack and removes its job from a work queue without a Raft log, while the caller holds
-// [Machine.Writes]. The server then only confirms it. seq is the result of [Ack.Job]. onlyAppends says that
-// [Appender.OnlyAppends] has allowed this removal, within the present [Deferral].
+// Finish records the ack and removes its message from an unreplicated work queue, which leaves only the confirmation to
+// the server. If the ack needs any other handling, Finish passes it to the server unchanged.
+//
+// The caller must hold [Machine.Writes]. seq is the result of [Ack.Job]. onlyAppends says that [Appender.OnlyAppends]
+// has approved this removal within the current [Deferral].
 func (a Ack) Finish(m Machine, seq uint64, onlyAppends bool) {
 	defer a.Pass()
-	noted := false
-	Ledger{a.to}.Locked(func(l Ledger) { noted = l.noteAck(seq) })
-	if !noted {
+	recorded := false
+	Ledger{a.to}.Locked(func(l Ledger) { recorded = l.recordAck(seq) })
+	if !recorded {
 		return
 	}
 	streamLock.of(m.stream).Lock()
 	unwanted := noInterest(m.stream, seq, nil)
 	streamLock.of(m.stream).Unlock()
 	if unwanted {
-		if err := removeJob(m.Store(), seq, onlyAppends); err != nil { // the store keeps an error of its disk
+		// If the removal fails, do not confirm the ack. The store itself records a disk error.
+		if err := removeWithTombstone(m.Store(), seq, onlyAppends); err != nil {
 			*ackReply.of(a.msg) = ""
 		}
 	}
-	*ackMsg.of(a.msg), *ackHeader.of(a.msg) = server.AckProgress, 0 // which means nothing for a finished job
+	// The server confirms an in-progress notice, which has no other effect on a message that is no longer pending.
+	*ackMsg.of(a.msg), *ackHeader.of(a.msg) = server.AckProgress, 0
 }
 
-// removeJob leaves a tombstone in any case. For the only message of a block the server just unlinks the file, which
-// a power failure can undo. It writes one only for the stream's last sequence.
-func removeJob(store server.StreamStore, seq uint64, onlyAppends bool) error {
-	end := OpenAppender(store)
-	recorded := onlyAppends || seq == end.Extent().LastSeq || end.OnlyAppends(Change{Removes: []Removal{{Seq: seq}}})
+// removeWithTombstone removes a message and makes sure that a tombstone records the removal. When the server removes
+// the only message of a block, it just unlinks the file, which a power failure can undo. In that case it writes a
+// tombstone only if the message has the stream's last sequence.
+func removeWithTombstone(store server.StreamStore, seq uint64, onlyAppends bool) error {
+	appender := OpenAppender(store)
+	hasTombstone := onlyAppends || seq == appender.Extent().LastSeq ||
+		appender.OnlyAppends(Change{Removes: []Removal{{Seq: seq}}})
 	switch _, err := store.RemoveMsg(seq); {
 	case IsAbsent(err):
 		return nil
-	case err != nil || recorded:
+	case err != nil || hasTombstone:
 		return err
 	}
-	return errors.Join(end.Tombstone(seq), end.Flush())
+	return errors.Join(appender.Tombstone(seq), appender.Flush())
 }
 
-// noteAck returns false if the server has more to do for this ack, or less.
-func (l Ledger) noteAck(seq uint64) bool {
-	leadsAlone := consumerLeader.of(l.c).Load() && !l.replicated()
-	if !leadsAlone || l.Pending()[seq] == nil || l.Config().SampleFrequency != "" {
+// recordAck applies an ack to the leader's memory and store. It does nothing and returns false unless this replica
+// leads an unreplicated consumer, the message is pending, and ack sampling is off.
+func (l Ledger) recordAck(seq uint64) bool {
+	leadsUnreplicated := consumerLeader.of(l.c).Load() && !l.replicated()
+	if !leadsUnreplicated || l.Pending()[seq] == nil || l.Config().SampleFrequency != "" {
 		return false
 	}
 	l.AckHere(l.Forget(seq).ConsumerSeq, seq)

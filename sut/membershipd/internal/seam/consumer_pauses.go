@@ -82,8 +82,8 @@ func hasOtherReplicas(c *consumer) bool {
 	return node != nil && !OnlyVoter(node)
 }
 
-// OnlyVoter reports whether a Raft member is the only voter of its group. A stream or consumer with one replica has
-// such a group when it begins to scale or move.
+// OnlyVoter reports whether a Raft node is the only voter of its group. A stream or consumer with one replica has such
+// a group when it begins to scale or move.
 func OnlyVoter(node server.RaftNode) bool {
 	if node.ClusterSize() > 1 {
 		return false

@@ -22,13 +22,14 @@ import (
 type savedState struct {
 	state    *server.ConsumerState
 	firstSeq uint64    // of the stream replica at the start of the pause
-	lastAck  time.Time // the consumer's time of its latest ack, at the previous renewal
+	lastAck  time.Time // the time of the consumer's latest ack, as of the previous renewal
 
 	// repairedLead is the quit channel of the leadership whose drop has been undone. The term would not do: a consumer
 	// without a Raft group has term 1, and so may the first leader of its new group.
 	repairedLead chan struct{}
 }
 
+// saveState returns the consumer's stored state if its ack floor leaves a gap below the stream's first sequence.
 func saveState(c *consumer, firstSeq uint64) (saved savedState) {
 	Ledger{c}.Locked(func(l Ledger) {
 		state, err := l.Store().State()
@@ -103,18 +104,19 @@ func (s *savedState) restoreLeader(l Ledger) {
 		return
 	}
 	*consumerPending.of(l.c), *consumerRedelivered.of(l.c) = state.Pending, state.Redelivered
-	*consumerFloor.of(l.c), *consumerDeliveryFloor.of(l.c) = state.AckFloor.Stream, state.AckFloor.Consumer
+	*consumerAckFloor.of(l.c), *consumerDeliveryFloor.of(l.c) = state.AckFloor.Stream, state.AckFloor.Consumer
 	if len(state.Pending) == 0 {
 		return
 	}
-	*consumerDue.of(l.c) = time.Now()
-	if timer := consumerTimer.of(l.c); *timer != nil {
+	*consumerAckTimerEnd.of(l.c) = time.Now()
+	if timer := consumerAckTimer.of(l.c); *timer != nil {
 		(*timer).Reset(0)
 	} else {
 		*timer = time.AfterFunc(0, func() { checkPending(l.c) })
 	}
 }
 
+// withEntry sets m[seq] and returns m, which it allocates if it is nil.
 func withEntry[V any](m map[uint64]V, seq uint64, value V) map[uint64]V {
 	if m == nil {
 		m = map[uint64]V{}

@@ -9,85 +9,92 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Kind says what has happened. The server waits in the call of its logger.
+// This file turns some of the server's log lines into events. The server calls its logger synchronously, so a hook for
+// an event runs at a known point in the server's code, and the server does not take its next step until the hook
+// returns. texts.go lists the lines, and texts_match.go recognizes them.
+
+// Kind identifies what an [Event] reports.
 type Kind int
 
-// The kinds of events.
+// The kinds of events. "Next" describes what the server's goroutine does after the hooks have returned.
 const (
 	noEvent Kind = iota
 
-	RoutesListen     // the meta group runs, and has heard from no other node
+	RoutesListen     // the meta group is running, but has not heard from another node yet
 	RoutesUnverified // the routes' TLS settings skip the standard verification
 	RouteChanges     // a route is about to open or close
-	RouteRefused     // another node has refused the password for routes
-	RouteUnanswered  // the first attempt at a route has found the other node's port closed
+	RouteRefused     // another node has rejected the route password
+	RouteUnanswered  // the first attempt to connect a route found the other node's port closed
 	RouteHungUp      // the other node has closed a route during a write
 
 	StreamOpens      // the starting server has read a stream's metadata, and opens its store next
-	StreamOpened     // it has read the store, and starts the Raft group next
-	StreamStarts     // its Raft group runs, and this goroutine applies the log next
+	StreamOpened     // the server has opened the stream's store, and starts its Raft group next
+	StreamStarts     // the stream's Raft group is running, and this goroutine applies its log next
 	StreamLeads      // this node has won a stream's election
 	StreamFailed     // a replica did not start; the server deletes its Raft log next
 	StreamAwaits     // an interest stream waits for its consumers, and applies its log next
-	StreamLeaderless // a replica lacks messages, and no other leads; repeats every five seconds
+	StreamLeaderless // a replica needs to catch up but has no leader; repeats every five seconds
 
-	RestoreBegins
-	RestoreEnds // the client hears it next
+	RestoreBegins // the server begins to restore a stream from a backup
+	RestoreEnds   // the restore is complete, and the server responds to the client next
 	RestoreFailed
 
-	ConsumerStarts
-	ConsumerLeads    // it chooses its start next
-	ConsumerLeaves   // the server removes its replica next
+	ConsumerStarts   // the consumer's Raft group is running, and this goroutine applies its log next
+	ConsumerLeads    // this node has won a consumer's election, and selects the starting sequence next
+	ConsumerLeaves   // the server removes its replica of the consumer next
 	ConsumerFailed   // a replica did not start; the server deletes its Raft log next
 	ConsumerRetried  // the server asks again for the assignment of a restored consumer
 	ConsumerOrphaned // the server has skipped an assignment, because the stream does not exist
 
-	BadRecord   // the server rebuilds a block next
-	WriteFailed // a store or a Raft group takes no more writes; the server runs on without it
-	DiskFull    // a stream could not store an entry; the server gives JetStream up next
-	Fatal       // the server cannot go on, but does not stop by itself
+	BadRecord   // a block has a corrupt record, and the server rebuilds the block's state next
+	WriteFailed // a store or Raft group accepts no more writes; the server keeps running without it
+	DiskFull    // a stream could not store an entry; the server disables JetStream next
+	Fatal       // the server cannot continue, but does not stop by itself
 )
 
-// An Event has the fields that its line names.
+// An Event is a recognized log line. Only the fields that the line mentions are set.
 type Event struct {
 	Kind                      Kind
 	Account, Stream, Consumer string
-	Group                     string // of Raft
-	Path                      string // of a block
+	Group                     string // name of the Raft group
+	Path                      string // path of a block's file
 	Err                       error
-	Line                      string // as it was logged; not for debug lines
+	Line                      string // the formatted line; empty for debug lines
 }
 
-// Abort ends the server's goroutine, so that it does not take its next step. Its deferred calls run.
-// Later hooks miss the event.
+// Abort ends the server goroutine that logged the event, so that it does not take its next step. The goroutine's
+// deferred calls run, but the remaining hooks do not. Only a hook may call it.
 func (Event) Abort() { runtime.Goexit() }
 
-// Block holds the server's goroutine, with all its locks, until the process ends.
+// Block suspends the server goroutine that logged the event, with all its locks held, until the process exits.
 func (Event) Block() { select {} }
 
-// Events is the logger of one server. It turns some lines into events, because the server has no other hooks.
+// Events is the logger of one server. It forwards the server's log lines, and runs hooks for those that are events.
 type Events struct {
 	Cues Cues
-	// Joining, if set, reports that the other nodes may still be starting. They open their ports later, and close
-	// the routes over which they asked whether they may start. The server calls both an error. It repeats that error
-	// for a port that stays closed.
+	// Joining, if set, reports whether the other nodes may still be starting. Such a node has not opened its port yet,
+	// or closes the route over which it asked whether it may start. The server logs both as errors, which we log as
+	// information while Joining returns true. If a port stays closed, the server's later attempts are still logged as
+	// errors.
 	Joining func() bool
 
 	log   *slog.Logger
 	hooks map[Kind][]func(Event)
-	debug bool // debug lines belong in the log
+	debug bool // whether to log debug lines
 }
 
-// NewEvents writes the server's lines to log.
+// NewEvents returns a logger that writes the server's lines to log.
 func NewEvents(log *slog.Logger) *Events { return &Events{log: log, hooks: map[Kind][]func(Event){}} }
 
-// On adds a hook. Hooks run in the server's goroutine, in the order of these calls. Add all before [Events.Attach].
+// On registers a hook for a kind of event. Hooks run in the server goroutine that logs the line, in the order of
+// registration. Register all hooks before calling [Events.Attach].
 func (e *Events) On(kind Kind, hook func(Event)) { e.hooks[kind] = append(e.hooks[kind], hook) }
 
-// quietDebug has the server call its logger's Debugf. Raft groups prepare their lines only above 0.
+// quietDebug is a value for the server's debug flag. The server calls its logger's Debugf if the flag is not zero, but
+// Raft groups format their debug lines only if it is positive. So -1 gives us the debug events without that cost.
 const quietDebug = -1
 
-// Attach makes e the logger of a server. Debug lines become events in any case, and are logged if debug is set.
+// Attach makes e the server's logger. Debug lines always become events, but are logged only if debug is set.
 func (e *Events) Attach(srv *server.Server, debug bool) error {
 	if err := Resolved(); err != nil {
 		return err
@@ -98,16 +105,16 @@ func (e *Events) Attach(srv *server.Server, debug bool) error {
 	return nil
 }
 
-func (e *Events) send(event Event) {
+func (e *Events) runHooks(event Event) {
 	for _, hook := range e.hooks[event.Kind] {
 		hook(event)
 	}
 }
 
-func (e *Events) logAndSend(level slog.Level, event Event, line string) {
+func (e *Events) logThenRunHooks(level slog.Level, event Event, line string) {
 	e.log.Log(context.Background(), level, line)
 	event.Line = line
-	e.send(event)
+	e.runHooks(event)
 }
 
 // Tracef implements server.Logger.
@@ -116,24 +123,25 @@ func (e *Events) Tracef(format string, v ...any) { e.log.Debug(renderLine(format
 // Debugf implements server.Logger.
 func (e *Events) Debugf(format string, v ...any) {
 	event := matchLine(atDebug, format, v)
-	if event.Kind == ConsumerOrphaned && e.Cues.hear(event.Stream) {
+	// A cue is a line that we provoked ourselves, so it is neither logged nor passed to the hooks.
+	if event.Kind == ConsumerOrphaned && e.Cues.run(event.Stream) {
 		return
 	}
 	if e.debug {
 		e.log.Info(renderLine(format, v), "debug", true)
 	}
-	e.send(event)
+	e.runHooks(event)
 }
 
 // Noticef implements server.Logger.
 func (e *Events) Noticef(format string, v ...any) {
-	e.logAndSend(slog.LevelInfo, matchLine(atNotice, format, v), renderLine(format, v))
+	e.logThenRunHooks(slog.LevelInfo, matchLine(atNotice, format, v), renderLine(format, v))
 }
 
 // Warnf implements server.Logger.
 func (e *Events) Warnf(format string, v ...any) {
 	if event := matchLine(atWarn, format, v); event.Kind != RoutesUnverified { // see certs.UnverifiedRoutes
-		e.logAndSend(slog.LevelWarn, event, renderLine(format, v))
+		e.logThenRunHooks(slog.LevelWarn, event, renderLine(format, v))
 	}
 }
 
@@ -143,20 +151,20 @@ func (e *Events) Errorf(format string, v ...any) {
 	peerClosed := event.Kind == RouteUnanswered || event.Kind == RouteHungUp
 	if peerClosed && e.Joining != nil && e.Joining() {
 		e.log.Info("another node is not up yet", "why", event.Err)
-		e.send(event)
+		e.runHooks(event)
 		return
 	}
-	e.sendAndLog(event, renderLine(format, v))
+	e.runHooksThenLog(event, renderLine(format, v))
 }
 
 // Fatalf implements server.Logger.
 func (e *Events) Fatalf(format string, v ...any) {
-	e.sendAndLog(Event{Kind: Fatal}, renderLine(format, v))
+	e.runHooksThenLog(Event{Kind: Fatal}, renderLine(format, v))
 }
 
-// sendAndLog lets hooks note an error first: the log may be on the disk that has failed.
-func (e *Events) sendAndLog(event Event, line string) {
-	defer e.log.Error(line) // also after Abort
+// runHooksThenLog runs the hooks before it logs an error, because the log may be on the disk that has failed.
+func (e *Events) runHooksThenLog(event Event, line string) {
+	defer e.log.Error(line) // deferred so that it also runs after Abort
 	event.Line = line
-	e.send(event)
+	e.runHooks(event)
 }

@@ -12,42 +12,60 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// missing is what the variables of layout.go did not find. It is complete before main runs.
-var missing []error
+// This file lets the package access private fields of nats-server without copying its struct definitions.
+//
+// Before main runs, each variable in layout.go looks up one field by reflection, checks its type, and records its
+// offset. An access is then pointer arithmetic:
+//
+//	var raftTerm = find[raft, uint64]("term")
+//	term := *raftTerm.of(n) // n.term
+//
+// A release may therefore add or reorder fields. If it removes a field or changes its type, the lookup does not panic:
+// it records the error for Resolved, and yields an offset that must not be used.
 
-// Resolved returns [ErrServer] with all that the embedded server lacks. The package then finds no stream and no Raft
-// group. A node learns that from [Check]; code that also serves a bare server asks here.
+// layoutErrors lists the lookups in layout.go that failed. It is complete before main runs.
+var layoutErrors []error
+
+// Resolved returns nil if the embedded server has all the private fields that this package uses. Otherwise it returns
+// an error that wraps [ErrServer] and lists the differences, and the package's lookups find no stream or Raft group.
+//
+// [Check] includes this check. Code that may run on a server outside a node, without Check, calls Resolved itself.
 func Resolved() error {
-	if len(missing) == 0 {
+	if len(layoutErrors) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has %w", ErrServer, server.VERSION, errors.Join(missing...))
+	return fmt.Errorf("%w: %s has %w", ErrServer, server.VERSION, errors.Join(layoutErrors...))
 }
 
-// opaque has a size, because pointers to empty structs may all be equal.
+// opaque is the underlying type of the placeholders for the server's private types. It is not empty, because pointers
+// to distinct zero-size values may compare equal.
 type opaque struct{ _ byte }
 
-// field is the offset of a T in the server's struct S.
+// A field is the offset of a field of type T in the server's struct S.
 type field[S, T any] uintptr
 
+// of returns the address of the field in p. It takes no lock.
 func (f field[S, T]) of(p *S) *T { return (*T)(unsafe.Add(unsafe.Pointer(p), f)) }
 
-// under reads the field with a lock of the same struct.
+// under returns the value of the field in p, which it reads while holding p's lock for reading.
 func (f field[S, T]) under(lock field[S, sync.RWMutex], p *S) T {
 	lock.of(p).RLock()
 	defer lock.of(p).RUnlock()
 	return *f.of(p)
 }
 
-// pointerIn opens an interface that holds a pointer to the server's S.
+// pointerIn returns the pointer held by the interface value v. It does not check that v points to the server's S.
 func pointerIn[S any](v any) *S { return (*S)(reflect.ValueOf(v).UnsafePointer()) }
 
-// find takes the name of a field, or a path through nested structs such as "first.seq".
+// find looks up a field of type T in the server's S. path is a field name, or a path through nested structs such as
+// "first.seq".
 func find[S, T any](path string) field[S, T] {
 	return field[S, T](locate[S](path, func(t reflect.Type) bool { return standsFor(reflect.TypeFor[T](), t) }).Offset)
 }
 
-func locate[S any](path string, fits func(reflect.Type) bool) reflect.StructField {
+// locate returns the type of the field at path and its offset from the start of the server's S. It adds to layoutErrors
+// if there is no such field, or if typeOK rejects its type.
+func locate[S any](path string, typeOK func(reflect.Type) bool) reflect.StructField {
 	owner := typeOf[S]()
 	at := reflect.StructField{Type: owner}
 	for name := range strings.SplitSeq(path, ".") {
@@ -55,29 +73,30 @@ func locate[S any](path string, fits func(reflect.Type) bool) reflect.StructFiel
 		if at.Type.Kind() == reflect.Struct {
 			next, _ = at.Type.FieldByName(name)
 		}
-		if len(next.Index) != 1 { // the offset of a promoted field is that in another struct
-			missing = append(missing, fmt.Errorf("no field %s.%s", owner.Name(), path))
+		if len(next.Index) != 1 { // missing, or promoted: then its offset is relative to the embedded struct
+			layoutErrors = append(layoutErrors, fmt.Errorf("no field %s.%s", owner.Name(), path))
 			return at
 		}
 		at.Type, at.Offset = next.Type, at.Offset+next.Offset
 	}
-	if !fits(at.Type) {
-		missing = append(missing, fmt.Errorf("another type of %s.%s: %v", owner.Name(), path, at.Type))
+	if !typeOK(at.Type) {
+		layoutErrors = append(layoutErrors, fmt.Errorf("another type of %s.%s: %v", owner.Name(), path, at.Type))
 	}
 	return at
 }
 
+// valueOf returns field f of p as a settable value, even if the field is unexported.
 func valueOf[S any](p *S, f reflect.StructField) reflect.Value {
 	return reflect.NewAt(f.Type, unsafe.Add(unsafe.Pointer(p), f.Offset)).Elem()
 }
 
-// maker returns new for the server's S.
-func maker[S any]() func() *S {
+// allocator returns a function that allocates a zero value of the server's S. new(S) would only allocate a placeholder.
+func allocator[S any]() func() *S {
 	t := typeOf[S]()
 	return func() *S { return (*S)(reflect.New(t).UnsafePointer()) }
 }
 
-// copier returns a function that copies some fields, whatever their types are.
+// copier returns a function that copies the named fields, whatever their types, from one of the server's S to another.
 func copier[S any](names ...string) func(to, from *S) {
 	var fields []reflect.StructField
 	for _, name := range names {
@@ -118,19 +137,21 @@ func (k keys[S]) set(p *S, key string, present bool) {
 	m.SetMapIndex(reflect.ValueOf(key), reflect.Zero(m.Type().Elem()))
 }
 
-// mirrors requires that the server's S has just these fields, with the types of those of M.
-func mirrors[S, M any](names ...string) bool {
+// checkSameLayout checks that the server's S has exactly the named fields, in that order and with the types of M's
+// fields, so that a pointer to one can be used as a pointer to the other. It adds to layoutErrors if not.
+func checkSameLayout[S, M any](names ...string) bool {
 	same := slices.EqualFunc(reflect.VisibleFields(reflect.TypeFor[M]()), reflect.VisibleFields(typeOf[S]()),
 		func(our, their reflect.StructField) bool {
 			return our.Type == their.Type && names[our.Index[0]] == their.Name
 		})
 	if !same {
-		missing = append(missing, fmt.Errorf("other fields in %s than %v", typeOf[S]().Name(), names))
+		layoutErrors = append(layoutErrors, fmt.Errorf("other fields in %s than %v", typeOf[S]().Name(), names))
 	}
 	return same
 }
 
-// standsFor reports whether two types are the same, but for this package's namesakes of private types.
+// standsFor reports whether ours is the same type as theirs once each of this package's placeholders is replaced by the
+// server's type of the same name.
 func standsFor(ours, theirs reflect.Type) bool {
 	if ours == theirs || ours.Kind() != theirs.Kind() {
 		return ours == theirs
@@ -144,22 +165,26 @@ func standsFor(ours, theirs reflect.Type) bool {
 		return slices.EqualFunc(slices.Collect(ours.Ins()), slices.Collect(theirs.Ins()), standsFor) &&
 			slices.EqualFunc(slices.Collect(ours.Outs()), slices.Collect(theirs.Outs()), standsFor)
 	default:
-		return ours.Name() != "" && inServer(ours.PkgPath()) == theirs.PkgPath() && inServer(ours.Name()) == theirs.Name()
+		return ours.Name() != "" && withServerPath(ours.PkgPath()) == theirs.PkgPath() &&
+			withServerPath(ours.Name()) == theirs.Name()
 	}
 }
 
-// inServer replaces this package's path, which is also part of the names of generic types.
-func inServer(name string) string {
+// withServerPath replaces this package's import path in name with the server's. Besides package paths, that applies to
+// the names of generic types, which include the paths of their type arguments.
+func withServerPath(name string) string {
 	return strings.ReplaceAll(name, reflect.TypeFor[opaque]().PkgPath(), reflect.TypeFor[server.Server]().PkgPath())
 }
 
-// typeOf returns the server's type for S, or else S itself, which has none of the fields.
+// typeOf returns the server's type that S stands for. If there is none, it returns S itself, so that lookups of its
+// fields fail.
 //
-// No exported type leads to raft, fileStore or memStore, and an instance needs a store on disk. So it searches the
-// program's table of types, as reflect.PointerTo does.
+// Types such as raft, fileStore and memStore cannot be reached from the fields of any exported type, and creating an
+// instance to inspect would need a store on disk. So typeOf searches the binary's type table by name, as
+// reflect.PointerTo does.
 func typeOf[S any]() reflect.Type {
 	ours := reflect.TypeFor[S]()
-	for _, candidate := range typesByString("*server." + inServer(ours.Name())) {
+	for _, candidate := range typesByString("*server." + withServerPath(ours.Name())) {
 		if t := toType(candidate).Elem(); standsFor(ours, t) {
 			return t
 		}
@@ -167,7 +192,7 @@ func typeOf[S any]() reflect.Type {
 	return ours
 }
 
-// Go keeps these two for linknames: see go.dev/issue/67401.
+// The Go project keeps these two functions available to go:linkname: see go.dev/issue/67401.
 
 //go:linkname typesByString reflect.typesByString
 func typesByString(name string) []unsafe.Pointer

@@ -14,7 +14,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server/thw"
 )
 
-// Each of these stands for the server's private type of the same name. Only pointers to them exist.
+// This file lists the private types and fields of nats-server that the package uses. In each call of find, the string
+// is the server's name for the field, and the variable is ours. See fields.go for how the lookup works.
+
+// Each of these types is a placeholder for the server's private type of the same name, so the names must not change.
+// Only pointers to them are meaningful. To allocate one, see allocator.
 type (
 	appendEntry                 opaque
 	cache                       opaque
@@ -56,7 +60,8 @@ type (
 	subscription                opaque
 )
 
-// These have the fields of their namesakes. See mirrors, and TestServerHasMirroredStructs.
+// These types have the same memory layout as the server's types of the same name. checkSameLayout verifies that for
+// ddentry, and TestServerHasMirroredStructs for the other two.
 type (
 	ddentry  MsgID
 	snapshot RaftSnapshot
@@ -68,22 +73,22 @@ type (
 
 // The server.
 var (
-	serverLock        = find[server.Server, sync.RWMutex]("mu")
-	serverInfo        = find[server.Server, server.Info]("info")
-	serverJS          = find[server.Server, atomic.Pointer[jetStream]]("js")
-	serverDebug       = find[server.Server, int32]("logging.debug")
-	serverQueues      = find[server.Server, sync.Map]("ipQueues")
-	serverDisk        = find[server.Server, *diskIOSemaphore]("dios")
-	serverGroupsLock  = find[server.Server, sync.RWMutex]("rnMu")
-	serverGroups      = find[server.Server, map[string]server.RaftNode]("raftNodes")
-	serverRoutes      = find[server.Server, map[string][]*client]("routes")
-	serverPoolSize    = find[server.Server, int]("routesPoolSize")
-	serverListener    = find[server.Server, net.Listener]("listener")
-	serverLoopEnded   = find[server.Server, chan bool]("done")
-	serverRoutePort   = find[server.Server, net.Listener]("routeListener")
-	serverLeafPort    = find[server.Server, net.Listener]("leafNodeListener")
-	serverMonitorPort = find[server.Server, net.Listener]("http")
-	serverWebsockets  = find[server.Server, []string]("websocket.connectURLs")
+	serverLock          = find[server.Server, sync.RWMutex]("mu")
+	serverInfo          = find[server.Server, server.Info]("info")
+	serverJS            = find[server.Server, atomic.Pointer[jetStream]]("js")
+	serverDebug         = find[server.Server, int32]("logging.debug")
+	serverQueues        = find[server.Server, sync.Map]("ipQueues")
+	serverDisk          = find[server.Server, *diskIOSemaphore]("dios")
+	serverGroupsLock    = find[server.Server, sync.RWMutex]("rnMu")
+	serverGroups        = find[server.Server, map[string]server.RaftNode]("raftNodes")
+	serverRoutes        = find[server.Server, map[string][]*client]("routes")
+	serverPoolSize      = find[server.Server, int]("routesPoolSize")
+	serverListener      = find[server.Server, net.Listener]("listener")
+	serverLoopDone      = find[server.Server, chan bool]("done")
+	serverRouteListener = find[server.Server, net.Listener]("routeListener")
+	serverLeafListener  = find[server.Server, net.Listener]("leafNodeListener")
+	serverHTTPListener  = find[server.Server, net.Listener]("http")
+	serverWebsockets    = find[server.Server, []string]("websocket.connectURLs")
 
 	sendQueue   = findQueue[*pubMsg]()
 	sendClient  = find[pubMsg, *client]("c")
@@ -94,15 +99,15 @@ var (
 // Connections and subscriptions.
 var (
 	clientType       = typeOf[client]()
-	newClient        = maker[client]()
+	newClient        = allocator[client]()
 	copyRequest      = copier[client]("srv", "kind", "parseState")
 	copyPermissions  = copier[client]("perms", "darray")
 	clientLock       = find[client, sync.RWMutex]("mu")
 	clientID         = find[client, uint64]("cid")
 	clientServer     = find[client, *server.Server]("srv")
 	clientAccount    = find[client, *server.Account]("acc")
-	clientReceived   = find[client, time.Time]("lastIn")
-	clientRTT        = find[client, time.Duration]("rtt") // each pong sets it
+	clientLastIn     = find[client, time.Time]("lastIn")
+	clientRTT        = find[client, time.Duration]("rtt") // updated by each pong
 	clientPingsOut   = find[client, int]("ping.out")
 	clientReplies    = find[client, map[string]*resp]("replies")
 	clientMaxSubs    = find[client, int32]("msubs")
@@ -110,17 +115,17 @@ var (
 	clientMaxPending = find[client, int64]("out.mp")
 	clientPending    = find[client, int64]("out.pb")
 	clientSubs       = find[client, map[string]*subscription]("subs")
-	clientSocket     = find[client, net.Conn]("nc") // nil once the buffers are free
+	clientSocket     = find[client, net.Conn]("nc") // nil once the client's buffers are freed
 
-	newSubscription = maker[subscription]()
-	subSubject      = find[subscription, []byte]("subject")
-	subHandler      = find[subscription, apiHandler]("icb")
-	sublistRoot     = find[server.Sublist, *level]("root")
-	levelLiterals   = find[level, map[string]*node]("nodes")
-	levelAnyToken   = find[level, *node]("pwc")
-	levelAnyRest    = find[level, *node]("fwc")
-	nodeNext        = find[node, *level]("next")
-	nodeSubs        = find[node, map[*subscription]struct{}]("psubs")
+	newSubscription      = allocator[subscription]()
+	subSubject           = find[subscription, []byte]("subject")
+	subHandler           = find[subscription, apiHandler]("icb")
+	sublistRoot          = find[server.Sublist, *level]("root")
+	levelLiterals        = find[level, map[string]*node]("nodes")
+	levelPartialWildcard = find[level, *node]("pwc")
+	levelFullWildcard    = find[level, *node]("fwc")
+	nodeNext             = find[node, *level]("next")
+	nodeSubs             = find[node, map[*subscription]struct{}]("psubs")
 )
 
 // JetStream, and the assignments of streams (sa) and consumers (ca).
@@ -156,38 +161,38 @@ var (
 	groupNode      = find[raftGroup, server.RaftNode]("node")
 )
 
-// A member of a Raft group.
+// A Raft node.
 var (
-	raftLock       = find[raft, sync.RWMutex]("RWMutex")
-	raftAccount    = find[raft, string]("accName")
-	raftStorage    = find[raft, server.StorageType]("wtype")
-	raftLeader     = find[raft, string]("leader")
-	raftVote       = find[raft, string]("vote")
-	raftTerm       = find[raft, uint64]("term")
-	raftLastTerm   = find[raft, uint64]("pterm")
-	raftLastIndex  = find[raft, uint64]("pindex")
-	raftCommit     = find[raft, uint64]("commit")
-	raftProcessed  = find[raft, uint64]("processed")
-	raftHeldCommit = find[raft, uint64]("hcommit")  // while it is paused
-	raftCompacted  = find[raft, uint64]("papplied") // the index of its snapshot
-	raftGoal       = find[raft, uint64]("hcindex")  // where the leader was when it caught up
-	raftSize       = find[raft, int]("csz")
-	raftQuorum     = find[raft, int]("qn")
-	raftObserver   = find[raft, bool]("observer")
-	raftScaleUp    = find[raft, bool]("scaleUp")
-	raftPaused     = find[raft, bool]("paused")
-	raftPreferred  = find[raft, bool]("maybeLeader")
-	raftFounding   = find[raft, bool]("initializing")
-	raftActive     = find[raft, time.Time]("active")
-	raftQuorumLost = find[raft, time.Time]("llqrt")
-	raftCatchup    = find[raft, *catchupState]("catchup")
-	raftPeers      = find[raft, map[string]*lps]("peers")
-	raftChange     = find[raft, *membChange]("membChange") // until it is committed
-	raftProposals  = find[raft, *ipQueue[*proposedEntry]]("prop")
-	raftApplyQueue = find[raft, *ipQueue[*server.CommittedEntry]]("apply")
+	raftLock          = find[raft, sync.RWMutex]("RWMutex")
+	raftAccount       = find[raft, string]("accName")
+	raftStorage       = find[raft, server.StorageType]("wtype")
+	raftLeader        = find[raft, string]("leader")
+	raftVote          = find[raft, string]("vote")
+	raftTerm          = find[raft, uint64]("term")
+	raftLastTerm      = find[raft, uint64]("pterm")
+	raftLastIndex     = find[raft, uint64]("pindex")
+	raftCommit        = find[raft, uint64]("commit")
+	raftProcessed     = find[raft, uint64]("processed")
+	raftPausedCommit  = find[raft, uint64]("hcommit")  // commit index while applying is paused
+	raftSnapshotIndex = find[raft, uint64]("papplied") // index of the last snapshot
+	raftCatchupGoal   = find[raft, uint64]("hcindex")  // leader's last index at first contact in a term
+	raftSize          = find[raft, int]("csz")
+	raftQuorum        = find[raft, int]("qn")
+	raftObserver      = find[raft, bool]("observer")
+	raftScaleUp       = find[raft, bool]("scaleUp")
+	raftPaused        = find[raft, bool]("paused")
+	raftPreferred     = find[raft, bool]("maybeLeader")
+	raftInitializing  = find[raft, bool]("initializing")
+	raftActive        = find[raft, time.Time]("active")
+	raftQuorumLostAt  = find[raft, time.Time]("llqrt")
+	raftCatchup       = find[raft, *catchupState]("catchup")
+	raftPeers         = find[raft, map[string]*lps]("peers")
+	raftMemberChange  = find[raft, *membChange]("membChange") // the uncommitted membership change
+	raftProposals     = find[raft, *ipQueue[*proposedEntry]]("prop")
+	raftApplyQueue    = find[raft, *ipQueue[*server.CommittedEntry]]("apply")
 
-	newPeer           = maker[lps]()
-	peerHeard         = find[lps, time.Time]("ts")
+	newPeer           = allocator[lps]()
+	peerLastHeard     = find[lps, time.Time]("ts")
 	peerIndex         = find[lps, uint64]("li")
 	changedPeer       = find[membChange, string]("peer")
 	catchupIndex      = find[catchupState, uint64]("pindex")
@@ -196,55 +201,55 @@ var (
 	entryParts        = find[appendEntry, []*server.Entry]("entries")
 	applyQueue        = findQueue[*server.CommittedEntry]()
 	proposalQueue     = findQueue[*proposedEntry]()
-	newProposal       = maker[proposedEntry]()
+	newProposal       = allocator[proposedEntry]()
 	copyProposal      = copier[proposedEntry]("reply", "term")
 	proposalEntry     = find[proposedEntry, *server.Entry]("Entry")
 )
 
 // A stream.
 var (
-	streamLock         = find[stream, sync.RWMutex]("mu")
-	streamWrites       = find[stream, sync.RWMutex]("writeMu")
-	streamIsolation    = find[stream, sync.RWMutex]("isolateMu")
-	streamServer       = find[stream, *server.Server]("srv")
-	streamAccount      = find[stream, *server.Account]("acc")
-	streamJS           = find[stream, *jetStream]("js")
-	streamAssigned     = find[stream, *streamAssignment]("sa")
-	streamRaft         = find[stream, server.RaftNode]("node")
-	streamStore        = find[stream, server.StreamStore]("store")
-	streamLastSeq      = find[stream, uint64]("lseq")
-	streamClosed       = find[stream, atomic.Bool]("closed")
-	streamCopies       = find[stream, atomic.Bool]("catchup")
-	streamChecking     = find[stream, atomic.Bool]("cisrun") // for acknowledged messages
-	streamRuns         = find[stream, bool]("inMonitor")
-	streamQuit         = find[stream, chan struct{}]("qch")
-	streamMonitorQuit  = find[stream, chan struct{}]("mqch")
-	streamConfigLock   = find[stream, sync.RWMutex]("cfgMu")
-	streamConfig       = find[stream, server.StreamConfig]("cfg")
-	streamListLock     = find[stream, sync.RWMutex]("clsMu")
-	streamList         = find[stream, []*consumer]("cList")
-	streamByFilter     = find[stream, *gsl.GenericSublist[*consumer]]("csl")
-	streamProposalLock = find[stream, sync.Mutex]("clMu")
-	streamProposed     = find[stream, map[string]*inflightSubjectRunningTotal]("inflight")
-	streamProposalSeq  = find[stream, uint64]("clseq") // equals lseq + clfs once all proposals are applied
-	streamTerm         = find[stream, uint64]("term")
-	streamRefusals     = find[stream, uint64]("clfs") // publishes that got no sequence
-	streamIDLock       = find[stream, sync.Mutex]("ddMu")
-	streamIDs          = find[stream, []*ddentry]("ddarr")
-	streamNextID       = find[stream, int]("ddindex")
-	streamIDTimer      = find[stream, *time.Timer]("ddtmr")
-	streamPreAcks      = find[stream, map[uint64]map[*consumer]struct{}]("preAcks")
-	streamIn           = find[stream, *ipQueue[*inMsg]]("msgs")
-	streamOut          = find[stream, *jsOutQ]("outq")
-	streamMirror       = find[stream, *sourceInfo]("mirror")
-	streamSources      = find[stream, map[string]*sourceInfo]("sources")
-	streamSourceDelay  = find[stream, *time.Timer]("sourcesConsumerSetup")
-	streamDirectGets   = []field[stream, *subscription]{
+	streamLock           = find[stream, sync.RWMutex]("mu")
+	streamWrites         = find[stream, sync.RWMutex]("writeMu")
+	streamIsolation      = find[stream, sync.RWMutex]("isolateMu")
+	streamServer         = find[stream, *server.Server]("srv")
+	streamAccount        = find[stream, *server.Account]("acc")
+	streamJS             = find[stream, *jetStream]("js")
+	streamAssigned       = find[stream, *streamAssignment]("sa")
+	streamRaft           = find[stream, server.RaftNode]("node")
+	streamStore          = find[stream, server.StreamStore]("store")
+	streamLastSeq        = find[stream, uint64]("lseq")
+	streamClosed         = find[stream, atomic.Bool]("closed")
+	streamCatchingUp     = find[stream, atomic.Bool]("catchup")
+	streamInterestCheck  = find[stream, atomic.Bool]("cisrun") // an interest check is running
+	streamMonitorRunning = find[stream, bool]("inMonitor")
+	streamQuit           = find[stream, chan struct{}]("qch")
+	streamMonitorQuit    = find[stream, chan struct{}]("mqch")
+	streamConfigLock     = find[stream, sync.RWMutex]("cfgMu")
+	streamConfig         = find[stream, server.StreamConfig]("cfg")
+	streamConsumersLock  = find[stream, sync.RWMutex]("clsMu")
+	streamConsumers      = find[stream, []*consumer]("cList")
+	streamByFilter       = find[stream, *gsl.GenericSublist[*consumer]]("csl")
+	streamProposalLock   = find[stream, sync.Mutex]("clMu")
+	streamInflight       = find[stream, map[string]*inflightSubjectRunningTotal]("inflight")
+	streamProposalSeq    = find[stream, uint64]("clseq") // lseq + clfs once all proposals are applied
+	streamTerm           = find[stream, uint64]("term")
+	streamFailedSeqs     = find[stream, uint64]("clfs") // proposed publishes that got no sequence
+	streamIDLock         = find[stream, sync.Mutex]("ddMu")
+	streamIDs            = find[stream, []*ddentry]("ddarr")
+	streamNextID         = find[stream, int]("ddindex")
+	streamIDTimer        = find[stream, *time.Timer]("ddtmr")
+	streamPreAcks        = find[stream, map[uint64]map[*consumer]struct{}]("preAcks")
+	streamIn             = find[stream, *ipQueue[*inMsg]]("msgs")
+	streamOut            = find[stream, *jsOutQ]("outq")
+	streamMirror         = find[stream, *sourceInfo]("mirror")
+	streamSources        = find[stream, map[string]*sourceInfo]("sources")
+	streamSourceDelay    = find[stream, *time.Timer]("sourcesConsumerSetup")
+	streamDirectGets     = []field[stream, *subscription]{
 		find[stream, *subscription]("directSub"), find[stream, *subscription]("lastBySub"),
 		find[stream, *subscription]("mirrorDirectSub"), find[stream, *subscription]("mirrorLastBySub")}
 
 	inQueue        = findQueue[*inMsg]()
-	newInMsg       = maker[inMsg]()
+	newInMsg       = allocator[inMsg]()
 	inTrace        = find[inMsg, *msgTrace]("mt")
 	inSubject      = find[inMsg, string]("subj")
 	inReply        = find[inMsg, string]("rply")
@@ -253,7 +258,7 @@ var (
 	inSeq          = find[inMsg, uint64]("seq")
 	outQueue       = findQueue[*jsPubMsg]()
 	outItems       = find[jsOutQ, *ipQueue[*jsPubMsg]]("ipQueue")
-	newOutMsg      = maker[jsPubMsg]()
+	newOutMsg      = allocator[jsPubMsg]()
 	outSubject     = find[jsPubMsg, string]("dsubj")
 	outHeader      = find[jsPubMsg, []byte]("StoreMsg.hdr")
 	outReply       = find[jsPubMsg, string]("reply")
@@ -263,13 +268,13 @@ var (
 	sourceDelivery = find[sourceInfo, uint64]("dseq")
 	sourceKey      = find[server.StreamSource, string]("iname")
 
-	_ = mirrors[ddentry, MsgID]("id", "seq", "ts")
-	_ = mirrors[server.StoreMsg, Message]("subj", "hdr", "msg", "buf", "seq", "ts")
+	_ = checkSameLayout[ddentry, MsgID]("id", "seq", "ts")
+	_ = checkSameLayout[server.StoreMsg, Message]("subj", "hdr", "msg", "buf", "seq", "ts")
 )
 
 // A consumer.
 var (
-	newConsumer           = maker[consumer]()
+	newConsumer           = allocator[consumer]()
 	consumerLock          = find[consumer, sync.RWMutex]("mu")
 	consumerName          = find[consumer, string]("name")
 	consumerServer        = find[consumer, *server.Server]("srv")
@@ -288,14 +293,14 @@ var (
 	consumerTerm          = find[consumer, uint64]("term")
 	consumerNextSeq       = find[consumer, uint64]("sseq")
 	consumerNextDelivery  = find[consumer, uint64]("dseq")
-	consumerFloor         = find[consumer, uint64]("asflr")
+	consumerAckFloor      = find[consumer, uint64]("asflr")
 	consumerDeliveryFloor = find[consumer, uint64]("adflr")
-	consumerChecked       = find[consumer, uint64]("chkflr")
-	consumerUndelivered   = find[consumer, int64]("npc")
+	consumerCheckFloor    = find[consumer, uint64]("chkflr")
+	consumerNumPending    = find[consumer, int64]("npc")
 	consumerPending       = find[consumer, map[uint64]*server.Pending]("pending")
 	consumerRedelivered   = find[consumer, map[uint64]uint64]("rdc")
-	consumerTimer         = find[consumer, *time.Timer]("ptmr")
-	consumerDue           = find[consumer, time.Time]("ptmrEnd")
+	consumerAckTimer      = find[consumer, *time.Timer]("ptmr")
+	consumerAckTimerEnd   = find[consumer, time.Time]("ptmrEnd")
 	consumerQuit          = find[consumer, chan struct{}]("qch")
 	consumerLastAck       = find[consumer, time.Time]("lat")
 	consumerSignals       = find[consumer, []string]("sigSubs")
@@ -310,7 +315,7 @@ var (
 	stateCipher = find[consumerFileStore, cipher.AEAD]("aek")
 	statePath   = find[consumerFileStore, string]("ifn")
 
-	newFilter      = maker[subjectFilter]()
+	newFilter      = allocator[subjectFilter]()
 	filterSubject  = find[subjectFilter, string]("subject")
 	filterTokens   = find[subjectFilter, []string]("tokenizedSubject")
 	filterWildcard = find[subjectFilter, bool]("hasWildcard")
@@ -338,7 +343,7 @@ var (
 	filesByNumber     = find[fileStore, map[uint32]*msgBlock]("bim")
 	filesClosed       = find[fileStore, atomic.Bool]("closed")
 	filesWriteErr     = find[fileStore, error]("werr")
-	filesChanges      = find[fileStore, int]("dirty") // since the last index
+	filesChanges      = find[fileStore, int]("dirty") // changes since the index was written
 	filesIndexLock    = find[fileStore, sync.Mutex]("wfsmu")
 	filesExpiring     = find[fileStore, bool]("ageChkRun")
 	filesSyncLock     = find[fileStore, sync.Mutex]("syncMu")
@@ -346,10 +351,10 @@ var (
 	filesSyncOnFlush  = find[fileStore, atomic.Bool]("syncOnFlush")
 	filesSyncTimer    = find[fileStore, *time.Timer]("syncTmr")
 	filesFlushInPlace = find[fileStore, bool]("fip")
-	filesFirstMoved   = find[fileStore, bool]("firstMoved") // since the last sync
+	filesFirstMoved   = find[fileStore, bool]("firstMoved") // the first sequence changed since the last sync
 	filesTTLs         = find[fileStore, *thw.HashWheel]("ttls")
 	filesDisk         = find[fileStore, *diskIOSemaphore]("dios")
-	newSemaphore      = maker[diskIOSemaphore]()
+	newSemaphore      = allocator[diskIOSemaphore]()
 	semaphoreTokens   = find[diskIOSemaphore, chan struct{}]("ch")
 
 	memoryTTLs         = find[memStore, *thw.HashWheel]("ttls")
@@ -359,40 +364,42 @@ var (
 	schedulesBySubject = find[server.MsgScheduling, map[string]*server.MsgSchedule]("schedules")
 	schedulesBySeq     = find[server.MsgScheduling, map[uint64]string]("seqToSubj")
 
-	blockLock        = find[msgBlock, sync.RWMutex]("mu")
-	blockNumber      = find[msgBlock, uint32]("index")
-	blockFirst       = find[msgBlock, uint64]("first.seq")
-	blockLast        = find[msgBlock, uint64]("last.seq")
-	blockLastTime    = find[msgBlock, int64]("last.ts")
-	blockAppended    = find[msgBlock, int64]("lwts") // the time of the last append
-	blockMsgs        = find[msgBlock, uint64]("msgs")
-	blockBytes       = find[msgBlock, uint64]("bytes")
-	blockFileSize    = find[msgBlock, uint64]("rbytes")
-	blockCompacted   = find[msgBlock, uint64]("cbytes") // its bytes after the last compaction
-	blockNoCompact   = find[msgBlock, bool]("noCompact")
-	blockPath        = find[msgBlock, string]("mfn")
-	blockKeyPath     = find[msgBlock, string]("kfn")
-	blockFile        = find[msgBlock, *os.File]("mfd")
-	blockCache       = find[msgBlock, *cache]("cache")
-	blockCacheTimer  = find[msgBlock, *time.Timer]("ctmr")
-	blockLoadedAt    = find[msgBlock, int64]("llts")
-	blockSearchedAt  = find[msgBlock, int64]("lsts")
-	blockSubjects    = find[msgBlock, *stree.SubjectTree[server.SimpleState]]("fss")
-	blockFlusher     = find[msgBlock, bool]("flusher")
-	blockQuitFlusher = find[msgBlock, chan struct{}]("qch")
-	blockClosed      = find[msgBlock, bool]("closed")
-	blockWriteErr    = find[msgBlock, error]("werr")
+	blockLock           = find[msgBlock, sync.RWMutex]("mu")
+	blockNumber         = find[msgBlock, uint32]("index")
+	blockFirst          = find[msgBlock, uint64]("first.seq")
+	blockLast           = find[msgBlock, uint64]("last.seq")
+	blockLastTime       = find[msgBlock, int64]("last.ts")
+	blockLastWrite      = find[msgBlock, int64]("lwts") // time of the last append
+	blockMsgs           = find[msgBlock, uint64]("msgs")
+	blockBytes          = find[msgBlock, uint64]("bytes") // live bytes, without removed messages and tombstones
+	blockFileSize       = find[msgBlock, uint64]("rbytes")
+	blockCompactedBytes = find[msgBlock, uint64]("cbytes") // live bytes after the last compaction
+	blockNoCompact      = find[msgBlock, bool]("noCompact")
+	blockPath           = find[msgBlock, string]("mfn")
+	blockKeyPath        = find[msgBlock, string]("kfn")
+	blockFile           = find[msgBlock, *os.File]("mfd")
+	blockCache          = find[msgBlock, *cache]("cache")
+	blockCacheTimer     = find[msgBlock, *time.Timer]("ctmr")
+	blockLoadedAt       = find[msgBlock, int64]("llts")
+	blockSearchedAt     = find[msgBlock, int64]("lsts")
+	blockSubjects       = find[msgBlock, *stree.SubjectTree[server.SimpleState]]("fss")
+	blockFlusher        = find[msgBlock, bool]("flusher")
+	blockQuitFlusher    = find[msgBlock, chan struct{}]("qch")
+	blockClosed         = find[msgBlock, bool]("closed")
+	blockWriteErr       = find[msgBlock, error]("werr")
 )
 
+// findQueue looks up the fields of the server's ipQueue[T].
 func findQueue[T any]() queueLayout[T] {
 	return queueLayout[T]{
 		lock: find[ipQueue[T], sync.Mutex]("Mutex"), wake: find[ipQueue[T], chan struct{}]("ch"),
-		measure: find[ipQueue[T], func(T) uint64]("ipQueueOpts.calc"), size: find[ipQueue[T], uint64]("sz"),
+		sizeFunc: find[ipQueue[T], func(T) uint64]("ipQueueOpts.calc"), size: find[ipQueue[T], uint64]("sz"),
 		limit: find[ipQueue[T], uint64]("ipQueueOpts.msz"), items: find[ipQueue[T], []T]("elts"),
-		taken: find[ipQueue[T], int]("pos"), inProgress: find[ipQueue[T], int64]("inprogress"),
+		popped: find[ipQueue[T], int]("pos"), inProgress: find[ipQueue[T], int64]("inprogress"),
 	}
 }
 
+// findStore looks up the fields that fileStore and memStore have in common, and returns an accessor for them.
 func findStore[S any]() func(*S) storeFields {
 	lock, updated := find[S, sync.RWMutex]("mu"), find[S, server.StorageUpdateHandler]("scb")
 	remove, publish := find[S, server.StorageRemoveMsgHandler]("rmcb"), find[S, func(*inMsg)]("pmsgcb")

@@ -8,14 +8,19 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The private functions and variables of nats-server, sorted by receiver and name. The linker fails if a function is
-// missing, but compares no types. TestServerMatchesLinknames does that.
+// This file declares the private functions and variables of nats-server that the package uses, sorted by the server's
+// receiver type and name. A method takes its receiver as the first parameter. See the server's source for what each
+// function does and which locks it needs.
+//
+// The linker fails if a function is missing, but it does not compare types, and a call with the wrong signature
+// corrupts memory. TestServerMatchesLinknames compares them. After adding or removing a target, run TestServerDigests
+// with -args -record on each tested release.
 
 //go:linkname ackReplyInfo github.com/nats-io/nats-server/v2/server.ackReplyInfo
 func ackReplyInfo(subject string) (seq, delivery, count uint64, at int64, pending uint64)
 
-//go:linkname consumerStateOf github.com/nats-io/nats-server/v2/server.decodeConsumerState
-func consumerStateOf(encoded []byte) (*server.ConsumerState, error)
+//go:linkname decodeConsumerState github.com/nats-io/nats-server/v2/server.decodeConsumerState
+func decodeConsumerState(encoded []byte) (*server.ConsumerState, error)
 
 //go:linkname decodeStreamMsg github.com/nats-io/nats-server/v2/server.decodeStreamMsg
 func decodeStreamMsg(b []byte) (subject, reply string, hdr, msg []byte, lseq uint64, ts int64, sourced bool, err error)
@@ -35,8 +40,8 @@ func encodeStreamMsg(subject, reply string, header, body []byte, seq uint64, ts 
 //go:linkname encodeUpdateStreamAssignment github.com/nats-io/nats-server/v2/server.encodeUpdateStreamAssignment
 func encodeUpdateStreamAssignment(sa *streamAssignment) []byte
 
-//go:linkname errDeleted github.com/nats-io/nats-server/v2/server.errDeletedMsg
-var errDeleted error
+//go:linkname errDeletedMsg github.com/nats-io/nats-server/v2/server.errDeletedMsg
+var errDeletedMsg error
 
 //go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
 func getMessageTTL(header []byte) (int64, error)
@@ -50,13 +55,13 @@ func sliceHeader(name string, header []byte) []byte
 //go:linkname srcConsumerWaitTime github.com/nats-io/nats-server/v2/server.srcConsumerWaitTime
 var srcConsumerWaitTime time.Duration
 
-// ValidateOptions returns why a server would not start with the options.
+// ValidateOptions returns the error, if any, for which a server would refuse to start with these options.
 //
 //go:linkname ValidateOptions github.com/nats-io/nats-server/v2/server.validateOptions
 func ValidateOptions(o *server.Options) error
 
-//go:linkname checkConsumerEdit github.com/nats-io/nats-server/v2/server.(*Account).checkNewConsumerConfig
-func checkConsumerEdit(account *server.Account, from, to *server.ConsumerConfig) error
+//go:linkname checkNewConsumerConfig github.com/nats-io/nats-server/v2/server.(*Account).checkNewConsumerConfig
+func checkNewConsumerConfig(account *server.Account, from, to *server.ConsumerConfig) error
 
 //go:linkname lookupStream github.com/nats-io/nats-server/v2/server.(*Account).lookupStream
 func lookupStream(account *server.Account, name string) (*stream, error)
@@ -85,11 +90,11 @@ func deleteWithoutAdvisory(consumer *consumer) error
 //go:linkname consumerWriteErr github.com/nats-io/nats-server/v2/server.(*consumer).getWriteErr
 func consumerWriteErr(consumer *consumer) error
 
-//go:linkname memberConsumerMigrates github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
-func memberConsumerMigrates(consumer *consumer) bool
+//go:linkname consumerIsMigrating github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
+func consumerIsMigrating(consumer *consumer) bool
 
-//go:linkname consumerRuns github.com/nats-io/nats-server/v2/server.(*consumer).isMonitorRunning
-func consumerRuns(consumer *consumer) bool
+//go:linkname consumerMonitorRunning github.com/nats-io/nats-server/v2/server.(*consumer).isMonitorRunning
+func consumerMonitorRunning(consumer *consumer) bool
 
 //go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
 func moveAckFloor(consumer *consumer, delivery, seq uint64)
@@ -103,8 +108,8 @@ func proposeToConsumer(consumer *consumer, entry []byte)
 //go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
 func removeFromRedeliverQueue(consumer *consumer, seq uint64) bool
 
-//go:linkname selectStart github.com/nats-io/nats-server/v2/server.(*consumer).selectStartingSeqNo
-func selectStart(consumer *consumer) error
+//go:linkname selectStartingSeqNo github.com/nats-io/nats-server/v2/server.(*consumer).selectStartingSeqNo
+func selectStartingSeqNo(consumer *consumer) error
 
 //go:linkname sendConsumerAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).sendAdvisory
 func sendConsumerAdvisory(consumer *consumer, subject string, advisory any)
@@ -112,8 +117,8 @@ func sendConsumerAdvisory(consumer *consumer, subject string, advisory any)
 //go:linkname signalNewMessages github.com/nats-io/nats-server/v2/server.(*consumer).signalNewMessages
 func signalNewMessages(consumer *consumer)
 
-//go:linkname haltConsumer github.com/nats-io/nats-server/v2/server.(*consumer).stop
-func haltConsumer(consumer *consumer) error
+//go:linkname stopConsumer github.com/nats-io/nats-server/v2/server.(*consumer).stop
+func stopConsumer(consumer *consumer) error
 
 //go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
 func streamNumPending(consumer *consumer) (uint64, error)
@@ -133,8 +138,8 @@ func enforceBytesLimit(store *fileStore) error
 //go:linkname enforceMsgLimit github.com/nats-io/nats-server/v2/server.(*fileStore).enforceMsgLimit
 func enforceMsgLimit(store *fileStore) error
 
-//go:linkname expireStored github.com/nats-io/nats-server/v2/server.(*fileStore).expireMsgs
-func expireStored(store *fileStore)
+//go:linkname expireFileMsgs github.com/nats-io/nats-server/v2/server.(*fileStore).expireMsgs
+func expireFileMsgs(store *fileStore)
 
 //go:linkname removeBlock github.com/nats-io/nats-server/v2/server.(*fileStore).forceRemoveMsgBlock
 func removeBlock(store *fileStore, block *msgBlock) error
@@ -178,8 +183,8 @@ func trackConsumerProposal(cluster *jetStreamCluster, account, stream string, ca
 //go:linkname trackStreamProposal github.com/nats-io/nats-server/v2/server.(*jetStreamCluster).trackInflightStreamProposal
 func trackStreamProposal(cluster *jetStreamCluster, account string, sa *streamAssignment, deleted bool)
 
-//go:linkname sendAnswer github.com/nats-io/nats-server/v2/server.(*jsOutQ).sendMsg
-func sendAnswer(queue *jsOutQ, subject string, body []byte)
+//go:linkname sendOutMsg github.com/nats-io/nats-server/v2/server.(*jsOutQ).sendMsg
+func sendOutMsg(queue *jsOutQ, subject string, body []byte)
 
 //go:linkname resetMemoryAgeCheck github.com/nats-io/nats-server/v2/server.(*memStore).resetAgeChk
 func resetMemoryAgeCheck(store *memStore, delta int64)
@@ -187,29 +192,29 @@ func resetMemoryAgeCheck(store *memStore, delta int64)
 //go:linkname cacheLoaded github.com/nats-io/nats-server/v2/server.(*msgBlock).cacheAlreadyLoaded
 func cacheLoaded(block *msgBlock) bool
 
-//go:linkname closeBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).closeFDsLocked
-func closeBlock(block *msgBlock) error
+//go:linkname closeFDsLocked github.com/nats-io/nats-server/v2/server.(*msgBlock).closeFDsLocked
+func closeFDsLocked(block *msgBlock) error
 
 //go:linkname compactBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).compactWithFloor
 func compactBlock(block *msgBlock, keepTombstonesFrom uint64, onlyOf *interiorDeletes) error
 
-//go:linkname openBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).enableForWriting
-func openBlock(block *msgBlock, flushInPlace bool) error
+//go:linkname enableForWriting github.com/nats-io/nats-server/v2/server.(*msgBlock).enableForWriting
+func enableForWriting(block *msgBlock, flushInPlace bool) error
 
 //go:linkname indexSubjects github.com/nats-io/nats-server/v2/server.(*msgBlock).ensurePerSubjectInfoLoaded
 func indexSubjects(block *msgBlock) error
 
-//go:linkname sizeBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).ensureRawBytesLoaded
-func sizeBlock(block *msgBlock) error
+//go:linkname ensureRawBytesLoaded github.com/nats-io/nats-server/v2/server.(*msgBlock).ensureRawBytesLoaded
+func ensureRawBytesLoaded(block *msgBlock) error
 
-//go:linkname unwritten github.com/nats-io/nats-server/v2/server.(*msgBlock).pendingWriteSizeLocked
-func unwritten(block *msgBlock) int
+//go:linkname pendingWriteSize github.com/nats-io/nats-server/v2/server.(*msgBlock).pendingWriteSizeLocked
+func pendingWriteSize(block *msgBlock) int
 
 //go:linkname recalculateSubject github.com/nats-io/nats-server/v2/server.(*msgBlock).recalculateForSubj
 func recalculateSubject(block *msgBlock, subject string, state *server.SimpleState) error
 
-//go:linkname expireLater github.com/nats-io/nats-server/v2/server.(*msgBlock).startCacheExpireTimer
-func expireLater(block *msgBlock)
+//go:linkname startCacheExpireTimer github.com/nats-io/nats-server/v2/server.(*msgBlock).startCacheExpireTimer
+func startCacheExpireTimer(block *msgBlock)
 
 //go:linkname tombstones github.com/nats-io/nats-server/v2/server.(*msgBlock).tombsLocked
 func tombstones(block *msgBlock) []msgId
@@ -244,7 +249,7 @@ func resetElect(raft *raft, after time.Duration)
 //go:linkname resetElectionTimeout github.com/nats-io/nats-server/v2/server.(*raft).resetElectionTimeout
 func resetElectionTimeout(raft *raft)
 
-// sendHeartbeat does nothing unless the node leads. nats-server also calls it from other goroutines.
+// sendHeartbeat does nothing unless the node is the leader. nats-server also calls it outside the node's goroutine.
 //
 //go:linkname sendHeartbeat github.com/nats-io/nats-server/v2/server.(*raft).sendHeartbeat
 func sendHeartbeat(raft *raft)
@@ -308,14 +313,14 @@ func sourceHash(stream *stream, source *server.StreamSource, all []*server.Strea
 //go:linkname streamWriteErr github.com/nats-io/nats-server/v2/server.(*stream).getWriteErr
 func streamWriteErr(stream *stream) error
 
-//go:linkname machineIsClustered github.com/nats-io/nats-server/v2/server.(*stream).IsClustered
-func machineIsClustered(stream *stream) bool
+//go:linkname streamIsClustered github.com/nats-io/nats-server/v2/server.(*stream).IsClustered
+func streamIsClustered(stream *stream) bool
 
-//go:linkname machineLeads github.com/nats-io/nats-server/v2/server.(*stream).IsLeader
-func machineLeads(stream *stream) bool
+//go:linkname streamIsLeader github.com/nats-io/nats-server/v2/server.(*stream).IsLeader
+func streamIsLeader(stream *stream) bool
 
-//go:linkname memberStreamMigrates github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
-func memberStreamMigrates(stream *stream) bool
+//go:linkname streamIsMigrating github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
+func streamIsMigrating(stream *stream) bool
 
 //go:linkname lookupConsumer github.com/nats-io/nats-server/v2/server.(*stream).lookupConsumer
 func lookupConsumer(stream *stream, name string) *consumer
@@ -323,11 +328,11 @@ func lookupConsumer(stream *stream, name string) *consumer
 //go:linkname noInterest github.com/nats-io/nats-server/v2/server.(*stream).noInterest
 func noInterest(stream *stream, seq uint64, except *consumer) bool
 
-//go:linkname cutStreamTo github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
-func cutStreamTo(stream *stream, state *server.StreamReplicatedState) error
+//go:linkname prepareForWALReplay github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
+func prepareForWALReplay(stream *stream, state *server.StreamReplicatedState) error
 
-//go:linkname storeFromCatchup github.com/nats-io/nats-server/v2/server.(*stream).processCatchupMsg
-func storeFromCatchup(stream *stream, command []byte) (uint64, error)
+//go:linkname processCatchupMsg github.com/nats-io/nats-server/v2/server.(*stream).processCatchupMsg
+func processCatchupMsg(stream *stream, command []byte) (uint64, error)
 
 //go:linkname proposeMsg github.com/nats-io/nats-server/v2/server.(*stream).processClusteredInboundMsg
 func proposeMsg(stream *stream, subject, reply string, header, body []byte, trace *msgTrace,
@@ -346,26 +351,26 @@ func resetClusteredState(stream *stream, node server.RaftNode, why error) bool
 //go:linkname setConsumer github.com/nats-io/nats-server/v2/server.(*stream).setConsumer
 func setConsumer(stream *stream, consumer *consumer)
 
-//go:linkname memberStreamState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshotLocked
-func memberStreamState(stream *stream) []byte
+//go:linkname stateSnapshotLocked github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshotLocked
+func stateSnapshotLocked(stream *stream) []byte
 
-//go:linkname haltStream github.com/nats-io/nats-server/v2/server.(*stream).stop
-func haltStream(stream *stream, remove, advisory bool) error
+//go:linkname stopStream github.com/nats-io/nats-server/v2/server.(*stream).stop
+func stopStream(stream *stream, remove, advisory bool) error
 
 //go:linkname storeMsgID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
 func storeMsgID(stream *stream, entry *ddentry)
 
-//go:linkname answerDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToDirect
-func answerDirect(stream *stream) error
+//go:linkname subscribeToDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToDirect
+func subscribeToDirect(stream *stream) error
 
-//go:linkname answerMirrorDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToMirrorDirect
-func answerMirrorDirect(stream *stream) error
+//go:linkname subscribeToMirrorDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToMirrorDirect
+func subscribeToMirrorDirect(stream *stream) error
 
-//go:linkname swapSignals github.com/nats-io/nats-server/v2/server.(*stream).swapSigSubs
-func swapSignals(stream *stream, consumer *consumer, filters []string)
+//go:linkname swapSigSubs github.com/nats-io/nats-server/v2/server.(*stream).swapSigSubs
+func swapSigSubs(stream *stream, consumer *consumer, filters []string)
 
-//go:linkname endSubscription github.com/nats-io/nats-server/v2/server.(*stream).unsubscribe
-func endSubscription(stream *stream, subscription *subscription)
+//go:linkname streamUnsubscribe github.com/nats-io/nats-server/v2/server.(*stream).unsubscribe
+func streamUnsubscribe(stream *stream, subscription *subscription)
 
 //go:linkname copyStreamAssignment github.com/nats-io/nats-server/v2/server.(*streamAssignment).copyGroup
 func copyStreamAssignment(sa *streamAssignment) *streamAssignment

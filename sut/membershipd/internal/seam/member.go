@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Member is this server's replica of a stream or a consumer that has a Raft group.
+// A Member is this server's replica of a stream or a consumer, together with its node in the replica's Raft group.
 type Member struct {
 	Node server.RaftNode
 
@@ -16,7 +16,8 @@ type Member struct {
 	consumer *consumer // nil for a stream
 }
 
-// Member has no Node unless the server runs the asset's Raft group.
+// Member returns this server's replica of an asset. It returns the zero Member, whose Node is nil, unless the replica
+// is running in the Raft group that the asset names.
 func (j *JetStream) Member(a Asset) Member {
 	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream})
 	m := Member{Node: r.Node, stream: r.stream}
@@ -31,10 +32,11 @@ func (j *JetStream) Member(a Asset) Member {
 	return m
 }
 
-// Member has no Node.
+// Member returns the stream as a Member whose Node is nil. Only methods that need no Raft node may be called on it.
 func (m Machine) Member() Member { return Member{stream: m.stream} }
 
-// ConsumerMember takes the name and the Raft member of a consumer. If that is gone, the result has only a Node.
+// ConsumerMember returns the Member for the named consumer, whose Raft node is node. If the consumer no longer exists,
+// only Node is set in the result.
 func (m Machine) ConsumerMember(name string, node server.RaftNode) Member {
 	if c := lookupConsumer(m.stream, name); c != nil {
 		return Member{node, m.stream, c}
@@ -42,10 +44,10 @@ func (m Machine) ConsumerMember(name string, node server.RaftNode) Member {
 	return Member{Node: node}
 }
 
-// IsStream is false for a consumer, and for a Member that has only a Node.
+// IsStream reports whether m is a stream. It is false for a consumer, and for a Member in which only Node is set.
 func (m Member) IsStream() bool { return m.stream != nil && m.consumer == nil }
 
-// WriteErr returns the error for which the server keeps a member from leading.
+// WriteErr returns the write error of the replica or its Raft log, if any. The server does not let such a replica lead.
 func (m Member) WriteErr() (err error) {
 	if m.consumer != nil {
 		err = consumerWriteErr(m.consumer)
@@ -58,35 +60,35 @@ func (m Member) WriteErr() (err error) {
 // Machine returns the stream, or the consumer's stream.
 func (m Member) Machine() Machine { return Machine{m.stream} }
 
-// Log returns how far a member is in its Raft log, and nothing else.
-func (j *JetStream) Log(m Member) Replica { return j.withLog(Replica{Node: m.Node}) }
+// Log returns the progress of m's Raft log. Only the fields that describe the Raft node are set in the result.
+func (j *JetStream) Log(m Member) Replica { return j.withRaftProgress(Replica{Node: m.Node}) }
 
-// SpreadCommit makes a leader tell its followers now what it has committed.
+// SpreadCommit makes a leader send a heartbeat now, which tells its followers the commit index.
 func (r Replica) SpreadCommit() { sendHeartbeat(raftOf(r.Node)) }
 
-// Migrating reports whether the group is being scaled or moved.
+// Migrating reports whether the replica's group, or a consumer's stream, is being scaled or moved.
 func (m Member) Migrating() bool {
-	return memberStreamMigrates(m.stream) || m.consumer != nil && memberConsumerMigrates(m.consumer) ||
+	return streamIsMigrating(m.stream) || m.consumer != nil && consumerIsMigrating(m.consumer) ||
 		m.Node.MembershipChangeInProgress()
 }
 
-// Store returns the messages of the stream, or of the consumer's stream.
+// Store returns the message store of the stream, or of the consumer's stream.
 func (m Member) Store() server.StreamStore { return storeOf(m.stream) }
 
-// StreamConfig returns the settings that are in force here.
-func (m Member) StreamConfig() server.StreamConfig { return machineConfig(m.stream) }
+// StreamConfig returns the stream configuration that this replica has applied.
+func (m Member) StreamConfig() server.StreamConfig { return configOf(m.stream) }
 
-// Consumers returns a stream's replicated consumers.
-func (m Member) Consumers() (all []Member) {
+// Consumers returns the stream's consumers on this server that have a Raft group.
+func (m Member) Consumers() (consumers []Member) {
 	for _, c := range consumersOf(m.stream) {
 		if node := consumerNode(c); node != nil {
-			all = append(all, Member{node, m.stream, c})
+			consumers = append(consumers, Member{node, m.stream, c})
 		}
 	}
-	return all
+	return consumers
 }
 
-// ConsumerState returns a copy of what a consumer has stored, and its filters.
+// ConsumerState returns a copy of the state in a consumer's store, and the consumer's filter subjects.
 func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, err error) {
 	m.lock().RLock()
 	defer m.lock().RUnlock()
@@ -102,8 +104,9 @@ func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, 
 	return state, filters, err
 }
 
-// DropRemoved makes a consumer with explicit acks forget pending messages that its stream has removed: the settled
-// ones, and those below its ack floor. The server does that only on a leader.
+// DropRemoved makes a consumer's store forget pending messages that the stream no longer has, which the server does
+// only on the leader. It considers only the sequences in settled and those up to the ack floor. It does nothing unless
+// the ack policy is explicit.
 func (m Member) DropRemoved(settled []uint64) error {
 	load := m.Loader()
 	m.lock().Lock()
@@ -135,7 +138,7 @@ func (m Member) DropRemoved(settled []uint64) error {
 	return store.ForceUpdate(state)
 }
 
-// lock keeps the member from applying its log.
+// lock returns the lock of the consumer or stream. While it is held, the replica applies no Raft entries.
 func (m Member) lock() *sync.RWMutex {
 	if m.consumer != nil {
 		return consumerLock.of(m.consumer)
@@ -143,8 +146,8 @@ func (m Member) lock() *sync.RWMutex {
 	return streamLock.of(m.stream)
 }
 
-// Loader returns a function that reads a message, which is valid until the next call. It returns nil for
-// a sequence that the stream does not have.
+// Loader returns a function that loads a message from the stream, or returns nil if the stream does not have that
+// sequence. The function reuses one buffer, so each message is valid only until the next call.
 func (m Member) Loader() func(seq uint64) (*Message, error) {
 	store, buffer := m.Store(), new(server.StoreMsg)
 	return func(seq uint64) (*Message, error) {

@@ -1,13 +1,16 @@
 package seam
 
-// DoneReading lets the server drop what it has cached for reads of the block with this sequence. It would keep the
-// block's subjects for two minutes, so a pass over a bucket would hold all keys a second time.
+// DoneReading lets the server drop its read caches for the block that holds seq, unless that is the last block. The
+// server would otherwise keep the block's subject index for two minutes, so a scan of a key-value bucket would hold all
+// keys in memory a second time.
 func (m Member) DoneReading(seq uint64) { m.expireCache(seq, false) }
 
-// DoneReadingNew is DoneReading for a block that was just written, whose cache the server would keep for ten seconds
-// after that write. It forgets the time of the write, as the server does for a full block that nobody has read.
+// DoneReadingNew is like DoneReading for a block that was just written, whose cache the server would keep for ten
+// seconds after the write. It also clears the time of that write, as the server does for a full block that has not been
+// read.
 func (m Member) DoneReadingNew(seq uint64) { m.expireCache(seq, true) }
 
+// expireCache makes a block look idle, and fires its cache expiry timer.
 func (m Member) expireCache(seq uint64, forgetWrite bool) {
 	b := m.Machine().Blocks()
 	if b == nil {
@@ -16,7 +19,7 @@ func (m Member) expireCache(seq uint64, forgetWrite bool) {
 	number, _, _ := b.Reaching(seq)
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
-	block, last := b.numbered(number)
+	block, last := b.byNumber(number)
 	if block == nil || last {
 		return
 	}
@@ -25,7 +28,7 @@ func (m Member) expireCache(seq uint64, forgetWrite bool) {
 	if timer := *blockCacheTimer.of(block); timer != nil {
 		*blockLoadedAt.of(block), *blockSearchedAt.of(block) = 0, 0
 		if forgetWrite {
-			*blockAppended.of(block) = 0
+			*blockLastWrite.of(block) = 0
 		}
 		timer.Reset(0)
 	}

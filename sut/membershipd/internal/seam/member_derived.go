@@ -5,21 +5,27 @@ import (
 	"github.com/nats-io/nats-server/v2/server/thw"
 )
 
-// DerivedFiles are the files in a stream's directory that a start trusts in place of reading the messages.
+// This file resets the state that the server derives from a replica's contents, such as expiry times and check floors.
+// When a resync replaces the contents, that state would otherwise be applied to the new contents.
+
+// DerivedFiles lists the files, relative to a stream's directory, that a starting server trusts instead of reading the
+// messages.
 var DerivedFiles = []string{"msgs/index.db", "msgs/thw.db", "msgs/sched.db", "sources.db"}
 
-// dropMessages empties a stream. The server itself resets only the index of subjects and the duplicate window.
+// dropMessages empties a stream by truncating it to the given state, and resets its derived state. The server's
+// truncation resets only the subject index and the duplicate window.
 func (m Member) dropMessages(to *server.StreamReplicatedState) error {
-	if err := cutStreamTo(m.stream, to); err != nil {
+	if err := prepareForWALReplay(m.stream, to); err != nil {
 		return err
 	}
-	dropDeadlines(m.Store())
+	clearTTLsAndSchedules(m.Store())
 	m.Rederive()
 	return nil
 }
 
-// dropDeadlines takes an empty store. Its TTLs and schedules would hit the next messages with those sequences.
-func dropDeadlines(store server.StreamStore) {
+// clearTTLsAndSchedules forgets the per-message TTLs and schedules of an emptied store. They are kept by sequence, so
+// they would apply to the next messages that get those sequences.
+func clearTTLsAndSchedules(store server.StreamStore) {
 	lock := fieldsOf(store).lock
 	lock.Lock()
 	defer lock.Unlock()
@@ -42,11 +48,14 @@ func dropDeadlines(store server.StreamStore) {
 	}
 }
 
-// Rederive drops what the server has concluded from a member's former state. Above all, a consumer's check floor
-// passes missing messages and never falls. An interest stream would remove these messages when they are back.
+// Rederive resets what the server has derived from a replica's previous contents: early acks, check floors and
+// num_pending. For a stream, it covers all of the stream's consumers.
+//
+// The check floor (see [Ledger.CheckFloor]) matters most. It advances past missing messages and never moves back, so an
+// interest stream would remove those messages as soon as they are restored.
 func (m Member) Rederive() {
 	streamLock.of(m.stream).Lock()
-	clear(*streamPreAcks.of(m.stream)) // the leader proposes these removals too
+	clear(*streamPreAcks.of(m.stream)) // safe, because the leader also proposes these removals
 	streamLock.of(m.stream).Unlock()
 	reset := func(l Ledger) {
 		*l.CheckFloor() = 0

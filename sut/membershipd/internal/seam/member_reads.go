@@ -2,35 +2,38 @@ package seam
 
 import "errors"
 
+// noSubscription is the placeholder that StopDirectGets leaves in place of the stream's subscriptions.
 var noSubscription = newSubscription()
 
-// StopDirectGets leaves direct gets to the other replicas of a stream. A placeholder keeps the server
-// from subscribing again.
+// StopDirectGets unsubscribes this replica from direct gets, so that only the other replicas answer them. It leaves a
+// placeholder, which keeps the server from subscribing again.
 func (m Member) StopDirectGets() {
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	m.setDirect(noSubscription)
+	m.replaceDirectGetSubs(noSubscription)
 }
 
 // ResumeDirectGets undoes StopDirectGets.
 func (m Member) ResumeDirectGets() (err error) {
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	m.setDirect(nil)
+	m.replaceDirectGetSubs(nil)
 	cfg := m.StreamConfig()
 	if cfg.AllowDirect {
-		err = answerDirect(m.stream)
+		err = subscribeToDirect(m.stream)
 	}
 	if cfg.MirrorDirect {
-		err = errors.Join(err, answerMirrorDirect(m.stream))
+		err = errors.Join(err, subscribeToMirrorDirect(m.stream))
 	}
 	return err
 }
 
-func (m Member) setDirect(to *subscription) {
+// replaceDirectGetSubs ends the stream's subscriptions to direct gets, and sets each of their fields to the given
+// value. The caller must hold the stream's lock.
+func (m Member) replaceDirectGetSubs(to *subscription) {
 	for _, field := range streamDirectGets {
 		if sub := *field.of(m.stream); sub != noSubscription {
-			endSubscription(m.stream, sub)
+			streamUnsubscribe(m.stream, sub)
 		}
 		*field.of(m.stream) = to
 	}

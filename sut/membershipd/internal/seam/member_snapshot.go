@@ -7,7 +7,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// RaftSnapshot has the server's layout.
+// This file has the steps for resyncing a replica from its leader while its Raft node keeps running.
+//
+// The leader calls TakeSnapshot, and the paused follower passes the result to InstallSnapshot, which changes only its
+// Raft state. The replica's contents are replaced separately: with Adopt for a consumer, and with Empty, Append and
+// SkipTo for a stream. StartAfresh instead empties both the replica and its log.
+
+// A RaftSnapshot is the snapshot of a Raft group. It must keep the memory layout of the server's type snapshot.
 type RaftSnapshot struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
@@ -15,38 +21,40 @@ type RaftSnapshot struct {
 	State []byte `json:"state"`
 }
 
-// TakeSnapshot returns a snapshot of a member's present state.
+// TakeSnapshot makes m's Raft node take a snapshot, and returns it with the replica's current state.
 func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
 	m.lock().Lock()
 	defer m.lock().Unlock()
 	_, _, applied := m.Node.Progress()
 	var state []byte
 	if m.consumer == nil {
-		state, err = memberStreamState(m.stream), (*streamStore.of(m.stream)).FlushAllPending()
+		state, err = stateSnapshotLocked(m.stream), (*streamStore.of(m.stream)).FlushAllPending()
 	} else if store := *consumerStore.of(m.consumer); store != nil {
 		state, err = store.EncodedState()
 	}
 	if state == nil || err != nil {
 		return s, errors.Join(errors.New("cannot read the replica's state"), err)
 	}
-	refused := m.Node.InstallSnapshot(state, false) // also if it has one at this index
+	// This also fails if there already is a snapshot at this index, so check the stored snapshot instead of the error.
+	installErr := m.Node.InstallSnapshot(state, false)
 	n := raftOf(m.Node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
 	last, err := readRaftSnapshot(n)
 	if err != nil || last.Index < applied {
-		return s, fmt.Errorf("take a snapshot: %w", errors.Join(refused, err))
+		return s, fmt.Errorf("take a snapshot: %w", errors.Join(installErr, err))
 	}
 	s = RaftSnapshot(*last)
 	s.State = state
 	return s, nil
 }
 
-// InstallSnapshot gives a paused follower its leader's snapshot. The follower keeps its term, its vote
-// and all later entries. It returns false unless the follower is idle, knows the snapshot's last entry
-// to be committed, and has applied no later one.
+// InstallSnapshot installs the leader's snapshot in a paused follower's Raft node. The follower keeps its term, its
+// vote and all later log entries. InstallSnapshot returns false and does nothing unless the follower is idle, has the
+// snapshot's last entry and knows it to be committed, and has applied no later entry.
 func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
-	if m.Node.MembershipChangeInProgress() { // the snapshot could cover that entry, and the member would never apply it
+	// The snapshot could cover the entry of the membership change, which the follower would then never apply.
+	if m.Node.MembershipChangeInProgress() {
 		return false, nil
 	}
 	n := raftOf(m.Node)
@@ -55,57 +63,62 @@ func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
 	commit := *raftCommit.of(n)
 	idle := m.Node.State() == server.Follower && *raftPaused.of(n) && *raftCatchup.of(n) == nil &&
 		*raftProcessed.of(n) == commit
-	if !idle || s.Index < max(commit, *raftCompacted.of(n)) || s.Index > min(*raftHeldCommit.of(n), *raftLastIndex.of(n)) {
+	if !idle || s.Index < max(commit, *raftSnapshotIndex.of(n)) ||
+		s.Index > min(*raftPausedCommit.of(n), *raftLastIndex.of(n)) {
 		return false, nil
 	}
 	return true, writeRaftSnapshot(n, (*snapshot)(&s))
 }
 
-// Adopt replaces a consumer's own state, after InstallSnapshot.
+// Adopt replaces a consumer's stored state with the state in the snapshot. Call it after [Raft.InstallSnapshot].
 func (m Member) Adopt(s RaftSnapshot) error {
 	defer m.Rederive()
-	state, err := consumerStateOf(s.State)
+	state, err := decodeConsumerState(s.State)
 	m.lock().Lock()
 	defer m.lock().Unlock()
 	switch store := *consumerStore.of(m.consumer); {
 	case store == nil || err != nil:
 		return err
-	case state.Delivered == server.SequencePair{}: // ForceUpdate would read the old state from its file
+	case state.Delivered == server.SequencePair{}: // after ForceUpdate, the store would reload its old file
 		return store.Reset(0)
 	default:
 		return store.ForceUpdate(state)
 	}
 }
 
-// Empty drops all messages of a paused stream. failed is its count of publishes that got no sequence.
+// Empty removes all messages from a paused stream replica, and resets its last sequence to 0. failed becomes the
+// replica's count of proposed publishes that got no sequence, which the server calls clfs.
 func (m Member) Empty(failed uint64) error {
 	return m.dropMessages(&server.StreamReplicatedState{Failed: failed})
 }
 
-// Command encodes a message for Append.
+// Command encodes the message as a Raft log command, for [Member.Append].
 func (m *Message) Command() []byte {
 	return encodeStreamMsg(m.Subject, "", m.Header, m.Body, m.Seq, m.Time, false)
 }
 
-// Append stores a message as a catch-up does. It takes the missing ones before it for deleted.
+// Append stores a message, encoded by [Message.Command], the way a stream catch-up does. It marks the sequences between
+// the stream's last sequence and seq as deleted.
 func (m Member) Append(seq uint64, command []byte) error {
 	if err := m.SkipTo(seq - 1); err != nil {
 		return err
 	}
-	_, err := storeFromCatchup(m.stream, command)
+	_, err := processCatchupMsg(m.stream, command)
 	return err
 }
 
-// SkipTo takes the sequences after a stream's last one for deleted.
+// SkipTo advances the stream's last sequence to last, and marks the skipped sequences as deleted. It does nothing if
+// the stream has already reached last.
 func (m Member) SkipTo(last uint64) (err error) {
 	if reached := streamState(m.stream).LastSeq; reached < last {
-		_, err = storeFromCatchup(m.stream, encodeDeleteRange(&server.DeleteRange{First: reached + 1, Num: last - reached}))
+		_, err = processCatchupMsg(m.stream, encodeDeleteRange(&server.DeleteRange{First: reached + 1, Num: last - reached}))
 	}
 	return err
 }
 
-// StartAfresh empties a follower, and its log. It keeps its term, its vote and its list of
-// members. It returns false if the follower is not idle, or if its term or its log differs from the status.
+// StartAfresh empties a follower's replica and its Raft log. The follower keeps its term, its vote and its list of
+// peers. StartAfresh returns false if the follower is not idle, or if its term or log has changed since the status was
+// taken. The replica may already have been emptied in that case.
 func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 	n := raftOf(m.Node)
 	ifIdle := func(do func()) bool {
@@ -122,7 +135,9 @@ func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 	if !ifIdle(func() {}) {
 		return false, nil
 	}
-	if was.Commit > 0 { // the server takes the lock of a replica before that of its log
+	// The replica's lock must be taken before the Raft node's, so empty the replica without the node's lock, and check
+	// again afterwards.
+	if was.Commit > 0 {
 		if err := m.empty(); err != nil {
 			return false, err
 		}
@@ -135,7 +150,7 @@ func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 
 func (m Member) empty() error {
 	if m.consumer == nil {
-		return m.dropMessages(nil) // to its first sequence
+		return m.dropMessages(nil) // nil resets it to its configured first sequence
 	}
 	defer m.Rederive()
 	m.lock().Lock()

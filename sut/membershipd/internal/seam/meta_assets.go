@@ -10,18 +10,18 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Asset is the assignment of a stream or a consumer.
+// An Asset is a stream or a consumer, as the meta group has assigned it.
 type Asset struct {
 	Account, Stream string
-	Consumer        *server.ConsumerConfig // nil for a stream; do not change it
+	Consumer        *server.ConsumerConfig // nil for a stream; must not be modified
 	ConsumerName    string
-	Group           string   // name of the Raft group; also an asset with one replica has one
-	Peers           []string // ids of the nodes, as in Server.NodeName
+	Group           string   // name of the Raft group, which is set even for a single replica
+	Peers           []string // Raft peer IDs of the servers: see [JetStream.NodeName]
 	Created         time.Time
-	Err             error // why this server could not create it
+	Err             error // why this server could not create its replica
 }
 
-// Name is what logs call the asset.
+// Name returns the asset's name for log messages, such as "stream ACCOUNT/ORDERS".
 func (a Asset) Name() string {
 	if a.Consumer != nil {
 		return "consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName
@@ -29,38 +29,41 @@ func (a Asset) Name() string {
 	return "stream " + a.Account + "/" + a.Stream
 }
 
-// Assets returns the assignments to all nodes in all accounts, by name and with the streams first. Do not change
-// the list: it is returned again while it is true, or it would be most of an idle node's garbage.
+// Assets returns the assets of all accounts on all servers, in sorted order and with streams before consumers.
+//
+// The caller must not modify the result. The same slice is returned until an assignment changes, because rebuilding it
+// for each call would cause most of an idle node's allocations.
 func (j *JetStream) Assets() []Asset {
 	if last := j.assets.Load(); last != nil && j.stillAssigned(*last) {
 		return *last
 	}
-	all := j.assignments()
-	slices.SortFunc(all, func(a, b Asset) int {
+	assets := j.assignments()
+	slices.SortFunc(assets, func(a, b Asset) int {
 		switch {
 		case (a.Consumer == nil) != (b.Consumer == nil):
-			return strings.Compare(a.ConsumerName, b.ConsumerName) // a stream has none
+			return strings.Compare(a.ConsumerName, b.ConsumerName) // empty for a stream, which therefore sorts first
 		case a.Account != b.Account:
 			return strings.Compare(a.Account, b.Account)
 		default:
 			return cmp.Or(strings.Compare(a.Stream, b.Stream), strings.Compare(a.ConsumerName, b.ConsumerName))
 		}
 	})
-	j.assets.Store(&all)
-	return all
+	j.assets.Store(&assets)
+	return assets
 }
 
-// stillAssigned reports whether assignments would return these. Errors cannot be compared, so any counts as a change.
+// stillAssigned reports whether assets matches the current assignments. Errors cannot be compared reliably, so an
+// assignment with an error always counts as changed.
 func (j *JetStream) stillAssigned(assets []Asset) bool {
 	jsLock.of(j.js).RLock()
 	defer jsLock.of(j.js).RUnlock()
 	return len(assets) == countAssignments(j.js) && !slices.ContainsFunc(assets, func(a Asset) bool {
 		if a.Consumer == nil {
 			sa := appliedStream(j.js, a.Account, a.Stream)
-			return sa == nil || !a.equal(sa.view(a.Account, a.Stream))
+			return sa == nil || !a.equal(sa.asset(a.Account, a.Stream))
 		}
 		ca := appliedConsumer(j.js, a.Account, a.Stream, a.ConsumerName)
-		return ca == nil || !a.equal(ca.view(a.Account, a.Stream, a.ConsumerName))
+		return ca == nil || !a.equal(ca.asset(a.Account, a.Stream, a.ConsumerName))
 	})
 }
 
@@ -89,43 +92,46 @@ func (j *JetStream) assignments() []Asset {
 	if cluster == nil {
 		return nil
 	}
-	all := make([]Asset, 0, countAssignments(j.js))
+	assets := make([]Asset, 0, countAssignments(j.js))
 	for account, byName := range *clusterStreams.of(cluster) {
 		for stream, sa := range byName {
-			all = append(all, sa.view(account, stream).detached())
+			assets = append(assets, sa.asset(account, stream).clone())
 			for name, ca := range *saConsumers.of(sa) {
-				all = append(all, ca.view(account, stream, name).detached())
+				assets = append(assets, ca.asset(account, stream, name).clone())
 			}
 		}
 	}
-	return all
+	return assets
 }
 
-// view shares its peers with the server. Detach it before the lock of JetStream is released.
-func (sa *streamAssignment) view(account, stream string) Asset {
-	return Asset{Account: account, Stream: stream, Created: *saCreated.of(sa), Err: *saErr.of(sa)}.in(*saGroup.of(sa))
+// asset returns the assignment as an Asset whose Peers slice is shared with the server. To use the result after
+// releasing the JetStream lock, call clone first.
+func (sa *streamAssignment) asset(account, stream string) Asset {
+	return Asset{Account: account, Stream: stream, Created: *saCreated.of(sa),
+		Err: *saErr.of(sa)}.withGroup(*saGroup.of(sa))
 }
 
 var noConsumerConfig server.ConsumerConfig
 
-func (ca *consumerAssignment) view(account, stream, name string) Asset {
+// asset is like streamAssignment.asset. Consumer is never nil in the result, because nil would mean a stream.
+func (ca *consumerAssignment) asset(account, stream, name string) Asset {
 	return Asset{Account: account, Stream: stream, ConsumerName: name, Created: *caCreated.of(ca), Err: *caErr.of(ca),
-		Consumer: cmp.Or(*caConfig.of(ca), &noConsumerConfig)}.in(*caGroup.of(ca))
+		Consumer: cmp.Or(*caConfig.of(ca), &noConsumerConfig)}.withGroup(*caGroup.of(ca))
 }
 
-func (a Asset) in(group *raftGroup) Asset {
+func (a Asset) withGroup(group *raftGroup) Asset {
 	if group != nil {
 		a.Group, a.Peers = *groupName.of(group), *groupPeers.of(group)
 	}
 	return a
 }
 
-func (a Asset) detached() Asset {
+func (a Asset) clone() Asset {
 	a.Peers = slices.Clone(a.Peers)
 	return a
 }
 
-// appliedStream needs the lock of js. It returns nil if there is no such assignment, like appliedConsumer.
+// appliedStream returns the stream assignment that this server has applied, or nil. The caller must hold js's lock.
 func appliedStream(js *jetStream, account, stream string) *streamAssignment {
 	if cluster := *jsCluster.of(js); cluster != nil {
 		return (*clusterStreams.of(cluster))[account][stream]
@@ -133,6 +139,7 @@ func appliedStream(js *jetStream, account, stream string) *streamAssignment {
 	return nil
 }
 
+// appliedConsumer is like appliedStream for a consumer.
 func appliedConsumer(js *jetStream, account, stream, name string) *consumerAssignment {
 	if sa := appliedStream(js, account, stream); sa != nil {
 		return (*saConsumers.of(sa))[name]
@@ -140,7 +147,7 @@ func appliedConsumer(js *jetStream, account, stream, name string) *consumerAssig
 	return nil
 }
 
-// Consumer returns false if the meta group has not assigned that consumer to any node.
+// Consumer returns the named consumer's assignment, on whichever servers. It returns false if there is none.
 func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
 	jsLock.of(j.js).RLock()
 	defer jsLock.of(j.js).RUnlock()
@@ -148,10 +155,10 @@ func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
 	if ca == nil || *caConfig.of(ca) == nil {
 		return Asset{}, false
 	}
-	return ca.view(account, stream, name).detached(), true
+	return ca.asset(account, stream, name).clone(), true
 }
 
-// ConsumerNames lists the consumers of a stream on all nodes.
+// ConsumerNames returns the sorted names of a stream's consumers on all servers.
 func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
 	jsLock.of(j.js).RLock()
 	defer jsLock.of(j.js).RUnlock()

@@ -7,10 +7,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Assigner reads and amends assignments. On the meta leader these include what it has only proposed.
+// An Assigner reads and changes the meta group's assignments. On the meta leader, Streams, Consumers and With also see
+// assignments that are proposed but not yet applied.
 type Assigner struct{ *JetStream }
 
-// OpenAssigner returns nil if the meta group does not run.
+// OpenAssigner returns the server's Assigner, or nil if the meta group is not running.
 func OpenAssigner(srv *server.Server) *Assigner {
 	if j := OpenJetStream(srv); j != nil {
 		return &Assigner{j}
@@ -18,47 +19,48 @@ func OpenAssigner(srv *server.Server) *Assigner {
 	return nil
 }
 
-// Streams returns the settings of an account's streams. Do not change them.
-func (g *Assigner) Streams(account string) (all []*server.StreamConfig) {
+// Streams returns the configurations of an account's streams, which the caller must not modify.
+func (g *Assigner) Streams(account string) (configs []*server.StreamConfig) {
 	jsLock.of(g.js).RLock()
 	defer jsLock.of(g.js).RUnlock()
 	for sa := range proposedStreams(g.js, account) {
-		all = append(all, *saConfig.of(sa))
+		configs = append(configs, *saConfig.of(sa))
 	}
-	return all
+	return configs
 }
 
-// Consumers returns the settings of a stream's consumers by name.
+// Consumers returns the configurations of a stream's consumers, by consumer name.
 func (g *Assigner) Consumers(account, stream string) map[string]server.ConsumerConfig {
 	jsLock.of(g.js).RLock()
 	defer jsLock.of(g.js).RUnlock()
-	all := map[string]server.ConsumerConfig{}
+	configs := map[string]server.ConsumerConfig{}
 	for ca := range proposedConsumers(g.js, account, stream) {
-		all[*caName.of(ca)] = *cmp.Or(*caConfig.of(ca), &server.ConsumerConfig{})
+		configs[*caName.of(ca)] = *cmp.Or(*caConfig.of(ca), &server.ConsumerConfig{})
 	}
-	return all
+	return configs
 }
 
-// An Assignment is the meta group's record of a stream: its settings, its Raft group and its nodes.
-// Its methods need the lock that [Assigner.With] holds. Its fields may be read later too.
+// An Assignment is the meta group's record of a stream: its configuration, its Raft group and its servers. Its methods
+// may be called only inside the callback of [Assigner.With]. Its fields remain valid afterwards.
 type Assignment struct {
 	Asset
 
-	Config    *server.StreamConfig // do not change it
-	Subject   string               // of the API request that made it
-	Preferred string               // id of the first leader, which receives a restore; "" after a restart
+	Config    *server.StreamConfig // must not be modified
+	Subject   string               // subject of the API request that caused the assignment
+	Preferred string               // peer ID of the first leader, which receives a restore; "" after a restart
 
 	g  *Assigner
 	sa *streamAssignment
 }
 
-// With calls f with a stream's assignment, if there is one. All assignments are locked meanwhile.
+// With calls f with a stream's assignment, if there is one. It holds the JetStream lock, which guards all assignments,
+// while f runs.
 func (g *Assigner) With(account, stream string, f func(Assignment)) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
 	if sa := proposedStream(g.js, account, stream); sa != nil {
 		f(Assignment{
-			Asset:     sa.view(account, stream).detached(),
+			Asset:     sa.asset(account, stream).clone(),
 			Config:    *saConfig.of(sa),
 			Subject:   *saSubject.of(sa),
 			Preferred: *groupPreferred.of(*saGroup.of(sa)),
@@ -68,30 +70,32 @@ func (g *Assigner) With(account, stream string, f func(Assignment)) {
 	}
 }
 
-// Restores reports whether this server has yet to finish the restore of the stream, or to leave it to another.
+// Restores reports whether the assignment is still marked as a restore, which means that this server has yet to
+// complete the restore or leave it to another server.
 func (a Assignment) Restores() bool { return *saRestore.of(a.sa) != nil }
 
-// ForgetRestore keeps this server from asking other nodes to receive the restore again.
+// ForgetRestore clears that mark, so that this server does not ask other servers to receive the restore again.
 func (a Assignment) ForgetRestore() { *saRestore.of(a.sa) = nil }
 
-// Node returns this server's member of the stream's Raft group, or nil.
+// Node returns this server's node in the stream's Raft group, or nil.
 func (a Assignment) Node() server.RaftNode { return *groupNode.of(*saGroup.of(a.sa)) }
 
-// CatchUpSubject is where followers ask the leader for messages, in the system account.
+// CatchUpSubject returns the subject, in the system account, on which followers ask the stream leader for messages.
 func (a Assignment) CatchUpSubject() string { return *saCatchUp.of(a.sa) }
 
-// LogDeleted reports whether this server has deleted its Raft log of the stream, and has no new one.
+// LogDeleted reports whether this server has deleted the stream's Raft log and has not created a new one.
 func (a Assignment) LogDeleted() bool { return a.Node() != nil && a.Node().IsDeleted() }
 
-// ForgetStoppedGroup lets the next assignment start a replica whose Raft group has ended.
+// ForgetStoppedGroup removes the Raft node from the assignment if that node has stopped, so that the next assignment
+// can start the replica again.
 func (a Assignment) ForgetStoppedGroup() {
 	if node := groupNode.of(*saGroup.of(a.sa)); *node != nil && (*node).State() == server.Closed {
 		*node = nil
 	}
 }
 
-// Propose assigns the stream again with these settings, or deletes it if they are nil. Nodes that lack
-// their replica create it. No client gets an answer.
+// Propose proposes the stream's assignment again with the given configuration, or the stream's deletion if config is
+// nil. When an assignment is applied, servers that lack their replica create it. No client gets a response.
 func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) error {
 	deletes := config == nil
 	encode := encodeUpdateStreamAssignment
@@ -111,7 +115,8 @@ func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) e
 	return nil
 }
 
-// ProposeConsumers assigns the named consumer again, or all of the stream's if name is "".
+// ProposeConsumers proposes the named consumer's assignment again, or the assignments of all the stream's consumers if
+// name is empty.
 func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
 	cluster := *jsCluster.of(a.g.js)
 	var copies []*consumerAssignment
@@ -131,8 +136,8 @@ func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
 	return nil
 }
 
-// Detach takes the Raft group out of the applied assignment, and returns it or nil. Only then does the next
-// assignment make the server apply the group's entries.
+// Detach removes the Raft node from an asset's applied assignment, and returns that node or nil. While an assignment
+// still has its node, a later assignment does not make the server start applying the group's entries.
 func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
@@ -149,8 +154,9 @@ func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
 	return node
 }
 
-// DiscardPredecessor deletes this server's replica of a consumer, if no edit can lead from its settings
-// to the assigned ones. An interest stream keeps its messages.
+// DiscardPredecessor deletes this server's replica of a consumer if the assigned configuration is not a valid update of
+// the running configuration, as when the replica belongs to an earlier consumer of that name. It does not remove any
+// messages from an interest stream.
 func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
 	account, err := g.srv.LookupAccount(a.Account)
 	c := lookupConsumer(m.stream, a.ConsumerName)
@@ -158,16 +164,17 @@ func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
 		return err
 	}
 	running := consumerConfig.under(consumerLock, c)
-	refusal := checkConsumerEdit(account, &running, a.Consumer)
-	if editable := refusal == nil || server.IsNatsErr(refusal, server.JSConsumerNameExistErr); editable {
+	updateErr := checkNewConsumerConfig(account, &running, a.Consumer)
+	if updatable := updateErr == nil || server.IsNatsErr(updateErr, server.JSConsumerNameExistErr); updatable {
 		return nil
 	}
 	g.Detach(a)
-	return errors.Join(consumerStore.under(consumerLock, c).Delete(), haltConsumer(c))
+	return errors.Join(consumerStore.under(consumerLock, c).Delete(), stopConsumer(c))
 }
 
-// StartWithStreamReplicas applies a copy of a consumer's assignment as if it had no num_replicas. Call it only
-// from the goroutine that applies assignments, while the meta group replays its log.
+// StartWithStreamReplicas applies a consumer's assignment again as if num_replicas were unset, so that the consumer
+// inherits the stream's replica count, and then restores the assigned configuration. Call it only from the goroutine
+// that applies assignments, while the meta group replays its log.
 func (g *Assigner) StartWithStreamReplicas(a Asset) {
 	lock := jsLock.of(g.js)
 	lock.RLock()

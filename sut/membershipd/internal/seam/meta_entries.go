@@ -13,7 +13,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The first byte of an entry in the log of the meta group.
+// This file inspects and modifies the meta group's committed entries as they enter the apply queue, just before this
+// server applies them. The changes are local: they do not reach the Raft log on disk or other servers.
+
+// Operations in the meta group's log, which are the first byte of an entry. JSON follows.
 const (
 	opAssignStream   = 0
 	opAssignConsumer = 1
@@ -21,15 +24,17 @@ const (
 	opUpdateStream   = 11
 )
 
-// OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
-// leader had it before this server heard from it. f runs under the lock of the meta group, and must not change its
-// argument.
+// OnAssignments calls f with the JSON of each stream or consumer assignment, and makes this server apply the JSON that
+// f returns. late is true if the entry was already in the meta leader's log when this server first heard from that
+// leader.
+//
+// f runs under the lock of the meta group's Raft node, and must not modify its argument.
 func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) {
 	meta := MetaNode(srv)
 	if meta == nil {
 		return
 	}
-	goal := raftGoal.of(raftOf(meta))
+	goal := raftCatchupGoal.of(raftOf(meta))
 	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
@@ -42,8 +47,9 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 	})
 }
 
-// OnEdits tells f of each edit of a stream that this server is about to apply. f runs under the lock of the meta group.
-// old is nil if the present settings cannot be read without waiting. The edits in a snapshot are missed.
+// OnEdits calls f for each stream configuration update that this server is about to apply, except for updates that
+// arrive as part of a snapshot. old is nil if the current configuration cannot be read without blocking. f runs under
+// the lock of the meta group's Raft node.
 func (j *JetStream) OnEdits(meta server.RaftNode, f func(account string, old, next *server.StreamConfig)) {
 	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
@@ -62,8 +68,9 @@ func (j *JetStream) OnEdits(meta server.RaftNode, f func(account string, old, ne
 	})
 }
 
+// tryConfig returns a stream's applied configuration, or nil if there is none or the JetStream lock is taken.
 func (j *JetStream) tryConfig(account, stream string) *server.StreamConfig {
-	if !jsLock.of(j.js).TryRLock() { // its holder may wait for the lock of the meta group
+	if !jsLock.of(j.js).TryRLock() { // its holder may be waiting for the Raft node's lock, which we hold
 		return nil
 	}
 	defer jsLock.of(j.js).RUnlock()
@@ -73,7 +80,8 @@ func (j *JetStream) tryConfig(account, stream string) *server.StreamConfig {
 	return nil
 }
 
-// onCommitted lets f change entries before this server applies them. It runs under the lock of the group.
+// onCommitted calls f with each committed entry before this server applies it. f may modify the entry, and runs under
+// the Raft node's lock.
 func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
 	applyQueue.onPush(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry, _ uint64) {
 		if committed != nil {
@@ -82,7 +90,8 @@ func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
 	})
 }
 
-// NewConsumer is the assignment or the removal of a consumer in the log of the meta group.
+// A NewConsumer is an entry of the meta group's log that assigns or removes a consumer. Its exported fields are decoded
+// from the server's JSON.
 type NewConsumer struct {
 	Client       server.ClientInfo
 	Stream, Name string
@@ -92,25 +101,30 @@ type NewConsumer struct {
 	entry *server.Entry
 }
 
-// Assigned is false for a removal.
+// Assigned reports whether the entry assigns the consumer rather than removes it.
 func (c NewConsumer) Assigned() bool { return c.entry.Data[0] == opAssignConsumer }
 
-// Cues runs functions just before and after the server assigns or removes a consumer.
+// Cues runs functions just before and just after the server applies the assignment or removal of a consumer.
 //
-// The server has no hook there. So the queue of committed entries gets assignments to streams that cannot exist. The
-// server answers each with a debug line, and holds no lock then. The log on disk has none of them.
+// The server has no hook at those points, so we insert cues into the apply queue, around the real entry. A cue is the
+// assignment of a consumer to a stream that cannot exist, such as "*17". The server skips it with a debug line, at a
+// point where it holds no lock. [Events] recognizes the line and runs the function for that stream name. Cues are never
+// written to the Raft log.
 //
-// A server that starts or catches up decodes all entries first. Its cues come in any order, or not at all.
+// While a server starts or catches up, it decodes all entries before it applies any. Its cues may then run in any
+// order, or not at all.
 type Cues struct {
 	count   atomic.Uint64
-	waiting sync.Map // the stream of a cue -> func()
+	waiting sync.Map // a cue's stream name -> func()
 }
 
-// Around asks plan for the functions of each entry; either may be nil. plan runs under the lock of the meta group.
+// Around calls plan for each committed assignment or removal of a consumer, and arranges for the functions that plan
+// returns to run before and after the server applies it. Either function may be nil. plan runs under the lock of the
+// meta group's Raft node.
 func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) {
 	onCommitted(meta, func(c *server.CommittedEntry) {
 		var cued []*server.Entry
-		var copied int // so many of the server's entries are in there
+		var copied int // number of c.Entries that are already in cued
 		for i, e := range c.Entries {
 			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
 				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer {
@@ -141,8 +155,9 @@ func (q *Cues) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 	return append(entries, &server.Entry{Type: server.EntryNormal, Data: data})
 }
 
-// hear takes the stream of the event ConsumerOrphaned. It reports whether that was a cue.
-func (q *Cues) hear(stream string) bool {
+// run runs the function of the cue with this stream name, taken from a ConsumerOrphaned event. It reports whether there
+// was such a cue.
+func (q *Cues) run(stream string) bool {
 	f, waited := q.waiting.LoadAndDelete(stream)
 	if waited {
 		f.(func())()
@@ -150,20 +165,23 @@ func (q *Cues) hear(stream string) bool {
 	return waited
 }
 
-// stateRoom holds the JSON of a state that has two sequences.
-const stateRoom = 200
+// reservedStateBytes is enough space for the JSON of a consumer state with only its two sequence pairs.
+const reservedStateBytes = 200
 
-// ReserveStart returns a function that gives the consumer its first sequence. Only a plan of [Cues] may call it.
+// ReserveStart returns a function that sets the stream sequence at which the new consumer starts. Only the plan
+// function of [Cues.Around] may call ReserveStart.
 //
-// An assignment may have a state, as in a restore. That cannot be chosen when the entry is committed: the meta group
-// is locked then, and the entries before it may replace the stream. So the assignment gets blank room.
+// An assignment can carry a consumer state, as it does in a restore. But we cannot choose that state when the entry is
+// committed, because the meta group is locked then, and earlier entries may still replace the stream. So ReserveStart
+// pads the entry's JSON with spaces, which the returned function later overwrites in place.
 func (c NewConsumer) ReserveStart() func(first uint64) {
-	const open = 2 // the kind of entry, and a brace
-	own := slices.Concat(c.entry.Data[:open], bytes.Repeat([]byte(" "), stateRoom), c.entry.Data[open:])
-	c.entry.Data = own
+	const prefixLen = 2 // the operation byte and the opening brace
+	padded := slices.Concat(c.entry.Data[:prefixLen], bytes.Repeat([]byte(" "), reservedStateBytes),
+		c.entry.Data[prefixLen:])
+	c.entry.Data = padded
 	return func(first uint64) {
 		at := server.SequencePair{Stream: first - 1}
 		state, _ := json.Marshal(server.ConsumerState{Delivered: at, AckFloor: at}) // cannot fail
-		copy(own[open:], fmt.Sprintf(`"state":%s,`, state))
+		copy(padded[prefixLen:], fmt.Sprintf(`"state":%s,`, state))
 	}
 }

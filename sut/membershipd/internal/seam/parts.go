@@ -2,14 +2,15 @@ package seam
 
 import "github.com/nats-io/nats-server/v2/server"
 
-// Parts are what a server ends one by one when it stops. By then it no longer lists them.
+// Parts tracks the progress of a server's shutdown, in which it stops its Raft groups, streams and consumers one by
+// one. The streams and consumers are collected beforehand, because a stopping server no longer lists them.
 type Parts struct {
 	raft      *Raft
 	streams   []Machine
 	consumers []*consumer
 }
 
-// PartsOf lists the parts of a running server: all Raft groups, and the streams and consumers of an account.
+// PartsOf returns the parts of a running server: all its Raft groups, and the streams and consumers of one account.
 func PartsOf(srv *server.Server, account string) Parts {
 	p := Parts{raft: OpenRaft(srv)}
 	if a, err := srv.LookupAccount(account); err == nil {
@@ -21,7 +22,8 @@ func PartsOf(srv *server.Server, account string) Parts {
 	return p
 }
 
-// Left counts the parts that still run, and the leaderships that are not handed over.
+// Left returns the number of shutdown steps that remain: one for each Raft group, stream and consumer that still runs,
+// and one more for each group that this server still leads.
 func (p Parts) Left() (n int) {
 	count := func(left bool) {
 		if left {

@@ -5,23 +5,33 @@ import (
 	"sync/atomic"
 )
 
-// queueLayout has the fields of an ipQueue.
+// This file hooks into ipQueue, the queue through which the server's goroutines pass work to each other.
+//
+// An ipQueue can have a function that computes the size of an item. push calls that function with the queue locked,
+// before it adds the item, and rejects the item if the total size would exceed the queue's limit. That gives us two
+// kinds of hook:
+//
+//   - To observe or modify items, we wrap the size function: see onPush.
+//   - To filter items, we set the limit to 1, and report a size of 2 for items to reject and 0 for all others: see
+//     setFilter. A filter can keep a rejected item and enqueue it later with deliver.
+
+// queueLayout has the field offsets of the server's ipQueue[T].
 type queueLayout[T any] struct {
 	lock        field[ipQueue[T], sync.Mutex]
 	wake        field[ipQueue[T], chan struct{}]
-	measure     field[ipQueue[T], func(item T) uint64]
-	size, limit field[ipQueue[T], uint64] // the sum of the measures, and its limit or 0
+	sizeFunc    field[ipQueue[T], func(item T) uint64]
+	size, limit field[ipQueue[T], uint64] // total size of the items, and its limit or 0
 	items       field[ipQueue[T], []T]
-	taken       field[ipQueue[T], int] // so many of the items
-	inProgress  field[ipQueue[T], int64]
+	popped      field[ipQueue[T], int]   // number of leading items that were already popped
+	inProgress  field[ipQueue[T], int64] // number of popped items that the reader has not finished
 }
 
-// add puts items into a locked queue, without measuring them.
+// add appends items to a queue, bypassing its hooks and its limit. The caller must hold the queue's lock.
 func (l queueLayout[T]) add(queue *ipQueue[T], items ...T) {
 	*l.items.of(queue) = append(*l.items.of(queue), items...)
 }
 
-// deliver puts items into a queue, past its hooks and its limit, and wakes its reader. It takes the queue's lock.
+// deliver is like add, but takes the queue's lock itself and wakes the reader.
 func (l queueLayout[T]) deliver(queue *ipQueue[T], items ...T) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
@@ -29,7 +39,7 @@ func (l queueLayout[T]) deliver(queue *ipQueue[T], items ...T) {
 	l.signal(queue)
 }
 
-// signal wakes the reader of a queue.
+// signal wakes the queue's reader.
 func (l queueLayout[T]) signal(queue *ipQueue[T]) {
 	select {
 	case *l.wake.of(queue) <- struct{}{}:
@@ -37,48 +47,51 @@ func (l queueLayout[T]) signal(queue *ipQueue[T]) {
 	}
 }
 
-// unfinished counts the items of a locked queue, and those that its reader may still be working on.
+// unfinished returns the number of items that are queued, or that the reader may still be processing. The caller must
+// hold the queue's lock.
 func (l queueLayout[T]) unfinished(queue *ipQueue[T]) int {
-	return len(*l.items.of(queue)) - *l.taken.of(queue) + int(atomic.LoadInt64(l.inProgress.of(queue)))
+	return len(*l.items.of(queue)) - *l.popped.of(queue) + int(atomic.LoadInt64(l.inProgress.of(queue)))
 }
 
-// onPush calls f before an item enters a queue, with the item's measure. The queue is locked then.
-func (l queueLayout[T]) onPush(queue *ipQueue[T], f func(item T, measure uint64)) {
+// onPush calls f with each item and its size, before the item is added and with the queue's lock held. Earlier hooks
+// run first.
+func (l queueLayout[T]) onPush(queue *ipQueue[T], f func(item T, size uint64)) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	own := *l.measure.of(queue)
-	*l.measure.of(queue) = func(item T) (measure uint64) {
-		if own != nil {
-			measure = own(item)
+	previous := *l.sizeFunc.of(queue)
+	*l.sizeFunc.of(queue) = func(item T) (size uint64) {
+		if previous != nil {
+			size = previous(item)
 		}
-		f(item, measure)
-		return measure
+		f(item, size)
+		return size
 	}
 }
 
-// sieve makes a queue refuse the items for which drop is true. The queue is locked then. It must have no limit, and
-// its reader must take all items at once.
-func (l queueLayout[T]) sieve(queue *ipQueue[T], drop func(item T) bool) {
+// setFilter makes a queue reject the items for which drop returns true, and removes any earlier hooks. drop runs with
+// the queue's lock held. The queue must have no size limit of its own. Its reader must pop all items at once, because
+// popping a single item calls the size function again.
+func (l queueLayout[T]) setFilter(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	*l.limit.of(queue), *l.measure.of(queue) = 1, dropping(nil, drop)
+	*l.limit.of(queue), *l.sizeFunc.of(queue) = 1, filterSizeFunc(nil, drop)
 }
 
-// addSieve is like sieve, but keeps the queue's earlier hooks.
-func (l queueLayout[T]) addSieve(queue *ipQueue[T], drop func(item T) bool) {
+// addFilter is like setFilter, but still calls the queue's earlier hooks. It ignores the sizes that they return.
+func (l queueLayout[T]) addFilter(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	*l.limit.of(queue), *l.measure.of(queue) = 1, dropping(*l.measure.of(queue), drop)
+	*l.limit.of(queue), *l.sizeFunc.of(queue) = 1, filterSizeFunc(*l.sizeFunc.of(queue), drop)
 }
 
-// dropping returns the measure of a sieve. hook may be nil.
-func dropping[T any](hook func(T) uint64, drop func(T) bool) func(T) uint64 {
+// filterSizeFunc returns the size function that implements a filter. It first calls hook, unless that is nil.
+func filterSizeFunc[T any](hook func(T) uint64, drop func(T) bool) func(T) uint64 {
 	return func(item T) uint64 {
 		if hook != nil {
 			hook(item)
 		}
 		if drop(item) {
-			return 2
+			return 2 // exceeds the limit of 1
 		}
 		return 0
 	}

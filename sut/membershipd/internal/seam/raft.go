@@ -9,7 +9,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// RaftNode returns the server's member of a group, or nil.
+// This file reads the state of the server's Raft nodes, and lets the caller steer their elections.
+//
+// A caller first takes a RaftStatus, decides what to do without holding any lock, and then passes that status back, as
+// the parameter was, to a method such as Campaign. The method acts only if the node's election state still matches the
+// status; otherwise the status is called outdated. These methods do not wait for the node's lock, which the server
+// holds during disk writes, so a locked node also counts as outdated.
+
+// RaftNode returns the server's node in the named Raft group, or nil.
 func RaftNode(srv *server.Server, group string) server.RaftNode {
 	if Resolved() != nil {
 		return nil
@@ -19,13 +26,13 @@ func RaftNode(srv *server.Server, group string) server.RaftNode {
 	return (*serverGroups.of(srv))[group]
 }
 
-// MetaNode returns nil while the meta group does not run.
+// MetaNode returns the server's node in the meta group, or nil while the meta group is not running.
 func MetaNode(srv *server.Server) server.RaftNode { return RaftNode(srv, metaGroup) }
 
-// Raft reaches the elections of a server's Raft groups.
+// Raft inspects and controls a server's Raft nodes.
 type Raft struct{ srv *server.Server }
 
-// OpenRaft returns nil if the meta group does not run.
+// OpenRaft returns the server's Raft, or nil if the meta group is not running.
 func OpenRaft(srv *server.Server) *Raft {
 	if MetaNode(srv) == nil {
 		return nil
@@ -35,7 +42,7 @@ func OpenRaft(srv *server.Server) *Raft {
 
 func raftOf(node server.RaftNode) *raft { return pointerIn[raft](node) }
 
-// Groups returns the server's members of all groups, in no order.
+// Groups returns the server's node in each Raft group, in no particular order.
 func (r *Raft) Groups() []server.RaftNode {
 	serverGroupsLock.of(r.srv).RLock()
 	defer serverGroupsLock.of(r.srv).RUnlock()
@@ -43,27 +50,28 @@ func (r *Raft) Groups() []server.RaftNode {
 	return slices.AppendSeq(make([]server.RaftNode, 0, len(groups)), maps.Values(groups))
 }
 
-// RaftStatus is the state of one member of a group. Nodes appear by their peer id.
+// RaftStatus is the state of a Raft node at one moment. Other nodes are identified by their peer IDs.
 type RaftStatus struct {
 	Account             string
 	State               server.RaftState
 	Term                uint64
 	Vote                string
-	LastTerm, LastIndex uint64 // of its log
+	LastTerm, LastIndex uint64 // of the last log entry
 	Commit              uint64
-	InMemory            bool      // its log is
+	InMemory            bool      // the log is kept in memory
 	Leader              string    // "" for none
-	Heard               time.Time // from Leader
-	Members             []string  // fewer than Size before the first election of the meta group
+	Heard               time.Time // when the node last heard from Leader
+	Members             []string  // known peers; fewer than Size before the meta group's first election
 	Size, Quorum        int
-	Barred              bool          // from campaigns: it is an observer, is joining, or is paused
-	Eligible            bool          // it has applied its log, and is not barred
-	Catching            bool          // it fetches entries of the log, and does not note the leader's heartbeats
-	Joining             bool          // its log makes it a member, but only a leader would let it campaign
-	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
+	Barred              bool          // it may not campaign, because it is an observer, joining or paused
+	Eligible            bool          // it has applied all committed entries, and is not barred
+	Catching            bool          // it is in a catch-up, during which heartbeats do not update Heard
+	Joining             bool          // its log lists it as a peer, but it may not campaign until a leader confirms that
+	CatchupStalled      time.Duration // how long its catch-up has made no progress; 0 without a catch-up
 }
 
-// Status returns false while the server holds the member's lock, for example during a write to the disk.
+// Status returns a node's status without blocking. It returns false if the server holds the node's lock, for example
+// during a disk write.
 func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 	n := raftOf(node)
 	if !raftLock.of(n).TryRLock() {
@@ -73,7 +81,7 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 	return r.status(node), true
 }
 
-// AwaitStatus is [Raft.Status] for a caller that may wait for the disk.
+// AwaitStatus is like [Raft.Status], but waits for the node's lock, and therefore possibly for the disk.
 func (r *Raft) AwaitStatus(node server.RaftNode) RaftStatus {
 	raftLock.of(raftOf(node)).RLock()
 	defer raftLock.of(raftOf(node)).RUnlock()
@@ -84,10 +92,10 @@ func (r *Raft) status(node server.RaftNode) RaftStatus {
 	n := raftOf(node)
 	s := RaftStatus{
 		Account: *raftAccount.of(n), State: node.State(), Term: *raftTerm.of(n), Vote: *raftVote.of(n),
-		LastTerm: *raftLastTerm.of(n), LastIndex: *raftLastIndex.of(n), Leader: *raftLeader.of(n), Heard: r.heard(n),
-		Commit: *raftCommit.of(n), Size: *raftSize.of(n), Quorum: *raftQuorum.of(n),
+		LastTerm: *raftLastTerm.of(n), LastIndex: *raftLastIndex.of(n), Leader: *raftLeader.of(n),
+		Heard: r.leaderLastHeard(n), Commit: *raftCommit.of(n), Size: *raftSize.of(n), Quorum: *raftQuorum.of(n),
 		Catching: *raftCatchup.of(n) != nil, InMemory: *raftStorage.of(n) == server.MemoryStorage,
-		Joining: (*raftScaleUp.of(n) || r.changes(n, node.ID())) && r.peer(n, node.ID()) != nil,
+		Joining: (*raftScaleUp.of(n) || r.hasUncommittedChange(n, node.ID())) && r.peer(n, node.ID()) != nil,
 	}
 	s.Barred = *raftObserver.of(n) || *raftScaleUp.of(n) || s.Joining || *raftPaused.of(n)
 	s.Eligible = !s.Barred && *raftProcessed.of(n) >= *raftCommit.of(n)
@@ -100,111 +108,117 @@ func (r *Raft) status(node server.RaftNode) RaftStatus {
 
 func (r *Raft) peer(n *raft, id string) *lps { return (*raftPeers.of(n))[id] }
 
-func (r *Raft) heard(n *raft) time.Time {
+func (r *Raft) leaderLastHeard(n *raft) time.Time {
 	if leader := r.peer(n, *raftLeader.of(n)); leader != nil {
-		return *peerHeard.of(leader)
+		return *peerLastHeard.of(leader)
 	}
 	return time.Time{}
 }
 
-// ifStill calls do under the member's lock. It returns false instead if the member is locked, has
-// taken part in an election since it had that status, or has heard its leader.
-func (r *Raft) ifStill(node server.RaftNode, was RaftStatus, do func(n *raft)) bool {
+// ifUnchanged calls do with the node's lock held, and returns true. It returns false instead if the lock is taken, or
+// if the node has changed its state, term or vote or has heard from its leader since it had the status was.
+func (r *Raft) ifUnchanged(node server.RaftNode, was RaftStatus, do func(n *raft)) bool {
 	n := raftOf(node)
 	if !raftLock.of(n).TryLock() {
 		return false
 	}
 	defer raftLock.of(n).Unlock()
 	if node.State() != was.State || *raftTerm.of(n) != was.Term || *raftVote.of(n) != was.Vote ||
-		!r.heard(n).Equal(was.Heard) {
+		!r.leaderLastHeard(n).Equal(was.Heard) {
 		return false
 	}
 	do(n)
 	return true
 }
 
-// Campaign lets the member's election timer expire now. It returns false if the status is outdated.
-// RaftNode.Campaign waits up to 0.8 s, and CampaignImmediately counts the votes of empty logs.
+// Campaign makes the node's election timer expire now. It returns false if the status is outdated.
+//
+// The server's own methods would not do: RaftNode.Campaign waits up to 0.8s, and CampaignImmediately counts the votes
+// of nodes with empty logs.
 func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
-	return r.ifStill(node, was, func(n *raft) {
-		if *raftCatchup.of(n) != nil { // from the lost leader; the timer would only cancel it
+	return r.ifUnchanged(node, was, func(n *raft) {
+		// A catch-up is from the lost leader. If one were active, the timer would only cancel it instead of
+		// campaigning.
+		if *raftCatchup.of(n) != nil {
 			cancelCatchup(n)
 		}
 		resetElect(n, 0)
 	})
 }
 
-// Times of nats-server.
+// Copies of nats-server's timing constants.
 const (
-	leaderForgotten  = 4 * time.Second // the shortest election timeout
-	quorumLostAfter  = 10 * time.Second
-	quorumLostSignal = 20 * time.Second // between two advisories
+	minElectionTimeout = 4 * time.Second // the shortest election timeout
+	quorumLostAfter    = 10 * time.Second
+	quorumLostSignal   = 20 * time.Second // the minimum time between two QUORUM_LOST advisories
 )
 
-// LeaderSilent reports whether a follower has not heard its leader for an election timeout.
+// LeaderSilent reports whether a follower has a leader, but has not heard from it for the minimum election timeout.
 func (s RaftStatus) LeaderSilent() bool {
-	return s.Leader != "" && time.Since(s.Heard) > leaderForgotten
+	return s.Leader != "" && time.Since(s.Heard) > minElectionTimeout
 }
 
-// KeepFollowing starts a follower's election timer again, as a message of its leader would.
+// KeepFollowing restarts a follower's election timer, as a message from its leader would.
 func (r *Raft) KeepFollowing(node server.RaftNode, was RaftStatus) {
-	r.ifStill(node, was, resetElectionTimeout)
+	r.ifUnchanged(node, was, resetElectionTimeout)
 }
 
-// Postpone starts a follower's election timer again. Like the candidate that it would have become,
-// the follower forgets a silent leader, and publishes the advisory QUORUM_LOST after some time in a
-// minority.
+// Postpone restarts a follower's election timer, but keeps two effects that becoming a candidate would have had: the
+// follower forgets a silent leader, and publishes the advisory QUORUM_LOST if it has been without a quorum for long
+// enough. inMinority is how long it has been without one.
 func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
-	r.ifStill(node, was, func(n *raft) {
+	r.ifUnchanged(node, was, func(n *raft) {
 		resetElectionTimeout(n)
 		if was.LeaderSilent() {
 			updateLeader(n, "")
 		}
-		if inMinority > quorumLostAfter && time.Since(*raftQuorumLost.of(n)) > quorumLostSignal {
-			*raftQuorumLost.of(n) = time.Now()
+		if inMinority > quorumLostAfter && time.Since(*raftQuorumLostAt.of(n)) > quorumLostSignal {
+			*raftQuorumLostAt.of(n) = time.Now()
 			updateLeadChange(n, false)
 		}
 	})
 }
 
-// StepDown makes a leader a follower. It returns false if the status is outdated. RaftNode.StepDown
-// would also append an entry that names a successor.
+// StepDown turns a leader into a follower. Unlike RaftNode.StepDown, it does not append an entry that names a
+// successor. It returns false if the status is outdated.
 func (r *Raft) StepDown(node server.RaftNode, was RaftStatus) bool {
-	return r.ifStill(node, was, func(n *raft) { stepdownLocked(n, "") })
+	return r.ifUnchanged(node, was, func(n *raft) { stepdownLocked(n, "") })
 }
 
-// ExpireCatchup makes a follower ask again at the leader's next message, unless an entry of the
-// catch-up comes first. It returns false if the status is outdated.
+// ExpireCatchup marks a follower's catch-up as stalled. The follower then requests a new catch-up on the leader's next
+// message, unless an entry of the current one arrives first. It returns false if the status is outdated.
 func (r *Raft) ExpireCatchup(node server.RaftNode, was RaftStatus) bool {
-	return r.ifStill(node, was, func(n *raft) {
+	return r.ifUnchanged(node, was, func(n *raft) {
 		if c := *raftCatchup.of(n); c != nil {
 			*catchupActive.of(c) = time.Time{}
 		}
 	})
 }
 
-// Heartbeat makes a leader send one, without waiting for its lock.
+// Heartbeat makes a leader send a heartbeat. It does not wait for the node's lock.
 func (r *Raft) Heartbeat(node server.RaftNode) {
 	go sendHeartbeat(raftOf(node))
 }
 
-// ForgetProgress makes a leader treat a follower as a new leader would: as behind, until it answers.
+// ForgetProgress resets a leader's record of how far a follower's log matches. Like a new leader, it then treats the
+// follower as behind until the follower responds.
 func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower string) {
-	r.ifStill(node, was, func(n *raft) {
+	r.ifUnchanged(node, was, func(n *raft) {
 		if p := r.peer(n, follower); p != nil {
 			*peerIndex.of(p) = 0
 		}
 	})
 }
 
-// Observes returns what RaftNode.SetObserver has set. RaftNode.IsObserver is also true during a scale-up.
+// Observes returns the value that RaftNode.SetObserver has set. RaftNode.IsObserver differs in that it is also true
+// during a scale-up.
 func Observes(node server.RaftNode) bool { return raftObserver.under(raftLock, raftOf(node)) }
 
-// Paused reports whether a member keeps committed entries from its replica.
+// Paused reports whether a node has paused applying committed entries to its replica.
 func Paused(node server.RaftNode) bool { return raftPaused.under(raftLock, raftOf(node)) }
 
-// HoldFollower is RaftNode.PauseApply for a leader. It goes on until it loses the lead. From then on it applies
-// nothing and does not campaign, until ResumeApply.
+// HoldFollower is like RaftNode.PauseApply for a leader. The node keeps working while it leads. Once it has lost the
+// leadership, it neither applies entries nor campaigns until ResumeApply is called.
 func HoldFollower(node server.RaftNode) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -212,18 +226,20 @@ func HoldFollower(node server.RaftNode) {
 	*raftPaused.of(n) = true
 }
 
-// StopAsFollower stops a member of a group before it applies an entry as a follower, as long as armed is true. Its
-// log stays. Call it before the server applies anything. If it returns true, the member has stopped with such entries
-// in its queue, and the caller must keep the server from reading them.
+// StopAsFollower makes a node stop rather than apply an entry as a follower, for as long as armed is true. The node's
+// log is kept. Call StopAsFollower before the server applies any entry.
+//
+// It returns true if it has stopped the node because entries were already committed. Those entries are in the apply
+// queue, and the caller must keep the server from reading them.
 func StopAsFollower(node server.RaftNode, armed *atomic.Bool) (stopped bool) {
 	mustStop := func() bool { return armed.Load() && node.State() != server.Leader }
-	var refuses bool
-	applyQueue.sieve(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry) bool {
-		if !refuses && committed != nil && mustStop() {
-			refuses = true
+	var stopping bool
+	applyQueue.setFilter(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry) bool {
+		if !stopping && committed != nil && mustStop() {
+			stopping = true
 			go node.Stop()
 		}
-		return refuses
+		return stopping
 	})
 	if _, commit, _ := node.Progress(); commit == 0 || !mustStop() {
 		return false
@@ -232,14 +248,15 @@ func StopAsFollower(node server.RaftNode, armed *atomic.Bool) (stopped bool) {
 	return true
 }
 
-// Drained reports whether a leader has applied all that it has proposed.
+// Drained reports whether a leader has applied everything that it has proposed. It is also true if the node no longer
+// leads.
 func Drained(node server.RaftNode) bool {
 	drained, err := node.LogDrained(node.Term())
-	return drained || err != nil // it no longer leads
+	return drained || err != nil // an error means that it is not the leader
 }
 
-// StopRaft ends all Raft groups of a server, without the snapshots that a shutdown takes. The other
-// nodes then lead.
+// StopRaft makes all of a server's Raft nodes step down and stop, so that other servers take over. Unlike a shutdown,
+// it takes no snapshots.
 func StopRaft(srv *server.Server) {
 	stepdownRaftNodes(srv)
 	shutdownRaftNodes(srv)

@@ -6,24 +6,38 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Position names an entry of a Raft log.
+// This file finds and removes the part of a follower's Raft log that conflicts with its leader's log.
+//
+// Terms never decrease along a log. So if a follower's log ends at some index and term, none of the leader's entries
+// with a greater index or term can be in it, and the same holds the other way around. The follower sends its last
+// position (Follower), the leader responds with its own last position within that limit (Bound), and the follower drops
+// what lies beyond the response (Truncate). For example:
+//
+//	index      1  2  3  4  5
+//	leader     1  1  3  3  3   (the term of each entry)
+//	follower   1  1  2  2
+//
+// The follower ends at index 4 in term 2. The bound is index 2 in term 1, so the follower removes entries 3 and 4.
+
+// A Position identifies an entry of a Raft log.
 type Position struct {
 	Term  uint64 `json:"term"`
 	Index uint64 `json:"index"`
 }
 
-// Last is the position of the member's last entry.
+// Last returns the position of the node's last log entry.
 func (s RaftStatus) Last() Position { return Position{s.LastTerm, s.LastIndex} }
 
-// Follower is a member's question to its leader. Nodes of different releases exchange it: only add fields.
+// Follower is the request that a follower sends to its leader to obtain a [Raft.Bound]. Nodes that run different
+// releases exchange it, so fields may only be added.
 type Follower struct {
 	Group string   `json:"group"`
 	Term  uint64   `json:"term"`
 	Last  Position `json:"last"`
 }
 
-// Bound tells a follower where its log may still match that of its leader: at no later index, and in no later term.
-// It returns nil if this server's member is locked, or does not lead in the follower's term.
+// Bound returns an upper bound for where a follower's log can match this leader's log: no matching entry has a greater
+// index or term. It returns nil if this server's node is locked, or is not the leader in the follower's term.
 func (r *Raft) Bound(f Follower) *Position {
 	node := RaftNode(r.srv, f.Group)
 	if node == nil {
@@ -41,8 +55,9 @@ func (r *Raft) Bound(f Follower) *Position {
 	return &bound
 }
 
-// Truncate removes a follower's entries beyond the Bound of its leader, and returns their number. It removes none
-// if the status is outdated.
+// Truncate removes a follower's entries beyond the bound that its leader returned from [Raft.Bound], and returns how
+// many it removed. It removes nothing if the node is locked, if its term or log has changed since the status was taken,
+// or if the truncation would reach committed or compacted entries.
 func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
 	n := raftOf(node)
 	if !raftLock.of(n).TryLock() {
@@ -62,7 +77,8 @@ func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (r
 	return was.LastIndex - keep.Index
 }
 
-// SnapshotAt returns the position of a member's snapshot, which is committed; zero without one.
+// SnapshotAt returns the position of a node's last snapshot, which is known to be committed. It returns the zero
+// Position if it cannot read a snapshot.
 func (r *Raft) SnapshotAt(node server.RaftNode) Position {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -74,8 +90,11 @@ func (r *Raft) SnapshotAt(node server.RaftNode) Position {
 	return Position{snapshot.Term, snapshot.Index}
 }
 
-// CommitUpTo lets a member without a leader apply what another knows to be committed. A log that has an entry of that
-// term is equal to the other up to there. It returns false if the member applies nothing now.
+// CommitUpTo commits a node's entries up to a position that another node knows to be committed, without needing a
+// leader. It returns false if the position is zero, if the node is paused or leads, or if committing fails.
+//
+// It commits only up to an entry that has the position's term. By Raft's log matching property, the two logs are
+// identical up to such an entry.
 func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -92,14 +111,15 @@ func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
 	return true
 }
 
-// lastWithin returns the last position with no greater index and term than the limit. If that part of the log is
-// compacted, it returns false, and a position that the true one cannot exceed.
+// lastWithin returns the last position in the log whose index and term do not exceed those of limit. If that part of
+// the log has been compacted, it returns an upper bound for the position, and false. The caller must hold n's lock.
 func (r *Raft) lastWithin(n *raft, limit Position) (Position, bool) {
 	last := *raftLastIndex.of(n)
 	termAt := func(index uint64) (uint64, bool) {
 		if index == last {
 			return *raftLastTerm.of(n), true
 		}
+		// Each entry records the term of the entry before it.
 		next, err := loadEntry(n, index+1)
 		if err != nil {
 			return limit.Term, false

@@ -7,23 +7,28 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// SetFounders lets the vote of a node with an empty log count, as nats-server does in the group of
-// a new stream. An empty list takes that back. It has no effect once the log has entries.
+// This file changes a Raft node's view of its group's membership, and the rules by which it counts votes.
 //
-// The founders, given by Raft ID, become members at once. If the first leader added them one by
-// one, it would shrink the group to their number.
+// A node with an empty log may have lost its data, so nats-server does not normally count its vote toward a quorum. The
+// exceptions are a group that is being created, and the election of a group's preferred leader.
+
+// SetFounders makes the vote of this node count although its log is empty, as nats-server does in a new stream's group.
+// An empty list undoes that. It has no effect once the log has entries.
+//
+// The founders, given as peer IDs, become peers immediately. If the first leader had to add them one by one, it would
+// shrink the group to their number.
 func SetFounders(node server.RaftNode, founders []string) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
-	*raftFounding.of(n) = len(founders) > 0 && *raftLastIndex.of(n) == 0
-	if *raftFounding.of(n) {
+	*raftInitializing.of(n) = len(founders) > 0 && *raftLastIndex.of(n) == 0
+	if *raftInitializing.of(n) {
 		addMembers(n, founders)
 	}
 }
 
-// ExpectMembers replaces the other members of a group, as long as the node's log is empty. All of them must
-// still vote for its first leader.
+// ExpectMembers replaces the node's other peers, provided that its log is still empty. Unlike SetFounders it does not
+// make empty logs count, so the first leader still needs the votes of all peers.
 func ExpectMembers(node server.RaftNode, others []string) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -34,7 +39,7 @@ func ExpectMembers(node server.RaftNode, others []string) {
 	}
 }
 
-// SaveMembers writes a node's members to its disk. A first leader does not, unless it has to add one.
+// SaveMembers writes a node's peer list to disk. A group's first leader does that only if it has to add a peer.
 func SaveMembers(node server.RaftNode) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -52,7 +57,7 @@ func addMembers(n *raft, ids []string) {
 	}
 }
 
-// AddPeer proposes a new member to a Raft group that the server leads.
+// AddPeer proposes adding a peer to a Raft group that the server leads.
 func AddPeer(srv *server.Server, group, peer string) error {
 	node := RaftNode(srv, group)
 	if node == nil {
@@ -61,30 +66,33 @@ func AddPeer(srv *server.Server, group, peer string) error {
 	return node.ProposeAddPeer(peer)
 }
 
-// Admit lets a member campaign that is Joining. No other node may have a newer log: a catch-up can end at an
-// earlier membership. It returns false if the status is outdated.
+// Admit allows a node that is joining (see [RaftStatus.Joining]) to campaign. The caller must make sure that no other
+// node has a newer log, because a catch-up can stop at an outdated membership. Admit returns false if the status is
+// outdated.
 func (r *Raft) Admit(node server.RaftNode, was RaftStatus) bool {
-	return r.ifStill(node, was, func(n *raft) {
+	return r.ifUnchanged(node, was, func(n *raft) {
 		*raftScaleUp.of(n) = false
-		if r.changes(n, node.ID()) {
-			*raftChange.of(n) = nil
+		if r.hasUncommittedChange(n, node.ID()) {
+			*raftMemberChange.of(n) = nil
 		}
 		resetElectionTimeout(n)
 	})
 }
 
-// Rejoin makes a node a member of its group again, without an entry in the log. All other members must have left.
-// It passes over a node that has not applied its snapshot, which it would not do as a leader.
+// Rejoin adds a node back to its own peer list, without a log entry. The caller must make sure that all other peers
+// have left the group. Rejoin does nothing if the node has not applied its snapshot yet, because it would not apply the
+// snapshot once it leads.
 func (r *Raft) Rejoin(node server.RaftNode) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
-	if r.peer(n, node.ID()) == nil && *raftCommit.of(n) >= *raftCompacted.of(n) {
+	if r.peer(n, node.ID()) == nil && *raftCommit.of(n) >= *raftSnapshotIndex.of(n) {
 		addPeer(n, node.ID())
 	}
 }
 
-// EndPreference makes the preferred leader of a new group count votes as the other members do.
+// EndPreference makes the preferred leader of a new group count votes like any other node, so that votes from empty
+// logs no longer give it a quorum. It reports whether the node was the preferred leader.
 func (r *Raft) EndPreference(node server.RaftNode) (was bool) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
@@ -93,8 +101,9 @@ func (r *Raft) EndPreference(node server.RaftNode) (was bool) {
 	return was
 }
 
-// changes reports whether an entry that adds or removes a peer is not known to be committed.
-func (r *Raft) changes(n *raft, id string) bool {
-	change := *raftChange.of(n)
+// hasUncommittedChange reports whether n has an entry that adds or removes the peer id, and does not know that entry to
+// be committed.
+func (r *Raft) hasUncommittedChange(n *raft, id string) bool {
+	change := *raftMemberChange.of(n)
 	return change != nil && *changedPeer.of(change) == id
 }

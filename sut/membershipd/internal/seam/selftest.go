@@ -21,69 +21,78 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file checks at run time that an untested nats-server still logs the lines that our events depend on. A reworded
+// line would otherwise silently disable the workarounds that hook into it.
+
 const (
-	selfTestLimit = 2 * time.Minute // it takes about a second
-	selfTestPoll  = 20 * time.Millisecond
-	scratchHost   = "127.0.0.1"
+	selfTestTimeout = 2 * time.Minute // the self-test normally takes about a second
+	selfTestPoll    = 20 * time.Millisecond
+	scratchHost     = "127.0.0.1"
 )
 
-// provoked are the events of a cluster without faults. Only TestServerLogsEachText covers the others.
-var provoked = []Kind{RoutesListen, RouteChanges, StreamOpens, StreamOpened, StreamStarts, StreamLeads,
+// selfTestEvents are the events that a cluster produces without any fault. The other events are covered only by
+// TestServerLogsEachText.
+var selfTestEvents = []Kind{RoutesListen, RouteChanges, StreamOpens, StreamOpened, StreamStarts, StreamLeads,
 	ConsumerStarts, ConsumerLeads, ConsumerOrphaned}
 
-// scratch is a cluster of two servers on loopback, with a random password.
-type scratch struct {
+// A scratchCluster is a temporary cluster of two servers on the loopback interface, protected by a random password.
+type scratchCluster struct {
 	dir, password string
-	heard         sync.Map // Kind -> true
+	seen          sync.Map // the set of Kinds that have occurred
 }
 
-// selfTest gives a scratch cluster a stream and a consumer, restarts a server, and expects the events of that.
+// selfTest creates a stream and a consumer in a scratch cluster, restarts one server, and checks that all of
+// selfTestEvents have occurred.
 func selfTest() error {
-	if errDeleted == nil || srcConsumerWaitTime == 0 { // the linker takes a missing variable for a new one
+	// Unlike a missing function, a missing go:linkname variable is not a link error. It just stays zero.
+	if errDeletedMsg == nil || srcConsumerWaitTime == 0 {
 		return fmt.Errorf("%w: %s lacks errDeletedMsg or srcConsumerWaitTime", ErrServer, server.VERSION)
 	}
 	dir, err := os.MkdirTemp("", "unibus-self-test-")
-	if err != nil { // a container may have no other folder to write in
+	if err != nil { // a container may have no other writable directory
 		dir, _ = os.MkdirTemp("/dev/shm", "unibus-self-test-")
 	}
 	if dir == "" {
 		return fmt.Errorf("test nats-server %s: %w; set TMPDIR", server.VERSION, err)
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // it has no data
-	ctx, cancel := context.WithTimeout(context.Background(), selfTestLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), selfTestTimeout)
 	defer cancel()
-	s := &scratch{dir: dir, password: rand.Text()}
+	s := &scratchCluster{dir: dir, password: rand.Text()}
 	if err := s.run(ctx); err != nil {
 		return fmt.Errorf("test nats-server %s: %w", server.VERSION, err)
 	}
-	var silent []string
-	for _, t := range texts {
-		if _, heard := s.heard.Load(t.kind); !heard && slices.Contains(provoked, t.kind) {
-			silent = append(silent, t.format)
+	var unlogged []string
+	for _, t := range logPatterns {
+		if _, seen := s.seen.Load(t.kind); !seen && slices.Contains(selfTestEvents, t.kind) {
+			unlogged = append(unlogged, t.format)
 		}
 	}
-	if len(silent) > 0 {
-		return fmt.Errorf("%w: %s does not log %q", ErrServer, server.VERSION, silent)
+	if len(unlogged) > 0 {
+		return fmt.Errorf("%w: %s does not log %q", ErrServer, server.VERSION, unlogged)
 	}
 	return nil
 }
 
-func (s *scratch) run(ctx context.Context) error {
-	mute, err := new(net.ListenConfig).Listen(ctx, "tcp", scratchHost+":0") // also the first server needs a route
+func (s *scratchCluster) run(ctx context.Context) error {
+	// A clustered server must be configured with a route, so give the first server one that never answers.
+	silentPeer, err := new(net.ListenConfig).Listen(ctx, "tcp", scratchHost+":0")
 	if err != nil {
 		return err
 	}
-	defer mute.Close() //nolint:errcheck // it has accepted nothing
-	return s.with("a", mute.Addr(), func(a *server.Server) error {
-		if err := s.with("b", a.ClusterAddr(), func(b *server.Server) error { return s.use(ctx, b) }); err != nil {
+	defer silentPeer.Close() //nolint:errcheck // it has accepted nothing
+	return s.withServer("a", silentPeer.Addr(), func(a *server.Server) error {
+		if err := s.withServer("b", a.ClusterAddr(), func(b *server.Server) error {
+			return s.createAssets(ctx, b)
+		}); err != nil {
 			return err
 		}
-		return s.with("b", a.ClusterAddr(), func(*server.Server) error { return nil })
+		return s.withServer("b", a.ClusterAddr(), func(*server.Server) error { return nil })
 	})
 }
 
-// with runs a server for as long as f takes.
-func (s *scratch) with(name string, route net.Addr, f func(*server.Server) error) error {
+// withServer starts a server with a route to the given address, calls f, and shuts the server down.
+func (s *scratchCluster) withServer(name string, route net.Addr, f func(*server.Server) error) error {
 	srv, err := server.NewServer(&server.Options{ServerName: name, Host: scratchHost, Port: server.RANDOM_PORT,
 		Authorization: s.password, NoSigs: true, JetStream: true, StoreDir: filepath.Join(s.dir, name),
 		Routes: []*url.URL{{Scheme: "nats", User: url.UserPassword("route", s.password), Host: route.String()}},
@@ -93,8 +102,8 @@ func (s *scratch) with(name string, route net.Addr, f func(*server.Server) error
 		return err
 	}
 	events := NewEvents(slog.New(slog.DiscardHandler))
-	for _, kind := range provoked {
-		events.On(kind, func(Event) { s.heard.Store(kind, true) })
+	for _, kind := range selfTestEvents {
+		events.On(kind, func(Event) { s.seen.Store(kind, true) })
 	}
 	if err := events.Attach(srv, false); err != nil {
 		return err
@@ -103,21 +112,22 @@ func (s *scratch) with(name string, route net.Addr, f func(*server.Server) error
 	defer srv.WaitForShutdown()
 	defer srv.Shutdown()
 	meta := MetaNode(srv)
-	if meta == nil || !srv.ReadyForConnections(selfTestLimit) {
+	if meta == nil || !srv.ReadyForConnections(selfTestTimeout) {
 		return errors.New("a scratch server does not start")
 	}
+	// A cue runs only if the line for ConsumerOrphaned is recognized.
 	events.Cues.Around(meta, func(NewConsumer) (before, after func()) {
-		return func() { s.heard.Store(ConsumerOrphaned, true) }, nil
+		return func() { s.seen.Store(ConsumerOrphaned, true) }, nil
 	})
 	return f(srv)
 }
 
-// use creates a stream and a consumer on both servers.
-func (s *scratch) use(ctx context.Context, srv *server.Server) error {
+// createAssets creates a stream and a consumer with replicas on both servers.
+func (s *scratchCluster) createAssets(ctx context.Context, srv *server.Server) error {
 	if err := Intercept(srv, server.JSApiStreamCreate, (*Call).Proceed); err != nil {
 		return err
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Token(s.password), nats.Timeout(selfTestLimit))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Token(s.password), nats.Timeout(selfTestTimeout))
 	if err != nil {
 		return err
 	}

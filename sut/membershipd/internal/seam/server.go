@@ -10,45 +10,47 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// AllowAlone lets a server be the only member of its cluster. nats-server otherwise starts no Raft
-// group until it has a route. So it gets the entry of another server that has no connections. Call
-// it before the server starts.
+// AllowAlone lets a server be the only member of its cluster. nats-server does not start any Raft group until it has a
+// route, so this adds a route entry, without connections, for a server that does not exist. Call it before the server
+// starts.
 func AllowAlone(srv *server.Server) {
 	(*serverRoutes.of(srv))["none"] = make([]*client, *serverPoolSize.of(srv))
 }
 
-// SetOption takes a top-level key of a configuration, with its value as package conf returns it.
-// nats-server's warnings, which are about outdated spellings, do not count.
+// SetOption applies one top-level key of a configuration file to o. value must be in the form that nats-server's
+// package conf returns. The server's warnings, which are about deprecated spellings, are ignored.
 func SetOption(o *server.Options, key string, value any) error {
 	var errs, warnings []error
 	processConfigFileLine(o, key, value, &errs, &warnings)
 	return errors.Join(errs...)
 }
 
-// Ports are the listeners that a server opens itself. Each may be nil.
+// Ports holds the listeners that a server opens itself. Any of them may be nil.
 type Ports struct{ Routes, Leafnodes, Monitoring *net.TCPListener }
 
-// PortsOf takes a server that is ready for connections.
+// PortsOf returns the listeners of a server that is ready for connections.
 func PortsOf(srv *server.Server) Ports {
 	port := func(f field[server.Server, net.Listener]) *net.TCPListener {
 		l, _ := f.under(serverLock, srv).(*net.TCPListener)
 		return l
 	}
-	return Ports{port(serverRoutePort), port(serverLeafPort), port(serverMonitorPort)}
+	return Ports{port(serverRouteListener), port(serverLeafListener), port(serverHTTPListener)}
 }
 
-// Routes are a server's connections to the others.
+// Routes gives access to a server's route connections.
 type Routes struct {
 	srv       *server.Server
-	forgotten map[uint64]time.Duration // by route: its rtt when a ping was last forgotten
+	forgotten map[uint64]time.Duration // by route ID: the RTT when a ping was last forgotten, until a pong changes it
 }
 
-// OpenRoutes covers later routes too.
+// OpenRoutes returns access to the server's routes, including routes that connect later.
 func OpenRoutes(srv *server.Server) Routes { return Routes{srv, map[uint64]time.Duration{}} }
 
-// ForgetPings takes the pings of some routes as answered, so that nats-server does not close them as
-// stale. alive gets a route's id, and when it last brought a message or ping. It must not block.
-// overdue is true if a route has brought no pong since its previous ping.
+// ForgetPings clears the count of unanswered pings on each route for which alive returns true, so that nats-server does
+// not close the route as stale. alive receives the route's ID and the time of its last inbound message or ping, and
+// must not block.
+//
+// overdue reports whether it cleared a ping on a route that has sent no pong since its previous ping was cleared.
 func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (overdue bool) {
 	before := maps.Clone(r.forgotten)
 	clear(r.forgotten)
@@ -58,23 +60,25 @@ func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (ove
 		clientLock.of(route).Lock()
 		defer clientLock.of(route).Unlock()
 		id, rtt := *clientID.of(route), *clientRTT.of(route)
-		was, known := before[id]
-		waits := known && was == rtt
-		if *clientPingsOut.of(route) > 0 && alive(id, *clientReceived.of(route)) {
+		previousRTT, known := before[id]
+		// Each pong updates the RTT, so an unchanged RTT means that no pong has arrived.
+		awaitsPong := known && previousRTT == rtt
+		if *clientPingsOut.of(route) > 0 && alive(id, *clientLastIn.of(route)) {
 			*clientPingsOut.of(route) = 0
-			overdue, waits = overdue || waits, true
+			overdue, awaitsPong = overdue || awaitsPong, true
 		}
-		if waits {
+		if awaitsPong {
 			r.forgotten[id] = rtt
 		}
 	})
 	return overdue
 }
 
-// Disk is the semaphore from which a server takes a token for each read and write.
+// Disk is the semaphore that limits a server's concurrent disk I/O. The server receives a token from the channel before
+// each read or write, and sends it back afterwards.
 type Disk chan struct{}
 
-// DiskOf returns that of all stores and Raft logs.
+// DiskOf returns the semaphore that all of the server's stores and Raft logs share.
 func DiskOf(srv *server.Server) (Disk, error) {
 	if err := Resolved(); err != nil {
 		return nil, err
@@ -82,9 +86,11 @@ func DiskOf(srv *server.Server) (Disk, error) {
 	return *semaphoreTokens.of(*serverDisk.of(srv)), nil
 }
 
-// WhenInUse calls f as soon as a token is out, unless ctx ends. That token's return may wait for f.
+// WhenInUse waits until disk I/O is in progress and then calls f, unless ctx is done first. The server may be unable to
+// return its token until f has returned.
 func (d Disk) WhenInUse(ctx context.Context, f func()) {
 	select {
+	// The channel is full while the disk is idle, so this send succeeds only when the server has taken a token.
 	case d <- struct{}{}:
 		f()
 		<-d

@@ -26,7 +26,7 @@ func TestServerHasRestatedConstants(t *testing.T) {
 		"expectedNumReplyTokensV1": shortAckTokens,
 		"expectedNumReplyTokensV2": shortAckTokens + deliveryInLongAck - deliveryInShortAck,
 
-		"hbIntervalDefault": int64(RaftHeartbeat), "minElectionTimeoutDefault": int64(leaderForgotten),
+		"hbIntervalDefault": int64(RaftHeartbeat), "minElectionTimeoutDefault": int64(minElectionTimeout),
 		"lostQuorumIntervalDefault": int64(quorumLostAfter), "lostQuorumSignalIntervalDefault": int64(quorumLostSignal),
 	} {
 		want[name] = strconv.FormatInt(n, 10)
@@ -38,7 +38,7 @@ func TestServerHasRestatedConstants(t *testing.T) {
 			t.Errorf("the server's %s is %s, not %s", name, c.Val(), value)
 		}
 	}
-	for _, s := range []string{sendQueueName, strings.TrimSuffix(ownReply, "."), sourceConsumer + "%s"} {
+	for _, s := range []string{sendQueueName, strings.TrimSuffix(internalReplyPrefix, "."), sourceConsumerPrefix + "%s"} {
 		if !readServer(t).literals[s] {
 			t.Errorf("the server has no string %q", s)
 		}

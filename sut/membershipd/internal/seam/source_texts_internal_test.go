@@ -45,22 +45,22 @@ var repeated = map[Kind]int{RestoreFailed: 2}
 
 // expressions are how the server's source spells each kind of argument.
 var expressions = map[arg]string{
-	argUnused:   `.*`,
-	argAccount:  `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
-	argStream:   `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
-	argConsumer: `name|consumerName|n?ca\.Name`,
-	argGroup:    `n\.Group\(\)`,
-	argPath:     `mb\.mfn`,
-	argFirst:    `attempts`,
-	argClosed:   `err`,
-	argRefusal:  `errStr`, argCause: `err`, argNoLeader: `err`, argNoSpace: `err`,
+	argUnused:       `.*`,
+	argAccount:      `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
+	argStream:       `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
+	argConsumer:     `name|consumerName|n?ca\.Name`,
+	argGroup:        `n\.Group\(\)`,
+	argPath:         `mb\.mfn`,
+	argFirstAttempt: `attempts`,
+	argClosed:       `err`,
+	argRefusal:      `errStr`, argCause: `err`, argNoLeader: `err`, argNoSpace: `err`,
 }
 
-func (x text) isLoggedBy(c call) bool {
+func (x logPattern) isLoggedBy(c call) bool {
 	method := map[logLevel]string{atDebug: "Debugf", atNotice: "Noticef", atWarn: "Warnf", atError: "Errorf"}[x.level]
 	short := strings.ToLower(strings.TrimSuffix(method, "f"))
-	method = map[source]string{ofServer: "s." + method, ofRoute: "c." + method, ofStore: "fs." + short,
-		ofRaft: "n." + short}[x.source]
+	method = map[logSource]string{fromServer: "s." + method, fromRoute: "c." + method, fromStore: "fs." + short,
+		fromRaft: "n." + short}[x.source]
 	if x.kind == RouteHungUp {
 		method = "report" // c.Errorf for all but clients
 	}
@@ -74,7 +74,7 @@ func (x text) isLoggedBy(c call) bool {
 func TestServerLogsEachText(t *testing.T) {
 	t.Parallel()
 	src := readServer(t)
-	for _, x := range texts {
+	for _, x := range logPatterns {
 		fitting := slices.DeleteFunc(slices.Clone(src.calls[x.format]), func(c call) bool { return !x.isLoggedBy(c) })
 		if want := max(repeated[x.kind], 1); len(fitting) < want {
 			t.Errorf("the event %s needs the log line %q in %s: found it %d of %d times with its level and arguments",

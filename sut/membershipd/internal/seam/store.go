@@ -7,14 +7,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// storeFields are those that a store has both in files and in memory.
+// storeFields points to the fields that file stores and memory stores have in common.
 type storeFields struct {
-	lock    *sync.RWMutex
-	updated *server.StorageUpdateHandler
-	remove  *server.StorageRemoveMsgHandler
-	publish *func(*inMsg)
-	held    *bool        // nothing expires
-	timer   **time.Timer // of the next expiry
+	lock            *sync.RWMutex
+	onUpdate        *server.StorageUpdateHandler
+	onRemove        *server.StorageRemoveMsgHandler
+	onPublish       *func(*inMsg)
+	expirySuspended *bool        // the server's recovering flag; no message expires while it is set
+	timer           **time.Timer // fires for the next expiry check
 }
 
 func fieldsOf(store server.StreamStore) storeFields {
@@ -24,40 +24,41 @@ func fieldsOf(store server.StreamStore) storeFields {
 	return fieldsInMemory(pointerIn[memStore](store))
 }
 
-// AfterUpdates has a store call f after each change, in the goroutine that made it, and before any
-// client hears of it. The store is not locked then, but its stream may be.
+// AfterUpdates makes a store call f after each change, with the change in the number of messages. f runs in the
+// goroutine that made the change, before any client learns of it. The store is not locked then, but its stream may be.
 func AfterUpdates(store server.StreamStore, f func(msgs int64, seq uint64, subject string)) {
-	wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
+	wrapUpdates(store, func(previous server.StorageUpdateHandler) server.StorageUpdateHandler {
 		return func(msgs, bytes int64, seq uint64, subject string) {
-			own(msgs, bytes, seq, subject)
+			previous(msgs, bytes, seq, subject)
 			f(msgs, seq, subject)
 		}
 	})
 }
 
-// BeforeRemovals has a store call f when it has removed messages, before the consumers hear of it. seq is
-// 0 after a purge of any number but one. The store is not locked then, but its stream may be.
+// BeforeRemovals makes a store call f after it has removed messages, but before the consumers are notified. seq is 0
+// after a purge, unless that removed exactly one message. The store is not locked while f runs, but its stream may be.
 func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) {
-	wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
+	wrapUpdates(store, func(previous server.StorageUpdateHandler) server.StorageUpdateHandler {
 		return func(msgs, bytes int64, seq uint64, subject string) {
 			if msgs < 0 || msgs == 0 && bytes == 0 {
 				f(seq, subject)
 			}
-			own(msgs, bytes, seq, subject)
+			previous(msgs, bytes, seq, subject)
 		}
 	})
 }
 
+// wrapUpdates replaces the store's update callback, if it has one, with wrap's result.
 func wrapUpdates(store server.StreamStore, wrap func(server.StorageUpdateHandler) server.StorageUpdateHandler) {
 	s := fieldsOf(store)
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	if own := *s.updated; own != nil {
-		*s.updated = wrap(own)
+	if previous := *s.onUpdate; previous != nil {
+		*s.onUpdate = wrap(previous)
 	}
 }
 
-// ExpireSoon has a store look for expired messages within a quarter of a second.
+// ExpireSoon makes a store check for expired messages within 250ms, the shortest delay that the server allows.
 func ExpireSoon(store server.StreamStore) {
 	lock := fieldsOf(store).lock
 	lock.Lock()
@@ -69,53 +70,55 @@ func ExpireSoon(store server.StreamStore) {
 	}
 }
 
-// Expiry is the removal of a store's messages by the node's clock.
+// Expiry controls a store's removal of expired messages, which is driven by the node's clock.
 type Expiry struct {
 	storeFields
 
 	store   server.StreamStore
-	wrapped *time.Timer // see Before
+	wrapped *time.Timer // the timer that Before has installed
 }
 
-// Expiry takes a stream in files or in memory.
+// Expiry returns the Expiry of the stream's file or memory store.
 func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store()), store: m.Store()} }
 
-// Hold stops it, as the server does during a restore.
+// Hold suspends expiry, the way the server does during a restore.
 func (e *Expiry) Hold() {
-	defer betweenDeferrals(e.store)()
+	// A Deferral uses the same flag, and clears it when it ends.
+	defer blockDeferrals(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()
-	*e.held = true
+	*e.expirySuspended = true
 }
 
-// Held reports whether it is stopped.
+// Held reports whether expiry is suspended.
 func (e *Expiry) Held() bool {
 	e.lock.RLock()
 	defer e.lock.RUnlock()
-	return *e.held
+	return *e.expirySuspended
 }
 
-// Resume undoes Hold. A store in files has removed its overdue messages when it returns.
+// Resume undoes Hold. A file store removes its expired messages before Resume returns.
 func (e *Expiry) Resume() {
-	done := betweenDeferrals(e.store)
+	done := blockDeferrals(e.store)
 	e.store.Ready()
 	done()
 	if e.store.Type() == server.FileStorage {
-		expireStored(pointerIn[fileStore](e.store))
+		expireFileMsgs(pointerIn[fileStore](e.store))
 	}
 }
 
-// Before has the store's timer call f first. An empty store drops its timer, so repeat the call.
+// Before makes the store's expiry timer call f before each check. A store discards its timer when it becomes empty, so
+// call Before repeatedly.
 func (e *Expiry) Before(f func()) {
 	e.lock.Lock()
 	defer e.lock.Unlock()
-	own := *e.timer
-	if own == nil || own == e.wrapped || !own.Stop() {
+	original := *e.timer
+	if original == nil || original == e.wrapped || !original.Stop() {
 		return
 	}
-	e.wrapped = time.AfterFunc(0, func() { // the store then sets the next time
+	e.wrapped = time.AfterFunc(0, func() { // the check then schedules this timer again
 		f()
-		own.Reset(0)
+		original.Reset(0)
 	})
 	*e.timer = e.wrapped
 }

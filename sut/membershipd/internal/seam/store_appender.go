@@ -7,37 +7,38 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Appender is the end of a store in files.
+// An Appender gives access to the write side of a file store: its last block, its tombstones and its syncing.
 type Appender struct{ *Blocks }
 
-// OpenAppender takes a store in files.
+// OpenAppender returns the Appender of a store, which must be a file store.
 func OpenAppender(store server.StreamStore) *Appender { return &Appender{blocksOf(store)} }
 
-// Dir is the stream's directory.
+// Dir returns the stream's directory.
 func (a *Appender) Dir() string { return filesConfig.of(a.store).StoreDir }
 
-// ReliesOnLog reports whether the store is synced only for Raft snapshots, while the log is synced always.
-// After a crash the server cuts such a store back to its snapshot.
+// ReliesOnLog reports whether the store relies on its Raft log for durability: the log is synced on every write, and
+// the store only for Raft snapshots. After a crash, the server truncates such a store to its last snapshot.
 func (a *Appender) ReliesOnLog() bool {
 	if !filesSyncOnFlush.of(a.store).Load() {
 		return false
 	}
-	filesLock.of(a.store).RLock() // writeLast and a Cleanup set the flag for a moment, under this lock
+	// Check again under the store's lock, because this package briefly sets the flag while it holds that lock.
+	filesLock.of(a.store).RLock()
 	defer filesLock.of(a.store).RUnlock()
 	return filesSyncOnFlush.of(a.store).Load()
 }
 
-// Extent is what a store has at one moment.
+// An Extent describes a file store's messages and blocks at one moment.
 type Extent struct {
 	FirstSeq, LastSeq, Msgs uint64
-	// Numbers of blocks, 0 for none. Previous is the last but one.
+	// The numbers of the second-to-last and last block, or 0 if there is no such block.
 	Previous, Last uint32
 	Blocks         int
-	Size           uint64 // of the last block
+	Size           uint64 // size of the last block's file
 	Begins         uint64 // the first sequence of the last block
 }
 
-// Extent is zero for a store that is closed, or has no block.
+// Extent returns the store's current Extent, which is zero if the store is closed or has no blocks.
 func (a *Appender) Extent() Extent {
 	filesLock.of(a.store).RLock()
 	defer filesLock.of(a.store).RUnlock()
@@ -56,11 +57,13 @@ func (a *Appender) Extent() Extent {
 	return x
 }
 
+// writable reports whether the store is open and has a block. The caller must hold the store's lock.
 func (a *Appender) writable() bool {
 	return len(*filesBlocks.of(a.store)) > 0 && !filesClosed.of(a.store).Load()
 }
 
-// Tombstone appends the record of a deletion. It reaches the file with the next record, or with Flush.
+// Tombstone appends a tombstone for seq, unless seq is beyond the store's last sequence. The tombstone is written to
+// the file with the next record, or by Flush.
 func (a *Appender) Tombstone(seq uint64) error {
 	filesLock.of(a.store).Lock()
 	defer filesLock.of(a.store).Unlock()
@@ -71,7 +74,7 @@ func (a *Appender) Tombstone(seq uint64) error {
 	return writeTombstoneNoFlush(a.store, seq, state.LastTime.UnixNano())
 }
 
-// Flush writes what is pending.
+// Flush writes the last block's buffered records to its file.
 func (a *Appender) Flush() error {
 	filesLock.of(a.store).Lock()
 	defer filesLock.of(a.store).Unlock()
@@ -81,7 +84,8 @@ func (a *Appender) Flush() error {
 	return flushLastBlock(a.store)
 }
 
-// Overdue lists the messages whose TTL has passed, and that the store's timer has not removed yet.
+// Overdue calls each for every message whose TTL has passed but that the store has not removed yet, with its expiry
+// time. each runs under the store's lock.
 func (a *Appender) Overdue(each func(seq uint64, expired int64)) {
 	filesLock.of(a.store).Lock()
 	defer filesLock.of(a.store).Unlock()
@@ -90,9 +94,11 @@ func (a *Appender) Overdue(each func(seq uint64, expired int64)) {
 	}
 }
 
-// KeepSubjectsCurrent has a block find a subject's last message as soon as the former one is removed. The
-// server puts that off, and gives up if a compaction has shortened the block meanwhile. Under
-// max_msgs_per_subject it then tries to evict a removed message, for ever.
+// KeepSubjectsCurrent makes a block update its record of a subject's last message as soon as that message is removed,
+// and calls updated each time.
+//
+// The server does this lazily, and gives up if a compaction has shortened the block in the meantime. With
+// max_msgs_per_subject, it then tries forever to evict a message that is already gone.
 func (a *Appender) KeepSubjectsCurrent(store server.StreamStore, updated func()) {
 	BeforeRemovals(store, func(seq uint64, subject string) {
 		filesLock.of(a.store).RLock()
@@ -112,7 +118,7 @@ func (a *Appender) KeepSubjectsCurrent(store server.StreamStore, updated func())
 		updated()
 		if err := recalculateSubject(block, subject, state); err != nil || state.Last == seq {
 			*blockSubjects.of(block) = nil
-			_ = indexSubjects(block) // else the next read of the block does it
+			_ = indexSubjects(block) // if this fails, the next read of the block rebuilds the index
 		}
 	})
 }

@@ -7,32 +7,33 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A Block is one file of a stream. The server holds its lock whenever it reads it.
+// A Block is one of the files in which a stream stores its messages. The server holds the block's lock whenever it
+// reads the file.
 type Block struct {
-	in    Blocks
-	block *msgBlock
+	blocks Blocks
+	block  *msgBlock
 }
 
-// EachBlock calls visit for the blocks of all streams of an account.
+// EachBlock calls visit for each block of each stream in an account. last marks a stream's last block.
 func EachBlock(account *server.Account, visit func(b Block, last bool)) {
 	for _, m := range Machines(account) {
-		in := m.Blocks()
-		if in == nil {
+		list := m.Blocks()
+		if list == nil {
 			continue
 		}
-		filesLock.of(in.store).RLock()
-		blocks := slices.Clone(*filesBlocks.of(in.store))
-		filesLock.of(in.store).RUnlock()
+		filesLock.of(list.store).RLock()
+		blocks := slices.Clone(*filesBlocks.of(list.store))
+		filesLock.of(list.store).RUnlock()
 		for i, block := range blocks {
-			visit(Block{*in, block}, i == len(blocks)-1)
+			visit(Block{*list, block}, i == len(blocks)-1)
 		}
 	}
 }
 
-// Number is that in the name of the file.
+// Number returns the number in the block's file name.
 func (b Block) Number() uint32 { return *blockNumber.of(b.block) }
 
-// Path is "" after the block's removal.
+// Path returns the path of the block's file, or "" if the block has been removed or closed.
 func (b Block) Path() (path string) {
 	b.Use(func(bool) { path = *blockPath.of(b.block) })
 	return path
@@ -48,23 +49,24 @@ func (b Block) Locked() bool {
 	return !free
 }
 
-// Use locks the block and calls f, if it is part of a running stream. Only f may call Size, Cache, Open and Close.
+// Use calls f with the block's lock held, unless the block has been removed or closed. Size, Cache, Open and Close may
+// be called only from f.
 func (b Block) Use(f func(last bool)) {
-	filesLock.of(b.in.store).RLock()
-	defer filesLock.of(b.in.store).RUnlock()
+	filesLock.of(b.blocks.store).RLock()
+	defer filesLock.of(b.blocks.store).RUnlock()
 	blockLock.of(b.block).Lock()
 	defer blockLock.of(b.block).Unlock()
-	listed, last := b.in.numbered(b.Number())
-	if listed == b.block && !filesClosed.of(b.in.store).Load() && !*blockClosed.of(b.block) {
+	listed, last := b.blocks.byNumber(b.Number())
+	if listed == b.block && !filesClosed.of(b.blocks.store).Load() && !*blockClosed.of(b.block) {
 		f(last)
 	}
 }
 
-// Size is that of the file.
+// Size returns the size of the block's file, as the server has recorded it.
 func (b Block) Size() uint64 { return *blockFileSize.of(b.block) }
 
-// Written is like Blocks.Written for a block that the caller or a waiting reader has locked. It is 0 if writes
-// may be pending, or have failed.
+// Written is like [Blocks.Written], but takes no lock. The block must be locked by the caller, or by a reader that is
+// blocked. Written returns 0 if writes may be pending or have failed.
 //
 //go:norace
 func (b Block) Written() uint64 {
@@ -74,36 +76,42 @@ func (b Block) Written() uint64 {
 	return *blockBytes.of(b.block)
 }
 
-// A Cache keeps the server's copy of a block from the garbage collector. The server can still expire it.
+// A Cache is a strong reference to the server's in-memory copy of a block, which the server itself may reference only
+// weakly. It keeps the garbage collector from freeing that copy, but the server can still expire it.
 type Cache *cache
 
-// Cache returns nil if the server has no copy in memory.
+// Cache returns the block's Cache, or nil if the server has no copy in memory.
 func (b Block) Cache() Cache {
 	strong := blockCache.of(b.block)
 	defer func(before *cache) { *strong = before }(*strong)
-	cacheLoaded(b.block) // follows the weak pointer
+	cacheLoaded(b.block) // as a side effect, this sets *strong from the weak pointer
 	return Cache(*strong)
 }
 
-// Open returns the file through which the server reads and writes the block, until it closes that. It is nil
-// while the flusher of a closed file is ending: the server would start no new one.
+// Open opens the block's file, if necessary, and returns it. The server reads and writes the block through this file
+// until it closes it. last is the value that Use passed to its callback.
+//
+// The file is nil while the flusher goroutine of a previously closed file is still exiting, because the server would
+// not start a new flusher then.
 func (b Block) Open(last bool) (file *os.File, err error) {
 	if *blockFile.of(b.block) == nil {
-		expireLater(b.block) // closing an idle file stops this timer, which also frees the block's index of subjects
+		// The server stopped this timer when it closed the idle file. The timer also frees the block's subject index.
+		startCacheExpireTimer(b.block)
 	}
 	if !last || !*blockFlusher.of(b.block) || *blockQuitFlusher.of(b.block) != nil {
-		err = openBlock(b.block, !last || *filesFlushInPlace.of(b.in.store))
+		err = enableForWriting(b.block, !last || *filesFlushInPlace.of(b.blocks.store))
 	}
 	return *blockFile.of(b.block), err
 }
 
-// Close closes the file, unless writes are pending.
-func (b Block) Close() { _ = closeBlock(b.block) }
+// Close closes the block's file, unless writes are pending.
+func (b Block) Close() { _ = closeFDsLocked(b.block) }
 
-// FreezeStream makes all further reads and writes of the stream's files wait for ever, also after an open
-// that has begun. It replaces their semaphore by one without a channel. No lock guards that pointer.
+// FreezeStream makes all further disk I/O of the block's stream block forever, including the read that follows an open
+// already in progress. It replaces the store's I/O semaphore with one whose channel is nil. No lock guards that
+// pointer.
 //
 //go:norace
 func (b Block) FreezeStream() {
-	*filesDisk.of(b.in.store) = newSemaphore()
+	*filesDisk.of(b.blocks.store) = newSemaphore()
 }

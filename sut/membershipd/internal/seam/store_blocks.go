@@ -16,10 +16,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// Blocks tells which blocks a running server has of a stream.
+// Blocks gives access to the list of blocks, or message files, of a running stream's file store.
 type Blocks struct{ store *fileStore }
 
-// OpenBlocks returns nil if the server is nil, or has no such stream in files.
+// OpenBlocks returns the named stream's Blocks. It returns nil if srv is nil, or has no such stream with file storage.
 func OpenBlocks(srv *server.Server, account, stream string) *Blocks {
 	if srv != nil {
 		if m, ok := MachineOf(srv, account, stream); ok {
@@ -29,7 +29,7 @@ func OpenBlocks(srv *server.Server, account, stream string) *Blocks {
 	return nil
 }
 
-// Blocks returns nil for a stream in memory.
+// Blocks returns the stream's Blocks, or nil if it has memory storage.
 func (m Machine) Blocks() *Blocks { return blocksOf(m.Store()) }
 
 func blocksOf(store server.StreamStore) *Blocks {
@@ -39,26 +39,29 @@ func blocksOf(store server.StreamStore) *Blocks {
 	return &Blocks{pointerIn[fileStore](store)}
 }
 
-// numbered returns nil if the locked store has no such block.
-func (b *Blocks) numbered(number uint32) (block *msgBlock, last bool) {
-	all := *filesBlocks.of(b.store)
-	i, ok := sort.Find(len(all), func(i int) int { return cmp.Compare(number, *blockNumber.of(all[i])) })
+// byNumber returns the block with the given number, or nil, and whether it is the last block. The caller must hold the
+// store's lock.
+func (b *Blocks) byNumber(number uint32) (block *msgBlock, last bool) {
+	blocks := *filesBlocks.of(b.store)
+	i, ok := sort.Find(len(blocks), func(i int) int { return cmp.Compare(number, *blockNumber.of(blocks[i])) })
 	if !ok {
 		return nil, false
 	}
-	return all[i], i == len(all)-1
+	return blocks[i], i == len(blocks)-1
 }
 
-// remove deletes a block of the locked store. The server knows the file of its key only once it has read that.
+// remove deletes a block and its encryption key. The caller must hold the store's lock.
 func (b *Blocks) remove(block *msgBlock) error {
+	// The server knows the path of the key file only if it has loaded the key.
 	*blockKeyPath.of(block) = keyPath(*blockPath.of(block))
 	return removeBlock(b.store, block)
 }
 
 func keyPath(block string) string { return strings.TrimSuffix(block, "blk") + "key" }
 
-// mayExceed reports whether a block's file may contain more than the given bytes of records. The size of a compressed
-// file does not tell. It needs the locks of the store and of the block, and the file's size: see sizeBlock.
+// mayExceed reports whether a block's file may contain more than the given bytes of records. That is always true with
+// compression, where the file size does not tell. The caller must hold the locks of the store and the block, and must
+// have called ensureRawBytesLoaded.
 func (b *Blocks) mayExceed(block *msgBlock, bytes uint64) bool {
 	return *blockFileSize.of(block) != bytes || filesStream.of(b.store).Compression != server.NoCompression
 }
@@ -67,15 +70,16 @@ func (b *Blocks) indexPath() string {
 	return filepath.Join(filesConfig.of(b.store).StoreDir, "msgs", "index.db")
 }
 
-// syncBlockDir makes it durable that the files of blocks were created, replaced or deleted.
+// syncBlockDir syncs the blocks' directory, which makes the creation, replacement and deletion of their files durable.
+// A missing directory is not an error, because a purge renames it.
 func (b *Blocks) syncBlockDir() error {
-	if err := durable.SyncDir(filepath.Dir(b.indexPath())); !errors.Is(err, fs.ErrNotExist) { // a purge moves it
+	if err := durable.SyncDir(filepath.Dir(b.indexPath())); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// Between lists the blocks with sequences between two others, in order.
+// Between returns, in order, the numbers of the blocks that cover a sequence strictly between after and before.
 func (b *Blocks) Between(after, before uint64) (numbers []uint32) {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
@@ -87,8 +91,8 @@ func (b *Blocks) Between(after, before uint64) (numbers []uint32) {
 	return numbers
 }
 
-// Dropped lists the sequences that the server counts as lost, in order. It leaves out those before the
-// first message: a read during a purge can add them.
+// Dropped returns, in order, the sequences that the server has recorded as lost. It omits sequences before the stream's
+// first, which a read during a purge can add to that record.
 func (b *Blocks) Dropped() []uint64 {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
@@ -99,22 +103,23 @@ func (b *Blocks) Dropped() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(lost.Msgs)), func(seq uint64) bool { return seq < first })
 }
 
-// Written returns how many bytes of messages the file of a block must have at least. It is 0 for a
-// block that the server has removed.
+// Written returns a lower bound for the bytes of messages in a block's file: its live bytes, less any that are still
+// buffered. It returns 0 if the server has removed the block.
 func (b *Blocks) Written(number uint32) uint64 {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
-	block, _ := b.numbered(number)
+	block, _ := b.byNumber(number)
 	if block == nil {
 		return 0
 	}
 	blockLock.of(block).RLock()
 	defer blockLock.of(block).RUnlock()
 	bytes := *blockBytes.of(block)
-	return bytes - min(bytes, uint64(unwritten(block)))
+	return bytes - min(bytes, uint64(pendingWriteSize(block)))
 }
 
-// TellSizes tells the server how large the files are. Its first sync would open each of them for that.
+// TellSizes fills in the file size of each block for which the server does not know it yet. The server's first periodic
+// sync would otherwise open each of these files to find out.
 func (b *Blocks) TellSizes() {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
@@ -127,50 +132,53 @@ func (b *Blocks) TellSizes() {
 	}
 }
 
-// dateErasedEnds gives a block that ends with an erased record the time of its last message. Without an index
-// the server takes that of the record, which is zero.
-func (b *Blocks) dateErasedEnds(store server.StreamStore) (changed bool) {
+// fixErasedEndTimes gives each block that ends with an erased record the timestamp of its last live message as its end
+// time. A server that starts without an index uses the erased record's timestamp, which is zero.
+func (b *Blocks) fixErasedEndTimes(store server.StreamStore) (changed bool) {
 	filesLock.of(b.store).RLock()
-	all := slices.Clone(*filesBlocks.of(b.store))
+	blocks := slices.Clone(*filesBlocks.of(b.store))
 	filesLock.of(b.store).RUnlock()
-	for _, block := range all {
+	for _, block := range blocks {
 		first := max(atomic.LoadUint64(blockFirst.of(block)), 1)
 		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first && endTime(block) == 0; seq-- {
 			if m, err := Read(store.LoadMsg(seq, nil)); err == nil {
-				changed = b.raiseTime(block, m.Time) != 0
+				changed = b.raiseEndTime(block, m.Time) != 0
 			}
 		}
 	}
 	return changed
 }
 
-// endTime is the time of a block's last record.
+// endTime returns the timestamp of a block's last record.
 func endTime(block *msgBlock) int64 {
 	blockLock.of(block).RLock()
 	defer blockLock.of(block).RUnlock()
 	return *blockLastTime.of(block)
 }
 
-// raiseTime returns the time of a block's end, which it makes at least t.
-func (b *Blocks) raiseTime(block *msgBlock, t int64) int64 {
+// raiseEndTime raises a block's end time to at least t, and returns the result.
+func (b *Blocks) raiseEndTime(block *msgBlock, t int64) int64 {
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
 	*blockLastTime.of(block) = max(*blockLastTime.of(block), t)
 	return *blockLastTime.of(block)
 }
 
-// OrderTimes gives a block without messages the time of the one before it. A compaction sets that to zero.
-// The server's binary search for a start time would then skip the blocks before it.
+// OrderTimes raises the end time of each block without messages to that of the preceding block, and reports whether it
+// changed any.
+//
+// The server finds a start time by binary search over the blocks' end times. A compaction sets an empty block's end
+// time to zero, which would make the search skip the blocks before it.
 func (b *Blocks) OrderTimes() (changed bool) {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
-	all := *filesBlocks.of(b.store)
-	for i, block := range all {
+	blocks := *filesBlocks.of(b.store)
+	for i, block := range blocks {
 		if i > 0 && atomic.LoadUint64(blockFirst.of(block)) > atomic.LoadUint64(blockLast.of(block)) {
-			before := endTime(all[i-1])
+			previousEnd := endTime(blocks[i-1])
 			blockLock.of(block).Lock()
-			if *blockLastTime.of(block) < before && (i == len(all)-1 || !b.vanishes(block)) {
-				*blockLastTime.of(block), changed = before, true
+			if *blockLastTime.of(block) < previousEnd && (i == len(blocks)-1 || !b.isAboutToBeRemoved(block)) {
+				*blockLastTime.of(block), changed = previousEnd, true
 			}
 			blockLock.of(block).Unlock()
 		}
@@ -178,27 +186,29 @@ func (b *Blocks) OrderTimes() (changed bool) {
 	return changed
 }
 
-// vanishes reports whether a sync has emptied the file of a locked block, and removes it next. It may write a false
-// tombstone with the block's time then, which a start recognizes only if that is zero.
-func (b *Blocks) vanishes(block *msgBlock) bool {
+// isAboutToBeRemoved reports whether the periodic sync has emptied a block's file, and will therefore remove the block
+// next. The server may then write a spurious tombstone with the block's end time, and a starting server recognizes it
+// as spurious only if that time is zero. The caller must hold the block's lock.
+func (b *Blocks) isAboutToBeRemoved(block *msgBlock) bool {
 	info, err := os.Stat(*blockPath.of(block))
 	return err == nil && info.Size() == 0
 }
 
-// Reaching returns the first block that ends at a sequence or later, and its end. The number is 0 for none.
+// Reaching returns the number and last sequence of the first block that ends at or after seq, and whether it is the
+// store's last block. If there is no such block, the number is 0, and newest is true only if the store has no blocks.
 func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
-	all := *filesBlocks.of(b.store)
-	for i, block := range all {
+	blocks := *filesBlocks.of(b.store)
+	for i, block := range blocks {
 		if end := atomic.LoadUint64(blockLast.of(block)); end >= seq {
-			return *blockNumber.of(block), end, i == len(all)-1
+			return *blockNumber.of(block), end, i == len(blocks)-1
 		}
 	}
-	return 0, 0, len(all) == 0
+	return 0, 0, len(blocks) == 0
 }
 
-// ForgetDropped empties the list of Dropped.
+// ForgetDropped clears the server's record of lost sequences: see [Blocks.Dropped].
 func (b *Blocks) ForgetDropped() {
 	filesLock.of(b.store).Lock()
 	defer filesLock.of(b.store).Unlock()

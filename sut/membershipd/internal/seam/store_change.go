@@ -6,29 +6,33 @@ import (
 	"sync/atomic"
 )
 
-// This file foresees which changes may join a [Deferral].
+// This file predicts whether a publish or an ack can be part of a [Deferral].
+//
+// A Deferral delays only appends to the last block. The server creates, deletes and compacts block files immediately.
+// If a deferred publish made it delete the block of an evicted message, a power failure could keep the deletion but
+// lose the publish that justified it. So a change can be deferred only if it does nothing but append.
 
 const (
-	// TombstoneSize is that of a record without a subject or a body, in bytes.
+	// TombstoneSize is the size of a tombstone in bytes, which is the size of a record without subject or body.
 	TombstoneSize = 30
-	// compactMinimum is the size above which a removal may rewrite a block.
+	// compactMinimum is the server's constant: the file size above which a removal may compact a block.
 	compactMinimum = 2 << 20
 )
 
-// A Change is what one publish or ack is about to do to a store.
+// A Change describes what one publish or ack is about to do to a store.
 type Change struct {
-	Stores  bool   // a message
-	Appends uint64 // bytes, at most
+	Stores  bool   // whether it stores a message
+	Appends uint64 // upper bound for the bytes that it appends
 	Removes []Removal
 }
 
-// A Removal is that of one message.
+// A Removal describes the removal of one message.
 type Removal struct {
 	Seq, Size uint64
-	Oldest    bool // no message of the stream is left before it
+	Oldest    bool // the stream has no earlier message left
 }
 
-// RecordSize returns the bytes of a message in a block.
+// RecordSize returns the number of bytes that a message takes in a block.
 func RecordSize(subject string, header, body []byte) uint64 {
 	const headerLength = 4
 	size := TombstoneSize + len(subject) + len(body)
@@ -38,8 +42,8 @@ func RecordSize(subject string, header, body []byte) uint64 {
 	return uint64(size) //nolint:gosec // lengths
 }
 
-// OnlyAppends reports whether a change leaves the other files alone: it begins no block, and neither empties nor
-// compacts one. The server does those at once, so they could outlast the deferred writes that are their reason.
+// OnlyAppends reports whether a change does nothing but append to the last block: it does not start a new block, and
+// does not empty or compact any block.
 func (a *Appender) OnlyAppends(c Change) bool {
 	filesLock.of(a.store).RLock()
 	defer filesLock.of(a.store).RUnlock()
@@ -55,15 +59,15 @@ func (a *Appender) OnlyAppends(c Change) bool {
 		i, _ := slices.BinarySearchFunc(blocks, r.Seq, func(b *msgBlock, seq uint64) int {
 			return cmp.Compare(atomic.LoadUint64(blockLast.of(b)), seq)
 		})
-		if i == len(blocks) || !c.spares(blocks[i], blocks[i] == last) {
+		if i == len(blocks) || !c.keepsFile(blocks[i], blocks[i] == last) {
 			return false
 		}
 	}
 	return true
 }
 
-// spares reports whether the file of a block outlasts the change.
-func (c Change) spares(b *msgBlock, last bool) bool {
+// keepsFile reports whether the change neither empties the block nor makes the server compact it.
+func (c Change) keepsFile(b *msgBlock, last bool) bool {
 	blockLock.of(b).RLock()
 	defer blockLock.of(b).RUnlock()
 	msgs, bytes, leavesGap := *blockMsgs.of(b), *blockBytes.of(b), false
@@ -77,7 +81,8 @@ func (c Change) spares(b *msgBlock, last bool) bool {
 		}
 	}
 	size := *blockFileSize.of(b)
-	sparse := size > compactMinimum && 2*bytes < min(size, cmp.Or(*blockCompacted.of(b), size))
+	// This must be true whenever the server's shouldCompactInline is.
+	sparse := size > compactMinimum && 2*bytes < min(size, cmp.Or(*blockCompactedBytes.of(b), size))
 	compacts := sparse && leavesGap && !last
 	return msgs > 0 && !compacts
 }

@@ -8,25 +8,29 @@ import (
 	"time"
 )
 
-// A Cleanup reduces the blocks before a store's last one to their live messages. The server's own compaction keeps
-// a tombstone for as long as its sequence lies between two live messages, even if the record is long gone.
+// A Cleanup rewrites all blocks of a store but the last, so that they contain only live messages. The server's own
+// compaction does not achieve that: it keeps a tombstone for as long as its sequence lies between two live messages,
+// even if the removed message's record is long gone.
 //
-// A tombstone never precedes its message. So a Cleanup goes from the oldest block to the newest, and makes each
-// step durable before the next. By then no earlier file has a record for the block's tombstones.
+// Dropping a tombstone is safe only once that record is gone from the disk, or the message would return after a crash.
+// A tombstone is never in an earlier block than its message. So a Cleanup works from the oldest block to the newest,
+// and makes each step durable before the next. When it reaches a block, no earlier file has a record that the block's
+// tombstones refer to.
 //
-// It is not safe for concurrent use.
+// Call [Cleanup.Plan], and then [Cleanup.Step] while [Cleanup.Pending] is true. A Cleanup is not safe for concurrent
+// use.
 type Cleanup struct {
-	// Began is the store at the time of Plan. The tombstones of later removals stay.
+	// Began is the store's extent when Plan was called. The tombstones of later removals are kept.
 	Began Extent
 
-	end     *Appender
-	todo    []blockVersion
-	clean   map[blockVersion]bool // these have only live messages, also on the disk
-	synced  uint32                // the blocks before this number
-	indexed time.Time             // see indexTime; at the time of Plan
+	appender       *Appender
+	todo           []blockVersion
+	clean          map[blockVersion]bool // blocks whose files are known to have only live messages
+	syncedBelow    uint32                // blocks with a lower number have been synced
+	indexWrittenAt time.Time             // the result of indexTime when Plan was called
 }
 
-// A blockVersion changes with each append and each removal.
+// A blockVersion identifies a block and its contents. It changes with each append and each removal.
 type blockVersion struct {
 	block    *msgBlock
 	appended int64
@@ -34,24 +38,24 @@ type blockVersion struct {
 }
 
 func versionOf(locked *msgBlock) blockVersion {
-	return blockVersion{locked, *blockAppended.of(locked), *blockBytes.of(locked)}
+	return blockVersion{locked, *blockLastWrite.of(locked), *blockBytes.of(locked)}
 }
 
-// Cleanup returns one without a plan.
-func (a *Appender) Cleanup() *Cleanup { return &Cleanup{end: a} }
+// Cleanup returns a Cleanup that has no plan yet.
+func (a *Appender) Cleanup() *Cleanup { return &Cleanup{appender: a} }
 
-// Plan begins anew. It finds work only if the blocks take more than twice their live bytes, so a Cleanup writes less
-// than it frees. It reads no file.
+// Plan discards the previous plan, and selects the blocks to clean. It selects none unless the files are more than
+// twice as large as their live messages, so a Cleanup writes less than it frees. It does not read the files' contents.
 func (c *Cleanup) Plan() {
-	filesLock.of(c.end.store).RLock()
-	blocks := slices.Clone(*filesBlocks.of(c.end.store))
-	filesLock.of(c.end.store).RUnlock()
+	filesLock.of(c.appender.store).RLock()
+	blocks := slices.Clone(*filesBlocks.of(c.appender.store))
+	filesLock.of(c.appender.store).RUnlock()
 	wasClean := c.clean
-	*c = Cleanup{end: c.end, clean: map[blockVersion]bool{}}
+	*c = Cleanup{appender: c.appender, clean: map[blockVersion]bool{}}
 	var size, live uint64
 	for _, block := range blocks[:max(len(blocks)-1, 0)] {
-		c.end.withBlock(block, func(block *msgBlock) {
-			_ = sizeBlock(block) // else it counts as small
+		c.appender.withBlock(block, func(block *msgBlock) {
+			_ = ensureRawBytesLoaded(block) // on error, the block counts as small
 			now := versionOf(block)
 			size, live = size+*blockFileSize.of(block), live+now.live
 			if wasClean[now] {
@@ -65,34 +69,35 @@ func (c *Cleanup) Plan() {
 		c.todo = nil
 		return
 	}
-	c.indexed, c.Began = c.indexTime(), c.end.Extent()
+	c.indexWrittenAt, c.Began = c.indexTime(), c.appender.Extent()
 }
 
 // Pending reports whether the plan has a step left.
 func (c *Cleanup) Pending() bool { return len(c.todo) > 0 }
 
-// Step cleans the next block. Writes wait for that. An error ends the plan.
+// Step cleans the next block, and blocks writes to the store while it does. An error ends the plan.
 func (c *Cleanup) Step() error {
-	lock := filesLock.of(c.end.store)
+	lock := filesLock.of(c.appender.store)
 	lock.RLock()
 	paths := c.unsynced()
 	lock.RUnlock()
-	err := c.sync(paths) // that leaves little to sync under the lock
+	err := c.sync(paths) // sync without the lock first, to leave little to sync while we hold it
 
-	filesSyncLock.of(c.end.store).Lock() // not during a Deferral
-	defer filesSyncLock.of(c.end.store).Unlock()
-	filesIndexLock.of(c.end.store).Lock()
-	defer filesIndexLock.of(c.end.store).Unlock()
+	filesSyncLock.of(c.appender.store).Lock() // waits for any Deferral to end
+	defer filesSyncLock.of(c.appender.store).Unlock()
+	filesIndexLock.of(c.appender.store).Lock()
+	defer filesIndexLock.of(c.appender.store).Unlock()
 	lock.Lock()
 	defer lock.Unlock()
-	if !c.end.writable() {
+	if !c.appender.writable() {
 		c.todo = nil
 		return nil
 	}
 	if err == nil {
 		err = c.syncRemovals()
 	}
-	if err = keepWriteErr(c.end.store, err); err == nil { // the kernel reports a failed sync only once
+	// The kernel reports a failed sync only once, so a retry would wrongly succeed. Record the error in the store.
+	if err = recordWriteErr(c.appender.store, err); err == nil {
 		err = c.cleanNext()
 	}
 	if err != nil {
@@ -101,53 +106,56 @@ func (c *Cleanup) Step() error {
 	return err
 }
 
-// syncRemovals makes durable why the locked store has removed messages. Otherwise a power failure could take a key's
-// new value after its old one is gone.
+// syncRemovals makes the writes durable that caused the store's removals. Otherwise a power failure could lose a key's
+// new value after we have dropped the old value from its file. The caller must hold the store's lock.
 func (c *Cleanup) syncRemovals() error {
-	return errors.Join(flushLastBlock(c.end.store), c.dropIndex(), c.sync(c.unsynced()))
+	return errors.Join(flushLastBlock(c.appender.store), c.dropIndex(), c.sync(c.unsynced()))
 }
 
-// dropIndex removes an index that a start could take for current, although its blocks have changed.
+// dropIndex deletes the index if a starting server could mistake it for current after we have changed a block. An index
+// that was written before Plan can stay if the store has had new messages since then.
 func (c *Cleanup) dropIndex() error {
-	*filesChanges.of(c.end.store)++ // so the server writes a new one
+	*filesChanges.of(c.appender.store)++ // so the server writes a new one
 	written := c.indexTime()
-	outdated := written.Equal(c.indexed) && filesState.of(c.end.store).LastSeq > c.Began.LastSeq
+	outdated := written.Equal(c.indexWrittenAt) && filesState.of(c.appender.store).LastSeq > c.Began.LastSeq
 	if written.IsZero() || outdated {
 		return nil
 	}
-	return os.Remove(c.end.indexPath())
+	return os.Remove(c.appender.indexPath())
 }
 
-// cleanNext needs the store's lock.
+// cleanNext compacts or removes the next block of the plan. The caller must hold the store's lock.
 func (c *Cleanup) cleanNext() error {
 	planned, block := c.todo[0], c.todo[0].block
 	c.todo = c.todo[1:]
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
-	switch listed, last := c.end.numbered(*blockNumber.of(block)); {
+	switch listed, last := c.appender.byNumber(*blockNumber.of(block)); {
 	case listed != block:
 		return nil
-	case last, versionOf(block).appended != planned.appended: // the store was cut back
+	case last, versionOf(block).appended != planned.appended: // the store was truncated
 		c.todo = nil
 		return nil
 	case *blockMsgs.of(block) == 0: // a compaction would leave an empty file, which looks like damage
-		return c.end.remove(block)
+		return c.appender.remove(block)
 	}
-	syncs := filesSyncOnFlush.of(c.end.store) // with it, the server syncs the new file before it replaces the old one
-	defer syncs.Store(syncs.Swap(true))
+	// With this flag set, the server syncs the compacted file before it replaces the old file.
+	syncOnFlush := filesSyncOnFlush.of(c.appender.store)
+	defer syncOnFlush.Store(syncOnFlush.Swap(true))
 	err := compactBlock(block, math.MaxUint64, nil)
 	c.clean[versionOf(block)] = err == nil
 	return err
 }
 
-// unsynced lists the files that may have changed since the last call. It needs the store's lock.
+// unsynced returns the paths of the block and key files that may have changed since the previous call. The caller must
+// hold the store's lock.
 func (c *Cleanup) unsynced() (paths []string) {
-	from := c.synced
-	for _, block := range slices.Backward(*filesBlocks.of(c.end.store)) {
+	from := c.syncedBelow
+	for _, block := range slices.Backward(*filesBlocks.of(c.appender.store)) {
 		if *blockNumber.of(block) < from {
 			break
 		}
-		c.synced = max(c.synced, *blockNumber.of(block))
+		c.syncedBelow = max(c.syncedBelow, *blockNumber.of(block))
 		blockLock.of(block).RLock()
 		if path := *blockPath.of(block); !c.clean[versionOf(block)] {
 			paths = append(paths, path, keyPath(path))
@@ -158,19 +166,19 @@ func (c *Cleanup) unsynced() (paths []string) {
 	return paths
 }
 
-// sync includes the directory, for the blocks that are gone.
+// sync syncs the given files, and then their directory so that deleted blocks stay deleted.
 func (c *Cleanup) sync(paths []string) error {
 	for _, path := range paths {
 		if err := syncBlock(nil, path); err != nil {
 			return err
 		}
 	}
-	return c.end.syncBlockDir()
+	return c.appender.syncBlockDir()
 }
 
-// indexTime is when the server wrote its index; zero if there is none.
+// indexTime returns when the server last wrote the index, or the zero time if there is no index.
 func (c *Cleanup) indexTime() time.Time {
-	info, err := os.Stat(c.end.indexPath())
+	info, err := os.Stat(c.appender.indexPath())
 	if err != nil {
 		return time.Time{}
 	}

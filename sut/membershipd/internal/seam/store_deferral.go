@@ -10,6 +10,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file implements group commit for file stores that sync every write.
+//
+// Such a store pays one fsync for each message. During a Deferral, writes accumulate in the last block's cache instead,
+// and Commit writes and syncs them together. The caller must keep the effects of those writes from escaping before
+// Commit: it holds back acks and deliveries with an Outbox, guards consumer state with ConsumerFiles, and defers only
+// the changes that Appender.OnlyAppends accepts.
+
 // SyncsEachWrite reports whether the server syncs this store after each message and each removal.
 func (a *Appender) SyncsEachWrite() bool {
 	filesLock.of(a.store).RLock()
@@ -17,8 +24,8 @@ func (a *Appender) SyncsEachWrite() bool {
 	return filesSyncAlways.of(a.store).Load()
 }
 
-// Written returns the number of the last block, the size of its file, and how many more bytes wait in its cache.
-// It fails if the server has closed that file.
+// Written returns the last block's number, the size of its file, and the number of further bytes that are only in its
+// cache. It fails if the server has closed that file.
 func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) {
 	filesLock.of(a.store).RLock()
 	defer filesLock.of(a.store).RUnlock()
@@ -33,34 +40,36 @@ func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) 
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	all := *blockFileSize.of(last)
-	return *blockNumber.of(last), info.Size(), all - min(all, uint64(info.Size())), nil //nolint:gosec // a size
+	total := *blockFileSize.of(last)
+	return *blockNumber.of(last), info.Size(), total - min(total, uint64(info.Size())), nil //nolint:gosec // a size
 }
 
-// A Deferral keeps the writes to such a store in the cache of its last block. Meanwhile nothing expires, and the
-// server neither compacts blocks in the background nor writes its index. Whatever else writes the cache out also
-// syncs it, as always.
+// A Deferral keeps the writes to a store that syncs each write (see [Appender.SyncsEachWrite]) in the cache of its last
+// block, until Commit. In the meantime no message expires, and the server neither compacts blocks in the background nor
+// writes the index. If anything else flushes the cache, it also syncs it, as usual.
 //
-// It takes these locks, from the top down:
+// The diagram shows when each lock is held. Locks are acquired from top to bottom.
 //
 //	                            Defer      writes      sync      Commit
 //	syncMu (filesSyncLock)      [=====================================]    no background sync or compaction
 //	wfsmu  (filesIndexLock)     [=====================================]    no index of unsynced messages
-//	Deferral.syncing                                 [======]  [======]    one sync at a time
+//	Deferral.syncMu                                  [======]  [======]    one sync at a time
 //	mu     (filesLock)          [===]     [] [] []   [=]  [=]  [=]  [=]    free while the disk syncs
 //
-// From Defer to Commit it also clears the store's flag to flush each write in place, and holds its expiry.
+// From Defer to Commit, the store's flush-in-place flag is also cleared, and its expiry is suspended.
 type Deferral struct {
-	store   *fileStore
-	expires bool // the store had a timer for that
+	store          *fileStore
+	hadExpiryTimer bool // whether the store had an expiry timer at the start
 
-	syncing sync.Mutex // guards the rest
-	changes int        // of the store, at the beginning or the last sync
+	syncMu  sync.Mutex // guards the fields below
+	changes int        // the store's change counter at the start, or at the last sync
 	ended   bool
 	err     error
 }
 
-// Defer returns nil while the server is at one of those tasks, has closed the last block, or has had an error.
+// Defer starts a Deferral, which the caller must end with Commit. It returns nil if the server is syncing, compacting,
+// writing the index or expiring messages, if expiry is suspended, if the last block's file is closed, or if the store
+// has had a write error.
 func (a *Appender) Defer() *Deferral {
 	d := &Deferral{store: a.store}
 	if !filesSyncLock.of(a.store).TryLock() {
@@ -83,21 +92,21 @@ func (d *Deferral) begin() bool {
 	switch file, _ := lastFile(d.store); {
 	case file == nil, *filesWriteErr.of(d.store) != nil:
 		return false
-	case *s.held, *filesExpiring.of(d.store):
+	case *s.expirySuspended, *filesExpiring.of(d.store):
 		return false
 	}
-	*filesFlushInPlace.of(d.store), *s.held, d.expires = false, true, *s.timer != nil
+	*filesFlushInPlace.of(d.store), *s.expirySuspended, d.hadExpiryTimer = false, true, *s.timer != nil
 	d.changes = *filesChanges.of(d.store)
 	return true
 }
 
-// Commit writes and syncs all, and ends the deferral. Readers do not wait for the disk. After an error the store
-// takes no more writes.
+// Commit writes and syncs the deferred writes, and ends the Deferral. Readers of the store are not blocked during the
+// sync. After an error, the store accepts no more writes.
 func (d *Deferral) Commit() error {
 	defer filesSyncLock.of(d.store).Unlock()
 	defer filesIndexLock.of(d.store).Unlock()
-	d.syncing.Lock()
-	defer d.syncing.Unlock()
+	d.syncMu.Lock()
+	defer d.syncMu.Unlock()
 	filesLock.of(d.store).Lock()
 	defer filesLock.of(d.store).Unlock()
 	d.syncChanges()
@@ -106,10 +115,10 @@ func (d *Deferral) Commit() error {
 	return d.err
 }
 
-// sync makes durable what the deferral has so far. Any goroutine may call it, also after Commit.
+// sync makes the writes so far durable, without ending the Deferral. Any goroutine may call it, even after Commit.
 func (d *Deferral) sync() error {
-	d.syncing.Lock()
-	defer d.syncing.Unlock()
+	d.syncMu.Lock()
+	defer d.syncMu.Unlock()
 	if !d.ended {
 		filesLock.of(d.store).Lock()
 		defer filesLock.of(d.store).Unlock()
@@ -118,51 +127,56 @@ func (d *Deferral) sync() error {
 	return d.err
 }
 
-// syncChanges needs both locks. It gives that of the store up while it waits for the disk.
+// syncChanges writes and syncs the last block if the store has changed. The caller must hold d.syncMu and the store's
+// lock. syncChanges releases the store's lock while it waits for the disk.
 func (d *Deferral) syncChanges() {
 	var err error
 	if changes := *filesChanges.of(d.store); changes != d.changes {
 		d.changes = changes
-		syncFile := writeLast(d.store)
+		syncFile := flushLast(d.store)
 		filesLock.of(d.store).Unlock()
 		err = syncFile()
 		filesLock.of(d.store).Lock()
 	}
-	d.err = keepWriteErr(d.store, err)
+	d.err = recordWriteErr(d.store, err)
 }
 
-// SyncDeferred makes durable what a [Deferral] has so far, if there is one.
+// SyncDeferred makes the writes of the current [Deferral] durable. It does nothing if there is no Deferral.
 func (a *Appender) SyncDeferred() error {
 	filesLock.of(a.store).Lock()
 	defer filesLock.of(a.store).Unlock()
 	if *filesFlushInPlace.of(a.store) || !filesSyncAlways.of(a.store).Load() {
 		return nil
 	}
-	return keepWriteErr(a.store, writeLast(a.store)())
+	return recordWriteErr(a.store, flushLast(a.store)())
 }
 
-// resumeExpiry needs the store's lock. A timer that fires while expiry is held removes itself.
+// resumeExpiry lets messages expire again. If the expiry timer fired during the Deferral, it has removed itself, and
+// resumeExpiry runs the check that was missed. The caller must hold the store's lock.
 func (d *Deferral) resumeExpiry() {
 	s := fieldsInFiles(d.store)
-	*s.held = false
-	if d.expires && *s.timer == nil {
-		*filesExpiring.of(d.store) = true // or the next deferral could come first, again and again
-		go expireStored(d.store)
+	*s.expirySuspended = false
+	if d.hadExpiryTimer && *s.timer == nil {
+		*filesExpiring.of(d.store) = true // set it now, or new Deferrals could starve the check
+		go expireFileMsgs(d.store)
 		return
 	}
 	resetFileAgeCheck(d.store, 0)
 }
 
-// writeLast hands the cache of the last block to the kernel. It needs the store's lock, and its result does not.
-func writeLast(store *fileStore) (syncFile func() error) {
+// flushLast writes the last block's cache to its file, and returns a function that syncs the file and reports any error
+// of either step. The caller must hold the store's lock for flushLast, but not for the returned function.
+func flushLast(store *fileStore) (syncFile func() error) {
 	err := flushWithoutSync(store)
 	file, path := lastFile(store)
 	return func() error { return cmp.Or(err, syncBlock(file, path)) }
 }
 
-// flushWithoutSync needs the store's lock. The server syncs a block at each flush while syncAlways is set, so that is
-// off for a moment. Consumers read both flags without the lock, and sync their own files while either is set. So
-// syncOnFlush is set first, and restored last.
+// flushWithoutSync flushes the last block without syncing it. The caller must hold the store's lock.
+//
+// The server syncs a block on each flush while syncAlways is set, so we clear that flag briefly. But consumers read
+// syncAlways and syncOnFlush without the lock, and sync their own files only if one of them is set. So we set
+// syncOnFlush first, and restore it last.
 func flushWithoutSync(store *fileStore) error {
 	always, onFlush := filesSyncAlways.of(store), filesSyncOnFlush.of(store)
 	wasOnFlush := onFlush.Swap(true)
@@ -173,7 +187,8 @@ func flushWithoutSync(store *fileStore) error {
 	return err
 }
 
-// lastFile needs the store's lock. The file is nil if the server has closed it.
+// lastFile returns the last block's file, which is nil if the server has closed it, and its path. The caller must hold
+// the store's lock.
 func lastFile(store *fileStore) (_ *os.File, path string) {
 	blocks := *filesBlocks.of(store)
 	if len(blocks) == 0 {
@@ -185,8 +200,8 @@ func lastFile(store *fileStore) (_ *os.File, path string) {
 	return *blockFile.of(last), *blockPath.of(last)
 }
 
-// syncBlock opens the block again if the server has closed its file, or closes it meanwhile. A block that the server
-// has deleted with its stream needs no sync.
+// syncBlock syncs file. If file is nil or the server has closed it, syncBlock opens path and syncs that instead. A file
+// that no longer exists, for example because its stream was deleted, needs no sync.
 func syncBlock(file *os.File, path string) error {
 	if file != nil {
 		if err := file.Sync(); !errors.Is(err, fs.ErrClosed) {
@@ -203,18 +218,19 @@ func syncBlock(file *os.File, path string) error {
 	return errors.Join(file.Sync(), file.Close())
 }
 
-// keepWriteErr returns the first error of a locked store.
-func keepWriteErr(store *fileStore, err error) error {
+// recordWriteErr makes err, which may be nil, the store's write error unless it already has one. It returns the store's
+// write error. The caller must hold the store's lock.
+func recordWriteErr(store *fileStore, err error) error {
 	first := filesWriteErr.of(store)
 	*first = cmp.Or(*first, err)
 	if *first != nil {
-		*filesChanges.of(store) = 0 // an index would list messages that the disk may lack
+		*filesChanges.of(store) = 0 // so that no index is written: it would list messages that the disk may lack
 	}
 	return *first
 }
 
-// betweenDeferrals waits for the end of a [Deferral], and keeps the next one from beginning.
-func betweenDeferrals(store server.StreamStore) (done func()) {
+// blockDeferrals waits for the current [Deferral] to end, and keeps a new one from starting until done is called.
+func blockDeferrals(store server.StreamStore) (done func()) {
 	if store.Type() != server.FileStorage || !OpenAppender(store).SyncsEachWrite() {
 		return func() {}
 	}

@@ -26,18 +26,18 @@ const tombstoneSize = 30
 //
 // It is not safe for concurrent use.
 type EmptiedBlocks struct {
-	end       *Appender
+	appender  *Appender
 	rewritten map[blockVersion]bool // the emptied blocks whose files are known to have only tombstones
 }
 
-// EmptiedBlocks returns a value that has not looked at any block yet.
-func (a *Appender) EmptiedBlocks() *EmptiedBlocks { return &EmptiedBlocks{end: a} }
+// EmptiedBlocks returns an EmptiedBlocks that has not examined any block yet.
+func (a *Appender) EmptiedBlocks() *EmptiedBlocks { return &EmptiedBlocks{appender: a} }
 
 // MayContain reports whether the record of a removed message may be in the file of an emptied block.
 func (e *EmptiedBlocks) MayContain(seq uint64) bool {
-	filesLock.of(e.end.store).RLock()
-	defer filesLock.of(e.end.store).RUnlock()
-	blocks := *filesBlocks.of(e.end.store)
+	filesLock.of(e.appender.store).RLock()
+	defer filesLock.of(e.appender.store).RUnlock()
+	blocks := *filesBlocks.of(e.appender.store)
 	// An emptied block begins after its last sequence, so it is the first block that begins after seq.
 	i := sort.Search(len(blocks), func(i int) bool { return atomic.LoadUint64(blockFirst.of(blocks[i])) > seq })
 	if i >= len(blocks)-1 || i > 0 && atomic.LoadUint64(blockLast.of(blocks[i-1])) >= seq {
@@ -46,6 +46,7 @@ func (e *EmptiedBlocks) MayContain(seq uint64) bool {
 	return isEmptied(blocks[i])
 }
 
+// isEmptied reports whether a block has no messages left, in which case its first sequence is beyond its last.
 func isEmptied(block *msgBlock) bool {
 	return atomic.LoadUint64(blockFirst.of(block)) > atomic.LoadUint64(blockLast.of(block))
 }
@@ -53,10 +54,10 @@ func isEmptied(block *msgBlock) bool {
 // FinishPurge makes a purge durable for the blocks that it has emptied. deleted tells whether the server has deleted
 // a block's file. FinishPurge does nothing if the purge emptied no block, because tombstones record such a purge.
 func (e *EmptiedBlocks) FinishPurge(deleted bool) (rewrote bool, err error) {
-	store := e.end.store
+	store := e.appender.store
 	filesLock.of(store).Lock()
 	defer filesLock.of(store).Unlock()
-	if !e.end.writable() {
+	if !e.appender.writable() {
 		return false, nil
 	}
 	due := e.due()
@@ -65,26 +66,26 @@ func (e *EmptiedBlocks) FinishPurge(deleted bool) (rewrote bool, err error) {
 	}
 	// Sync the last block first. It may have the roll-up that caused the purge, and a power failure must not take
 	// that message after the messages that it replaces are gone.
-	if err := keepWriteErr(store, writeLast(store)()); err != nil {
+	if err := recordWriteErr(store, flushLast(store)()); err != nil {
 		return false, err
 	}
 	// A start trusts the index if the last block has not changed, and this purge may have written nothing there.
 	*filesChanges.of(store)++ // so the server writes a new index
-	if err := os.Remove(e.end.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Remove(e.appender.indexPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	if rewrote, err = e.rewrite(due); err != nil {
 		return rewrote, err
 	}
-	return rewrote, e.end.syncBlockDir()
+	return rewrote, e.appender.syncBlockDir()
 }
 
 // RewriteAll rewrites every emptied block that still has records of messages. It leaves the index alone: in a store
 // that was written without FinishPurge, only the index knows that these messages were removed.
 func (e *EmptiedBlocks) RewriteAll() (rewrote bool, err error) {
-	filesLock.of(e.end.store).Lock()
-	defer filesLock.of(e.end.store).Unlock()
-	if !e.end.writable() {
+	filesLock.of(e.appender.store).Lock()
+	defer filesLock.of(e.appender.store).Unlock()
+	if !e.appender.writable() {
 		return false, nil
 	}
 	return e.rewrite(e.due())
@@ -93,7 +94,7 @@ func (e *EmptiedBlocks) RewriteAll() (rewrote bool, err error) {
 // due lists the emptied blocks that have not been rewritten yet, and forgets the blocks that are gone. It needs the
 // store's lock. The last block is never due: the server begins a new block when it empties the last one.
 func (e *EmptiedBlocks) due() (due []*msgBlock) {
-	blocks := *filesBlocks.of(e.end.store)
+	blocks := *filesBlocks.of(e.appender.store)
 	rewritten := make(map[blockVersion]bool, len(e.rewritten))
 	for _, block := range blocks[:len(blocks)-1] {
 		if !isEmptied(block) {
@@ -112,10 +113,11 @@ func (e *EmptiedBlocks) due() (due []*msgBlock) {
 	return due
 }
 
-// rewrite needs the store's lock.
+// rewrite reduces the given blocks to their tombstones. The caller must hold the store's lock.
 func (e *EmptiedBlocks) rewrite(blocks []*msgBlock) (rewrote bool, _ error) {
-	syncs := filesSyncOnFlush.of(e.end.store) // with it, the server syncs the new file before it replaces the old one
-	defer syncs.Store(syncs.Swap(true))
+	// With this flag set, the server syncs the compacted file before it replaces the old file.
+	syncOnFlush := filesSyncOnFlush.of(e.appender.store)
+	defer syncOnFlush.Store(syncOnFlush.Swap(true))
 	for _, block := range blocks {
 		changed, err := e.keepOnlyTombstones(block)
 		if err != nil {
@@ -129,11 +131,11 @@ func (e *EmptiedBlocks) rewrite(blocks []*msgBlock) (rewrote bool, _ error) {
 func (e *EmptiedBlocks) keepOnlyTombstones(block *msgBlock) (changed bool, err error) {
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
-	if err := sizeBlock(block); err != nil {
+	if err := ensureRawBytesLoaded(block); err != nil {
 		return false, err
 	}
 	needed := uint64(len(tombstones(block))) * tombstoneSize
-	if changed = needed > 0 && e.end.mayExceed(block, needed); changed {
+	if changed = needed > 0 && e.appender.mayExceed(block, needed); changed {
 		endTime := *blockLastTime.of(block)
 		if err := compactBlock(block, 0, nil); err != nil {
 			return false, err

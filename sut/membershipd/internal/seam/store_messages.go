@@ -9,21 +9,21 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Message is a server.StoreMsg.
+// Message is server.StoreMsg with exported fields. It must keep that type's memory layout.
 type Message struct {
 	Subject      string
 	Header, Body []byte
-	whole        []byte
+	whole        []byte // the buffer that holds both Header and Body
 	Seq          uint64
-	Time         int64
+	Time         int64 // Unix nanoseconds
 }
 
-// Read opens what a store has loaded, and passes its error on.
+// Read converts the results of a store's load method, without copying: Read(store.LoadMsg(seq, nil)).
 func Read(m *server.StoreMsg, err error) (*Message, error) {
 	return (*Message)(unsafe.Pointer(m)), err
 }
 
-// ReadIfPresent is like [Read], but returns nil for a message that the store does not have.
+// ReadIfPresent is like [Read], but returns nil and no error if the store does not have the message.
 func ReadIfPresent(m *server.StoreMsg, err error) (*Message, error) {
 	if IsAbsent(err) {
 		return nil, nil
@@ -31,18 +31,20 @@ func ReadIfPresent(m *server.StoreMsg, err error) (*Message, error) {
 	return Read(m, err)
 }
 
-// IsAbsent reports whether a store says that it has no such message.
+// IsAbsent reports whether err is a store's way of saying that it has no such message.
 func IsAbsent(err error) bool {
-	return errors.Is(err, server.ErrStoreEOF) || errors.Is(err, server.ErrStoreMsgNotFound) || errors.Is(err, errDeleted)
+	return errors.Is(err, server.ErrStoreEOF) || errors.Is(err, server.ErrStoreMsgNotFound) ||
+		errors.Is(err, errDeletedMsg)
 }
 
-// TTL is 0 for none, and negative for "never".
+// TTL returns the message's own TTL. It is 0 if there is none, and negative if the header says "never".
 func (m *Message) TTL() time.Duration {
-	seconds, _ := getMessageTTL(m.Header) // 0 for a malformed one
+	seconds, _ := getMessageTTL(m.Header) // 0 if the header is malformed
 	return time.Duration(seconds) * time.Second
 }
 
-// Lifetime is not positive for a message that never expires.
+// Lifetime returns the age at which the message expires, given its TTL and the stream's max_age. It is zero or negative
+// if the message never expires.
 func (m *Message) Lifetime(cfg *server.StreamConfig) time.Duration {
 	ttl := m.TTL()
 	ttlIgnored := ttl > 0 && !cfg.AllowMsgTTL
@@ -53,7 +55,7 @@ func (m *Message) Lifetime(cfg *server.StreamConfig) time.Duration {
 	return ttl
 }
 
-// Expired reports whether the lifetime has passed. It is false for nil.
+// Expired reports whether the message's lifetime has passed. It returns false if m is nil.
 func (m *Message) Expired(cfg *server.StreamConfig, now time.Time) bool {
 	if m == nil {
 		return false
@@ -62,7 +64,8 @@ func (m *Message) Expired(cfg *server.StreamConfig, now time.Time) bool {
 	return life > 0 && now.Sub(time.Unix(0, m.Time)) >= life
 }
 
-// RollUp removes the earlier messages that this one replaces, and the schedule that it ends.
+// RollUp removes the earlier messages that m replaces as a roll-up, and the schedule that m ends, if any. It does
+// nothing unless the stream allows roll-ups and purges.
 func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err error) {
 	if !cfg.AllowRollup || cfg.DenyPurge {
 		return nil
@@ -81,5 +84,5 @@ func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err
 	return err
 }
 
-// Header returns a header's value as the server sees it; "" for none.
+// Header returns the value of the named header as the server parses it, or "" if there is none.
 func Header(block []byte, name string) string { return string(sliceHeader(name, block)) }

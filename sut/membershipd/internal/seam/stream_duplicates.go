@@ -7,46 +7,52 @@ import (
 	"time"
 )
 
-// A MsgID is an entry of the window for duplicates, in the server's layout.
+// This file accesses a stream's duplicate window: the recently stored message IDs (Nats-Msg-Id) against which the
+// server checks new publishes. The server keeps a list of entries in order of time, a map from ID to entry, and a timer
+// that purges the entries that have become too old.
+
+// A MsgID is an entry of the duplicate window. It must keep the memory layout of the server's ddentry.
 type MsgID struct {
 	ID   string
 	Seq  uint64
 	Time int64
 }
 
-// IDTimer drops the ids that have left a stream's duplicate window.
+// An IDTimer controls the timer that purges old IDs from a stream's duplicate window.
 type IDTimer struct {
-	stream *stream
-	lock   *sync.Mutex
-	window *[]*ddentry
-	next   *int         // in window; the entries before it have left
-	timer  **time.Timer // nil while the window is empty
-	own    *time.Timer
+	stream    *stream
+	lock      *sync.Mutex
+	window    *[]*ddentry
+	next      *int         // index of the first entry of window that has not been purged
+	timer     **time.Timer // nil while the window is empty
+	installed *time.Timer  // the timer that Delay has installed
 }
 
-// IDTimer returns that of this replica.
+// IDTimer returns the IDTimer of this replica.
 func (m Machine) IDTimer() *IDTimer {
 	return &IDTimer{stream: m.stream, window: streamIDs.of(m.stream), lock: streamIDLock.of(m.stream),
 		next: streamNextID.of(m.stream), timer: streamIDTimer.of(m.stream)}
 }
 
-// Delay makes the timer wait while delay is positive. That ends when the window becomes empty, so repeat the call.
-// kept is called when the timer keeps ids that the server might have dropped.
+// Delay makes the timer call delay before each purge, and postpone the purge by the result if that is positive. kept is
+// called whenever IDs were kept that the server might have purged. The server discards the timer when the window
+// becomes empty, so call Delay repeatedly.
 func (t *IDTimer) Delay(delay func() time.Duration, kept func()) {
 	t.lock.Lock()
 	defer t.lock.Unlock()
-	if *t.timer == nil || *t.timer == t.own {
+	if *t.timer == nil || *t.timer == t.installed {
 		return
 	}
 	(*t.timer).Stop()
-	t.own = time.AfterFunc(0, func() {
+	t.installed = time.AfterFunc(0, func() {
 		if t.fire(delay()) {
 			kept()
 		}
 	})
-	*t.timer = t.own
+	*t.timer = t.installed
 }
 
+// fire purges the window, or postpones that if delay is positive. It reports whether IDs may have been kept.
 func (t *IDTimer) fire(delay time.Duration) (kept bool) {
 	if delay <= 0 {
 		return t.purge()
@@ -59,14 +65,17 @@ func (t *IDTimer) fire(delay time.Duration) (kept bool) {
 	return true
 }
 
-// purge sets the timer again. A replica that applies its log late has an id twice if it was used again after its
-// window. The server would drop the later use with the earlier one.
+// purge runs the server's purge, which also schedules the timer again. It reports whether it protected an ID.
+//
+// If an ID was reused after its window had passed, a replica that applies its log late has two entries for it. The
+// server deletes from its map by ID, so purging the old entry would forget the new one. To prevent that, we first blank
+// the ID in the old entry.
 func (t *IDTimer) purge() (kept bool) {
-	const margin = 100 * time.Millisecond // until the server reads the clock
-	due := time.Now().Add(margin - machineConfig(t.stream).Duplicates).UnixNano()
+	const margin = 100 * time.Millisecond // allows for the server reading the clock later than we do
+	cutoff := time.Now().Add(margin - configOf(t.stream).Duplicates).UnixNano()
 	t.lock.Lock()
 	for _, id := range (*t.window)[*t.next:] {
-		if id.Time > due {
+		if id.Time > cutoff {
 			break
 		}
 		if checkMsgID(t.stream, id.ID) != id {
@@ -78,7 +87,8 @@ func (t *IDTimer) purge() (kept bool) {
 	return kept
 }
 
-// Remember adds to the window for duplicates. Later entries must come later in ids.
+// Remember adds the IDs that the duplicate window does not have yet. ids must be ordered from oldest to newest; if an
+// ID occurs twice, the newer entry wins.
 func (m Machine) Remember(ids []MsgID) {
 	t := m.IDTimer()
 	defer t.purge()

@@ -2,26 +2,30 @@ package seam
 
 import "github.com/nats-io/nats-server/v2/server"
 
-// Held is a client's message that was taken out of the queue of its stream. Later messages overtake it.
+// Held is a client's message that was taken out of its stream's queue. Later messages can overtake it.
 type Held struct{ arrival Arrival }
 
-// Hold keeps the stream from storing or answering a message, which must not be part of a batch. Any goroutine may
-// then call one method of the result. Without that, the message is dropped.
+// Hold takes the message out of the stream's processing: the stream neither stores it nor responds. The message must
+// not be part of a batch. Any goroutine may later call either Release or Refuse on the result, once. If neither is
+// called, the message is dropped.
 func (a Arrival) Hold() Held {
-	queued, own := a.msg, newInMsg()
-	*inReply.of(own), *inBody.of(own), *inTrace.of(own) = a.Reply(), a.Body(), *inTrace.of(queued)
-	*inReply.of(queued), *inHeader.of(queued), *inTrace.of(queued) = "", []byte(forNoStream), nil
-	a.msg = own
+	// An arrival hook cannot keep the message out of the queue. So keep a copy, and turn the queued message into one
+	// that the stream drops silently.
+	queued, held := a.msg, newInMsg()
+	*inReply.of(held), *inBody.of(held), *inTrace.of(held) = a.Reply(), a.Body(), *inTrace.of(queued)
+	*inReply.of(queued), *inHeader.of(queued), *inTrace.of(queued) = "", []byte(dropHeader), nil
+	a.msg = held
 	return Held{a}
 }
 
-// Release returns when the stream has proposed, stored or refused the message.
+// Release hands the message to the stream, and returns once the stream has proposed, stored or rejected it.
 func (h Held) Release() {
 	a := h.arrival
 	a.replica.Writes().RLock()
 	defer a.replica.Writes().RUnlock()
-	_ = proposeMsg(a.replica.stream, a.Subject, a.Reply(), a.Header, a.Body(), *inTrace.of(a.msg), false) // it answers
+	// The server reports any error to the client.
+	_ = proposeMsg(a.replica.stream, a.Subject, a.Reply(), a.Header, a.Body(), *inTrace.of(a.msg), false)
 }
 
-// Refuse answers with an error.
-func (h Held) Refuse(why *server.ApiError) { h.arrival.answer(why) }
+// Refuse responds to the client with an error, and drops the message.
+func (h Held) Refuse(why *server.ApiError) { h.arrival.respond(why) }

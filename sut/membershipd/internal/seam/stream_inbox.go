@@ -8,12 +8,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Arrival is a client's message that is about to enter the queue of a stream.
+// This file hooks into the two ways in which messages enter a stream: clients' publishes, which go through the stream's
+// inbound queue (Arrival), and messages that the store's timers generate (Timed).
+
+// An Arrival is a client's message that is about to enter a stream's inbound queue.
 type Arrival struct {
 	Subject string
 	Header  []byte
-	Size    int64 // with subjects and header
-	Ahead   int   // messages in the queue, and those that the stream may still be working on
+	Size    int64 // bytes, including the subject, reply subject and header
+	Ahead   int   // earlier messages that are queued, or that the stream may still be processing
 
 	replica Machine
 	store   server.StreamStore
@@ -21,17 +24,19 @@ type Arrival struct {
 	msg     *inMsg
 }
 
-// OnArrivals calls f for one message at a time, in the order of the queue. f holds up the publisher's connection.
+// OnArrivals calls f for each message that the queue is going to accept, one at a time and in queue order. The
+// publisher's connection is blocked while f runs.
 func (m Machine) OnArrivals(f func(Arrival)) {
 	q, store, answers := *streamIn.of(m.stream), m.Store(), *streamOut.of(m.stream)
-	inQueue.onPush(q, func(p *inMsg, adds uint64) {
-		if limit := *inQueue.limit.of(q); limit == 0 || *inQueue.size.of(q)+adds <= limit { // else the queue refuses it
-			f(Arrival{*inSubject.of(p), *inHeader.of(p), int64(adds), unfinishedIn(q), m, store, answers, p})
+	inQueue.onPush(q, func(p *inMsg, size uint64) {
+		if limit := *inQueue.limit.of(q); limit == 0 || *inQueue.size.of(q)+size <= limit { // else the queue is full
+			f(Arrival{*inSubject.of(p), *inHeader.of(p), int64(size), unfinishedIn(q), m, store, answers, p})
 		}
 	})
 }
 
-// Unfinished counts the latest arrivals, which the stream may not have proposed, stored, refused or dropped yet.
+// Unfinished returns how many of the most recent arrivals the stream may not have proposed, stored, rejected or dropped
+// yet.
 func (m Machine) Unfinished() int {
 	queue := *streamIn.of(m.stream)
 	inQueue.lock.of(queue).Lock()
@@ -39,17 +44,17 @@ func (m Machine) Unfinished() int {
 	return unfinishedIn(queue)
 }
 
-// proposed counts the messages of a subject that the stream has proposed, and may not have stored yet.
+// proposed returns the number of messages with this subject that the stream has proposed but may not have stored yet.
 func (m Machine) proposed(subject string) uint64 {
 	streamProposalLock.of(m.stream).Lock()
 	defer streamProposalLock.of(m.stream).Unlock()
-	if total := (*streamProposed.of(m.stream))[subject]; total != nil {
+	if total := (*streamInflight.of(m.stream))[subject]; total != nil {
 		return *proposedCount.of(total)
 	}
 	return 0
 }
 
-// InFlight reports whether a message of a subject is proposed, and may not be stored yet.
+// InFlight reports whether a message with this subject has been proposed but may not be stored yet.
 func (m Machine) InFlight(subject string) bool { return m.proposed(subject) > 0 }
 
 // ProposalBarrier returns a function that reports whether the stream has applied every publish that was proposed
@@ -61,7 +66,7 @@ func (m Machine) ProposalBarrier() (passed func() bool) {
 	streamProposalLock.of(m.stream).Unlock()
 	return func() bool {
 		streamProposalLock.of(m.stream).Lock()
-		inFlight, refused := len(*streamProposed.of(m.stream)), *streamRefusals.of(m.stream)
+		inFlight, refused := len(*streamInflight.of(m.stream)), *streamFailedSeqs.of(m.stream)
 		streamProposalLock.of(m.stream).Unlock()
 		var state server.StreamState
 		store.FastState(&state)
@@ -72,18 +77,19 @@ func (m Machine) ProposalBarrier() (passed func() bool) {
 // Term returns the Raft term of the last leader change that this replica has processed.
 func (m Machine) Term() uint64 { return streamTerm.under(streamLock, m.stream) }
 
-// Leads reports whether this replica may write.
-func (m Machine) Leads() bool { return !machineIsClustered(m.stream) || machineLeads(m.stream) }
+// Leads reports whether this replica accepts writes: it is the stream leader, or the stream has no Raft log.
+func (m Machine) Leads() bool { return !streamIsClustered(m.stream) || streamIsLeader(m.stream) }
 
-// Reply is "" if the client wants no answer, or has had one.
+// Reply returns the reply subject. It is empty if the client wants no response, or a hook has already responded.
 func (a Arrival) Reply() string { return *inReply.of(a.msg) }
 
-// Body must not be changed.
+// Body returns the message's body, which the caller must not modify.
 func (a Arrival) Body() []byte { return *inBody.of(a.msg) }
 
-// Count returns how many messages of a subject are stored or proposed. It can count one twice, but misses none.
+// Count returns the number of messages with this subject that are stored or proposed. It may count a message twice, but
+// never misses one.
 func (a Arrival) Count(subject string) uint64 {
-	proposed := a.replica.proposed(subject) // first, because messages go from there to the store
+	proposed := a.replica.proposed(subject) // read this first, because messages move from proposed to stored
 	return proposed + a.store.SubjectsTotals(subject)[subject]
 }
 
@@ -94,42 +100,42 @@ func inBatch(header []byte, reply string) bool {
 	return bytes.Contains(header, []byte(server.JSBatchId)) || strings.HasSuffix(reply, server.FastBatchSuffix)
 }
 
-// RefuseBatch answers the commit of an atomic batch with an error. The stream then drops the batch.
+// RefuseBatch responds with an error to the commit message of an atomic batch, and makes the stream drop the batch.
 func (a Arrival) RefuseBatch(why *server.ApiError) {
-	a.answer(why)
-	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // no valid value begins so
+	a.respond(why)
+	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // makes the commit header invalid
 }
 
-// forNoStream is the header of a message that every stream drops: it expects a name that none can have.
-const forNoStream = "NATS/1.0\r\n" + server.JSExpectedStream + ": *\r\n\r\n"
+// dropHeader is a header that makes any stream reject the message, because it expects a stream name that is not valid.
+const dropHeader = "NATS/1.0\r\n" + server.JSExpectedStream + ": *\r\n\r\n"
 
-// Refuse answers any message with an error. The stream then drops it.
+// Refuse responds to the client with an error, and makes the stream drop the message.
 func (a Arrival) Refuse(why *server.ApiError) {
-	a.answer(why)
-	*inHeader.of(a.msg) = []byte(forNoStream)
+	a.respond(why)
+	*inHeader.of(a.msg) = []byte(dropHeader)
 }
 
 // Refused reports whether an earlier hook has refused the message.
-func (a Arrival) Refused() bool { return string(a.Header) == forNoStream }
+func (a Arrival) Refused() bool { return string(a.Header) == dropHeader }
 
-// answer takes the place of the stream's own.
-func (a Arrival) answer(why *server.ApiError) {
+// respond sends the client an error, and clears the reply subject so that the stream does not respond too.
+func (a Arrival) respond(why *server.ApiError) {
 	config, reply := a.replica.Config(), inReply.of(a.msg)
 	if *reply != "" && !config.NoAck {
 		answer, _ := json.Marshal(server.JSPubAckResponse{PubAck: &server.PubAck{Stream: config.Name}, Error: why})
-		sendAnswer(a.answers, *reply, answer)
+		sendOutMsg(a.answers, *reply, answer)
 	}
 	*reply = ""
 }
 
-// Timed is a message that a timer of a store has made: a delete marker, or the message of a schedule.
+// Timed is a message that a store's timer has generated: a subject delete marker, or a scheduled message.
 type Timed struct {
 	Subject      string
 	Header, Body []byte
-	Schedule     uint64 // the sequence of its schedule; 0 for a marker
+	Schedule     uint64 // sequence of the schedule that produced it; 0 for a delete marker
 }
 
-// Timers is the way of [Timed] messages into a stream.
+// Timers lets the callback of [Machine.OnTimers] publish [Timed] messages to the stream, and remove messages.
 type Timers struct {
 	Machine
 
@@ -137,18 +143,18 @@ type Timers struct {
 	Remove server.StorageRemoveMsgHandler
 }
 
-// OnTimers has the store hand its timed messages to f instead of the stream.
+// OnTimers makes the store pass its timed messages to f instead of to the stream.
 func (m Machine) OnTimers(f func(Timers, Timed)) {
 	s := fieldsOf(m.Store())
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	t := Timers{m, *s.remove}
-	*s.publish = func(p *inMsg) { f(t, Timed{*inSubject.of(p), *inHeader.of(p), *inBody.of(p), *inSeq.of(p)}) }
+	t := Timers{m, *s.onRemove}
+	*s.onPublish = func(p *inMsg) { f(t, Timed{*inSubject.of(p), *inHeader.of(p), *inBody.of(p), *inSeq.of(p)}) }
 }
 
-// Publish proposes or stores a message. The caller holds [Machine.Writes].
+// Publish proposes the message, or stores it if the stream has no Raft log. The caller must hold [Machine.Writes].
 func (t Timers) Publish(m Timed) error {
-	if machineIsClustered(t.stream) {
+	if streamIsClustered(t.stream) {
 		return proposeMsg(t.stream, m.Subject, "", m.Header, m.Body, nil, true)
 	}
 	return processMsg(t.stream, m.Subject, "", m.Header, m.Body, 0, 0, nil, true, true)

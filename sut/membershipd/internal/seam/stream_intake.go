@@ -8,22 +8,26 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Intake takes publishes from the queue of a stream, in place of the server.
+// An Intake takes publishes from a stream's inbound queue in place of the server, so that the caller can store several
+// of them in one [Deferral].
 //
-// A queue wakes its reader only when it was empty. So the Intake keeps a plug at its head: a message without a
-// subject, which the stream would refuse in silence. If the server reads the queue anyway, it stores all as usual.
+// A push wakes the queue's reader only if the queue was empty. So the Intake keeps the server asleep by leaving a plug
+// at the head of the queue: a message without a subject, which the stream would reject silently. If the server reads
+// the queue anyway, it discards the plug and stores the other messages as usual.
 type Intake struct {
 	stream *stream
 	queue  *ipQueue[*inMsg]
 }
 
-// Intake changes nothing yet. One goroutine may use it.
+// Intake returns the stream's Intake, which has no effect until [Intake.Claim]. Only one goroutine may use it.
 func (m Machine) Intake() Intake { return Intake{m.stream, *streamIn.of(m.stream)} }
 
-// OnArrivals calls f for each message. f must not block, nor use the Intake.
+// OnArrivals calls f for each message that is pushed. f runs under the queue's lock, so it must not block or use the
+// Intake.
 func (in Intake) OnArrivals(f func()) { inQueue.onPush(in.queue, func(*inMsg, uint64) { f() }) }
 
-// waitingIn returns the messages of a locked queue, without its plug.
+// waitingIn returns the queued messages other than the plug, and whether there is a plug. The caller must hold the
+// queue's lock.
 func waitingIn(queue *ipQueue[*inMsg]) (waiting []*inMsg, plugged bool) {
 	all := *inQueue.items.of(queue)
 	if len(all) > 0 && *inSubject.of(all[0]) == "" {
@@ -32,7 +36,7 @@ func waitingIn(queue *ipQueue[*inMsg]) (waiting []*inMsg, plugged bool) {
 	return all, false
 }
 
-// unfinishedIn counts the unfinished messages of a locked queue, without its plug.
+// unfinishedIn is like queueLayout.unfinished, but does not count the plug.
 func unfinishedIn(queue *ipQueue[*inMsg]) int {
 	n := inQueue.unfinished(queue)
 	if _, plugged := waitingIn(queue); plugged {
@@ -41,27 +45,29 @@ func unfinishedIn(queue *ipQueue[*inMsg]) int {
 	return n
 }
 
-// plain reports whether the server would do no more with a message than [Taken.Store] does.
-func plain(m *inMsg) bool {
+// isPlain reports whether [Taken.Store] does everything that the server would do with a message, which is the case
+// unless the message is traced or part of a batch.
+func isPlain(m *inMsg) bool {
 	header := *inHeader.of(m)
-	importedFastBatch := bytes.Contains(header, []byte(server.FastBatchSuffix)) // a header has its reply subject
+	importedFastBatch := bytes.Contains(header, []byte(server.FastBatchSuffix)) // its reply subject is in a header
 	return !inBatch(header, *inReply.of(m)) && !importedFastBatch && *inTrace.of(m) == nil
 }
 
-// Claim takes the queue over, and returns how many messages wait. If the first one is part of a batch or is traced,
-// it leaves them all to the server.
+// Claim takes the queue over from the server, and returns the number of waiting messages. If the first message is
+// traced or part of a batch, Claim instead leaves the queue to the server and returns 0.
 func (in Intake) Claim() int {
 	inQueue.lock.of(in.queue).Lock()
 	defer inQueue.lock.of(in.queue).Unlock()
 	waiting, plugged := waitingIn(in.queue)
-	if len(waiting) > 0 && !plain(waiting[0]) {
+	if len(waiting) > 0 && !isPlain(waiting[0]) {
 		in.unplug()
 		return 0
 	}
 	if !plugged {
 		plug := newInMsg()
-		*inHeader.of(plug) = []byte(forNoStream)
+		*inHeader.of(plug) = []byte(dropHeader)
 		*inQueue.items.of(in.queue) = slices.Insert(waiting, 0, plug)
+		// Withdraw a wake-up that the server has not received yet.
 		select {
 		case <-*inQueue.wake.of(in.queue):
 		default:
@@ -84,7 +90,7 @@ func (in Intake) unplug() {
 	}
 }
 
-// Taken is a publish that has left the queue. The caller must store it.
+// Taken is a publish that [Intake.Next] has removed from the queue. The caller must call Store.
 type Taken struct {
 	Subject      string
 	Header, Body []byte
@@ -93,15 +99,16 @@ type Taken struct {
 	from  Intake
 }
 
-// Next returns false unless a plain message is next, and the server has finished all before it. The caller holds
+// Next removes the next message from the queue. It returns false if the queue is empty or not claimed, if the next
+// message is traced or part of a batch, or if an earlier message is still being processed. The caller must hold
 // [Machine.Writes].
 func (in Intake) Next() (Taken, bool) {
 	inQueue.lock.of(in.queue).Lock()
 	defer inQueue.lock.of(in.queue).Unlock()
 	waiting, plugged := waitingIn(in.queue)
 	inProgress := inQueue.inProgress.of(in.queue)
-	ours := plugged && atomic.LoadInt64(inProgress) == 0
-	if !ours || len(waiting) == 0 || !plain(waiting[0]) {
+	canTake := plugged && atomic.LoadInt64(inProgress) == 0
+	if !canTake || len(waiting) == 0 || !isPlain(waiting[0]) {
 		return Taken{}, false
 	}
 	m, items, size := waiting[0], inQueue.items.of(in.queue), inQueue.size.of(in.queue)
@@ -111,13 +118,15 @@ func (in Intake) Next() (Taken, bool) {
 		waiting[0], *items, *size = nil, (*items)[:1], 0
 		return p, true
 	}
-	waiting[0], *items = (*items)[0], waiting                                          // the plug moves up
+	// Move the plug into the slot of the message that we took.
+	waiting[0], *items = (*items)[0], waiting
 	*size -= min(*size, uint64(len(p.Subject)+len(p.Header)+len(p.Body)+len(p.reply))) //nolint:gosec // lengths
 	return p, true
 }
 
-// Store checks, stores and answers the message, as a stream without a Raft log does.
+// Store validates and stores the message and responds to the client, as a stream without a Raft log does.
 func (p Taken) Store() {
 	defer atomic.AddInt64(inQueue.inProgress.of(p.from.queue), -1)
-	_ = processMsg(p.from.stream, p.Subject, p.reply, p.Header, p.Body, 0, 0, nil, false, true) // it has told of it
+	// The server reports any error itself.
+	_ = processMsg(p.from.stream, p.Subject, p.reply, p.Header, p.Body, 0, 0, nil, false, true)
 }

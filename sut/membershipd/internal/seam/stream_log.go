@@ -11,7 +11,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The first byte of a command in the Raft log of a stream.
+// This file decodes the commands in a stream's Raft log, and reads ahead in that log.
+
+// Operations in a stream's Raft log, which are the first byte of a command.
 const (
 	opMessage           = 4
 	opPurge             = 5
@@ -22,7 +24,7 @@ const (
 	opBatchCommit       = 17
 )
 
-// A Command changes a stream. At most one of its fields is set.
+// A Command is a decoded change from a stream's Raft log. At most one of its fields is set.
 type Command struct {
 	Publish *Publish
 	Purge   *Purge
@@ -30,24 +32,24 @@ type Command struct {
 	Skip    *server.DeleteRange
 }
 
-// Publish stores a message.
+// Publish is the command to store a message.
 type Publish struct {
-	After    uint64 // the stream's last sequence, plus the number of publishes that have failed
+	After    uint64 // the stream's last sequence before this message, plus its number of failed publishes
 	Time     int64
 	Header   []byte
 	BatchSeq uint64 // 0 outside of an atomic batch
-	Staged   bool   // more of its batch follows
+	Staged   bool   // part of an atomic batch, but not the message that commits it
 }
 
-// Purge removes messages.
+// Purge is the command to purge messages.
 type Purge struct {
-	LastSeq uint64                         `json:"last_seq"` // when the leader got the request
+	LastSeq uint64                         `json:"last_seq"` // as of when the leader got the request
 	Request server.JSApiStreamPurgeRequest `json:"request"`
 }
 
 var errShortCommand = errors.New("a command of the Raft log is too short")
 
-// DecodeCommand reads a command of a stream's Raft log.
+// DecodeCommand decodes a command from a stream's Raft log.
 func DecodeCommand(b []byte) (c Command, err error) {
 	if len(b) == 0 {
 		return c, errShortCommand
@@ -73,7 +75,8 @@ func DecodeCommand(b []byte) (c Command, err error) {
 	return c, err
 }
 
-// decodePublish returns nil for the flow control of a mirror or source, which is not stored.
+// decodePublish decodes a message. It returns nil for a flow control message of a mirror or source, which is not
+// stored.
 func decodePublish(b []byte) (p *Publish, err error) {
 	_, reply, header, body, after, ts, _, err := decodeStreamMsg(b)
 	if len(body) > 0 || reply == "" || !isControlHeader(header) {
@@ -82,7 +85,8 @@ func decodePublish(b []byte) (p *Publish, err error) {
 	return p, err
 }
 
-// decodeBatch reads: length(2) id sequence(varint) command.
+// decodeBatch decodes a message of an atomic batch. The format is a two-byte length, a batch ID of that length, the
+// sequence within the batch as a uvarint, and a nested command.
 func decodeBatch(b []byte, staged bool) (Command, error) {
 	if len(b) < 2 {
 		return Command{}, errShortCommand
@@ -99,43 +103,49 @@ func decodeBatch(b []byte, staged bool) (Command, error) {
 	return c, err
 }
 
-// A Lookahead reads the committed entries that a stream is about to apply.
+// A Lookahead reads the committed entries that a stream is about to apply. The zero value is ready to use.
 type Lookahead struct {
 	node      server.RaftNode
-	index     uint64
-	publishes []*Publish // the rest of that entry
+	index     uint64     // the last entry read
+	publishes []*Publish // the remaining commands of that entry; nil for any that is not a publish
 }
 
-// NextTime returns the timestamp of the message after seq, or now if the log does not have it. Only the
-// store's callback for seq may call it: the stream is locked then, unless it copies messages.
+// NextTime returns the timestamp of the message that follows seq in the Raft log, or the current time if no such
+// message is committed yet.
+//
+// Only the store's update callback for seq may call it, because it relies on the stream being locked. During a stream
+// catch-up the stream is not locked, and NextTime returns the current time.
 func (l *Lookahead) NextTime(m Machine, seq uint64) (int64, error) {
 	node := streamRaft.of(m.stream)
-	if streamCopies.of(m.stream).Load() || *node == nil {
+	if streamCatchingUp.of(m.stream).Load() || *node == nil {
 		return time.Now().UnixNano(), nil
 	}
 	if l.node != *node {
 		*l = Lookahead{node: *node}
 	}
 	streamProposalLock.of(m.stream).Lock()
-	seq += *streamRefusals.of(m.stream)
+	// Publish.After also counts failed publishes.
+	seq += *streamFailedSeqs.of(m.stream)
 	streamProposalLock.of(m.stream).Unlock()
 	return l.timeAfter(seq)
 }
 
-// FirstTime is NextTime for a stream that has yet to apply the log of its group.
+// FirstTime is like [Lookahead.NextTime] for a stream that has not started to apply its Raft log.
 func FirstTime(node server.RaftNode, seq uint64) (int64, error) {
-	index, encoded, _ := node.LoadLastSnapshot() // without one, the log begins at the first entry
+	index, encoded, _ := node.LoadLastSnapshot() // without a snapshot, start at the first entry
 	if state, err := server.DecodeStreamState(encoded); err == nil {
 		seq += state.Failed
 	}
 	return (&Lookahead{node: node, index: index}).timeAfter(seq)
 }
 
+// timeAfter returns the timestamp of the first committed but unapplied publish whose After is at least after, or the
+// current time if there is none. It skips staged messages, because their batch may be abandoned.
 func (l *Lookahead) timeAfter(after uint64) (_ int64, err error) {
 	_, committed, applied := l.node.Progress()
 	for ; err == nil; err = l.read(max(l.index, applied) + 1) {
 		for ; len(l.publishes) > 0; l.publishes = l.publishes[1:] {
-			if p := l.publishes[0]; p != nil && !p.Staged && p.After >= after { // a batch may be abandoned
+			if p := l.publishes[0]; p != nil && !p.Staged && p.After >= after {
 				return p.Time, nil
 			}
 		}
@@ -146,6 +156,7 @@ func (l *Lookahead) timeAfter(after uint64) (_ int64, err error) {
 	return time.Now().UnixNano(), err
 }
 
+// read loads the entry at index, and appends its commands to l.publishes.
 func (l *Lookahead) read(index uint64) error {
 	entry, err := loadEntry(raftOf(l.node), index)
 	if err != nil {
@@ -154,7 +165,7 @@ func (l *Lookahead) read(index uint64) error {
 	l.index = index
 	for _, part := range *entryParts.of(entry) {
 		if part.Type == server.EntryNormal {
-			c, _ := DecodeCommand(part.Data) // the server reports it
+			c, _ := DecodeCommand(part.Data) // the server reports a bad command when it applies it
 			l.publishes = append(l.publishes, c.Publish)
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Opened is a stream in files that the starting server has just read. It has no consumers yet.
+// Opened is a stream with file storage that the starting server has just loaded, as of the event [StreamOpened]. It has
+// no consumers yet. Its methods repair the loaded state before the stream is used.
 type Opened struct {
 	srv    *server.Server
 	stream *stream
@@ -20,7 +21,7 @@ type Opened struct {
 	config *server.StreamConfig
 }
 
-// FindOpened finds such a stream.
+// FindOpened returns the named stream, which must be in the state that [Opened] describes.
 func FindOpened(srv *server.Server, account, name string) (Opened, error) {
 	if err := Resolved(); err != nil {
 		return Opened{}, err
@@ -36,8 +37,8 @@ func FindOpened(srv *server.Server, account, name string) (Opened, error) {
 	return Opened{srv, stream, pointerIn[fileStore](storeOf(stream)), streamConfig.of(stream)}, nil
 }
 
-// SetLimits gives limits to a stream that was opened without max_msgs and max_bytes, and applies them.
-// Unlike an edit it writes no metadata and publishes no advisory.
+// SetLimits sets and enforces the limits of a stream that was opened without max_msgs and max_bytes. Unlike a
+// configuration update, it writes no metadata and publishes no advisory.
 func (o Opened) SetLimits(msgs, bytes int64, age time.Duration) error {
 	streamLock.of(o.stream).Lock()
 	streamConfigLock.of(o.stream).Lock()
@@ -52,7 +53,7 @@ func (o Opened) SetLimits(msgs, bytes int64, age time.Duration) error {
 	streamLock.of(o.stream).Unlock()
 	reserveResources(serverJS.of(o.srv).Load(), o.config)
 	if age > 0 {
-		expireStored(o.store)
+		expireFileMsgs(o.store)
 	}
 	filesLock.of(o.store).Lock()
 	defer filesLock.of(o.store).Unlock()
@@ -62,19 +63,21 @@ func (o Opened) SetLimits(msgs, bytes int64, age time.Duration) error {
 	return errors.Join(enforceMsgLimit(o.store), enforceBytesLimit(o.store))
 }
 
-// DateBlocks corrects the times by which the server finds messages, and the window for duplicates that it has
-// filled by them.
+// DateBlocks corrects the blocks' end times, which the server uses to find messages by time. If any was wrong, it also
+// rebuilds the duplicate window, which the server has filled using those times.
 func (o Opened) DateBlocks() (changed bool, err error) {
 	blocks := blocksOf(storeOf(o.stream))
-	if !blocks.dateErasedEnds(storeOf(o.stream)) {
+	if !blocks.fixErasedEndTimes(storeOf(o.stream)) {
 		return false, nil
 	}
 	blocks.OrderTimes()
-	return true, cutStreamTo(o.stream, &server.StreamReplicatedState{LastSeq: math.MaxUint64}) // it cuts nothing off
+	// A truncation to the highest sequence removes nothing, but rebuilds the duplicate window.
+	return true, prepareForWALReplay(o.stream, &server.StreamReplicatedState{LastSeq: math.MaxUint64})
 }
 
-// FinishRollup purges what the last message replaces, and the schedule that it ends. It leaves out a
-// message from before the last edit: roll-ups may have been off then.
+// FinishRollup completes the roll-up of the stream's last message, in case the server stopped between storing the
+// message and purging: see [Message.RollUp]. It ignores a message from before edited, the time of the last
+// configuration update, because roll-ups may have been disabled then.
 func (o Opened) FinishRollup(edited time.Time) (purged bool, err error) {
 	var state, after server.StreamState
 	storeOf(o.stream).FastState(&state)
@@ -83,18 +86,20 @@ func (o Opened) FinishRollup(edited time.Time) (purged bool, err error) {
 	}
 	m, err := Read(storeOf(o.stream).LoadMsg(state.LastSeq, nil))
 	if err != nil {
-		return false, nil //nolint:nilerr // it was deleted
+		return false, nil //nolint:nilerr // the last message was deleted
 	}
 	err = m.RollUp(storeOf(o.stream), *o.config)
 	storeOf(o.stream).FastState(&after)
 	return after.Msgs < state.Msgs, err
 }
 
-// AdoptBlocks takes the numbers of the stream's block files. It gives the server back those without messages, or
-// removes them if they lie before or after all others.
+// AdoptBlocks makes the server aware of block files that it did not load. numbers lists all of the stream's block
+// files. An unknown block is inserted as a block without messages, or deleted if it lies before or after all known
+// blocks.
 //
-// An emptied block stays on disk for its tombstones, and a start from the index forgets it. The tombstones of its own
-// messages then go, and these are back after a crash.
+// An emptied block stays on disk for the sake of its tombstones, but a server that starts from the index forgets it.
+// The server would then drop the tombstones of that block's own messages, and those messages would return after a
+// crash.
 func (o Opened) AdoptBlocks(numbers []uint32) (changed bool, err error) {
 	b := blocksOf(storeOf(o.stream))
 	defer b.OrderTimes()
@@ -109,7 +114,7 @@ func (o Opened) AdoptBlocks(numbers []uint32) (changed bool, err error) {
 			continue
 		}
 		block := initBlock(b.store, number)
-		if _, gone := os.Stat(*blockPath.of(block)); gone != nil { // its messages have just expired
+		if _, statErr := os.Stat(*blockPath.of(block)); statErr != nil { // its messages have just expired
 			continue
 		}
 		changed = true

@@ -6,18 +6,19 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Outbox can hold back what a stream sends: acks, deliveries, republished messages and answers to direct gets.
+// An Outbox can hold back what a stream sends: publish acks, deliveries, republished messages and responses to direct
+// gets. During a [Deferral], it keeps clients from learning of writes that are not synced yet.
 type Outbox struct {
-	queue *ipQueue[*jsPubMsg] // its lock guards the other fields
-	holds bool
-	held  []*jsPubMsg
+	queue   *ipQueue[*jsPubMsg] // its lock guards the other fields
+	holding bool
+	held    []*jsPubMsg
 }
 
-// NewOutbox may be called once for a stream.
+// NewOutbox returns an Outbox that is not holding anything back yet. Call it at most once for each stream.
 func (m Machine) NewOutbox() *Outbox {
 	o := &Outbox{queue: *outItems.of(*streamOut.of(m.stream))}
-	outQueue.addSieve(o.queue, func(msg *jsPubMsg) bool {
-		if !o.holds || passes(*outSubject.of(msg)) {
+	outQueue.addFilter(o.queue, func(msg *jsPubMsg) bool {
+		if !o.holding || bypassesOutbox(*outSubject.of(msg)) {
 			return false
 		}
 		o.held = append(o.held, msg)
@@ -26,25 +27,26 @@ func (m Machine) NewOutbox() *Outbox {
 	return o
 }
 
-// passes lets advisories out, because the last one would come too late for a stream that is deleted. That of a
-// terminated delivery waits: its cause may be an eviction that is not on disk yet.
-func passes(subject string) bool {
+// bypassesOutbox reports whether a message is sent even while the Outbox is holding. Advisories are, because the last
+// advisory of a deleted stream would be released too late. The exception is the advisory of a terminated delivery,
+// which may be caused by an eviction that is not on disk yet.
+func bypassesOutbox(subject string) bool {
 	return strings.HasPrefix(subject, server.JSAdvisoryPrefix) &&
 		!strings.HasPrefix(subject, server.JSAdvisoryConsumerMsgTerminatedPre)
 }
 
-// Hold lets nothing new out until Release.
+// Hold holds back all further messages until Release.
 func (o *Outbox) Hold() {
 	outQueue.lock.of(o.queue).Lock()
 	defer outQueue.lock.of(o.queue).Unlock()
-	o.holds = true
+	o.holding = true
 }
 
-// Release sends all, in its order.
+// Release sends the held messages in their original order, and stops holding messages back.
 func (o *Outbox) Release() {
 	outQueue.lock.of(o.queue).Lock()
 	defer outQueue.lock.of(o.queue).Unlock()
 	outQueue.add(o.queue, o.held...)
 	outQueue.signal(o.queue)
-	o.holds, o.held = false, nil
+	o.holding, o.held = false, nil
 }

@@ -9,12 +9,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// Undelete makes a stream's snapshot list these sequences as present.
+// This file edits the stream state in a Raft snapshot. A replica that has lost messages lists them as deleted when it
+// takes a snapshot, and a replica that applies that snapshot deletes them too.
+
+// Undelete rewrites a stream's last Raft snapshot, if it has one, so that it lists the given sequences as present.
 func (r *Raft) Undelete(node server.RaftNode, present seqset.Set) error {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
-	if node.State() == server.Closed || *raftCompacted.of(n) == 0 {
+	if node.State() == server.Closed || *raftSnapshotIndex.of(n) == 0 {
 		return nil
 	}
 	last, err := readRaftSnapshot(n)
@@ -29,7 +32,8 @@ func (r *Raft) Undelete(node server.RaftNode, present seqset.Set) error {
 	return writeRaftSnapshot(n, last)
 }
 
-// Undeleted returns the encoded state of a stream, with these sequences listed as present.
+// Undeleted returns an encoded stream state like the given one, but with the given sequences listed as present. It
+// ignores sequences beyond the state's last, and does not change the counts of messages and bytes.
 func Undeleted(encoded []byte, present seqset.Set) ([]byte, error) {
 	if len(present) == 0 {
 		return encoded, nil
@@ -39,37 +43,39 @@ func Undeleted(encoded []byte, present seqset.Set) ([]byte, error) {
 		return nil, err
 	}
 	held := seqset.Held(state)
-	more := present.Within(seqset.Range(1, state.LastSeq)).Without(held)
-	if len(more) == 0 {
+	restored := present.Within(seqset.Range(1, state.LastSeq)).Without(held)
+	if len(restored) == 0 {
 		return encoded, nil
 	}
-	return encodeState(state, seqset.Union(held, more)), nil
+	return encodeState(state, seqset.Union(held, restored)), nil
 }
 
-// encodeState is the inverse of server.DecodeStreamState, for a state with at least one message.
+// encodeState is the inverse of server.DecodeStreamState. It takes the first sequence and the deleted sequences from
+// held, the set of present sequences, which must not be empty.
 func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
+	// The server's magic byte for a state, its two format versions, and its magic byte for a run of deleted sequences.
 	const magic, plain, withSources, run = 42, 1, 2, 33
 	b := []byte{magic, plain}
-	numbers := func(all ...uint64) {
+	appendUvarints := func(all ...uint64) {
 		for _, n := range all {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
-	text := func(t string) { b = append(binary.AppendUvarint(b, uint64(len(t))), t...) }
-	numbers(s.Msgs, s.Bytes, held[0].First, s.LastSeq, s.Failed)
+	appendString := func(t string) { b = append(binary.AppendUvarint(b, uint64(len(t))), t...) }
+	appendUvarints(s.Msgs, s.Bytes, held[0].First, s.LastSeq, s.Failed)
 	if len(s.Sources) > 0 {
 		b[1] = withSources
-		numbers(uint64(len(s.Sources)))
+		appendUvarints(uint64(len(s.Sources)))
 		for name, source := range s.Sources {
-			text(name)
-			numbers(source.Seq)
-			text(source.Ident)
+			appendString(name)
+			appendUvarints(source.Seq)
+			appendString(source.Ident)
 		}
 	}
 	deleted := seqset.Range(held[0].First, s.LastSeq).Without(held)
-	numbers(deleted.Len())
+	appendUvarints(deleted.Len())
 	for _, x := range deleted {
-		numbers(run, x.First, x.Last-x.First+1)
+		appendUvarints(run, x.First, x.Last-x.First+1)
 	}
 	return b
 }

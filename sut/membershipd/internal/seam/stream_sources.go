@@ -10,27 +10,30 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// sourceWait is long enough for a leader to answer. A mirror pauses for another ten seconds after
-// its first request that had no answer.
+// This file accesses the parts of a stream that copy messages from another stream, its origin, as a mirror or through
+// sources. The stream leader does that by creating a consumer on the origin.
+
+// sourceWait is long enough for the origin's leader to respond. After its first unanswered request, a mirror waits
+// another ten seconds before it retries.
 const sourceWait = 2 * time.Second
 
-// ShortenSourceWait makes mirrors, and streams with sources, wait two seconds for the answer to a
-// request to their origin instead of 30. A request to an origin without a leader is lost, and a
-// mirror meanwhile answers reads from what it has. Call it before the first server starts.
+// ShortenSourceWait makes mirrors and streams with sources wait two seconds instead of 30 for their origin to respond
+// to a request. A request is lost if the origin has no leader, and a mirror serves stale reads while it waits. The
+// setting is global, so call ShortenSourceWait before the first server starts.
 var ShortenSourceWait = sync.OnceFunc(func() { srcConsumerWaitTime = sourceWait })
 
-// SourceDelay is the timer with which a stream's new leader starts to copy its sources.
+// SourceDelay is the timer after which a new stream leader starts to copy from its sources.
 type SourceDelay struct {
 	lock  *sync.RWMutex
 	timer **time.Timer
 }
 
-// SourceDelay serves all terms of this replica.
+// SourceDelay returns the replica's SourceDelay, which remains valid across leader changes.
 func (m Machine) SourceDelay() SourceDelay {
 	return SourceDelay{streamLock.of(m.stream), streamSourceDelay.of(m.stream)}
 }
 
-// End lets the timer expire now. It returns false if none runs.
+// End makes the timer fire now. It returns false if the timer is not running.
 func (d SourceDelay) End() bool {
 	d.lock.RLock()
 	defer d.lock.RUnlock()
@@ -44,8 +47,8 @@ func (d SourceDelay) End() bool {
 	return runs
 }
 
-// RewindMirror makes a running mirror ask its origin again for the messages that it has refused, as after a restart.
-// None may be proposed.
+// RewindMirror makes a running mirror request again the messages that it has rejected, as it would after a restart. The
+// mirror must have no proposals in flight.
 func (m Machine) RewindMirror() {
 	streamLock.of(m.stream).Lock()
 	defer streamLock.of(m.stream).Unlock()
@@ -54,23 +57,24 @@ func (m Machine) RewindMirror() {
 		return
 	}
 	streamProposalLock.of(m.stream).Lock()
-	*streamRefusals.of(m.stream) = 0 // the server subtracts them from the origin's sequences
+	*streamFailedSeqs.of(m.stream) = 0 // the server subtracts them from the origin's sequences
 	streamProposalLock.of(m.stream).Unlock()
 	if *sourceSeq.of(mirror) > *streamLastSeq.of(m.stream) {
-		// The next message or heartbeat then shows a lost delivery, and the server makes a new consumer.
+		// The next message or heartbeat then looks like a missed delivery, and the server creates a new consumer.
 		*sourceSeq.of(mirror), *sourceDelivery.of(mirror) = *streamLastSeq.of(m.stream), 0
 	}
 }
 
-// sourceConsumer begins the name of the consumer from which a stream copies a source.
-const sourceConsumer = "JS_SRC_"
+// sourceConsumerPrefix starts the name of the consumer through which a stream copies from a source.
+const sourceConsumerPrefix = "JS_SRC_"
 
-// ownReply begins the reply subject of a stream's own requests. Its deliveries and backups have others.
-const ownReply = "$JSC.R."
+// internalReplyPrefix starts the reply subject of a request that the stream itself sends. The reply subjects of
+// deliveries and backups, which go through the same queue, are different.
+const internalReplyPrefix = "$JSC.R."
 
-// AmendSourceRequests shows amend each consumer that the stream is about to request from one of its sources. copied is
-// the origin's sequence up to which this leader has got, or 0. The stream is locked then. amend reports whether it has
-// changed the consumer.
+// AmendSourceRequests calls amend with the configuration of each consumer that the stream is about to request from one
+// of its sources. copied is the last origin sequence that this leader has received, or 0. amend runs with the stream's
+// lock held, and must report whether it has modified the configuration.
 func (m Machine) AmendSourceRequests(
 	amend func(consumer *server.ConsumerConfig, source *server.StreamSource, copied uint64) bool) {
 	out := *streamOut.of(m.stream)
@@ -79,7 +83,7 @@ func (m Machine) AmendSourceRequests(
 	}
 	outQueue.onPush(*outItems.of(out), func(item *jsPubMsg, _ uint64) {
 		msg, _ := Read(outMsg.of(item), nil)
-		if !strings.HasPrefix(*outReply.of(item), ownReply) {
+		if !strings.HasPrefix(*outReply.of(item), internalReplyPrefix) {
 			return
 		}
 		var request server.CreateConsumerRequest
@@ -101,28 +105,29 @@ func (m Machine) AmendSourceRequests(
 	})
 }
 
-// sourceOf returns nil for the request of a mirror. Only the consumer's name tells two sources of one origin apart.
+// sourceOf returns the source for which the stream requests a consumer, or nil if the request is for a mirror. Two
+// sources can have the same origin, and only the hash in the consumer's name tells them apart.
 func (m Machine) sourceOf(request server.CreateConsumerRequest) *server.StreamSource {
 	sources := m.Config().Sources
 	for _, s := range sources {
 		if s.Name == request.Stream &&
-			strings.HasPrefix(request.Config.Name, sourceConsumer+sourceHash(m.stream, s, sources)) {
+			strings.HasPrefix(request.Config.Name, sourceConsumerPrefix+sourceHash(m.stream, s, sources)) {
 			return s
 		}
 	}
 	return nil
 }
 
-// skipUpTo is the command with which a replica skips the sequences up to last that it has not reached.
+// skipUpTo returns the Raft command that makes a replica skip any sequences up to last that it has not reached yet.
 func skipUpTo(last uint64) []byte { return encodeDeleteRange(&server.DeleteRange{First: 1, Num: last}) }
 
-// ProposeSkip brings all replicas of a stream to the sequence last, at least.
+// ProposeSkip proposes that all replicas of a stream advance their last sequence to at least last.
 func ProposeSkip(node server.RaftNode, last uint64) error {
 	return node.Propose(node.Term(), skipUpTo(last))
 }
 
-// SkipBefore calls last before each message or gap that a leader proposes, under the group's lock. Unless
-// that returns 0, the command of ProposeSkip goes first.
+// SkipBefore calls last before the leader proposes a message or a skip. If last returns a sequence other than 0, a skip
+// to that sequence (see [ProposeSkip]) is proposed first. last runs under the Raft node's lock.
 func SkipBefore(node server.RaftNode, last func() uint64) {
 	q := *raftProposals.of(raftOf(node))
 	proposalQueue.onPush(q, func(proposal *proposedEntry, _ uint64) {
@@ -138,6 +143,7 @@ func SkipBefore(node server.RaftNode, last func() uint64) {
 	})
 }
 
+// takesSequences reports whether an entry is a single message or a skip, either of which advances the last sequence.
 func takesSequences(e *server.Entry) bool {
 	if e.Type != server.EntryNormal || len(e.Data) == 0 {
 		return false

@@ -11,7 +11,7 @@ import (
 )
 
 // example returns a line of this text, and its event. name is that of the stream and the consumer.
-func (x text) example(name string) (format string, v []any, want Event) {
+func (x logPattern) example(name string) (format string, v []any, want Event) {
 	want.Kind = x.kind
 	for _, a := range x.args {
 		var value any = name
@@ -28,7 +28,7 @@ func (x text) example(name string) (format string, v []any, want Event) {
 			want.Path = name
 		case argRefusal:
 			value = "'Authorization Violation'"
-		case argFirst:
+		case argFirstAttempt:
 			value = 1
 		case argClosed:
 			value, want.Err = syscall.ECONNRESET, syscall.ECONNRESET
@@ -39,13 +39,13 @@ func (x text) example(name string) (format string, v []any, want Event) {
 		}
 		v = append(v, value)
 	}
-	return map[source]string{ofStore: "Filestore [" + name + "] ", ofRaft: "RAFT [id - S-R3F-x] ",
-		ofRoute: "192.0.2.1:5 - rid:9 - "}[x.source] + x.format, v, want
+	return map[logSource]string{fromStore: "Filestore [" + name + "] ", fromRaft: "RAFT [id - S-R3F-x] ",
+		fromRoute: "192.0.2.1:5 - rid:9 - "}[x.source] + x.format, v, want
 }
 
 // FuzzUsersText puts a text wherever the server puts those of users.
 func FuzzUsersText(f *testing.F) {
-	for _, x := range texts {
+	for _, x := range logPatterns {
 		format, _, _ := x.example("S")
 		f.Add(format)
 	}
@@ -61,7 +61,7 @@ func FuzzUsersText(f *testing.F) {
 				t.Errorf("%q with %v is the event %+v", format, v, e)
 			}
 		}
-		for _, x := range texts {
+		for _, x := range logPatterns {
 			format, v, want := x.example(name)
 			if got := matchLine(x.level, format, v); got != want {
 				t.Errorf("%q is %+v, want %+v", format, got, want)

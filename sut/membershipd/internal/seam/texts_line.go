@@ -8,42 +8,45 @@ import (
 	"unicode"
 )
 
-// A source is the part of the server that logs. All but the server itself put a label before the format.
-type source int
+// A logSource is the component of the server that logs a line. Every component other than the server itself prefixes
+// the format with a label, such as "Filestore [ORDERS] ".
+type logSource int
 
 const (
-	ofServer source = iota
-	ofStore
-	ofRaft
-	ofRoute
-	ofClient // any other connection
+	fromServer logSource = iota
+	fromStore
+	fromRaft
+	fromRoute
+	fromClient // any other connection
 )
 
-// No user's text can end a label early: a stream's name has no white space, and a client's name is quoted.
+// labels has the pattern of each source's label. Text chosen by a user cannot end a label early: stream names contain
+// no white space, and client names are quoted.
 var labels = []struct {
-	source  source
+	source  logSource
 	pattern *regexp.Regexp
 }{
-	{ofStore, regexp.MustCompile(`^Filestore \[\S*\] `)},
-	{ofRaft, regexp.MustCompile(`^RAFT \[\S* - \S*\] `)},
-	{ofRoute, regexp.MustCompile(`^\S* - rid:\d+ - `)},
-	{ofClient, regexp.MustCompile(`^\S* - \w+:\d+ - ("(\\.|[^"\\])*" - )*`)},
+	{fromStore, regexp.MustCompile(`^Filestore \[\S*\] `)},
+	{fromRaft, regexp.MustCompile(`^RAFT \[\S* - \S*\] `)},
+	{fromRoute, regexp.MustCompile(`^\S* - rid:\d+ - `)},
+	{fromClient, regexp.MustCompile(`^\S* - \w+:\d+ - ("(\\.|[^"\\])*" - )*`)},
 }
 
-func splitLabel(format string) (s source, label, rest string) {
+// splitLabel splits a format string into its label, which may be empty, and the rest.
+func splitLabel(format string) (s logSource, label, rest string) {
 	for _, l := range labels {
 		if label := l.pattern.FindString(format); label != "" {
 			return l.source, label, format[len(label):]
 		}
 	}
-	return ofServer, "", format
+	return fromServer, "", format
 }
 
-// renderLine returns the text of a line. Unlike fmt.Sprintf, it finds no verbs in a label, nor in a format without
-// arguments. It escapes control characters, because not every handler of slog does.
+// renderLine formats a log line. Unlike fmt.Sprintf, it does not interpret a % in the label, or in a format without
+// arguments. It escapes control characters, because not every slog handler does.
 func renderLine(format string, v []any) string {
 	source, label, rest := splitLabel(format)
-	if source == ofRoute || source == ofClient { // the server has escaped the zone of an IPv6 address
+	if source == fromRoute || source == fromClient { // the server has doubled the % before an IPv6 zone
 		address, names, _ := strings.Cut(label, " ")
 		label = strings.ReplaceAll(address, "%%", "%") + " " + names
 	}

@@ -6,9 +6,9 @@ import (
 	"syscall"
 )
 
-// matchLine takes the arguments of a call of the server's logger. Most lines are no event.
+// matchLine returns the event for a call of the server's logger, or the zero Event if no pattern matches.
 func matchLine(level logLevel, format string, v []any) Event {
-	for _, t := range texts {
+	for _, t := range logPatterns {
 		if t.level != level || len(t.args) != len(v) || !strings.HasSuffix(format, t.format) {
 			continue
 		}
@@ -16,14 +16,14 @@ func matchLine(level logLevel, format string, v []any) Event {
 			continue
 		}
 		e := Event{Kind: t.kind}
-		if e.takeAll(t.args, v) {
+		if e.matchArgs(t.args, v) {
 			return e
 		}
 	}
 	return Event{}
 }
 
-// An arg says what an argument of a line must be.
+// An arg says what one argument of a log line must be for a pattern to match, and which Event field receives it.
 type arg int
 
 const (
@@ -33,26 +33,26 @@ const (
 	argConsumer
 	argGroup
 	argPath
-	argCause    // any error
-	argRefusal  // the other side's protocol error for a failed login
-	argNoLeader // the error of a catch-up without a leader
-	argNoSpace  // an error that the server takes for a full disk
-	argFirst    // the number of a first attempt
-	argClosed   // the error of a port or a connection that the other side has closed
+	argCause        // any error
+	argRefusal      // the peer's protocol error for failed authentication
+	argNoLeader     // the error of a catch-up without a leader
+	argNoSpace      // an error that the server treats as a full disk
+	argFirstAttempt // an attempt number, which must be 1
+	argClosed       // an error that means that the peer has closed its port or the connection
 )
 
-// takeAll stops at the first value that does not fit its argument, and then returns false.
-func (e *Event) takeAll(args []arg, values []any) bool {
+// matchArgs calls matchArg for each value, and reports whether all of them match.
+func (e *Event) matchArgs(args []arg, values []any) bool {
 	for i, a := range args {
-		if !e.take(a, values[i]) {
+		if !e.matchArg(a, values[i]) {
 			return false
 		}
 	}
 	return true
 }
 
-// take reports whether the value is such an argument.
-func (e *Event) take(a arg, value any) (ok bool) {
+// matchArg reports whether value is what a requires, and stores it in the corresponding field of e, if any.
+func (e *Event) matchArg(a arg, value any) (ok bool) {
 	switch a {
 	case argUnused:
 		return true
@@ -70,7 +70,7 @@ func (e *Event) take(a arg, value any) (ok bool) {
 		e.Err, ok = value.(error)
 	case argRefusal:
 		return value == "'"+refusalText+"'"
-	case argFirst:
+	case argFirstAttempt:
 		return value == 1
 	case argClosed:
 		e.Err, _ = value.(error)
@@ -80,8 +80,9 @@ func (e *Event) take(a arg, value any) (ok bool) {
 		e.Err, ok = value.(error)
 		return ok && errors.Unwrap(e.Err) != nil && errors.Unwrap(e.Err).Error() == noLeaderText
 	case argNoSpace:
-		// This must be the server's own test, since the event says what the server does next. Names of streams have
-		// no spaces. Only the error for Nats-Expected-Last-Msg-Id quotes a header, and the firewall removes that.
+		// This must be the same substring test that the server uses, since the event predicts what the server does
+		// next. Users cannot inject the text: stream names have no spaces, and the only error that quotes a header is
+		// the one for Nats-Expected-Last-Msg-Id, a header that the daemon's firewall removes by default.
 		e.Err, ok = value.(error)
 		return ok && strings.Contains(e.Err.Error(), noSpaceText)
 	}
