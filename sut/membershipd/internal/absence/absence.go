@@ -20,7 +20,6 @@
 package absence
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -107,7 +106,8 @@ func Follow(m seam.Machine, dir string, opened bool) *Record {
 	if dir != "" {
 		r.path = filepath.Join(dir, fileName)
 	}
-	r.lastStored, r.evicted.limits = r.state().LastSeq, limitsOf(m.Config())
+	r.lastStored = r.state().LastSeq
+	r.evicted.limits = limitsOf(m.Config())
 	loaded := false
 	if opened {
 		loaded = r.load() == nil
@@ -187,7 +187,8 @@ func (r *Record) Settle(gone seqset.Set) error {
 	}
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
-	last, uneven := r.state().LastSeq, evictsUnevenly(r.config())
+	last := r.state().LastSeq
+	uneven := evictsUnevenly(r.config())
 	r.mu.Lock()
 	r.skipTo(min(last, gone[len(gone)-1].Last))
 	r.gaps = r.gaps.without(gone)
@@ -236,7 +237,10 @@ func (r *Record) load() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if err := cmp.Or(err, json.Unmarshal(content, &r.saved)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := json.Unmarshal(content, &r.saved); err != nil {
 		return err
 	}
 	r.agreedLimits = r.saved.Agreed

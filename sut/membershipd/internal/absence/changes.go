@@ -74,7 +74,8 @@ func (r *Record) superseded(seq uint64, subject string) bool {
 // if the limits explain those.
 func (r *Record) removedSeveral(anyRemoved bool) {
 	var unseen seqset.Set
-	state, applying := r.state(), r.isApplying()
+	state := r.state()
+	applying := r.isApplying()
 	if !applying && anyRemoved {
 		unseen = r.missingFromStore()
 		if TrimsFront(r.config()) {
@@ -86,7 +87,8 @@ func (r *Record) removedSeveral(anyRemoved bool) {
 	switch {
 	case r.state().LastSeq < r.lastStored: // truncated: the sequences will be used again
 		cut := seqset.Range(state.LastSeq+1, seqset.Endless)
-		r.lastStored, r.gaps = state.LastSeq, r.gaps.without(cut)
+		r.lastStored = state.LastSeq
+		r.gaps = r.gaps.without(cut)
 		r.evicted.forget(cut)
 	case applying: // a purge may have covered the lost messages, so their loss is no longer proven
 		r.addUnseen(r.gaps.Lost)

@@ -230,6 +230,8 @@ func (r *Record) PresumeEvicted(evicted seqset.Set) {
 }
 
 func (e *evictionState) forget(s seqset.Set) {
-	e.recent, e.settled, e.presumed = e.recent.Without(s), e.settled.Without(s), e.presumed.Without(s)
+	e.recent = e.recent.Without(s)
+	e.settled = e.settled.Without(s)
+	e.presumed = e.presumed.Without(s)
 	e.routine.seqs = e.routine.seqs.Without(s)
 }

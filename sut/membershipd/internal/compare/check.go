@@ -58,11 +58,14 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	defer c.wake.Send()
 	c.withLock(func() {
 		concluded := err == nil && rd.decided() || errors.Is(err, errAlone)
-		r.checking, r.checked = false, r.checked || concluded
+		r.checking = false
+		r.checked = r.checked || concluded
 		c.runningChecks--
 		r.nextPeriodicAt = time.Now().Add(checkInterval)
-		if err == nil && rd.responders == rd.groupSize && !rd.partial && !rd.resyncDeferred && !r.chosen && r.finding == nil {
-			r.retryDelay, r.notBefore = 0, time.Now().Add(confirmDelay)
+		complete := err == nil && rd.responders == rd.groupSize && !rd.partial
+		if complete && !rd.resyncDeferred && !r.chosen && r.finding == nil {
+			r.retryDelay = 0
+			r.notBefore = time.Now().Add(confirmDelay)
 			return
 		}
 		limit := maxRetryDelay
@@ -74,7 +77,8 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 			limit = migrationRetryDelay
 		}
 		r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), limit)
-		r.due, r.notBefore = true, time.Now().Add(r.retryDelay)
+		r.due = true
+		r.notBefore = time.Now().Add(r.retryDelay)
 		// Urgent retries do not wait for the next poll.
 		if !r.checked || r.finding != nil {
 			time.AfterFunc(r.retryDelay, c.wake.Send)
@@ -91,15 +95,20 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	var suspected seqset.Set
 	var previous *finding
 	var first, chosen bool
-	c.withLock(func() { suspected, previous, first, chosen = r.suspected, r.finding, !r.checked, r.chosen })
+	c.withLock(func() {
+		suspected = r.suspected
+		previous = r.finding
+		first = !r.checked
+		chosen = r.chosen
+	})
 	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStreamBytes
 	rd, err := c.runRound(ctx, r, suspected, whole)
 	if err != nil {
 		return nil, err
 	}
 	// The operator's choice has served its purpose once all replicas agree.
-	if chosen && len(rd.disputes) == 0 && !slices.ContainsFunc(rd.surveys,
-		func(resp response) bool { return resp.Differs }) {
+	anyDiffers := slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Differs })
+	if chosen && len(rd.disputes) == 0 && !anyDiffers {
 		c.withLock(func() { r.chosen = false })
 	}
 	seqs := rd.outvoted(rd.self)
@@ -171,15 +180,21 @@ func (c *Comparer) rememberSuspects(r *replica, rd *round, seqs seqset.Set) {
 
 // recordFinding records that a round has outvoted the local replica.
 func (c *Comparer) recordFinding(r *replica, rd *round) {
-	f := &finding{location: "in its last sequence", status: "it is being healed",
-		fenced:  !slices.Contains(rd.best(), rd.self),
-		decided: rd.decided(), tolerated: rd.upgrading && !rd.decided()}
+	f := &finding{
+		location:  "in its last sequence",
+		status:    "it is being healed",
+		fenced:    !slices.Contains(rd.best(), rd.self),
+		decided:   rd.decided(),
+		tolerated: rd.upgrading && !rd.decided(),
+	}
 	if seqs := withoutEndMarker(rd.outvoted(rd.self)); len(seqs) > 0 {
 		f.location = describeRange(seqs)
 	}
 	if f.ambiguity, _ = rd.ambiguity(); f.ambiguity != unambiguous {
-		f.status, f.tolerated = r.resolveHint(f.ambiguity), f.tolerated ||
-			rd.missingEvidence && f.ambiguity == unexplainedRemoval
+		f.status = r.resolveHint(f.ambiguity)
+		if rd.missingEvidence && f.ambiguity == unexplainedRemoval {
+			f.tolerated = true
+		}
 	}
 	c.setFinding(r, f)
 }
@@ -219,11 +234,16 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	}
 	var previous *finding
 	c.withLock(func() {
-		previous, r.finding, r.suspected = r.finding, nil, r.suspected.Without(examined)
+		previous = r.finding
+		r.finding = nil
+		r.suspected = r.suspected.Without(examined)
 		if r.replaced {
 			c.resynced.Add(func() string { return r.name + ": differed " + previous.location })
 		}
-		r.replaced, r.overruled, r.disputeSaved, r.quarantined = false, false, false, nil
+		r.replaced = false
+		r.overruled = false
+		r.disputeSaved = false
+		r.quarantined = nil
 	})
 	if previous != nil {
 		c.Log.Warn("this node's replica agrees with the others again", "what", r.name)

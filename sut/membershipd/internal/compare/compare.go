@@ -187,7 +187,8 @@ func (c *Comparer) Amend(d *health.Data) {
 		if c.wasCurrent.CompareAndSwap(false, true) {
 			c.withLock(func() {
 				for _, r := range c.replicas {
-					r.retryDelay, r.notBefore = 0, time.Time{}
+					r.retryDelay = 0
+					r.notBefore = time.Time{}
 				}
 			})
 			c.wake.Send()
@@ -201,7 +202,8 @@ func (c *Comparer) Status() (s health.Replicas) {
 	if c == nil {
 		return s
 	}
-	s.ReadBytes, s.Uncompared = c.readBytes.Load(), c.uncompared.Load()
+	s.ReadBytes = c.readBytes.Load()
+	s.Uncompared = c.uncompared.Load()
 	c.listDifferences(&s.Differ, true)
 	c.withLock(func() { s.Healed = c.resynced })
 	for _, path := range c.Diverged.Files() {

@@ -120,7 +120,8 @@ func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evi
 	if blocks != nil {
 		unreadable = blocks.Dropped()
 	}
-	record, load := c.Absences(r.Machine()), r.Loader()
+	record := c.Absences(r.Machine())
+	load := r.Loader()
 	for seq := range seqs.All {
 		if len(list) == n {
 			break
@@ -144,7 +145,8 @@ func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evi
 // streamDigester returns the stream's digestFunc and last sequence. Messages that have expired by now are
 // irrelevant. The checksum covers timestamp, subject, headers and payload.
 func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err error) {
-	cfg, load := r.StreamConfig(), r.Loader()
+	cfg := r.StreamConfig()
+	load := r.Loader()
 	var consumers []consumerState
 	for _, m := range r.removingConsumers() {
 		d, err := consumerStateOf(m)
@@ -235,13 +237,13 @@ func (d consumerState) isOutstanding(seq uint64) bool {
 
 // outstanding returns all sequences for which isOutstanding is true, including all future ones.
 func (d consumerState) outstanding() seqset.Set {
-	owed := seqset.Range(d.Delivered.Stream+1, seqset.Endless)
+	seqs := seqset.Range(d.Delivered.Stream+1, seqset.Endless)
 	for seq := range d.Pending {
 		if d.isOutstanding(seq) {
-			owed = append(owed, seqset.Span{First: seq, Last: seq})
+			seqs = append(seqs, seqset.Span{First: seq, Last: seq})
 		}
 	}
-	return seqset.Union(owed)
+	return seqset.Union(seqs)
 }
 
 func (d consumerState) matches(subject string) bool {

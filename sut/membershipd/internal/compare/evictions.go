@@ -61,7 +61,8 @@ type evictionVerdict struct {
 // replica.
 func (t *tally) classifyEvictions(seqs seqset.Set, responses []response, lacking []seqset.Set) evictionVerdict {
 	var evicted, needed, unwanted seqset.Set
-	known, gone := make([]seqset.Set, len(responses)), make([]seqset.Set, len(responses))
+	known := make([]seqset.Set, len(responses))
+	gone := make([]seqset.Set, len(responses))
 	for i, resp := range responses {
 		gone[i] = seqs.Within(lacking[i])
 		known[i] = resp.Evictions.Known.Within(gone[i])
@@ -93,7 +94,8 @@ func (c *Comparer) refreshEvictions(r *replica) bool {
 	if r.stream != nil {
 		return false
 	}
-	record, onProbation := c.Absences(r.Machine()), c.Probation.Holds(r.Machine())
+	record := c.Absences(r.Machine())
+	onProbation := c.Probation.Holds(r.Machine())
 	record.NoteLimits(onProbation)
 	var refilled bool
 	c.withLock(func() { refilled = r.replaced })
@@ -115,8 +117,8 @@ func (c *Comparer) evictionsOf(r *replica, seqs seqset.Set) response {
 	var lastResyncAt time.Time
 	c.withLock(func() { lastResyncAt = r.lastResyncAt })
 	resp.Evictions.Wanted = seqs
-	if routine, last := record.RoutineEvictions(seqs); time.Since(last) < evictionQuietPeriod ||
-		time.Since(lastResyncAt) < maxResyncBackoff {
+	routine, lastEvictionAt := record.RoutineEvictions(seqs)
+	if time.Since(lastEvictionAt) < evictionQuietPeriod || time.Since(lastResyncAt) < maxResyncBackoff {
 		resp.Evictions.Wanted = seqs.Without(routine)
 	}
 	return resp
@@ -127,14 +129,14 @@ func (c *Comparer) evictionsOf(r *replica, seqs seqset.Set) response {
 //
 // A work queue or interest stream needs all of seqs: a job may have no consumer yet, and the digests show later
 // which messages are acknowledged.
-func (r *replica) neededByConsumers(seqs seqset.Set) (owed seqset.Set) {
+func (r *replica) neededByConsumers(seqs seqset.Set) (needed seqset.Set) {
 	if r.StreamConfig().Retention != server.LimitsPolicy {
 		return seqs
 	}
 	r.Machine().Ledgers().All(func(l seam.Ledger) {
 		if state, err := l.Store().State(); err == nil { // an error means that the consumer has closed
-			owed = append(owed, consumerState{ConsumerState: state}.outstanding()...)
+			needed = append(needed, consumerState{ConsumerState: state}.outstanding()...)
 		}
 	})
-	return seqs.Within(seqset.Union(owed))
+	return seqs.Within(seqset.Union(needed))
 }

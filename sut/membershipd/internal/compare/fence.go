@@ -25,8 +25,8 @@ const fenceWaiverTimeout = 10 * time.Second
 
 // A fence is the state of one fenced replica.
 type fence struct {
-	// waiverClockStart is when a waiver was last pointless: the group had another leader, an up-to-date successor,
-	// or no quorum.
+	// waiverClockStart is reset whenever the group has another leader, an up-to-date successor to this
+	// replica, or no quorum. The fence is waived once it is older than fenceWaiverTimeout.
 	waiverClockStart time.Time
 	waived           bool // the replica may lead despite the fence
 }
@@ -67,7 +67,8 @@ func (c *Comparer) updateFences() {
 // keepFromLeading makes a fenced replica step down and stay a follower, unless its fence is waived.
 func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 	if s, known := c.raft.Status(r.Node); known {
-		up, nodesUp := c.Up(), 1
+		up := c.Up()
+		nodesUp := 1
 		for _, id := range s.Members {
 			if up[c.js.NodeName(id)] {
 				nodesUp++
@@ -76,7 +77,8 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		hasSuccessor := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
 			return p.ID != c.self && p.Current
 		})
-		if hasSuccessor || nodesUp < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence {
+		hearsLeader := s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence
+		if hasSuccessor || hearsLeader || nodesUp < s.Quorum {
 			f.waiverClockStart = time.Now()
 		}
 		waived := time.Since(f.waiverClockStart) > fenceWaiverTimeout

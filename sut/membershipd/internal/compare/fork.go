@@ -43,7 +43,10 @@ func (c *Comparer) detectFork(ctx context.Context, node server.RaftNode, l *fork
 	resp, err := c.ask(ctx, s.Leader, request{Verb: verbBound,
 		Follower: seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()}})
 	if err == nil && resp.Bound != nil {
-		l.forked.Store(resp.Bound.Index < s.Commit || s.Commit == s.LastIndex && s.Commit > 0 && resp.Bound.Term < s.LastTerm)
+		// The two logs can match at no later index, and in no later term, than the leader's bound.
+		committedBeyondBound := resp.Bound.Index < s.Commit
+		lastEntryCommitted := s.Commit == s.LastIndex && s.Commit > 0
+		l.forked.Store(committedBeyondBound || lastEntryCommitted && resp.Bound.Term < s.LastTerm)
 		if !l.forked.Load() {
 			l.verifiedTerm.Store(s.Term)
 		}
@@ -54,7 +57,8 @@ func (c *Comparer) detectFork(ctx context.Context, node server.RaftNode, l *fork
 // watchMetaFork runs detectFork for the meta group until ctx is done. A forked meta log is only reported.
 func (c *Comparer) watchMetaFork(ctx context.Context) {
 	for tick.Wait(ctx, pollInterval) {
-		was, meta := c.metaFork.forked.Load(), seam.MetaNode(c.Server)
+		was := c.metaFork.forked.Load()
+		meta := seam.MetaNode(c.Server)
 		if meta == nil {
 			continue
 		}
@@ -90,7 +94,8 @@ func (c *Comparer) rejoin(ctx context.Context, r *replica) error {
 		f.location = describeRange(surplus)
 	}
 	if len(surplus) > 0 && !overruled {
-		f.ambiguity, f.status = twoHistories, r.resolveHint(twoHistories)
+		f.ambiguity = twoHistories
+		f.status = r.resolveHint(twoHistories)
 	} else if !c.Heal {
 		f.status = haltedMessage
 	}

@@ -34,7 +34,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		return response{Bound: c.raft.Bound(req.Follower)}, nil
 	}
 	r := c.find(req.Group)
-	// These verbs must also work on a replica that is not comparable, such as one without a leader.
+	// Fetch and choose must also work on a replica that is not comparable, such as one without a leader.
 	switch {
 	case r == nil:
 		return resp, errNotCurrent
@@ -49,13 +49,18 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 	case verbSurvey:
 		resp, err = r.survey(req.Brief)
 		resp.Evicts = c.refreshEvictions(r)
-		c.withLock(func() { resp.Chosen, resp.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
+		c.withLock(func() {
+			resp.Chosen = r.chosen
+			resp.Differs = r.finding != nil || len(r.suspected) > 0
+		})
 	case verbRead:
-		// Sample the migration state both before and after the read, because it can change in between.
 		behind := slices.ContainsFunc(c.relevantLogs(r), req.After.lacksAcks)
-		migrated, hadConsumers := r.Migrating(), c.hasAllConsumers(r)
+		// Sample the migration state both before and after the read, because it can change in between.
+		wasMigrating := r.Migrating()
+		hadConsumers := c.hasAllConsumers(r)
 		resp, err = c.readDigests(r, req)
-		resp.AcksBehind, resp.Migrating = behind, migrated || r.Migrating()
+		resp.AcksBehind = behind
+		resp.Migrating = wasMigrating || r.Migrating()
 		resp.KnowsAcks = resp.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
 	case verbEvictions:
 		resp = c.evictionsOf(r, req.Spans)
@@ -63,7 +68,8 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		resp, err = r.lend(req.Spans)
 	case verbSuspect:
 		c.withLock(func() {
-			r.suspected, r.due = seqset.Union(r.suspected, req.Spans).Sample(), true
+			r.suspected = seqset.Union(r.suspected, req.Spans).Sample()
+			r.due = true
 			if r.finding == nil {
 				r.notBefore = time.Time{}
 			}
@@ -92,10 +98,15 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 // isComparable reports whether the replica's state should be exactly the result of its Raft log. That requires a
 // healthy, caught-up voter that is not being resynced, has not forked, and is not in a membership change.
 func (c *Comparer) isComparable(r *replica) bool {
-	now := c.js.Replica(r.asset)
-	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && isCaughtUp(now) && !r.resyncing.Load() &&
-		!r.fork.forked.Load() && !r.Node.MembershipChangeInProgress() && r.Node.Healthy() &&
-		slices.Contains(r.Node.VotingPeerNames(), c.self)
+	current := c.js.Replica(r.asset)
+	running := current.Node == r.Node && current.Err == nil && current.Running
+	if !running || current.Copying || !isCaughtUp(current) {
+		return false
+	}
+	if r.resyncing.Load() || r.fork.forked.Load() {
+		return false
+	}
+	return !r.Node.MembershipChangeInProgress() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
 // isCaughtUp reports whether the group has a leader and the local replica has caught up with it.

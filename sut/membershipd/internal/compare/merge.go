@@ -22,7 +22,7 @@ import (
 // of all replicas to a file, empties its store and refills it from the file. If the node crashes in between, the
 // file remains and is reported like any quarantine file.
 func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
-	if rd.outvoted(rd.self).Has(0) { // its end differs, which a merge cannot fix
+	if rd.outvoted(rd.self).Has(endMarker) { // its end differs, which a merge cannot fix
 		return errors.New("it waits for a complete replica")
 	}
 	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
@@ -126,7 +126,10 @@ func (rd *round) winningMessages(ctx context.Context, held seqset.Set, index uin
 			if p.node != rd.c.self {
 				from = rd.borrowedMessages(ctx, p.node, p.Span, index)
 			}
-			if err := cmp.Or(ctx.Err(), from(each)); err != nil {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := from(each); err != nil {
 				return err
 			}
 		}
@@ -164,9 +167,11 @@ func (r *replica) lend(seqs seqset.Set) (resp response, err error) {
 		if err != nil {
 			return resp, err
 		}
-		resp.End, resp.Cost = seq, resp.Cost+minMessageCost
+		resp.End = seq
+		resp.Cost = resp.Cost + minMessageCost
 		if m != nil {
-			resp.Lent, resp.Cost = append(resp.Lent, diverged.LineOf(m)), resp.Cost+int64(len(m.Header)+len(m.Body))
+			resp.Lent = append(resp.Lent, diverged.LineOf(m))
+			resp.Cost = resp.Cost + int64(len(m.Header)+len(m.Body))
 		}
 		if resp.Cost >= maxFetchBytes {
 			break

@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -23,7 +22,8 @@ func (c *Comparer) checkNow(group string) bool {
 	if r != nil {
 		c.withLock(func() {
 			if !r.checking && r.finding == nil {
-				r.due, r.notBefore = true, time.Time{}
+				r.due = true
+				r.notBefore = time.Time{}
 			}
 		})
 		c.wake.Send()
@@ -37,7 +37,11 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 		return
 	}
 	var f finding
-	c.withLock(func() { f = *cmp.Or(r.finding, &f) })
+	c.withLock(func() {
+		if r.finding != nil {
+			f = *r.finding
+		}
+	})
 	result := probation.Agrees
 	switch {
 	case f.fenced || f.ambiguity == awaitingReplica:

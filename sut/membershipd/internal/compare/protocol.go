@@ -37,7 +37,7 @@ const (
 	verbFetch    verb = "fetch"    // send these messages, for a stranded replica
 	verbLend     verb = "lend"     // send these messages, for a merge
 	verbBound    verb = "bound"    // to the leader: how far can this follower's log match yours?
-	verbChoose   verb = "choose"   // do you await a decision? If Chosen is set, here it is
+	verbChoose   verb = "choose"   // apply the operator's decision, or ask whether one is needed
 
 	verbEvictions verb = "evictions" // which of these sequences have the stream's limits evicted?
 )
@@ -132,6 +132,7 @@ func (c *Comparer) ask(ctx context.Context, node string, req request) (resp resp
 		return resp, err
 	}
 	var whole []byte
+	// The size is unknown until the first chunk arrives; 1 makes the loop wait for that chunk.
 	for size := uint64(1); uint64(len(whole)) < size; {
 		select {
 		case <-ctx.Done():
@@ -143,7 +144,8 @@ func (c *Comparer) ask(ctx context.Context, node string, req request) (resp resp
 			if n <= 0 { // an empty body is the server's "no responders" status
 				return resp, nats.ErrNoResponders
 			}
-			size, whole = total, append(whole, m.Data[n:]...)
+			size = total
+			whole = append(whole, m.Data[n:]...)
 		}
 	}
 	if err := json.Unmarshal(whole, &resp); err != nil || resp.Error == "" {

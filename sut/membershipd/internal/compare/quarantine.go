@@ -32,7 +32,8 @@ func (c *Comparer) quarantine(r *replica, seqs seqset.Set) (diverged.File, error
 func (c *Comparer) quarantineDisputed(r *replica, seqs seqset.Set) error {
 	_, err := c.quarantine(r, seqs)
 	if err == nil {
-		r.disputeSaved, r.quarantined = true, seqset.Union(r.quarantined, seqs)
+		r.disputeSaved = true
+		r.quarantined = seqset.Union(r.quarantined, seqs)
 	}
 	return err
 }

@@ -72,7 +72,9 @@ func (r *replica) closed() bool { return r.Node.State() == server.Closed }
 // requestCheck schedules an immediate check, and a content scan of the latest messages. The caller must hold
 // Comparer.mu.
 func (r *replica) requestCheck() {
-	r.due, r.retryDelay, r.notBefore = true, 0, time.Time{}
+	r.due = true
+	r.retryDelay = 0
+	r.notBefore = time.Time{}
 	if r.rescanAfter == nil {
 		r.rescanAfter = new(r.trustedSeq)
 	}
@@ -106,7 +108,8 @@ func (c *Comparer) refreshReplicas() {
 	c.listedIndex = meta.Processed
 	var replicas []*replica
 	var config server.StreamConfig // declared outside the loop, so that it is allocated only once
-	byGroup, streams := map[string]*replica{}, map[[2]string]*replica{}
+	byGroup := map[string]*replica{}
+	streams := map[[2]string]*replica{}
 	for _, a := range c.js.Assets() {
 		if len(a.Peers) < 2 || !slices.Contains(a.Peers, c.self) {
 			continue
@@ -122,7 +125,8 @@ func (c *Comparer) refreshReplicas() {
 			r = newReplica(a, m, streams[key])
 			r.initial = !c.wasCurrent.Load()
 		}
-		replicas, byGroup[a.Group] = append(replicas, r), r
+		replicas = append(replicas, r)
+		byGroup[a.Group] = r
 		if a.Consumer == nil {
 			streams[key] = r
 		}
@@ -152,7 +156,8 @@ func (c *Comparer) poll() {
 	now := time.Now()
 	for _, r := range c.allReplicas() {
 		l := c.js.Log(r.Member)
-		behind, periodicDue := !isCaughtUp(l), false
+		behind := !isCaughtUp(l)
+		periodicDue := false
 		c.withLock(func() {
 			if behind {
 				r.requestCheck()
@@ -164,7 +169,9 @@ func (c *Comparer) poll() {
 			p := progress{l.Processed, s.Msgs, s.LastSeq}
 			c.withLock(func() {
 				r.due = r.due || p != r.lastProgress
-				r.trustedSeq, r.lastProgress, r.nextPeriodicAt = r.lastProgress.last, p, now.Add(checkInterval)
+				r.trustedSeq = r.lastProgress.last
+				r.lastProgress = p
+				r.nextPeriodicAt = now.Add(checkInterval)
 			})
 		}
 	}
@@ -189,7 +196,8 @@ func (c *Comparer) takeDue() (due []*replica) {
 	due = due[:min(len(due), maxParallelChecks-c.runningChecks)]
 	c.runningChecks += len(due)
 	for _, r := range due {
-		r.due, r.checking = false, true
+		r.due = false
+		r.checking = true
 	}
 	return due
 }

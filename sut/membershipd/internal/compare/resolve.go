@@ -17,6 +17,9 @@ import (
 // replica. The choice is kept only in memory. The chosen replica announces it in its surveys and wins every vote,
 // until all replicas agree with it.
 
+// downNodeTimeout is how long Resolve waits for a node that appears to be down. The whole request has two seconds.
+const downNodeTimeout = 250 * time.Millisecond
+
 // resolveHint describes an ambiguity, and gives the command that settles it.
 func (r *replica) resolveHint(a ambiguity) string {
 	name := r.asset.Account + "/" + r.asset.Stream
@@ -43,12 +46,14 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 		return control.Errorf(control.NotFound, "there is no stream %q: name it as in the report, such as BUS/ORDERS",
 			req.Stream)
 	}
-	group, chosen := assets[i].Group, store.PeerID(req.Keep)
+	group := assets[i].Group
+	chosen := store.PeerID(req.Keep)
 	if !slices.Contains(assets[i].Peers, chosen) {
 		return control.Errorf(control.NotFound, "%q has no replica of that stream", req.Keep)
 	}
 	// First find out whether a decision is needed, and which nodes can be told.
-	nodes, awaitsDecision := []string{chosen}, false
+	nodes := []string{chosen}
+	awaitsDecision := false
 	for _, node := range assets[i].Peers {
 		needed := node == chosen || node == c.self || c.Up()[c.js.NodeName(node)]
 		resp, err := c.queryAmbiguity(ctx, node, group, needed)
@@ -84,7 +89,7 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, needed bool) (response, error) {
 	if !needed {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, time.Second/4) // the whole resolve request has two seconds
+		ctx, cancel = context.WithTimeout(ctx, downNodeTimeout)
 		defer cancel()
 	}
 	return c.ask(ctx, node, request{Verb: verbChoose, Group: group})
@@ -95,9 +100,11 @@ func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, neede
 func (c *Comparer) choose(r *replica, node string) (resp response) {
 	defer c.wake.Send()
 	c.withLock(func() {
-		resp.Forked, resp.AwaitsDecision = r.fork.forked.Load(), r.finding != nil && r.finding.ambiguity != unambiguous
+		resp.Forked = r.fork.forked.Load()
+		resp.AwaitsDecision = r.finding != nil && r.finding.ambiguity != unambiguous
 		if node != "" {
-			r.chosen, r.overruled = node == c.self, resp.Forked
+			r.chosen = node == c.self
+			r.overruled = resp.Forked
 			r.lostJobsAbandoned = r.lostJobsAbandoned || resp.AwaitsDecision && r.finding.ambiguity == awaitingReplica
 			r.requestCheck()
 		}

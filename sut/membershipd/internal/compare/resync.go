@@ -28,7 +28,8 @@ const (
 	minResyncBackoff    = 5 * time.Second
 	resyncBackoffFactor = 3
 	maxResyncBackoff    = time.Hour
-	copyPollInterval    = 100 * time.Millisecond
+
+	copyPollInterval = 100 * time.Millisecond
 )
 
 const haltedMessage = "it is not healed, because of --on-corruption=halt"
@@ -85,10 +86,15 @@ func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	if amb, _ := rd.ambiguity(); amb != unambiguous {
 		return c.quarantineDisputed(r, rd.surplus(rd.self))
 	}
-	switch best, leader := rd.best(), slices.Index(rd.nodes, r.Node.GroupLeader()); {
+	best := rd.best()
+	leader := slices.Index(rd.nodes, r.Node.GroupLeader())
+	canCopyLeader := leader != rd.self && slices.Contains(best, leader)
+	// Consumers cannot be merged, so one that is identical to the best replica has nothing to gain.
+	bestConsumer := r.stream != nil && slices.Contains(best, rd.self)
+	switch {
 	case !rd.decided() || !c.Heal:
 		return nil
-	case !slices.Contains(best, leader) || leader == rd.self || r.stream != nil && slices.Contains(best, rd.self):
+	case !canCopyLeader || bestConsumer:
 		rd.notifyPeers(ctx)
 		return errors.New("it waits for other replicas that differ")
 	case r.stream == nil && len(withoutEndMarker(rd.outvoted(leader))) > 0: // even the best replica is incomplete
@@ -123,8 +129,11 @@ func (c *Comparer) noteReplaced(r *replica) {
 	r.resyncBackoff = min(max(resyncBackoffFactor*r.resyncBackoff, minResyncBackoff), maxResyncBackoff)
 	r.nextResyncAt = time.Now().Add(r.resyncBackoff)
 	// The same sequences now hold different messages, which a new dispute must quarantine again.
-	r.disputeSaved, r.quarantined = false, nil
-	c.withLock(func() { r.replaced, r.lastResyncAt, r.retryDelay = true, time.Now(), 0 })
+	r.disputeSaved = false
+	r.quarantined = nil
+	c.withLock(func() {
+		r.replaced, r.lastResyncAt, r.retryDelay = true, time.Now(), 0
+	})
 	c.Diverged.Refresh()
 }
 

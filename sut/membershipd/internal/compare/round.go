@@ -72,7 +72,8 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	if r.Migrating() && !c.needsVerdict(r) {
 		return nil, errMigrating
 	}
-	nodes, up := slices.Sorted(slices.Values(r.Node.VotingPeerNames())), c.Up()
+	nodes := slices.Sorted(slices.Values(r.Node.VotingPeerNames()))
+	up := c.Up()
 	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
@@ -83,14 +84,17 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.createdAt) > responseTimeout
 	})
 	responses, errs := rd.askAll(ctx, request{Verb: verbSurvey, Brief: brief})
-	nodes, rd.nodes = rd.nodes, nil
+	nodes = rd.nodes
+	rd.nodes = nil
 	for i, id := range nodes {
 		rd.upgrading = rd.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
 		if errs[i] == nil {
-			rd.nodes, rd.surveys = append(rd.nodes, id), append(rd.surveys, responses[i])
+			rd.nodes = append(rd.nodes, id)
+			rd.surveys = append(rd.surveys, responses[i])
 		}
 	}
-	rd.responders, rd.self = len(rd.nodes), slices.Index(rd.nodes, c.self)
+	rd.responders = len(rd.nodes)
+	rd.self = slices.Index(rd.nodes, c.self)
 	switch {
 	case rd.self >= 0 && rd.responders > 1:
 	case slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }):
@@ -116,8 +120,11 @@ var errAlone = errors.New("no other replica answers")
 // askAll sends a request to all of the round's replicas in parallel, and advances the round's watermark. It returns
 // a response and an error for each replica.
 func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) {
-	req.Group, req.After, req.Background = rd.r.asset.Group, rd.after, rd.background
-	responses, errs := make([]response, len(rd.nodes)), make([]error, len(rd.nodes))
+	req.Group = rd.r.asset.Group
+	req.After = rd.after
+	req.Background = rd.background
+	responses := make([]response, len(rd.nodes))
+	errs := make([]error, len(rd.nodes))
 	_ = await.Each(len(rd.nodes), func(i int) error {
 		responses[i], errs[i] = rd.c.ask(ctx, rd.nodes[i], req)
 		return nil
@@ -131,7 +138,8 @@ func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) 
 // sequences decodes the surveys. It returns all sequences that any replica has, and a sample of the sequences that
 // only some replicas have. It also sets rd.settled.
 func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
-	sets, lacking := make([]seqset.Set, rd.responders), make([]seqset.Set, rd.responders)
+	sets := make([]seqset.Set, rd.responders)
+	lacking := make([]seqset.Set, rd.responders)
 	for i, resp := range rd.surveys {
 		if i > 0 && resp.State != nil && bytes.Equal(resp.State, rd.surveys[0].State) {
 			sets[i] = sets[0]
@@ -179,7 +187,8 @@ func (rd *round) compareAt(ctx context.Context, seqs seqset.Set) (err error) {
 // differ are read twice. It returns the cost of the first read, in bytes.
 func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64, err error) {
 	var differing seqset.Set
-	firstRead, lacking := map[uint64][]uint64{}, make([]seqset.Set, rd.responders)
+	firstRead := map[uint64][]uint64{}
+	lacking := make([]seqset.Set, rd.responders)
 	cost, err = rd.readPage(ctx, seqs, false, func(seq uint64, digests []uint64, _ evidenceList) {
 		if slices.Min(digests) == slices.Max(digests) {
 			return
@@ -258,22 +267,25 @@ func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bo
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
 	}
-	covered, digests := maxPageCost, make([]uint64, rd.responders)
+	covered := maxPageCost
+	digests := make([]uint64, rd.responders)
 	rd.knowsAcks = make([]bool, rd.responders)
 	for i, resp := range responses {
 		rd.knowsAcks[i] = resp.KnowsAcks
-		covered, cost = min(covered, len(resp.Digests)/digestSize), max(cost, resp.Cost)
+		covered = min(covered, len(resp.Digests)/digestSize)
+		cost = max(cost, resp.Cost)
 		rd.missingEvidence = rd.missingEvidence || wantEvidence && len(resp.Evidence) == 0
 		rd.partial = rd.partial || resp.AcksBehind && rd.r.StreamConfig().Retention == server.InterestPolicy
 		if resp.Migrating && rd.r.stream == nil && rd.r.StreamConfig().Retention != server.LimitsPolicy {
-			rd.lossesOnly, rd.partial = true, true
+			rd.lossesOnly = true
+			rd.partial = true
 		}
 		if resp.End >= rd.requiredEnd {
 			digests[i] = digestPresent
 		}
 	}
 	// Vote on the ends: a replica that has not reached requiredEnd counts as lacking the end marker.
-	rd.vote(0, digests, nil)
+	rd.vote(endMarker, digests, nil)
 	rd.requiredEnd = 0
 	var ev evidenceList
 	if wantEvidence {

@@ -42,7 +42,8 @@ func (cur *cursor) remaining() uint64 { return cur.goal - min(cur.done, cur.goal
 // moveTo advances the cursor to the first existing sequence at or after next.
 func (cur *cursor) moveTo(next uint64) {
 	if cur.seqs = cur.seqs.From(next); len(cur.seqs) == 0 {
-		cur.done, cur.seqs = cur.goal, nil
+		cur.done = cur.goal
+		cur.seqs = nil
 		return
 	}
 	cur.seqs[0].First = max(cur.seqs[0].First, next)
@@ -87,7 +88,8 @@ func (c *Comparer) planRecent(r *replica) {
 	var after *uint64
 	c.withLock(func() {
 		if r.checked && !r.due && !r.checking {
-			after, r.rescanAfter = r.rescanAfter, nil
+			after = r.rescanAfter
+			r.rescanAfter = nil
 		}
 	})
 	if after == nil {
@@ -96,7 +98,8 @@ func (c *Comparer) planRecent(r *replica) {
 	if r.recent.remaining() == 0 || *after < r.recent.done {
 		r.recent.done = *after
 	}
-	r.recent.goal, r.recent.seqs = r.state().LastSeq, nil
+	r.recent.goal = r.state().LastSeq
+	r.recent.seqs = nil
 }
 
 // planPass gives a finished pass cursor its next goal: the new messages, or the whole stream once Config.Interval
@@ -116,7 +119,8 @@ func (c *Comparer) planPass(r *replica) {
 	case r.passEndedAt.IsZero():
 		r.passEndedAt = time.Now()
 	case time.Since(r.passEndedAt) >= c.Interval:
-		r.pass.done, r.passEndedAt = 0, time.Time{}
+		r.pass.done = 0
+		r.passEndedAt = time.Time{}
 	}
 	r.pass.goal = r.state().LastSeq
 }
@@ -153,7 +157,8 @@ func (c *Comparer) scanTurn(ctx context.Context, r *replica, cur *cursor) (wait 
 	first := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.First, b.First) }).First
 	cur.moveTo(max(first, cur.done+1))
 	for pages := 0; pages < pagesPerTurn && cur.remaining() > 0; pages++ {
-		began, seqs := time.Now(), slices.Clone(cur.seqs[:min(len(cur.seqs), maxSpans)])
+		began := time.Now()
+		seqs := slices.Clone(cur.seqs[:min(len(cur.seqs), maxSpans)])
 		next := seqs[len(seqs)-1].Last + 1
 		cost, err := rd.comparePage(ctx, &seqs)
 		rd.notifyPeers(ctx)

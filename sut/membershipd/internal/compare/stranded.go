@@ -140,7 +140,8 @@ func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
 		}
 		if m != nil {
 			command := m.Command()
-			resp.Messages, resp.Cost = append(resp.Messages, catchUpMessage{seq, command}), resp.Cost+int64(len(command))
+			resp.Messages = append(resp.Messages, catchUpMessage{seq, command})
+			resp.Cost = resp.Cost + int64(len(command))
 		}
 		resp.End = seq
 		if resp.Cost >= maxFetchBytes {

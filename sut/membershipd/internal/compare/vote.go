@@ -22,6 +22,9 @@ import (
 //
 // The replica that is outvoted least often is the best one.
 
+// endMarker is the sequence that stands for the replicas' ends in a vote. No message has it.
+const endMarker = 0
+
 // A tally collects the votes of a round. Replicas are identified by index, with the leader first if it responded.
 type tally struct {
 	groupSize  int // the number of voters in the Raft group, including any that did not respond
@@ -98,7 +101,8 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.ambiguity == d.ambiguity
 	})
 	if i < 0 {
-		i, t.disputes = len(t.disputes), append(t.disputes, d)
+		i = len(t.disputes)
+		t.disputes = append(t.disputes, d)
 	}
 	t.disputes[i].seqs.Add(seq, seq)
 }
@@ -159,8 +163,10 @@ func (t *tally) surplus(i int) seqset.Set {
 	return withoutEndMarker(t.where(func(d *dispute) bool { return d.sides[i] != sideAbsent && d.sides[i] != d.winner }))
 }
 
-// withoutEndMarker removes sequence 0, which stands for a difference in the replicas' ends.
-func withoutEndMarker(seqs seqset.Set) seqset.Set { return seqs.Without(seqset.Range(0, 0)) }
+// withoutEndMarker returns only the sequences of messages.
+func withoutEndMarker(seqs seqset.Set) seqset.Set {
+	return seqs.Without(seqset.Range(endMarker, endMarker))
+}
 
 // ambiguity returns the most severe ambiguity of any dispute, and all ambiguous sequences.
 func (t *tally) ambiguity() (worst ambiguity, seqs seqset.Set) {

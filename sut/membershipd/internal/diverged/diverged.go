@@ -57,7 +57,12 @@ func (d *Dir) Refresh() {
 }
 
 // Files returns the quarantine files as of the last Refresh, with paths relative to the data directory.
-func (d *Dir) Files() []string { return *cmp.Or(d.files.Load(), new([]string)) }
+func (d *Dir) Files() []string {
+	if files := d.files.Load(); files != nil {
+		return *files
+	}
+	return nil
+}
 
 // A Source calls each for a series of messages in sequence order, and stops at the first error. A message is valid
 // only during the call.
@@ -113,16 +118,19 @@ func (f File) Remove() error { return os.RemoveAll(f.root) }
 // Write saves a stream's messages in a new file, and syncs it. On failure it leaves no file behind.
 func (d *Dir) Write(asset seam.Asset, from Source) (File, error) {
 	root := filepath.Join(d.DataDir, Name, time.Now().UTC().Format("20060102T150405.000000Z"))
-	f, write := File{root, filepath.Join(root, asset.Account, asset.Stream, "messages.jsonl")}, writeMessages
+	f := File{root, filepath.Join(root, asset.Account, asset.Stream, "messages.jsonl")}
+	write := writeMessages
 	if d.Key != "" {
-		f.Path, write = f.Path+".age", d.writeEncrypted
+		f.Path = f.Path + ".age"
+		write = d.writeEncrypted
 	}
 	if err := errors.Join(durable.MkdirAll(filepath.Dir(root)), os.Mkdir(root, 0o700)); err != nil {
 		return File{}, err // do not remove root: a concurrent Write may own it
 	}
-	err := cmp.Or(durable.SyncDir(filepath.Dir(root)),
-		d.create(f.Path, func(w io.Writer) error { return write(w, from) }))
-	if err != nil {
+	if err := durable.SyncDir(filepath.Dir(root)); err != nil {
+		return File{}, errors.Join(err, f.Remove())
+	}
+	if err := d.create(f.Path, func(w io.Writer) error { return write(w, from) }); err != nil {
 		return File{}, errors.Join(err, f.Remove())
 	}
 	return f, nil

@@ -22,7 +22,8 @@ const (
 	namesPerLine = 20
 	// Looking up stream and consumer names needs JetStream's lock, which a hung disk can keep locked. A shutdown
 	// must not wait for that.
-	nameLookupTimeout, nameLookupTimeoutAtStop = 10 * time.Second, 100 * time.Millisecond
+	nameLookupTimeout       = 10 * time.Second
+	nameLookupTimeoutAtStop = 100 * time.Millisecond
 )
 
 // An action is how a leader was moved.
@@ -78,7 +79,8 @@ func (o *Owner) record(reason Reason, act action, group string) {
 	j.counts[reason].Add(1)
 	i := slices.IndexFunc(j.batches, func(b batch) bool { return b.reason == reason && b.action == act })
 	if i < 0 {
-		i, j.batches = len(j.batches), append(j.batches, batch{reason: reason, action: act})
+		i = len(j.batches)
+		j.batches = append(j.batches, batch{reason: reason, action: act})
 	}
 	j.batches[i].groups = append(j.batches[i].groups, group)
 	if j.timer == nil {
@@ -112,7 +114,9 @@ func (j *journal) take() (batches []batch) {
 	if j.timer != nil {
 		j.timer.Stop()
 	}
-	batches, j.batches, j.timer = j.batches, nil, nil
+	batches = j.batches
+	j.batches = nil
+	j.timer = nil
 	return batches
 }
 

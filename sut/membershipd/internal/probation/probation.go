@@ -56,8 +56,11 @@ const (
 	unansweredTimeout = 3 * time.Second
 	compareTimeout    = 30 * time.Second
 
-	minPollInterval, maxPollInterval = 5 * time.Millisecond, 100 * time.Millisecond // between polls of held replicas
-	contactCheckInterval             = 500 * time.Millisecond
+	// The range of the interval at which Run polls the replicas on probation.
+	minPollInterval = 5 * time.Millisecond
+	maxPollInterval = 100 * time.Millisecond
+
+	contactCheckInterval = 500 * time.Millisecond
 )
 
 // Config holds a Watch's settings and dependencies.
@@ -121,7 +124,8 @@ func (w *Watch) Run(ctx context.Context) error {
 	tasks.Go(func() { w.watchContact(ctx) })
 	meta := metaView{leaderHeardAt: time.Now(), changedAt: time.Now()}
 	for ctx.Err() == nil {
-		began, held := time.Now(), w.heldReplicas()
+		began := time.Now()
+		held := w.heldReplicas()
 		w.observe(&meta)
 		for _, r := range held {
 			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &meta) }) {
@@ -162,7 +166,8 @@ func (w *Watch) observe(v *metaView) {
 	if meta == nil {
 		return
 	}
-	hasLeader, log := w.hearsLeader(meta), w.js.Meta()
+	hasLeader := w.hearsLeader(meta)
+	log := w.js.Meta()
 	current := hasLeader && log.Running && log.CaughtUp()
 	if hasLeader || !log.Running {
 		v.leaderHeardAt = time.Now()
@@ -173,9 +178,12 @@ func (w *Watch) observe(v *metaView) {
 	v.firstTerm = cmp.Or(v.firstTerm, meta.Term())
 	if current && !v.configCurrent {
 		s, _ := w.raft.Status(meta)
-		v.changedAt, v.configCurrentAt, v.voted = time.Now(), time.Now(), s.Vote != "" && s.Term > v.firstTerm
+		v.changedAt = time.Now()
+		v.configCurrentAt = time.Now()
+		v.voted = s.Vote != "" && s.Term > v.firstTerm
 	}
-	v.running, v.configCurrent = log.Running, current
+	v.running = log.Running
+	v.configCurrent = current
 	if current {
 		w.configSynced.Store(true)
 	}

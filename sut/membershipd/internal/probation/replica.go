@@ -160,7 +160,9 @@ func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
 		r.caughtUpAt = time.Time{}
 	case !hasLeader: // wait, but do not start over
 	case r.caughtUpAt.Before(since):
-		r.caughtUpAt, r.stallClock, v.changedAt = time.Now(), stall.Clock{}, time.Now()
+		r.caughtUpAt = time.Now()
+		r.stallClock = stall.Clock{}
+		v.changedAt = time.Now()
 		fallthrough
 	default:
 		stalled := w.stalledFor(r)
@@ -195,6 +197,7 @@ func (r *replica) knowsNextWrite(log seam.Replica, v *metaView) bool {
 // too long. Otherwise it requests a comparison, at growing intervals.
 func (w *Watch) mayServe(r *replica, group string, stalled time.Duration) bool {
 	result := r.result()
+	requestInterval := 2*minPollInterval + min(time.Since(r.caughtUpAt), unansweredTimeout)/4
 	switch {
 	case result == Agrees:
 		return true
@@ -209,8 +212,7 @@ func (w *Watch) mayServe(r *replica, group string, stalled time.Duration) bool {
 		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
-	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > 2*minPollInterval+min(time.Since(r.caughtUpAt),
-		unansweredTimeout)/4:
+	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > requestInterval:
 		r.requestedAt = time.Now()
 		if ask := w.requestCheck.Load(); ask == nil || !(*ask)(group) {
 			r.verdict.CompareAndSwap(int32(Pending), int32(Unanswered))
