@@ -11,7 +11,7 @@ import (
 
 // This file turns some of the server's log lines into events. The server calls its logger synchronously, so a hook for
 // an event runs at a known point in the server's code, and the server does not take its next step until the hook
-// returns. texts.go lists the lines, and texts_match.go recognizes them.
+// returns. log_patterns.go lists the lines, and log_match.go recognizes them.
 
 // Kind identifies what an [Event] reports.
 type Kind int

@@ -9,10 +9,10 @@
 //
 // The compiler checks none of these assumptions, and a wrong one can corrupt memory. They are listed in four places:
 //
-//	layout.go   private types and fields, located by reflection before main runs
-//	links.go    private functions and variables, bound with go:linkname
-//	texts.go    log lines that become events
-//	tested/     for each tested release, digests of the server functions whose behavior we rely on
+//	layout.go         private types and fields, located by reflection before main runs
+//	links.go          private functions and variables, bound with go:linkname
+//	log_patterns.go   log lines that become events
+//	tested/           for each tested release, digests of the server functions whose behavior we rely on
 //
 // The tests named TestServer... compare these lists with the server's source. When a node starts, [Check] verifies as
 // much as it can without the source. The other files are named after the part of the server that they access.
