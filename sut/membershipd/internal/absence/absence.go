@@ -225,7 +225,7 @@ func (r *Record) save() error {
 	}
 	content, _ := json.Marshal(state) // cannot fail: it holds only numbers
 	if err := durable.Replace(r.path, content); err != nil {
-		return fmt.Errorf("note the missing messages: %w", err)
+		return fmt.Errorf("save the record of missing messages: %w", err)
 	}
 	r.saved = state
 	return nil

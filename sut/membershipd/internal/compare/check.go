@@ -230,7 +230,7 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 		err = errors.Join(err, record.NoteAgreement())
 	}
 	if err != nil {
-		c.Log.Debug("the next check tidies up", "what", r.name, "error", err)
+		c.Log.Debug("cannot clean up after a comparison; the next check retries", "what", r.name, "error", err)
 	}
 	var previous *finding
 	c.withLock(func() {

@@ -83,7 +83,8 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		}
 		waived := time.Since(f.waiverClockStart) > fenceWaiverTimeout
 		if waived && !f.waived {
-			c.Log.Warn("no other replica is elected: one that differs may lead until another has its log", "what", r.name)
+			c.Log.Warn("the group has no leader, so this fenced replica may lead until another has caught up",
+				"what", r.name)
 		}
 		f.waived = waived
 	}

@@ -22,7 +22,7 @@ func (c *Comparer) quarantine(r *replica, seqs seqset.Set) (diverged.File, error
 	defer c.Diverged.Refresh()
 	f, err := c.Diverged.Write(r.asset, diverged.Stored(r.Member, seqs))
 	if err != nil {
-		return f, fmt.Errorf("keep aside what only this replica has: %w", err)
+		return f, fmt.Errorf("save the messages that only this replica has: %w", err)
 	}
 	return f, nil
 }
