@@ -87,7 +87,7 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 	for seq := range req.Spans.All {
 		if seq < verified.First || seq > verified.Last {
 			if verified.Last > 0 {
-				r.DoneReading(verified.Last)
+				r.DoneReading(verified.Last) // let the server drop the finished block from its cache
 			}
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {
