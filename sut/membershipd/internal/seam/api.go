@@ -59,7 +59,7 @@ func Intercept(srv *server.Server, subject string, handle func(*Call)) error {
 	defer handlers.Unlock()
 	subs := subscriptionsOf(handlers, subject)
 	if len(subs) != 1 {
-		return fmt.Errorf("%w: %s has no handler of %s", ErrServer, server.VERSION, subject)
+		return fmt.Errorf("%w: %s has no handler for %s", ErrServer, server.VERSION, subject)
 	}
 	wrapper := newSubscription()
 	for previous := range subs {

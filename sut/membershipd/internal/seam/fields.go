@@ -80,7 +80,7 @@ func locate[S any](path string, typeOK func(reflect.Type) bool) reflect.StructFi
 		at.Type, at.Offset = next.Type, at.Offset+next.Offset
 	}
 	if !typeOK(at.Type) {
-		layoutErrors = append(layoutErrors, fmt.Errorf("another type of %s.%s: %v", owner.Name(), path, at.Type))
+		layoutErrors = append(layoutErrors, fmt.Errorf("an unexpected type for %s.%s: %v", owner.Name(), path, at.Type))
 	}
 	return at
 }
@@ -145,7 +145,7 @@ func checkSameLayout[S, M any](names ...string) bool {
 			return our.Type == their.Type && names[our.Index[0]] == their.Name
 		})
 	if !same {
-		layoutErrors = append(layoutErrors, fmt.Errorf("other fields in %s than %v", typeOf[S]().Name(), names))
+		layoutErrors = append(layoutErrors, fmt.Errorf("a struct %s whose fields differ from %v", typeOf[S]().Name(), names))
 	}
 	return same
 }

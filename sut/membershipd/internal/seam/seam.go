@@ -49,4 +49,4 @@ package seam
 import "errors"
 
 // ErrServer means that the internals of the embedded nats-server differ from what this package assumes.
-var ErrServer = errors.New("this version of nats-server has other internals")
+var ErrServer = errors.New("the internals of this nats-server version are not as expected")

@@ -113,7 +113,7 @@ func (s *scratchCluster) withServer(name string, route net.Addr, f func(*server.
 	defer srv.Shutdown()
 	meta := MetaNode(srv)
 	if meta == nil || !srv.ReadyForConnections(selfTestTimeout) {
-		return errors.New("a scratch server does not start")
+		return errors.New("a temporary server for the self-test did not start")
 	}
 	// A cue runs only if the line for ConsumerOrphaned is recognized.
 	events.Cues.Around(meta, func(NewConsumer) (before, after func()) {
