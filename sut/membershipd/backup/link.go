@@ -39,7 +39,9 @@ func (l *downlink) arrived(bytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.since) > time.Second {
-		l.since, l.former, l.present = time.Now(), l.present, 0
+		l.since = time.Now()
+		l.former = l.present
+		l.present = 0
 	}
 	l.present += int64(bytes)
 }

@@ -43,7 +43,8 @@ func (r *moving) survey(ctx context.Context) (all []*transfer, _ error) {
 		if s.is(leaving) {
 			t.killed = s.stamp.id
 		}
-		if t.source = s; r.To == nil {
+		t.source = s
+		if r.To == nil {
 			return nil
 		}
 		if t.target, err = visit(ctx, r.To, t.name()); err != nil && !notFound(err) {
@@ -100,7 +101,8 @@ func (r *moving) classify(t *transfer, all []*transfer) error {
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
 	case committed && t.target.is(arriving) && t.target.stamp.id == from.id:
-		r.committed, r.result.Earlier = append(r.committed, t), append(r.result.Earlier, t.name())
+		r.committed = append(r.committed, t)
+		r.result.Earlier = append(r.result.Earlier, t.name())
 	case from.stage == left:
 		return errors.New("it has moved, but is not at this target: --skip leaves it out, --undo opens it again")
 	case t.target.is(serving):
@@ -124,7 +126,8 @@ func (r *moving) sort() {
 	var streams []Stream
 	byName := map[string]*transfer{}
 	for _, t := range r.fresh {
-		streams, byName[t.name()] = append(streams, Stream{Name: t.name(), config: t.source.config}), t
+		streams = append(streams, Stream{Name: t.name(), config: t.source.config})
+		byName[t.name()] = t
 	}
 	for i, s := range inOrder(streams) {
 		r.fresh[i] = byName[s.Name]
@@ -227,7 +230,9 @@ func (r *moving) checkReplaced(ctx context.Context, t *transfer) error {
 	last := t.target.State.Last
 	return fetch(ctx, r.To, t.name(), last, last, func(e entry) error {
 		m, err := getMessage(ctx, r.From, t.name(), fields{"seq": last})
-		if !e.derived() && (last > t.source.State.Last || m.Sequence > 0 && m.Time.UnixNano() != e.Timestamp) {
+		beyondSource := last > t.source.State.Last
+		differsAtSource := m.Sequence > 0 && m.Time.UnixNano() != e.Timestamp
+		if !e.derived() && (beyondSource || differsAtSource) {
 			return errExposed
 		}
 		return err
@@ -250,7 +255,8 @@ func (r *moving) checkContent(ctx context.Context, t *transfer) error {
 	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
-	if t.copy.drop(); lower && t.copy.largest > limit {
+	t.copy.drop()
+	if lower && t.copy.largest > limit {
 		return fmt.Errorf("it has a message of %d bytes, and the target takes %d: raise its max_payload first",
 			t.copy.largest, limit)
 	}
@@ -260,7 +266,9 @@ func (r *moving) checkContent(ctx context.Context, t *transfer) error {
 // warn names what will be different at the target.
 func (r *moving) warn(_ context.Context, t *transfer) error {
 	c := t.source.config
-	if n := len(c.origins()); n < len(c.Sources) || n == 0 && c.Mirror != nil {
+	localOrigins := len(c.origins())
+	hasExternalOrigin := localOrigins < len(c.Sources) || localOrigins == 0 && c.Mirror != nil
+	if hasExternalOrigin {
 		r.note("stream %s: copies another account or domain, and goes on only if the target reaches that", c.Name)
 	}
 	if c.Retention != "limits" {

@@ -44,7 +44,8 @@ func beginPass(ctx context.Context, pass string, total int64, next Progress) Pro
 		return next.tell
 	}
 	var start time.Time
-	byStream, done := map[string]int64{}, int64(0)
+	var done int64
+	byStream := map[string]int64{}
 	return func(stream string, copied int64) {
 		if start.IsZero() { // a wait before the first bytes says nothing about the pace
 			start = time.Now()

@@ -29,7 +29,9 @@ func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) e
 		go func() { checked <- check(t) }()
 		err = content(t)
 		close(t.grown)
-		return cmp.Or(t.syncs.Wait(), err, <-checked)
+		syncErr := t.syncs.Wait()
+		checkErr := <-checked
+		return cmp.Or(syncErr, err, checkErr)
 	}
 }
 
@@ -51,7 +53,8 @@ func (t *tail) Write(p []byte) (int, error) {
 	case t.grown <- struct{}{}:
 	default:
 	}
-	if t.unsynced += n; t.unsynced < syncEvery {
+	t.unsynced += n
+	if t.unsynced < syncEvery {
 		return n, err
 	}
 	if t.syncs.TryGo(t.sync) {
@@ -69,7 +72,8 @@ func (t *tail) sync() error {
 func (t *tail) Read(p []byte) (int, error) {
 	for growing := true; ; _, growing = <-t.grown {
 		n, err := t.f.ReadAt(p, t.at.Load())
-		if t.at.Add(int64(n)); n > 0 {
+		t.at.Add(int64(n))
+		if n > 0 {
 			return n, nil
 		}
 		if !growing || !errors.Is(err, io.EOF) {

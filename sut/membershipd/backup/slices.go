@@ -39,7 +39,8 @@ func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 				return err
 			}
 			if e.Sequence > 0 {
-				messages, size = messages+1, size+len(e.Name)+len(e.content)+indexBytes
+				messages++
+				size += len(e.Name) + len(e.content) + indexBytes
 			}
 		}
 		return add(entry{})

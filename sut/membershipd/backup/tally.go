@@ -35,7 +35,8 @@ func newTally(dir string, s Stream) (*tally, error) {
 		if err != nil {
 			return nil, errors.Join(err, t.close())
 		}
-		t.files, t.buffers = append(t.files, f), append(t.buffers, bufio.NewWriter(f))
+		t.files = append(t.files, f)
+		t.buffers = append(t.buffers, bufio.NewWriter(f))
 	}
 	return t, nil
 }
@@ -61,7 +62,8 @@ func (t *tally) check() error {
 }
 
 func (t *tally) count(rows io.Reader) error {
-	counts, row := map[[2]uint64]int64{}, make([]uint64, 3)
+	counts := map[[2]uint64]int64{}
+	row := make([]uint64, 3) // two hashes and the sequence
 	for {
 		if err := binary.Read(rows, binary.NativeEndian, row); errors.Is(err, io.EOF) {
 			return nil
@@ -69,7 +71,8 @@ func (t *tally) count(rows io.Reader) error {
 			return err
 		}
 		subject := [2]uint64(row)
-		if counts[subject]++; counts[subject] > t.limit {
+		counts[subject]++
+		if counts[subject] > t.limit {
 			return fmt.Errorf("in a restore, message %d would push out another: max_msgs_per_subject is %d", row[2], t.limit)
 		}
 	}

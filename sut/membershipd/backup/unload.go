@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,26 +16,35 @@ import (
 // prepare returns the stream as it must be uploaded, and the cargo with which to verify it.
 func (r *restoration) prepare(ctx context.Context, s Stream, along []Stream) (Stream, *cargo, error) {
 	c, err := s.cargo()
-	if err == nil {
-		err = cmp.Or(c.findFailed(ctx), c.resume(ctx, resumption{at: r.c, reached: s.facts.Positions, along: along}))
-	}
-	if err == nil {
-		s.meta.Config, err = c.withStarts(s.meta.Config)
-	}
-	if err == nil {
-		st := r.stamp(restoring)
-		st.uploaded = s.Last
-		s.meta.Config, err = withFence(s.meta.Config, st)
-	}
 	if err != nil {
 		return s, nil, err
 	}
-	s.largest, s.edit = s.largest+c.growth(), func(e entry, add func(entry) error) (err error) {
+	if err := c.findFailed(ctx); err != nil {
+		return s, nil, err
+	}
+	if err := c.resume(ctx, resumption{at: r.c, reached: s.facts.Positions, along: along}); err != nil {
+		return s, nil, err
+	}
+	s.meta.Config, err = c.withStarts(s.meta.Config)
+	if err != nil {
+		return s, nil, err
+	}
+	st := r.stamp(restoring)
+	st.uploaded = s.Last
+	s.meta.Config, err = withFence(s.meta.Config, st)
+	if err != nil {
+		return s, nil, err
+	}
+
+	s.largest += c.growth()
+	s.edit = func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
 			consumer := readerNamed(c.consumers, strings.TrimPrefix(e.Name, consumerEntry))
-			e, err = consumer.entry(consumer.Raw)
+			if e, err = consumer.entry(consumer.Raw); err != nil {
+				return err
+			}
 		}
-		return cmp.Or(err, add(c.adapt(e)))
+		return add(c.adapt(e))
 	}
 	return s, c, nil
 }
@@ -61,8 +69,11 @@ func (s Stream) cargo() (*cargo, error) {
 		if err := errors.Join(json.Unmarshal(saved.Config, &r.config), json.Unmarshal(saved.State, &state)); err != nil {
 			return nil, err
 		}
-		r.Raw, r.Delivered, r.AckFloor = saved.Config, state.Delivered, state.AckFloor
-		r.pending, r.listed = slices.Sorted(maps.Keys(state.Pending)), slices.Sorted(maps.Keys(state.Redelivered))
+		r.Raw = saved.Config
+		r.Delivered = state.Delivered
+		r.AckFloor = state.AckFloor
+		r.pending = slices.Sorted(maps.Keys(state.Pending))
+		r.listed = slices.Sorted(maps.Keys(state.Redelivered))
 		if n, known := s.facts.Redelivered[r.Name]; known {
 			r.Redelivered = n
 		}
