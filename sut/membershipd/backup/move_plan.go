@@ -257,7 +257,7 @@ func (r *moving) checkContent(ctx context.Context, t *transfer) error {
 	}
 	t.copy.drop()
 	if lower && t.copy.largest > limit {
-		return fmt.Errorf("it has a message of %d bytes, and the target takes %d: raise its max_payload first",
+		return fmt.Errorf("it has a message of %d bytes, and the target accepts at most %d: raise its max_payload first",
 			t.copy.largest, limit)
 	}
 	return nil
@@ -269,7 +269,7 @@ func (r *moving) warn(_ context.Context, t *transfer) error {
 	localOrigins := len(c.origins())
 	hasExternalOrigin := localOrigins < len(c.Sources) || localOrigins == 0 && c.Mirror != nil
 	if hasExternalOrigin {
-		r.note("stream %s: copies another account or domain, and goes on only if the target reaches that", c.Name)
+		r.note("stream %s: copies another account or domain, which the target must be able to reach", c.Name)
 	}
 	if c.Retention != "limits" {
 		r.note("stream %s: no longer detects duplicates of messages that it has removed after their ack", c.Name)
@@ -281,7 +281,7 @@ func (r *moving) warn(_ context.Context, t *transfer) error {
 		r.note("stream %s: has one replica, as at the source; --replicas changes that", c.Name)
 	}
 	if len(t.consumers) > 0 && !r.from.runs(sincePause) {
-		r.note("stream %s: nats-server %s cannot pause consumers: what they get during the move, they get again",
+		r.note("stream %s: nats-server %s cannot pause consumers: messages delivered during the move are redelivered",
 			c.Name, r.from.version)
 	}
 	for _, consumer := range t.consumers {
