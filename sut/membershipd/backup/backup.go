@@ -1,8 +1,3 @@
-// Package backup copies access and streams of a running cluster into one file, and brings them
-// back.
-//
-// The file is a tar archive. Its parts can be used without this package: "nats stream restore"
-// reads the folder of a stream, and "membershipd apply" reads access.yaml.
 package backup
 
 import (
@@ -91,7 +86,7 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
 		SHA256: map[string]string{}, Messages: map[string]uint64{}}}
 	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
-	err = saving{w, c, peerOf(c), r, progress, saved}.run(ctx)
+	err = saving{w, c, newClusterClient(c), r, progress, saved}.run(ctx)
 	if missing := w.manifest.Missing; err == nil && len(missing) > 0 {
 		if path = incompletePath(path); r.whole {
 			err = errors.New(join(missing))

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// uncache frees the page cache of a file's first bytes, so that a backup does not displace the data
-// of a node on the same host.
-func uncache(f *os.File, bytes int64) {
+// dropPageCache evicts the first bytes of f from the page cache, so that a backup does not displace
+// the cached data of a node on the same host.
+func dropPageCache(f *os.File, bytes int64) {
 	_ = unix.Fadvise(int(f.Fd()), 0, bytes, unix.FADV_DONTNEED) // only advice
 }

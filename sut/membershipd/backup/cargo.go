@@ -10,47 +10,52 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A stream without allow_msg_ttl keeps messages beyond the TTL that they had in its origin, but
-// nats-server drops them in a restore. It knows the header only in its exact spelling.
+// A stream without allow_msg_ttl can hold messages with a Nats-TTL header, copied from an origin,
+// and ignores their TTL. A restore in nats-server does not: it drops every message whose TTL has
+// passed. The server matches the header name case-sensitively, so changing its case keeps those
+// messages.
 const (
-	ttlHeader     = "\r\n" + server.JSMessageTTL + ":"
-	keptTTLHeader = "\r\nNats-Ttl:"
+	ttlHeader      = "\r\n" + server.JSMessageTTL + ":"
+	inertTTLHeader = "\r\nNats-Ttl:"
 )
 
-// cargo is a stream as a move or a restore must deliver it. A snapshot is not enough: it lacks the
-// failed jobs of consumers, and how far the sources are.
-type cargo struct {
-	config    config
-	state     state
-	stored    func(context.Context, func(entry) error) error // the messages of the snapshot
-	consumers []*reader
-	sources   []source
-	packed    time.Time
-	created   []time.Time // of the stream at the target, as reported by its leaders during the verification
-	notes     []string    // what will be different
+// streamContents describes everything that a move or a restore must reproduce at the target. A
+// snapshot alone is not enough: it may lack the consumers' failed jobs (see failed_jobs.go) and the
+// positions of the stream's sources (see source_positions.go).
+type streamContents struct {
+	config        config
+	state         state
+	forEachStored func(context.Context, func(entry) error) error // iterates over the unmodified messages
+	consumers     []*consumerInfo
+	sources       []sourceState
+	collectedAt   time.Time   // when the contents were collected, before the upload
+	creationTimes []time.Time // the creation times that the target's stream leaders reported during verification
+	notes         []string    // for the user: how the target will differ from the original
 }
 
-func (c *cargo) note(format string, args ...any) {
+func (c *streamContents) note(format string, args ...any) {
 	c.notes = append(c.notes, "stream "+c.config.Name+": "+fmt.Sprintf(format, args...))
 }
 
-// each calls do with every message as it must arrive.
-func (c *cargo) each(ctx context.Context, do func(entry) error) error {
-	return c.stored(ctx, func(e entry) error { return do(c.adapt(e)) })
+// forEachRewritten calls do with every message in the form in which it is uploaded.
+func (c *streamContents) forEachRewritten(ctx context.Context, do func(entry) error) error {
+	return c.forEachStored(ctx, func(e entry) error { return do(c.rewriteHeaders(e)) })
 }
 
-// adapt changes the headers that would mislead the target.
-func (c *cargo) adapt(e entry) entry {
+// rewriteHeaders returns e with the TTL and source headers that the target needs to keep the
+// message and to resume its source at the right position.
+func (c *streamContents) rewriteHeaders(e entry) entry {
 	if c.config.ignoresTTL(e) {
-		e.content = slices.Concat(bytes.ReplaceAll(e.content[:e.HeaderSize], []byte(ttlHeader), []byte(keptTTLHeader)),
+		e.content = slices.Concat(bytes.ReplaceAll(e.content[:e.HeaderSize], []byte(ttlHeader), []byte(inertTTLHeader)),
 			e.content[e.HeaderSize:])
 	}
 	if s, _ := c.sourceOf(e); s != nil {
-		return s.adapt(e)
+		return s.rewriteHeader(e)
 	}
 	return e
 }
 
+// ignoresTTL reports whether e has a TTL header that has no effect in this stream.
 func (c config) ignoresTTL(e entry) bool { return !c.AllowTTL && e.ttl() > 0 }
 
 func ignoredTTLNote(stream string, messages uint64) string {

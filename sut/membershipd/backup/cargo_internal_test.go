@@ -22,7 +22,7 @@ import (
 // reaches waits until the stream ends at that sequence or later.
 func (s plainServer) reaches(stream string, last uint64) {
 	servertest.Until(s.t, stream+" has its last message", func() bool {
-		return sure(visit(s.t.Context(), s.c, stream)).State.Last >= last
+		return sure(getStreamWithRetry(s.t.Context(), s.c, stream)).State.Last >= last
 	})
 }
 
@@ -42,19 +42,19 @@ func TestFindFailed(t *testing.T) {
 		"older backup":               {maxDeliver: 2, count: unknownCount, want: []uint64{1, 2, 3, 4}, noted: true},
 		"older backup without limit": {count: unknownCount, want: []uint64{1, 2}},
 	} {
-		ahead, behind := &reader{Redelivered: c.count, listed: c.listed}, &reader{}
+		ahead, behind := &consumerInfo{NumRedelivered: c.count, redeliveredSeqs: c.listed}, &consumerInfo{}
 		ahead.config = server.ConsumerConfig{AckPolicy: server.AckExplicit, MaxDeliver: c.maxDeliver}
 		ahead.Delivered.Stream, behind.Delivered.Stream = 4, 2
-		load := cargo{config: config{Retention: "interest"}, consumers: []*reader{ahead, behind}}
-		load.stored = func(_ context.Context, do func(entry) error) error {
+		load := streamContents{config: config{Retention: "interest"}, consumers: []*consumerInfo{ahead, behind}}
+		load.forEachStored = func(_ context.Context, do func(entry) error) error {
 			for seq := range uint64(4) {
 				sure(0, do(entryOf(store.Message{Seq: seq + 1})))
 			}
 			return nil
 		}
-		sure(0, load.findFailed(t.Context()))
-		if !slices.Equal(ahead.failed, c.want) || (load.notes != nil) != c.noted {
-			t.Errorf("%s: %v, %q", name, ahead.failed, load.notes)
+		sure(0, load.findFailedJobs(t.Context()))
+		if !slices.Equal(ahead.failedJobs, c.want) || (load.notes != nil) != c.noted {
+			t.Errorf("%s: %v, %q", name, ahead.failedJobs, load.notes)
 		}
 	}
 }
@@ -71,13 +71,13 @@ func TestVerificationExcusesNoGap(t *testing.T) {
 			c.Name, c.Subjects = "S", []string{"S", "other"}
 			ctx, a, b := t.Context(), startPlain(t, "", c), startPlain(t, "")
 			a.fail("S", nil)
-			r := Move{From: a.c, To: b.c}.begin()
+			r := Move{From: a.c, To: b.c}.newRun()
 			r.dir = t.TempDir()
 			sure(0, r.plan(ctx))
-			sure(0, eachTransfer(ctx, r.fresh, r.read, r.write))
-			sure(b.Publish(ctx, fencePrefix+"other", nil))
+			sure(0, eachTransfer(ctx, r.toCopy, r.read, r.write))
+			sure(b.Publish(ctx, moveFencePrefix+"other", nil))
 			sure(0, sure(b.Stream(ctx, "S")).DeleteMsg(ctx, 1))
-			if err := r.verify(ctx, r.fresh[0]); !errors.Is(err, errDiffers) {
+			if err := r.verify(ctx, r.toCopy[0]); !errors.Is(err, errDiffers) {
 				t.Errorf("got %v", err)
 			}
 		})
@@ -103,11 +103,11 @@ func TestFilesKeepAFailedJobThatNeverExpires(t *testing.T) {
 	ctx, a, b := t.Context(), startPlain(t, "", c), startPlain(t, "")
 	a.fail("S", nats.Header{server.JSMessageTTL: {"never"}})
 	await.Sleep(ctx, c.MaxAge)
-	r := Move{From: a.c, To: b.c}.begin()
+	r := Move{From: a.c, To: b.c}.newRun()
 	r.dir, r.to.version = t.TempDir(), "2.14.0"
 	sure(0, r.plan(ctx))
 	sure(0, r.run(ctx))
-	if s := sure(visit(ctx, b.c, "S")); s.State.First != 1 || s.config.MaxAge != c.MaxAge {
+	if s := sure(getStreamWithRetry(ctx, b.c, "S")); s.State.First != 1 || s.config.MaxAge != c.MaxAge {
 		t.Errorf("the target has %+v", s)
 	}
 }
@@ -116,9 +116,9 @@ func TestReplaceKeepsWhatOnlyTheOldCopyHas(t *testing.T) {
 	t.Parallel()
 	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startPlain(t, "")
 	sure(Move{From: a.c, To: b.c}.Run(ctx))
-	for _, subjects := range [][]string{{fencePrefix + "S", "S"}, {fencePrefix + "S"}} {
-		sure(0, sure(visit(ctx, a.c, "S")).update(ctx, a.c, fields{"subjects": subjects}))
-		if _, err := (Move{From: b.c, To: a.c, Replace: true}).Run(ctx); !errors.Is(err, errExposed) {
+	for _, subjects := range [][]string{{moveFencePrefix + "S", "S"}, {moveFencePrefix + "S"}} {
+		sure(0, sure(getStreamWithRetry(ctx, a.c, "S")).update(ctx, a.c, fields{"subjects": subjects}))
+		if _, err := (Move{From: b.c, To: a.c, Replace: true}).Run(ctx); !errors.Is(err, errTargetFenceLifted) {
 			t.Fatalf("with %q: %v", subjects, err)
 		}
 		a.serves("S") // publishes
@@ -128,7 +128,7 @@ func TestReplaceKeepsWhatOnlyTheOldCopyHas(t *testing.T) {
 func TestMoveRefusesBeforeTheFence(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]jetstream.StreamConfig{
-		"would refuse the fence": {RePublish: &jetstream.RePublish{Source: "S", Destination: fencePrefix + "S"}},
+		"would refuse the fence": {RePublish: &jetstream.RePublish{Source: "S", Destination: moveFencePrefix + "S"}},
 		"not known how far":      {MaxMsgsPerSubject: 1, Sources: []*jetstream.StreamSource{{Name: "O", Domain: "far"}}},
 	} {
 		c.Name, c.Subjects = "S", []string{"S"}
@@ -145,8 +145,8 @@ func TestMoveRefusesBeforeTheFence(t *testing.T) {
 }
 
 func TestMoveAsksASilentSourceAgain(t *testing.T) {
-	c := cargo{config: config{MaxMsgsPer: 1}}
-	if err := c.guessPosition(t.Context(), resumption{moved: true}, &source{}, nil); err == nil || final(err) {
+	c := streamContents{config: config{MaxMsgsPer: 1}}
+	if err := c.guessPosition(t.Context(), originContext{isMove: true}, &sourceState{}, nil); err == nil || final(err) {
 		t.Errorf("got %v, want an error that is not final", err)
 	}
 }

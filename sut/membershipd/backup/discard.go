@@ -11,53 +11,62 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// This file has the only way in which a restore or a move deletes a user's stream.
+// This file implements the only way in which a restore or a move deletes a user's stream. Its job
+// is to never delete a message that exists nowhere else.
 //
 // JetStream has no conditional delete, so a stream could acknowledge a message between a check and
-// the deletion. Both commands therefore delete only fenced streams, which no publisher reaches. But
-// a client can lift a fence at any time by updating the stream, as many applications do when they
-// start. So the stream is also sealed, which no client can undo, and checked once more:
+// the deletion. Both commands therefore delete only fenced streams, whose subjects have a prefix
+// that publishers do not use (see fence.go). But a client can lift a fence at any time by updating
+// the stream, as many applications do when they start. So the stream is also sealed, which no
+// client can undo, and checked once more:
 //
 //	pause draining -> check -> seal -> check -> delete
 //
-// The second check decides. The first check keeps a stream that is in use from being sealed, and the
-// pause (see drain.go) keeps the stream's own sources from adding a message between the checks.
+// The second check decides. The first check avoids sealing a stream that is in use. The pause keeps
+// the stream's own sources from adding, between the checks, a message that they have removed from a
+// work queue or interest stream (see drain.go).
 
 var (
-	// errKept is the reason for every refusal to delete a stream.
+	// errKept is wrapped by every refusal to delete a stream.
 	errKept        = errors.New("it is not deleted, because it may have messages that exist nowhere else")
 	errFenceLifted = fmt.Errorf("a client has created it or lifted its fence: %w", errKept)
 )
 
-// abandonAfter is the time by which nats-server has given up an upload whose client is gone.
-const abandonAfter = stall + time.Second
+// uploadAbandonedAfter is the time after which nats-server has given up on an upload whose client
+// is gone.
+const uploadAbandonedAfter = stall + time.Second
 
 // A disposal deletes one fenced stream.
 type disposal struct {
 	client *control.Client
 	name   string
-	// check returns an error that wraps errKept unless the stream is the fenced one that is meant.
-	// Otherwise it returns the sequence up to which the stream's messages also exist elsewhere.
-	check func(*site) (saved uint64, err error)
+	// check returns an error that wraps errKept unless its argument is the fenced stream that the
+	// caller means to delete. Otherwise it returns the sequence up to which the stream's messages
+	// also exist elsewhere.
+	check func(*streamDetails) (saved uint64, err error)
 
-	// original means that the stream is the user's, and no copy. It is not sealed while it may be draining.
-	original bool
-	// uploaded means that the name may be held by a failed upload, for which no node answers.
-	uploaded bool
-	// fenceSubject is a subject of that upload, or "" if the stream has no subjects.
+	// isOriginal is set if the stream is the user's own, rather than an uploaded copy. Such a
+	// stream is not sealed while it may still be draining an origin: a late message would leave it
+	// sealed for good.
+	isOriginal bool
+	// mayBeFailedUpload is set if the name may be held by a failed upload, for which no node
+	// responds.
+	mayBeFailedUpload bool
+	// fenceSubject is one of that upload's fenced subjects, or "" if the stream has no subjects.
 	fenceSubject string
 }
 
-// run returns nil once the stream is gone. Every retry starts with the checks: a delete request that
-// got no answer may have succeeded, and a client may have created a new stream since.
+// run deletes the stream, and returns nil once it is gone. Every retry starts with the checks: a
+// delete request that got no response may have succeeded, and a client may have created a new
+// stream since.
 func (d disposal) run(ctx context.Context) error {
 	began := time.Now()
 	return insist(ctx, func() error {
-		s, err := glimpse(ctx, d.client, d.name)
+		s, err := getStream(ctx, d.client, d.name)
 		switch {
 		case err == nil:
 			err = d.sealAndDelete(ctx, s)
-		case d.uploaded && !denied(err):
+		case d.mayBeFailedUpload && !denied(err):
 			err = d.deleteFailedUpload(ctx, err, began)
 		}
 		if notFound(err) {
@@ -67,12 +76,16 @@ func (d disposal) run(ctx context.Context) error {
 	})
 }
 
-func (d disposal) sealAndDelete(ctx context.Context, s *site) (err error) {
+// sealAndDelete makes one attempt at the steps described at the top of this file. s is the stream
+// as it was just fetched.
+func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err error) {
 	saved, err := d.check(s)
 	if err != nil {
 		return err
 	}
-	saved = min(saved, s.State.Last) // a partial copy would give a new message a lower sequence
+	// An upload that was cut short ends before saved, so its next message would get a sequence that
+	// counts as saved.
+	saved = min(saved, s.State.Last)
 	drained, err := s.config.drainedOrigins(ctx, d.client)
 	if err != nil {
 		return err
@@ -82,35 +95,39 @@ func (d disposal) sealAndDelete(ctx context.Context, s *site) (err error) {
 	}
 	stopped := s.config.pauseDraining(ctx, d.client, drained)
 	if len(drained) > 0 {
-		if !d.original { // a restore has paused an original before saving it, and resumes it at the end
+		// A restore pauses an original before saving it, and resumes it at the end of the run.
+		if !d.isOriginal {
 			defer func(c config) { err = errors.Join(err, c.resumeDraining(ctx, d.client, drained)) }(s.config)
 		}
-		if s, err = visit(ctx, d.client, d.name); err != nil {
+		// Fetch the stream again, to include the messages that arrived before the pause.
+		if s, err = getStreamWithRetry(ctx, d.client, d.name); err != nil {
 			return err
 		}
 		if _, err := d.check(s); err != nil {
 			return err
 		}
 	}
-	if err := d.checkMessages(ctx, s, saved, drained); err != nil {
+	if err := d.checkNoNewMessages(ctx, s, saved, drained); err != nil {
 		return err
 	}
-	onlyCopies := len(s.config.Subjects) == 0
-	if stopped && onlyCopies || !stopped && d.original {
+	// Skip the seal if nothing can reach the stream any more, or if a message that is drained late
+	// could leave the user's own stream sealed.
+	noSubjects := len(s.config.Subjects) == 0
+	if stopped && noSubjects || !stopped && d.isOriginal {
 		return deleteStream(ctx, d.client, d.name)
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupt must not leave the stream sealed
 	if err := s.seal(ctx, d.client); err != nil {
 		return fmt.Errorf("seal it: %w", err)
 	}
-	sealed, err := visit(ctx, d.client, d.name)
+	sealed, err := getStreamWithRetry(ctx, d.client, d.name)
 	if err != nil {
 		return err
 	}
-	if sealed.stamp != s.stamp || sealed.exposed {
+	if sealed.stamp != s.stamp || sealed.fenceLifted {
 		return errFenceLifted
 	}
-	if err := d.checkMessages(ctx, sealed, saved, drained); err != nil {
+	if err := d.checkNoNewMessages(ctx, sealed, saved, drained); err != nil {
 		if sealed.config.Sealed && !s.config.Sealed {
 			err = fmt.Errorf("%w, and it is now sealed", err)
 		}
@@ -119,32 +136,34 @@ func (d disposal) sealAndDelete(ctx context.Context, s *site) (err error) {
 	return deleteStream(ctx, d.client, d.name)
 }
 
-// checkMessages fails if the stream has a message after the saved ones that the server cannot make again.
-func (d disposal) checkMessages(ctx context.Context, s *site, saved uint64, drained []origin) error {
-	return fetch(ctx, d.client, d.name, saved+1, s.State.Last, func(e entry) error {
+// checkNoNewMessages fails if s has a message after sequence saved that would be lost with the
+// stream. Messages that the server can generate again do not count, unless they come from a drained
+// origin.
+func (d disposal) checkNoNewMessages(ctx context.Context, s *streamDetails, saved uint64, drained []origin) error {
+	return fetchMessages(ctx, d.client, d.name, saved+1, s.State.Last, func(e entry) error {
 		from := s.config.drainedFrom(e, drained)
 		switch {
-		case from != "" && d.original:
+		case from != "" && d.isOriginal:
 			return fmt.Errorf("message %d has come from %s, whose publishers must stop first: %w", e.Sequence, from,
 				errKept)
-		case from == "" && e.derived():
+		case from == "" && e.serverGenerated():
 			return nil
 		}
 		return fmt.Errorf("message %d is new: %w", e.Sequence, errKept)
 	})
 }
 
-// seal makes the stream refuse every message for good. nats-server cannot seal a stream that allows
-// schedules or counters, so such a stream has only its fence.
-func (s *site) seal(ctx context.Context, c *control.Client) error {
-	if s.config.Sealed || s.more.AllowSchedules || s.more.AllowCounter {
+// seal makes the stream reject all messages permanently. It does nothing for a stream that allows
+// schedules or counters, which nats-server cannot seal; only the fence protects such a stream.
+func (s *streamDetails) seal(ctx context.Context, c *control.Client) error {
+	if s.config.Sealed || s.extraConfig.AllowSchedules || s.extraConfig.AllowCounter {
 		return nil
 	}
 	changes := fields{"sealed": true}
-	if s.more.MarkerTTL > 0 { // delete markers need rollups, which a seal forbids
+	if s.extraConfig.MarkerTTL > 0 { // delete markers need rollups, which a seal forbids
 		changes["subject_delete_marker_ttl"] = 0
 	}
-	config, err := changes.set(s.Raw)
+	config, err := changes.set(s.RawConfig)
 	if err != nil {
 		return err
 	}
@@ -152,26 +171,29 @@ func (s *site) seal(ctx context.Context, c *control.Client) error {
 	return callWithin(ctx, glance, c, "STREAM.UPDATE."+s.config.Name, config, nil)
 }
 
-// deleteFailedUpload frees a name for which the request for the stream's info has failed with infoErr.
-// A cluster keeps the assignment of a failed upload, although no node may have the stream. membershipd
-// usually removes that assignment by itself, after which a client can take the name. So it gets time
-// to do that first.
+// deleteFailedUpload frees a stream name after its info request has failed with infoErr.
+//
+// A cluster keeps the stream assignment of a failed upload, even if no node has the stream.
+// membershipd usually removes that assignment by itself, after which a client can take the name. To
+// avoid racing with that, deleteFailedUpload asks for a retry until uploadAbandonedAfter has passed
+// since began.
 func (d disposal) deleteFailedUpload(ctx context.Context, infoErr error, began time.Time) error {
-	assigned, err := assignedWith(ctx, d.client, d.name, d.fenceSubject)
+	assigned, err := isAssignedWithSubject(ctx, d.client, d.name, d.fenceSubject)
 	switch {
 	case err != nil:
 		return err
 	case !assigned:
 		return infoErr
-	case time.Since(began) < abandonAfter:
+	case time.Since(began) < uploadAbandonedAfter:
 		return again{infoErr}
 	}
 	return deleteStream(ctx, d.client, d.name)
 }
 
-// assignedWith reports whether the stream is configured with that fence subject or, if the subject is
-// "", whether the stream exists. The meta leader answers, so the stream needs no leader.
-func assignedWith(ctx context.Context, c *control.Client, name, fenceSubject string) (bool, error) {
+// isAssignedWithSubject reports whether the named stream is configured with fenceSubject or, if
+// fenceSubject is "", whether it exists at all. It asks the meta leader, so the stream needs no
+// leader.
+func isAssignedWithSubject(ctx context.Context, c *control.Client, name, fenceSubject string) (bool, error) {
 	names, err := streamsWith(ctx, c, fenceSubject)
 	if err != nil || !slices.Contains(names, name) {
 		return false, err
@@ -179,13 +201,16 @@ func assignedWith(ctx context.Context, c *control.Client, name, fenceSubject str
 	if fenceSubject == "" {
 		return true, nil
 	}
-	names, err = streamsWith(ctx, c, "_"+fenceSubject) // a wildcard of an unfenced stream matches this, too
+	// An unfenced stream can also match fenceSubject, through a wildcard. Unlike a fenced stream,
+	// it then matches a different first token too.
+	names, err = streamsWith(ctx, c, "_"+fenceSubject)
 	return err == nil && !slices.Contains(names, name), err
 }
 
-// awaitAbandoned waits until nats-server has given up the upload of a run that was killed before the
-// given time. If the stream is deleted sooner, the receiving node finds its files missing, and restarts.
-func awaitAbandoned(ctx context.Context, killedBefore time.Time) error {
-	await.Sleep(ctx, time.Until(killedBefore.Add(abandonAfter)))
+// awaitUploadAbandoned waits until nats-server has given up on the upload of a run that was killed
+// before the given time. If the stream were deleted sooner, the receiving node would find its files
+// missing and restart.
+func awaitUploadAbandoned(ctx context.Context, killedBefore time.Time) error {
+	await.Sleep(ctx, time.Until(killedBefore.Add(uploadAbandonedAfter)))
 	return ctx.Err()
 }

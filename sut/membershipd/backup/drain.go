@@ -14,33 +14,41 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// A stream drains an origin if it mirrors or sources a work queue or an interest stream. Such an origin
-// drops each message once it is copied, so the stream may hold the only copy. A fence does not stop that.
+// This file stops and resumes draining.
 //
-// Before such a stream is saved or deleted, the consumers through which it reads those origins are
-// therefore paused. nats-server keeps the pause when the stream connects to its consumer again. Removing
-// the sources instead would delete the consumers, and a mirror could not get its origin back.
+// A stream's origins are the streams that it mirrors or sources. The stream drains an origin that
+// is a work queue or an interest stream: such an origin drops each message once it is copied, so
+// the stream may hold the only copy. A fence does not prevent this, because it only keeps
+// publishers away.
+//
+// Before such a stream is saved or deleted, we therefore pause its feeds: the consumers on the
+// origin through which it reads. nats-server keeps the pause when the stream reconnects to its
+// consumer. Removing the sources from the configuration would not do: that deletes the consumers,
+// and a mirror cannot be given its origin back.
 
-// drainPause is when the pause of such a consumer ends. The date tells it from a user's pause or a move's.
-var drainPause = movePause.Add(time.Hour)
+// drainPauseUntil is the pause_until with which feeds are paused. The distinctive date tells this
+// pause from a user's or a move's.
+var drainPauseUntil = movePauseUntil.Add(time.Hour)
 
-// drainedOrigins returns the origins that the stream drains. A fenced copy of an origin does not count,
-// because a backup or another cluster has its messages.
+// drainedOrigins returns the origins in the same account that the stream drains. An origin that is
+// fenced by a move, or was just uploaded by a restore, does not count: another cluster or the
+// backup also has its messages.
 func (c config) drainedOrigins(ctx context.Context, client *control.Client) (drained []origin, _ error) {
 	for _, o := range c.origins() {
-		from, err := glimpse(ctx, client, o.Name)
+		originStream, err := getStream(ctx, client, o.Name)
 		switch {
 		case notFound(err):
 		case err != nil:
 			return nil, fmt.Errorf("look at its origin %s: %w", o.Name, err)
-		case from.config.Retention != "limits" && (from.is(serving) || from.is(replacing)):
+		case originStream.config.Retention != "limits" && (originStream.is(stageServing) || originStream.is(stageReplacing)):
 			drained = append(drained, o)
 		}
 	}
 	return drained, nil
 }
 
-// drainedFrom returns the name of the drained origin from which the stream has copied the message, or "".
+// drainedFrom returns the name of the drained origin from which the stream copied e, or "" if there
+// is none.
 func (c config) drainedFrom(e entry, drained []origin) string {
 	header := e.sourceFields()
 	for _, o := range drained {
@@ -51,9 +59,10 @@ func (c config) drainedFrom(e entry, drained []origin) string {
 	return ""
 }
 
-// feeds returns a test for the origin's consumers through which the named stream reads the origin.
-func (o origin) feeds(stream string) func(*reader) bool {
-	return func(r *reader) bool {
+// feedMatcher returns a function that reports whether a consumer of the origin is a feed of the
+// named stream.
+func (o origin) feedMatcher(stream string) func(*consumerInfo) bool {
+	return func(r *consumerInfo) bool {
 		if o.Consumer != nil {
 			return r.Name == o.Consumer.Name
 		}
@@ -62,28 +71,30 @@ func (o origin) feeds(stream string) func(*reader) bool {
 	}
 }
 
-// findReaders returns the stream's consumers that match. Unlike [readersOf], it also returns them with
-// an error if others do not answer, so that an unrelated consumer without a leader is no obstacle.
-func findReaders(ctx context.Context, c *control.Client, stream string, match func(*reader) bool) ([]*reader, error) {
+// findConsumers returns the stream's consumers for which match is true. Unlike [listConsumerInfos],
+// it returns the matches along with the error if other consumers do not respond, so that an
+// unrelated consumer without a leader is no obstacle.
+func findConsumers(ctx context.Context, c *control.Client, stream string,
+	match func(*consumerInfo) bool) ([]*consumerInfo, error) {
 	names, err := consumerNames(ctx, c, stream)
 	if err != nil {
 		return nil, err
 	}
 	var mu sync.Mutex
-	var found []*reader
+	var found []*consumerInfo
 	errs := askAll(ctx, names, func(ctx context.Context, name string) error {
 		var info struct {
-			reader
+			consumerInfo
 			Config server.ConsumerConfig `json:"config"`
 		}
 		if err := call(ctx, c, "CONSUMER.INFO."+stream+"."+name, nil, &info); err != nil {
 			return err
 		}
 		info.config = info.Config
-		if match(&info.reader) {
+		if match(&info.consumerInfo) {
 			mu.Lock()
 			defer mu.Unlock()
-			found = append(found, &info.reader)
+			found = append(found, &info.consumerInfo)
 		}
 		return nil
 	})
@@ -91,13 +102,15 @@ func findReaders(ctx context.Context, c *control.Client, stream string, match fu
 	return found, errors.Join(errs...)
 }
 
-// pauseDraining stops the stream from copying the drained origins, and reports whether it has certainly
-// stopped. It cannot stop a consumer that does not exist yet, or that the key may not pause.
+// pauseDraining pauses the stream's feeds on the drained origins, and reports whether draining has
+// certainly stopped. It cannot stop a feed that does not exist yet, or that the client has no
+// permission to pause.
 func (c config) pauseDraining(ctx context.Context, client *control.Client, drained []origin) (stopped bool) {
 	if c.Sealed {
 		return true
 	}
-	ctx = context.WithoutCancel(ctx) // a pause must not take effect after the cleanup has looked for it
+	// A canceled request could still take effect, after the cleanup has looked for pauses to undo.
+	ctx = context.WithoutCancel(ctx)
 	for began := time.Now(); ; await.Sleep(ctx, settlePoll) {
 		stopped = true
 		refused := false
@@ -112,10 +125,10 @@ func (c config) pauseDraining(ctx context.Context, client *control.Client, drain
 	}
 }
 
-// pauseFeeds requests the pause of the consumers through which the stream reads the origin. It reports
-// whether they are paused already, and the stream has acknowledged all that they have delivered.
+// pauseFeeds requests a pause of the named stream's feeds on the origin. It reports whether they
+// were already paused with no message awaiting an ack, so callers must poll it.
 func (o origin) pauseFeeds(ctx context.Context, c *control.Client, stream string) (idle bool, _ error) {
-	feeds, err := findReaders(ctx, c, o.Name, o.feeds(stream))
+	feeds, err := findConsumers(ctx, c, o.Name, o.feedMatcher(stream))
 	if len(feeds) == 0 {
 		return false, err
 	}
@@ -123,31 +136,32 @@ func (o origin) pauseFeeds(ctx context.Context, c *control.Client, stream string
 		if r.paused() {
 			continue
 		}
-		err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+o.Name+"."+r.Name, fields{"pause_until": drainPause}, nil)
+		err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+o.Name+"."+r.Name, fields{"pause_until": drainPauseUntil}, nil)
 		if err != nil {
 			return false, err
 		}
 	}
-	busy := slices.ContainsFunc(feeds, func(r *reader) bool { return !r.paused() || r.Unacknowledged > 0 })
+	busy := slices.ContainsFunc(feeds, func(r *consumerInfo) bool { return !r.paused() || r.NumAckPending > 0 })
 	return !busy, nil
 }
 
-// resumeDraining undoes [config.pauseDraining], also that of a run that was killed.
+// resumeDraining undoes [config.pauseDraining], even if a run that was killed called it.
 func (c config) resumeDraining(ctx context.Context, client *control.Client, drained []origin) error {
 	for _, o := range drained {
-		if err := resumeFeeds(ctx, client, o.Name, o.feeds(c.Name)); err != nil {
+		if err := resumeFeeds(ctx, client, o.Name, o.feedMatcher(c.Name)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// resumeFeeds resumes the stream's consumers that match and that have the [drainPause].
-func resumeFeeds(ctx context.Context, c *control.Client, stream string, match func(*reader) bool) error {
+// resumeFeeds resumes the stream's consumers that are paused until [drainPauseUntil] and for which
+// match is true.
+func resumeFeeds(ctx context.Context, c *control.Client, stream string, match func(*consumerInfo) bool) error {
 	ctx = context.WithoutCancel(ctx)
 	err := insistFor(ctx, grace, func() error {
-		paused, findErr := findReaders(ctx, c, stream, func(r *reader) bool {
-			return r.paused() && r.config.PauseUntil.Equal(drainPause) && match(r)
+		paused, findErr := findConsumers(ctx, c, stream, func(r *consumerInfo) bool {
+			return r.paused() && r.config.PauseUntil.Equal(drainPauseUntil) && match(r)
 		})
 		for _, r := range paused {
 			err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+stream+"."+r.Name, fields{}, nil)
@@ -157,20 +171,25 @@ func resumeFeeds(ctx context.Context, c *control.Client, stream string, match fu
 		}
 		return findErr
 	})
-	if err != nil && !notFound(err) && !denied(err) { // a key that lacks the right has paused nothing
+	// A client without the permission cannot have paused anything.
+	if err != nil && !notFound(err) && !denied(err) {
 		return fmt.Errorf("a consumer of stream %s may be left paused: %w", stream, err)
 	}
 	return nil
 }
 
-// reachable returns the last sequence of the origin that the stream can have copied. from is the origin.
-// A paused source hears heartbeats and reports no lag, although the origin may have newer messages.
-func (o origin) reachable(ctx context.Context, c *control.Client, stream string, from *site) uint64 {
-	last := from.State.Last
-	if from.config.Retention == "limits" {
+// lastReachableSeq returns the last sequence of the origin that the named stream can have copied.
+// originStream is the origin's current state.
+//
+// A source with a paused feed still receives heartbeats and reports no lag, even if the origin has
+// newer messages. In that case the feed's ack floor is the limit.
+func (o origin) lastReachableSeq(ctx context.Context, c *control.Client, stream string,
+	originStream *streamDetails) uint64 {
+	last := originStream.State.Last
+	if originStream.config.Retention == "limits" {
 		return last
 	}
-	feeds, _ := findReaders(ctx, c, o.Name, o.feeds(stream)) // a backup does not need that right
+	feeds, _ := findConsumers(ctx, c, o.Name, o.feedMatcher(stream)) // a backup must work without this permission
 	for _, r := range feeds {
 		if r.paused() {
 			last = min(last, r.AckFloor.Stream)

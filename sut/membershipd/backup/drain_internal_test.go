@@ -34,7 +34,7 @@ func newDrainLab(t *testing.T, config string, retention jetstream.RetentionPolic
 		a = jetstream.StreamConfig{Name: "A", Mirror: &jetstream.StreamSource{Name: "Q"}}
 	}
 	return newLab(t, config, func(s plainServer) {
-		servertest.Until(t, "A reads Q", func() bool { return len(sure(readersOf(t.Context(), s.c, "Q"))) == 1 })
+		servertest.Until(t, "A reads Q", func() bool { return len(sure(listConsumerInfos(t.Context(), s.c, "Q"))) == 1 })
 		sure(s.Publish(t.Context(), "Q", nil))
 		s.reaches("A", 1)
 	}, jetstream.StreamConfig{Name: "Q", Retention: retention}, a)
@@ -116,11 +116,11 @@ func TestInterruptedReplaceResumesDraining(t *testing.T) {
 func TestPausedSourceHasNotCaughtUp(t *testing.T) {
 	t.Parallel()
 	ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, false)
-	a := sure(visit(ctx, l.c, "A")).config
+	a := sure(getStreamWithRetry(ctx, l.c, "A")).config
 	servertest.Until(t, "A is paused", func() bool { return a.pauseDraining(ctx, l.c, a.Sources) })
 	sure(0, sure(l.Stream(ctx, "A")).DeleteMsg(ctx, 1))
 	sure(l.Publish(ctx, "Q", nil))
-	if position := caughtUp(ctx, l.c, "A", true)[a.Sources[0].key()]; position > 1 {
+	if position := caughtUpPositions(ctx, l.c, "A", true)[a.Sources[0].key()]; position > 1 {
 		t.Errorf("A is said to have copied %d messages", position)
 	}
 }
@@ -150,17 +150,17 @@ func TestRerunKeepsDrainedMessages(t *testing.T) {
 		t.Run(fmt.Sprint("mirror ", mirror), func(t *testing.T) {
 			t.Parallel()
 			ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, mirror)
-			consumers := func() int { return len(sure(readersOf(ctx, l.c, "Q"))) }
+			consumers := func() int { return len(sure(listConsumerInfos(ctx, l.c, "Q"))) }
 			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
 			sure(0, l.DeleteStream(ctx, "A"))
 			servertest.Until(t, "nothing reads Q", func() bool { return consumers() == 0 })
 			sure(l.Publish(ctx, "Q", []byte("new")))
 			choice, a := Choice{Streams: []string{"A"}}, l.file.Streams[indexOf(l.file.Streams, "A")]
-			sure(l.file.newRestoration(l.c, choice, nil).install(ctx, a, nil, func(string, int64) {}, func() {}))
+			sure(l.file.newRestoration(l.c, choice, nil).uploadAndVerify(ctx, a, nil, func(string, int64) {}, func() {}))
 			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
 
 			rerun := l.file.newRestoration(l.c, choice, nil)
-			rerun.began = time.Now().Add(-abandonAfter)
+			rerun.began = time.Now().Add(-uploadAbandonedAfter)
 			sure(0, rerun.survey(ctx, []Stream{a}))
 			sure(0, errors.Join(rerun.plan(ctx), rerun.run(ctx)))
 			if l.lost("A", []string{"new"}) > 0 {
@@ -183,7 +183,7 @@ func TestRestoreResumesSavedPause(t *testing.T) {
 	defer l.file.Close() //nolint:errcheck // only read
 	l.deleteStreams()
 	sure(l.restore(Choice{Streams: []string{"Q"}}))
-	if slices.ContainsFunc(sure(readersOf(t.Context(), l.c, "Q")), (*reader).paused) {
+	if slices.ContainsFunc(sure(listConsumerInfos(t.Context(), l.c, "Q")), (*consumerInfo).paused) {
 		t.Error("a consumer of Q stays paused")
 	}
 }

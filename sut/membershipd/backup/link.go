@@ -8,61 +8,68 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// On a slow link, all that is under way waits in one queue. After a few seconds of that, nats-server gives up the
-// snapshot, the restore or the client, and other requests time out. So transfers begin with little, and keep about as
-// much under way as the link carries in a second.
+// This file limits the amount of data in flight during uploads and snapshots.
+//
+// On a slow link, all data in flight waits in one queue. Once that queue is a few seconds long,
+// nats-server aborts the snapshot or the restore or disconnects the client, and other requests time
+// out. So transfers start small, and grow to keep about as much data in flight as the link carries
+// in one second.
 const (
-	leastWindow = 256 << 10 // two seconds at 1 Mbit/s
-	leastChunk  = 8 << 10
-	// promptAnswer is more than the round trip of a satellite link.
-	promptAnswer = 700 * time.Millisecond
-	turnPoll     = 5 * time.Millisecond
+	minWindow    = 256 << 10 // two seconds at 1 Mbit/s
+	minChunkSize = 8 << 10
+	// slowResponse is the response time above which an upload shrinks its chunks. It is longer than
+	// the round trip of a satellite link.
+	slowResponse        = 700 * time.Millisecond
+	reservePollInterval = 5 * time.Millisecond
 )
 
-// nextChunk returns the size of an upload's next chunk, by how long the answer to the last one took.
-func nextChunk(size int, took time.Duration) int {
-	if took > promptAnswer {
-		return max(size/2, leastChunk)
+// nextChunkSize returns the size of an upload's next chunk, given the size of the previous chunk
+// and the time until its response. It increases additively and decreases multiplicatively.
+func nextChunkSize(size int, took time.Duration) int {
+	if took > slowResponse {
+		return max(size/2, minChunkSize)
 	}
-	return min(size+leastChunk, chunkSize)
+	return min(size+minChunkSize, chunkSize)
 }
 
-// downlink shares one connection among snapshots.
+// A downlink measures the throughput of one connection, and shares it among concurrent snapshots.
 type downlink struct {
-	mu              sync.Mutex
-	since           time.Time // the start of the present second
-	present, former int64     // bytes that arrived in it, and in the last one that had any
-	reserved        int64
+	mu                sync.Mutex
+	intervalStart     time.Time // start of the current one-second interval
+	current, previous int64     // bytes received in the current and the previous active interval
+	reserved          int64     // sum of the shares of the open snapshots
 }
 
-func (l *downlink) arrived(bytes int) {
+func (l *downlink) recordReceived(bytes int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.since) > time.Second {
-		l.since = time.Now()
-		l.former = l.present
-		l.present = 0
+	if time.Since(l.intervalStart) > time.Second {
+		l.intervalStart = time.Now()
+		l.previous = l.current
+		l.current = 0
 	}
-	l.present += int64(bytes)
+	l.current += int64(bytes)
 }
 
-// capacity is how many bytes may be under way.
+// capacity returns the number of bytes that all snapshots together may have in flight.
 func (l *downlink) capacity() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return max(l.present, l.former, leastWindow)
+	return max(l.current, l.previous, minWindow)
 }
 
-// window is how many of them one snapshot may have.
-func (l *downlink) window() int64 { return max(l.capacity()/2, leastWindow) }
+// window returns the number of bytes that one snapshot may have in flight.
+func (l *downlink) window() int64 { return max(l.capacity()/2, minWindow) }
 
-// reserve waits until the link has room for the snapshot of a stream of that size, and returns its window.
-func (l *downlink) reserve(ctx context.Context, size, most int64) (window int64, release func(), _ error) {
+// reserve waits until the link has room for a snapshot of a stream of the given size. It returns
+// the snapshot's window, which is at most maxWindow. The caller must call release when the snapshot
+// ends.
+func (l *downlink) reserve(ctx context.Context, size, maxWindow int64) (window int64, release func(), _ error) {
 	var share int64
-	if !await.Until(ctx, turnPoll, func() bool {
-		window = min(l.window(), most)
-		share = min(window, size+leastChunk)
-		return l.take(share, l.capacity())
+	if !await.Until(ctx, reservePollInterval, func() bool {
+		window = min(l.window(), maxWindow)
+		share = min(window, size+minChunkSize) // a small stream cannot fill its window
+		return l.tryReserve(share, l.capacity())
 	}) {
 		return 0, nil, ctx.Err()
 	}
@@ -73,7 +80,7 @@ func (l *downlink) reserve(ctx context.Context, size, most int64) (window int64,
 	}, nil
 }
 
-func (l *downlink) take(share, capacity int64) bool {
+func (l *downlink) tryReserve(share, capacity int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fits := l.reserved+share <= capacity

@@ -76,12 +76,12 @@ func TestMoveAtOneMegabit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Hour) }) // for the servers' last goroutines
 		from, to := startPlain(t, ""), startPlain(t, "")
-		for i := range moveWidth {
+		for i := range maxParallel {
 			from.fill(fmt.Sprint("S", i), 12)
 		}
 		slow := line{perByte: 8 * time.Microsecond, delay: 20 * time.Millisecond}
 		moved, err := Move{From: from.c, To: to.over(slow)}.Run(t.Context())
-		if err != nil || len(moved.Streams) != moveWidth || moved.Pause > 180 {
+		if err != nil || len(moved.Streams) != maxParallel || moved.Pause > 180 {
 			t.Errorf("%d streams in %.0f s, of which the link needs 154: %v", len(moved.Streams), moved.Pause, err)
 		}
 	})
@@ -92,7 +92,7 @@ func TestDistantSnapshotGetsALargerWindow(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Hour) })
 		s := startPlain(t, "")
 		s.fill("S", 300)
-		far, began := peerOf(s.over(line{delay: 50 * time.Millisecond})), time.Now()
+		far, began := newClusterClient(s.over(line{delay: 50 * time.Millisecond})), time.Now()
 		err := new(spool).scan(t.Context(), far, "S", func(int64) {}, func(entry) error { return nil })
 		if took := time.Since(began); err != nil || took > 6*time.Second {
 			t.Errorf("it takes %v, and with the smallest window 12 s: %v", took, err)

@@ -12,47 +12,56 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-var errUnfenced = errors.New("its fence was changed: stop clients that update the stream, and other moves")
+// This file implements the steps of a move that change a stream's stage: fence, commit and open,
+// and their rollback. See [Move] for the order, and fence.go for fences and stamps.
+//
+// A fence is only a stream configuration, which a client or another move can overwrite at any time.
+// So the steps fetch the stream again and check its stamp, rather than rely on what the plan found.
 
-// keptAdvice ends the errors about a stream at the target that is not deleted.
+var errFenceChanged = errors.New("its fence was changed: stop clients that update the stream, and other moves")
+
+// keptAdvice is appended to errors about a stream at the target that holds messages which exist
+// nowhere else.
 const keptAdvice = "save them and delete the stream at the target, or leave it out with --skip"
 
-var errExposed = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errKept, keptAdvice)
+var errTargetFenceLifted = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errKept,
+	keptAdvice)
 
-func (r *moving) stamp(s stage) stamp { return stamp{stage: s, id: r.id, since: r.fenced} }
+func (r *moveRun) stamp(s stage) stamp { return stamp{stage: s, runID: r.id, since: r.fencedAt} }
 
-// fence ends publishing at the source. An interrupt does not cut the update short, because it might
-// then take effect after the move was taken back.
-func (r *moving) fence(ctx context.Context, t *transfer) error {
-	s, err := visit(ctx, r.From, t.name())
+// fence stops publishing at the source. An interrupt does not cancel the update, because it might
+// then take effect after the rollback.
+func (r *moveRun) fence(ctx context.Context, t *transfer) error {
+	s, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err == nil && s.stamp != t.source.stamp {
-		err = errUnfenced
+		err = errFenceChanged
 	}
 	if err == nil {
-		err = s.update(context.WithoutCancel(ctx), r.From, s.stamped(r.stamp(leaving)))
+		err = s.update(context.WithoutCancel(ctx), r.From, s.fenceChanges(r.stamp(stageLeaving)))
 	}
 	if err != nil {
 		return fmt.Errorf("fence it: %w", err)
 	}
 	t.source = s
-	r.step(t.name(), "fenced")
+	r.reportStep(t.name(), "fenced")
 	return nil
 }
 
-// pause ends deliveries at the source.
-func (r *moving) pause(ctx context.Context, t *transfer) error {
-	if !r.from.runs(sincePause) {
+// pause stops deliveries at the source, if its nats-server can pause consumers.
+func (r *moveRun) pause(ctx context.Context, t *transfer) error {
+	if !r.from.atLeast(sincePause) {
 		return nil
 	}
-	return pauseReaders(ctx, r.From, t.name())
+	return pauseConsumers(ctx, r.From, t.name())
 }
 
-// awaitAcks gives the clients a moment to acknowledge what they have.
-func (r *moving) awaitAcks(until time.Time) transferStep {
+// awaitAcks returns a step that waits until the stream's consumers have no pending acks, or until
+// the deadline. Reaching the deadline is not an error: the target redelivers the pending messages.
+func (r *moveRun) awaitAcks(deadline time.Time) transferStep {
 	return func(ctx context.Context, t *transfer) error {
-		for time.Now().Before(until) && await.Sleep(ctx, movePoll) {
-			all, err := readersOf(ctx, r.From, t.name())
-			if err != nil || !slices.ContainsFunc(all, func(c *reader) bool { return c.Unacknowledged > 0 }) {
+		for time.Now().Before(deadline) && await.Sleep(ctx, ackPollInterval) {
+			consumers, err := listConsumerInfos(ctx, r.From, t.name())
+			if err != nil || !slices.ContainsFunc(consumers, func(c *consumerInfo) bool { return c.NumAckPending > 0 }) {
 				return err
 			}
 		}
@@ -60,151 +69,170 @@ func (r *moving) awaitAcks(until time.Time) transferStep {
 	}
 }
 
-// checkFence makes sure that the source has nothing that the copy lacks. A message that was on its
-// way at the time of the fence may have been stored late.
-func (r *moving) checkFence(ctx context.Context, t *transfer) error {
-	s, err := visit(ctx, r.From, t.name())
+// checkSourceUnchanged checks that the source is still fenced, and has gained no message or durable
+// consumer that the copy lacks. For example, a publish that was in flight at the time of the fence
+// may have been stored late.
+func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
+	s, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	if s.stamp.id != r.id || s.exposed {
-		return errUnfenced
+	if s.stamp.runID != r.id || s.fenceLifted {
+		return errFenceChanged
 	}
-	now, err := readersOf(ctx, r.From, t.name())
+	consumers, err := listConsumerInfos(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	for _, c := range now {
-		switch copied := readerNamed(t.consumers, c.Name); {
-		case copied == nil && c.config.Durable != "" && c.moves():
+	for _, c := range consumers {
+		switch copied := consumerNamed(t.consumers, c.Name); {
+		case copied == nil && c.config.Durable != "" && c.transferable():
 			return fmt.Errorf("consumer %s was created during the copy", c.Name)
-		case copied != nil && c.Unacknowledged < copied.Unacknowledged:
+		case copied != nil && c.NumAckPending < copied.NumAckPending:
 			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
-				"after --ack-wait", t.name(), c.Name, copied.Unacknowledged-c.Unacknowledged))
+				"after --ack-wait", t.name(), c.Name, copied.NumAckPending-c.NumAckPending))
 		}
 	}
-	if r.copiesInterest(t) && (s.State.Last > t.copy.state.Last || s.lags()) {
+	if r.copiesInterestStream(t) && (s.State.Last > t.spool.state.Last || s.lags()) {
 		return errors.New("it is still copying its origin")
 	}
+	// A mirror catches up by itself at the target. Other streams do the same for the messages that
+	// the server generates, unless the source's position is already past them.
 	if s.config.Mirror != nil {
 		return nil
 	}
-	return fetch(ctx, r.From, t.name(), t.copy.state.Last+1, s.State.Last, func(e entry) error {
-		if !e.derived() || t.alreadyCopied(e) {
+	return fetchMessages(ctx, r.From, t.name(), t.spool.state.Last+1, s.State.Last, func(e entry) error {
+		if !e.serverGenerated() || t.alreadySourced(e) {
 			return fmt.Errorf("message %d arrived during the copy", e.Sequence)
 		}
 		return nil
 	})
 }
 
-// copiesInterest reports whether the stream cannot catch up at the target: its origin drops there
-// what it has kept for this stream alone.
-func (r *moving) copiesInterest(t *transfer) bool {
-	return slices.ContainsFunc(r.fresh, func(o *transfer) bool {
+// copiesInterestStream reports whether the stream mirrors or sources an interest stream that moves
+// with it. Such a stream cannot catch up at the target, where the origin drops the messages that it
+// was keeping for this stream alone.
+func (r *moveRun) copiesInterestStream(t *transfer) bool {
+	return slices.ContainsFunc(r.toCopy, func(o *transfer) bool {
 		return o.source.config.Retention == "interest" && t.source.config.copies(o.source.config)
 	})
 }
 
-// derived reports whether the server has made the message from another one. The target does the same.
-func (e entry) derived() bool {
+// serverGenerated reports whether the server created the message rather than a publisher: it is a
+// sourced message, a delete marker or a scheduled message. A copy of the stream generates these as
+// well.
+func (e entry) serverGenerated() bool {
 	return slices.ContainsFunc([]string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler}, e.hasHeader)
 }
 
-// owns reports whether a stream has the stamp of this run, or the one that the plan found.
-func (r *moving) owns(now, planned *site) bool {
-	return !now.is(serving) && (now.stamp.id == r.id || planned != nil && now.stamp == planned.stamp)
+// owns reports whether the stream is fenced with this run's stamp, or with the stamp that the plan
+// found. planned may be nil.
+func (r *moveRun) owns(now, planned *streamDetails) bool {
+	return !now.is(stageServing) && (now.stamp.runID == r.id || planned != nil && now.stamp == planned.stamp)
 }
 
-func (r *moving) commit(ctx context.Context, t *transfer) error {
-	s, err := visit(ctx, r.From, t.name())
+// commit marks the stream at the source as "left". It keeps the run ID in the stamp, by which a
+// later run matches the stream with its verified copy.
+func (r *moveRun) commit(ctx context.Context, t *transfer) error {
+	s, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	if !r.owns(s, t.source) || s.exposed {
-		return errUnfenced
+	if !r.owns(s, t.source) || s.fenceLifted {
+		return errFenceChanged
 	}
-	s.stamp.stage = left
-	if err := s.update(ctx, r.From, s.stamped(s.stamp)); err != nil {
+	s.stamp.stage = stageLeft
+	if err := s.update(ctx, r.From, s.fenceChanges(s.stamp)); err != nil {
 		return err
 	}
-	r.step(t.name(), "committed")
+	r.reportStep(t.name(), "committed")
 	return nil
 }
 
-// open lets the copy serve. The stamp goes last, so that another run finds what is unfinished.
-func (r *moving) open(ctx context.Context, t *transfer) error {
-	s, err := visit(ctx, r.To, t.name())
+// open resumes the consumers at the target and lifts the fence. The stamp is removed last, so that
+// a later run can tell that the stream is unfinished.
+func (r *moveRun) open(ctx context.Context, t *transfer) error {
+	s, err := getStreamWithRetry(ctx, r.To, t.name())
 	if err != nil {
 		return err
 	}
-	if err := resumeReaders(ctx, r.To, t.name()); err != nil {
+	if err := resumeConsumers(ctx, r.To, t.name()); err != nil {
 		return err
 	}
-	changes := s.stamped(stamp{})
-	changes["sealed"] = t.source.config.Sealed // an earlier release copied it without the seal
+	changes := s.fenceChanges(stamp{})
+	changes["sealed"] = t.source.config.Sealed // an earlier release uploaded the copy without its seal
 	if err := s.update(ctx, r.To, changes); err != nil {
 		return err
 	}
-	r.step(t.name(), "open at the target")
+	r.reportStep(t.name(), "open at the target")
 	return nil
 }
 
-func (r *moving) unfence(ctx context.Context, t *transfer) error {
-	s, err := visit(ctx, r.From, t.name())
+// unfence resumes the consumers at the source and lifts the fence.
+func (r *moveRun) unfence(ctx context.Context, t *transfer) error {
+	s, err := getStreamWithRetry(ctx, r.From, t.name())
 	switch {
 	case notFound(err):
 		return nil
 	case err != nil:
 		return err
-	case !s.is(serving) && !r.owns(s, t.source): // another run has taken over
-		return errUnfenced
+	case !s.is(stageServing) && !r.owns(s, t.source): // another run has taken over
+		return errFenceChanged
 	}
-	if err := resumeReaders(ctx, r.From, t.name()); err != nil || s.is(serving) {
+	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.is(stageServing) {
 		return err
 	}
-	return s.update(ctx, r.From, s.stamped(stamp{}))
+	return s.update(ctx, r.From, s.fenceChanges(stamp{}))
 }
 
 // errNotOurs marks a stream at the target that the move has no reason to delete.
 var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errKept)
 
-// discard deletes the copy at the target and, with Replace, the stream that an earlier move has left there.
-func (r *moving) discard(ctx context.Context, t *transfer) error {
-	killedUpload := t.killed != "" && !t.target.is(left) && r.To.Conn().ConnectedClusterName() != ""
+// discard deletes the unfinished copy at the target and, with Replace, the fenced stream that an
+// earlier move left there. It leaves any other stream of that name alone.
+func (r *moveRun) discard(ctx context.Context, t *transfer) error {
+	// A killed run may have been in the middle of an upload, which a cluster needs time to give up
+	// on.
+	killedUpload := t.killedRunID != "" && !t.target.is(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
 	if killedUpload {
 		names, err := StreamNames(ctx, r.To)
 		if err == nil && slices.Contains(names, t.name()) {
-			err = awaitAbandoned(ctx, r.began)
+			err = awaitUploadAbandoned(ctx, r.began)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	err := disposal{client: r.To, name: t.name(), check: func(s *site) (uint64, error) { return r.checkDiscard(t, s) },
-		uploaded: t.uploaded || killedUpload, fenceSubject: t.source.config.fenceSubject(arriving)}.run(ctx)
+	err := disposal{
+		client:            r.To,
+		name:              t.name(),
+		check:             func(s *streamDetails) (uint64, error) { return r.checkDiscard(t, s) },
+		mayBeFailedUpload: t.uploaded || killedUpload,
+		fenceSubject:      t.source.config.fenceSubject(stageArriving),
+	}.run(ctx)
 	switch {
 	case errors.Is(err, errNotOurs):
 		return nil
-	case errors.Is(err, errKept) && !errors.Is(err, errExposed):
+	case errors.Is(err, errKept) && !errors.Is(err, errTargetFenceLifted):
 		return fmt.Errorf("at the target: %w; %s", err, keptAdvice)
 	}
 	return err
 }
 
-// checkDiscard is the check of the [disposal] of s, which is the stream at the target.
-func (r *moving) checkDiscard(t *transfer, s *site) (saved uint64, _ error) {
-	ours := r.owns(s, t.target) || s.stamp.id == t.killed
+// checkDiscard is the check function of the [disposal] of s, the stream at the target.
+func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (saved uint64, _ error) {
+	ours := r.owns(s, t.target) || s.stamp.runID == t.killedRunID
 	switch {
-	case s.is(left) && (!r.Replace || !ours || t.target == nil):
+	case s.is(stageLeft) && (!r.Replace || !ours || t.target == nil):
 		return 0, errNotOurs
-	case s.exposed, s.is(serving) && t.uploaded:
-		return 0, errExposed
-	case s.is(left):
-		return t.target.State.Last, nil // the plan has compared that message with the source
-	case !s.is(arriving) || !ours:
+	case s.fenceLifted, s.is(stageServing) && t.uploaded:
+		return 0, errTargetFenceLifted
+	case s.is(stageLeft):
+		return t.target.State.Last, nil // checkReplaced has compared this message with the source
+	case !s.is(stageArriving) || !ours:
 		return 0, errNotOurs
-	case t.copy != nil:
-		return max(t.copy.state.Last, t.source.State.Last), nil
+	case t.spool != nil:
+		return max(t.spool.state.Last, t.source.State.Last), nil
 	}
 	return t.source.State.Last, nil
 }

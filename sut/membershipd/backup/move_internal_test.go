@@ -61,13 +61,13 @@ func (s plainServer) work(stream string) {
 }
 
 func (s plainServer) messages(stream string) (all []entry) {
-	sure(0, fetch(s.t.Context(), s.c, stream, 1, 100, func(e entry) error { all = append(all, e); return nil }))
+	sure(0, fetchMessages(s.t.Context(), s.c, stream, 1, 100, func(e entry) error { all = append(all, e); return nil }))
 	return all
 }
 
 func (s plainServer) serves(stream string) bool {
 	_, err := s.Publish(s.t.Context(), stream, nil, jetstream.WithRetryAttempts(0))
-	return err == nil && !slices.ContainsFunc(sure(readersOf(s.t.Context(), s.c, stream)), (*reader).paused)
+	return err == nil && !slices.ContainsFunc(sure(listConsumerInfos(s.t.Context(), s.c, stream)), (*consumerInfo).paused)
 }
 
 func (s plainServer) names() []string { return sure(StreamNames(s.t.Context(), s.c)) }
@@ -86,7 +86,7 @@ func TestMoveThereAndBack(t *testing.T) {
 			a.work("S")
 			stream := sure(a.Stream(ctx, "S"))
 			sure(0, stream.DeleteMsg(ctx, 6))
-			r := Move{From: a.c, To: b.c}.begin()
+			r := Move{From: a.c, To: b.c}.newRun()
 			if r.dir = t.TempDir(); name == "files of 2.14" {
 				r.to.version = "2.14.0"
 			}
@@ -155,7 +155,7 @@ func TestSourceHeaders(t *testing.T) {
 		"identity":       {"S 7 > > a hash", "S 7 > > a", "S"},
 		"two transforms": {"S 7 a\fb c\fd a hash", "S 7 a\fb c\fd a", "S"},
 	} {
-		if got, from := message(c.has).resumable(sources); !bytes.Equal(got.content, message(c.want).content) ||
+		if got, from := message(c.has).withResumableHeader(sources); !bytes.Equal(got.content, message(c.want).content) ||
 			got.HeaderSize != message(c.want).HeaderSize || from != c.origin {
 			t.Errorf("%s: got %q from %q", name, got.content, from)
 		}
@@ -209,12 +209,12 @@ func TestMoveAfterKill(t *testing.T) {
 				a := startPlain(t, "", jetstream.StreamConfig{Name: "S"}, jetstream.StreamConfig{Name: "T"})
 				a.work("S")
 				m := Move{From: a.c, To: b.c}
-				r := m.begin()
+				r := m.newRun()
 				r.dir = t.TempDir()
 				sure(0, r.plan(ctx))
 				steps := []transferStep{r.fence, r.pause, r.read, r.write, r.commit, r.open}
-				sure(0, eachTransfer(ctx, r.fresh, steps[:last]...))
-				sure(0, steps[last](ctx, r.fresh[0]))
+				sure(0, eachTransfer(ctx, r.toCopy, steps[:last]...))
+				sure(0, steps[last](ctx, r.toCopy[0]))
 				if undo && name != "open" {
 					sure(m.Undo(ctx))
 					a, b = b, a
@@ -243,7 +243,7 @@ func TestMoveIsDisturbed(t *testing.T) {
 			disturb := sync.OnceFunc(map[string]func(){
 				"interrupt":     cancel,
 				"fence lifted":  func() { sure(a.UpdateStream(ctx, plain)) },
-				"late message":  func() { sure(a.Publish(ctx, fencePrefix+"S", nil)) },
+				"late message":  func() { sure(a.Publish(ctx, moveFencePrefix+"S", nil)) },
 				"message lost":  func() { sure(0, sure(b.Stream(ctx, "S")).DeleteMsg(ctx, 4)) },
 				"consumer lost": func() { sure(0, b.DeleteConsumer(ctx, "S", "c")) },
 			}[name])
@@ -255,7 +255,7 @@ func TestMoveIsDisturbed(t *testing.T) {
 			if arrive == 0 && (err == nil || !a.serves("S") || len(b.names()) > 0) {
 				t.Errorf("not taken back: %v", err)
 			}
-			if arrive > 0 && (err != nil || len(b.messages("S")) != arrive || len(sure(readersOf(ctx, b.c, "S"))) != 1) {
+			if arrive > 0 && (err != nil || len(b.messages("S")) != arrive || len(sure(listConsumerInfos(ctx, b.c, "S"))) != 1) {
 				t.Errorf("not copied again: %v", err)
 			}
 		})
@@ -265,12 +265,12 @@ func TestMoveIsDisturbed(t *testing.T) {
 // TestUnknownPending: a cluster of 2.15 says only how many messages are pending.
 func TestUnknownPending(t *testing.T) {
 	for unacknowledged, delivered := range map[int]uint64{3: 5, 2: 2} {
-		c := reader{Unacknowledged: unacknowledged}
+		c := consumerInfo{NumAckPending: unacknowledged}
 		c.AckFloor.Stream, c.Delivered.Stream = 2, 5
 		for seq := range uint64(9) {
-			c.consider(entryOf(store.Message{Seq: seq}), store.Consumer{})
+			c.addPendingCandidate(entryOf(store.Message{Seq: seq}), store.Consumer{})
 		}
-		if c.settle(state{First: 1, Last: 8}); c.Delivered.Stream != delivered || c.AckFloor.Stream != 2 {
+		if c.finishPosition(state{First: 1, Last: 8}); c.Delivered.Stream != delivered || c.AckFloor.Stream != 2 {
 			t.Errorf("with %d pending: %+v", unacknowledged, c.consumerPosition)
 		}
 	}
@@ -278,7 +278,7 @@ func TestUnknownPending(t *testing.T) {
 
 // TestSnapshotOfFiles reads the format before 2.15. TestMoveThereAndBack has nats-server read it.
 func TestSnapshotOfFiles(t *testing.T) {
-	s, text := spool{path: t.TempDir() + "/s", saved: map[string]store.Consumer{}}, ""
+	s, text := spool{path: t.TempDir() + "/s", consumerStates: map[string]store.Consumer{}}, ""
 	var snapshot bytes.Buffer
 	packed := s2.NewWriter(&snapshot)
 	p := sure(store.NewPacker(packed, "S", []byte(`{"name": "S"}`)))
@@ -291,7 +291,8 @@ func TestSnapshotOfFiles(t *testing.T) {
 		text += fmt.Sprintf("%d=%s ", e.Sequence, e.content[e.HeaderSize:])
 		return nil
 	}))
-	if c := s.saved["c"]; text != "1=m1 2=m2 3=m3 5=m5 " || c.Delivered != 3 || !slices.Equal(c.Pending, []uint64{2}) {
+	if c := s.consumerStates["c"]; text != "1=m1 2=m2 3=m3 5=m5 " || c.Delivered != 3 ||
+		!slices.Equal(c.Pending, []uint64{2}) {
 		t.Errorf("%s, %+v", text, c)
 	}
 }

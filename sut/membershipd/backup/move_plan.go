@@ -11,8 +11,13 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// survey finds the chosen streams in both clusters.
-func (r *moving) survey(ctx context.Context) (all []*transfer, _ error) {
+// This file plans a move. It works out from the streams' stages what is left to do, and looks for
+// reasons why the move would fail. All of this happens before the source is fenced, so that a move
+// that cannot succeed causes no outage.
+
+// survey returns a transfer for each selected stream, with the stream's current state in both
+// clusters.
+func (r *moveRun) survey(ctx context.Context) (transfers []*transfer, _ error) {
 	if err := insistFor(ctx, grace, func() error { return call(ctx, r.From, "INFO", nil, nil) }); err != nil {
 		return nil, fmt.Errorf("the login at the source does not reach JetStream: %w", err)
 	}
@@ -28,134 +33,141 @@ func (r *moving) survey(ctx context.Context) (all []*transfer, _ error) {
 	for _, name := range names {
 		switch {
 		case slices.Contains(r.Skip, name), len(r.Streams) > 0 && !slices.Contains(r.Streams, name):
-			r.stays = append(r.stays, name)
+			r.unselected = append(r.unselected, name)
 		case strings.HasPrefix(name, "$MQTT_"):
 			r.note("stream %s: is not moved: it is the server's own state of MQTT", name)
-		case !strings.HasPrefix(name, moveProbe):
-			all = append(all, &transfer{source: &site{config: config{Name: name}}})
+		case !strings.HasPrefix(name, moveProbePrefix):
+			transfers = append(transfers, &transfer{source: &streamDetails{config: config{Name: name}}})
 		}
 	}
-	return all, eachTransfer(ctx, all, func(ctx context.Context, t *transfer) error {
-		s, err := visit(ctx, r.From, t.name())
+	return transfers, eachTransfer(ctx, transfers, func(ctx context.Context, t *transfer) error {
+		s, err := getStreamWithRetry(ctx, r.From, t.name())
 		if err != nil {
 			return fmt.Errorf("at the source: %w", err)
 		}
-		if s.is(leaving) {
-			t.killed = s.stamp.id
+		if s.is(stageLeaving) {
+			t.killedRunID = s.stamp.runID
 		}
 		t.source = s
 		if r.To == nil {
 			return nil
 		}
-		if t.target, err = visit(ctx, r.To, t.name()); err != nil && !notFound(err) {
+		if t.target, err = getStreamWithRetry(ctx, r.To, t.name()); err != nil && !notFound(err) {
 			return fmt.Errorf("at the target: %w", err)
 		}
 		return nil
 	})
 }
 
-// plan finds out what is left to do, and every reason against it. Clients notice nothing of it.
-func (r *moving) plan(ctx context.Context) error {
-	if !r.to.runs(sinceFreeFilters) {
-		return fmt.Errorf("the target runs nats-server %s, and needs %s or later", r.to.version, sinceFreeFilters)
+// plan fills r.toCopy and r.committed, and runs the preflight checks. It reports the problems of
+// all streams together. It does not affect clients.
+func (r *moveRun) plan(ctx context.Context) error {
+	if !r.to.atLeast(sinceAnyFilter) {
+		return fmt.Errorf("the target runs nats-server %s, and needs %s or later", r.to.version, sinceAnyFilter)
 	}
-	all, err := r.survey(ctx)
+	transfers, err := r.survey(ctx)
 	if err != nil {
 		return err
 	}
-	for _, t := range all {
-		if e := r.classify(t, all); e != nil {
+	for _, t := range transfers {
+		if e := r.classify(t, transfers); e != nil {
 			err = errors.Join(err, fmt.Errorf("stream %s: %w", t.name(), e))
 		}
 	}
-	r.sort()
-	r.pass(ctx, "reading", 1)
-	if err := errors.Join(err, eachTransfer(ctx, r.fresh, r.checkRights, r.checkSubjects, r.checkOrigins,
-		r.tryFence, r.checkReplaced, r.checkContent, r.warn)); err != nil {
+	r.sortForRestore()
+	r.beginPass(ctx, "reading", 1)
+	if err := errors.Join(err, eachTransfer(ctx, r.toCopy, r.checkPermissions, r.checkSubjects, r.checkOrigins,
+		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.noteDifferences)); err != nil {
 		return err
 	}
-	if len(r.stays) > 0 {
-		r.note("not chosen: %s", strings.Join(r.stays, ", "))
+	if len(r.unselected) > 0 {
+		r.note("not chosen: %s", strings.Join(r.unselected, ", "))
 	}
 	return r.probeAll(ctx)
 }
 
-func (r *moving) classify(t *transfer, all []*transfer) error {
-	from := t.source.stamp
-	committed := slices.ContainsFunc(all, func(o *transfer) bool {
-		return o.source.is(left) && o.source.stamp.id == from.id
+// classify decides from the stream's stages in both clusters whether it must be copied, only needs
+// to be opened, has already moved, or cannot move.
+func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
+	sourceStamp := t.source.stamp
+	// A run commits only after it has verified all its streams. So if any stream with the same run
+	// ID has left, this stream's copy is verified too.
+	committed := slices.ContainsFunc(transfers, func(o *transfer) bool {
+		return o.source.is(stageLeft) && o.source.stamp.runID == sourceStamp.runID
 	})
 	switch {
-	case from.stage.ofRestore(), t.target != nil && t.target.stamp.stage.ofRestore():
+	case sourceStamp.stage.isRestore(), t.target != nil && t.target.stamp.stage.isRestore():
 		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
-	case from.stage == arriving, t.target.is(leaving):
+	case sourceStamp.stage == stageArriving, t.target.is(stageLeaving):
 		return errors.New("a move in the other direction is unfinished: complete it, or take it back with --undo")
-	case from.stage == left && t.target.is(serving):
-		if there, here := t.target.State.Last, t.source.State.Last; there < here {
+	case sourceStamp.stage == stageLeft && t.target.is(stageServing):
+		if targetLast, sourceLast := t.target.State.Last, t.source.State.Last; targetLast < sourceLast {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
-				here, there)
+				sourceLast, targetLast)
 		}
-		if t.source.exposed {
+		if t.source.fenceLifted {
 			r.note("stream %s: takes messages in both clusters: a client has lifted the fence at the source", t.name())
 		}
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
-	case committed && t.target.is(arriving) && t.target.stamp.id == from.id:
+	case committed && t.target.is(stageArriving) && t.target.stamp.runID == sourceStamp.runID:
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
-	case from.stage == left:
+	case sourceStamp.stage == stageLeft:
 		return errors.New("it has moved, but is not at this target: --skip leaves it out, --undo opens it again")
-	case t.target.is(serving):
+	case t.target.is(stageServing):
 		return fmt.Errorf("the target has a stream of this name, with %d messages: delete it there, or leave it out "+
 			"with --skip", t.target.State.Messages)
-	case t.target != nil && t.target.exposed:
-		return errExposed
-	case t.target.is(left) && !r.Replace:
+	case t.target != nil && t.target.fenceLifted:
+		return errTargetFenceLifted
+	case t.target.is(stageLeft) && !r.Replace:
 		return errors.New("the target still has the fenced copy that an earlier move left: --replace deletes it")
 	default:
-		r.fresh = append(r.fresh, t)
+		r.toCopy = append(r.toCopy, t)
 	}
-	if from.stage != serving && (r.fenced.IsZero() || from.since.Before(r.fenced)) {
-		r.fenced = from.since
+	if sourceStamp.stage != stageServing && (r.fencedAt.IsZero() || sourceStamp.since.Before(r.fencedAt)) {
+		r.fencedAt = sourceStamp.since
 	}
 	return nil
 }
 
-// sort puts the streams into the order of a restore.
-func (r *moving) sort() {
+// sortForRestore puts r.toCopy into the order in which the streams can be created; see [inOrder].
+func (r *moveRun) sortForRestore() {
 	var streams []Stream
 	byName := map[string]*transfer{}
-	for _, t := range r.fresh {
+	for _, t := range r.toCopy {
 		streams = append(streams, Stream{Name: t.name(), config: t.source.config})
 		byName[t.name()] = t
 	}
 	for i, s := range inOrder(streams) {
-		r.fresh[i] = byName[s.Name]
+		r.toCopy[i] = byName[s.Name]
 	}
 }
 
-// checkRights sends malformed requests: JetStream refuses them, but only if the login may send them.
-func (r *moving) checkRights(ctx context.Context, t *transfer) (err error) {
-	if t.consumers, err = readersOf(ctx, r.From, t.name()); err != nil {
+// checkPermissions checks that both logins may send the requests that the move needs. It sends
+// invalid requests, which change nothing, and looks only for a permission error. It also sets
+// t.consumers, which later checks use.
+func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error) {
+	if t.consumers, err = listConsumerInfos(ctx, r.From, t.name()); err != nil {
 		return err
 	}
 	for _, side := range []struct {
 		name string
-		peer
+		clusterClient
 		needs []string
 	}{
 		{"source", r.from, []string{"STREAM.UPDATE." + t.name(), "STREAM.SNAPSHOT." + t.name()}},
 		{"target", r.to, []string{"STREAM.UPDATE." + t.name(), "STREAM.RESTORE." + t.name()}},
 	} {
-		if len(t.consumers) > 0 && side.runs(sincePause) {
+		if len(t.consumers) > 0 && side.atLeast(sincePause) {
 			side.needs = append(side.needs, "CONSUMER.PAUSE."+t.name()+"."+t.consumers[0].Name)
 		}
-		for _, what := range side.needs {
+		for _, api := range side.needs {
 			malformed := fields{}
-			if strings.HasPrefix(what, "CONSUMER.") { // an empty request would end a pause
+			if strings.HasPrefix(api, "CONSUMER.") { // an empty request is valid, and would end a pause
 				malformed["pause_until"] = 0
 			}
-			if err := callWithin(ctx, glance, side.Client, what, malformed, nil); denied(err) {
+			if err := callWithin(ctx, glance, side.Client, api, malformed, nil); denied(err) {
 				return fmt.Errorf("at the %s: %w", side.name, err)
 			}
 		}
@@ -163,17 +175,20 @@ func (r *moving) checkRights(ctx context.Context, t *transfer) (err error) {
 	return nil
 }
 
-func (r *moving) checkSubjects(ctx context.Context, t *transfer) error {
+// checkSubjects fails if the stream's subjects, with or without the fence prefix, would overlap
+// with another stream's, or if they overlap with a reserved subject.
+func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 	c := t.source.config
-	if i := slices.IndexFunc(r.Reserved, c.takes); i >= 0 && !t.source.more.NoAck {
+	if i := slices.IndexFunc(r.Reserved, c.takes); i >= 0 && !t.source.extraConfig.NoAck {
 		return fmt.Errorf("its subjects overlap with %s, which the target reserves: change them first", r.Reserved[i])
 	}
 	for _, subject := range c.Subjects {
 		for _, at := range []struct {
 			name string
-			peer
+			clusterClient
 			subject string
-		}{{"target", r.to, subject}, {"target", r.to, fencePrefix + subject}, {"source", r.from, fencePrefix + subject}} {
+		}{{"target", r.to, subject}, {"target", r.to, moveFencePrefix + subject},
+			{"source", r.from, moveFencePrefix + subject}} {
 			names, err := streamsWith(ctx, at.Client, at.subject)
 			if err != nil {
 				return err
@@ -187,29 +202,30 @@ func (r *moving) checkSubjects(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkOrigins refuses a mirror or source whose origin would go on without it.
-func (r *moving) checkOrigins(ctx context.Context, t *transfer) error {
+// checkOrigins fails if the stream mirrors or sources a stream that stays active at the source.
+func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 	for _, o := range t.source.config.origins() {
-		if !slices.Contains(r.stays, o.Name) {
+		if !slices.Contains(r.unselected, o.Name) {
 			continue
 		}
-		s, err := visit(ctx, r.From, o.Name)
+		s, err := getStreamWithRetry(ctx, r.From, o.Name)
 		if err != nil {
 			return err
 		}
-		if !s.is(left) {
+		if !s.is(stageLeft) {
 			return fmt.Errorf("it copies stream %s, which stays: move both", o.Name)
 		}
 	}
 	return nil
 }
 
-// tryFence asks the source to create the fenced stream. It judges the settings before it finds the name
-// in use.
-func (r *moving) tryFence(ctx context.Context, t *transfer) error {
-	f := t.source.stamped(r.stamp(leaving))
+// checkFenceAccepted checks that the source would accept the fenced configuration, without applying
+// it. It asks the source to create the stream: nats-server validates the configuration before it
+// notices that the name is in use.
+func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
+	f := t.source.fenceChanges(r.stamp(stageLeaving))
 	f["sealed"] = false
-	config, err := f.set(t.source.Raw)
+	config, err := f.set(t.source.RawConfig)
 	if err != nil {
 		return err
 	}
@@ -222,49 +238,52 @@ func (r *moving) tryFence(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkReplaced refuses to delete an old copy whose last message the source has never had.
-func (r *moving) checkReplaced(ctx context.Context, t *transfer) error {
-	if !t.target.is(left) || t.target.config.Mirror != nil {
+// checkReplaced fails if the stream that Replace would delete ends with a message that the source
+// never had. A client must then have lifted the fence and published to that stream.
+func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
+	if !t.target.is(stageLeft) || t.target.config.Mirror != nil {
 		return nil
 	}
 	last := t.target.State.Last
-	return fetch(ctx, r.To, t.name(), last, last, func(e entry) error {
+	return fetchMessages(ctx, r.To, t.name(), last, last, func(e entry) error {
 		m, err := getMessage(ctx, r.From, t.name(), fields{"seq": last})
 		beyondSource := last > t.source.State.Last
 		differsAtSource := m.Sequence > 0 && m.Time.UnixNano() != e.Timestamp
-		if !e.derived() && (beyondSource || differsAtSource) {
-			return errExposed
+		if !e.serverGenerated() && (beyondSource || differsAtSource) {
+			return errTargetFenceLifted
 		}
 		return err
 	})
 }
 
-// checkContent reads the stream if a message may be too large, or the position of a source unknown. A dry
-// run always reads it.
-func (r *moving) checkContent(ctx context.Context, t *transfer) error {
-	if t.source.config.inMemory() && !r.to.runs(sinceArchive) {
+// checkContent checks that the target can restore the stream's messages. That requires reading the
+// stream, which it does only in a dry run, if the target has a lower max_payload, or if the stream
+// evicts messages and the position of one of its sources is unknown.
+func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
+	if t.source.config.inMemory() && !r.to.atLeast(sinceArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
 			"it out with --skip", r.to.version, sinceArchive)
 	}
 	limit := r.To.Conn().MaxPayload()
-	lower := limit < r.From.Conn().MaxPayload()
+	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
 	c := t.source.config
-	if !lower && !r.DryRun && (!c.evicts() || len(caughtUp(ctx, r.From, c.Name, false)) == len(c.Sources)) {
+	if !targetLimitIsLower && !r.DryRun && (!c.evicts() ||
+		len(caughtUpPositions(ctx, r.From, c.Name, false)) == len(c.Sources)) {
 		return nil
 	}
 	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
-	t.copy.drop()
-	if lower && t.copy.largest > limit {
+	t.spool.removeFile()
+	if targetLimitIsLower && t.spool.largest > limit {
 		return fmt.Errorf("it has a message of %d bytes, and the target accepts at most %d: raise its max_payload first",
-			t.copy.largest, limit)
+			t.spool.largest, limit)
 	}
 	return nil
 }
 
-// warn names what will be different at the target.
-func (r *moving) warn(_ context.Context, t *transfer) error {
+// noteDifferences adds notes about what will be different at the target.
+func (r *moveRun) noteDifferences(_ context.Context, t *transfer) error {
 	c := t.source.config
 	localOrigins := len(c.origins())
 	hasExternalOrigin := localOrigins < len(c.Sources) || localOrigins == 0 && c.Mirror != nil
@@ -280,12 +299,12 @@ func (r *moving) warn(_ context.Context, t *transfer) error {
 	if r.replicas(t) == 1 && r.Replicas == 0 && r.To.Conn().ConnectedClusterName() != "" {
 		r.note("stream %s: has one replica, as at the source; --replicas changes that", c.Name)
 	}
-	if len(t.consumers) > 0 && !r.from.runs(sincePause) {
+	if len(t.consumers) > 0 && !r.from.atLeast(sincePause) {
 		r.note("stream %s: nats-server %s cannot pause consumers: messages delivered during the move are redelivered",
 			c.Name, r.from.version)
 	}
 	for _, consumer := range t.consumers {
-		if consumer.moves() && strings.HasPrefix(consumer.config.DeliverSubject, nats.InboxPrefix) {
+		if consumer.transferable() && strings.HasPrefix(consumer.config.DeliverSubject, nats.InboxPrefix) {
 			r.note("consumer %s/%s: pushes to %s, where membershipd lets only administrators subscribe", c.Name,
 				consumer.Name, consumer.config.DeliverSubject)
 		}

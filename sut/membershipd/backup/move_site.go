@@ -18,156 +18,181 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// Releases of nats-server that have changed what a move relies on.
+// This file defines fences and stamps, which moves and restores share, and fetches streams with
+// their fence parsed.
+//
+// A fence keeps publishers away from a stream by adding a prefix to each of its subjects, so that
+// they get "no responders". A stamp at the end of the stream's description says which run set the
+// fence, and which stage the stream is in. For example, a move changes a stream with the subject
+// "orders.*" and the description "Orders" to:
+//
+//	subjects:    _MOVE.orders.*
+//	description: Orders[leaving: membershipd move K3XQ7ZPA at 2026-01-02T15:04:05.000Z]
+//
+// One stream update sets or removes both. Because they are stored in the stream, a later run can
+// pick up after one that was killed. But any client that updates the stream can also remove them,
+// so callers must check that a fence still stands.
+
+// The nats-server releases that introduced features on which a move depends.
 const (
-	sinceFreeFilters = "v2.10" // a consumer's filter need not match the subjects of its stream
-	sincePause       = "v2.11"
-	sinceArchive     = "v2.15" // a snapshot holds messages instead of files, also of a stream in memory
+	sinceAnyFilter = "v2.10" // a consumer's filter need not match the subjects of its stream
+	sincePause     = "v2.11" // consumers can be paused
+	sinceArchive   = "v2.15" // snapshots hold messages instead of files, and work for memory streams
 )
 
-// peer is one of the two clusters.
-type peer struct {
+// A clusterClient is a connection to the source or the target cluster.
+type clusterClient struct {
 	*control.Client
-	version string // of the server that was connected first
+	version string // nats-server version of the server that was connected at the start
 	link    *downlink
 }
 
-func peerOf(c *control.Client) peer {
+// newClusterClient wraps c. It returns the zero value if c is nil.
+func newClusterClient(c *control.Client) clusterClient {
 	if c == nil {
-		return peer{}
+		return clusterClient{}
 	}
-	return peer{c, c.Conn().ConnectedServerVersion(), &downlink{}}
+	return clusterClient{c, c.Conn().ConnectedServerVersion(), &downlink{}}
 }
 
-func (c peer) runs(line string) bool { return release.AtLeast(c.version, line) }
+func (c clusterClient) atLeast(version string) bool { return release.AtLeast(c.version, version) }
 
-// stage is how far a stream has come in a [Move] or a restore. In every stage but serving it is fenced.
+// A stage says how far a stream has come in a [Move] or a restore. The stream is fenced in every
+// stage except stageServing.
 type stage string
 
 const (
-	serving  stage = ""
-	leaving  stage = "leaving"
-	left     stage = "left"
-	arriving stage = "arriving"
+	stageServing  stage = ""         // no stamp
+	stageLeaving  stage = "leaving"  // at the source, before the commit
+	stageLeft     stage = "left"     // at the source, after the commit
+	stageArriving stage = "arriving" // at the target, until it is opened
 
-	restoring stage = "restoring" // uploaded from a backup, and not yet verified
-	replacing stage = "replacing" // about to be deleted by restore --replace
+	stageRestoring stage = "restoring" // uploaded from a backup, and not yet verified
+	stageReplacing stage = "replacing" // about to be deleted by restore --replace
 )
 
-func (s stage) ofRestore() bool { return s == restoring || s == replacing }
+func (s stage) isRestore() bool { return s == stageRestoring || s == stageReplacing }
 
-// fencePrefix precedes the subjects of a stream that a move has fenced.
-const fencePrefix = "_MOVE."
+// moveFencePrefix is the subject prefix of a stream that a move has fenced.
+const moveFencePrefix = "_MOVE."
 
-// prefix returns what precedes a stream's subjects in this stage, so that no publisher reaches the stream.
-// The stages of a restore differ, because a new stream may have the subjects of another replaced stream.
+// prefix returns the subject prefix of a stream in this stage. The two stages of a restore need
+// different prefixes, because an uploaded stream may have the subjects of another stream that is
+// yet to be replaced.
 func (s stage) prefix() string {
 	switch s {
-	case serving:
+	case stageServing:
 		return ""
-	case restoring:
+	case stageRestoring:
 		return "_RESTORE.NEW."
-	case replacing:
+	case stageReplacing:
 		return "_RESTORE.OLD."
 	default:
-		return fencePrefix
+		return moveFencePrefix
 	}
 }
 
-// stamp ends the description of a fenced stream. Releases before 2.10 have no metadata.
+// A stamp records who fenced a stream, and why. It is appended to the stream's description, because
+// nats-server has no stream metadata before 2.10. The zero stamp means that there is no fence.
 type stamp struct {
 	stage stage
-	id    string    // of the run
-	since time.Time // the first fence
-	// uploaded is the last sequence that a restore has uploaded. Timestamps cannot tell the later messages
-	// from the uploaded ones, because a mirror keeps the timestamps of its origin.
-	uploaded uint64
+	runID string    // identifies the run that set the fence
+	since time.Time // when the move set its first fence, or the restore began
+	// lastUploadedSeq is the last sequence in a restore's upload, or 0 in other stamps. Timestamps
+	// could not tell later messages from uploaded ones, because a mirror keeps its origin's
+	// timestamps.
+	lastUploadedSeq uint64
 }
 
-// stampKey is the metadata key of a restore's stamp, if the description has no room for the stamp.
+// stampKey is the metadata key that holds a restore's stamp if the description has no room for it.
 const stampKey = "membershipd.restore"
 
-var stampForm = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
+// stampPattern matches a description that ends with the output of [stamp.String].
+var stampPattern = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
 	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?\]$`)
 
 func (s stamp) String() string {
-	if s.stage == serving {
+	if s.stage == stageServing {
 		return ""
 	}
 	command := "move"
-	if s.stage.ofRestore() {
+	if s.stage.isRestore() {
 		command = "restore"
 	}
 	extent := ""
-	if s.uploaded > 0 {
-		extent = fmt.Sprint(" up to ", s.uploaded)
+	if s.lastUploadedSeq > 0 {
+		extent = fmt.Sprint(" up to ", s.lastUploadedSeq)
 	}
-	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.stage, command, s.id,
+	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.stage, command, s.runID,
 		s.since.UTC().Format("2006-01-02T15:04:05.000Z"), extent)
 }
 
 // cutStamp returns a stream's description without its stamp, and the stamp.
 func cutStamp(description string) (string, stamp) {
-	m := stampForm.FindStringSubmatch(description)
+	m := stampPattern.FindStringSubmatch(description)
 	if m == nil {
 		return description, stamp{}
 	}
-	since, _ := time.Parse(time.RFC3339, m[4])     // it only measures the pause
+	since, _ := time.Parse(time.RFC3339, m[4])     // only used to report the duration of the pause
 	uploaded, _ := strconv.ParseUint(m[5], 10, 64) // 0 if it is absent
-	return m[1], stamp{stage: stage(m[2]), id: m[3], since: since, uploaded: uploaded}
+	return m[1], stamp{stage: stage(m[2]), runID: m[3], since: since, lastUploadedSeq: uploaded}
 }
 
-// splitStamp returns the stream's description without a stamp, and the stream's stamp.
+// splitStamp is like [cutStamp] for the stream's description, but prefers a restore's stamp in the
+// metadata.
 func (c config) splitStamp() (string, stamp) {
-	if _, st := cutStamp(c.Metadata[stampKey]); st.stage.ofRestore() {
+	if _, st := cutStamp(c.Metadata[stampKey]); st.stage.isRestore() {
 		return c.Description, st
 	}
 	return cutStamp(c.Description)
 }
 
-// site is a stream in one of the two clusters.
-type site struct {
-	Raw     json.RawMessage            `json:"config"`
-	State   state                      `json:"state"`
-	Cluster *jetstream.ClusterInfo     `json:"cluster"`
-	Mirror  jetstream.StreamSourceInfo `json:"mirror"`
-	Sources []server.StreamSourceInfo  `json:"sources"`
-	Created time.Time                  `json:"created"`
+// streamDetails is a stream as its leader describes it, with the fence separated from the
+// configuration.
+type streamDetails struct {
+	RawConfig json.RawMessage            `json:"config"` // including any fence
+	State     state                      `json:"state"`
+	Cluster   *jetstream.ClusterInfo     `json:"cluster"`
+	Mirror    jetstream.StreamSourceInfo `json:"mirror"`
+	Sources   []server.StreamSourceInfo  `json:"sources"`
+	Created   time.Time                  `json:"created"`
 
-	config config // without the fence and the stamp
-	more   struct {
+	config      config // parsed from RawConfig, without the fence prefix and the stamp
+	extraConfig struct {
 		NoAck          bool          `json:"no_ack"`
 		AllowSchedules bool          `json:"allow_msg_schedules"`
 		AllowCounter   bool          `json:"allow_msg_counter"`
 		MarkerTTL      time.Duration `json:"subject_delete_marker_ttl"`
 	}
-	stamp   stamp
-	exposed bool // a subject is not fenced
+	stamp       stamp
+	fenceLifted bool // the stream has a stamp, but a subject lacks the fence prefix
 }
 
-func (s *site) is(st stage) bool { return s != nil && s.stamp.stage == st }
+// is reports whether the stream is in the given stage. It is false for a nil stream.
+func (s *streamDetails) is(st stage) bool { return s != nil && s.stamp.stage == st }
 
-func (s *site) lags() bool {
+// lags reports whether the stream's mirror or one of its sources is behind its origin.
+func (s *streamDetails) lags() bool {
 	return s.Mirror.Lag > 0 || slices.ContainsFunc(s.Sources, func(o server.StreamSourceInfo) bool { return o.Lag > 0 })
 }
 
-// request repeats an idempotent request while nodes fail.
-func request(ctx context.Context, c *control.Client, what string, req, resp any) error {
-	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, what, req, resp) })
+// callWithRetry sends an idempotent JetStream API request, and retries it after temporary errors.
+func callWithRetry(ctx context.Context, c *control.Client, api string, req, resp any) error {
+	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, api, req, resp) })
 }
 
-// visit is [glimpse] while nodes fail.
-func visit(ctx context.Context, c *control.Client, name string) (s *site, err error) {
+// getStreamWithRetry is like [getStream], but retries after temporary errors.
+func getStreamWithRetry(ctx context.Context, c *control.Client, name string) (s *streamDetails, err error) {
 	err = insistFor(ctx, silence, func() (err error) {
-		s, err = glimpse(ctx, c, name)
+		s, err = getStream(ctx, c, name)
 		return err
 	})
 	return s, err
 }
 
-// glimpse asks the leader of a stream.
-func glimpse(ctx context.Context, c *control.Client, name string) (*site, error) {
-	s := &site{}
+// getStream fetches the stream's details. It fails if the stream has no leader.
+func getStream(ctx context.Context, c *control.Client, name string) (*streamDetails, error) {
+	s := &streamDetails{}
 	if err := callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, s); err != nil {
 		return nil, err
 	}
@@ -180,16 +205,17 @@ func glimpse(ctx context.Context, c *control.Client, name string) (*site, error)
 	return s, nil
 }
 
-// parseSettings reads s.Raw as it is, with any fence.
-func (s *site) parseSettings() error {
-	if err := errors.Join(json.Unmarshal(s.Raw, &s.config), json.Unmarshal(s.Raw, &s.more)); err != nil {
+// parseSettings decodes s.RawConfig as it is, including any fence.
+func (s *streamDetails) parseSettings() error {
+	if err := errors.Join(json.Unmarshal(s.RawConfig, &s.config),
+		json.Unmarshal(s.RawConfig, &s.extraConfig)); err != nil {
 		return fmt.Errorf("read its settings: %w", err)
 	}
 	return nil
 }
 
-// parse reads s.Raw, and separates the fence from the settings.
-func (s *site) parse() error {
+// parse decodes s.RawConfig, and separates the fence and the stamp from the configuration.
+func (s *streamDetails) parse() error {
 	if err := s.parseSettings(); err != nil {
 		return err
 	}
@@ -197,33 +223,35 @@ func (s *site) parse() error {
 	for i, subject := range s.config.Subjects {
 		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.prefix())
 		s.config.Subjects[i] = unfenced
-		s.exposed = s.exposed || !fenced
+		s.fenceLifted = s.fenceLifted || !fenced
 	}
 	return nil
 }
 
-// stamped returns the settings that put the stream into a stage.
-func (s *site) stamped(st stamp) fields {
+// fenceChanges returns the configuration changes that give the stream the stamp and the fence of
+// its stage. For the zero stamp, they lift the fence.
+func (s *streamDetails) fenceChanges(st stamp) fields {
 	var subjects []string
 	for _, subject := range s.config.Subjects {
 		subject = st.stage.prefix() + subject
-		if !slices.Contains(subjects, subject) { // a client may have added it beside the fenced one
+		if !slices.Contains(subjects, subject) { // a client may have added the unfenced subject as well
 			subjects = append(subjects, subject)
 		}
 	}
 	return fields{"subjects": subjects, "description": s.config.Description + st.String()}
 }
 
-func (s *site) update(ctx context.Context, c *control.Client, changes fields) error {
-	config, err := changes.set(s.Raw)
+func (s *streamDetails) update(ctx context.Context, c *control.Client, changes fields) error {
+	config, err := changes.set(s.RawConfig)
 	if err != nil {
 		return err
 	}
-	return request(ctx, c, "STREAM.UPDATE."+s.config.Name, config, nil)
+	return callWithRetry(ctx, c, "STREAM.UPDATE."+s.config.Name, config, nil)
 }
 
-// portable returns settings for another server: without the metadata that describes this one.
-func portable(config json.RawMessage) (json.RawMessage, error) {
+// withoutServerMetadata returns a stream or consumer configuration without the metadata that
+// describes the server it came from.
+func withoutServerMetadata(config json.RawMessage) (json.RawMessage, error) {
 	var c struct {
 		Metadata map[string]string `json:"metadata"`
 	}
@@ -235,15 +263,16 @@ func portable(config json.RawMessage) (json.RawMessage, error) {
 	return fields{"metadata": c.Metadata}.set(config)
 }
 
-// StreamSubjects returns the subjects of each stream that answers, as they are without a fence.
+// StreamSubjects returns the subjects of each stream that responds, by stream name. It removes the
+// prefix that a [Move] adds to the subjects of a fenced stream.
 func StreamSubjects(ctx context.Context, c *control.Client) (map[string][]string, error) {
-	all := map[string][]string{}
-	return all, listStreams(ctx, c, func(streams []live, _ []string) {
+	subjects := map[string][]string{}
+	return subjects, listStreams(ctx, c, func(streams []live, _ []string) {
 		for _, s := range streams {
 			for i, subject := range s.Config.Subjects {
-				s.Config.Subjects[i] = strings.TrimPrefix(subject, fencePrefix)
+				s.Config.Subjects[i] = strings.TrimPrefix(subject, moveFencePrefix)
 			}
-			all[s.Config.Name] = s.Config.Subjects
+			subjects[s.Config.Name] = s.Config.Subjects
 		}
 	})
 }

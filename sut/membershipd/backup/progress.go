@@ -6,38 +6,41 @@ import (
 	"time"
 )
 
-// Progress is called with the number of bytes of a stream that were copied so far. It may be nil.
+// Progress is called with the number of bytes of a stream that have been copied so far. It may be
+// nil.
 type Progress func(stream string, copied int64)
 
+// tell calls p unless it is nil.
 func (p Progress) tell(stream string, copied int64) {
 	if p != nil {
 		p(stream, copied)
 	}
 }
 
-// Status is how far one pass over the data is, for all streams together.
+// Status describes the progress of one pass over the data, summed over all streams.
 type Status struct {
-	Pass        string // "saving", "encrypting", "reading", "trying" or "restoring"
+	Pass        string // such as "saving", "encrypting", "reading", "trying" or "restoring"
 	Stream      string // "" in a pass over the whole file
-	Done, Total int64  // bytes: of the store while saving, otherwise of the file
+	Done, Total int64  // bytes in the stream store while saving or moving, otherwise in the file
 	Elapsed     time.Duration
 }
 
-// Left estimates the rest of the pass from its pace so far.
+// Left estimates the remaining time of the pass from its average rate so far.
 func (s Status) Left() time.Duration {
 	return time.Duration(float64(s.Elapsed) * float64(s.Total-s.Done) / float64(max(s.Done, 1)))
 }
 
 type statusKey struct{}
 
-// WithStatus returns a context under which this package reports its passes. Calls of report are
-// frequent, and do not overlap.
+// WithStatus returns a context that makes this package's operations report their progress. Calls of
+// report are frequent, and do not overlap.
 func WithStatus(ctx context.Context, report func(Status)) context.Context {
 	return context.WithValue(ctx, statusKey{}, report)
 }
 
-// beginPass returns a Progress that reports the sum over all streams, and then tells next. A stream
-// may start over.
+// beginPass returns a Progress that reports the sum over all streams to the [WithStatus] callback
+// of ctx, if any, and then calls next. A stream's count may go back when the stream is retried. The
+// result is not safe for concurrent use.
 func beginPass(ctx context.Context, pass string, total int64, next Progress) Progress {
 	report, wanted := ctx.Value(statusKey{}).(func(Status))
 	if !wanted {
@@ -47,7 +50,7 @@ func beginPass(ctx context.Context, pass string, total int64, next Progress) Pro
 	var done int64
 	byStream := map[string]int64{}
 	return func(stream string, copied int64) {
-		if start.IsZero() { // a wait before the first bytes says nothing about the pace
+		if start.IsZero() { // time spent waiting for the first bytes would distort the rate
 			start = time.Now()
 		}
 		done += copied - byStream[stream]
@@ -57,7 +60,7 @@ func beginPass(ctx context.Context, pass string, total int64, next Progress) Pro
 	}
 }
 
-// sizeOf returns the bytes that the streams take in their file.
+// sizeOf returns the total size of the streams in their backup file.
 func sizeOf(streams []Stream) (size int64) {
 	for _, s := range streams {
 		size += s.data.Size()
@@ -65,18 +68,18 @@ func sizeOf(streams []Stream) (size int64) {
 	return size
 }
 
-// reader reads a section from its start, and tells p how far it is.
+// reader returns a reader of the whole section that reports its offset to p.
 func (p Progress) reader(stream string, section *io.SectionReader) *io.SectionReader {
-	return io.NewSectionReader(metered{section, stream, p}, 0, section.Size())
+	return io.NewSectionReader(progressReader{section, stream, p}, 0, section.Size())
 }
 
-type metered struct {
+type progressReader struct {
 	from     io.ReaderAt
 	stream   string
 	progress Progress
 }
 
-func (m metered) ReadAt(p []byte, at int64) (int, error) {
+func (m progressReader) ReadAt(p []byte, at int64) (int, error) {
 	n, err := m.from.ReadAt(p, at)
 	m.progress.tell(m.stream, at+int64(n))
 	return n, err

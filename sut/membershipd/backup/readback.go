@@ -10,44 +10,47 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// syncEvery is how many bytes are written between two syncs, so that the last one has little to do.
+// syncEvery is the number of bytes between background syncs, which leave little work for the final
+// sync.
 const syncEvery = 16 << 20
 
-// readBack returns content for [writer.addFrom] that check reads from the file while it is being
-// written. The disk works meanwhile, too. Neither holds up the writing: nats-server ends a snapshot
-// whose receiver pauses.
+// readBack wraps content, a function for [writer.addFrom], so that check reads the data back from f
+// while it is still being written. The check and the syncs run in the background and never block
+// the writer, because nats-server aborts a snapshot whose receiver stalls.
 func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) error) func(io.Writer) error {
 	return func(out io.Writer) error {
 		at, err := f.Seek(0, io.SeekCurrent)
 		if err != nil {
 			return err
 		}
-		t := &tail{f: f, out: out, grown: make(chan struct{}, 1)}
-		t.at.Store(at)
+		t := &fileTail{f: f, out: out, grown: make(chan struct{}, 1)}
+		t.readOffset.Store(at)
 		t.syncs.SetLimit(1)
 		checked := make(chan error)
 		go func() { checked <- check(t) }()
 		err = content(t)
 		close(t.grown)
+		// Wait for both goroutines even after an error. A write error takes precedence, because it
+		// also makes the check fail.
 		syncErr := t.syncs.Wait()
 		checkErr := <-checked
 		return cmp.Or(syncErr, err, checkErr)
 	}
 }
 
-// tail is the growing end of a file, for one writer and one reader.
-type tail struct {
+// A fileTail lets one reader follow a file while one writer appends to it.
+type fileTail struct {
 	f     *os.File
-	grown chan struct{} // closed after the last write
+	grown chan struct{} // signaled after each write, and closed after the last
 
 	out      io.Writer // appends to f, without a buffer
-	unsynced int
+	unsynced int       // bytes written since the last sync began
 	syncs    errgroup.Group
 
-	at atomic.Int64 // of the reader
+	readOffset atomic.Int64 // the reader's position in f
 }
 
-func (t *tail) Write(p []byte) (int, error) {
+func (t *fileTail) Write(p []byte) (int, error) {
 	n, err := t.out.Write(p)
 	select {
 	case t.grown <- struct{}{}:
@@ -63,16 +66,18 @@ func (t *tail) Write(p []byte) (int, error) {
 	return n, err
 }
 
-func (t *tail) sync() error {
+// sync flushes the file, and evicts the part that was already read back from the page cache.
+func (t *fileTail) sync() error {
 	err := t.f.Sync()
-	uncache(t.f, t.at.Load())
+	dropPageCache(t.f, t.readOffset.Load())
 	return err
 }
 
-func (t *tail) Read(p []byte) (int, error) {
+// Read blocks at the end of the file until there is more data or the writer has finished.
+func (t *fileTail) Read(p []byte) (int, error) {
 	for growing := true; ; _, growing = <-t.grown {
-		n, err := t.f.ReadAt(p, t.at.Load())
-		t.at.Add(int64(n))
+		n, err := t.f.ReadAt(p, t.readOffset.Load())
+		t.readOffset.Add(int64(n))
 		if n > 0 {
 			return n, nil
 		}

@@ -9,13 +9,21 @@ import (
 	"strings"
 )
 
-// UnfinishedError is the error of a restore that has begun to change the cluster.
+// This file cleans up after a failed restore.
+//
+// A restore is not rolled back as a whole: a restored stream that is open to publishers may have
+// acknowledged new messages, so it stays. For every other stream, the cleanup deletes the fenced
+// copy that was uploaded. If that copy was to replace an existing stream, the cleanup lifts the
+// fence of the existing stream or, if it is already deleted, restores it from the file to which it
+// was saved.
+
+// UnfinishedError is returned by a restore that failed after it had begun to change the cluster.
 type UnfinishedError struct {
-	Restored    []string // the streams that are back and serve, including those of an earlier run
-	NotRestored []string // the other chosen streams
+	Restored    []string // streams that are restored and open, by this or an earlier run
+	NotRestored []string // the other selected streams
 
 	cause error
-	notes []string // the state of what is not restored, and what to do
+	notes []string // the state of whatever was not restored, and what to do next
 }
 
 // Error implements the error interface.
@@ -33,7 +41,8 @@ func (e *UnfinishedError) Error() string {
 // Unwrap returns the error that ended the restore.
 func (e *UnfinishedError) Unwrap() error { return e.cause }
 
-// fail cleans up after an error, and describes the result. It does not touch the restored streams.
+// fail cleans up after cause has ended the restore, and returns an [*UnfinishedError] that
+// describes the result. The cleanup runs even if ctx is canceled.
 func (r *restoration) fail(ctx context.Context, cause error) error {
 	if ctx.Err() != nil {
 		cause = fmt.Errorf("interrupted: %w", ctx.Err())
@@ -54,10 +63,11 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 			note("the previous stream %s %v", s.Name, err)
 		case errors.Is(err, errKept):
 			note("a stream %s exists%s, and may be incomplete: %v; if the next run refuses it too, back it up and "+
-				"delete it", s.Name, r.stillFenced(ctx, s.Name), err)
+				"delete it", s.Name, r.stillFencedClause(ctx, s.Name), err)
 		case err != nil:
 			note("stream %s may be left fenced: %v", s.Name, err)
 		}
+		// r.displaced holds the replaced streams whose deletion has begun.
 		switch _, displaced := r.displaced.Load(s.Name); {
 		case displaced && err == nil:
 			deleted = append(deleted, s.Name)
@@ -88,9 +98,10 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	return e
 }
 
-// stillFenced returns words for an error about a stream that stays fenced, or "".
-func (r *restoration) stillFenced(ctx context.Context, name string) string {
-	if now, err := glimpse(ctx, r.c, name); err == nil && now.stamp.stage.ofRestore() && !now.exposed {
+// stillFencedClause returns a clause for an error message if the stream is still fenced, and ""
+// otherwise.
+func (r *restoration) stillFencedClause(ctx context.Context, name string) string {
+	if now, err := getStream(ctx, r.c, name); err == nil && now.stamp.stage.isRestore() && !now.fenceLifted {
 		return ", is still fenced"
 	}
 	return ""
@@ -98,8 +109,8 @@ func (r *restoration) stillFenced(ctx context.Context, name string) string {
 
 var errLeftSealed = errors.New("has all its messages, but is sealed and accepts no more")
 
-// cleanUp deletes the unfinished copy of s. It lifts the fence of the stream that s was to replace, or
-// completes that stream's deletion.
+// cleanUp deletes the unfinished copy of s, if there is one. Otherwise it lifts the fence of the
+// stream that s was to replace, or completes that stream's deletion if it has already been sealed.
 func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	if _, exists := r.copies.LoadAndDelete(s.Name); exists {
 		return r.discardCopy(ctx, s)
@@ -108,7 +119,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	if !replaces {
 		return nil
 	}
-	now, err := visit(ctx, r.c, s.Name)
+	now, err := getStreamWithRetry(ctx, r.c, s.Name)
 	_, displaced := r.displaced.Load(s.Name)
 	var outcome error
 	switch {
@@ -117,11 +128,14 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	case err != nil:
 		return err
 	case displaced && now.config.Sealed && !old.Config.Sealed:
+		// A seal cannot be undone. Only deleting the stream and putting it back lets it accept
+		// messages again.
 		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errKept) {
 			return err
 		}
 		outcome = errLeftSealed
-	case displaced && !now.is(replacing) && len(now.config.Subjects) > 0 && !now.Created.Equal(old.Created):
+	case displaced && !now.is(stageReplacing) && len(now.config.Subjects) > 0 && !now.Created.Equal(old.Created):
+		// The deletion succeeded, and a client has since created a stream of the same name.
 		return errFenceLifted
 	}
 	r.displaced.Delete(s.Name)
@@ -131,12 +145,12 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	return outcome
 }
 
-// putBack restores the replaced streams that were deleted for a stream that then failed.
+// putBack restores the named streams from the file to which they were saved before being replaced.
 func (r *restoration) putBack(ctx context.Context, names []string, note func(format string, args ...any)) {
 	streams := slices.DeleteFunc(inOrder(r.saved.Streams), func(s Stream) bool { return !slices.Contains(names, s.Name) })
 	pass := r.beginPass(ctx, streams)
 	for _, s := range streams {
-		_, err := r.install(ctx, s, streams, pass, func() {})
+		_, err := r.uploadAndVerify(ctx, s, streams, pass, func() {})
 		if err == nil {
 			err = r.setFence(ctx, s.Name, stamp{})
 		}

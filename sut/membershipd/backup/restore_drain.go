@@ -10,13 +10,19 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// drainWatch is how long a stream that cannot be paused must copy nothing before it is replaced.
-const drainWatch = time.Second
+// This file pauses draining while a restore replaces streams. A stream drains a work queue or
+// interest stream that it mirrors or sources, and may then hold the only copy of a message. See
+// drain.go.
 
-// pauseReplaced stops the replaced streams from draining their origins, so that the saved file has every
-// message that they have taken. It fails if a stream cannot be stopped and is still copying.
+// drainQuietPeriod is how long a stream whose draining cannot be paused must copy nothing before it
+// may be replaced.
+const drainQuietPeriod = time.Second
+
+// pauseReplaced stops the streams that will be replaced from draining their origins, so that the
+// file to which they are saved has every message that they have drained. It fails if a stream
+// cannot be stopped and is still copying.
 func (r *restoration) pauseReplaced(ctx context.Context) error {
-	return abreast(slices.Collect(maps.Values(r.existing)), func(old live) error {
+	return inParallel(slices.Collect(maps.Values(r.existing)), func(old live) error {
 		name := old.Config.Name
 		var drained []origin
 		err := insistFor(ctx, silence, func() (err error) {
@@ -29,16 +35,16 @@ func (r *restoration) pauseReplaced(ctx context.Context) error {
 		if old.Config.pauseDraining(ctx, r.c, drained) {
 			return nil
 		}
-		before, err := visit(ctx, r.c, name)
+		before, err := getStreamWithRetry(ctx, r.c, name)
 		if err != nil {
 			return err
 		}
-		await.Sleep(ctx, drainWatch)
-		after, err := visit(ctx, r.c, name)
+		await.Sleep(ctx, drainQuietPeriod)
+		after, err := getStreamWithRetry(ctx, r.c, name)
 		if err != nil {
 			return err
 		}
-		return fetch(ctx, r.c, name, before.State.Last+1, after.State.Last, func(e entry) error {
+		return fetchMessages(ctx, r.c, name, before.State.Last+1, after.State.Last, func(e entry) error {
 			if from := old.Config.drainedFrom(e, drained); from != "" {
 				return fmt.Errorf("the present stream %s takes messages out of %s, and its consumer there cannot be "+
 					"paused: stop the publishers of %[2]s first", name, from)
@@ -48,8 +54,7 @@ func (r *restoration) pauseReplaced(ctx context.Context) error {
 	})
 }
 
-// resumeAll ends the pauses of this run and of earlier runs. It also looks at the restored streams' own
-// consumers, because a stream may have been saved while one of them was paused.
+// resumeAll undoes the drain pauses of this run and of earlier runs. Failures become warnings.
 func (r *restoration) resumeAll(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx)
 	var configs []config
@@ -60,21 +65,24 @@ func (r *restoration) resumeAll(ctx context.Context) {
 		configs = append(configs, old.Config)
 	}
 	for _, c := range configs {
-		if err := r.resume(ctx, c); err != nil {
+		if err := r.resumeStream(ctx, c); err != nil {
 			r.warn(fmt.Sprintf("stream %s: %v", c.Name, err))
 		}
 	}
 }
 
-func (r *restoration) resume(ctx context.Context, c config) error {
+// resumeStream resumes the consumers through which the stream drains its origins, and those through
+// which other streams drain it. The latter matter because the stream may have been saved, and thus
+// restored, with such a consumer paused.
+func (r *restoration) resumeStream(ctx context.Context, c config) error {
 	if c.Retention != "limits" {
-		if err := resumeFeeds(ctx, r.c, c.Name, func(*reader) bool { return true }); err != nil {
+		if err := resumeFeeds(ctx, r.c, c.Name, func(*consumerInfo) bool { return true }); err != nil {
 			return err
 		}
 	}
 	drained, err := c.drainedOrigins(ctx, r.c)
 	if err != nil {
-		drained = c.origins() // an origin's consumers may answer although the origin does not
+		drained = c.origins() // an origin's consumers may respond even if the origin does not
 	}
 	return c.resumeDraining(ctx, r.c, drained)
 }

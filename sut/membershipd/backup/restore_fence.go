@@ -8,28 +8,32 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A restore fences streams as a move does, but with stages and subject prefixes of its own. The
-// stream may carry the fence of a move as well, which the restore preserves like any other setting.
+// This file sets and lifts the fences of a restore, and deletes the streams that it has fenced.
+//
+// A restore fences streams as a move does (see fence.go), but with its own stages and subject
+// prefixes. The stream may already have a move's fence. The restore adds its own on top, and
+// preserves the move's like any other setting.
 
-// withFence returns a stream's settings with the fence of a restore. For the zero stamp, it returns
-// them without that fence.
-func withFence(settings json.RawMessage, st stamp) (json.RawMessage, error) {
-	s := &site{Raw: settings}
+// withRestoreFence returns the stream configuration with the fence and stamp st, in place of any
+// earlier restore fence. For the zero stamp, it returns the configuration without a restore fence.
+func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, error) {
+	s := &streamDetails{RawConfig: settings}
 	if err := s.parse(); err != nil {
 		return nil, err
 	}
-	fenced := s.stamp.stage.ofRestore()
-	if !fenced && st.stage == serving {
+	fenced := s.stamp.stage.isRestore()
+	if !fenced && st.stage == stageServing {
 		return settings, nil
 	}
+	// Parse again without stripping anything, to preserve a move's fence.
 	if !fenced {
-		s = &site{Raw: settings}
+		s = &streamDetails{RawConfig: settings}
 		if err := s.parseSettings(); err != nil {
 			return nil, err
 		}
 	}
-	changes := s.stamped(st)
-	if _, marked := s.config.Metadata[stampKey]; marked {
+	changes := s.fenceChanges(st)
+	if _, inMetadata := s.config.Metadata[stampKey]; inMetadata {
 		delete(s.config.Metadata, stampKey)
 		changes["metadata"] = s.config.Metadata
 	}
@@ -43,7 +47,8 @@ func withFence(settings json.RawMessage, st stamp) (json.RawMessage, error) {
 	return changes.set(settings)
 }
 
-// fenceSubject returns a subject that the stream has in that stage, or "" if it has no subjects.
+// fenceSubject returns the stream's first subject with the prefix of that stage, or "" if it has no
+// subjects.
 func (c config) fenceSubject(st stage) string {
 	if len(c.Subjects) == 0 {
 		return ""
@@ -51,18 +56,18 @@ func (c config) fenceSubject(st stage) string {
 	return st.prefix() + c.Subjects[0]
 }
 
-func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, id: r.id, since: r.began} }
+func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, runID: r.id, since: r.began} }
 
-// setFence gives a stream the stamp, or lifts the fence of a restore for the zero stamp. An interrupt does
-// not cut the update short, because the update might then take effect after the cleanup.
+// setFence fences the stream with st, or lifts a restore's fence if st is the zero stamp. An
+// interrupt does not cancel the update, because it might then take effect after the cleanup.
 func (r *restoration) setFence(ctx context.Context, name string, st stamp) error {
 	ctx = context.WithoutCancel(ctx)
 	return insist(ctx, func() error {
-		s, err := glimpse(ctx, r.c, name)
-		if err != nil || st.stage == serving && !s.stamp.stage.ofRestore() {
+		s, err := getStream(ctx, r.c, name)
+		if err != nil || st.stage == stageServing && !s.stamp.stage.isRestore() {
 			return err
 		}
-		settings, err := withFence(s.Raw, st)
+		settings, err := withRestoreFence(s.RawConfig, st)
 		if err != nil {
 			return err
 		}
@@ -72,20 +77,23 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 
 // discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s.
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
-	return disposal{client: r.c, name: s.Name, uploaded: true, fenceSubject: s.config.fenceSubject(restoring),
-		check: func(now *site) (uint64, error) {
-			if !now.is(restoring) || now.exposed {
+	return disposal{client: r.c, name: s.Name, mayBeFailedUpload: true,
+		fenceSubject: s.config.fenceSubject(stageRestoring),
+		check: func(now *streamDetails) (uint64, error) {
+			if !now.is(stageRestoring) || now.fenceLifted {
 				return 0, errFenceLifted
 			}
-			return now.stamp.uploaded, nil // not s.Last: an earlier run may have used another backup
+			return now.stamp.lastUploadedSeq, nil // not s.Last: an earlier run may have used another backup
 		}}.run(ctx)
 }
 
-// discardReplaced deletes a stream that --replace names. The saved file has its messages.
+// discardReplaced deletes a stream that --replace names, unless it has messages that r.saved lacks.
+// It adds the stream to r.displaced before the deletion can take effect, so that the cleanup knows
+// to put it back.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
-	return disposal{client: r.c, name: name, original: true, check: func(now *site) (uint64, error) {
-		fenced := now.is(replacing) && now.stamp.id == r.id && !now.exposed
+	return disposal{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (uint64, error) {
+		fenced := now.is(stageReplacing) && now.stamp.runID == r.id && !now.fenceLifted
 		if len(now.config.Subjects) > 0 && !fenced {
 			return 0, errFenceLifted
 		}

@@ -90,8 +90,8 @@ func (s plainServer) publishAll(subject string) (stop func() []string) {
 // lost counts the payloads that the stream lacks.
 func (s plainServer) lost(stream string, payloads []string) int {
 	stored := map[string]bool{}
-	if now, err := visit(s.t.Context(), s.c, stream); err == nil {
-		sure(0, fetch(s.t.Context(), s.c, stream, 1, now.State.Last, func(e entry) error {
+	if now, err := getStreamWithRetry(s.t.Context(), s.c, stream); err == nil {
+		sure(0, fetchMessages(s.t.Context(), s.c, stream, 1, now.State.Last, func(e entry) error {
 			stored[string(e.content[e.HeaderSize:])] = true
 			return nil
 		}))
@@ -208,17 +208,17 @@ func TestRestoreAfterKill(t *testing.T) {
 				t.Errorf("B was saved with its fence: %+v", saved)
 			}
 			sure(0, killed.discardReplaced(ctx, "A"))
-			sure(killed.install(ctx, l.file.Streams[0], nil, func(string, int64) {}, func() {}))
+			sure(killed.uploadAndVerify(ctx, l.file.Streams[0], nil, func(string, int64) {}, func() {}))
 			if l.serves("A") || l.serves("B") {
 				t.Error("a fenced stream accepts messages")
 			}
 			if name == "fence lifted" {
-				s := sure(visit(ctx, l.c, "A"))
-				sure(0, s.update(ctx, l.c, fields{"subjects": []string{restoring.prefix() + "A", "A"}}))
+				s := sure(getStreamWithRetry(ctx, l.c, "A"))
+				sure(0, s.update(ctx, l.c, fields{"subjects": []string{stageRestoring.prefix() + "A", "A"}}))
 				sure(l.Publish(ctx, "A", nil))
 			}
 			rerun := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
-			rerun.began = rerun.began.Add(-abandonAfter)
+			rerun.began = rerun.began.Add(-uploadAbandonedAfter)
 			sure(0, rerun.survey(ctx, l.file.Streams))
 			sure(0, errors.Join(rerun.plan(ctx), rerun.run(ctx)))
 			if len(l.messages("A")) != want || !l.serves("A") || !reflect.DeepEqual(l.settings("B"), settings) {
@@ -231,8 +231,8 @@ func TestRestoreAfterKill(t *testing.T) {
 // TestDisposalHasNoRace lets a client lift the fence and publish right after the first check.
 func TestDisposalHasNoRace(t *testing.T) {
 	t.Parallel()
-	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{fencePrefix + "S"}})
-	err := disposal{client: s.c, name: "S", check: func(*site) (uint64, error) {
+	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{moveFencePrefix + "S"}})
+	err := disposal{client: s.c, name: "S", check: func(*streamDetails) (uint64, error) {
 		sure(s.UpdateStream(ctx, jetstream.StreamConfig{Name: "S"}))
 		sure(s.Publish(ctx, "S", nil))
 		return 0, nil
@@ -252,7 +252,7 @@ func TestDisposalOfEveryKindOfStream(t *testing.T) {
 	} {
 		c.Name = name
 		sure(s.CreateStream(ctx, c))
-		err := disposal{client: s.c, name: name, check: func(*site) (uint64, error) { return 0, nil }}.run(ctx)
+		err := disposal{client: s.c, name: name, check: func(*streamDetails) (uint64, error) { return 0, nil }}.run(ctx)
 		if err != nil || len(s.names()) != 1 {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -319,8 +319,8 @@ func TestRestoreLongestDescription(t *testing.T) {
 		l.deleteStreams()
 	}
 	killed := l.file.newRestoration(l.c, l.choice(), nil)
-	sure(killed.install(t.Context(), l.file.Streams[0], nil, func(string, int64) {}, func() {}))
-	if sure(describe(t.Context(), l.c, "A")).stage() != restoring || l.serves("A") {
+	sure(killed.uploadAndVerify(t.Context(), l.file.Streams[0], nil, func(string, int64) {}, func() {}))
+	if sure(describe(t.Context(), l.c, "A")).stage() != stageRestoring || l.serves("A") {
 		t.Error("a rerun would not recognize the fenced copy")
 	}
 }
@@ -374,8 +374,8 @@ func TestSealedOriginalIsReported(t *testing.T) {
 	sure(0, r.survey(ctx, l.file.Streams))
 	sure(0, r.saveReplaced(ctx))
 	defer r.saved.Close() //nolint:errcheck // only read
-	sure(l.Publish(ctx, replacing.prefix()+"A", nil))
-	sure(0, sure(visit(ctx, l.c, "A")).seal(ctx, l.c))
+	sure(l.Publish(ctx, stageReplacing.prefix()+"A", nil))
+	sure(0, sure(getStreamWithRetry(ctx, l.c, "A")).seal(ctx, l.c))
 	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()
 	if !strings.Contains(text, errLeftSealed.Error()) || strings.Contains(text, "may be deleted") ||
 		l.settings("A").Subjects[0] != "A" {

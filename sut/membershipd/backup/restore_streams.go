@@ -12,18 +12,27 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// restoreStreams uploads one stream at a time, and verifies and opens each stream while the next ones
-// are uploaded. After an error it begins no further stream.
+// This file takes each stream of a restore through these steps:
+//
+//	delete the stream that it replaces -> upload, fenced -> verify -> write the journal entry -> open
+//
+// Until it is opened, the uploaded copy is fenced against publishers (see fence.go), so a failed
+// attempt can delete it and start again. Once open, it is never deleted. See [restoration] for the
+// whole run.
+
+// restoreStreams uploads one stream at a time, and verifies and opens each stream while the next
+// ones are uploaded. After an error it starts no further stream.
 func (r *restoration) restoreStreams(ctx context.Context) error {
 	pass := r.beginPass(ctx, r.streams)
 	var g errgroup.Group
-	g.SetLimit(moveWidth)
+	g.SetLimit(maxParallel)
 	var failed atomic.Bool
 	var running []Stream
 	find := r.configFinder(ctx)
 	for i, s := range r.streams {
-		// A source would copy an origin twice if the origin had to be uploaded again. And nats-server may
-		// refuse the update that opens a stream, once a related stream exists.
+		// Streams that mirror or source one another must not overlap. A source would copy its
+		// origin twice if the origin had to be uploaded again. And nats-server may reject the
+		// update that opens a stream once a related stream exists.
 		if slices.ContainsFunc(running, func(o Stream) bool { return s.config.relatedTo(o.config, find) }) {
 			_ = g.Wait() // the last Wait returns the error again
 			running = nil
@@ -32,23 +41,24 @@ func (r *restoration) restoreStreams(ctx context.Context) error {
 			break
 		}
 		running = append(running, s)
-		turnOver := make(chan struct{})
-		endTurn := sync.OnceFunc(func() { close(turnOver) })
+		uploadDone := make(chan struct{})
+		signalUploadDone := sync.OnceFunc(func() { close(uploadDone) })
 		g.Go(func() error {
-			defer endTurn()
-			if err := r.restoreStream(ctx, s, r.streams[i+1:], pass, endTurn); err != nil {
+			defer signalUploadDone()
+			if err := r.restoreStream(ctx, s, r.streams[i+1:], pass, signalUploadDone); err != nil {
 				failed.Store(true)
 				return fmt.Errorf("stream %s: %w", s.Name, err)
 			}
 			return nil
 		})
-		<-turnOver
+		<-uploadDone
 	}
 	return g.Wait()
 }
 
-// configFinder returns a function that tells the settings that a stream has after the restore, or false if
-// the stream does not answer. It asks the cluster once per stream. A missing stream has empty settings.
+// configFinder returns a function that looks up the configuration that a stream will have after the
+// restore. The function reports false if the stream does not respond, and returns an empty
+// configuration if it does not exist. It asks the cluster at most once per stream.
 func (r *restoration) configFinder(ctx context.Context) func(name string) (config, bool) {
 	configs := map[string]*config{}
 	for _, s := range r.streams {
@@ -57,7 +67,7 @@ func (r *restoration) configFinder(ctx context.Context) func(name string) (confi
 	return func(name string) (config, bool) {
 		c, asked := configs[name]
 		if !asked {
-			if s, err := glimpse(ctx, r.c, name); err == nil {
+			if s, err := getStream(ctx, r.c, name); err == nil {
 				c = &s.config
 			} else if notFound(err) {
 				c = &config{}
@@ -71,7 +81,7 @@ func (r *restoration) configFinder(ctx context.Context) func(name string) (confi
 	}
 }
 
-// beginPass returns a Progress that is safe for concurrent use.
+// beginPass starts the "restoring" pass, and returns a Progress that is safe for concurrent use.
 func (r *restoration) beginPass(ctx context.Context, streams []Stream) Progress {
 	pass := beginPass(ctx, "restoring", sizeOf(streams), r.progress)
 	var mu sync.Mutex
@@ -82,23 +92,24 @@ func (r *restoration) beginPass(ctx context.Context, streams []Stream) Progress 
 	}
 }
 
-// restoreStream takes one stream of the backup from its upload to its opening.
-func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Stream, pass Progress,
-	uploaded func()) error {
+// restoreStream restores and opens s. later lists the streams that will be restored after s.
+// onUploaded is called after each successful upload.
+func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Stream, progress Progress,
+	onUploaded func()) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
 	if err := r.makeRoom(ctx, s, later); err != nil {
 		return err
 	}
-	created, err := r.install(ctx, s, slices.Concat(r.streams, r.earlier), pass, uploaded)
+	created, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.earlier), progress, onUploaded)
 	if err != nil {
 		return err
 	}
-	// The entry comes first, so that a kill leaves no open stream that the journal lacks. A backup on a
-	// read-only disk can be restored all the same.
+	// Write the entry before opening the stream, so that a kill cannot leave an open stream that
+	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
 	entry, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: created,
-		Command: r.choice.command()})
+		Command: r.choice.commandDigest()})
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil {
 		return fmt.Errorf("open it: %w", err)
 	}
@@ -112,8 +123,8 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	return nil
 }
 
-// makeRoom deletes the stream that s replaces. It also deletes the replaced streams that come later
-// but would hinder s, or would take messages out of s.
+// makeRoom deletes the stream that s replaces. It also deletes streams that are due to be replaced
+// later, if they could make nats-server reject s or would drain messages from s.
 func (r *restoration) makeRoom(ctx context.Context, s Stream, later []Stream) error {
 	for _, next := range slices.Concat(later, []Stream{s}) {
 		old, exists := r.existing[next.Name]
@@ -129,45 +140,50 @@ func (r *restoration) makeRoom(ctx context.Context, s Stream, later []Stream) er
 	return nil
 }
 
-// install uploads a stream with a fence, and verifies it. It returns the creation times that the stream's
-// leaders have reported. along are the streams that are restored with it.
-func (r *restoration) install(ctx context.Context, s Stream, along []Stream, pass Progress,
-	uploaded func()) ([]time.Time, error) {
-	s, c, err := r.prepare(ctx, s, along)
+// uploadAndVerify uploads s with a fence and verifies it, but does not open it. It returns the
+// creation times that the stream's leaders have reported. batch lists the streams that are restored
+// together with s.
+func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Stream, progress Progress,
+	onUploaded func()) ([]time.Time, error) {
+	s, contents, err := r.prepareUpload(ctx, s, batch)
 	if err != nil {
 		return nil, err
 	}
-	var copied *site
-	for attempt := 1; ; attempt++ { // a leader that fails too soon takes the messages along
-		if copied, err = r.upload(ctx, s, pass); err != nil {
+	var copied *streamDetails
+	// At first only the stream leader has the uploaded messages. If it fails before they are
+	// replicated, verification fails and we upload again.
+	for attempt := 1; ; attempt++ {
+		if copied, err = r.upload(ctx, s, progress); err != nil {
 			return nil, err
 		}
-		uploaded()
-		if _, err = c.verify(ctx, r.to, time.Now().Add(spreadSoon), func(int64) {}); err == nil {
+		onUploaded()
+		if _, err = contents.verify(ctx, r.to, time.Now().Add(minCatchUpDelay), func(int64) {}); err == nil {
 			break
 		}
 		if attempt == copyAttempts || ctx.Err() != nil {
 			return nil, err
 		}
 	}
-	now, err := visit(ctx, r.c, s.Name)
+	now, err := getStreamWithRetry(ctx, r.c, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	// A client may have replaced the stamp with its own settings. That is still the uploaded stream.
-	updated := !now.stamp.stage.ofRestore() && !now.Created.After(copied.Created)
-	if !updated && (!now.is(restoring) || now.stamp != copied.stamp) {
+	// A client's stream update may have removed the stamp. The creation time tells whether this is
+	// still the uploaded stream.
+	updated := !now.stamp.stage.isRestore() && !now.Created.After(copied.Created)
+	if !updated && (!now.is(stageRestoring) || now.stamp != copied.stamp) {
 		return nil, errors.New("another client has created a stream of this name in its place")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.notes = append(r.notes, c.notes...)
-	return append(c.created, copied.Created), nil
+	r.notes = append(r.notes, contents.notes...)
+	return append(contents.creationTimes, copied.Created), nil
 }
 
-// upload creates the fenced stream, in place of an earlier copy. An earlier copy that has taken new
-// messages stays instead, and is good enough if it passes the verification.
-func (r *restoration) upload(ctx context.Context, s Stream, pass Progress) (*site, error) {
+// upload creates the fenced stream, after deleting any earlier copy. If the earlier copy cannot be
+// deleted because it may have new messages, upload returns that copy instead, which is good enough
+// if it passes verification.
+func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (*streamDetails, error) {
 	discard := func() error { return r.discardCopy(ctx, s) }
 	if _, exists := r.copies.Load(s.Name); exists {
 		err := discard()
@@ -179,24 +195,25 @@ func (r *restoration) upload(ctx context.Context, s Stream, pass Progress) (*sit
 		}
 		r.copies.Delete(s.Name)
 	}
-	err := s.bringBack(ctx, r.c, discard, pass)
+	err := s.bringBack(ctx, r.c, discard, progress)
 	if !errors.As(err, new(notBegun)) {
 		r.copies.Store(s.Name, nil)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return visit(ctx, r.c, s.Name)
+	return getStreamWithRetry(ctx, r.c, s.Name)
 }
 
-// adopt returns the copy that could not be deleted, if it can still become the restored stream.
-// Otherwise it returns keptErr.
-func (r *restoration) adopt(ctx context.Context, s Stream, keptErr error) (*site, error) {
-	now, err := visit(ctx, r.c, s.Name)
+// adopt returns the earlier copy that could not be deleted, after resetting the limits that were
+// raised for its upload. It returns keptErr if the copy has lost its stamp or was sealed, and so
+// cannot become the restored stream.
+func (r *restoration) adopt(ctx context.Context, s Stream, keptErr error) (*streamDetails, error) {
+	now, err := getStreamWithRetry(ctx, r.c, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	if !now.is(restoring) || now.config.Sealed != s.config.Sealed {
+	if !now.is(stageRestoring) || now.config.Sealed != s.config.Sealed {
 		return nil, keptErr
 	}
 	return now, insistFor(ctx, silence, func() error { return s.lower(ctx, r.c) })

@@ -34,7 +34,7 @@ const (
 type saving struct {
 	*writer
 	c        *control.Client
-	from     peer // c, for snapshots
+	from     clusterClient // c, for snapshots
 	request  Request
 	progress Progress
 	saved    checked
@@ -183,7 +183,7 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, list
 		return err
 	}
 	defer snap.close()
-	if snap.meta.Config, err = withFence(snap.meta.Config, stamp{}); err != nil { // a restore may be replacing it
+	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, stamp{}); err != nil { // a restore may be replacing it
 		return err
 	}
 	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.tell(name, n) }) }
@@ -252,19 +252,19 @@ type facts struct {
 
 // askFacts must precede the snapshot, so that no source is ahead of the messages.
 func askFacts(ctx context.Context, c *control.Client, stream string) facts {
-	f := facts{map[string]int{}, caughtUp(ctx, c, stream, true)}
-	if s, err := glimpse(ctx, c, stream); err != nil || s.config.Retention == "limits" {
+	f := facts{map[string]int{}, caughtUpPositions(ctx, c, stream, true)}
+	if s, err := getStream(ctx, c, stream); err != nil || s.config.Retention == "limits" {
 		return f
 	}
 	var mu sync.Mutex
 	names, _ := consumerNames(ctx, c, stream) // the snapshot reports consumers that do not answer
 	askAll(ctx, names, func(ctx context.Context, name string) error {
-		var r reader
+		var r consumerInfo
 		err := call(ctx, c, "CONSUMER.INFO."+stream+"."+name, nil, &r)
 		if err == nil {
 			mu.Lock()
 			defer mu.Unlock()
-			f.Redelivered[name] = r.Redelivered
+			f.Redelivered[name] = r.NumRedelivered
 		}
 		return err
 	})

@@ -6,23 +6,28 @@ import (
 	"github.com/klauspost/compress/s2"
 )
 
+// This file splits a snapshot for a trial, which restores a backup into a temporary in-process
+// server to prove that it loads (see trial.go). Loading one slice at a time keeps the server's
+// memory use independent of the stream's size.
+
 const (
-	// sliceBytes is how much of a stream the server of a trial holds at once.
+	// sliceBytes is the approximate size of a slice, including indexBytes for each message.
 	sliceBytes = 16 << 20
-	// indexBytes is about what the server needs in memory for a message with a subject of its own.
+	// indexBytes estimates the server's memory overhead for a message with a unique subject.
 	indexBytes = 256
 )
 
-// slicer cuts a snapshot into snapshots of the same stream, as if the other messages were deleted.
-// Each entry is in exactly one of them, except that all begin with the state.
+// A slicer splits a snapshot into smaller snapshots of the same stream, each of which looks as if
+// the other messages had been deleted. Every slice starts with the state entry. Every other entry
+// is in exactly one slice, and the consumers are all in the first.
 type slicer struct {
 	in       *entryReader
-	subjects *tally
-	state    entry // for slices after the first, which has the consumers
-	ended    bool
+	subjects *subjectCounter
+	state    entry // the state entry for later slices, with a consumer count of 0
+	ended    bool  // the last slice has been written
 }
 
-// writeNext writes a slice for a trial, and returns the number of its messages.
+// writeNext writes the next slice, and returns the number of messages in it.
 func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 	err = writeEntries(w, func(add func(entry) error) error {
 		if s.state.isState() {
@@ -43,7 +48,7 @@ func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 				size += len(e.Name) + len(e.content) + indexBytes
 			}
 		}
-		return add(entry{})
+		return add(entry{}) // the end marker
 	}, s2.WriterUncompressed(), s2.WriterBlockSize(chunkSize))
 	return messages, err
 }

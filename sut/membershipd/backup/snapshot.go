@@ -54,18 +54,18 @@ type order struct {
 	within    time.Duration // for the answer
 }
 
-func openSnapshot(ctx context.Context, c peer, o order) (*snapshot, error) {
+func openSnapshot(ctx context.Context, c clusterClient, o order) (*snapshot, error) {
 	gauge(ctx, c, o)
 	return o.place(ctx, c)
 }
 
 // gauge measures the link to a distant server with the beginning of a large stream. A snapshot keeps its first window,
 // and the smallest one would leave a fast link idle for most of each round trip.
-func gauge(ctx context.Context, c peer, o order) {
-	if o.size <= leastWindow || c.link.window() >= o.window || !c.runs(sinceArchive) {
+func gauge(ctx context.Context, c clusterClient, o order) {
+	if o.size <= minWindow || c.link.window() >= o.window || !c.atLeast(sinceArchive) {
 		return // earlier releases refuse a snapshot until they have noticed the end of the last one
 	}
-	if rtt := roundTrip(ctx, c); rtt < distant || time.Duration(o.size/leastWindow)*rtt < worthGauging {
+	if rtt := roundTrip(ctx, c); rtt < distant || time.Duration(o.size/minWindow)*rtt < worthGauging {
 		return
 	}
 	o.consumers = false
@@ -81,7 +81,7 @@ func gauge(ctx context.Context, c peer, o order) {
 }
 
 // roundTrip returns 0 if the server does not answer.
-func roundTrip(ctx context.Context, c peer) time.Duration {
+func roundTrip(ctx context.Context, c clusterClient) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, glance)
 	defer cancel()
 	began := time.Now()
@@ -91,7 +91,7 @@ func roundTrip(ctx context.Context, c peer) time.Duration {
 	return time.Since(began)
 }
 
-func (o order) place(ctx context.Context, c peer) (*snapshot, error) {
+func (o order) place(ctx context.Context, c clusterClient) (*snapshot, error) {
 	window, release, err := c.link.reserve(ctx, o.size, o.window)
 	if err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func (s *snapshot) copy(ctx context.Context, out io.Writer, progress func(copied
 			}
 			return nil
 		}
-		s.link.arrived(len(msg.Data))
+		s.link.recordReceived(len(msg.Data))
 		if _, err := out.Write(msg.Data); err != nil {
 			return err
 		}
@@ -209,7 +209,7 @@ func end(ctx context.Context, c *control.Client, subject string) {
 
 func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
 	buf := make([]byte, min(chunkSize, c.Conn().MaxPayload()))
-	start, size := time.Now(), leastChunk
+	start, size := time.Now(), minChunkSize
 	for copied := int64(0); ; {
 		n, err := io.ReadAtLeast(data, buf[:min(size, len(buf))], 1)
 		if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a copy that is cut short
@@ -227,7 +227,7 @@ func upload(ctx context.Context, c *control.Client, subject string, data io.Read
 		if err != nil || n == 0 { // an empty chunk is the end
 			return err
 		}
-		copied, size = copied+int64(n), nextChunk(size, time.Since(sent))
+		copied, size = copied+int64(n), nextChunkSize(size, time.Since(sent))
 		progress(copied)
 	}
 }

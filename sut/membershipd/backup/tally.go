@@ -12,25 +12,29 @@ import (
 )
 
 const (
-	tallyMessages = 200_000 // in one file
-	tallyFiles    = 512     // open at once
+	messagesPerCounterFile = 200_000 // intended number of messages per file
+	maxCounterFiles        = 512     // all files are open at the same time
 )
 
-// tally checks max_msgs_per_subject for more subjects than fit into memory. It spreads their
-// hashes over files, and counts one file at a time.
-type tally struct {
+// A subjectCounter checks that a snapshot respects max_msgs_per_subject; otherwise a restore would
+// drop messages. A trial's server cannot check that, because it sees only one slice of the stream
+// at a time (see trial_slices.go).
+//
+// The subjects may not fit into memory. So the counter partitions their 128-bit hashes into
+// temporary files, and then counts one file at a time.
+type subjectCounter struct {
 	limit   int64
 	seeds   [2]maphash.Seed
 	files   []*os.File // none if the stream has no such limit
 	buffers []*bufio.Writer
 }
 
-func newTally(dir string, s Stream) (*tally, error) {
-	t := &tally{limit: s.config.MaxMsgsPer, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
+func newSubjectCounter(dir string, s Stream) (*subjectCounter, error) {
+	t := &subjectCounter{limit: s.config.MaxMsgsPer, seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}}
 	if t.limit <= 0 {
 		return t, nil
 	}
-	for range min(1+s.Messages/tallyMessages, tallyFiles) {
+	for range min(1+s.Messages/messagesPerCounterFile, maxCounterFiles) {
 		f, err := os.CreateTemp(dir, "subjects-")
 		if err != nil {
 			return nil, errors.Join(err, t.close())
@@ -41,15 +45,16 @@ func newTally(dir string, s Stream) (*tally, error) {
 	return t, nil
 }
 
-// add writes two hashes of the message's subject, and its sequence.
-func (t *tally) add(e entry) {
+// add records the message as a row of two subject hashes and its sequence.
+func (t *subjectCounter) add(e entry) {
 	if n := uint64(len(t.files)); n > 0 {
 		row := []uint64{maphash.String(t.seeds[0], e.Name), maphash.String(t.seeds[1], e.Name), e.Sequence}
-		_ = binary.Write(t.buffers[row[0]%n], binary.NativeEndian, row) // Flush has the error
+		_ = binary.Write(t.buffers[row[0]%n], binary.NativeEndian, row) // check gets the error from Flush
 	}
 }
 
-func (t *tally) check() error {
+// check fails if a subject has more messages than the limit.
+func (t *subjectCounter) check() error {
 	for i, f := range t.files {
 		if err := t.buffers[i].Flush(); err != nil {
 			return err
@@ -61,7 +66,7 @@ func (t *tally) check() error {
 	return nil
 }
 
-func (t *tally) count(rows io.Reader) error {
+func (t *subjectCounter) count(rows io.Reader) error {
 	counts := map[[2]uint64]int64{}
 	row := make([]uint64, 3) // two hashes and the sequence
 	for {
@@ -78,7 +83,7 @@ func (t *tally) count(rows io.Reader) error {
 	}
 }
 
-func (t *tally) close() (err error) {
+func (t *subjectCounter) close() (err error) {
 	for _, f := range t.files {
 		err = errors.Join(err, f.Close(), os.Remove(f.Name()))
 	}

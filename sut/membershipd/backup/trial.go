@@ -114,7 +114,7 @@ func (s Stream) try(ctx context.Context, t trial, progress Progress) (err error)
 	if err != nil {
 		return fmt.Errorf("read its settings: %w", err)
 	}
-	subjects, err := newTally(t.dir, s)
+	subjects, err := newSubjectCounter(t.dir, s)
 	if err != nil {
 		return err
 	}

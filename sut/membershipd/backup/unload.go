@@ -13,46 +13,64 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// prepare returns the stream as it must be uploaded, and the cargo with which to verify it.
-func (r *restoration) prepare(ctx context.Context, s Stream, along []Stream) (Stream, *cargo, error) {
-	c, err := s.cargo()
+// This file prepares a saved stream for its upload.
+//
+// Uploading the saved snapshot unchanged is not enough. It may not say which messages have
+// exhausted max_deliver, so a work queue or interest stream could drop them, and it does not
+// reliably say how far each source had been copied, so the stream could copy messages a second
+// time. A restore therefore first works out what the stream must contain (see [streamContents]),
+// and then rewrites consumer states and message headers during the upload. The backup file is not
+// modified.
+
+// prepareUpload returns s with the fenced configuration and the edits for its upload, and the
+// contents against which to verify the result. batch lists the streams that are restored together
+// with s.
+func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Stream) (Stream, *streamContents, error) {
+	contents, err := s.loadContents()
 	if err != nil {
 		return s, nil, err
 	}
-	if err := c.findFailed(ctx); err != nil {
+	if err := contents.findFailedJobs(ctx); err != nil {
 		return s, nil, err
 	}
-	if err := c.resume(ctx, resumption{at: r.c, reached: s.facts.Positions, along: along}); err != nil {
+	if err := contents.planSources(ctx, originContext{client: r.c, reached: s.facts.Positions, batch: batch}); err != nil {
 		return s, nil, err
 	}
-	s.meta.Config, err = c.withStarts(s.meta.Config)
+	s.meta.Config, err = contents.withStartSeqs(s.meta.Config)
 	if err != nil {
 		return s, nil, err
 	}
-	st := r.stamp(restoring)
-	st.uploaded = s.Last
-	s.meta.Config, err = withFence(s.meta.Config, st)
+	st := r.stamp(stageRestoring)
+	st.lastUploadedSeq = s.Last
+	s.meta.Config, err = withRestoreFence(s.meta.Config, st)
 	if err != nil {
 		return s, nil, err
 	}
 
-	s.largest += c.growth()
+	// Rewritten headers can make a message larger. s.largest must allow for that, because it
+	// determines how far max_msg_size is raised during the upload.
+	s.largest += contents.maxHeaderGrowth()
 	s.edit = func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
-			consumer := readerNamed(c.consumers, strings.TrimPrefix(e.Name, consumerEntry))
-			if e, err = consumer.entry(consumer.Raw); err != nil {
+			consumer := consumerNamed(contents.consumers, strings.TrimPrefix(e.Name, consumerEntry))
+			if e, err = consumer.snapshotEntry(consumer.RawConfig); err != nil {
 				return err
 			}
 		}
-		return add(c.adapt(e))
+		return add(contents.rewriteHeaders(e))
 	}
-	return s, c, nil
+	return s, contents, nil
 }
 
-func (s Stream) cargo() (*cargo, error) {
-	c := &cargo{config: s.config, state: s.state, packed: time.Now()}
-	c.stored = func(ctx context.Context, do func(entry) error) error { return readMessages(ctx, s.reader(), do) }
-	for in := newEntryReader(s.reader()); len(c.consumers) < s.allConsumers; {
+// loadContents reads the consumers from the saved snapshot of s. The messages are not kept in
+// memory; the result reads them from the backup on demand.
+func (s Stream) loadContents() (*streamContents, error) {
+	contents := &streamContents{config: s.config, state: s.state, collectedAt: time.Now()}
+	contents.forEachStored = func(ctx context.Context,
+		do func(entry) error) error {
+		return readMessages(ctx, s.reader(), do)
+	}
+	for in := newEntryReader(s.reader()); len(contents.consumers) < s.allConsumers; {
 		e, err := in.next()
 		if err != nil {
 			return nil, err
@@ -62,32 +80,36 @@ func (s Stream) cargo() (*cargo, error) {
 		}
 		var saved savedConsumer
 		var state server.ConsumerState
-		r := &reader{Name: strings.TrimPrefix(e.Name, consumerEntry), Redelivered: unknownCount}
+		c := &consumerInfo{Name: strings.TrimPrefix(e.Name, consumerEntry), NumRedelivered: unknownCount}
 		if err := json.Unmarshal(e.content, &saved); err != nil {
 			return nil, err
 		}
-		if err := errors.Join(json.Unmarshal(saved.Config, &r.config), json.Unmarshal(saved.State, &state)); err != nil {
+		if err := errors.Join(json.Unmarshal(saved.Config, &c.config), json.Unmarshal(saved.State, &state)); err != nil {
 			return nil, err
 		}
-		r.Raw = saved.Config
-		r.Delivered = state.Delivered
-		r.AckFloor = state.AckFloor
-		r.pending = slices.Sorted(maps.Keys(state.Pending))
-		r.listed = slices.Sorted(maps.Keys(state.Redelivered))
-		if n, known := s.facts.Redelivered[r.Name]; known {
-			r.Redelivered = n
+		c.RawConfig = saved.Config
+		c.Delivered = state.Delivered
+		c.AckFloor = state.AckFloor
+		c.pending = slices.Sorted(maps.Keys(state.Pending))
+		c.redeliveredSeqs = slices.Sorted(maps.Keys(state.Redelivered))
+		if n, known := s.facts.Redelivered[c.Name]; known {
+			c.NumRedelivered = n
 		}
-		if start := r.config.OptStartSeq; start > s.Last+1 && r.Delivered.Consumer == 0 { // a snapshot ends at s.Last
-			r.Delivered.Stream, r.AckFloor.Stream = start-1, start-1
+		// When nats-server takes a snapshot, it caps each consumer's position at the stream's last
+		// sequence. Undo that for a consumer that is still waiting for a later opt_start_seq, or it
+		// would deliver messages from before its start.
+		if start := c.config.OptStartSeq; start > s.Last+1 && c.Delivered.Consumer == 0 {
+			c.Delivered.Stream, c.AckFloor.Stream = start-1, start-1
 		}
-		r.anchor()
-		c.consumers = append(c.consumers, r)
+		c.pinStart()
+		contents.consumers = append(contents.consumers, c)
 	}
-	return c, nil
+	return contents, nil
 }
 
-// content writes the snapshot that nats-server gets.
-func (s Stream) content(w io.Writer) error {
+// writeSnapshot writes the snapshot to upload: the saved snapshot, with s.edit applied to each
+// entry if s.edit is set.
+func (s Stream) writeSnapshot(w io.Writer) error {
 	saved := func(w io.Writer) error {
 		_, err := io.CopyBuffer(w, s.reader(), make([]byte, chunkSize))
 		return err
