@@ -7,9 +7,9 @@
 // # Approach
 //
 // [Save] writes a JetStream snapshot of each stream and reads it back. [File.Restore] and [Move]
-// upload snapshots. That is hard because applications keep running, nodes can
-// fail, the command can be killed at any point, and JetStream has no transactions or conditional
-// deletes. Both operations therefore take each stream through the same steps:
+// upload snapshots. That is hard because applications keep running, nodes can fail, the command can
+// be killed at any point, and JetStream has no transactions or conditional deletes. Both operations
+// therefore take each stream through the same steps:
 //
 //	check in advance -> upload, fenced -> verify on another replica -> open
 //

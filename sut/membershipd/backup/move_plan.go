@@ -267,8 +267,8 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 	limit := r.To.Conn().MaxPayload()
 	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
 	c := t.source.config
-	if !targetLimitIsLower && !r.DryRun && (!c.evicts() ||
-		len(caughtUpPositions(ctx, r.From, c.Name, false)) == len(c.Sources)) {
+	if !targetLimitIsLower && !r.DryRun &&
+		(!c.evicts() || len(caughtUpPositions(ctx, r.From, c.Name, false)) == len(c.Sources)) {
 		return nil
 	}
 	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {

@@ -77,14 +77,18 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 
 // discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s.
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
-	return disposal{client: r.c, name: s.Name, mayBeFailedUpload: true,
-		fenceSubject: s.config.fenceSubject(stageRestoring),
+	return disposal{
+		client:            r.c,
+		name:              s.Name,
+		mayBeFailedUpload: true,
+		fenceSubject:      s.config.fenceSubject(stageRestoring),
 		check: func(now *streamDetails) (uint64, error) {
 			if !now.is(stageRestoring) || now.fenceLifted {
 				return 0, errFenceLifted
 			}
 			return now.stamp.lastUploadedSeq, nil // not s.Last: an earlier run may have used another backup
-		}}.run(ctx)
+		},
+	}.run(ctx)
 }
 
 // discardReplaced deletes a stream that --replace names, unless it has messages that r.saved lacks.

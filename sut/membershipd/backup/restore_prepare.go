@@ -66,8 +66,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 // memory; the result reads them from the backup on demand.
 func (s Stream) loadContents() (*streamContents, error) {
 	contents := &streamContents{config: s.config, state: s.state, collectedAt: time.Now()}
-	contents.forEachStored = func(ctx context.Context,
-		do func(entry) error) error {
+	contents.forEachStored = func(ctx context.Context, do func(entry) error) error {
 		return readMessages(ctx, s.reader(), do)
 	}
 	for in := newEntryReader(s.reader()); len(contents.consumers) < s.allConsumers; {

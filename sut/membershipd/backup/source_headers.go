@@ -25,10 +25,11 @@ import (
 // An uploaded stream knows only from these headers how far it has copied each origin. If it cannot
 // use them, it copies the origin again from the start. source_positions.go decides what they must
 // say.
+
 var sourceHeader = regexp.MustCompile(`\r\n` + server.JSStreamSource + `: ([^\r]+)`)
 
+// Numbers of leading header fields.
 const (
-	// Numbers of leading header fields.
 	fieldsInV29           = 2 // all that nats-server 2.9 wrote
 	fieldsWithSelection   = 4 // up to DESTINATION
 	fieldsWithoutIdentity = 5 // up to SUBJECT
