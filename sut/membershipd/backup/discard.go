@@ -36,14 +36,22 @@ var (
 // is gone.
 const uploadAbandonedAfter = stall + time.Second
 
+// An extent says which messages of a stream also exist elsewhere.
+type extent struct {
+	lastSeq uint64
+	// lastTime is the timestamp of the last message in the upload that created the stream. It is
+	// zero if it is unknown, or if the stream is not an uploaded copy.
+	lastTime time.Time
+}
+
 // A disposal deletes one fenced stream.
 type disposal struct {
 	client *control.Client
 	name   string
 	// check returns an error that wraps errKept unless its argument is the fenced stream that the
-	// caller means to delete. Otherwise it returns the sequence up to which the stream's messages
-	// also exist elsewhere.
-	check func(*streamDetails) (saved uint64, err error)
+	// caller means to delete. Otherwise it returns which of the stream's messages also exist
+	// elsewhere.
+	check func(*streamDetails) (extent, error)
 
 	// isOriginal is set if the stream is the user's own, rather than an uploaded copy. Such a
 	// stream is not sealed while it may still be draining an origin: a late message would leave it
@@ -79,14 +87,15 @@ func (d disposal) run(ctx context.Context) error {
 // sealAndDelete makes one attempt at the steps described at the top of this file. s is the stream
 // as it was just fetched.
 func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err error) {
-	saved, err := d.check(s)
+	elsewhere, err := d.check(s)
 	if err != nil {
 		return err
 	}
-	// An upload that was cut short ends before saved, so its next message would get a sequence that
-	// counts as saved.
-	saved = min(saved, s.State.Last)
 	drained, err := s.config.drainedOrigins(ctx, d.client)
+	if err != nil {
+		return err
+	}
+	saved, err := d.lastSavedSeq(ctx, s, elsewhere, drained)
 	if err != nil {
 		return err
 	}
@@ -134,6 +143,46 @@ func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err erro
 		return err
 	}
 	return deleteStream(ctx, d.client, d.name)
+}
+
+// lastSavedSeq returns the sequence up to which the messages of s also exist elsewhere.
+//
+// That is less than elsewhere.lastSeq if an upload broke off. nats-server activates the partial
+// stream, whose new messages get the sequences of the messages that never arrived. For example, if
+// 41 of 100 messages were uploaded, the first message drained from a work queue gets sequence 42.
+// Only its timestamp tells it from an uploaded message.
+func (d disposal) lastSavedSeq(ctx context.Context, s *streamDetails, elsewhere extent,
+	drained []origin) (uint64, error) {
+	last := min(elsewhere.lastSeq, s.State.Last)
+	isCopy := s.is(stageRestoring) || s.is(stageArriving)
+	if !isCopy || len(drained) == 0 {
+		return last, nil
+	}
+	// Neither time is enough by itself. A mirror keeps its origin's timestamps, so a new message
+	// can be older than the copy. And lastTime may be unknown, or come from a clock that is ahead.
+	uploadedUntil := s.Created
+	if !elsewhere.lastTime.IsZero() && elsewhere.lastTime.Before(uploadedUntil) {
+		uploadedUntil = elsewhere.lastTime
+	}
+	return lastSeqUntil(ctx, d.client, d.name, last, uploadedUntil)
+}
+
+// lastSeqUntil returns the sequence of the stream's last message that is not newer than until, but
+// at most last. It uses a binary search, because nats-server 2.10 cannot get a message by time.
+func lastSeqUntil(ctx context.Context, c *control.Client, stream string, last uint64, until time.Time) (uint64, error) {
+	for low := uint64(0); low < last; {
+		middle := low + (last-low+1)/2
+		m, err := getMessage(ctx, c, stream, fields{"seq": middle, "next_by_subj": ">"})
+		if err != nil {
+			return 0, err
+		}
+		if m.Sequence == 0 || m.Time.After(until) {
+			last = middle - 1
+		} else {
+			low = middle
+		}
+	}
+	return last, nil
 }
 
 // checkNoNewMessages fails if s has a message after sequence saved that would be lost with the

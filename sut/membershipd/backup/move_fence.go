@@ -206,7 +206,7 @@ func (r *moveRun) discard(ctx context.Context, t *transfer) error {
 	err := disposal{
 		client:            r.To,
 		name:              t.name(),
-		check:             func(s *streamDetails) (uint64, error) { return r.checkDiscard(t, s) },
+		check:             func(s *streamDetails) (extent, error) { return r.checkDiscard(t, s) },
 		mayBeFailedUpload: t.uploaded || killedUpload,
 		fenceSubject:      t.source.config.fenceSubject(stageArriving),
 	}.run(ctx)
@@ -220,19 +220,19 @@ func (r *moveRun) discard(ctx context.Context, t *transfer) error {
 }
 
 // checkDiscard is the check function of the [disposal] of s, the stream at the target.
-func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (saved uint64, _ error) {
+func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (extent, error) {
 	ours := r.owns(s, t.target) || s.stamp.runID == t.killedRunID
 	switch {
 	case s.is(stageLeft) && (!r.Replace || !ours || t.target == nil):
-		return 0, errNotOurs
+		return extent{}, errNotOurs
 	case s.fenceLifted, s.is(stageServing) && t.uploaded:
-		return 0, errTargetFenceLifted
+		return extent{}, errTargetFenceLifted
 	case s.is(stageLeft):
-		return t.target.State.Last, nil // checkReplaced has compared this message with the source
+		return extent{lastSeq: t.target.State.Last}, nil // checkReplaced has compared this message with the source
 	case !s.is(stageArriving) || !ours:
-		return 0, errNotOurs
-	case t.spool != nil:
-		return max(t.spool.state.Last, t.source.State.Last), nil
+		return extent{}, errNotOurs
+	case t.spool != nil && t.spool.state.Last > t.source.State.Last:
+		return extent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
 	}
-	return t.source.State.Last, nil
+	return extent{lastSeq: t.source.State.Last, lastTime: t.source.State.LastTime}, nil
 }

@@ -82,11 +82,14 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 		name:              s.Name,
 		mayBeFailedUpload: true,
 		fenceSubject:      s.config.fenceSubject(stageRestoring),
-		check: func(now *streamDetails) (uint64, error) {
+		check: func(now *streamDetails) (extent, error) {
 			if !now.is(stageRestoring) || now.fenceLifted {
-				return 0, errFenceLifted
+				return extent{}, errFenceLifted
 			}
-			return now.stamp.lastUploadedSeq, nil // not s.Last: an earlier run may have used another backup
+			if uploaded := now.stamp.lastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
+				return extent{lastSeq: uploaded}, nil
+			}
+			return extent{lastSeq: s.Last, lastTime: s.state.LastTime}, nil
 		},
 	}.run(ctx)
 }
@@ -96,12 +99,12 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 // to put it back.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
-	return disposal{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (uint64, error) {
+	return disposal{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (extent, error) {
 		fenced := now.is(stageReplacing) && now.stamp.runID == r.id && !now.fenceLifted
 		if len(now.config.Subjects) > 0 && !fenced {
-			return 0, errFenceLifted
+			return extent{}, errFenceLifted
 		}
 		r.displaced.Store(name, nil)
-		return saved.Last, nil
+		return extent{lastSeq: saved.Last}, nil
 	}}.run(ctx)
 }

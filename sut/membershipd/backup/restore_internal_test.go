@@ -232,10 +232,10 @@ func TestRestoreAfterKill(t *testing.T) {
 func TestDisposalHasNoRace(t *testing.T) {
 	t.Parallel()
 	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{moveFencePrefix + "S"}})
-	err := disposal{client: s.c, name: "S", check: func(*streamDetails) (uint64, error) {
+	err := disposal{client: s.c, name: "S", check: func(*streamDetails) (extent, error) {
 		sure(s.UpdateStream(ctx, jetstream.StreamConfig{Name: "S"}))
 		sure(s.Publish(ctx, "S", nil))
-		return 0, nil
+		return extent{}, nil
 	}}.run(ctx)
 	if !errors.Is(err, errKept) || len(s.messages("S")) != 1 {
 		t.Errorf("got %v", err)
@@ -252,7 +252,8 @@ func TestDisposalOfEveryKindOfStream(t *testing.T) {
 	} {
 		c.Name = name
 		sure(s.CreateStream(ctx, c))
-		err := disposal{client: s.c, name: name, check: func(*streamDetails) (uint64, error) { return 0, nil }}.run(ctx)
+		check := func(*streamDetails) (extent, error) { return extent{}, nil }
+		err := disposal{client: s.c, name: name, check: check}.run(ctx)
 		if err != nil || len(s.names()) != 1 {
 			t.Errorf("%s: %v", name, err)
 		}
