@@ -38,7 +38,7 @@ type config struct {
 type origin struct {
 	Name     string                       `json:"name"`
 	Filter   string                       `json:"filter_subject"`
-	External *struct{}                    `json:"external"`
+	External *server.ExternalStream       `json:"external"`
 	Consumer *server.StreamConsumerSource `json:"consumer"`
 	Start    uint64                       `json:"opt_start_seq"`
 
@@ -56,13 +56,18 @@ type state struct {
 	LastTime  time.Time `json:"last_ts,omitzero"`
 }
 
-// origins returns the streams of this cluster that the stream copies.
-func (c config) origins() []origin {
+func (o origin) isExternal() bool { return o.External != nil }
+
+// origins returns the streams of this account and domain that the stream copies.
+func (c config) origins() []origin { return slices.DeleteFunc(c.allOrigins(), origin.isExternal) }
+
+// allOrigins is like origins, but includes the streams of other accounts and domains.
+func (c config) allOrigins() []origin {
 	all := slices.Clone(c.Sources)
 	if c.Mirror != nil {
 		all = append(all, *c.Mirror)
 	}
-	return slices.DeleteFunc(all, func(o origin) bool { return o.External != nil })
+	return all
 }
 
 // stricterThan reports whether the stream copies the other one, but takes only smaller messages.

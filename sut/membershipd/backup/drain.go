@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,19 +26,25 @@ import (
 // origin through which it reads. nats-server keeps the pause when the stream reconnects to its
 // consumer. Removing the sources from the configuration would not do: that deletes the consumers,
 // and a mirror cannot be given its origin back.
+//
+// The feed on an origin in another account or domain is not paused. A stream with such an origin is
+// only checked for new messages, like a stream whose feed the client has no permission to pause.
 
 // drainPauseUntil is the pause_until with which feeds are paused. The distinctive date tells this
 // pause from a user's or a move's.
 var drainPauseUntil = movePauseUntil.Add(time.Hour)
 
-// drainedOrigins returns the origins in the same account that the stream drains. An origin that is
-// fenced by a move, or was just uploaded by a restore, does not count: another cluster or the
-// backup also has its messages.
+// drainedOrigins returns the origins that the stream drains, or may drain. An origin that is fenced
+// by a move, or was just uploaded by a restore, does not count: another cluster or the backup also
+// has its messages.
 func (c config) drainedOrigins(ctx context.Context, client *control.Client) (drained []origin, _ error) {
-	for _, o := range c.origins() {
-		originStream, err := getStream(ctx, client, o.Name)
+	for _, o := range c.allOrigins() {
+		originStream, err := o.getStreamAnywhere(ctx, client)
 		switch {
 		case notFound(err):
+		case err != nil && o.isExternal():
+			// An account need not export its stream info to be sourced, so assume the worst.
+			drained = append(drained, o)
 		case err != nil:
 			return nil, fmt.Errorf("look at its origin %s: %w", o.Name, err)
 		case originStream.config.Retention != "limits" && (originStream.is(stageServing) || originStream.is(stageReplacing)):
@@ -45,6 +52,21 @@ func (c config) drainedOrigins(ctx context.Context, client *control.Client) (dra
 		}
 	}
 	return drained, nil
+}
+
+// getStreamAnywhere fetches the origin stream. It reaches another account or domain through the
+// origin's API prefix.
+func (o origin) getStreamAnywhere(ctx context.Context, c *control.Client) (*streamDetails, error) {
+	if !o.isExternal() {
+		return getStream(ctx, c, o.Name)
+	}
+	ctx, cancel := context.WithTimeout(ctx, glance)
+	defer cancel()
+	s := &streamDetails{}
+	if err := send(ctx, c, strings.TrimSuffix(o.External.ApiPrefix, ".")+".STREAM.INFO."+o.Name, nil, s); err != nil {
+		return nil, err
+	}
+	return s, s.parse()
 }
 
 // drainedFrom returns the name of the drained origin from which the stream copied e, or "" if there
@@ -103,24 +125,25 @@ func findConsumers(ctx context.Context, c *control.Client, stream string,
 }
 
 // pauseDraining pauses the stream's feeds on the drained origins, and reports whether draining has
-// certainly stopped. It cannot stop a feed that does not exist yet, or that the client has no
-// permission to pause.
+// certainly stopped. It cannot stop a feed that does not exist yet, that is in another account or
+// domain, or that the client has no permission to pause.
 func (c config) pauseDraining(ctx context.Context, client *control.Client, drained []origin) (stopped bool) {
 	if c.Sealed {
 		return true
 	}
 	// A canceled request could still take effect, after the cleanup has looked for pauses to undo.
 	ctx = context.WithoutCancel(ctx)
+	local := slices.DeleteFunc(slices.Clone(drained), origin.isExternal)
 	for began := time.Now(); ; await.Sleep(ctx, settlePoll) {
 		stopped = true
 		refused := false
-		for _, o := range drained {
+		for _, o := range local {
 			idle, err := o.pauseFeeds(ctx, client, c.Name)
 			stopped = stopped && idle
 			refused = refused || denied(err)
 		}
 		if stopped || refused || time.Since(began) > glance {
-			return stopped
+			return stopped && len(local) == len(drained)
 		}
 	}
 }
@@ -148,6 +171,9 @@ func (o origin) pauseFeeds(ctx context.Context, c *control.Client, stream string
 // resumeDraining undoes [config.pauseDraining], even if a run that was killed called it.
 func (c config) resumeDraining(ctx context.Context, client *control.Client, drained []origin) error {
 	for _, o := range drained {
+		if o.isExternal() {
+			continue
+		}
 		if err := resumeFeeds(ctx, client, o.Name, o.feedMatcher(c.Name)); err != nil {
 			return err
 		}

@@ -187,3 +187,57 @@ func TestRestoreResumesSavedPause(t *testing.T) {
 		t.Error("a consumer of Q stays paused")
 	}
 }
+
+// externalOrigin is the configuration of a server on which the account of the user u can source the
+// streams of the user o. apis are the JetStream API subjects that the account of o exports.
+func externalOrigin(apis string) string {
+	return fmt.Sprintf(`accounts {
+		O {jetstream: on, users: [{user: o, password: p}], exports: [
+			{service: "$JS.API.%[1]s"}, {service: "$JS.FC.>"}, {stream: "deliver.>"}]}
+		U {jetstream: on, users: [{user: u, password: p}], imports: [
+			{service: {account: O, subject: "$JS.API.%[1]s"}, to: "other.API.%[1]s"},
+			{service: {account: O, subject: "$JS.FC.>"}}, {stream: {account: O, subject: "deliver.>"}}]}}`, apis)
+}
+
+// TestReplaceWithExternalOrigin publishes to an origin in another account after the stream that
+// sources it has been saved.
+func TestReplaceWithExternalOrigin(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		retention jetstream.RetentionPolicy
+		apis      string
+		kept      bool
+	}{
+		"work queue":        {jetstream.WorkQueuePolicy, ">", true},
+		"hidden work queue": {jetstream.WorkQueuePolicy, "CONSUMER.>", true},
+		"limits":            {jetstream.LimitsPolicy, ">", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx := t.Context()
+			var other plainServer
+			l := newLab(t, externalOrigin(c.apis), func(s plainServer) {
+				other = s.login("o")
+				sure(other.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Retention: c.retention}))
+				sure(other.Publish(ctx, "Q", nil))
+				sure(s.CreateStream(ctx, jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{
+					{Name: "Q", External: &jetstream.ExternalStream{APIPrefix: "other.API", DeliverPrefix: "deliver"}}}}))
+				s.reaches("A", 1)
+			})
+			r := l.file.newRestoration(l.c, l.replaceA(), nil)
+			sure(0, r.survey(ctx, l.file.Streams))
+			sure(0, r.pauseReplaced(ctx))
+			sure(0, r.saveReplaced(ctx))
+			defer r.saved.Close() //nolint:errcheck // only read
+			sure(other.Publish(ctx, "Q", []byte("new")))
+			l.reaches("A", 2)
+			if c.kept {
+				servertest.Until(t, "Q is empty", func() bool { return len(other.messages("Q")) == 0 })
+			}
+			err := r.discardReplaced(ctx, "A")
+			if kept := l.lost("A", []string{"new"}) == 0; kept != c.kept || errors.Is(err, errKept) != c.kept {
+				t.Errorf("A was kept: %t, want %t: %v", kept, c.kept, err)
+			}
+		})
+	}
+}

@@ -24,8 +24,9 @@ import (
 // plainServer is one nats-server in this process.
 type plainServer struct {
 	jetstream.JetStream
-	t *testing.T
-	c *control.Client
+	t   *testing.T
+	c   *control.Client
+	srv nats.InProcessConnProvider
 }
 
 func sure[T any](v T, err error) T {
@@ -38,12 +39,17 @@ func sure[T any](v T, err error) T {
 func startPlain(t *testing.T, config string, streams ...jetstream.StreamConfig) plainServer {
 	o := servertest.Standalone(t.TempDir())
 	srv := servertest.Start(t, sure(o, o.ProcessConfigString("debug: false\n"+config)))
-	nc := servertest.Connect(t, srv, nats.UserInfo("u", "p"))
-	s := plainServer{servertest.JetStream(t, nc), t, control.Adopt(nc)}
+	s := plainServer{t: t, srv: srv}.login("u")
 	for _, c := range streams {
 		sure(s.CreateStream(t.Context(), c))
 	}
 	return s
+}
+
+// login returns a new connection to the server.
+func (s plainServer) login(user string) plainServer {
+	nc := servertest.Connect(s.t, s.srv, nats.UserInfo(user, "p"))
+	return plainServer{servertest.JetStream(s.t, nc), s.t, control.Adopt(nc), s.srv}
 }
 
 // work publishes six messages, and leaves the second of three deliveries unacknowledged.
