@@ -93,7 +93,9 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 				"after --ack-wait", t.name(), c.Name, copied.NumAckPending-c.NumAckPending))
 		}
 	}
-	if r.copiesInterestStream(t) && (s.State.Last > t.spool.state.Last || s.lags()) {
+	grew := s.State.Last > t.spool.state.Last
+	behind := grew || s.lags()
+	if grew && r.precedesDrainedOrigin(t) || behind && r.copiesInterestStream(t) {
 		return errors.New("it is still copying its origin")
 	}
 	// A mirror catches up by itself at the target. Other streams do the same for the messages that
@@ -115,6 +117,15 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 func (r *moveRun) copiesInterestStream(t *transfer) bool {
 	return slices.ContainsFunc(r.toCopy, func(o *transfer) bool {
 		return o.source.config.Retention == "interest" && t.source.config.copies(o.source.config)
+	})
+}
+
+// precedesDrainedOrigin reports whether the stream is copied before an origin that it drains, as
+// happens if two streams source each other. A message that the stream takes from the origin between
+// the two copies is in neither of them. In the usual order, the origin's copy still has the message.
+func (r *moveRun) precedesDrainedOrigin(t *transfer) bool {
+	return slices.ContainsFunc(r.toCopy[slices.Index(r.toCopy, t)+1:], func(o *transfer) bool {
+		return o.source.config.Retention != "limits" && t.source.config.copies(o.source.config)
 	})
 }
 

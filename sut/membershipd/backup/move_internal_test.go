@@ -302,3 +302,29 @@ func TestSnapshotOfFiles(t *testing.T) {
 		t.Errorf("%s, %+v", text, c)
 	}
 }
+
+// TestMoveOfLaggingSource lets S drain the work queue Q after S has been copied, but before Q has.
+// That order arises because the two streams source each other.
+func TestMoveOfLaggingSource(t *testing.T) {
+	t.Parallel()
+	ctx, b, a := t.Context(), startPlain(t, ""), startPlain(t, "",
+		jetstream.StreamConfig{Name: "Q", Subjects: []string{"Q"}, Retention: jetstream.WorkQueuePolicy,
+			Sources: []*jetstream.StreamSource{{Name: "S", FilterSubject: "S"}}},
+		jetstream.StreamConfig{Name: "S", Subjects: []string{"S"},
+			Sources: []*jetstream.StreamSource{{Name: "Q", FilterSubject: "Q"}}})
+	s, queue := sure(getStreamWithRetry(ctx, a.c, "S")).config, []origin{{Name: "Q"}}
+	servertest.Until(t, "S is paused", func() bool { return s.pauseDraining(ctx, a.c, queue) })
+	sure(a.Publish(ctx, "Q", []byte("job")))
+	catchUp := sync.OnceFunc(func() {
+		sure(0, s.resumeDraining(ctx, a.c, queue))
+		servertest.Until(t, "Q is empty", func() bool { return len(a.messages("Q")) == 0 })
+	})
+	sure(Move{From: a.c, To: b.c, Step: func(stream, what string) {
+		if stream == "S" && what == "verified" {
+			catchUp()
+		}
+	}}.Run(ctx))
+	if b.lost("Q", []string{"job"}) > 0 && b.lost("S", []string{"job"}) > 0 {
+		t.Error("the message is in neither stream at the target")
+	}
+}
