@@ -239,7 +239,7 @@ func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (extent, error) {
 	case s.fenceLifted, s.is(stageServing) && t.uploaded:
 		return extent{}, errTargetFenceLifted
 	case s.is(stageLeft):
-		return extent{lastSeq: t.target.State.Last}, nil // checkReplaced has compared this message with the source
+		return extent{lastSeq: t.target.State.Last}, nil // checkReplaced has checked these messages
 	case !s.is(stageArriving) || !ours:
 		return extent{}, errNotOurs
 	case t.spool != nil && t.spool.state.Last > t.source.State.Last:

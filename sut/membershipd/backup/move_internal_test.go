@@ -328,3 +328,87 @@ func TestMoveOfLaggingSource(t *testing.T) {
 		t.Error("the message is in neither stream at the target")
 	}
 }
+
+// TestMoveBackKeepsNewMessages adds a message to the stream S that a move has left behind, and then
+// moves S back with Replace.
+func TestMoveBackKeepsNewMessages(t *testing.T) {
+	t.Parallel()
+	const fenced = moveFencePrefix + "S"
+	publish := func(s plainServer, subject, payload string) uint64 {
+		return sure(s.Publish(s.t.Context(), subject, []byte(payload))).Sequence
+	}
+	deleteMsg := func(s plainServer, seq uint64) {
+		sure(0, sure(s.Stream(s.t.Context(), "S")).DeleteMsg(s.t.Context(), seq))
+	}
+	// sourceFrom creates the origin O anew, and waits until S has copied a message from it.
+	sourceFrom := func(s plainServer, retention jetstream.RetentionPolicy, payload string) {
+		ctx, settings := s.t.Context(), s.settings("S")
+		sure(s.CreateStream(ctx, jetstream.StreamConfig{Name: "O", Retention: retention}))
+		publish(s, "O", payload)
+		settings.Sources = []*jetstream.StreamSource{{Name: "O"}}
+		sure(s.UpdateStream(ctx, settings))
+		servertest.Until(s.t, "S copies O", func() bool { return s.lost("S", []string{payload}) == 0 })
+	}
+	for name, c := range map[string]struct {
+		change func(left, moved plainServer)
+		kept   bool
+	}{
+		"before a deleted message": {kept: true, change: func(left, _ plainServer) {
+			publish(left, fenced, "new")
+			for range 2 * together {
+				deleteMsg(left, publish(left, fenced, ""))
+			}
+		}},
+		"before a sourced message": {kept: true, change: func(left, _ plainServer) {
+			publish(left, fenced, "new")
+			sourceFrom(left, jetstream.LimitsPolicy, "sourced")
+		}},
+		"before a sequence that the source has removed": {kept: true, change: func(left, moved plainServer) {
+			publish(left, fenced, "new")
+			publish(left, fenced, "")
+			publish(moved, "S", "")
+			deleteMsg(moved, publish(moved, "S", ""))
+		}},
+		"from a work queue": {kept: true, change: func(left, _ plainServer) {
+			sourceFrom(left, jetstream.WorkQueuePolicy, "new")
+		}},
+		"from an origin that keeps it": {change: func(left, _ plainServer) {
+			sourceFrom(left, jetstream.LimitsPolicy, "new")
+		}},
+		"none, but the source has removed the old ones": {change: func(_, moved plainServer) {
+			sure(0, sure(moved.Stream(moved.t.Context(), "S")).Purge(moved.t.Context()))
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startPlain(t, "")
+			a.work("S")
+			sure(Move{From: a.c, To: b.c}.Run(t.Context()))
+			c.change(a, b)
+			_, err := Move{From: b.c, To: a.c, Replace: true}.Run(t.Context())
+			if c.kept && (!errors.Is(err, errKept) || a.lost("S", []string{"new"}) > 0) {
+				t.Errorf("the only copy of a message was not kept: %v", err)
+			}
+			if !c.kept && err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestMoveBackKeepsMessageUnderRemovedSequence has nothing but timestamps to tell that a message is
+// new, because the source has removed its own message with that sequence.
+func TestMoveBackKeepsMessageUnderRemovedSequence(t *testing.T) {
+	t.Parallel()
+	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startPlain(t, "")
+	sure(Move{From: a.c, To: b.c}.Run(ctx))
+	sure(a.Publish(ctx, moveFencePrefix+"S", nil))
+	sure(b.Publish(ctx, "S", nil))
+	sure(0, sure(b.Stream(ctx, "S")).Purge(ctx))
+	r := Move{From: b.c, To: a.c, Replace: true}.newRun()
+	s := sure(r.survey(ctx))[0]
+	s.source.Created = s.source.Created.Add(-clockSlack) // as if the publish had come that much later
+	if err := r.checkReplaced(ctx, s); !errors.Is(err, errKept) {
+		t.Errorf("got %v", err)
+	}
+}

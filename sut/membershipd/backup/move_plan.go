@@ -238,24 +238,6 @@ func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkReplaced fails if the stream that Replace would delete ends with a message that the source
-// never had. A client must then have lifted the fence and published to that stream.
-func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
-	if !t.target.is(stageLeft) || t.target.config.Mirror != nil {
-		return nil
-	}
-	last := t.target.State.Last
-	return fetchMessages(ctx, r.To, t.name(), last, last, func(e entry) error {
-		m, err := getMessage(ctx, r.From, t.name(), fields{"seq": last})
-		beyondSource := last > t.source.State.Last
-		differsAtSource := m.Sequence > 0 && m.Time.UnixNano() != e.Timestamp
-		if !e.serverGenerated() && (beyondSource || differsAtSource) {
-			return errTargetFenceLifted
-		}
-		return err
-	})
-}
-
 // checkContent checks that the target can restore the stream's messages. That requires reading the
 // stream, which it does only in a dry run, if the target has a lower max_payload, or if the stream
 // evicts messages and the position of one of its sources is unknown.
