@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -84,5 +85,27 @@ func TestRerunAfterPartialUpload(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// TestMoveAfterPartialUpload kills a move whose upload has created the stream, but delivered no
+// message. The copy then drains a work queue at the target.
+func TestMoveAfterPartialUpload(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	a := startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{"S"},
+		Sources: []*jetstream.StreamSource{{Name: "Q"}}})
+	b := startPlain(t, "", jetstream.StreamConfig{Name: "Q", Retention: jetstream.WorkQueuePolicy})
+	a.work("S")
+	move := Move{From: a.c, To: b.c}
+	killed := move.newRun()
+	killed.dir = t.TempDir()
+	sure(0, killed.plan(ctx))
+	sure(0, killed.fence(ctx, killed.toCopy[0]))
+	sure(0, call(ctx, b.c, "STREAM.CREATE.S", sure(killed.streamConfig(killed.toCopy[0])), nil))
+	sure(b.Publish(ctx, "Q", []byte("new")))
+	b.reaches("S", 1)
+	if _, err := move.Run(ctx); !errors.Is(err, errKept) || b.lost("S", []string{"new"}) > 0 {
+		t.Errorf("the rerun has not kept the only copy of a message: %v", err)
 	}
 }
