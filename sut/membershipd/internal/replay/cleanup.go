@@ -12,69 +12,78 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
+// This file frees the disk space of tombstones that are no longer needed. [seam.Cleanup] rewrites the blocks;
+// the code here decides when that is safe.
+//
+// At startup, a message that the Raft snapshot lists and the store lacks counts as lost unless it has a
+// tombstone. So a cleanup is planned first, and carried out only once the replica's snapshot includes all
+// removals up to the plan.
+
 const (
-	cleanEvery      = 2 * time.Second
-	cleanAfterError = time.Minute
+	cleanupInterval   = 2 * time.Second
+	cleanupRetryDelay = time.Minute
 )
 
 // A cleaner decides when a store drops the tombstones that it no longer needs. Only [Keeper.clean] uses it.
 type cleaner struct {
 	*seam.Cleanup
 
-	seen, tried progress // at the last call, and at the last attempt on a resting replica
-	failed      time.Time
+	previous, lastIdleAttempt progress // at the previous call, and at the last attempt on an idle replica
+	failedAt                  time.Time
 }
 
-// progress changes with each write, removal and Raft snapshot of a replica.
+// progress is compared between ticks to detect an idle replica. It changes with every write, removal and Raft
+// snapshot.
 type progress struct {
 	seam.Extent
 
-	logged, applied, entries uint64
+	lastIndex, appliedIndex, logEntries uint64
 }
 
-func progressOf(end *seam.Appender, node server.RaftNode) progress {
-	p := progress{Extent: end.Extent()}
+func progressOf(appender *seam.Appender, node server.RaftNode) progress {
+	p := progress{Extent: appender.Extent()}
 	if node != nil {
-		p.logged, _, p.applied = node.Progress()
-		p.entries, _ = node.Size()
+		p.lastIndex, _, p.appliedIndex = node.Progress()
+		p.logEntries, _ = node.Size()
 	}
 	return p
 }
 
 // CleanStores frees the disk space of removed messages, one store at a time, until ctx ends.
 func (k *Keeper) CleanStores(ctx context.Context) {
-	for tick.Wait(ctx, cleanEvery) {
+	for tick.Wait(ctx, cleanupInterval) {
 		k.mu.Lock()
-		all := maps.Clone(k.followed)
+		replicas := maps.Clone(k.replicas)
 		k.mu.Unlock()
-		for m, f := range all {
+		for m, replica := range replicas {
 			if ctx.Err() != nil {
 				return
 			}
-			if err := k.clean(ctx, m, f); err != nil && !m.Closed() {
-				f.cleaner = cleaner{failed: time.Now()}
+			if err := k.clean(ctx, m, replica); err != nil && !m.Closed() {
+				replica.cleaner = cleaner{failedAt: time.Now()}
 				k.Log.Warn("cannot free the disk space of removed messages; retry", "stream", m.Config().Name, "error", err)
 			}
 		}
 	}
 }
 
-// clean carries out a plan at once if the replica rests, and else in a later call.
-func (k *Keeper) clean(ctx context.Context, m seam.Machine, f *followed) error {
-	c := &f.cleaner
-	if !f.files.records() || time.Since(c.failed) < cleanAfterError {
+// clean advances the cleanup of one replica. For an idle replica it makes a plan, takes a snapshot if
+// necessary, and carries the plan out. For a busy replica it makes a plan, and a later call carries it out.
+func (k *Keeper) clean(ctx context.Context, m seam.Machine, replica *trackedReplica) error {
+	c := &replica.cleaner
+	if !replica.recorder.enabled() || time.Since(c.failedAt) < cleanupRetryDelay {
 		return nil
 	}
 	if c.Cleanup == nil {
-		c.Cleanup = f.files.end.Cleanup()
+		c.Cleanup = replica.recorder.appender.Cleanup()
 	}
-	now := progressOf(f.files.end, m.Group())
-	rests := now == c.seen && now.applied == now.logged
-	switch c.seen = now; {
-	case now == c.tried:
+	current := progressOf(replica.recorder.appender, m.Group())
+	idle := current == c.previous && current.appliedIndex == current.lastIndex
+	switch c.previous = current; {
+	case current == c.lastIdleAttempt:
 		return nil
-	case rests:
-		c.tried = now
+	case idle:
+		c.lastIdleAttempt = current
 		c.Plan()
 	case !c.Pending():
 		c.Plan()
@@ -83,7 +92,7 @@ func (k *Keeper) clean(ctx context.Context, m seam.Machine, f *followed) error {
 	if !c.Pending() {
 		return nil
 	}
-	if rests && !snapshotCovers(m, c.Began) { // a busy replica waits for the server's next snapshot
+	if idle && !snapshotCovers(m, c.Began) { // a busy replica waits for the server's next snapshot
 		if err := k.Checkpoint(m); err != nil {
 			return err
 		}
@@ -91,12 +100,12 @@ func (k *Keeper) clean(ctx context.Context, m seam.Machine, f *followed) error {
 	if !snapshotCovers(m, c.Began) {
 		return nil
 	}
-	return c.run(ctx, f.files)
+	return c.run(ctx, replica.recorder)
 }
 
-// run leaves the store to its clients for at least half of the time.
-func (c *cleaner) run(ctx context.Context, files *recorder) error {
-	err := files.flushEnds()
+// run carries out the plan. Each step blocks writes, so run sleeps after a step for as long as the step took.
+func (c *cleaner) run(ctx context.Context, rec *recorder) error {
+	err := rec.flushBounds()
 	for err == nil && c.Pending() && ctx.Err() == nil {
 		began := time.Now()
 		err = c.Step()
@@ -105,9 +114,9 @@ func (c *cleaner) run(ctx context.Context, files *recorder) error {
 	return err
 }
 
-// snapshotCovers reports whether a replica's Raft snapshot has all removals up to a state of its store. A start needs
-// the tombstones of the others to tell them from losses: see [tail.missing].
-func snapshotCovers(m seam.Machine, then seam.Extent) bool {
+// snapshotCovers reports whether a replica's Raft snapshot includes all removals up to the given extent of its
+// store. Startup needs the tombstones of later removals to tell them from losses; see [tail.missing].
+func snapshotCovers(m seam.Machine, extent seam.Extent) bool {
 	node := m.Group()
 	if node == nil {
 		return m.Config().Replicas <= 1
@@ -117,5 +126,5 @@ func snapshotCovers(m seam.Machine, then seam.Extent) bool {
 	if err != nil {
 		return false
 	}
-	return state.LastSeq > then.LastSeq || state.LastSeq == then.LastSeq && state.Msgs <= then.Msgs
+	return state.LastSeq > extent.LastSeq || state.LastSeq == extent.LastSeq && state.Msgs <= extent.Msgs
 }

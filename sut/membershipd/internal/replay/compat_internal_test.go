@@ -31,8 +31,8 @@ func TestStoredPositionsOpen(t *testing.T) {
 	cfg.Sources = []*server.StreamSource{{Name: "ORDERS"}}
 	files, err := newRecorder(m.Store(), nil, warn)
 	check(err, m.Store().UpdateConfig(&cfg), m.Store().SkipMsgs(1, 3))
-	check(os.CopyFS(files.end.Dir(), os.DirFS(storedStream)))
-	recallPositions(files, false, warn)
+	check(os.CopyFS(files.appender.Dir(), os.DirFS(storedStream)))
+	restorePositions(files, false, warn)
 	if got := m.Store().SourcesState(); got["ORDERS > >"].Seq != 3 {
 		t.Errorf("the sources are at %+v", got)
 	}

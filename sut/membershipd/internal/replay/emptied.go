@@ -5,6 +5,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file records removals that empty a block. nats-server writes no tombstones for them, because it expects
+// to delete the block's file. But the file stays if it has tombstones for earlier blocks, and a power failure
+// can undo its deletion. Either way the messages would reappear. [seam.EmptiedBlocks] has an example.
+
 // RewriteEmptiedBlocks must be called when the starting server has opened a stream and adopted its emptied blocks.
 // An earlier release may have left the records of purged messages in those blocks. After a clean stop the index hides
 // these records, but the next crash would bring the messages back.
@@ -12,13 +16,13 @@ import (
 // A failure is only logged. The node must be able to start on a full disk, so that an operator can free space.
 func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 	m, _ := seam.MachineOf(k.Server, account, stream)
-	f := k.find(m)
-	if f == nil || !f.files.records() {
+	replica := k.find(m)
+	if replica == nil || !replica.recorder.enabled() {
 		return
 	}
-	f.files.mu.Lock()
-	defer f.files.mu.Unlock()
-	rewrote, err := f.files.emptied.RewriteAll()
+	replica.recorder.mu.Lock()
+	defer replica.recorder.mu.Unlock()
+	rewrote, err := replica.recorder.emptied.RewriteAll()
 	k.Workarounds.CountIf(rewrote, workaround.LimitForgotten)
 	if err != nil {
 		k.Log.Error("cannot drop the records of removed messages, which a crash could bring back", "account", account,
@@ -26,10 +30,10 @@ func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 	}
 }
 
-// emptiedBlock reports whether the removal of one message may have emptied the message's block. now is the store
-// after that removal.
-func (r *recorder) emptiedBlock(seq uint64, now seam.Extent) bool {
-	return blocksDiffer(r.seen, now) || r.emptied.MayContain(seq)
+// mayHaveEmptiedBlock reports whether the removal of one message may have emptied the message's block. after is
+// the store's extent after that removal.
+func (r *recorder) mayHaveEmptiedBlock(seq uint64, after seam.Extent) bool {
+	return blocksDiffer(r.extent, after) || r.emptied.MayContain(seq)
 }
 
 // blocksDiffer reports whether the server has added or deleted a block between two states of a store.
@@ -42,27 +46,28 @@ func blocksDiffer(before, after seam.Extent) bool {
 //
 // One message gets a tombstone, which is cheap enough for a work queue that empties a block with every job. The
 // server does not tell which messages a purge has removed, so the files of the emptied blocks are rewritten instead.
-func (r *recorder) recordEmptiedBlocks(seq uint64, now seam.Extent) error {
+func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 	switch seq {
 	case 0:
-		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.seen, now))
-		r.set.CountIf(rewrote, workaround.LimitForgotten)
+		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.extent, after))
+		r.workarounds.CountIf(rewrote, workaround.LimitForgotten)
 		return err
-	case now.LastSeq: // the server has written this tombstone, to remember the last sequence
+	case after.LastSeq: // the server has written this tombstone, to remember the last sequence
 		return nil
 	}
-	if err := r.tombstone(seq); err != nil {
+	if err := r.writeTombstone(seq); err != nil {
 		return err
 	}
-	return r.end.Flush()
+	return r.appender.Flush()
 }
 
-// finishEmptying follows a purge. One that ends at a deleted message, and leaves none, does not move the first
-// sequence of the last block. The purged messages would return when the server reads that block again.
-func (r *recorder) finishEmptying() (err error) {
-	if now := r.end.Extent(); now.LastSeq > 0 && now.Msgs == 0 && min(now.FirstSeq, now.Begins) <= now.LastSeq {
-		r.set.Count(workaround.PurgedCounted)
-		_, err = r.store.Compact(now.LastSeq + 1) // begins a new block
+// finishFullPurge is called after a purge. If a purge ends at a deleted message and leaves the stream empty,
+// the server does not advance the last block's first sequence, and the purged messages would reappear when it
+// reads that block again.
+func (r *recorder) finishFullPurge() (err error) {
+	if extent := r.appender.Extent(); extent.LastSeq > 0 && extent.Msgs == 0 && min(extent.FirstSeq, extent.Begins) <= extent.LastSeq {
+		r.workarounds.Count(workaround.PurgedCounted)
+		_, err = r.store.Compact(extent.LastSeq + 1) // begins a new block
 	}
 	return err
 }

@@ -12,112 +12,128 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// shortestLife is the least max_age, which is less than the least TTL.
-const shortestLife = 100 * time.Millisecond
+// This file expires messages by the Raft log's timestamps during a replay or a catch-up.
+//
+// Such a replica applies entries long after they were written, and expiry by TTL is not in the log. The moment
+// of expiry matters, because a message counts against the limits while it exists. For example, a stream with
+// max_msgs 2 holds A, and B with a TTL. If B expired before C was published, A survived; otherwise C evicted A.
+// A replica that expires B too late loses A, and a replica that expires B too early keeps an evicted message.
+//
+// So a message that is overdue by the node's clock is removed just before the first message whose timestamp is
+// at or after its expiry time.
 
-// An expirer lets the messages of a replay or a catch-up expire by the timestamps of the log. A message that
-// stayed longer than in its time would evict a live one. One that went sooner would leave an evicted one.
+// minLifetime is the smallest max_age that the server allows, which is also below the smallest TTL. A younger
+// message cannot have expired.
+const minLifetime = 100 * time.Millisecond
+
+// An expirer removes one replica's overdue messages at the right points of a replay or a catch-up.
 type expirer struct {
-	set     *workaround.Set
-	overdue []expiry // by the node's clock; the earliest first
-	log     seam.Lookahead
-	reached uint64 // the last sequence that the start does not apply again
+	workarounds *workaround.Set
+	overdue     []expiry // expired by the node's clock but not yet removed; earliest first
+	lookahead   seam.Lookahead
+	keptSeq     uint64 // the last sequence that the replay at startup does not store again
 
-	state server.StreamState // of stored, which would allocate one for each message
+	state server.StreamState // reused by onStored, to avoid an allocation per message
 }
 
 type expiry struct {
 	seq uint64
-	at  int64
+	at  int64 // Unix nanoseconds
 }
 
 func byTime(a, b expiry) int { return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq)) }
 
-func (e *expirer) on() bool { return e.set.On(workaround.ReplayExpiry) }
+func (e *expirer) enabled() bool { return e.workarounds.On(workaround.ReplayExpiry) }
 
-// resume takes over the overdue messages of a store, whose timer may fire only after the replay.
-func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, reached uint64) error {
-	if !e.on() || !absence.ExpiresUnlogged(m.Config()) {
+// prepareReplay collects a store's overdue messages at startup, because the store's timer may not fire until
+// after the replay. It removes the messages that expired before the first replayed step that adds a message or
+// purges with keep.
+func (e *expirer) prepareReplay(m seam.Machine, appender *seam.Appender, replayed []step, keptSeq uint64) error {
+	if !e.enabled() || !absence.ExpiresUnlogged(m.Config()) {
 		return nil
 	}
-	e.reached = reached
-	e.collect(files)
-	var next int64
+	e.keptSeq = keptSeq
+	e.collectOverdue(appender)
+	var nextTime int64
 	for _, s := range replayed {
-		if s.last > reached || slices.ContainsFunc(s.removals, removal.keeps) {
-			next = cmp.Or(s.time, time.Now().UnixNano())
+		if s.lastSeq > keptSeq || slices.ContainsFunc(s.removals, removal.isPurgeWithKeep) {
+			nextTime = cmp.Or(s.timestamp, time.Now().UnixNano())
 			break
 		}
 	}
-	return e.expire(m.Store(), m.Config(), next)
+	return e.expire(m.Store(), m.Config(), nextTime)
 }
 
-// begin takes over from a timer that is held, just before the stream applies its log.
-func (e *expirer) begin(m seam.Machine, files *seam.Appender) error {
+// prepareApply is like prepareReplay for a replica whose expiry timer is suspended, and which is about to apply
+// its log.
+func (e *expirer) prepareApply(m seam.Machine, appender *seam.Appender) error {
 	node := m.Group()
-	if !e.on() || node == nil || !absence.ExpiresUnlogged(m.Config()) || !evicts(m.Config()) {
+	if !e.enabled() || node == nil || !absence.ExpiresUnlogged(m.Config()) || !hasEvictionLimit(m.Config()) {
 		return nil
 	}
-	e.collect(files)
-	next, err := seam.FirstTime(node, e.reached)
-	return cmp.Or(err, e.expire(m.Store(), m.Config(), next))
+	e.collectOverdue(appender)
+	nextTime, err := seam.FirstTime(node, e.keptSeq)
+	return cmp.Or(err, e.expire(m.Store(), m.Config(), nextTime))
 }
 
-func (e *expirer) collect(files *seam.Appender) {
+func (e *expirer) collectOverdue(appender *seam.Appender) {
 	e.overdue = nil
-	files.Overdue(func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
+	appender.Overdue(func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
 	slices.SortFunc(e.overdue, byTime)
 }
 
-// stored follows each new message.
-func (e *expirer) stored(m seam.Machine, store server.StreamStore, seq uint64) error {
+// onStored is called for each new message. It queues the message if it is already overdue, and removes the
+// overdue messages that expired before the log's next message.
+func (e *expirer) onStored(m seam.Machine, store server.StreamStore, seq uint64) error {
 	state := &e.state
 	store.FastState(state)
 	age := time.Since(state.LastTime)
-	if age < shortestLife && len(e.overdue) == 0 {
+	if age < minLifetime && len(e.overdue) == 0 {
 		return nil
 	}
 	cfg := m.Config()
 	if cfg.MaxAge > 0 && seq == state.FirstSeq {
-		e.set.Count(workaround.ReplayExpiry)
-		seam.ExpireSoon(store) // the server would count from now
+		e.workarounds.Count(workaround.ReplayExpiry)
+		seam.ExpireSoon(store) // the server's timer would count max_age from now
 	}
 	if !absence.ExpiresUnlogged(cfg) {
 		e.overdue = nil
 		return nil
 	}
-	msg, err := load(store, seq)
+	msg, err := loadMsg(store, seq)
 	if msg.Expired(&cfg, time.Now()) {
 		x := expiry{seq, msg.Time + int64(msg.Lifetime(&cfg))}
 		i, _ := slices.BinarySearchFunc(e.overdue, x, byTime)
 		e.overdue = slices.Insert(e.overdue, i, x)
-		err = msg.RollUp(store, cfg) // once it is gone, the server would keep the message before it
+		// Apply a roll-up now. Once this message is gone, the server would keep the message that it replaces.
+		err = msg.RollUp(store, cfg)
 	}
-	next := time.Now().UnixNano()
+	nextTime := time.Now().UnixNano()
 	if err == nil && len(e.overdue) > 0 && cfg.Mirror == nil { // a mirror has the timestamps of its origin
-		next, err = e.log.NextTime(m, seq)
+		nextTime, err = e.lookahead.NextTime(m, seq)
 	}
-	return cmp.Or(err, e.expire(store, cfg, next))
+	return cmp.Or(err, e.expire(store, cfg, nextTime))
 }
 
+// expire removes the overdue messages whose expiry time is at or before upTo, in Unix nanoseconds.
 func (e *expirer) expire(store server.StreamStore, cfg server.StreamConfig, upTo int64) (err error) {
 	for ; err == nil && len(e.overdue) > 0 && e.overdue[0].at <= upTo; e.overdue = e.overdue[1:] {
 		var msg *seam.Message
-		msg, err = load(store, e.overdue[0].seq)
-		if msg.Expired(&cfg, time.Now()) { // an edit or a healing may have come
-			e.set.Count(workaround.ReplayExpiry)
+		msg, err = loadMsg(store, e.overdue[0].seq)
+		if msg.Expired(&cfg, time.Now()) { // a configuration update or a resync may have intervened
+			e.workarounds.Count(workaround.ReplayExpiry)
 			_, err = store.RemoveMsg(msg.Seq)
 		}
 	}
 	return ignoreAbsent(err)
 }
 
-func evicts(cfg server.StreamConfig) bool {
+func hasEvictionLimit(cfg server.StreamConfig) bool {
 	return cfg.MaxMsgs > 0 || cfg.MaxBytes > 0 || cfg.MaxMsgsPer > 0
 }
 
-// load returns nil for a message that the store does not have.
-func load(store server.StreamStore, seq uint64) (*seam.Message, error) {
+// loadMsg returns a stored message, or nil and no error if the store does not have it.
+func loadMsg(store server.StreamStore, seq uint64) (*seam.Message, error) {
 	return seam.ReadIfPresent(store.LoadMsg(seq, nil))
 }
 

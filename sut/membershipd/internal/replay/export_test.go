@@ -11,5 +11,5 @@ func (k *Keeper) Clean(ctx context.Context, m seam.Machine) error { return k.cle
 
 // BeforePeriodicSync does what precedes each periodic sync of a replica that the keeper follows.
 func (k *Keeper) BeforePeriodicSync(m seam.Machine) error {
-	return k.find(m).files.beforePeriodicSync()
+	return k.find(m).recorder.beforePeriodicSync()
 }

@@ -11,42 +11,55 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// missing returns the messages that the Raft log shows and the opened store lacks, although neither records their
-// removal. A block's file may be gone, or cut short. Those that are only unseen may have left without a trace: the
-// server drops tombstones with their block. marked is the first sequence by the store's mark.
-func (t *tail) missing(messages server.StreamStore, files *seam.Appender, cfg server.StreamConfig,
-	marked uint64) (lost, unseen seqset.Set, err error) {
+// This file detects messages that a store has lost, for example because a block's file was deleted or
+// truncated.
+//
+// At startup, the snapshot and the tail of the Raft log show which messages should exist. A message that the
+// store lacks is accounted for if the mark, a tombstone or a log entry records its removal. Any other message
+// is either "unseen", if it could have been removed without a trace, or "lost". Package absence keeps both
+// sets.
+
+// missing returns the messages that the Raft log shows and the store lacks, although neither records their
+// removal. Unseen messages may have been removed legitimately, since the server drops tombstones together with
+// their block. Lost messages have no such explanation. markedFirstSeq is the first sequence according to the
+// store's mark.
+func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg server.StreamConfig,
+	markedFirstSeq uint64) (lost, unseen seqset.Set, err error) {
 	held, err := seqset.InStore(messages)
 	if err != nil {
 		return nil, nil, err
 	}
-	now := files.Extent()
-	published := seqset.Range(t.snapshot.LastSeq+1, t.last)
-	removed, purged := t.removed()
-	gone := seqset.Union(seqset.Held(&t.snapshot), published).Within(seqset.Range(marked, now.LastSeq)).
-		Without(held).Without(removed)
-	if len(gone) > 0 && (t.crashed || len(t.steps) > 0 || gone[len(gone)-1].Last > now.FirstSeq) {
-		gone = gone.Without(files.TombstonesSince(t.snapshot.LastSeq))
+	extent := appender.Extent()
+	published := seqset.Range(t.snapshot.LastSeq+1, t.lastSeq)
+	removed, purgedUpTo := t.removed()
+	unexplained := seqset.Union(seqset.Held(&t.snapshot), published).
+		Within(seqset.Range(markedFirstSeq, extent.LastSeq)).Without(held).Without(removed)
+	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || unexplained[len(unexplained)-1].Last > extent.FirstSeq) {
+		unexplained = unexplained.Without(appender.TombstonesSince(t.snapshot.LastSeq))
 	}
-	traceless := seqset.Range(1, purged)
-	if cfg.Retention == server.InterestPolicy || cfg.Mirror != nil { // these skip sequences
-		traceless = seqset.Union(traceless, published)
+	maybeRemoved := seqset.Range(1, purgedUpTo)
+	if cfg.Retention == server.InterestPolicy || cfg.Mirror != nil { // these streams skip sequences
+		maybeRemoved = seqset.Union(maybeRemoved, published)
 	}
-	if marked > 0 && t.crashed { // a crash brings back what has expired since the mark
+	// After a crash, messages that expired since the mark was written are back in the store, so max_age
+	// explains no absence.
+	if markedFirstSeq > 0 && t.crashed {
 		cfg.MaxAge = 0
 	}
 	if absence.TrimsFront(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
-		traceless = seqset.Union(traceless, seqset.Range(1, now.FirstSeq))
+		maybeRemoved = seqset.Union(maybeRemoved, seqset.Range(1, extent.FirstSeq))
 	}
-	// Each publish can replace one message of its subject, and a crash can take that tombstone.
-	lost = gone.Without(traceless)
+	// With max_msgs_per_subject, each publish in the tail can have replaced one message whose tombstone the
+	// crash lost. So up to that many missing messages count as unseen.
+	lost = unexplained.Without(maybeRemoved)
 	if cfg.MaxMsgsPer > 0 && lost.Len() <= published.Len() {
 		lost = nil
 	}
-	return lost, gone.Without(lost), nil
+	return lost, unexplained.Without(lost), nil
 }
 
-// removed returns what the tail has removed by sequence, and up to where it has removed by subject or by count.
+// removed returns the sequences that the tail is known to have removed. Roll-ups and purges by subject or with
+// keep do not name their sequences; upTo is the highest sequence that they can have removed.
 func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
 	if len(t.rollups) > 0 {
 		upTo = t.rollups[len(t.rollups)-1]
@@ -58,7 +71,7 @@ func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
 				exactly = append(exactly, seqset.Range(1, r.snapshot.LastSeq).Without(seqset.Held(r.snapshot))...)
 			case r.delete != nil:
 				exactly = append(exactly, seqset.Range(r.delete.Seq, min(r.delete.Seq, r.upTo))...)
-			case isUnfiltered(r.purge.Request.Subject) && !r.keeps():
+			case isUnfiltered(r.purge.Request.Subject) && !r.isPurgeWithKeep():
 				exactly = append(exactly, seqset.Range(1, cmp.Or(r.purge.Request.Sequence, r.purge.LastSeq+1)-1)...)
 			default:
 				upTo = max(upTo, r.upTo)
@@ -68,27 +81,29 @@ func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
 	return seqset.Union(exactly), upTo
 }
 
-// noteMissing must come before the snapshot moves, which would hide a loss.
-func (f *followed) noteMissing(t *tail, cfg server.StreamConfig, marked uint64, log *slog.Logger) error {
-	lost, unseen, err := t.missing(f.files.store, f.files.end, cfg, marked)
+// recordMissing adds the missing messages to the replica's absence record. It must be called before the
+// snapshot is moved, because the new snapshot describes the store as it is and would hide the loss.
+func (r *trackedReplica) recordMissing(t *tail, cfg server.StreamConfig, markedFirstSeq uint64,
+	log *slog.Logger) error {
+	lost, unseen, err := t.missing(r.recorder.store, r.recorder.appender, cfg, markedFirstSeq)
 	if err != nil {
 		return err
 	}
-	f.absences.Add(lost, unseen)
-	f.absences.Opened(cfg)
+	r.absences.Add(lost, unseen)
+	r.absences.Opened(cfg)
 	if len(lost) > 0 {
 		log.Warn("the store lacks messages that its Raft log shows: the other replicas will be asked",
 			"from", lost[0].First, "to", lost[len(lost)-1].Last)
-	} else if len(t.steps) == 0 { // the snapshot stays
+	} else if len(t.steps) == 0 { // the snapshot will not move, so there is no need to save
 		return nil
 	}
-	return f.absences.Save()
+	return r.absences.Save()
 }
 
-// Absences returns nil for a replica that is too new to be followed.
+// Absences returns the record of a replica's missing messages, or nil if the replica is not tracked yet.
 func (k *Keeper) Absences(m seam.Machine) *absence.Record {
-	if f := k.find(m); f != nil {
-		return f.absences
+	if replica := k.find(m); replica != nil {
+		return replica.absences
 	}
 	return nil
 }

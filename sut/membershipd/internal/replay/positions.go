@@ -19,85 +19,93 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// positionsFile, in a stream's directory, begins with a line of a CRC-32 and savedPositions. It is overwritten in
-// place and never synced: with an earlier content or none, a source only copies messages again.
+// This file saves how far a stream has copied each of its sources.
+//
+// nats-server saves these positions every two minutes, and otherwise derives them from the stored messages.
+// That fails once the messages are removed: after a kill, a drained work queue would copy its finished jobs
+// again. So the positions are saved whenever a message is removed that the saved positions do not cover.
+
+// positionsFile is a file in the stream's directory. Its first line is a CRC-32, a space, and savedPositions as
+// JSON. The file is overwritten in place and never synced: if it is outdated or unreadable, the stream merely
+// copies some messages again.
 const positionsFile = "source-positions"
 
 type savedPositions struct {
-	LastSeq uint64                              `json:"last_seq"` // of the stream at that time
+	LastSeq uint64                              `json:"last_seq"` // the stream's last sequence at the time
 	Sources map[string]server.StreamSourceState `json:"sources"`
 }
 
-// positions records how far a stream has copied each source. The server saves that every two minutes, and else reads
-// it from the messages. So after a kill, a drained queue would copy its finished jobs again.
-type positions struct {
-	store server.StreamStore
-	end   *seam.Appender
-	set   *workaround.Set
-	warn  func(error)
+// sourcePositions maintains one stream's positionsFile.
+type sourcePositions struct {
+	store       server.StreamStore
+	appender    *seam.Appender
+	workarounds *workaround.Set
+	warn        func(error)
 
-	mu     sync.Mutex
-	saved  map[string]server.StreamSourceState
-	covers uint64 // the file accounts for the messages up to this one
+	mu         sync.Mutex
+	saved      map[string]server.StreamSourceState
+	coveredSeq uint64 // the saved positions account for all messages up to this sequence
 }
 
-// recallPositions gives a store the positions of its file. It returns nil if the workaround is off.
-func recallPositions(r *recorder, replicated bool, warn func(error)) *positions {
-	if !r.set.On(workaround.SourceForgotten) {
+// restorePositions reads positionsFile and applies it to the store. It returns nil if the workaround is off.
+func restorePositions(r *recorder, replicated bool, warn func(error)) *sourcePositions {
+	if !r.workarounds.On(workaround.SourceForgotten) {
 		return nil
 	}
-	p := &positions{store: r.store, end: r.end, set: r.set, warn: warn}
-	content, _ := os.ReadFile(p.path()) // most streams have none
+	p := &sourcePositions{store: r.store, appender: r.appender, workarounds: r.workarounds, warn: warn}
+	content, _ := os.ReadFile(p.path()) // most streams have no such file
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	sum, body, _ := bytes.Cut(line, []byte(" "))
 	var file savedPositions
-	// A store that has lost its end must copy that again, unless it gets it from its Raft group.
+	// Ignore a file that is ahead of an unreplicated store: the store has lost its newest messages and must
+	// copy them again. A replicated store gets them back from its Raft group.
 	if string(sum) == checksum(body) && json.Unmarshal(body, &file) == nil &&
-		(replicated || file.LastSeq <= p.end.Extent().LastSeq) {
+		(replicated || file.LastSeq <= p.appender.Extent().LastSeq) {
 		p.saved = file.Sources
 	}
 	p.save(0)
 	return p
 }
 
-func (p *positions) path() string { return filepath.Join(p.end.Dir(), positionsFile) }
+func (p *sourcePositions) path() string { return filepath.Join(p.appender.Dir(), positionsFile) }
 
 func checksum(b []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(b)) }
 
-// save brings the file up to date if it does not account for a removed message, and always for 0. It also advances a
-// store that is behind the file, as after a start or the replay of a snapshot.
-func (p *positions) save(removed uint64) {
+// save updates the file unless it already covers the message removedSeq. A removedSeq of 0 always checks for
+// changes. save also advances the store's positions where they are behind the saved ones, as after a restart or
+// the replay of a snapshot.
+func (p *sourcePositions) save(removedSeq uint64) {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if removed > 0 && removed <= p.covers {
+	if removedSeq > 0 && removedSeq <= p.coveredSeq {
 		return
 	}
-	before := p.end.Extent()
-	if before.Blocks == 0 { // the directory may be that of a later stream
+	before := p.appender.Extent()
+	if before.Blocks == 0 { // the store is closed, and its directory may belong to a new stream
 		return
 	}
-	now, behind := p.store.SourcesState(), false
-	for name, at := range now {
-		if was := p.saved[name]; was.Seq > at.Seq && (at.Seq == 0 || at.Ident == was.Ident) {
-			now[name], behind = was, true
+	current, behind := p.store.SourcesState(), false
+	for name, position := range current {
+		if savedPosition := p.saved[name]; savedPosition.Seq > position.Seq && (position.Seq == 0 || position.Ident == savedPosition.Ident) {
+			current[name], behind = savedPosition, true
 		}
 	}
 	if behind {
-		p.set.Count(workaround.SourceForgotten)
-		p.store.ApplySourcesState(now)
+		p.workarounds.Count(workaround.SourceForgotten)
+		p.store.ApplySourcesState(current)
 	}
-	if !maps.Equal(now, p.saved) {
-		if err := p.write(savedPositions{p.end.Extent().LastSeq, now}); !errors.Is(err, fs.ErrNotExist) {
+	if !maps.Equal(current, p.saved) {
+		if err := p.write(savedPositions{p.appender.Extent().LastSeq, current}); !errors.Is(err, fs.ErrNotExist) {
 			p.warn(err)
 		}
 	}
-	p.saved, p.covers = now, before.LastSeq
+	p.saved, p.coveredSeq = current, before.LastSeq
 }
 
-func (p *positions) write(content savedPositions) error {
+func (p *sourcePositions) write(content savedPositions) error {
 	f, err := os.OpenFile(p.path(), os.O_WRONLY|os.O_CREATE, durable.FileMode)
 	if err != nil {
 		return err

@@ -11,290 +11,346 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// eagerUpTo is the number of messages up to which a stream records each eviction at once. A larger one would
-// spend much of its disk on that, so it leaves its oldest messages to the mark.
-const eagerUpTo = 10_000
+// This file makes removals survive a crash.
+//
+// nats-server writes no tombstone when a limit evicts a message. It applies the limits again at startup
+// instead, which gives the same result only while the stream stays full. For example, with max_msgs 3, message
+// 4 evicts message 1. A client then deletes message 3. After a crash the blocks hold 1, 2 and 4, which fit the
+// limit, so message 1 is back.
+//
+// The recorder prevents this with extra tombstones, and with the mark (see [mark.Mark]), which hides all
+// messages below a sequence. Syncing the mark is expensive, so the recorder does it only when a power failure
+// could otherwise bring messages back; see [recorder.markMustSync].
 
-// A recorder adds to a store's files what nats-server leaves out: tombstones for the messages that limits
-// remove, the removals that empty a block (see emptied.go), and the mark. A nil recorder does nothing.
+// maxEagerTombstones is the largest stream, in messages, that gets a tombstone for each eviction of its oldest
+// message. A larger stream would spend much of its disk space on them, and relies on the mark instead. The
+// constant also limits how many tombstones backfillTombstones writes.
+const maxEagerTombstones = 10_000
+
+// A recorder adds to a file store what nats-server leaves out: tombstones for messages that limits remove, the
+// removals that empty a block (see emptied.go), and the mark.
+//
+// A memory store has a nil recorder, on which only enabled, onStoreUpdate, flush, syncStore and flushIfIdle may
+// be called.
 type recorder struct {
-	store server.StreamStore
-	end   *seam.Appender
-	set   *workaround.Set
+	store       server.StreamStore
+	appender    *seam.Appender
+	workarounds *workaround.Set
 
-	sources *positions // may be nil
+	sources *sourcePositions // nil if the source-forgotten workaround is off
 
-	mu        sync.Mutex
-	mark      mark.Mark
-	synced    uint64 // the first sequence in the mark, when this recorder last synced it
-	emptied   *seam.EmptiedBlocks
-	appended  bool        // since the start: the server will not cut the store back any more
-	stored    uint64      // the last message of which the store has told
-	seen      seam.Extent // after the last change
-	unmarked  bool        // first messages were removed without tombstones
-	evicted   bool        // first messages, since the mark was synced
-	trimmed   bool        // first messages went by a lower limit or by max_age, since the mark was synced
-	unflushed bool
-	caughtUp  bool // see catchUp
-	active    bool // since the last sweep
+	mu   sync.Mutex // guards the fields below
+	mark mark.Mark  // as last written, but not necessarily synced
+
+	// syncedFirstSeq is the first sequence that the mark is known to state even after a power failure. It is 0
+	// until this recorder syncs the mark. It shows whether the synced mark is behind the store, but not why.
+	// Being behind is often harmless, as after acks in a work queue, which leave tombstones. evictedSinceSync
+	// and trimmedSinceSync record the two causes after which a deletion can require a sync.
+	syncedFirstSeq uint64
+
+	emptied         *seam.EmptiedBlocks
+	appended        bool        // a message was stored since startup, so the server will no longer truncate the store
+	lastReportedSeq uint64      // the last sequence that the store has reported as stored, or is known to have skipped
+	extent          seam.Extent // the store's extent after the latest update
+
+	// markNeedsWrite is set when the oldest messages may have been removed without tombstones. Any write of
+	// the mark clears it, synced or not.
+	markNeedsWrite bool
+	// evictedSinceSync is set when a new message evicts the oldest message, with or without a tombstone. Such
+	// an eviction can be undone if a power failure loses the new message. A sync of the mark clears the flag.
+	evictedSinceSync bool
+	// trimmedSinceSync is set when the oldest message is removed with neither a new message nor a tombstone, by
+	// a lowered limit or by max_age. A sync of the mark clears the flag.
+	trimmedSinceSync bool
+
+	unflushed  bool // tombstones may be waiting in the last block's cache
+	backfilled bool // backfillTombstones has run, or is not needed
+	active     bool // the store was updated since the last sweep
 }
 
-func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)) (_ *recorder, err error) {
-	end := seam.OpenAppender(store)
-	now := end.Extent()
-	r := &recorder{store: store, end: end, set: set, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
-		emptied: end.EmptiedBlocks(), unmarked: true, caughtUp: now.Msgs == 0}
-	if !r.records() {
-		err = r.forget() // a mark that does not follow the store can become untrue
+func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn func(error)) (_ *recorder, err error) {
+	appender := seam.OpenAppender(store)
+	extent := appender.Extent()
+	r := &recorder{store: store, appender: appender, workarounds: workarounds, mark: mark.Read(appender.Dir()),
+		lastReportedSeq: extent.LastSeq, extent: extent, emptied: appender.EmptiedBlocks(), markNeedsWrite: true,
+		backfilled: extent.Msgs == 0}
+	if !r.enabled() {
+		err = r.clearMark() // a mark that is no longer updated could become false
 	}
-	if set.On(workaround.SubjectSpin) {
-		end.KeepSubjectsCurrent(store, func() { set.Count(workaround.SubjectSpin) })
+	if workarounds.On(workaround.SubjectSpin) {
+		appender.KeepSubjectsCurrent(store, func() { workarounds.Count(workaround.SubjectSpin) })
 	}
-	if set.On(workaround.TombstoneDropped) {
-		end.BeforePeriodicSync(func() { warn(r.beforePeriodicSync()) })
+	if workarounds.On(workaround.TombstoneDropped) {
+		appender.BeforePeriodicSync(func() { warn(r.beforePeriodicSync()) })
 	}
 	return r, err
 }
 
-// records reports whether the store gets tombstones and a mark.
-func (r *recorder) records() bool { return r != nil && r.set.On(workaround.LimitForgotten) }
+// enabled reports whether the recorder writes tombstones and the mark.
+func (r *recorder) enabled() bool { return r != nil && r.workarounds.On(workaround.LimitForgotten) }
 
-// changed takes the store's report that it has so many more messages. seq is 0 for several.
-func (r *recorder) changed(msgs int64, seq uint64) (err error) {
-	if r == nil || msgs == 0 {
+// onStoreUpdate is the store's update callback. msgDelta is the change in the number of messages. seq is the
+// message that was stored or removed, or 0 if several messages were removed.
+func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
+	if r == nil || msgDelta == 0 {
 		return nil
 	}
-	if msgs < 0 {
+	if msgDelta < 0 {
 		r.sources.save(seq)
 	}
-	if seq == 0 && r.set.On(workaround.PurgedCounted) {
-		if err := r.finishEmptying(); err != nil {
+	if seq == 0 && r.workarounds.On(workaround.PurgedCounted) {
+		if err := r.finishFullPurge(); err != nil {
 			return err
 		}
 	}
-	if !r.records() {
+	if !r.enabled() {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before, room := r.seen, false
-	if msgs > 0 {
-		r.stored, r.appended = seq, true
+	before, madeRoom := r.extent, false
+	if msgDelta > 0 {
+		r.lastReportedSeq, r.appended = seq, true
 	} else {
-		room, err = r.removed(seq)
+		madeRoom, err = r.recordRemoval(seq)
 	}
-	r.seen, r.active = r.end.Extent(), true
-	stale := r.markIsStale(before, room)
-	mustSync := msgs < 0 && r.markMustSync(before, seq, room)
+	r.extent, r.active = r.appender.Extent(), true
+	stale := r.markIsStale(before, madeRoom)
+	mustSync := msgDelta < 0 && r.markMustSync(before, seq, madeRoom)
 	if err != nil || !stale && !mustSync {
 		return err
 	}
-	return r.moveMark(mustSync)
+	return r.updateMark(mustSync)
 }
 
-// markMustSync reports whether a power failure after a removal could bring the stream's first messages back, unless
-// the mark is synced. before is the store before the removal, and room is the result of [recorder.removed].
-func (r *recorder) markMustSync(before seam.Extent, seq uint64, room bool) bool {
-	afterFirst := seq == 0 || seq > r.seen.FirstSeq // the removal may concern a block other than the first
+// markMustSync reports whether a power failure after a removal could bring the stream's oldest messages back,
+// unless the mark is synced. before is the extent before the removal, and madeRoom is the result of
+// [recorder.recordRemoval].
+func (r *recorder) markMustSync(before seam.Extent, seq uint64, madeRoom bool) bool {
+	afterFirst := seq == 0 || seq > r.extent.FirstSeq // the removal may concern a block other than the first
 	switch {
-	case room && r.evicted && afterFirst:
-		// The server deletes or rewrites an old block at once. That can outlast the unsynced messages before it,
-		// whose replay would then find room, and evict less.
+	case madeRoom && r.evictedSinceSync && afterFirst:
+		// The server deletes or rewrites an old block immediately, so this removal can survive a power failure
+		// that loses earlier, unsynced messages. Replaying those messages would then find room and evict less.
 		return true
-	case room && r.trimmed:
-		// A start applies a lower limit again, but would remove fewer messages now that there is room.
-		return r.markLagsOnDisk()
-	case afterFirst && blocksDiffer(before, r.seen):
+	case madeRoom && r.trimmedSinceSync:
+		// A restart applies the lowered limit again, but would remove fewer messages now that there is room.
+		return r.syncedMarkIsBehind()
+	case afterFirst && blocksDiffer(before, r.extent):
 		// The server deletes an emptied block even if it has tombstones for the start of the first block.
-		return r.markLagsOnDisk()
+		return r.syncedMarkIsBehind()
 	}
 	return false
 }
 
-// markLagsOnDisk reports whether a power failure could leave a mark with an earlier first sequence. The server drops
-// tombstones that are below the first sequence, although the first block may still have their messages. From then on
-// only the mark keeps those messages away.
-func (r *recorder) markLagsOnDisk() bool { return r.seen.FirstSeq > max(r.synced, 1) }
+// syncedMarkIsBehind reports whether a power failure could leave a mark with an earlier first sequence than the
+// store's. This matters because the server drops tombstones below the first sequence even if the first block
+// still has their messages. From then on, only the mark hides those messages.
+func (r *recorder) syncedMarkIsBehind() bool { return r.extent.FirstSeq > max(r.syncedFirstSeq, 1) }
 
-// beforePeriodicSync makes sure that no tombstone which the sync will drop is still needed.
+// beforePeriodicSync runs before the store's periodic sync, which compacts blocks and drops tombstones. It
+// makes sure that none of those tombstones is still needed.
 func (r *recorder) beforePeriodicSync() error {
-	if err := r.compactHeads(); err != nil || !r.records() {
+	if err := r.compactHeads(); err != nil || !r.enabled() {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.markLagsOnDisk() {
+	if !r.syncedMarkIsBehind() {
 		return nil
 	}
-	return r.moveMark(true)
+	return r.updateMark(true)
 }
 
-// markIsStale reports whether the mark must move after a change. room is the result of [recorder.removed].
-func (r *recorder) markIsStale(before seam.Extent, room bool) bool {
+// markIsStale reports whether the mark must be rewritten after an update. The arguments are as for
+// markMustSync.
+func (r *recorder) markIsStale(before seam.Extent, madeRoom bool) bool {
 	switch {
-	case blocksDiffer(before, r.seen):
+	case blocksDiffer(before, r.extent):
 		return true
-	case room && r.unmarked: // messages without tombstones could return
+	case madeRoom && r.markNeedsWrite: // messages without tombstones could return
 		return true
 	}
-	return r.seen.Last != r.mark.Block && r.vouches() // in this order, few messages take the store's lock
+	return r.extent.Last != r.mark.Block && r.tracksSyncedBlocks() // the second test takes the store's lock
 }
 
-// removed reports whether a deletion or purge has made room, into which evicted messages could return.
-func (r *recorder) removed(seq uint64) (room bool, err error) {
-	now := r.end.Extent()
-	evicted, skipped := r.explainLastSeq(now)
-	r.evicted = r.evicted || evicted && seq < now.FirstSeq
+// recordRemoval works out why the store removed a message, which the callback does not say, and writes the
+// tombstones that the server left out. seq is 0 if several messages were removed. madeRoom reports whether the
+// removal was a deletion or a purge, which frees room that evicted messages could fill again after a crash.
+func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
+	after := r.appender.Extent()
+	isEviction, skipped := r.explainLastSeq(after)
+	r.evictedSinceSync = r.evictedSinceSync || isEviction && seq < after.FirstSeq
 	switch {
-	case !evicted && (seq == 0 || r.emptiedBlock(seq, now)):
-		if err := r.catchUp(); err != nil {
+	case !isEviction && (seq == 0 || r.mayHaveEmptiedBlock(seq, after)):
+		if err := r.backfillTombstones(); err != nil {
 			return true, err
 		}
-		return true, r.recordEmptiedBlocks(seq, now)
-	case skipped: // the skip has grown the last block, so its size does not show whether the server wrote a tombstone
+		return true, r.recordEmptiedBlocks(seq, after)
+	// The skip has grown the last block, so the block's size does not show whether the server wrote a
+	// tombstone.
+	case skipped:
 		r.unflushed = true
-		return true, errors.Join(r.tombstone(seq), r.catchUp())
-	case seq == 0, !evicted && now.Size != r.seen.Size: // a limit took whole blocks, or the server wrote a tombstone
-		return true, r.catchUp()
-	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:
+		return true, errors.Join(r.writeTombstone(seq), r.backfillTombstones())
+	// A limit removed whole blocks, or the server wrote the tombstone itself.
+	case seq == 0, !isEviction && after.Size != r.extent.Size:
+		return true, r.backfillTombstones()
+	// The mark cannot hide a message in the middle of the stream. Small streams get a tombstone for every
+	// eviction.
+	case seq > after.FirstSeq || isEviction && after.Msgs <= maxEagerTombstones:
 		r.unflushed = true
-		return false, r.tombstone(seq)
+		return false, r.writeTombstone(seq)
 	}
-	r.unmarked, r.trimmed = true, r.trimmed || !evicted
+	// The oldest message was removed without a tombstone, so the mark will have to hide it.
+	r.markNeedsWrite, r.trimmedSinceSync = true, r.trimmedSinceSync || !isEviction
 	return false, nil
 }
 
-// explainLastSeq tells why, at a removal, the store ends after the last message that it has reported. Either a new
-// message is evicting older ones, because the store reports the evictions first. Or the store has skipped sequences,
-// as an interest stream does for messages that no consumer wants; it never reports those.
-func (r *recorder) explainLastSeq(now seam.Extent) (evicts, skipped bool) {
-	if now.LastSeq <= r.stored {
+// explainLastSeq determines, during a removal, why the store's last sequence is higher than the last one that
+// the store has reported. Either a new message is evicting older messages, since the store reports evictions
+// before the new message, or the store has skipped sequences, which it never reports. An interest stream skips
+// messages that no consumer wants. Both results are false if the last sequence is not higher.
+func (r *recorder) explainLastSeq(after seam.Extent) (isEviction, skipped bool) {
+	if after.LastSeq <= r.lastReportedSeq {
 		return false, false
 	}
-	if now.Msgs >= r.seen.Msgs { // a new message has made up for the removal; this saves the lookup
+	if after.Msgs >= r.extent.Msgs { // a new message has made up for the removal; this saves the lookup
 		return true, false
 	}
-	if _, err := r.store.SubjectForSeq(now.LastSeq); !seam.IsAbsent(err) {
+	if _, err := r.store.SubjectForSeq(after.LastSeq); !seam.IsAbsent(err) {
 		return true, false
 	}
-	r.stored = now.LastSeq
+	r.lastReportedSeq = after.LastSeq
 	return false, true
 }
 
-func (r *recorder) tombstone(seq uint64) error {
-	r.set.Count(workaround.LimitForgotten)
-	return r.end.Tombstone(seq)
+func (r *recorder) writeTombstone(seq uint64) error {
+	r.workarounds.Count(workaround.LimitForgotten)
+	return r.appender.Tombstone(seq)
 }
 
-// catchUp records the evictions from before this recorder, once. The server derives them from the limits at
-// each start, which holds only until the stream gets room.
-func (r *recorder) catchUp() error {
-	if r.caughtUp {
+// backfillTombstones writes tombstones, once, for the gaps in the stream, which may stem from evictions before
+// this recorder existed. The server derives those evictions from the limits at every startup, but that works
+// only until a deletion makes room.
+func (r *recorder) backfillTombstones() error {
+	if r.backfilled {
 		return nil
 	}
-	r.caughtUp = true
+	r.backfilled = true
 	var state server.StreamState
-	if r.store.FastState(&state); state.NumDeleted == 0 || state.NumDeleted > eagerUpTo {
+	if r.store.FastState(&state); state.NumDeleted == 0 || state.NumDeleted > maxEagerTombstones {
 		return nil
 	}
 	for _, seq := range r.store.State().Deleted {
-		if err := r.tombstone(seq); err != nil {
+		if err := r.writeTombstone(seq); err != nil {
 			return err
 		}
 	}
-	return r.end.Flush()
+	return r.appender.Flush()
 }
 
-// vouches reports whether the mark follows the last block.
-func (r *recorder) vouches() bool { return r.appended && r.end.ReliesOnLog() }
+// tracksSyncedBlocks reports whether the mark's Block should follow the store's last block. That is useful only
+// for a store that relies on a Raft log, and safe only once the server will no longer truncate the store.
+func (r *recorder) tracksSyncedBlocks() bool { return r.appended && r.appender.ReliesOnLog() }
 
-// moveMark first syncs the blocks that the store has left behind.
-func (r *recorder) moveMark(sync bool) error {
-	if r.seen.Blocks == 0 {
+// updateMark brings the mark up to date with r.extent, and syncs it if sync is set. The mark claims that all
+// blocks before its Block are synced, so updateMark syncs the store before it extends that claim. r.mu must be
+// held.
+func (r *recorder) updateMark(sync bool) error {
+	if r.extent.Blocks == 0 {
 		return nil
 	}
-	next := mark.Mark{Block: r.mark.Block, First: r.seen.FirstSeq}
-	if r.vouches() {
-		next.Block = r.seen.Last
+	next := mark.Mark{Block: r.mark.Block, First: r.extent.FirstSeq}
+	if r.tracksSyncedBlocks() {
+		next.Block = r.extent.Last
 	}
-	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.seen.Previous >= max(r.mark.Block, 1) {
-		if err := r.sync(r.store); err != nil {
+	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.extent.Previous >= max(r.mark.Block, 1) {
+		if err := r.syncStore(r.store); err != nil {
 			return err
 		}
 	}
-	r.unmarked, r.evicted, r.trimmed = false, r.evicted && !sync, r.trimmed && !sync
-	return r.setMark(next, sync)
+	r.markNeedsWrite, r.evictedSinceSync, r.trimmedSinceSync = false, r.evictedSinceSync && !sync, r.trimmedSinceSync && !sync
+	return r.writeMark(next, sync)
 }
 
-func (r *recorder) setMark(next mark.Mark, sync bool) error {
+// writeMark writes the mark's file. A mark that moves backwards is always synced: losing a step forwards leaves
+// a mark that is still true, but losing a step backwards does not. r.mu must be held.
+func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 	if next == r.mark && !sync {
 		return nil
 	}
-	if err := r.end.SyncDeferred(); err != nil { // an eviction must not outlast the message that caused it
+	// During a group commit, an eviction must not become durable before the message that caused it.
+	if err := r.appender.SyncDeferred(); err != nil {
 		return err
 	}
-	if err := next.Write(r.end.Dir(), sync || next.Block < r.mark.Block || next.First < r.mark.First); err != nil {
+	if err := next.Write(r.appender.Dir(), sync || next.Block < r.mark.Block || next.First < r.mark.First); err != nil {
 		return err
 	}
 	r.mark = next
-	if sync || next.First < r.synced {
-		r.synced = next.First
+	if sync || next.First < r.syncedFirstSeq {
+		r.syncedFirstSeq = next.First
 	}
 	return nil
 }
 
-// dropReturned removes the first messages that the server has found again in its blocks.
-func (r *recorder) dropReturned() error {
+// removeResurrected removes the messages below the mark's first sequence that the server found in its blocks at
+// startup.
+func (r *recorder) removeResurrected() error {
 	r.mu.Lock()
-	first, now := r.mark.First, r.seen
+	markedFirstSeq, extent := r.mark.First, r.extent
 	r.mu.Unlock()
 	switch {
-	case first > now.LastSeq+1: // the store has lost its end, and may use these sequences again
-		return r.forget()
-	case first > now.FirstSeq && now.Msgs > 0:
-		r.set.Count(workaround.LimitForgotten)
-		_, err := r.store.Compact(first)
+	case markedFirstSeq > extent.LastSeq+1: // the store lost its newest messages, and may reuse their sequences
+		return r.clearMark()
+	case markedFirstSeq > extent.FirstSeq && extent.Msgs > 0:
+		r.workarounds.Count(workaround.LimitForgotten)
+		_, err := r.store.Compact(markedFirstSeq)
 		return err
 	}
 	return nil
 }
 
-// gapless reports whether no write is missing before the store's last one. With periodic syncs the log is no
-// more reliable than the store, and the server goes by the store too.
+// gapless reports whether the store can be trusted to have every write before its last one, because all blocks
+// but the last are synced. It is also true for a store that does not rely on its Raft log: with periodic syncs
+// the log is no more reliable than the store, and the server trusts the store too.
 func (r *recorder) gapless() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return !r.end.ReliesOnLog() || r.end.Extent().Last <= r.mark.Block
+	return !r.appender.ReliesOnLog() || r.appender.Extent().Last <= r.mark.Block
 }
 
-// forget must precede a truncation, after which the numbers of blocks are used again.
-func (r *recorder) forget() error {
+// clearMark resets the mark so that it claims nothing. It must be called before the store is truncated, because
+// block numbers are reused afterwards.
+func (r *recorder) clearMark() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.setMark(mark.Mark{}, false)
+	return r.writeMark(mark.Mark{}, false)
 }
 
+// flush writes all pending tombstones and syncs an up-to-date mark.
 func (r *recorder) flush() error {
-	if !r.records() {
+	if !r.enabled() {
 		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if err := errors.Join(r.catchUp(), r.end.Flush()); err != nil {
+	if err := errors.Join(r.backfillTombstones(), r.appender.Flush()); err != nil {
 		return err
 	}
-	r.seen, r.unflushed = r.end.Extent(), false
-	return r.moveMark(true)
+	r.extent, r.unflushed = r.appender.Extent(), false
+	return r.updateMark(true)
 }
 
-// flushEnds is flush, after which the stream's first and last sequence need no removed record of an earlier block.
-func (r *recorder) flushEnds() error {
-	if now := r.end.Extent(); now.Begins > now.LastSeq {
-		last, err := load(r.store, now.LastSeq)
+// flushBounds is like flush, but also makes sure that the stream's last sequence can be recovered from the last
+// block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so
+// the cleaner may drop such records.
+func (r *recorder) flushBounds() error {
+	if extent := r.appender.Extent(); extent.Begins > extent.LastSeq {
+		last, err := loadMsg(r.store, extent.LastSeq)
 		if last == nil && err == nil {
 			r.mu.Lock()
-			err = r.end.Tombstone(now.LastSeq)
-			r.seen = r.end.Extent()
+			err = r.appender.Tombstone(extent.LastSeq)
+			r.extent = r.appender.Extent()
 			r.mu.Unlock()
 		}
 		if err != nil {
@@ -304,9 +360,11 @@ func (r *recorder) flushEnds() error {
 	return r.flush()
 }
 
-// sync is the store's FlushAllPending, without the loss of tombstones. It also takes a store in memory.
-func (r *recorder) sync(store server.StreamStore) error {
-	if r != nil && r.set.On(workaround.TombstoneDropped) && r.end.ReliesOnLog() { // else it only flushes
+// syncStore calls the store's FlushAllPending without losing tombstones that are still needed. The store is a
+// parameter because r is nil for a memory store.
+func (r *recorder) syncStore(store server.StreamStore) error {
+	// FlushAllPending compacts blocks only in a store that relies on a Raft log. Otherwise it just flushes.
+	if r != nil && r.workarounds.On(workaround.TombstoneDropped) && r.appender.ReliesOnLog() {
 		if err := r.compactHeads(); err != nil {
 			return err
 		}
@@ -315,12 +373,14 @@ func (r *recorder) sync(store server.StreamStore) error {
 }
 
 func (r *recorder) compactHeads() error {
-	compacted, err := r.end.CompactHeads()
-	r.set.CountIf(compacted, workaround.TombstoneDropped)
+	compacted, err := r.appender.CompactHeads()
+	r.workarounds.CountIf(compacted, workaround.TombstoneDropped)
 	return err
 }
 
-// flushIfIdle writes the tombstones that no message has followed. They keep a block's cache in memory.
+// flushIfIdle is called on every sweep. It flushes tombstones that no later message has flushed, because they
+// keep a block's cache in memory, and updates the source positions and the mark. It does nothing while the
+// recorder is busy.
 func (r *recorder) flushIfIdle() {
 	if r == nil {
 		return
@@ -329,12 +389,13 @@ func (r *recorder) flushIfIdle() {
 		return
 	}
 	defer r.mu.Unlock()
-	r.sources.save(0) // a snapshot may have brought them
+	r.sources.save(0) // a Raft snapshot may have changed the positions
 	if r.unflushed && !r.active {
-		r.unflushed = r.end.Flush() != nil // the store keeps the error, and reports it
+		r.unflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
 	}
-	if r.records() && r.unmarked && r.seen.FirstSeq > r.mark.First && r.seen.FirstSeq > 1 {
-		_ = r.moveMark(false) // or a start takes what has expired for lost, and asks the other replicas
+	if r.enabled() && r.markNeedsWrite && r.extent.FirstSeq > r.mark.First && r.extent.FirstSeq > 1 {
+		// Otherwise a restart would consider the expired messages lost, and ask the other replicas for them.
+		_ = r.updateMark(false)
 	}
 	r.active = false
 }

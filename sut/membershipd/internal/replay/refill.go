@@ -6,16 +6,17 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// Emptied takes a replica that is about to be refilled. The recorded positions of its sources only rise, so those of
-// a history that it gives up would make it skip messages.
+// Emptied must be called for a replica that is about to be refilled from its peers. It discards the saved
+// source positions. These never decrease, so positions from the discarded contents would make the stream skip
+// source messages.
 func (k *Keeper) Emptied(m seam.Machine) {
-	f := k.find(m)
-	if f == nil || f.files == nil || f.files.sources == nil {
+	replica := k.find(m)
+	if replica == nil || replica.recorder == nil || replica.recorder.sources == nil {
 		return
 	}
-	p := f.files.sources
+	p := replica.recorder.sources
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.saved, p.covers = nil, 0
+	p.saved, p.coveredSeq = nil, 0
 	p.warn(os.RemoveAll(p.path()))
 }

@@ -9,17 +9,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// A removal is bound to the messages that the stream had at its time. So it can be repeated on any later
-// state. One of its pointers is set.
+// A removal is a purge, a message deletion or a snapshot from the Raft log. It applies only to the messages
+// that the stream had at the time, so it can be repeated on any later state of the store. Exactly one of its
+// pointers is set.
 type removal struct {
-	upTo     uint64
+	upTo     uint64 // the stream's last sequence at the time of the removal
 	purge    *seam.Purge
 	delete   *server.JSApiMsgDeleteRequest
-	snapshot *server.StreamReplicatedState // what it lacks
+	snapshot *server.StreamReplicatedState // removes the messages that the snapshot shows as deleted
 }
 
-func (r removal) keeps() bool { return r.purge != nil && r.purge.Request.Keep > 0 }
+func (r removal) isPurgeWithKeep() bool { return r.purge != nil && r.purge.Request.Keep > 0 }
 
+// repeat applies the removal again. Messages that are already gone are not an error.
 func (r removal) repeat(store server.StreamStore) (err error) {
 	switch {
 	case r.snapshot != nil:
@@ -30,7 +32,7 @@ func (r removal) repeat(store server.StreamStore) (err error) {
 		return cmp.Or(err, store.SyncDeleted(r.snapshot.Deleted))
 	case r.purge != nil:
 		return r.repeatPurge(store)
-	case r.delete.Seq > r.upTo: // it was refused
+	case r.delete.Seq > r.upTo: // the message did not exist yet, so the deletion was refused
 	case r.delete.NoErase:
 		_, err = store.RemoveMsg(r.delete.Seq)
 	default:
@@ -39,6 +41,8 @@ func (r removal) repeat(store server.StreamStore) (err error) {
 	return ignoreAbsent(err)
 }
 
+// repeatPurge turns the purge into a purge below a fixed sequence. A purge that keeps N messages must keep the
+// newest N as of r.upTo, not the newest N that the store has now.
 func (r removal) repeatPurge(store server.StreamStore) error {
 	request, before := r.purge.Request, r.upTo+1
 	if request.Keep == 0 {
@@ -56,14 +60,16 @@ func (r removal) repeatPurge(store server.StreamStore) error {
 	return err
 }
 
-// repeatAll removes what the store's last message replaces, and repeats removals in order.
-func repeatAll(store server.StreamStore, cfg server.StreamConfig, last uint64, removals []removal) error {
-	msg, err := load(store, last)
+// repeatRemovals repeats the roll-up of the message with the sequence rollupSeq, if that message is a roll-up,
+// and then the removals in order.
+func repeatRemovals(store server.StreamStore, cfg server.StreamConfig, rollupSeq uint64, removals []removal) error {
+	msg, err := loadMsg(store, rollupSeq)
 	if msg != nil {
 		err = msg.RollUp(store, cfg)
 	}
 	for _, r := range removals {
-		if err == nil && (r.purge == nil || !cfg.Sealed) { // a purge may have come after the seal
+		// A sealed stream refuses purges, and this purge may have come after the stream was sealed.
+		if err == nil && (r.purge == nil || !cfg.Sealed) {
 			err = r.repeat(store)
 		}
 	}

@@ -1,8 +1,3 @@
-// Package replay keeps a restart from changing the messages of a stream.
-//
-// After a crash nats-server applies a stream's Raft log again, with the settings and the clock of now.
-// This package makes the store's files a complete record of what was applied, and moves the Raft
-// snapshot to their end before the group starts. ../../repair/README.md has the reasoning.
 package replay
 
 import (
@@ -25,43 +20,46 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// sweepEvery is how soon a stream is found that came without a request, as in a catch-up.
-const sweepEvery = time.Second
+// sweepInterval is how often the Keeper looks for streams that appeared without a create request, for example
+// during a catch-up.
+const sweepInterval = time.Second
 
-// Config is what a Keeper needs.
+// Config configures a [Keeper].
 type Config struct {
-	Server      *server.Server // not started
-	Logs        []store.Stream // of its Raft groups
+	Server      *server.Server // must not have started yet
+	Logs        []store.Stream // the Raft logs found on disk
 	Log         *slog.Logger
 	Workarounds *workaround.Set
-	Crashed     bool // the node, before this start
-	// Limits adds those limits to the settings of a stream that are lifted while the server opens it. nil for none.
+	Crashed     bool // the node's previous run did not stop cleanly
+	// Limits returns a stream's configuration including the limits that are lifted while the server opens the
+	// stream. It may be nil if no limits are lifted.
 	Limits func(account string, opened server.StreamConfig) server.StreamConfig
-	// Tend gets each stream when it is new, and once a second. It may be nil.
+	// Tend is called for each stream when the stream is created, and then once a second. It may be nil.
 	Tend func(seam.Machine)
 }
 
-// Keeper looks after all streams of a server.
+// A Keeper records the changes to all streams of one server, and prepares their Raft logs for replay at
+// startup.
 type Keeper struct {
 	Config
 
-	logs map[string][]store.Stream // at the start, by stream
+	logs map[string][]store.Stream // Config.Logs by "account/stream"
 
 	mu       sync.Mutex
-	followed map[seam.Machine]*followed
+	replicas map[seam.Machine]*trackedReplica
 }
 
-// followed is what hooks into the store of one stream.
-type followed struct {
-	files    *recorder // nil for a stream in memory
-	late     expirer
+// A trackedReplica holds the hooks that the Keeper has installed in one stream's store.
+type trackedReplica struct {
+	recorder *recorder // nil for a memory store
+	expirer  expirer
 	cleaner  cleaner
-	absences *absence.Record
+	absences *absence.Record // why messages are missing from the store
 }
 
-// New starts nothing.
+// New returns a Keeper. It starts no goroutines; see [Keeper.Run] and [Keeper.CleanStores].
 func New(cfg Config) *Keeper {
-	k := &Keeper{Config: cfg, logs: map[string][]store.Stream{}, followed: map[seam.Machine]*followed{}}
+	k := &Keeper{Config: cfg, logs: map[string][]store.Stream{}, replicas: map[seam.Machine]*trackedReplica{}}
 	if k.Limits == nil {
 		k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
 	}
@@ -74,98 +72,113 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// Recovered must be called when the starting server has opened a stream, and before its Raft group runs.
+// Recovered prepares a stream for the replay of its Raft log. It must be called during startup, after the
+// server has opened the stream and before the stream's Raft group runs.
+//
+// If the applied entries cannot be skipped safely, Recovered logs why and lets the server replay from the old
+// snapshot.
 func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	m, ok := seam.MachineOf(k.Server, account, stream)
 	if !ok {
 		return nil
 	}
-	f, err := k.follow(m, true)
-	if err != nil || f.files == nil {
+	replica, err := k.track(m, true)
+	if err != nil || replica.recorder == nil {
 		return err
 	}
-	files, late := f.files, &f.late
+	rec, expiry := replica.recorder, &replica.expirer
 	log, logs := k.Log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
-	gapless, marked := files.gapless(), mark.Read(files.end.Dir()).First
-	defer f.absences.Repeat()()
-	if err := files.dropReturned(); err != nil || len(logs) == 0 {
+	// Read both before removeResurrected, which can move or clear the mark.
+	gapless, markedFirstSeq := rec.gapless(), mark.Read(rec.appender.Dir()).First
+	// The removals below repeat earlier removals that a crash has undone.
+	defer replica.absences.Repeat()()
+	if err := rec.removeResurrected(); err != nil || len(logs) == 0 {
 		return err
 	}
-	if len(logs) > 1 { // it is being scaled
-		return files.forget()
+	// A stream with several logs is being scaled. Leave the replay to the server.
+	if len(logs) > 1 {
+		return rec.clearMark()
 	}
 	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
 	t.crashed = k.Crashed
 	if err == nil {
-		err = f.noteMissing(t, k.Limits(account, m.Config()), marked, log)
+		err = replica.recordMissing(t, k.Limits(account, m.Config()), markedFirstSeq, log)
 	}
 	if err == nil {
-		err = t.coverLocalWrites(files)
+		err = t.coverLocalWrites(rec)
 	}
 	skipped := 0
 	if err == nil {
-		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), files, gapless)
+		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), rec, gapless)
 	}
-	failed := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
-	reached := files.end.Extent().LastSeq
+	logFailure := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
+	// keptSeq is the last sequence that the server will not store again during the replay.
+	keptSeq := rec.appender.Extent().LastSeq
 	if err != nil {
 		log.Info("the Raft log is replayed from its last snapshot", "why", err)
-		if files.end.ReliesOnLog() {
-			reached = min(reached, t.snapshot.LastSeq)
+		// The server is about to truncate such a store to the snapshot.
+		if rec.appender.ReliesOnLog() {
+			keptSeq = min(keptSeq, t.snapshot.LastSeq)
 		}
-		err = files.forget()
+		err = rec.clearMark()
 	}
 	if skipped > 0 {
 		log.Info("the store has applied entries of the Raft log, which are skipped", "entries", skipped)
-		if err := files.flush(); err != nil { // what the limits removed at this start: a missed edit may raise them
-			failed(err)
+		// Record what the limits removed during this startup. A configuration update that this node has missed
+		// may raise them.
+		if err := rec.flush(); err != nil {
+			logFailure(err)
 		}
-		exists := func() bool { now, _ := seam.MachineOf(k.Server, account, stream); return now == m }
-		go rememberIDs(ctx, m, t.steps[:skipped], exists)
+		exists := func() bool { current, _ := seam.MachineOf(k.Server, account, stream); return current == m }
+		go restoreMsgIDs(ctx, m, t.steps[:skipped], exists)
 	}
 	replayed := t.steps[skipped:]
-	err = errors.Join(err, late.resume(m, files.end, replayed, reached))
-	t.purgeInReplay(m, k.Workarounds, replayed, reached, failed)
+	err = errors.Join(err, expiry.prepareReplay(m, rec.appender, replayed, keptSeq))
+	t.repeatPurgesWithKeep(m, k.Workarounds, replayed, keptSeq, logFailure)
 	return err
 }
 
-// Applies must be called before a replica whose expiry is held begins to apply its log.
+// Applies must be called just before a replica whose expiry timer is suspended begins to apply its Raft log. It
+// makes messages expire by the log's timestamps in the meantime.
 func (k *Keeper) Applies(m seam.Machine) {
 	k.ConfineLoss(m)
-	f, _ := k.follow(m, false) // a replica in memory is new after a start; the sweep reports an error
-	if f != nil && f.files != nil {
-		if err := f.late.begin(m, f.files.end); err != nil {
+	// A memory store is empty after a restart, so nothing in it is overdue. The next sweep reports any error.
+	replica, _ := k.track(m, false)
+	if replica != nil && replica.recorder != nil {
+		if err := replica.expirer.prepareApply(m, replica.recorder.appender); err != nil {
 			k.Log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
 		}
 	}
 }
 
-// Run follows new streams in the accounts, until ctx ends.
+// Run tracks the streams of the given accounts, including new streams, until ctx is done or tracking fails.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 	err := seam.Intercept(k.Server, server.JSApiStreamCreate, func(c *seam.Call) {
-		go k.expect(ctx, c.Account.Name, c.Stream())
+		go k.trackWhenCreated(ctx, c.Account.Name, c.Stream())
 		c.Proceed()
 	})
-	for err == nil && tick.Wait(ctx, sweepEvery) {
+	for err == nil && tick.Wait(ctx, sweepInterval) {
 		err = k.sweep(accounts)
 	}
 	return err
 }
 
-// expect follows a stream as soon as this server has created it, if it does.
-func (k *Keeper) expect(ctx context.Context, account, stream string) {
-	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
+// trackWhenCreated polls briefly for a stream that a client has asked to create, so that recording begins
+// before the next sweep. The stream may never appear on this server.
+func (k *Keeper) trackWhenCreated(ctx context.Context, account, stream string) {
+	for pause := time.Millisecond; pause < sweepInterval/4 && await.Sleep(ctx, pause); pause += pause / 4 {
 		if m, ok := seam.MachineOf(k.Server, account, stream); ok {
-			_, _ = k.follow(m, false) // the sweep reports it
+			_, _ = k.track(m, false) // the next sweep reports any error
 			k.Tend(m)
 			return
 		}
 	}
 }
 
+// sweep tracks new streams, does the periodic work for each stream, and forgets streams that no longer exist.
 func (k *Keeper) sweep(accounts []string) error {
 	k.mu.Lock()
-	gone := maps.Clone(k.followed)
+	gone := maps.Clone(k.replicas)
 	k.mu.Unlock()
 	for _, name := range accounts {
 		account, err := k.Server.LookupAccount(name)
@@ -174,11 +187,11 @@ func (k *Keeper) sweep(accounts []string) error {
 		}
 		for _, m := range seam.Machines(account) {
 			delete(gone, m)
-			f, err := k.follow(m, false)
+			replica, err := k.track(m, false)
 			if err != nil {
 				return err
 			}
-			f.files.flushIfIdle()
+			replica.recorder.flushIfIdle()
 			k.ConfineLoss(m)
 			k.Tend(m)
 		}
@@ -186,25 +199,26 @@ func (k *Keeper) sweep(accounts []string) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for m := range gone {
-		delete(k.followed, m)
+		delete(k.replicas, m)
 	}
 	return nil
 }
 
-func (k *Keeper) find(m seam.Machine) *followed {
+func (k *Keeper) find(m seam.Machine) *trackedReplica {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	return k.followed[m]
+	return k.replicas[m]
 }
 
-// follow hooks into the store of a stream, once. opened means that the starting server has just read it.
-func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
+// track installs the hooks in a stream's store, unless they are installed already. atStartup reports whether
+// the starting server has just read the store from disk.
+func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if f := k.followed[m]; f != nil {
-		return f, nil
+	if replica := k.replicas[m]; replica != nil {
+		return replica, nil
 	}
-	f, dir := &followed{late: expirer{set: k.Workarounds}}, ""
+	replica, dir := &trackedReplica{expirer: expirer{workarounds: k.Workarounds}}, ""
 	messages, log := m.Store(), k.Log.With("stream", m.Config().Name)
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
@@ -212,49 +226,50 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 		}
 	}
 	if messages.Type() == server.FileStorage {
-		if f.files, err = newRecorder(messages, k.Workarounds, warn); err != nil {
+		if replica.recorder, err = newRecorder(messages, k.Workarounds, warn); err != nil {
 			return nil, err
 		}
-		f.files.sources = recallPositions(f.files, m.Config().Replicas > 1, warn)
-		dir = f.files.end.Dir()
+		replica.recorder.sources = restorePositions(replica.recorder, m.Config().Replicas > 1, warn)
+		dir = replica.recorder.appender.Dir()
 	}
-	f.absences = absence.Follow(m, dir, opened)
-	seam.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
-		err := f.files.changed(msgs, seq)
-		if err == nil && msgs > 0 && f.late.on() {
-			err = f.late.stored(m, messages, seq)
+	replica.absences = absence.Follow(m, dir, atStartup)
+	seam.AfterUpdates(messages, func(msgDelta int64, seq uint64, _ string) {
+		err := replica.recorder.onStoreUpdate(msgDelta, seq)
+		if err == nil && msgDelta > 0 && replica.expirer.enabled() {
+			err = replica.expirer.onStored(m, messages, seq)
 		}
 		warn(err)
 	})
-	k.followed[m] = f
-	return f, nil
+	k.replicas[m] = replica
+	return replica, nil
 }
 
-// Checkpoint makes all that a replica has applied durable in its store, so that no restart applies it again.
-// It also takes a Raft snapshot if the replica is at rest: one that is behind then copies messages from this
-// one, and not entries.
+// Checkpoint makes everything that a replica has applied durable in its store, so that a restart does not apply
+// it again. If the replica is idle, Checkpoint also takes a Raft snapshot. A lagging replica then catches up by
+// copying this replica's messages instead of applying its log entries.
 func (k *Keeper) Checkpoint(m seam.Machine) error {
-	f, err := k.follow(m, false)
+	replica, err := k.track(m, false)
 	if err != nil {
 		return err
 	}
-	defer k.ConfineLoss(m) // the earlier snapshot may stay
-	files := f.files
-	if err := files.flush(); err != nil {
+	defer k.ConfineLoss(m) // in case the previous snapshot is not replaced
+	rec := replica.recorder
+	if err := rec.flush(); err != nil {
 		return err
 	}
 	node := m.Node()
 	if node == nil {
-		return files.sync(m.Store())
+		return rec.syncStore(m.Store())
 	}
 	_, _, applied := node.Progress()
 	snapshot, err := node.CreateSnapshotCheckpoint(false)
-	if err != nil { // there is no new entry, or a snapshot or catch-up runs
-		return files.sync(m.Store())
+	if err != nil { // no new entry, or a snapshot or catch-up is in progress
+		return rec.syncStore(m.Store())
 	}
-	state, err := seam.Undeleted(m.State(), f.absences.Lost()) // see ConfineLoss
+	state, err := seam.Undeleted(m.State(), replica.absences.Lost()) // see ConfineLoss
+	// The state matches the snapshot's index only if no further entry was committed while the state was read.
 	_, committed, _ := node.Progress()
-	if err := errors.Join(err, files.sync(m.Store())); err != nil || committed != applied || state == nil {
+	if err := errors.Join(err, rec.syncStore(m.Store())); err != nil || committed != applied || state == nil {
 		snapshot.Abort()
 		return err
 	}

@@ -18,77 +18,89 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-const startPoll = 10 * time.Millisecond
+// This file moves a stream's Raft snapshot forward at startup, so that the server does not replay entries that
+// the store has already applied.
+//
+// For example, the snapshot ends at message 100, the log continues to message 150, and the store survived the
+// crash up to message 140. skipApplied finds the entry that published message 140, repeats the removals up to
+// that entry in case the crash undid them, syncs the store, and installs a snapshot at that entry. The server
+// then replays only messages 141 to 150. A crash in between is safe, because the removals can be repeated and
+// the snapshot is installed last.
+
+const raftStartPollInterval = 10 * time.Millisecond
 
 var (
-	errDisabled = fmt.Errorf("the workaround %s is off", workaround.ReplayApplied)
-	errUnmarked = errors.New("the last blocks are not known to be complete")
-	errUnproven = errors.New("the store's last messages are in no entry that is known to be committed")
+	errDisabled          = fmt.Errorf("the workaround %s is off", workaround.ReplayApplied)
+	errMayHaveGaps       = errors.New("the last blocks are not known to be complete")
+	errNotKnownCommitted = errors.New("the store's last messages are in no entry that is known to be committed")
 )
 
-// coverLocalWrites puts the messages that have bypassed the log into its snapshot. A stream that is scaled from
-// or to one replica writes such messages. After a restart the server would log the next ones behind a gap, which
-// new replicas cannot cross, or cut the store back to the snapshot.
-func (t *tail) coverLocalWrites(files *recorder) error {
-	if !t.alone || t.last > t.snapshot.LastSeq || files.end.Extent().LastSeq <= t.last ||
-		!files.set.On(workaround.SentSnapshot) {
+// coverLocalWrites adds messages that bypassed the Raft log to its snapshot. A stream writes such messages
+// while it is scaled from or to one replica. Without this, the restarted server would either truncate the store
+// to the snapshot, or log the next messages after a gap that new replicas cannot cross.
+func (t *tail) coverLocalWrites(rec *recorder) error {
+	if !t.singlePeer || t.lastSeq > t.snapshot.LastSeq || rec.appender.Extent().LastSeq <= t.lastSeq ||
+		!rec.workarounds.On(workaround.SentSnapshot) {
 		return nil
 	}
-	files.set.Count(workaround.SentSnapshot)
-	encoded, err := files.store.EncodedStreamState(t.snapshot.Failed, true)
-	if err := errors.Join(err, files.sync(files.store), store.Stream{Dir: files.end.Dir()}.SyncEnd()); err != nil {
+	rec.workarounds.Count(workaround.SentSnapshot)
+	encoded, err := rec.store.EncodedStreamState(t.snapshot.Failed, true)
+	if err := errors.Join(err, rec.syncStore(rec.store), store.Stream{Dir: rec.appender.Dir()}.SyncEnd()); err != nil {
 		return err
 	}
 	state, err := server.DecodeStreamState(encoded)
 	if err != nil {
 		return err
 	}
-	if err := t.log.InstallSnapshot(t.base, encoded); err != nil {
+	if err := t.log.InstallSnapshot(t.snapshotEntry, encoded); err != nil {
 		return err
 	}
-	t.snapshot, t.last = *state, state.LastSeq
+	t.snapshot, t.lastSeq = *state, state.LastSeq
 	return nil
 }
 
-// skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
-// After an error the log is as it was.
-func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *recorder, gapless bool) (int, error) {
-	last := files.end.Extent().LastSeq
-	if len(t.steps) == 0 || last <= t.snapshot.LastSeq {
+// skipApplied moves the snapshot past the entries that the store has applied, and returns their number. After
+// an error the log is unchanged. limits is the stream's configuration with all limits in place, and gapless is
+// the result of [recorder.gapless].
+func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *recorder, gapless bool) (int, error) {
+	storeLastSeq := rec.appender.Extent().LastSeq
+	if len(t.steps) == 0 || storeLastSeq <= t.snapshot.LastSeq {
 		return 0, nil
 	}
-	if !files.set.On(workaround.ReplayApplied) {
+	if !rec.workarounds.On(workaround.ReplayApplied) {
 		return 0, errDisabled
 	}
 	if !gapless {
-		return 0, errUnmarked
+		return 0, errMayHaveGaps
 	}
-	applied, err := t.applied(m.Store(), last, t.removes(limits) || t.editedSince(files.end.Dir()))
+	applied, err := t.appliedSteps(m.Store(), storeLastSeq, t.mayHaveRemoved(limits) || t.predatesConfigUpdate(rec.appender.Dir()))
 	if err != nil {
 		return 0, err
 	}
-	if err := (store.Stream{Dir: files.end.Dir()}).SyncEnd(); err != nil {
+	if err := (store.Stream{Dir: rec.appender.Dir()}).SyncEnd(); err != nil {
 		return 0, err
 	}
-	if err := t.repeatRollups(m.Store(), m.Config(), files.end.Dir()); err != nil {
+	if err := t.repeatRollups(m.Store(), m.Config(), rec.appender.Dir()); err != nil {
 		return 0, err
 	}
-	removals := []removal{{snapshot: &t.snapshot}} // a crash may have interrupted them, or a power failure undone
+	// Repeat all removals, including the snapshot's. A crash may have interrupted them, or a power failure
+	// undone them.
+	removals := []removal{{snapshot: &t.snapshot}}
 	for _, s := range applied {
 		removals = append(removals, s.removals...)
 	}
-	if err := repeatAll(m.Store(), m.Config(), last, removals); err != nil {
+	if err := repeatRemovals(m.Store(), m.Config(), storeLastSeq, removals); err != nil {
 		return 0, err
 	}
-	end := applied[len(applied)-1]
-	state, err := m.Store().EncodedStreamState(end.failed, true)
-	if err := errors.Join(err, files.sync(m.Store())); err != nil {
+	lastApplied := applied[len(applied)-1]
+	state, err := m.Store().EncodedStreamState(lastApplied.failed, true)
+	if err := errors.Join(err, rec.syncStore(m.Store())); err != nil {
 		return 0, err
 	}
-	if err := t.log.InstallSnapshot(end.entry, state); err != nil {
+	if err := t.log.InstallSnapshot(lastApplied.entry, state); err != nil {
 		return 0, err
 	}
-	files.set.Count(workaround.ReplayApplied)
+	rec.workarounds.Count(workaround.ReplayApplied)
 	return len(applied), nil
 }
 
@@ -98,102 +110,112 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *re
 // A mirror, or a stream with sources, also stores roll-ups while its configuration ignores them. After a configuration
 // update it is unknown which of them took effect, so none is repeated.
 func (t *tail) repeatRollups(messages server.StreamStore, cfg server.StreamConfig, dir string) error {
-	if (cfg.Mirror != nil || len(cfg.Sources) > 0) && t.editedSince(dir) {
+	if (cfg.Mirror != nil || len(cfg.Sources) > 0) && t.predatesConfigUpdate(dir) {
 		return nil
 	}
 	for _, seq := range t.rollups {
-		if err := repeatAll(messages, cfg, seq, nil); err != nil {
+		if err := repeatRemovals(messages, cfg, seq, nil); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// applied returns the steps up to the last one whose messages the store has got; at least one. The store may
-// have a part of the next step: the server skips messages that it has.
-func (t *tail) applied(messages server.StreamStore, last uint64, mayLack bool) (applied []step, err error) {
-	if t.last < last {
-		return nil, errUnproven
+// appliedSteps returns the leading steps that the store has applied and that are known to be committed, or an
+// error if there are none. The store may also have part of the next step, which is harmless because the server
+// skips messages that it already has. mayBeRemoved reports whether a message of the tail may legitimately be
+// missing from the store.
+func (t *tail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
+	mayBeRemoved bool) (applied []step, err error) {
+	if t.lastSeq < storeLastSeq {
+		return nil, errNotKnownCommitted
 	}
-	before := t.snapshot.LastSeq
+	prevSeq := t.snapshot.LastSeq
 	for i, s := range t.steps {
-		if s.last > last {
+		if s.lastSeq > storeLastSeq {
 			break
 		}
 		var msg *seam.Message
-		if s.time != 0 {
-			if msg, err = load(messages, s.last); err != nil {
+		if s.timestamp != 0 {
+			if msg, err = loadMsg(messages, s.lastSeq); err != nil {
 				return nil, err
 			}
-			if msg == nil && !mayLack || msg != nil && msg.Time != s.time {
-				return nil, fmt.Errorf("the store lacks message %d of entry %d", s.last, s.entry.Index)
+			if msg == nil && !mayBeRemoved || msg != nil && msg.Time != s.timestamp {
+				return nil, fmt.Errorf("the store lacks message %d of entry %d", s.lastSeq, s.entry.Index)
 			}
 		}
-		// Removals after the last message are left to the server, which also tells the consumers.
-		if before < last && !s.inBatch && (msg != nil || s.entry.Index <= t.committed) {
+		// Removals after the store's last message are left to the server, which also notifies the consumers. A
+		// stored message proves that its entry was committed, because only committed entries are applied.
+		if prevSeq < storeLastSeq && !s.inBatch && (msg != nil || s.entry.Index <= t.commitIndex) {
 			applied = t.steps[:i+1]
 		}
-		before = s.last
+		prevSeq = s.lastSeq
 	}
 	if len(applied) == 0 {
-		return nil, errUnproven
+		return nil, errNotKnownCommitted
 	}
 	return applied, nil
 }
 
-// removes reports whether anything can have removed a message of the tail.
-func (t *tail) removes(cfg server.StreamConfig) bool {
-	return evicts(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup || cfg.Retention != server.LimitsPolicy ||
-		slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
+// mayHaveRemoved reports whether a limit, the retention policy or a log entry can have removed a message of the
+// tail.
+func (t *tail) mayHaveRemoved(cfg server.StreamConfig) bool {
+	return hasEvictionLimit(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup ||
+		cfg.Retention != server.LimitsPolicy || slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
 }
 
-// editedSince reports whether a message of the tail may have come under other settings. A replica that is busy
-// during an edit syncs its store, but takes no snapshot.
-func (t *tail) editedSince(dir string) bool {
+// predatesConfigUpdate reports whether a message of the tail may have been published under an earlier
+// configuration, judging by the modification time of the stream's metadata file. This can happen because a
+// replica that is busy during a configuration update syncs its store but takes no snapshot.
+func (t *tail) predatesConfigUpdate(dir string) bool {
 	meta, err := os.Stat(filepath.Join(dir, server.JetStreamMetaFile))
 	return err == nil &&
-		slices.ContainsFunc(t.steps, func(s step) bool { return s.time != 0 && s.time <= meta.ModTime().UnixNano() })
+		slices.ContainsFunc(t.steps, func(s step) bool {
+			return s.timestamp != 0 && s.timestamp <= meta.ModTime().UnixNano()
+		})
 }
 
-// purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the
-// store has the message before it; the store has those up to reached.
-func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []step, reached uint64,
-	failed func(error)) {
-	var due []removal
+// repeatPurgesWithKeep arranges for purges with keep to be applied during the replay, because the server leaves
+// them out. Each removal runs as soon as the store has the message that preceded it in the log. The store
+// already has the messages up to keptSeq.
+func (t *tail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set, replayed []step, keptSeq uint64,
+	onError func(error)) {
+	var pending []removal
 	for _, s := range replayed {
-		if s.entry.Index <= t.committed { // the server applies the others as new ones
-			due = append(due, s.removals...)
+		if s.entry.Index <= t.commitIndex { // the server applies later entries normally, not as a replay
+			pending = append(pending, s.removals...)
 		}
 	}
-	if !slices.ContainsFunc(due, removal.keeps) || !set.On(workaround.ReplayApplied) {
+	if !slices.ContainsFunc(pending, removal.isPurgeWithKeep) || !workarounds.On(workaround.ReplayApplied) {
 		return
 	}
-	set.Count(workaround.ReplayApplied)
+	workarounds.Count(workaround.ReplayApplied)
 	// What a purge keeps depends on the removals before it.
-	due = slices.Insert(due, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
+	pending = slices.Insert(pending, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
 	messages := m.Store()
-	stored := func(msgs int64, seq uint64, _ string) {
-		if msgs <= 0 || len(due) == 0 || due[0].upTo > seq {
+	onUpdate := func(msgDelta int64, seq uint64, _ string) {
+		if msgDelta <= 0 || len(pending) == 0 || pending[0].upTo > seq {
 			return
 		}
-		n := sort.Search(len(due), func(i int) bool { return due[i].upTo > seq })
-		if err := repeatAll(messages, m.Config(), seq, due[:n]); err != nil {
-			failed(err)
+		n := sort.Search(len(pending), func(i int) bool { return pending[i].upTo > seq })
+		if err := repeatRemovals(messages, m.Config(), seq, pending[:n]); err != nil {
+			onError(err)
 		}
-		due = due[n:]
+		pending = pending[n:]
 	}
-	stored(1, reached, "")
-	seam.AfterUpdates(messages, stored)
+	onUpdate(1, keptSeq, "")
+	seam.AfterUpdates(messages, onUpdate)
 }
 
-// rememberIDs keeps the skipped messages in the window for duplicates. The server fills that window when the
-// Raft group starts, and only with messages that the store still has.
-func rememberIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) {
+// restoreMsgIDs adds the IDs of the skipped messages to the stream's duplicate window. The server rebuilds that
+// window when the Raft group starts, but only from messages that the store still has, so restoreMsgIDs waits
+// for the group to start and then adds the IDs.
+func restoreMsgIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) {
 	var ids []seam.MsgID
 	for _, s := range skipped {
 		ids = append(ids, s.ids...)
 	}
-	if len(ids) == 0 || !await.Until(ctx, startPoll, func() bool { return !exists() || appliedIndex(m) > 0 }) {
+	if len(ids) == 0 || !await.Until(ctx, raftStartPollInterval, func() bool { return !exists() || appliedIndex(m) > 0 }) {
 		return
 	}
 	m.Remember(ids)

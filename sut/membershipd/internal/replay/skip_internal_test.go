@@ -18,11 +18,12 @@ import (
 func TestAnEditExplainsAMissingMessage(t *testing.T) {
 	t.Parallel()
 	m, check := newMachine(t)
-	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, last: 2, committed: 2}
-	for range log.last {
+	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, lastSeq: 2, commitIndex: 2}
+	for range log.lastSeq {
 		seq, at, err := m.Store().StoreMsg("S", nil, nil, 0)
 		check(err)
-		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}}, last: seq, time: at})
+		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}},
+			lastSeq: seq, timestamp: at})
 	}
 	_, err := m.Store().RemoveMsg(1)
 	files, errFiles := newRecorder(m.Store(), nil, func(err error) { check(err) })
@@ -30,7 +31,7 @@ func TestAnEditExplainsAMissingMessage(t *testing.T) {
 
 	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
 		at := time.Now().Add(edited)
-		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
+		check(os.Chtimes(filepath.Join(files.appender.Dir(), server.JetStreamMetaFile), at, at))
 		if skipped, err := log.skipApplied(m, m.Config(), files, true); skipped != want {
 			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
 		}
