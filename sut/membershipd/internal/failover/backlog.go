@@ -12,29 +12,37 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// maxRouteSilence is how long one route may bring nothing while its peer is heard on another.
+// This file keeps a busy route open although its pongs are late.
+//
+// nats-server closes a route after too many unanswered pings. But a pong queues behind everything that was sent
+// before it, so a backlog can close a healthy route, and the backlog is then lost. The detector counts every
+// message, so it can tell a busy route from a dead one, and resets the count of unanswered pings on busy
+// routes.
+
+// maxRouteSilence is how long one route may deliver no message, while its peer is heard on another route, and
+// still be kept open.
 const maxRouteSilence = 10 * time.Second
 
-// runPassive is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
+// runPassive is [Run] for a node without fast failover. It only keeps busy routes open.
 func runPassive(ctx context.Context, srv *server.Server) {
 	routes := seam.OpenRoutes(srv)
 	d := newDetector(srv, DefaultAfter, slog.New(slog.DiscardHandler), func() {})
-	set := workaround.FromContext(ctx)
-	for set.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {
+	workarounds := workaround.FromContext(ctx)
+	for workarounds.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {
 		d.tick()
-		d.keepRoutes(routes, set)
+		d.keepBusyRoutesOpen(routes, workarounds)
 	}
 }
 
-func (d *detector) keepRoutes(routes seam.Routes, set *workaround.Set) {
-	if set.On(workaround.RouteBacklog) {
-		set.CountIf(routes.ForgetPings(d.alive()), workaround.RouteBacklog)
+func (d *detector) keepBusyRoutesOpen(routes seam.Routes, workarounds *workaround.Set) {
+	if workarounds.On(workaround.RouteBacklog) {
+		workarounds.CountIf(routes.ForgetPings(d.routeIsAlive()), workaround.RouteBacklog)
 	}
 }
 
-// alive returns a test for the routes that shall stay open although their pongs are late. A pong waits
-// behind all that was sent before it, and a route that closes loses that backlog.
-func (d *detector) alive() func(route uint64, received time.Time) bool {
+// routeIsAlive returns a predicate that reports whether a route should stay open although its pongs are late.
+// The predicate takes the route's ID and the time of its last message.
+func (d *detector) routeIsAlive() func(route uint64, received time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	now, peerHeard := d.now(), map[uint64]bool{}

@@ -11,15 +11,15 @@ func TestStalledCatchupIsRepeatedOnce(t *testing.T) {
 	s := seam.RaftStatus{Leader: "b", Members: []string{"a", "b", "c"}, LastIndex: 7,
 		CatchupStalled: 500 * time.Millisecond}
 	for name, c := range map[string]struct {
-		repeated catchups
+		repeated catchupRetries
 		hears    view
 		want     bool
 	}{
-		"a member is lost":          {catchups{}, view{"b": {}}, true},
-		"all are up":                {catchups{}, view{"b": {}, "c": {}}, false},
-		"a distant leader":          {catchups{}, view{"b": {rtt: 150 * time.Millisecond}}, false},
-		"repeated at this index":    {catchups{"S": 7}, view{"b": {}}, false},
-		"repeated at another index": {catchups{"S": 8}, view{"b": {}}, true},
+		"a member is lost":          {catchupRetries{}, view{"b": {}}, true},
+		"all are up":                {catchupRetries{}, view{"b": {}, "c": {}}, false},
+		"a distant leader":          {catchupRetries{}, view{"b": {rtt: 150 * time.Millisecond}}, false},
+		"repeated at this index":    {catchupRetries{"S": 7}, view{"b": {}}, false},
+		"repeated at another index": {catchupRetries{"S": 8}, view{"b": {}}, true},
 	} {
 		if got := c.repeated.due("S", "a", s, c.hears); got != c.want {
 			t.Errorf("%s: due is %t", name, got)

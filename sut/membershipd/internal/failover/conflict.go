@@ -11,19 +11,25 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// subjectBound is followed by the node id of a leader.
+// This file truncates a deposed leader's uncommitted entries quickly.
+//
+// A leader that was cut off has entries at the end of its log that no quorum has stored. nats-server drops one
+// of them per catch-up, and begins a catch-up every two seconds. Until all are gone, the member does not count
+// towards a quorum. Instead, the follower asks its leader for the latest position at which their logs can still
+// match, and truncates its log to there.
+
+// subjectBound, followed by a leader's node ID, is the subject on which that leader answers with
+// [seam.Raft.Bound].
 const subjectBound = "unibus.internal.bound."
 
-// mayConflict reports whether a follower has several uncommitted entries, and none of its leader's term.
+// mayConflict reports whether a follower has several uncommitted entries, and no entry from the current term.
 func mayConflict(s seam.RaftStatus) bool {
 	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
 }
 
-// dropConflicts lets followers drop the entries that their leaders do not have, a term at a time.
-//
-// A leader that was cut off has a tail that no quorum has stored. nats-server drops one entry of it in each
-// catch-up, and begins one every two seconds.
-func (e *elector) dropConflicts(ctx context.Context) {
+// truncateConflicts checks all groups for conflicting entries whenever e.conflicts is signalled, at most once
+// per tick.
+func (e *elector) truncateConflicts(ctx context.Context) {
 	for tick.Wait(ctx, tickInterval) {
 		select {
 		case <-ctx.Done():
@@ -32,13 +38,15 @@ func (e *elector) dropConflicts(ctx context.Context) {
 		}
 		for _, node := range e.raft.Groups() {
 			if s, ok := e.raft.Status(node); ok && mayConflict(s) {
-				e.dropConflict(ctx, node, s)
+				e.truncateConflict(ctx, node, s)
 			}
 		}
 	}
 }
 
-func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s seam.RaftStatus) {
+// truncateConflict asks a follower's leader where their logs can still match, and drops the follower's later
+// entries.
+func (e *elector) truncateConflict(ctx context.Context, node server.RaftNode, s seam.RaftStatus) {
 	leader, heard := e.detector.latest()[s.Leader]
 	if !heard {
 		return

@@ -15,41 +15,52 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file implements the failure detector.
+//
+// The detector reads the message counters of the server's routes. Any message counts as a sign of life, so a
+// backlog in front of a heartbeat is not mistaken for silence. A peer passes through three states:
+//
+//	heard ── no message for its timeout ──> silent ── no message for Config.After ──> lost
+//
+// A peer is also lost as soon as its last route closes. The timeout adapts to the link's round-trip time and
+// recent pauses.
+
 const (
-	tickInterval = 250 * time.Millisecond // the daemon wakes at these instants anyway
-	minTimeout   = 700 * time.Millisecond // so three silent ticks on a fast network
+	tickInterval = 250 * time.Millisecond // the daemon wakes at this interval anyway
+	minTimeout   = 700 * time.Millisecond // three ticks without a message, on a fast network
 	maxTimeout   = 2500 * time.Millisecond
-	roundTrips   = 4  // in a timeout: time for TCP to send a packet again
-	samplesKept  = 32 // ticks
+	roundTrips   = 4  // round trips allowed in a timeout, so that TCP can retransmit a packet
+	samplesKept  = 32 // one sample per tick
 )
 
-// peer is another node that this one has not lost.
+// A peer describes another node that this node has not lost.
 type peer struct {
-	server  string        // id of its embedded server, new at each start
-	since   time.Time     // when it was last lost
-	rtt     time.Duration // upper quartile
-	timeout time.Duration // for an answer
-	silent  bool          // for that long; it may only pause, so it keeps its leaderships
+	serverID   string        // changes whenever the peer restarts
+	lastLostAt time.Time     // the last time at which the peer was lost or not yet known
+	rtt        time.Duration // upper quartile of the recent round-trip times
+	timeout    time.Duration // how long to wait for the peer's reply
+	silent     bool          // no message for timeout; the peer may only be paused, so it keeps its leaderships
 }
 
-// view has the peers by node id. All other nodes are lost.
+// A view is a snapshot of the detector's peers, by node ID. Any other node that is not in the view is lost.
 type view map[string]peer
 
-// answering leaves out the silent peers.
+// answering returns a copy of the view without the silent peers.
 func (v view) answering() view {
 	v = maps.Clone(v)
 	maps.DeleteFunc(v, func(_ string, p peer) bool { return p.silent })
 	return v
 }
 
-// follows reports whether a member has heard its leader since that node was last lost. A node that
-// is back may have restarted.
+// follows reports whether a member has a live leader: the leader's node is not lost, and the member has heard
+// from the leader since that node was last lost. A node that has come back may have restarted, and then leads
+// nothing.
 func (v view) follows(s seam.RaftStatus) bool {
 	leader, ok := v[s.Leader]
-	return ok && s.Heard.After(leader.since)
+	return ok && s.Heard.After(leader.lastLostAt)
 }
 
-// lost returns the other members of a group that are not in the view.
+// lost returns the members, other than self, that are not in the view.
 func (v view) lost(self string, members []string) (ids []string) {
 	for _, id := range members {
 		if _, ok := v[id]; !ok && id != self {
@@ -59,67 +70,67 @@ func (v view) lost(self string, members []string) (ids []string) {
 	return ids
 }
 
-// detector is the node's one failure detector. A peer is silent when no route has brought a message
-// for its timeout. It is lost when that silence reaches [Config.After], or when its last route has
-// closed. Any message counts, so a backlog in front of a heartbeat is no silence.
+// A detector is a node's failure detector, shared by all Raft groups. It is safe for concurrent use.
 type detector struct {
-	after   time.Duration
-	routes  func() []*server.RouteInfo
-	now     func() time.Time
-	changed func() // a peer was lost or is back
-	log     *slog.Logger
+	lostAfter time.Duration // Config.After
+	routes    func() []*server.RouteInfo
+	now       func() time.Time
+	onChange  func() // called when a peer is lost or comes back
+	log       *slog.Logger
 
-	mu             sync.Mutex
-	links          map[string]*link // by node name
-	looked, ticked time.Time
+	mu                     sync.Mutex
+	links                  map[string]*link // by node name
+	lastReadAt, lastTickAt time.Time
 }
 
 func newDetector(srv *server.Server, after time.Duration, log *slog.Logger, changed func()) *detector {
 	return &detector{routes: func() []*server.RouteInfo { return streams.Routes(srv) }, now: time.Now,
-		after: after, changed: changed, log: log, links: map[string]*link{}}
+		lostAfter: after, onChange: changed, log: log, links: map[string]*link{}}
 }
 
-// link is all routes to one node.
+// A link is the detector's state for all routes to one node.
 type link struct {
 	peer
 	traffic
 	id      string
-	heard   bool // since the last tick
+	heard   bool // a message has arrived since the last tick
 	lost    bool
-	silence time.Duration
+	silence time.Duration // time without a message, as counted by ticks
 	samples []sample
 }
 
-// traffic sums up the routes to one node.
+// traffic summarizes the routes to one node.
 type traffic struct {
-	remote   string // server id
-	received map[uint64]int64
-	slowest  time.Duration
+	remoteServerID string
+	received       map[uint64]int64 // message count by route ID
+	maxRTT         time.Duration
 }
 
-// sample is taken at each tick at which the peer was heard.
+// A sample is taken at each tick at which the peer was heard.
 type sample struct {
 	rtt   time.Duration
-	pause time.Duration // the silence that it ended, if that came close to the timeout
+	pause time.Duration // the silence that has just ended, if it was longer than minTimeout/2
 }
 
+// trafficByNode groups routes by node name. After a power failure, the routes to a node's previous process
+// linger, so only the routes to its newest process count.
 func trafficByNode(routes []*server.RouteInfo) map[string]traffic {
 	byNode := map[string]traffic{}
 	slices.SortFunc(routes, func(a, b *server.RouteInfo) int { return cmp.Compare(a.Rid, b.Rid) })
 	for _, r := range routes {
 		t := byNode[r.RemoteName]
-		if t.remote != r.RemoteID { // after a power failure the routes of the former process linger
-			t = traffic{remote: r.RemoteID, received: map[uint64]int64{}}
+		if t.remoteServerID != r.RemoteID {
+			t = traffic{remoteServerID: r.RemoteID, received: map[uint64]int64{}}
 		}
 		rtt, _ := time.ParseDuration(r.RTT) // empty before the first pong
-		t.received[r.Rid], t.slowest = r.InMsgs, max(t.slowest, rtt)
+		t.received[r.Rid], t.maxRTT = r.InMsgs, max(t.maxRTT, rtt)
 		byNode[r.RemoteName] = t
 	}
 	return byNode
 }
 
-// newer reports whether a route has brought a message since before.
-func (t traffic) newer(before traffic) bool {
+// hasNewMessages reports whether any route has delivered a message since before was taken.
+func (t traffic) hasNewMessages(before traffic) bool {
 	for route, n := range t.received {
 		if n > before.received[route] {
 			return true
@@ -128,8 +139,9 @@ func (t traffic) newer(before traffic) bool {
 	return false
 }
 
-// look reads the routes. Only [detector.tick] counts silence.
-func (d *detector) look() view {
+// refresh reads the routes and returns the resulting view. It does not count silence; only [detector.tick]
+// does.
+func (d *detector) refresh() view {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readRoutes()
@@ -143,8 +155,8 @@ func (d *detector) latest() view {
 	return d.view()
 }
 
-// talking returns the nodes that this one hears, without those that may be about to be lost.
-func (d *detector) talking() (ids []string) {
+// recentlyHeard returns the IDs of the peers that are neither lost nor likely to be lost soon.
+func (d *detector) recentlyHeard() (ids []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, l := range d.links {
@@ -165,11 +177,12 @@ func (d *detector) view() view {
 	return v
 }
 
+// readRoutes updates the links from the server's routes. d.mu must be held.
 func (d *detector) readRoutes() {
 	now, byNode := d.now(), trafficByNode(d.routes())
 	for name, l := range d.links {
-		if byNode[name].remote != l.server {
-			d.lose(name, "its routes closed")
+		if byNode[name].remoteServerID != l.serverID {
+			d.markLost(name, "its routes closed")
 			delete(d.links, name)
 		}
 	}
@@ -177,58 +190,61 @@ func (d *detector) readRoutes() {
 		l := d.links[name]
 		if l == nil {
 			l = &link{id: store.PeerID(name), heard: true, lost: true}
-			l.peer = peer{server: t.remote, rtt: t.slowest, timeout: minTimeout}
+			l.peer = peer{serverID: t.remoteServerID, rtt: t.maxRTT, timeout: minTimeout}
 			d.links[name] = l
 		}
-		l.heard, l.traffic = l.heard || t.newer(l.traffic), t
+		l.heard, l.traffic = l.heard || t.hasNewMessages(l.traffic), t
 		l.silent = l.silent && !l.heard
 		if l.heard && l.lost {
-			l.lost, l.since, l.silence = false, d.looked, 0
+			l.lost, l.lastLostAt, l.silence = false, d.lastReadAt, 0
 			d.log.Info("failover: a node is reachable", "peer", name)
-			d.changed()
+			d.onChange()
 		}
 	}
-	d.looked = now
+	d.lastReadAt = now
 }
 
-func (d *detector) lose(name, why string) {
+func (d *detector) markLost(name, why string) {
 	if l := d.links[name]; !l.lost {
 		l.lost = true
 		d.log.Info("failover: a node is lost", "peer", name, "why", why)
-		d.changed()
+		d.onChange()
 	}
 }
 
-// tick counts silence, and reports whether any peer is silent. Call it every tickInterval. Time in
-// which this process did not run is no silence: messages may wait in its sockets.
-func (d *detector) tick() (silent bool) {
+// tick counts silence, and reports whether any peer has sent nothing since the previous tick. It must be called
+// every tickInterval.
+func (d *detector) tick() (anyQuiet bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readRoutes()
-	elapsed := d.looked.Sub(cmp.Or(d.ticked, d.looked))
+	elapsed := d.lastReadAt.Sub(cmp.Or(d.lastTickAt, d.lastReadAt))
 	late := max(elapsed-tickInterval, 0)
-	d.ticked = d.looked
+	d.lastTickAt = d.lastReadAt
 	for name, l := range d.links {
 		if l.heard {
-			l.adapt(late)
+			l.adaptTimeout(late)
 			l.heard, l.silence = false, 0
 			continue
 		}
-		silent = true
+		anyQuiet = true
+		// A late tick means that this process did not run. The peer's messages may be waiting in its sockets,
+		// so that time does not count as silence.
 		if late < tickInterval/2 {
 			l.silence += elapsed
 		}
 		l.silent = l.silence >= l.timeout
-		if l.silent && l.silence >= d.after {
-			d.lose(name, "silent for "+l.silence.Round(10*time.Millisecond).String())
+		if l.silent && l.silence >= d.lostAfter {
+			d.markLost(name, "silent for "+l.silence.Round(10*time.Millisecond).String())
 		}
 	}
-	return silent
+	return anyQuiet
 }
 
-// adapt sets the timeout by the latest round trips and pauses. The quartile ignores a single stall.
-func (l *link) adapt(late time.Duration) {
-	s := sample{rtt: l.slowest + late}
+// adaptTimeout takes a sample, and derives the timeout from the recent round-trip times and pauses. late is how
+// late the tick was. Using the upper quartile ignores a single stall.
+func (l *link) adaptTimeout(late time.Duration) {
+	s := sample{rtt: l.maxRTT + late}
 	if l.silence > minTimeout/2 {
 		s.pause = l.silence
 	}

@@ -24,7 +24,7 @@ func newScript(rtt string) *script {
 	s := &script{clock: time.Unix(1e9, 0), open: []*server.RouteInfo{
 		{Rid: 1, RemoteName: "n2", RemoteID: "first", RTT: rtt}, {Rid: 2, RemoteName: "n2", RemoteID: "first", RTT: rtt}}}
 	s.detector = &detector{routes: func() []*server.RouteInfo { return s.open }, now: func() time.Time { return s.clock },
-		changed: func() {}, log: slog.New(slog.DiscardHandler), links: map[string]*link{}}
+		onChange: func() {}, log: slog.New(slog.DiscardHandler), links: map[string]*link{}}
 	s.talk(samplesKept)
 	return s
 }
@@ -42,7 +42,7 @@ func (s *script) talk(ticks int) {
 }
 
 func (s *script) hears() bool {
-	_, ok := s.look()[n2]
+	_, ok := s.refresh()[n2]
 	return ok
 }
 
@@ -85,7 +85,7 @@ func TestTimeoutAdapts(t *testing.T) {
 func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
 	for after, wantMS := range map[time.Duration]int64{MinAfter: 750, DefaultAfter: 3000, MaxAfter: 5000} {
 		s := newScript("1ms")
-		s.after = after
+		s.lostAfter = after
 		if got := s.silenceUntilLost(); got.Milliseconds() != wantMS {
 			t.Errorf("with %v: lost after %v, want %d ms", after, got, wantMS)
 		}
@@ -94,16 +94,16 @@ func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
 
 func TestPausedLeaderIsFollowedButNotAsked(t *testing.T) {
 	s := newScript("1ms")
-	s.after = DefaultAfter
+	s.lostAfter = DefaultAfter
 	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
 	for range time.Second / tickInterval {
 		s.pass(tickInterval)
 	}
-	if v := s.look(); !v.follows(member) || len(v.answering()) != 0 {
+	if v := s.refresh(); !v.follows(member) || len(v.answering()) != 0 {
 		t.Errorf("in a pause the view is %+v", v)
 	}
 	s.open[0].InMsgs++
-	if v := s.look(); !v.follows(member) || len(v.answering()) != 1 {
+	if v := s.refresh(); !v.follows(member) || len(v.answering()) != 1 {
 		t.Errorf("after a pause the view is %+v", v)
 	}
 	s.open = nil
@@ -146,16 +146,16 @@ func TestClosingRouteIsNoSignOfLife(t *testing.T) {
 func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 	s := newScript("1ms")
 	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
-	if !s.look().follows(member) {
+	if !s.refresh().follows(member) {
 		t.Fatal("a live leader is not followed")
 	}
 	s.open = append(s.open, &server.RouteInfo{Rid: 3, RemoteName: "n2", RemoteID: "second"})
 	s.pass(tickInterval)
-	if !s.hears() || s.look().follows(member) {
+	if !s.hears() || s.refresh().follows(member) {
 		t.Error("want the new process heard, and its former leadership forgotten")
 	}
 	member.Heard = s.clock
-	if !s.look().follows(member) {
+	if !s.refresh().follows(member) {
 		t.Error("the new process leads, and is not followed")
 	}
 }
@@ -174,7 +174,7 @@ func TestRoutesThatStayOpen(t *testing.T) {
 	} {
 		s := newScript("1ms")
 		c.before(s)
-		if got := s.alive()(2, s.clock.Add(-c.quiet)); got != c.want {
+		if got := s.routeIsAlive()(2, s.clock.Add(-c.quiet)); got != c.want {
 			t.Errorf("%s: stays open: %t", c.name, got)
 		}
 	}

@@ -15,32 +15,36 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file has the loop that drives failover. Each round surveys the node's Raft groups, polls the peers once
+// for all groups without a leader, and then campaigns, postpones or waits in each of those groups. A round also
+// makes this node step down in the groups in which it has lost its quorum.
+
 const (
-	minPause     = 2 * time.Millisecond // between two rounds
-	maxCampaigns = 64                   // at a time: each syncs several writes on every member
-	newGroupFor  = time.Second          // nats-server itself lets one member of a new group campaign
+	minRoundInterval    = 2 * time.Millisecond
+	maxCampaigns        = 64          // concurrent campaigns; each syncs several writes on every member
+	newGroupGracePeriod = time.Second // nats-server itself makes one member of a new group campaign
 )
 
-// elector goes through the node's groups in rounds.
+// An elector runs the pre-votes and campaigns for all Raft groups of a node.
 type elector struct {
 	Config
-	self        string // node id
+	self        string // this node's ID
 	raft        *seam.Raft
 	detector    *detector
 	workarounds *workaround.Set
 
-	elections map[server.RaftNode]*election
-	catchups  catchups
-	conflicts tick.Signal // a follower's log may conflict with that of its leader
-	event     time.Time   // the latest reason to hurry
+	elections      map[server.RaftNode]*election
+	catchupRetries catchupRetries
+	conflicts      tick.Signal // signalled when a follower's log may conflict with its leader's log
+	lastEventAt    time.Time   // when a route last changed, a leader went missing or a campaign began
 }
 
-// run makes a round at each tick. After an event it makes more of them, at growing intervals.
+// run performs a round at every tick. After an event it performs additional rounds, at growing intervals.
 func (e *elector) run(ctx context.Context, ticks tick.Signal) {
-	for v := e.detector.look(); ; {
+	for v := e.detector.refresh(); ; {
 		e.round(ctx, v)
 		var soon <-chan time.Time
-		if pause := minPause + time.Since(e.event)/3; pause < tickInterval {
+		if pause := minRoundInterval + time.Since(e.lastEventAt)/3; pause < tickInterval {
 			soon = time.After(pause)
 		}
 		select {
@@ -49,114 +53,120 @@ func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 		case <-ticks:
 			v = e.detector.latest()
 		case <-soon:
-			v = e.detector.look()
+			v = e.detector.refresh()
 		case <-e.Wake:
-			v, e.event = e.detector.look(), time.Now()
+			v, e.lastEventAt = e.detector.refresh(), time.Now()
 		}
 	}
 }
 
+// round surveys all groups, and acts on a pre-vote in each group that has no leader.
 func (e *elector) round(ctx context.Context, v view) {
-	began, before := time.Now(), len(e.elections)
-	open := e.survey(v)
-	if len(open) == 0 {
+	began, previousCount := time.Now(), len(e.elections)
+	leaderless := e.survey(v)
+	if len(leaderless) == 0 {
 		return
 	}
-	answers := e.poll(ctx, v.answering(), open)
+	answers := e.poll(ctx, v.answering(), leaderless)
 	now := time.Now()
 	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
-	room, started := maxCampaigns-e.campaigns(now.Add(-turn)), 0
-	queueMoves := before > maxCampaigns && len(e.elections) < before
-	for _, el := range open {
-		if queueMoves { // the member whose turn it is may not have come to this group yet
-			el.waiting = now
+	freeSlots, started := maxCampaigns-e.campaignsSince(now.Add(-turn)), 0
+	queueIsDraining := previousCount > maxCampaigns && len(e.elections) < previousCount
+	for _, el := range leaderless {
+		// With more elections than maxCampaigns, the member whose turn it is may not have reached this group
+		// yet. Do not count turns against it while elections are still completing.
+		if queueIsDraining {
+			el.waitingSince = now
 		}
 		p, complete := e.tally(el, v, answers)
 		switch el.next(now, e.self, p, turn) {
 		case campaign:
-			if started >= room {
+			if started >= freeSlots {
 				continue
 			}
 			if e.Leadership.CampaignNow(e.raft, el.node, el.status, leadership.NoLeader) {
-				el.campaigned(now)
+				el.recordCampaign(now)
 				started++
 			}
 		case postpone:
 			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
-				e.raft.Postpone(el.node, el.status, now.Sub(el.quorum))
+				e.raft.Postpone(el.node, el.status, now.Sub(el.quorumSeenAt))
 			}
 		case yield:
-			e.raft.Postpone(el.node, el.status, now.Sub(el.quorum))
+			e.raft.Postpone(el.node, el.status, now.Sub(el.quorumSeenAt))
 		case wait:
 		}
 	}
 	if started > 0 {
-		e.event = now
+		e.lastEventAt = now
 	}
 }
 
-// campaigns counts the undecided campaigns that began after a time.
-func (e *elector) campaigns(after time.Time) (n int) {
+// campaignsSince counts the undecided campaigns that began after the given time.
+func (e *elector) campaignsSince(after time.Time) (n int) {
 	for _, el := range e.elections {
-		if el.last.After(after) {
+		if el.lastAttemptAt.After(after) {
 			n++
 		}
 	}
 	return n
 }
 
-// survey returns the groups whose leader this node misses, the most urgent first. It also checks the
-// groups that this node leads.
-func (e *elector) survey(v view) (open []*election) {
+// survey updates e.elections and returns the groups whose leader is missing, most urgent first. It also looks
+// after the groups that have a leader.
+func (e *elector) survey(v view) (leaderless []*election) {
 	elections, answering := map[server.RaftNode]*election{}, v.answering()
 	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
-		case !ok:
+		case !ok: // the member is locked; keep its election for the next round
 			if el != nil {
 				elections[node] = el
 			}
-		case s.State == server.Leader && !node.Leader() && el != nil && time.Since(el.last) < maxTimeout:
-			// It has won, and serves once its first entry is committed. A follower that had to catch up
-			// confirms that entry only in its answer to a heartbeat, and the first one is a second away.
+		case s.State == server.Leader && !node.Leader() && el != nil && time.Since(el.lastAttemptAt) < maxTimeout:
+			// This member has won, but serves only once its first entry is committed. A follower that had to catch
+			// up confirms that entry only in reply to a heartbeat, and the first regular heartbeat is a second away.
 			e.raft.Heartbeat(node)
 			elections[node] = el
 		case s.State == server.Leader:
 			e.checkQuorum(node, s, v)
 		case s.State == server.Closed:
 		case v.follows(s) && v[s.Leader].silent:
-			// The timer runs from the group's last heartbeat, and could expire before the leader is lost.
+			// The election timer runs from the group's last heartbeat, and could expire before the leader is
+			// lost.
 			e.raft.KeepFollowing(node, s)
 		case v.follows(s) && !s.Eligible && !s.Catching && s.LeaderSilent():
-			// The leader's node is up, but may have left the group. Without an election timer, this member would
-			// wait for it for ever, and refuse every pre-vote.
+			// The leader's node is up, but may have left the group. This member has no election timer, so it
+			// would follow that leader forever and refuse every pre-vote. Postpone makes it forget the leader.
 			e.raft.Postpone(node, s, 0)
 		case v.follows(s):
-			e.hastenCatchup(node, s, answering)
-		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
+			e.speedUpCatchup(node, s, answering)
+		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupGracePeriod:
 		default:
 			if el == nil {
-				e.event = time.Now()
-				el = &election{node: node, began: e.event, quorum: e.event}
+				e.lastEventAt = time.Now()
+				el = &election{node: node, startedAt: e.lastEventAt, quorumSeenAt: e.lastEventAt}
 			}
-			el.status, elections[node], open = s, el, append(open, el)
+			el.status, elections[node], leaderless = s, el, append(leaderless, el)
 		}
 	}
 	e.elections = elections
-	slices.SortFunc(open, func(a, b *election) int {
+	slices.SortFunc(leaderless, func(a, b *election) int {
 		return cmp.Or(cmp.Compare(urgency[b.status.Account], urgency[a.status.Account]),
 			cmp.Compare(b.node.Group(), a.node.Group()))
 	})
-	return open
+	return leaderless
 }
 
-// urgency puts the meta group first, then the control plane.
+// urgency ranks groups by account: the meta group first, then the control plane's groups, then all others.
 var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1}
 
-// checkQuorum makes a leader step down if the members that it has lost can elect another one. It
-// would otherwise answer reads beside its successor for 10 to 20 s.
+// checkQuorum makes a leader step down if the members that it has lost could elect another leader. It would
+// otherwise keep answering reads alongside its successor for 10 to 20 s.
 func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) {
-	if node.Group() == streams.MetaGroup { // it places new consumers on nodes that are not behind
+	// The meta leader places new consumers on nodes that are not behind, so mark silent and lost nodes as
+	// behind.
+	if node.Group() == streams.MetaGroup {
 		for _, id := range v.answering().lost(e.self, s.Members) {
 			e.raft.ForgetProgress(node, s, id)
 		}
@@ -166,12 +176,15 @@ func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) {
 	}
 }
 
-// outvoted is false in a group of two, and while a rescue has lowered the quorum.
+// outvoted reports whether the lost members form a quorum and the remaining members do not. That is never the
+// case in a group of two, or while a rescue has lowered the quorum enough for the remaining members to reach
+// it.
 func outvoted(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }
 
-// tally collects a group's ballots. They are complete if every member has answered that was asked.
+// tally builds one group's pre-vote from the answers to a poll. complete reports whether every polled member
+// answered.
 func (e *elector) tally(el *election, v view, answers map[string]ballots) (p prevote, complete bool) {
 	p = prevote{group: el.node.Group(), size: el.status.Size, quorum: el.status.Quorum,
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
@@ -186,9 +199,10 @@ func (e *elector) tally(el *election, v view, answers map[string]ballots) (p pre
 		}
 		p.ballots[id], complete = b, complete && answer != nil
 	}
+	// Look for an outsider. A member with an empty log also waits for a node that has not replied.
 	for id, answer := range answers {
-		if !isMember(id, el.status) && mayMissMembers(p.group, el.status) {
-			p.outsider = p.outsider || p.precedes(id, answer[p.group], e.self) ||
+		if !isMember(id, el.status) && mayHaveUnknownMembers(p.group, el.status) {
+			p.yieldToOutsider = p.yieldToOutsider || p.outsiderPrecedes(id, answer[p.group], e.self) ||
 				answer == nil && el.status.LastIndex == 0
 		}
 	}

@@ -1,20 +1,3 @@
-// Package failover elects new leaders as soon as a quorum has lost the old ones. nats-server waits
-// for a timer of 4 to 9 s in each Raft group. This package only decides when that timer expires, and
-// when a leader steps down. Raft is safe whenever these happen.
-//
-//	routes close, or stay silent ──> the node is lost                        detector.go
-//	  ├─ this node follows it ──> ask the other members: the pre-vote        poll.go, passive.go
-//	  │    ├─ a quorum has no leader ──> the best log campaigns at once      prevote.go, election.go
-//	  │    └─ otherwise ──> postpone the timer, so that the term stays
-//	  └─ this node leads
-//	       ├─ the lost nodes are a quorum ──> step down                      elector.go
-//	       └─ another member still hears the lost node ──> hand over to it   handover.go
-//
-// A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
-// decide, nats-server's timer runs on. Members in memory or with empty logs ask all nodes, and wait for one
-// that has a newer log.
-//
-// A deposed leader drops its uncommitted entries at once, so that it counts for a quorum again: conflict.go.
 package failover
 
 import (
@@ -34,27 +17,27 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Values of [Config.After].
+// The range and the default of [Config.After].
 const (
 	MinAfter     = minTimeout
-	DefaultAfter = 3 * time.Second // nats-server keeps its leaders through such a pause, and clients count on that
+	DefaultAfter = 3 * time.Second // nats-server's leaders survive such a pause, and clients rely on that
 	MaxAfter     = 5 * time.Second // about what nats-server's own timers take
 )
 
-// Config is what [Run] needs.
+// Config configures [Run].
 type Config struct {
-	Server *server.Server // started
-	System *nats.Conn     // in its system account
+	Server *server.Server // must have started
+	System *nats.Conn     // a connection to the server's system account
 	Log    *slog.Logger
-	// Passive leaves elections to nats-server. Only Server is needed then.
+	// Passive leaves elections to nats-server. No other field but Server is needed then.
 	Passive bool
 	// After is how long a node may be silent before it loses its leaderships.
 	After time.Duration
-	// Beat sends a message to all other nodes. With ask, they answer it.
+	// Beat sends a heartbeat to all other nodes. If ask is set, they reply to it.
 	Beat func(ask bool)
-	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
+	// Wake should be signalled when a route opens or closes. Otherwise the change is noticed at the next tick.
 	Wake tick.Signal
-	// Leadership moves the leaders.
+	// Leadership carries out campaigns and step-downs.
 	Leadership *leadership.Owner
 }
 
@@ -66,13 +49,13 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	raft := seam.OpenRaft(cfg.Server)
 	if raft == nil {
-		return nil // the server stops
+		return nil // the server is stopping
 	}
 	routes := seam.OpenRoutes(cfg.Server)
 	d := newDetector(cfg.Server, cfg.After, cfg.Log, cfg.Wake.Send)
-	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
+	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchupRetries: catchupRetries{},
 		conflicts: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
-	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, passed: map[string]time.Time{}}
+	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, handedOverAt: map[string]time.Time{}}
 	for subject, answer := range map[string]nats.MsgHandler{
 		subjectPrevote: sysreq.Handler(e.answer),
 		subjectBound:   sysreq.Handler(raft.Bound),
@@ -90,14 +73,14 @@ func Run(ctx context.Context, cfg Config) error {
 	defer tasks.Wait()
 	defer cancel()
 	ticks := tick.NewSignal()
-	tasks.Go(func() { e.dropConflicts(ctx) })
+	tasks.Go(func() { e.truncateConflicts(ctx) })
 	tasks.Go(func() { h.run(ctx) })
-	tasks.Go(func() { // on its own, because a pre-vote waits for answers
+	tasks.Go(func() { // separate from the elector, which blocks while a pre-vote waits for answers
 		for tick.Wait(ctx, tickInterval) {
-			silent := d.tick()
+			anyQuiet := d.tick()
 			ticks.Send()
-			cfg.Beat(silent) // a passive node beats only once a second, unless it is asked
-			d.keepRoutes(routes, e.workarounds)
+			cfg.Beat(anyQuiet) // a passive node beats only once a second, unless it is asked
+			d.keepBusyRoutesOpen(routes, e.workarounds)
 		}
 	})
 	e.run(ctx, ticks)

@@ -15,56 +15,63 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
+// This file moves leaderships away from the two ends of a broken link.
+//
+// Routes do not forward messages. If the link between nodes A and B fails, clients and replicas on A cannot
+// reach a leader on B, although B still has a quorum with C. So A and B both hand their groups over to C, which
+// reaches both.
+//
+// A group moves only to a node that reaches every node that its leader reaches, and at least one more. So the
+// group cannot move back while the links stay as they are.
+
 const (
-	subjectReach = "unibus.internal.reach." // followed by a node id
-	// brokenTicks is how many times in a row another node must hear a peer that this one has lost. Nodes do not
-	// notice at the same instant that a peer dies or returns.
+	subjectReach = "unibus.internal.reach." // followed by a node ID
+	// brokenTicks is for how many consecutive ticks another node must hear a peer that this node has lost,
+	// before the link counts as broken. Nodes do not all notice at the same instant that a peer has died or
+	// returned.
 	brokenTicks = 4
-	// handoverPause is the least time between two handovers of one group. Its successor may fail to win, and
-	// nats-server may pass the group back while it moves a stream.
-	handoverPause = 5 * time.Second
+	// handoverCooldown is the minimum time between two handovers of one group. The successor may fail to win,
+	// and nats-server may pass the group back while it moves a stream.
+	handoverCooldown = 5 * time.Second
 )
 
-// Nodes of different releases exchange these: only add fields.
+// Nodes of different releases exchange these messages, so fields may only be added.
 type (
 	reachRequest struct {
 		Groups []string `json:"groups,omitempty"`
 	}
 	reachResponse struct {
-		Hears []string `json:"hears"`           // node ids
-		Ready []string `json:"ready,omitempty"` // the groups of the request that the node could lead now
+		Hears []string `json:"hears"`           // IDs of the nodes that the responder hears
+		Ready []string `json:"ready,omitempty"` // the requested groups that the responder could lead now
 	}
 )
 
-// handover moves leaderships away from the ends of a broken link. Routes forward nothing, so the clients and
-// replicas at one end cannot reach a leader at the other.
-//
-// A group only goes to a node that reaches all that its leader does, and more. So it cannot come back while the
-// links stay as they are.
+// A handover transfers this node's leaderships to better connected nodes, and answers other nodes that want to
+// do so.
 type handover struct {
 	Config
-	self     string // node id
+	self     string // this node's ID
 	raft     *seam.Raft
 	detector *detector
 
-	better map[string]int       // by node id: for how many ticks it has reached more than this node
-	passed map[string]time.Time // by group
+	betterForTicks map[string]int       // by node ID: consecutive ticks in which it reached more than this node
+	handedOverAt   map[string]time.Time // by group
 }
 
 func (h *handover) run(ctx context.Context) {
-	for tick.WaitBetween(ctx, tickInterval) { // the detectors of all nodes have counted by then
-		maps.DeleteFunc(h.passed, func(_ string, at time.Time) bool { return time.Since(at) > handoverPause })
+	for tick.WaitBetween(ctx, tickInterval) { // between ticks, when all nodes' detectors are up to date
+		maps.DeleteFunc(h.handedOverAt, func(_ string, at time.Time) bool { return time.Since(at) > handoverCooldown })
 		if nodes := h.betterNodes(ctx); len(nodes) > 0 {
-			h.pass(h.successors(ctx, nodes))
+			h.transfer(h.successors(ctx, nodes))
 		}
 	}
 }
 
-// betterNodes returns the nodes that have reached more than this one for long enough. It asks nothing while this
-// node hears all others.
+// betterNodes returns the peers that have been better connected than this node for brokenTicks. It sends no
+// requests while this node has lost no peer.
 func (h *handover) betterNodes(ctx context.Context) view {
-	meta, v, before := seam.MetaNode(h.Server), h.detector.latest(), h.better
-	h.better = map[string]int{}
+	meta, v, before := seam.MetaNode(h.Server), h.detector.latest(), h.betterForTicks
+	h.betterForTicks = map[string]int{}
 	if meta == nil {
 		return nil
 	}
@@ -76,16 +83,17 @@ func (h *handover) betterNodes(ctx context.Context) view {
 	for _, id := range slices.Sorted(maps.Keys(v)) {
 		reached := append(h.ask(ctx, id, v[id], nil).Hears, id)
 		if reachesMore(reached, members, lost) {
-			h.better[id] = before[id] + 1
+			h.betterForTicks[id] = before[id] + 1
 		}
-		if h.better[id] < brokenTicks {
+		if h.betterForTicks[id] < brokenTicks {
 			delete(v, id)
 		}
 	}
 	return v
 }
 
-// reachesMore compares the nodes that another one reaches with the members that this one has lost.
+// reachesMore reports whether another node reaches every member that this node reaches, and at least one more.
+// reached lists the nodes that the other node reaches, and lost lists the members that this node has lost.
 func reachesMore(reached, members, lost []string) (more bool) {
 	for _, id := range members {
 		theirs, ours := slices.Contains(reached, id), !slices.Contains(lost, id)
@@ -97,16 +105,17 @@ func reachesMore(reached, members, lost []string) (more bool) {
 	return more
 }
 
-// successors returns, for each group that this node leads, those of the nodes that are ready to.
+// successors returns, for each group that this node leads and has not handed over recently, the nodes that are
+// ready to lead it.
 func (h *handover) successors(ctx context.Context, nodes view) map[string][]string {
 	var led []string
 	for _, node := range h.raft.Groups() {
-		if _, lately := h.passed[node.Group()]; node.Leader() && !lately {
+		if _, recently := h.handedOverAt[node.Group()]; node.Leader() && !recently {
 			led = append(led, node.Group())
 		}
 	}
 	ready := map[string][]string{}
-	for groups := range slices.Chunk(led, groupsPerAsk) {
+	for groups := range slices.Chunk(led, maxGroupsPerRequest) {
 		for _, id := range slices.Sorted(maps.Keys(nodes)) {
 			for _, group := range h.ask(ctx, id, nodes[id], groups).Ready {
 				ready[group] = append(ready[group], id)
@@ -116,28 +125,29 @@ func (h *handover) successors(ctx context.Context, nodes view) map[string][]stri
 	return ready
 }
 
-// pass spreads groups over their successors.
-func (h *handover) pass(successors map[string][]string) {
+// transfer hands each group over to one of its successors, round-robin, and waits for the transfers.
+func (h *handover) transfer(successors map[string][]string) {
 	var transfers sync.WaitGroup
 	defer transfers.Wait()
-	turns, passed := make(chan struct{}, maxCampaigns), 0
+	slots, count := make(chan struct{}, maxCampaigns), 0
 	for _, group := range slices.Sorted(maps.Keys(successors)) {
 		node := seam.RaftNode(h.Server, group)
-		if node == nil || h.raft.AwaitStatus(node).Barred { // as while it receives a restore
+		if node == nil || h.raft.AwaitStatus(node).Barred { // for example, during a restore
 			continue
 		}
-		successor := successors[group][passed%len(successors[group])]
-		h.passed[group] = time.Now()
-		passed++
-		turns <- struct{}{}
+		successor := successors[group][count%len(successors[group])]
+		h.handedOverAt[group] = time.Now()
+		count++
+		slots <- struct{}{}
 		transfers.Go(func() {
 			h.Leadership.StepDown(node, leadership.BrokenLink, successor)
-			<-turns
+			<-slots
 		})
 	}
 }
 
-// ask returns an empty response if the node gives none, as a passive or older one does.
+// ask sends a reachRequest to a peer. It returns an empty response if the peer does not reply, as is the case
+// for a passive or older node.
 func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) reachResponse {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
@@ -145,8 +155,9 @@ func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) 
 	return resp
 }
 
+// answer handles another node's reachRequest.
 func (h *handover) answer(req reachRequest) reachResponse {
-	began, resp := time.Now(), reachResponse{Hears: h.detector.talking()}
+	began, resp := time.Now(), reachResponse{Hears: h.detector.recentlyHeard()}
 	for _, group := range req.Groups {
 		if time.Since(began) > tickInterval { // the other node asks again for the rest
 			break

@@ -12,34 +12,39 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 )
 
-// passiveTimeout is longer than an idle leader's silence. It skips one heartbeat after a write.
+// This file lets a pre-vote include passive nodes, which do not answer pre-votes because they run an older
+// release or have fast failover turned off. Their ballots are derived from nats-server's monitoring API.
+
+// passiveTimeout is how long a passive member may not have heard its leader and still count as following it. It
+// exceeds two heartbeat intervals, because a healthy leader skips one heartbeat after a write.
 const passiveTimeout = 2*seam.RaftHeartbeat + tickInterval
 
-// askPassive reads the ballots of a node that takes no part in pre-votes: it runs an older release,
-// or has fast failover switched off. It returns nil if the node does not answer.
+// askPassive returns a passive node's ballots for all groups of the given accounts, or nil if the node does not
+// answer.
 func askPassive(ctx context.Context, sys *nats.Conn, serverID string, accounts []string) ballots {
 	routez, err := sysreq.Routez(ctx, sys, serverID)
 	if err != nil {
 		return nil
 	}
-	all := ballots{}
+	byGroup := ballots{}
 	for _, account := range accounts {
 		groups, err := sysreq.Raftz(ctx, sys, serverID, account)
 		if err != nil {
 			return nil
 		}
 		for name, g := range groups {
-			all[name] = passiveBallot(g, routez.Routes)
+			byGroup[name] = passiveBallot(g, routez.Routes)
 		}
 	}
-	return all
+	return byGroup
 }
 
+// passiveBallot derives a ballot from a group's RAFTZ report and the reporting node's routes.
 func passiveBallot(g server.RaftzGroup, routes []*server.RouteInfo) ballot {
 	b := ballot{Term: g.Term, Vote: g.Vote, Candidate: g.State == server.Candidate.String(), LastTerm: g.PTerm,
 		LastIndex: g.PIndex, passive: true}
 	leader := g.Peers[g.Leader]
-	silence, _ := time.ParseDuration(leader.LastSeen) // if it is unknown, the routes decide
+	silence, _ := time.ParseDuration(leader.LastSeen) // 0 if unknown, so that only the routes decide
 	routed := slices.ContainsFunc(routes, func(r *server.RouteInfo) bool { return r.RemoteName == leader.Name })
 	if g.Leader == g.ID || routed && silence < passiveTimeout {
 		b.Leader = g.Leader

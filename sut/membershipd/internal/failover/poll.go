@@ -14,12 +14,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 )
 
+// This file exchanges the ballots of pre-votes. One request to a peer covers many groups.
+
 const (
-	// subjectPrevote is followed by a node id. It is in the system account, like Raft's own subjects, so
-	// an answer shows that votes get through.
-	subjectPrevote = "unibus.internal.prevote."
-	groupsPerAsk   = 2000 // their ballots fit into the account's 1 MB
-	recheck        = 20 * time.Millisecond
+	// subjectPrevote is followed by a node ID. It is in the system account, like Raft's own subjects, so a
+	// reply shows that votes would get through too.
+	subjectPrevote      = "unibus.internal.prevote."
+	maxGroupsPerRequest = 2000                  // keeps a reply within the account's payload limit of 1 MB
+	recheckInterval     = 20 * time.Millisecond // how often a poll checks whether an awaited peer has failed
 )
 
 type prevoteRequest struct {
@@ -30,12 +32,12 @@ type prevoteResponse struct {
 	Ballots ballots `json:"ballots"`
 }
 
-// ballots are those of one node, by group. A group is missing if it does not run there.
+// ballots holds one node's ballots by group name. A group is absent if it does not run on that node.
 type ballots map[string]ballot
 
-// answer tells another node what this one knows of some groups. It changes nothing.
+// answer handles another node's prevoteRequest. It changes no Raft state.
 func (e *elector) answer(req prevoteRequest) prevoteResponse {
-	v, resp := e.detector.look(), prevoteResponse{ballots{}}
+	v, resp := e.detector.refresh(), prevoteResponse{ballots{}}
 	for _, name := range req.Groups {
 		node := seam.RaftNode(e.Server, name)
 		if node == nil || node.State() == server.Closed {
@@ -49,9 +51,10 @@ func (e *elector) answer(req prevoteRequest) prevoteResponse {
 	return resp
 }
 
-// poll asks each node of the view about all groups that it may share with this one. It returns the
-// answers by node id; nil is the answer of a node that gave none, although it is not lost.
-func (e *elector) poll(ctx context.Context, v view, open []*election) map[string]ballots {
+// poll asks each peer in the view for its ballots in the leaderless groups that it may share with this node. It
+// returns the answers by node ID. A peer that did not reply has a nil entry. A peer that fell silent, was lost
+// or restarted during the poll has no entry.
+func (e *elector) poll(ctx context.Context, v view, leaderless []*election) map[string]ballots {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type reply struct {
@@ -61,8 +64,8 @@ func (e *elector) poll(ctx context.Context, v view, open []*election) map[string
 	replies, awaited := make(chan reply, len(v)), maps.Clone(v)
 	for id, p := range v {
 		accounts := map[string]string{}
-		for _, el := range open {
-			if isMember(id, el.status) || mayMissMembers(el.node.Group(), el.status) {
+		for _, el := range leaderless {
+			if isMember(id, el.status) || mayHaveUnknownMembers(el.node.Group(), el.status) {
 				accounts[el.node.Group()] = el.status.Account
 			}
 		}
@@ -74,28 +77,29 @@ func (e *elector) poll(ctx context.Context, v view, open []*election) map[string
 		case r := <-replies:
 			answers[r.id] = r.ballots
 			delete(awaited, r.id)
-		case <-time.After(recheck): // several nodes may fail together
-			now := e.detector.look().answering()
-			maps.DeleteFunc(awaited, func(id string, p peer) bool { return now[id].server != p.server })
+		case <-time.After(recheckInterval): // several nodes may fail together; do not wait for their timeouts
+			current := e.detector.refresh().answering()
+			maps.DeleteFunc(awaited, func(id string, p peer) bool { return current[id].serverID != p.serverID })
 		}
 	}
 	return answers
 }
 
-// ask returns nil if the node does not answer. accounts has the groups, each with its account.
+// ask returns one peer's ballots, or nil if the peer does not reply. accounts maps each group's name to its
+// account.
 func (e *elector) ask(ctx context.Context, id string, p peer, accounts map[string]string) ballots {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	all := ballots{}
-	for groups := range slices.Chunk(slices.Sorted(maps.Keys(accounts)), groupsPerAsk) {
+	byGroup := ballots{}
+	for groups := range slices.Chunk(slices.Sorted(maps.Keys(accounts)), maxGroupsPerRequest) {
 		resp, err := sysreq.JSON[prevoteResponse](ctx, e.System, subjectPrevote+id, prevoteRequest{groups})
 		if errors.Is(err, nats.ErrNoResponders) {
-			return askPassive(ctx, e.System, p.server, slices.Compact(slices.Sorted(maps.Values(accounts))))
+			return askPassive(ctx, e.System, p.serverID, slices.Compact(slices.Sorted(maps.Values(accounts))))
 		}
 		if err != nil {
 			return nil
 		}
-		maps.Copy(all, resp.Ballots)
+		maps.Copy(byGroup, resp.Ballots)
 	}
-	return all
+	return byGroup
 }

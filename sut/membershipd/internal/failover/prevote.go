@@ -12,19 +12,31 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// ballot is a member's answer in a pre-vote. Nodes of different releases exchange it: only add fields.
+// This file evaluates a pre-vote. It does no I/O and reads no clock.
+//
+// An election is worthwhile only if a quorum of members hears no leader. Each of those members then works out
+// from the ballots whether it would win, and its place in the order of candidates: the most up-to-date log goes
+// first, and a hash breaks ties. Members that see the same ballots agree on the order, so their votes do not
+// split.
+//
+// For example, a group of three loses its leader, and the survivors' logs end at indexes 9 and 8 of the same
+// term. The member at 9 would get both votes, and campaigns at once. The member at 8 would get only its own
+// vote, and abstains.
+
+// A ballot is a member's answer in a pre-vote. Nodes of different releases exchange it, so fields may only be
+// added.
 type ballot struct {
-	Busy      bool   `json:"busy,omitempty"`   // it waits for its disk, or does not run yet; nothing else is set
-	Leader    string `json:"leader,omitempty"` // the leader that it hears, or is; "" consents to an election
+	Busy      bool   `json:"busy,omitempty"`   // waiting for its disk, or not running yet; no other field is set
+	Leader    string `json:"leader,omitempty"` // the leader that it hears, or itself; "" consents to an election
 	Term      uint64 `json:"term,omitempty"`
 	Vote      string `json:"vote,omitempty"`
 	Candidate bool   `json:"candidate,omitempty"`
 	LastTerm  uint64 `json:"last_term,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
-	Eligible  bool   `json:"eligible,omitempty"` // it campaigns when its turn comes
-	Holds     bool   `json:"holds,omitempty"`    // its log has entries, and makes it a member
+	Eligible  bool   `json:"eligible,omitempty"` // it will campaign when its turn comes
+	Holds     bool   `json:"holds,omitempty"`    // its log is not empty, and lists it as a member
 
-	passive bool // its node takes no part in pre-votes, see askPassive
+	passive bool // derived by askPassive
 }
 
 func newBallot(self string, s seam.RaftStatus, v view) ballot {
@@ -36,15 +48,16 @@ func newBallot(self string, s seam.RaftStatus, v view) ballot {
 	return b
 }
 
-// isMember reports whether a node's vote counts. A new meta group knows only its size.
+// isMember reports whether a node's vote counts in a group. A new meta group knows only its size, so until it
+// knows all its members, every node counts.
 func isMember(id string, s seam.RaftStatus) bool {
 	return len(s.Members) < s.Size || slices.Contains(s.Members, id)
 }
 
-// mayMissMembers reports whether members can have been added without a member's knowledge, and without any other
-// member's log to show it. A replica in memory that restarts keeps its list of members, but not its log.
-// While it catches up, it goes through the earlier lists.
-func mayMissMembers(group string, s seam.RaftStatus) bool {
+// mayHaveUnknownMembers reports whether members can have been added to a group without this member knowing, and
+// without any known member's log showing it. An in-memory replica that restarts keeps its member list but loses
+// its log, and goes through earlier member lists while it catches up.
+func mayHaveUnknownMembers(group string, s seam.RaftStatus) bool {
 	return (s.InMemory || s.LastIndex == 0) && group != streams.MetaGroup
 }
 
@@ -53,25 +66,26 @@ func compareLogs(a, b ballot) int {
 	return cmp.Or(cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex))
 }
 
-// prevote is what the members of one group have answered.
+// A prevote holds the ballots of one group's members.
 type prevote struct {
-	group        string
-	size, quorum int
-	ballots      map[string]ballot // by node id, with this node's own
-	outsider     bool              // a node that this member does not count has precedence, see precedes
+	group           string
+	size, quorum    int
+	ballots         map[string]ballot // by node ID, including this node's ballot
+	yieldToOutsider bool              // an outsider has precedence; see outsiderPrecedes
 }
 
+// An outcome is the result of a pre-vote for one member.
 type outcome int
 
 const (
-	refused outcome = iota // fewer than a quorum miss a leader: an election could only do harm
-	abstain                // this member would not win
+	refused outcome = iota // fewer than a quorum lack a leader, so an election could only do harm
+	abstain                // this member would not win, may not campaign, or the group has a leader
 	stand                  // this member would win
-	prompt                 // only a passive member would win; it campaigns after it has refused a vote
+	prompt                 // only a passive member would win; campaign, so that it refuses and campaigns itself
 )
 
-// decide returns what a member shall do, and how many turns it leaves to others first. All members
-// that see the same ballots agree on the order, so their votes do not split.
+// decide returns the outcome for a member, and the number of turns that the member should wait before it
+// campaigns.
 func (p prevote) decide(self string) (o outcome, turn int) {
 	voters := p.voters()
 	switch {
@@ -80,7 +94,7 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 	case p.hasLeader() || !p.ballots[self].Eligible:
 		return abstain, 0
 	case p.wins(self, voters):
-		return stand, p.turn(self, voters)
+		return stand, p.turnsToWait(self, voters)
 	}
 	o = abstain
 	for _, id := range voters {
@@ -92,12 +106,15 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 			o = prompt
 		}
 	}
-	return o, p.turn(self, voters)
+	return o, p.turnsToWait(self, voters)
 }
 
-// precedes reports whether a member leaves the election to a node that it does not count. A member with a log does
-// not while another is lost, unless that node leads: a new member cannot campaign before its addition is committed.
-func (p prevote) precedes(id string, b ballot, self string) bool {
+// outsiderPrecedes reports whether self should leave the election to the outsider id, whose ballot is b. That
+// is the case if the outsider has a newer log, or is busy and so might have one.
+//
+// A member with a log does not wait while another member is lost, unless the outsider already leads: a new
+// member cannot campaign before its addition is committed.
+func (p prevote) outsiderPrecedes(id string, b ballot, self string) bool {
 	own := p.ballots[self]
 	newer := b.Holds && compareLogs(b, own) > 0
 	if newer && b.Leader == id {
@@ -107,18 +124,18 @@ func (p prevote) precedes(id string, b ballot, self string) bool {
 	return (newer || b.Busy) && mayWait
 }
 
-// term returns the highest term.
-func (p prevote) term() (term uint64) {
+// highestTerm returns the highest term in any ballot.
+func (p prevote) highestTerm() (term uint64) {
 	for _, b := range p.ballots {
 		term = max(term, b.Term)
 	}
 	return term
 }
 
-// hasLeader reports whether a member says itself that it leads in the highest term.
+// hasLeader reports whether some member claims to be the leader in the highest term.
 func (p prevote) hasLeader() bool {
 	for id, b := range p.ballots {
-		if b.Leader == id && b.Term == p.term() {
+		if b.Leader == id && b.Term == p.highestTerm() {
 			return true
 		}
 	}
@@ -137,7 +154,9 @@ func (p prevote) voters() (ids []string) {
 	return ids
 }
 
-// wins applies nats-server's rule: the votes of empty logs count only if all members vote.
+// wins reports whether candidate would win with the votes of voters. A member votes only for a log that is at
+// least as up to date as its own. As in nats-server, the votes of members with empty logs count only if all
+// members vote.
 func (p prevote) wins(candidate string, voters []string) bool {
 	votes, empty := 0, 0
 	for _, id := range voters {
@@ -152,32 +171,34 @@ func (p prevote) wins(candidate string, voters []string) bool {
 	return votes >= p.quorum || votes+empty == p.size
 }
 
-// turn orders members by their logs. A lot that differs from group to group breaks ties, so that the
-// survivors share the groups of a lost node.
-func (p prevote) turn(self string, voters []string) (turn int) {
+// turnsToWait returns the number of voters that campaign before self, plus one if an election may be in
+// progress. Voters are ordered by their logs. The tie-breaker differs between groups, so the survivors share a
+// lost node's groups.
+func (p prevote) turnsToWait(self string, voters []string) (turn int) {
 	for _, id := range voters {
 		b := p.ballots[id]
 		order := compareLogs(b, p.ballots[self])
-		winsByLog := order > 0 && !b.passive
-		winsByLot := order == 0 && b.Eligible && bytes.Compare(p.lot(id), p.lot(self)) > 0
-		if winsByLog || winsByLot {
+		aheadByLog := order > 0 && !b.passive
+		aheadByTieBreak := order == 0 && b.Eligible && bytes.Compare(p.tieBreaker(id), p.tieBreaker(self)) > 0
+		if aheadByLog || aheadByTieBreak {
 			turn++
 		}
 	}
-	if p.underWay(voters) {
+	if p.electionInProgress(voters) {
 		turn++
 	}
 	return turn
 }
 
-func (p prevote) lot(id string) []byte {
+func (p prevote) tieBreaker(id string) []byte {
 	sum := sha256.Sum256([]byte(p.group + " " + id))
 	return sum[:]
 }
 
-// underWay reports whether an election may have begun that can still succeed. A split vote cannot.
-func (p prevote) underWay(voters []string) bool {
-	term := p.term()
+// electionInProgress reports whether an election may have begun that can still succeed. A split vote does not
+// count.
+func (p prevote) electionInProgress(voters []string) bool {
+	term := p.highestTerm()
 	for id, b := range p.ballots {
 		if b.Busy { // it may be writing its vote
 			return true
@@ -192,11 +213,12 @@ func (p prevote) underWay(voters []string) bool {
 	return false
 }
 
-// mayStillWin is about a member that has a vote in the highest term.
+// mayStillWin reports whether a candidate that has a vote in the highest term can still win that term, with the
+// voters that have not voted for another candidate.
 func (p prevote) mayStillWin(candidate string, voters []string) bool {
-	term := p.term()
-	own, answered := p.ballots[candidate]
-	if !answered || own.Term == term && !own.Candidate {
+	term := p.highestTerm()
+	candidateBallot, answered := p.ballots[candidate]
+	if !answered || candidateBallot.Term == term && !candidateBallot.Candidate {
 		return false
 	}
 	return p.wins(candidate, slices.DeleteFunc(slices.Clone(voters), func(id string) bool {

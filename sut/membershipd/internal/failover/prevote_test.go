@@ -127,7 +127,7 @@ func TestAttemptsBackOff(t *testing.T) {
 		var got []int64
 		for at := range int64(100) {
 			if now := time.Unix(at, 0); e.next(now, "a", c.state(e.attempts), 10*time.Second) == campaign {
-				e.campaigned(now)
+				e.recordCampaign(now)
 				got = append(got, at)
 			}
 		}
@@ -147,7 +147,7 @@ func TestTimerRunsOnIfALeaderMakesNoHandover(t *testing.T) {
 
 func wantActions(t *testing.T, p prevote, bySecond map[int64]action) {
 	t.Helper()
-	e := election{began: time.Unix(0, 0)}
+	e := election{startedAt: time.Unix(0, 0)}
 	for second, want := range bySecond {
 		if got := e.next(time.Unix(second, 0), "a", p, minTurn); got != want {
 			t.Errorf("after %d s: action %d, want %d", second, got, want)
@@ -172,7 +172,7 @@ func TestEmptyMembersYieldForAWhile(t *testing.T) {
 		yields bool
 	}{{0, 3, true}, {10, 2, true}, {100, 2, true}, {101, 3, true}, {130, 3, true}, {131, 3, false}} {
 		p := among(3, slices.Repeat([]ballot{{Eligible: true}}, c.up)...)
-		p.outsider = true
+		p.yieldToOutsider = true
 		if got := e.next(time.Unix(c.second, 0), "a", p, minTurn); (got == yield) != c.yields {
 			t.Errorf("after %d s: action %d", c.second, got)
 		}
@@ -195,7 +195,7 @@ func TestPrecedenceOfAnOutsider(t *testing.T) {
 		{"the leader that added it is lost", among(3, orphan(8), orphan(8)), holder, false},
 		{"it leads", among(3, orphan(4), orphan(4)), holder.hearing("x"), true},
 	} {
-		if got := c.p.precedes("x", c.outsider, "a"); got != c.want {
+		if got := c.p.outsiderPrecedes("x", c.outsider, "a"); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}
