@@ -16,35 +16,43 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// calmAfter is the time without a group after which a stream removes its note.
-const calmAfter = 2 * time.Second
+// This file has the goroutine that performs one stream's writes in place of the server.
+//
+// The committer claims the stream's queue of publishes and, for a work queue, diverts its consumers' acks to
+// itself. Whenever work arrives, it commits one group while holding the stream's write lock,
+// [seam.Machine.Writes]. If the stream stops qualifying, for example because it is scaled up, the committer
+// hands both back to the server.
 
-// A committer does the writes of one stream, in one goroutine.
+// idleTimeout is how long after its last group a stream removes its grouping file.
+const idleTimeout = 2 * time.Second
+
+// A committer performs the writes of one stream, in one goroutine.
 type committer struct {
-	stream    seam.Machine
-	consumers *seam.ConsumerFiles
-	set       *workaround.Set
-	wake      tick.Signal
-	active    atomic.Bool // otherwise the server does the writes
-	pauses    atomic.Int64
-	failed    bool // seam.Machine.Writes guards it
+	stream      seam.Machine
+	consumers   *seam.ConsumerFiles
+	workarounds *workaround.Set
+	wake        tick.Signal
+	active      atomic.Bool  // false while the server performs the writes
+	pauses      atomic.Int64 // while positive, every change gets its own sync
+	failed      bool         // a write or sync has failed; guarded by stream.Writes()
 
 	mu   sync.Mutex
-	acks []seam.Ack
+	acks []seam.Ack // diverted acks, in order of arrival
 
-	// Only its goroutine uses these.
-	store  server.StreamStore
-	end    *seam.Appender
-	intake seam.Intake
-	outbox *seam.Outbox
-	note   note
-	calm   *time.Timer
+	// Only the committer's goroutine uses these fields.
+	store        server.StreamStore
+	appender     *seam.Appender
+	intake       seam.Intake  // the stream's queue of publishes
+	outbox       *seam.Outbox // holds back what the stream sends
+	groupingFile groupingFile
+	idleTimer    *time.Timer
 }
 
-func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set) *committer {
-	c := &committer{stream: m, set: set, wake: tick.NewSignal(), store: store, end: seam.OpenAppender(store),
-		intake: m.Intake(), outbox: m.NewOutbox(), calm: time.NewTimer(calmAfter), consumers: seam.NewConsumerFiles(store)}
-	c.note.dir = c.end.Dir()
+func newCommitter(m seam.Machine, store server.StreamStore, workarounds *workaround.Set) *committer {
+	c := &committer{stream: m, workarounds: workarounds, wake: tick.NewSignal(), store: store,
+		appender: seam.OpenAppender(store), intake: m.Intake(), outbox: m.NewOutbox(),
+		idleTimer: time.NewTimer(idleTimeout), consumers: seam.NewConsumerFiles(store)}
+	c.groupingFile.dir = c.appender.Dir()
 	c.intake.OnArrivals(func() {
 		if c.active.Load() {
 			c.wake.Send()
@@ -55,6 +63,8 @@ func newCommitter(m seam.Machine, store server.StreamStore, set *workaround.Set)
 	return c
 }
 
+// tend makes an inactive committer check again whether the stream qualifies, and diverts the acks of new
+// consumers.
 func (c *committer) tend() {
 	if !c.active.Load() {
 		c.wake.Send()
@@ -64,58 +74,61 @@ func (c *committer) tend() {
 	}
 }
 
-// adopt takes a consumer before it chooses its start.
-func (c *committer) adopt(consumer string) {
+// adoptConsumer hooks into a new consumer. It must be called before the consumer chooses its start sequence.
+func (c *committer) adoptConsumer(consumer string) {
 	c.consumers.GuardNew()
 	if c.isWorkQueue() {
 		c.stream.Ledgers().Named(consumer, c.divertAcks)
 	}
 }
 
-// run returns when the stream or ctx ends, or with an error of the disk.
+// run commits groups until the stream is closed or ctx is done. It returns an error if a write or sync fails.
 func (c *committer) run(ctx context.Context) error {
-	defer c.note.close()
+	defer c.groupingFile.close()
 	for ended := c.stream.Ended(); ; {
 		select {
 		case <-c.wake:
-			if err := c.turn(); err != nil {
+			if err := c.commitNextGroup(); err != nil {
 				return fmt.Errorf("commit the writes to stream %s: %w", c.stream.Config().Name, err)
 			}
-		case <-c.calm.C:
-			c.retract()
-		case <-ended: // its folder may belong to another stream by now
+		case <-c.idleTimer.C:
+			c.removeGroupingFile()
+		// Leave the grouping file alone: the directory may belong to another stream by now.
+		case <-ended:
 			return nil
 		case <-ctx.Done():
-			c.standDown()
-			c.retract()
+			c.handBack()
+			c.removeGroupingFile()
 			return nil
 		}
 	}
 }
 
-// turn commits one group.
-func (c *committer) turn() error {
-	c.takeOver() // before the wait, or the server would take what arrives meanwhile
+// commitNextGroup commits one group, and wakes the committer again if more work is waiting.
+func (c *committer) commitNextGroup() error {
+	// Claim the queue before waiting for the lock, or the server would take the publishes that arrive
+	// meanwhile.
+	c.takeOver()
 	c.stream.Writes().Lock()
 	defer c.stream.Writes().Unlock()
-	if !suits(c.stream) {
-		c.standDown()
+	if !canGroupCommit(c.stream) {
+		c.handBack()
 		return nil
 	}
 	g := group{committer: c, config: c.stream.Config()}
 	publishes := c.intake.Claim()
-	g.shared = publishes+c.waitingAcks() > 1 && c.pauses.Load() == 0
+	g.mayDefer = publishes+c.waitingAcks() > 1 && c.pauses.Load() == 0
 	if err := g.run(); err != nil {
 		c.failed = true
 		return err
 	}
-	if c.note.exists() {
-		_, _ = c.noteSynced() // the next group tries again
+	if c.groupingFile.exists() {
+		_, _ = c.recordSyncedPosition() // the next group tries again
 	}
 	publishes = c.intake.Claim() // if a batch is next, this hands the queue to the server
 	if publishes+c.waitingAcks() > 0 {
 		c.wake.Send()
-		if g.changes == 0 { // the server is about to store what it had taken before
+		if g.changes == 0 { // let the server finish the publishes that it took from the queue earlier
 			runtime.Gosched()
 		}
 	}
@@ -133,8 +146,8 @@ func (c *committer) takeOver() {
 	c.intake.Claim()
 }
 
-// standDown leaves the writes to the server.
-func (c *committer) standDown() {
+// handBack returns the queue of publishes and the diverted acks to the server.
+func (c *committer) handBack() {
 	c.active.Store(false)
 	c.intake.Release()
 	for ack, ok := c.nextAck(); ok; ack, ok = c.nextAck() {
@@ -144,6 +157,7 @@ func (c *committer) standDown() {
 
 func (c *committer) isWorkQueue() bool { return c.stream.Config().Retention == server.WorkQueuePolicy }
 
+// divertAcks makes a consumer's acks go to c.acks while the committer is active.
 func (c *committer) divertAcks(l seam.Ledger) {
 	l.DivertAcks(func(ack seam.Ack) bool {
 		c.mu.Lock()
@@ -167,25 +181,29 @@ func (c *committer) nextAck() (ack seam.Ack, ok bool) {
 	return ack, true
 }
 
-// noteSynced must not follow a deferred write. It returns the bytes that wait for the next sync, such as the
-// tombstones for a single publish.
-func (c *committer) noteSynced() (unsynced uint64, _ error) {
-	block, size, cached, err := c.end.Written()
+// recordSyncedPosition writes the end of the last block's file to the grouping file. It must not be called
+// between a deferred write and its sync. It returns the number of bytes that are still in the block's cache,
+// such as the tombstones for a publish outside a group.
+func (c *committer) recordSyncedPosition() (unsynced uint64, _ error) {
+	block, size, cached, err := c.appender.Written()
 	if err != nil {
 		return 0, err
 	}
-	return cached, c.note.set(mark.Position{Block: block, Offset: size})
+	return cached, c.groupingFile.set(mark.Position{Block: block, Offset: size})
 }
 
-func (c *committer) retract() {
+func (c *committer) removeGroupingFile() {
 	if !c.stream.Closed() {
-		c.note.remove()
+		c.groupingFile.remove()
 	}
 }
 
-// read calls f between two groups.
-func (c *committer) read(f func()) {
-	if c.stream.Node() != nil { // it was scaled up, and an edit may hold its writes for seconds
+// betweenGroups calls f while no group is in progress. After a failed write or sync it does not call f, because
+// the store may hold messages that are not on disk.
+func (c *committer) betweenGroups(f func()) {
+	// The stream was scaled up, so it has no groups, and a configuration update may hold its write lock for
+	// seconds.
+	if c.stream.Node() != nil {
 		f()
 		return
 	}
@@ -196,9 +214,10 @@ func (c *committer) read(f func()) {
 	}
 }
 
-// describe also waits for the sync of an atomic batch. The server does that for a get, but not for the stream's info.
-func (c *committer) describe(f func()) {
-	c.read(func() {
+// betweenGroupsAndBatches is like betweenGroups, but also waits for the sync of an atomic batch. The server
+// does that itself for a message get, but not for a stream info request.
+func (c *committer) betweenGroupsAndBatches(f func()) {
+	c.betweenGroups(func() {
 		if c.stream.Node() == nil {
 			c.stream.Isolation().RLock()
 			defer c.stream.Isolation().RUnlock()
@@ -209,6 +228,6 @@ func (c *committer) describe(f func()) {
 
 func (c *committer) pause() (resume func()) {
 	c.pauses.Add(1)
-	c.read(func() {})
+	c.betweenGroups(func() {}) // wait for the current group
 	return func() { c.pauses.Add(-1) }
 }

@@ -9,67 +9,76 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// maxChanges bounds how long the first client of a group waits for the others.
+// This file builds and commits one group.
+//
+// The first change that can share a sync begins a deferral, and holds back the stream's outgoing messages.
+// Further changes join until no more are waiting or the group is full. The commit then syncs once and releases
+// the messages. A change that cannot join ends the group: the group is committed first, and the server syncs
+// that change by itself.
+
+// maxChanges limits the size of a group, and thereby how long its first client waits for the others.
 const maxChanges = 1024
 
-// A group is the changes that share one sync. Its goroutine holds seam.Machine.Writes.
+// A group is the changes that share one sync. It is used only while [seam.Machine.Writes] is held.
 type group struct {
 	*committer
 
-	config server.StreamConfig
-	shared bool // otherwise it has one change, which the server syncs
+	config   server.StreamConfig
+	mayDefer bool // if false, the group has one change, which the server syncs
 
-	deferral *seam.Deferral
-	changes  int
-	bytes    uint64
-	earlier  uint64 // bytes from before the group that share its sync
-	closed   bool
+	deferral     *seam.Deferral // nil unless writes are being deferred
+	changes      int
+	bytes        uint64 // upper bound on what the deferred changes append
+	earlierBytes uint64 // unsynced bytes from before the group, which share its sync
+	closed       bool   // the group takes no more changes
 }
 
-// run takes publishes and acks in turn, so that neither kind waits for the other.
+// run applies waiting changes and commits them. It alternates between publishes and acks, so that neither
+// starves.
 func (g *group) run() error {
 	for before := -1; !g.closed && g.changes > before; {
 		before = g.changes
-		if err := g.publish(); err != nil {
+		if err := g.applyNextPublish(); err != nil {
 			return err
 		}
-		if err := g.ack(); err != nil {
+		if err := g.applyNextAck(); err != nil {
 			return err
 		}
 	}
 	return g.commit()
 }
 
-func (g *group) publish() error {
+func (g *group) applyNextPublish() error {
 	p, ok := g.intake.Next()
 	if !ok {
 		return nil
 	}
-	return g.apply(p.Store, func() (seam.Change, bool) { return changeOfPublish(g.store, &g.config, p) })
+	return g.apply(p.Store, func() (seam.Change, bool) { return predictPublish(g.store, &g.config, p) })
 }
 
-// ack finishes the next job that a worker has acknowledged. It leaves naks and the like to the server.
-func (g *group) ack() error {
+// applyNextAck applies the next plain ack. It passes naks and other responses on to the server.
+func (g *group) applyNextAck() error {
 	for ack, ok := g.nextAck(); ok; ack, ok = g.nextAck() {
-		if job := ack.Job(); job != 0 {
-			return g.finish(ack, job)
+		if seq := ack.Job(); seq != 0 {
+			return g.applyAck(ack, seq)
 		}
 		ack.Pass()
 	}
 	return nil
 }
 
-func (g *group) finish(ack seam.Ack, job uint64) error {
+func (g *group) applyAck(ack seam.Ack, seq uint64) error {
 	do := func() {
-		onlyAppends := g.deferral != nil // or apply would have ended the deferral
-		ack.Finish(g.stream, job, onlyAppends)
+		onlyAppends := g.deferral != nil // apply ends the deferral before any other kind of change
+		ack.Finish(g.stream, seq, onlyAppends)
 	}
-	return g.apply(do, func() (seam.Change, bool) { return changeOfAck(g.store, job) })
+	return g.apply(do, func() (seam.Change, bool) { return predictAck(g.store, seq) })
 }
 
-// apply makes a change. One that cannot wait for the group's sync follows it, and gets its own from the server.
-func (g *group) apply(do func(), foresee func() (_ seam.Change, known bool)) error {
-	if !g.join(foresee) {
+// apply makes a change by calling do. If the change cannot join the group, apply first commits the group, and
+// the server syncs the change by itself.
+func (g *group) apply(do func(), predict func() (_ seam.Change, known bool)) error {
+	if !g.join(predict) {
 		if err := g.commit(); err != nil {
 			return err
 		}
@@ -80,9 +89,11 @@ func (g *group) apply(do func(), foresee func() (_ seam.Change, known bool)) err
 	return nil
 }
 
-// join begins the deferral before it looks at the store, so that no expiry comes between the look and the change.
-func (g *group) join(foresee func() (seam.Change, bool)) bool {
-	if !g.shared {
+// join reports whether a change can share the group's sync, and if so accounts for its size. It begins the
+// deferral before it calls predict, because the deferral suspends expiry, which could otherwise invalidate the
+// prediction.
+func (g *group) join(predict func() (seam.Change, bool)) bool {
+	if !g.mayDefer {
 		return false
 	}
 	if g.deferral == nil {
@@ -90,39 +101,42 @@ func (g *group) join(foresee func() (seam.Change, bool)) bool {
 			return false
 		}
 	}
-	change, known := foresee()
-	if !known || g.earlier+g.bytes+change.Appends > mark.MaxGroup || !g.end.OnlyAppends(change) {
+	change, known := predict()
+	if !known || g.earlierBytes+g.bytes+change.Appends > mark.MaxGroup || !g.appender.OnlyAppends(change) {
 		return false
 	}
 	g.bytes += change.Appends
 	return true
 }
 
-// begin may leave an empty deferral, for commit to end.
+// begin starts the deferral, and reports whether changes may join it. If it returns false, it may still have
+// started an empty deferral, which commit ends.
 func (g *group) begin() bool {
-	if g.deferral = g.end.Defer(); g.deferral == nil {
+	if g.deferral = g.appender.Defer(); g.deferral == nil {
 		return false
 	}
 	g.consumers.Follow(g.deferral)
+	// The mutant is a deliberately broken build that the tests must detect.
 	if mutant.Planted != mutant.AcksBeforeSync {
 		g.outbox.Hold()
 	}
-	g.calm.Reset(calmAfter)
+	g.idleTimer.Reset(idleTimeout)
 	var err error
-	g.earlier, err = g.noteSynced() // within the deferral, no compaction moves the end of the block
+	g.earlierBytes, err = g.recordSyncedPosition() // during the deferral, no compaction can move the block's end
 	return err == nil
 }
 
-// commit sends nothing after an error, and the stream never does again.
+// commit syncs the deferred changes and releases the messages that were held back. After an error the outbox
+// stays held, so the stream never sends anything again.
 func (g *group) commit() error {
 	if g.deferral == nil {
 		return nil
 	}
-	g.consumers.GuardNew() // no event tells of an ephemeral one
+	g.consumers.GuardNew() // no event announces a new ephemeral consumer
 	if err := g.deferral.Commit(); err != nil {
 		return err
 	}
-	g.set.CountIf(g.bytes > 0, workaround.GroupCommit)
+	g.workarounds.CountIf(g.bytes > 0, workaround.GroupCommit)
 	g.deferral, g.bytes = nil, 0
 	g.outbox.Release()
 	return nil

@@ -1,10 +1,3 @@
-// Package groupcommit lets a stream with one replica sync once for all publishes and acks that wait. With
-// --sync always, nats-server syncs such a stream after each of them. ../../GROUP-COMMIT.md has the reasoning.
-//
-//	publishes ─┐   hold back all that      apply each to the     write, and     send what
-//	acks ──────┴─> the stream sends    ──> store's cache     ──> sync once  ──> was held back
-//
-// No timer waits for more work: the next group is what has arrived during the sync.
 package groupcommit
 
 import (
@@ -19,38 +12,39 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Streams are those of one server.
+// Streams manages group commit for all streams of one server.
 type Streams struct {
-	srv  *server.Server
-	set  *workaround.Set
-	fail func(error)
+	srv         *server.Server
+	workarounds *workaround.Set
+	fail        func(error)
 
 	mu         sync.Mutex
-	start      func(*committer) // nil unless they run
+	start      func(*committer) // starts a committer's goroutine; nil before Start and after shutdown
 	committers map[seam.Machine]*committer
 }
 
-// New takes a server that has not started, and its events before they are attached. fail gets the error of a write
-// or a sync. That stream answers nothing from then on, so the node must stop.
-func New(srv *server.Server, events *seam.Events, set *workaround.Set, fail func(error)) *Streams {
-	s := &Streams{srv: srv, set: set, fail: fail, committers: map[seam.Machine]*committer{}}
+// New must be called before the server starts and before events is attached to it. fail is called with the
+// error of a failed write or sync. The affected stream answers nothing from then on, so fail must stop the
+// node.
+func New(srv *server.Server, events *seam.Events, workarounds *workaround.Set, fail func(error)) *Streams {
+	s := &Streams{srv: srv, workarounds: workarounds, fail: fail, committers: map[seam.Machine]*committer{}}
 	events.On(seam.StreamLeads, func(e seam.Event) {
 		if m, ok := seam.MachineOf(srv, e.Account, e.Stream); ok {
 			s.Tend(m)
 		}
 	})
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
-		if c := s.named(e.Account, e.Stream); c != nil {
-			c.adopt(e.Consumer)
+		if c := s.findByName(e.Account, e.Stream); c != nil {
+			c.adoptConsumer(e.Consumer)
 		}
 	})
 	return s
 }
 
-// Start lets the streams of the running server commit in groups, until ctx ends. Its waits must come right before the
-// server's handlers, so call it before any other use of seam.Intercept.
+// Start enables group commit on the running server until ctx is done. Its API interceptors must run immediately
+// before the server's handlers, so Start must be called before any other use of [seam.Intercept].
 func (s *Streams) Start(ctx context.Context, tasks *sync.WaitGroup) error {
-	if !s.set.On(workaround.GroupCommit) {
+	if !s.workarounds.On(workaround.GroupCommit) {
 		return nil
 	}
 	if err := s.interceptAll(); err != nil {
@@ -70,16 +64,17 @@ func (s *Streams) setStart(start func(*committer)) {
 	s.start = start
 }
 
-// Tend must be called for each stream now and then. It notices new streams, edits and new consumers.
+// Tend must be called periodically for each stream. It picks up new streams, configuration updates and new
+// consumers.
 func (s *Streams) Tend(m seam.Machine) {
-	if !suits(m) {
+	if !canGroupCommit(m) {
 		return
 	}
-	store := m.Store() // it may wait for the disk
+	store := m.Store() // may wait for the disk, so call it before taking s.mu
 	s.mu.Lock()
 	c := s.committers[m]
 	if c == nil && s.start != nil {
-		c = newCommitter(m, store, s.set)
+		c = newCommitter(m, store, s.workarounds)
 		s.committers[m] = c
 		s.start(c)
 	}
@@ -100,7 +95,8 @@ func (s *Streams) run(ctx context.Context, c *committer) {
 	}
 }
 
-// Pause waits for the present group of a stream, and has it sync each write until resume is called.
+// Pause waits for a stream's current group to commit, and makes the stream sync every write until resume is
+// called.
 func (s *Streams) Pause(m seam.Machine) (resume func()) {
 	if c := s.find(m); c != nil {
 		return c.pause()
@@ -114,16 +110,19 @@ func (s *Streams) find(m seam.Machine) *committer {
 	return s.committers[m]
 }
 
-func (s *Streams) named(account, stream string) *committer {
+func (s *Streams) findByName(account, stream string) *committer {
 	m, _ := seam.MachineOf(s.srv, account, stream)
 	return s.find(m)
 }
 
-// interceptAll keeps the calls of the API out of groups. Their answers do not pass a stream's outbox.
+// interceptAll keeps JetStream API calls from overlapping with a group. Their replies do not go through the
+// stream's outbox, so they would not be held back until the sync.
 func (s *Streams) interceptAll() error {
-	err := errors.Join(s.intercept(server.JSApiMsgGet, (*committer).read),
-		s.intercept(server.JSApiStreamInfo, (*committer).describe))
-	if s.srv.JetStreamIsClustered() { // removals wait for the stream's writes there, and the barrier of edits pauses
+	err := errors.Join(s.intercept(server.JSApiMsgGet, (*committer).betweenGroups),
+		s.intercept(server.JSApiStreamInfo, (*committer).betweenGroupsAndBatches))
+	// In a cluster, deletions and purges already wait for the stream's write lock, and configuration updates
+	// call Pause.
+	if s.srv.JetStreamIsClustered() {
 		return err
 	}
 	for _, api := range []string{server.JSApiMsgDelete, server.JSApiStreamPurge, server.JSApiStreamUpdate,
@@ -136,11 +135,13 @@ func (s *Streams) interceptAll() error {
 	return err
 }
 
+// intercept wraps an API's handler in around, for streams that have a committer. The first wildcard of the
+// subject api must be the stream's name.
 func (s *Streams) intercept(api string, around func(c *committer, proceed func())) error {
 	nameAt := strings.Index(api, "*")
 	return seam.Intercept(s.srv, api, func(call *seam.Call) {
 		stream, _, _ := strings.Cut(call.Subject[nameAt:], ".")
-		if c := s.named(call.Account.Name, stream); c != nil {
+		if c := s.findByName(call.Account.Name, stream); c != nil {
 			around(c, call.Proceed)
 		} else {
 			call.Proceed()

@@ -8,54 +8,63 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// A note is the mark.GroupingFile of a stream. It tells the next start where a power failure may have torn a
-// group, which would look like damage.
-type note struct {
+// This file maintains a stream's grouping file.
+//
+// A power failure can keep later pages of a group and lose earlier ones. The result, a bad record before intact
+// records, looks the same as a damaged disk. The grouping file says how much of the last block is synced, so
+// the next startup can truncate a torn group, which was never acknowledged, without hiding damage to older
+// records.
+//
+// The file is synced before the first group, updated after each group, and removed after idleTimeout. Updates
+// that move forwards are not synced, because that would double the cost of a group.
+
+// A groupingFile is the open [mark.GroupingFile] of a stream.
+type groupingFile struct {
 	dir    string
-	file   *os.File // nil unless the note is on disk
-	synced mark.Position
+	file   *os.File      // nil unless the file exists
+	synced mark.Position // the position last written to the file
 }
 
-// set creates the note, or moves it. No group may begin after an error.
-func (n *note) set(synced mark.Position) (err error) {
+// set records the synced position, and creates the file if necessary. After an error, no group may begin.
+func (f *groupingFile) set(synced mark.Position) (err error) {
 	switch {
-	case n.file == nil:
-		err = n.create(synced)
-	case synced != n.synced:
-		err = n.write(synced, synced.Before(n.synced))
+	case f.file == nil:
+		err = f.create(synced)
+	case synced != f.synced:
+		err = f.write(synced, synced.Before(f.synced))
 	}
 	if err != nil {
-		n.remove()
+		f.remove()
 	}
 	return err
 }
 
-func (n *note) create(synced mark.Position) (err error) {
-	if n.file, err = os.OpenFile(mark.GroupingFile(n.dir), os.O_WRONLY|os.O_CREATE, durable.FileMode); err != nil {
+func (f *groupingFile) create(synced mark.Position) (err error) {
+	if f.file, err = os.OpenFile(mark.GroupingFile(f.dir), os.O_WRONLY|os.O_CREATE, durable.FileMode); err != nil {
 		return err
 	}
-	return errors.Join(n.write(synced, true), durable.SyncDir(n.dir))
+	return errors.Join(f.write(synced, true), durable.SyncDir(f.dir))
 }
 
-func (n *note) write(synced mark.Position, sync bool) error {
-	n.synced = synced
-	if _, err := n.file.WriteAt(synced.Bytes(), 0); err != nil || !sync {
+func (f *groupingFile) write(synced mark.Position, sync bool) error {
+	f.synced = synced
+	if _, err := f.file.WriteAt(synced.Bytes(), 0); err != nil || !sync {
 		return err
 	}
-	return n.file.Sync()
+	return f.file.Sync()
 }
 
-func (n *note) exists() bool { return n.file != nil }
+func (f *groupingFile) exists() bool { return f.file != nil }
 
-func (n *note) remove() {
-	if n.exists() {
-		_ = os.Remove(n.file.Name()) // or the next start does it
+func (f *groupingFile) remove() {
+	if f.exists() {
+		_ = os.Remove(f.file.Name()) // on failure, the next startup removes it
 	}
-	n.close()
+	f.close()
 }
 
-// close leaves the file to the next start.
-func (n *note) close() {
-	_ = n.file.Close() // it takes nil, and what had to last is synced
-	n.file = nil
+// close closes the file, and leaves it on disk for the next startup.
+func (f *groupingFile) close() {
+	_ = f.file.Close() // safe on nil; everything that must be durable is already synced
+	f.file = nil
 }

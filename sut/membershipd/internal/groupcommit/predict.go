@@ -8,61 +8,75 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file predicts what a publish or an ack will do to a store, before the server applies it.
+//
+// A change may join a group only if it just appends to the last block (see [seam.Appender.OnlyAppends]), which
+// depends on the messages that it removes. For example, a publish to a full stream evicts the oldest message.
+// If that is the only message left in its block, the server deletes the block's file at once, so the group must
+// be synced first. A change whose effect cannot be predicted gets its own sync.
+
 const (
-	maxEvictions = 64 // that one publish of a group may cause
-	ttlDigits    = 10 // the server may raise the TTL in a header to that of delete markers
+	maxEvictions = 64 // a publish that evicts more messages gets its own sync
+	ttlDigits    = 10 // bytes of slack: the server may raise a TTL header to the delete marker TTL
 )
 
-// suits reports whether a stream syncs each write, and the effect of each can be known beforehand.
-func suits(m seam.Machine) bool {
-	switch c := m.Config(); {
-	case c.Replicas > 1, c.Storage != server.FileStorage:
+// canGroupCommit reports whether a stream syncs every write, and the effect of its writes can be predicted.
+func canGroupCommit(m seam.Machine) bool {
+	switch cfg := m.Config(); {
+	case cfg.Replicas > 1, cfg.Storage != server.FileStorage:
 		return false
-	case c.Mirror != nil, len(c.Sources) > 0: // other goroutines store these, and keep their positions in other files
+	// Other goroutines store these streams' messages, and keep their positions in other files.
+	case cfg.Mirror != nil, len(cfg.Sources) > 0:
 		return false
-	case c.Retention == server.InterestPolicy: // the end of a consumer removes messages, and waits for no lock
+	// Deleting a consumer removes messages, without waiting for any lock that a group could hold.
+	case cfg.Retention == server.InterestPolicy:
 		return false
-	case c.SubjectTransform != nil, c.AllowMsgCounter, c.AllowMsgSchedules: // the server rewrites the message
+	case cfg.SubjectTransform != nil, cfg.AllowMsgCounter, cfg.AllowMsgSchedules: // the server rewrites the message
 		return false
 	}
 	store := m.Store()
 	return store != nil && m.Node() == nil && seam.OpenAppender(store).SyncsEachWrite()
 }
 
-// changeOfPublish returns the most that a publish can do. The server may also refuse it.
-func changeOfPublish(store server.StreamStore, c *server.StreamConfig, p seam.Taken) (_ seam.Change, known bool) {
+// predictPublish returns an upper bound on the effect of a publish, which the server may also refuse. known is
+// false if the effect cannot be predicted.
+func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.Taken) (_ seam.Change, known bool) {
 	if seam.Header(p.Header, server.JSMsgRollup) != "" {
 		return seam.Change{}, false
 	}
 	size := seam.RecordSize(p.Subject, p.Header, p.Body)
-	if c.SubjectDeleteMarkerTTL > 0 {
+	if cfg.SubjectDeleteMarkerTTL > 0 {
 		size += ttlDigits
 	}
-	replaced, known := evictedInSubject(store, c, p.Subject)
+	replaced, known := predictSubjectEviction(store, cfg, p.Subject)
 	if !known {
 		return seam.Change{}, false
 	}
-	removes, known := withOldest(replaced, store, c, size)
+	removes, known := appendLimitEvictions(replaced, store, cfg, size)
 	return seam.Change{Stores: true, Appends: size + seam.TombstoneSize*uint64(len(removes)), Removes: removes}, known
 }
 
-func changeOfAck(store server.StreamStore, job uint64) (_ seam.Change, known bool) {
-	m, err := seam.Read(store.LoadMsg(job, nil))
+// predictAck returns the effect of acking the work queue message seq. The ack of a message that is gone has no
+// effect.
+func predictAck(store server.StreamStore, seq uint64) (_ seam.Change, known bool) {
+	m, err := seam.Read(store.LoadMsg(seq, nil))
 	if err != nil {
 		return seam.Change{}, seam.IsAbsent(err)
 	}
 	return seam.Change{Appends: seam.TombstoneSize, Removes: []seam.Removal{removalOf(m)}}, true
 }
 
-// evictedInSubject returns what max_msgs_per_subject removes for one more message.
-func evictedInSubject(store server.StreamStore, c *server.StreamConfig, subject string) (_ []seam.Removal, known bool) {
-	if c.MaxMsgsPer <= 0 {
+// predictSubjectEviction returns the message, if any, that max_msgs_per_subject evicts for a new message on
+// subject.
+func predictSubjectEviction(store server.StreamStore, cfg *server.StreamConfig,
+	subject string) (_ []seam.Removal, known bool) {
+	if cfg.MaxMsgsPer <= 0 {
 		return nil, true
 	}
-	switch has, limit := store.SubjectsTotals(subject)[subject], uint64(c.MaxMsgsPer); {
-	case has < limit:
+	switch count, limit := store.SubjectsTotals(subject)[subject], uint64(cfg.MaxMsgsPer); {
+	case count < limit:
 		return nil, true
-	case has > limit, !server.IsValidLiteralSubject(subject):
+	case count > limit, !server.IsValidLiteralSubject(subject):
 		return nil, false
 	}
 	first, _, err := store.LoadNextMsg(subject, false, 0, nil)
@@ -73,10 +87,11 @@ func evictedInSubject(store server.StreamStore, c *server.StreamConfig, subject 
 	return []seam.Removal{removalOf(m)}, true
 }
 
-// withOldest adds what max_msgs and max_bytes then remove for a message of that size.
-func withOldest(removes []seam.Removal, store server.StreamStore, c *server.StreamConfig,
+// appendLimitEvictions appends to removes the oldest messages that max_msgs and max_bytes evict for a new
+// message of the given size, after the removals that are already listed.
+func appendLimitEvictions(removes []seam.Removal, store server.StreamStore, cfg *server.StreamConfig,
 	size uint64) (_ []seam.Removal, known bool) {
-	if c.Discard != server.DiscardOld || max(c.MaxMsgs, c.MaxBytes) <= 0 {
+	if cfg.Discard != server.DiscardOld || max(cfg.MaxMsgs, cfg.MaxBytes) <= 0 {
 		return removes, true
 	}
 	var state server.StreamState
@@ -85,7 +100,7 @@ func withOldest(removes []seam.Removal, store server.StreamStore, c *server.Stre
 	for _, r := range removes {
 		msgs, bytes = msgs-1, bytes-r.Size
 	}
-	for next := state.FirstSeq; exceeds(msgs, c.MaxMsgs) || exceeds(bytes, c.MaxBytes); {
+	for next := state.FirstSeq; exceeds(msgs, cfg.MaxMsgs) || exceeds(bytes, cfg.MaxBytes); {
 		oldest, _, err := store.LoadNextMsg(">", true, next, nil)
 		m, err := seam.Read(oldest, err)
 		if err != nil || len(removes) == maxEvictions {
