@@ -45,7 +45,8 @@ func (d *detector) keepBusyRoutesOpen(routes seam.Routes, workarounds *workaroun
 func (d *detector) routeIsAlive() func(route uint64, received time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	now, peerHeard := d.now(), map[uint64]bool{}
+	now := d.now()
+	peerHeard := map[uint64]bool{}
 	for _, l := range d.links {
 		for route := range l.received {
 			peerHeard[route] = l.silence == 0

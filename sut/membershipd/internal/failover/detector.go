@@ -123,7 +123,8 @@ func trafficByNode(routes []*server.RouteInfo) map[string]traffic {
 			t = traffic{remoteServerID: r.RemoteID, received: map[uint64]int64{}}
 		}
 		rtt, _ := time.ParseDuration(r.RTT) // empty before the first pong
-		t.received[r.Rid], t.maxRTT = r.InMsgs, max(t.maxRTT, rtt)
+		t.received[r.Rid] = r.InMsgs
+		t.maxRTT = max(t.maxRTT, rtt)
 		byNode[r.RemoteName] = t
 	}
 	return byNode
@@ -179,7 +180,8 @@ func (d *detector) view() view {
 
 // readRoutes updates the links from the server's routes. d.mu must be held.
 func (d *detector) readRoutes() {
-	now, byNode := d.now(), trafficByNode(d.routes())
+	now := d.now()
+	byNode := trafficByNode(d.routes())
 	for name, l := range d.links {
 		if byNode[name].remoteServerID != l.serverID {
 			d.markLost(name, "its routes closed")
@@ -193,10 +195,13 @@ func (d *detector) readRoutes() {
 			l.peer = peer{serverID: t.remoteServerID, rtt: t.maxRTT, timeout: minTimeout}
 			d.links[name] = l
 		}
-		l.heard, l.traffic = l.heard || t.hasNewMessages(l.traffic), t
+		l.heard = l.heard || t.hasNewMessages(l.traffic)
+		l.traffic = t
 		l.silent = l.silent && !l.heard
 		if l.heard && l.lost {
-			l.lost, l.lastLostAt, l.silence = false, d.lastReadAt, 0
+			l.lost = false
+			l.lastLostAt = d.lastReadAt
+			l.silence = 0
 			d.log.Info("failover: a node is reachable", "peer", name)
 			d.onChange()
 		}
@@ -224,7 +229,8 @@ func (d *detector) tick() (anyQuiet bool) {
 	for name, l := range d.links {
 		if l.heard {
 			l.adaptTimeout(late)
-			l.heard, l.silence = false, 0
+			l.heard = false
+			l.silence = 0
 			continue
 		}
 		anyQuiet = true
@@ -249,9 +255,11 @@ func (l *link) adaptTimeout(late time.Duration) {
 		s.pause = l.silence
 	}
 	l.samples = append(l.samples[max(len(l.samples)+1-samplesKept, 0):], s)
-	rtts, pause := make([]time.Duration, 0, samplesKept), time.Duration(0)
+	rtts := make([]time.Duration, 0, samplesKept)
+	pause := time.Duration(0)
 	for _, s := range l.samples {
-		rtts, pause = append(rtts, s.rtt), max(pause, s.pause)
+		rtts = append(rtts, s.rtt)
+		pause = max(pause, s.pause)
 	}
 	slices.Sort(rtts)
 	l.rtt = rtts[(len(rtts)-1)*3/4]

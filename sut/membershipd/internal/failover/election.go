@@ -62,7 +62,8 @@ const (
 func (e *election) next(now time.Time, self string, p prevote, turn time.Duration) action {
 	postponeLimit := maxPostponed
 	if len(p.ballots) >= p.quorum {
-		e.quorumSeenAt, postponeLimit = now, maxHandover
+		e.quorumSeenAt = now
+		postponeLimit = maxHandover
 	}
 	outcome, turns := p.decide(self)
 	if e.yields(now, p, outcome) {
@@ -79,7 +80,9 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 		return wait
 	}
 	if terms := [2]uint64{p.ballots[self].Term, p.highestTerm()}; terms != e.terms {
-		e.terms, e.waitingSince, e.pending = terms, now, false
+		e.terms = terms
+		e.waitingSince = now
+		e.pending = false
 	}
 	if e.waitingSince.IsZero() {
 		e.waitingSince = now
@@ -109,6 +112,8 @@ func (e *election) yields(now time.Time, p prevote, o outcome) bool {
 }
 
 func (e *election) recordCampaign(now time.Time) {
-	e.waitingSince, e.lastAttemptAt, e.pending = now, now, true
+	e.waitingSince = now
+	e.lastAttemptAt = now
+	e.pending = true
 	e.attempts++
 }

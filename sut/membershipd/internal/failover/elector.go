@@ -55,14 +55,16 @@ func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 		case <-soon:
 			v = e.detector.refresh()
 		case <-e.Wake:
-			v, e.lastEventAt = e.detector.refresh(), time.Now()
+			v = e.detector.refresh()
+			e.lastEventAt = time.Now()
 		}
 	}
 }
 
 // round surveys all groups, and acts on a pre-vote in each group that has no leader.
 func (e *elector) round(ctx context.Context, v view) {
-	began, previousCount := time.Now(), len(e.elections)
+	began := time.Now()
+	previousCount := len(e.elections)
 	leaderless := e.survey(v)
 	if len(leaderless) == 0 {
 		return
@@ -70,7 +72,8 @@ func (e *elector) round(ctx context.Context, v view) {
 	answers := e.poll(ctx, v.answering(), leaderless)
 	now := time.Now()
 	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
-	freeSlots, started := maxCampaigns-e.campaignsSince(now.Add(-turn)), 0
+	freeSlots := maxCampaigns - e.campaignsSince(now.Add(-turn))
+	started := 0
 	queueIsDraining := previousCount > maxCampaigns && len(e.elections) < previousCount
 	for _, el := range leaderless {
 		// With more elections than maxCampaigns, the member whose turn it is may not have reached this group
@@ -115,7 +118,8 @@ func (e *elector) campaignsSince(after time.Time) (n int) {
 // survey updates e.elections and returns the groups whose leader is missing, most urgent first. It also looks
 // after the groups that have a leader.
 func (e *elector) survey(v view) (leaderless []*election) {
-	elections, answering := map[server.RaftNode]*election{}, v.answering()
+	elections := map[server.RaftNode]*election{}
+	answering := v.answering()
 	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
@@ -147,7 +151,9 @@ func (e *elector) survey(v view) (leaderless []*election) {
 				e.lastEventAt = time.Now()
 				el = &election{node: node, startedAt: e.lastEventAt, quorumSeenAt: e.lastEventAt}
 			}
-			el.status, elections[node], leaderless = s, el, append(leaderless, el)
+			el.status = s
+			elections[node] = el
+			leaderless = append(leaderless, el)
 		}
 	}
 	e.elections = elections
@@ -197,7 +203,8 @@ func (e *elector) tally(el *election, v view, answers map[string]ballots) (p pre
 		if !runs {
 			b = ballot{Busy: true}
 		}
-		p.ballots[id], complete = b, complete && answer != nil
+		p.ballots[id] = b
+		complete = complete && answer != nil
 	}
 	// Look for an outsider. A member with an empty log also waits for a node that has not replied.
 	for id, answer := range answers {

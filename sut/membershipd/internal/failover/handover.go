@@ -70,7 +70,9 @@ func (h *handover) run(ctx context.Context) {
 // betterNodes returns the peers that have been better connected than this node for brokenTicks. It sends no
 // requests while this node has lost no peer.
 func (h *handover) betterNodes(ctx context.Context) view {
-	meta, v, before := seam.MetaNode(h.Server), h.detector.latest(), h.betterForTicks
+	meta := seam.MetaNode(h.Server)
+	v := h.detector.latest()
+	before := h.betterForTicks
 	h.betterForTicks = map[string]int{}
 	if meta == nil {
 		return nil
@@ -129,7 +131,8 @@ func (h *handover) successors(ctx context.Context, nodes view) map[string][]stri
 func (h *handover) transfer(successors map[string][]string) {
 	var transfers sync.WaitGroup
 	defer transfers.Wait()
-	slots, count := make(chan struct{}, maxCampaigns), 0
+	slots := make(chan struct{}, maxCampaigns)
+	count := 0
 	for _, group := range slices.Sorted(maps.Keys(successors)) {
 		node := seam.RaftNode(h.Server, group)
 		if node == nil || h.raft.AwaitStatus(node).Barred { // for example, during a restore
@@ -157,7 +160,8 @@ func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) 
 
 // answer handles another node's reachRequest.
 func (h *handover) answer(req reachRequest) reachResponse {
-	began, resp := time.Now(), reachResponse{Hears: h.detector.recentlyHeard()}
+	began := time.Now()
+	resp := reachResponse{Hears: h.detector.recentlyHeard()}
 	for _, group := range req.Groups {
 		if time.Since(began) > tickInterval { // the other node asks again for the rest
 			break

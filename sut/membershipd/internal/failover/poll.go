@@ -37,7 +37,8 @@ type ballots map[string]ballot
 
 // answer handles another node's prevoteRequest. It changes no Raft state.
 func (e *elector) answer(req prevoteRequest) prevoteResponse {
-	v, resp := e.detector.refresh(), prevoteResponse{ballots{}}
+	v := e.detector.refresh()
+	resp := prevoteResponse{ballots{}}
 	for _, name := range req.Groups {
 		node := seam.RaftNode(e.Server, name)
 		if node == nil || node.State() == server.Closed {
@@ -61,7 +62,8 @@ func (e *elector) poll(ctx context.Context, v view, leaderless []*election) map[
 		id      string
 		ballots ballots
 	}
-	replies, awaited := make(chan reply, len(v)), maps.Clone(v)
+	replies := make(chan reply, len(v))
+	awaited := maps.Clone(v)
 	for id, p := range v {
 		accounts := map[string]string{}
 		for _, el := range leaderless {

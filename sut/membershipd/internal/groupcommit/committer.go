@@ -177,7 +177,9 @@ func (c *committer) nextAck() (ack seam.Ack, ok bool) {
 	if len(c.acks) == 0 {
 		return ack, false
 	}
-	ack, c.acks[0], c.acks = c.acks[0], seam.Ack{}, c.acks[1:]
+	ack = c.acks[0]
+	c.acks[0] = seam.Ack{}
+	c.acks = c.acks[1:]
 	return ack, true
 }
 

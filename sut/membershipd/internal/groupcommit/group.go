@@ -137,7 +137,8 @@ func (g *group) commit() error {
 		return err
 	}
 	g.workarounds.CountIf(g.bytes > 0, workaround.GroupCommit)
-	g.deferral, g.bytes = nil, 0
+	g.deferral = nil
+	g.bytes = 0
 	g.outbox.Release()
 	return nil
 }

@@ -108,7 +108,9 @@ func appendLimitEvictions(removes []seam.Removal, store server.StreamStore, cfg 
 		}
 		if r := removalOf(m); !slices.Contains(removes, r) {
 			r.Oldest = true
-			removes, msgs, bytes = append(removes, r), msgs-1, bytes-r.Size
+			removes = append(removes, r)
+			msgs = msgs - 1
+			bytes = bytes - r.Size
 		}
 		next = m.Seq + 1
 	}

@@ -73,7 +73,11 @@ func (e *expirer) prepareApply(m seam.Machine, appender *seam.Appender) error {
 	}
 	e.collectOverdue(appender)
 	nextTime, err := seam.FirstTime(node, e.keptSeq)
-	return cmp.Or(err, e.expire(m.Store(), m.Config(), nextTime))
+	expireErr := e.expire(m.Store(), m.Config(), nextTime) // even if the log could not be read
+	if err != nil {
+		return err
+	}
+	return expireErr
 }
 
 func (e *expirer) collectOverdue(appender *seam.Appender) {
@@ -112,7 +116,11 @@ func (e *expirer) onStored(m seam.Machine, store server.StreamStore, seq uint64)
 	if err == nil && len(e.overdue) > 0 && cfg.Mirror == nil { // a mirror has the timestamps of its origin
 		nextTime, err = e.lookahead.NextTime(m, seq)
 	}
-	return cmp.Or(err, e.expire(store, cfg, nextTime))
+	expireErr := e.expire(store, cfg, nextTime) // even after an error
+	if err != nil {
+		return err
+	}
+	return expireErr
 }
 
 // expire removes the overdue messages whose expiry time is at or before upTo, in Unix nanoseconds.

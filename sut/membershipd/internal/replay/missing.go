@@ -115,7 +115,8 @@ func (k *Keeper) ConfineLoss(m seam.Machine) {
 	if len(lost) == 0 {
 		return
 	}
-	raft, node := seam.OpenRaft(k.Server), m.Group()
+	raft := seam.OpenRaft(k.Server)
+	node := m.Group()
 	if raft == nil || node == nil {
 		return
 	}

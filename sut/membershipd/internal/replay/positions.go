@@ -87,10 +87,12 @@ func (p *sourcePositions) save(removedSeq uint64) {
 	if before.Blocks == 0 { // the store is closed, and its directory may belong to a new stream
 		return
 	}
-	current, behind := p.store.SourcesState(), false
+	current := p.store.SourcesState()
+	behind := false
 	for name, position := range current {
 		if savedPosition := p.saved[name]; savedPosition.Seq > position.Seq && (position.Seq == 0 || position.Ident == savedPosition.Ident) {
-			current[name], behind = savedPosition, true
+			current[name] = savedPosition
+			behind = true
 		}
 	}
 	if behind {
@@ -102,7 +104,8 @@ func (p *sourcePositions) save(removedSeq uint64) {
 			p.warn(err)
 		}
 	}
-	p.saved, p.coveredSeq = current, before.LastSeq
+	p.saved = current
+	p.coveredSeq = before.LastSeq
 }
 
 func (p *sourcePositions) write(content savedPositions) error {

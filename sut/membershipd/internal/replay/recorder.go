@@ -108,13 +108,16 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	before, madeRoom := r.extent, false
+	before := r.extent
+	madeRoom := false
 	if msgDelta > 0 {
-		r.lastReportedSeq, r.appended = seq, true
+		r.lastReportedSeq = seq
+		r.appended = true
 	} else {
 		madeRoom, err = r.recordRemoval(seq)
 	}
-	r.extent, r.active = r.appender.Extent(), true
+	r.extent = r.appender.Extent()
+	r.active = true
 	stale := r.markIsStale(before, madeRoom)
 	mustSync := msgDelta < 0 && r.markMustSync(before, seq, madeRoom)
 	if err != nil || !stale && !mustSync {
@@ -202,7 +205,8 @@ func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 		return false, r.writeTombstone(seq)
 	}
 	// The oldest message was removed without a tombstone, so the mark will have to hide it.
-	r.markNeedsWrite, r.trimmedSinceSync = true, r.trimmedSinceSync || !isEviction
+	r.markNeedsWrite = true
+	r.trimmedSinceSync = r.trimmedSinceSync || !isEviction
 	return false, nil
 }
 
@@ -269,7 +273,11 @@ func (r *recorder) updateMark(sync bool) error {
 			return err
 		}
 	}
-	r.markNeedsWrite, r.evictedSinceSync, r.trimmedSinceSync = false, r.evictedSinceSync && !sync, r.trimmedSinceSync && !sync
+	r.markNeedsWrite = false
+	if sync {
+		r.evictedSinceSync = false
+		r.trimmedSinceSync = false
+	}
 	return r.writeMark(next, sync)
 }
 
@@ -297,7 +305,8 @@ func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 // startup.
 func (r *recorder) removeResurrected() error {
 	r.mu.Lock()
-	markedFirstSeq, extent := r.mark.First, r.extent
+	markedFirstSeq := r.mark.First
+	extent := r.extent
 	r.mu.Unlock()
 	switch {
 	case markedFirstSeq > extent.LastSeq+1: // the store lost its newest messages, and may reuse their sequences
@@ -337,7 +346,8 @@ func (r *recorder) flush() error {
 	if err := errors.Join(r.backfillTombstones(), r.appender.Flush()); err != nil {
 		return err
 	}
-	r.extent, r.unflushed = r.appender.Extent(), false
+	r.extent = r.appender.Extent()
+	r.unflushed = false
 	return r.updateMark(true)
 }
 

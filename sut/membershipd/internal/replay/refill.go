@@ -17,6 +17,7 @@ func (k *Keeper) Emptied(m seam.Machine) {
 	p := replica.recorder.sources
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.saved, p.coveredSeq = nil, 0
+	p.saved = nil
+	p.coveredSeq = 0
 	p.warn(os.RemoveAll(p.path()))
 }

@@ -29,7 +29,11 @@ func (r removal) repeat(store server.StreamStore) (err error) {
 		if store.FastState(&state); r.snapshot.FirstSeq > state.FirstSeq {
 			_, err = store.Compact(r.snapshot.FirstSeq)
 		}
-		return cmp.Or(err, store.SyncDeleted(r.snapshot.Deleted))
+		deleteErr := store.SyncDeleted(r.snapshot.Deleted) // even if Compact failed
+		if err != nil {
+			return err
+		}
+		return deleteErr
 	case r.purge != nil:
 		return r.repeatPurge(store)
 	case r.delete.Seq > r.upTo: // the message did not exist yet, so the deletion was refused
@@ -44,7 +48,8 @@ func (r removal) repeat(store server.StreamStore) (err error) {
 // repeatPurge turns the purge into a purge below a fixed sequence. A purge that keeps N messages must keep the
 // newest N as of r.upTo, not the newest N that the store has now.
 func (r removal) repeatPurge(store server.StreamStore) error {
-	request, before := r.purge.Request, r.upTo+1
+	request := r.purge.Request
+	before := r.upTo + 1
 	if request.Keep == 0 {
 		before = min(before, cmp.Or(request.Sequence, r.purge.LastSeq+1))
 	}

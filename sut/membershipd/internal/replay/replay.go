@@ -86,10 +86,13 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	if err != nil || replica.recorder == nil {
 		return err
 	}
-	rec, expiry := replica.recorder, &replica.expirer
-	log, logs := k.Log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
+	rec := replica.recorder
+	expiry := &replica.expirer
+	log := k.Log.With("account", account, "stream", stream)
+	logs := k.logs[account+"/"+stream]
 	// Read both before removeResurrected, which can move or clear the mark.
-	gapless, markedFirstSeq := rec.gapless(), mark.Read(rec.appender.Dir()).First
+	gapless := rec.gapless()
+	markedFirstSeq := mark.Read(rec.appender.Dir()).First
 	// The removals below repeat earlier removals that a crash has undone.
 	defer replica.absences.Repeat()()
 	if err := rec.removeResurrected(); err != nil || len(logs) == 0 {
@@ -218,8 +221,10 @@ func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err e
 	if replica := k.replicas[m]; replica != nil {
 		return replica, nil
 	}
-	replica, dir := &trackedReplica{expirer: expirer{workarounds: k.Workarounds}}, ""
-	messages, log := m.Store(), k.Log.With("stream", m.Config().Name)
+	replica := &trackedReplica{expirer: expirer{workarounds: k.Workarounds}}
+	dir := ""
+	messages := m.Store()
+	log := k.Log.With("stream", m.Config().Name)
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
 			log.Warn("cannot record a change of a stream", "error", err)

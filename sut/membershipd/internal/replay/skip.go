@@ -55,7 +55,8 @@ func (t *tail) coverLocalWrites(rec *recorder) error {
 	if err := t.log.InstallSnapshot(t.snapshotEntry, encoded); err != nil {
 		return err
 	}
-	t.snapshot, t.lastSeq = *state, state.LastSeq
+	t.snapshot = *state
+	t.lastSeq = state.LastSeq
 	return nil
 }
 

@@ -75,7 +75,8 @@ func (t *tail) add(e store.Entry) error {
 		if err != nil {
 			return fmt.Errorf("entry %d: %w", e.Index, err)
 		}
-		t.lastSeq, t.failed = max(t.lastSeq, sent.LastSeq), sent.Failed
+		t.lastSeq = max(t.lastSeq, sent.LastSeq)
+		t.failed = sent.Failed
 		s.removals = append(s.removals, removal{upTo: t.lastSeq, snapshot: sent})
 	}
 	for _, encoded := range e.Commands {
@@ -88,8 +89,12 @@ func (t *tail) add(e store.Entry) error {
 		}
 	}
 	e.Commands, e.State = nil, nil // large, and no longer needed
-	s.entry, s.lastSeq, s.failed, s.inBatch = e, t.lastSeq, t.failed, len(t.batch) > 0
-	t.steps, t.commitIndex = append(t.steps, s), max(t.commitIndex, e.Committed)
+	s.entry = e
+	s.lastSeq = t.lastSeq
+	s.failed = t.failed
+	s.inBatch = len(t.batch) > 0
+	t.steps = append(t.steps, s)
+	t.commitIndex = max(t.commitIndex, e.Committed)
 	return nil
 }
 
@@ -101,12 +106,15 @@ func (t *tail) apply(c seam.Command, s *step) error {
 	case c.Publish != nil:
 		return t.publish(c.Publish, s)
 	case c.Skip != nil && c.Skip.Num > 0:
-		t.lastSeq, s.timestamp = max(t.lastSeq, c.Skip.First+c.Skip.Num-1), 0
+		t.lastSeq = max(t.lastSeq, c.Skip.First+c.Skip.Num-1)
+		s.timestamp = 0
 	case c.Purge != nil, c.Delete != nil:
 		s.removals = append(s.removals, removal{upTo: t.lastSeq, purge: c.Purge, delete: c.Delete})
 	}
 	if c.Purge != nil && isUnfiltered(c.Purge.Request.Subject) && c.Purge.Request.Sequence > t.lastSeq+1 {
-		t.lastSeq, s.timestamp = c.Purge.Request.Sequence-1, 0 // a purge beyond the end advances the sequence
+		// A purge beyond the end advances the sequence.
+		t.lastSeq = c.Purge.Request.Sequence - 1
+		s.timestamp = 0
 	}
 	return nil
 }
@@ -115,7 +123,8 @@ func (t *tail) abandonBatch() { t.failed, t.batch = t.failed+uint64(len(t.batch)
 
 // publish accounts for one message. A message outside an atomic batch is handled as a batch of one.
 func (t *tail) publish(p *seam.Publish, s *step) error {
-	seq, staged := p.After+1-t.failed, uint64(len(t.batch))
+	seq := p.After + 1 - t.failed
+	staged := uint64(len(t.batch))
 	if p.BatchSeq > 1 && staged == 0 && seq <= t.lastSeq { // the snapshot already includes this batch
 		return nil
 	}
@@ -135,7 +144,8 @@ func (t *tail) publish(p *seam.Publish, s *step) error {
 		}
 	}
 	if seq > t.lastSeq {
-		t.lastSeq, s.timestamp = seq, p.Time
+		t.lastSeq = seq
+		s.timestamp = p.Time
 	}
 	t.batch = t.batch[:0]
 	return nil
