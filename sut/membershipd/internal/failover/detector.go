@@ -31,6 +31,9 @@ const (
 	maxTimeout   = 2500 * time.Millisecond
 	roundTrips   = 4  // round trips allowed in a timeout, so that TCP can retransmit a packet
 	samplesKept  = 32 // one sample per tick
+
+	// suspectAfter is the silence beyond which a peer is close to its timeout.
+	suspectAfter = minTimeout / 2
 )
 
 // A peer describes another node that this node has not lost.
@@ -109,7 +112,7 @@ type traffic struct {
 // A sample is taken at each tick at which the peer was heard.
 type sample struct {
 	rtt   time.Duration
-	pause time.Duration // the silence that has just ended, if it was longer than minTimeout/2
+	pause time.Duration // the silence that has just ended, if it was longer than suspectAfter
 }
 
 // trafficByNode groups routes by node name. After a power failure, the routes to a node's previous process
@@ -161,7 +164,7 @@ func (d *detector) recentlyHeard() (ids []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, l := range d.links {
-		if !l.lost && l.silence < minTimeout/2 {
+		if !l.lost && l.silence < suspectAfter {
 			ids = append(ids, l.id)
 		}
 	}
@@ -251,7 +254,7 @@ func (d *detector) tick() (anyQuiet bool) {
 // late the tick was. Using the upper quartile ignores a single stall.
 func (l *link) adaptTimeout(late time.Duration) {
 	s := sample{rtt: l.maxRTT + late}
-	if l.silence > minTimeout/2 {
+	if l.silence > suspectAfter {
 		s.pause = l.silence
 	}
 	l.samples = append(l.samples[max(len(l.samples)+1-samplesKept, 0):], s)

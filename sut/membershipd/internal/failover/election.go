@@ -93,7 +93,9 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 	if e.pending || e.attempts >= quickAttempts {
 		turns++
 	}
-	if now.Sub(e.waitingSince) < time.Duration(turns)*turn<<max(e.attempts-quickAttempts+1, 0) {
+	doublings := max(e.attempts-quickAttempts+1, 0)
+	delay := (time.Duration(turns) * turn) << doublings
+	if now.Sub(e.waitingSince) < delay {
 		return wait
 	}
 	return campaign

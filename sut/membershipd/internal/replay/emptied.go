@@ -65,7 +65,9 @@ func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 // the server does not advance the last block's first sequence, and the purged messages would reappear when it
 // reads that block again.
 func (r *recorder) finishFullPurge() (err error) {
-	if extent := r.appender.Extent(); extent.LastSeq > 0 && extent.Msgs == 0 && min(extent.FirstSeq, extent.Begins) <= extent.LastSeq {
+	extent := r.appender.Extent()
+	emptied := extent.LastSeq > 0 && extent.Msgs == 0
+	if emptied && min(extent.FirstSeq, extent.Begins) <= extent.LastSeq {
 		r.workarounds.Count(workaround.PurgedCounted)
 		_, err = r.store.Compact(extent.LastSeq + 1) // begins a new block
 	}

@@ -34,7 +34,8 @@ func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg
 	removed, purgedUpTo := t.removed()
 	unexplained := seqset.Union(seqset.Held(&t.snapshot), published).
 		Within(seqset.Range(markedFirstSeq, extent.LastSeq)).Without(held).Without(removed)
-	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || unexplained[len(unexplained)-1].Last > extent.FirstSeq) {
+	hasInteriorGap := len(unexplained) > 0 && unexplained[len(unexplained)-1].Last > extent.FirstSeq
+	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || hasInteriorGap) {
 		unexplained = unexplained.Without(appender.TombstonesSince(t.snapshot.LastSeq))
 	}
 	maybeRemoved := seqset.Range(1, purgedUpTo)

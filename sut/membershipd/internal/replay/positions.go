@@ -90,7 +90,9 @@ func (p *sourcePositions) save(removedSeq uint64) {
 	current := p.store.SourcesState()
 	behind := false
 	for name, position := range current {
-		if savedPosition := p.saved[name]; savedPosition.Seq > position.Seq && (position.Seq == 0 || position.Ident == savedPosition.Ident) {
+		savedPosition := p.saved[name]
+		sameSource := position.Seq == 0 || position.Ident == savedPosition.Ident
+		if sameSource && savedPosition.Seq > position.Seq {
 			current[name] = savedPosition
 			behind = true
 		}

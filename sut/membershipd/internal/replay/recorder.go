@@ -268,7 +268,8 @@ func (r *recorder) updateMark(sync bool) error {
 	if r.tracksSyncedBlocks() {
 		next.Block = r.extent.Last
 	}
-	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.extent.Previous >= max(r.mark.Block, 1) {
+	claimsMoreBlocks := next.Block > r.mark.Block && r.extent.Previous >= max(r.mark.Block, 1)
+	if next.Block < r.mark.Block || claimsMoreBlocks {
 		if err := r.syncStore(r.store); err != nil {
 			return err
 		}
@@ -291,7 +292,8 @@ func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 	if err := r.appender.SyncDeferred(); err != nil {
 		return err
 	}
-	if err := next.Write(r.appender.Dir(), sync || next.Block < r.mark.Block || next.First < r.mark.First); err != nil {
+	movesBack := next.Block < r.mark.Block || next.First < r.mark.First
+	if err := next.Write(r.appender.Dir(), sync || movesBack); err != nil {
 		return err
 	}
 	r.mark = next

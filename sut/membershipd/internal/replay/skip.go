@@ -74,7 +74,8 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 	if !gapless {
 		return 0, errMayHaveGaps
 	}
-	applied, err := t.appliedSteps(m.Store(), storeLastSeq, t.mayHaveRemoved(limits) || t.predatesConfigUpdate(rec.appender.Dir()))
+	mayBeRemoved := t.mayHaveRemoved(limits) || t.predatesConfigUpdate(rec.appender.Dir())
+	applied, err := t.appliedSteps(m.Store(), storeLastSeq, mayBeRemoved)
 	if err != nil {
 		return 0, err
 	}
@@ -216,7 +217,8 @@ func restoreMsgIDs(ctx context.Context, m seam.Machine, skipped []step, exists f
 	for _, s := range skipped {
 		ids = append(ids, s.ids...)
 	}
-	if len(ids) == 0 || !await.Until(ctx, raftStartPollInterval, func() bool { return !exists() || appliedIndex(m) > 0 }) {
+	startedOrGone := func() bool { return !exists() || appliedIndex(m) > 0 }
+	if len(ids) == 0 || !await.Until(ctx, raftStartPollInterval, startedOrGone) {
 		return
 	}
 	m.Remember(ids)
