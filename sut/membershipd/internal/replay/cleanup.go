@@ -61,7 +61,8 @@ func (k *Keeper) CleanStores(ctx context.Context) {
 			}
 			if err := k.clean(ctx, m, replica); err != nil && !m.Closed() {
 				replica.cleaner = cleaner{failedAt: time.Now()}
-				k.Log.Warn("cannot free the disk space of removed messages; retry", "stream", m.Config().Name, "error", err)
+				k.Log.Warn("cannot free the disk space of removed messages; will retry",
+					"stream", m.Config().Name, "error", err)
 			}
 		}
 	}

@@ -122,6 +122,7 @@ func (k *Keeper) ConfineLoss(m seam.Machine) {
 		return
 	}
 	if err := raft.Undelete(node, lost); err != nil {
-		k.Log.Warn("a Raft snapshot lists lost messages as deleted; retry", "stream", m.Config().Name, "error", err)
+		k.Log.Warn("a Raft snapshot lists lost messages as deleted; will retry",
+			"stream", m.Config().Name, "error", err)
 	}
 }
