@@ -17,8 +17,8 @@ const (
 	readAheadInterval = 1 << 20
 	// maxHashedPerRound limits how long one upload can delay the other requests of its bucket.
 	maxHashedPerRound = 32 << 20
-	// The leader lets the store drop a block from its cache when hashing is releaseLag MiB past that block. No block
-	// is larger than that, so this upload will not read the block again.
+	// releaseLag is how many MiB hashing must be past a block before the store may drop the block from
+	// its cache. No block is that large, so this upload will not read the block again.
 	releaseLag = 9
 	// digestSize is a generous estimate of the memory of a digest and its subject, in bytes.
 	digestSize = 1 << 10
@@ -57,12 +57,12 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 		l.digests[subject] = d
 	}
 	for limit := d.size + maxHashedPerRound; d.size < limit; {
-		m, err := l.next(subject, d.nextSeq, &l.buffer)
+		m, err := l.nextMatch(subject, d.nextSeq, &l.buffer)
 		if err != nil {
 			return nil, err
 		}
 		if m == nil {
-			if l.count(subject) >= d.chunks {
+			if l.countOn(subject) >= d.chunks {
 				return d, nil
 			}
 			delete(l.digests, subject) // a limit or a client has removed a chunk that is already hashed
@@ -80,8 +80,9 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 	return nil, errUnfinished
 }
 
-// releaseCache must be called for each MiB that is hashed. The store caches a block for ten seconds after a read, so
-// it would otherwise hold most of a fast upload in memory.
+// releaseCache lets the store drop the blocks that have been hashed. Call it once for each MiB, with
+// the current sequence. The store caches a block for ten seconds after a read, and would otherwise
+// hold most of a fast upload in memory.
 func (l *leader) releaseCache(d *digest, seq uint64) {
 	d.cached = append(d.cached, seq)
 	if len(d.cached) > releaseLag {

@@ -31,57 +31,58 @@ type index struct {
 	bytes    int                 // estimated size of all entries that were ever added
 }
 
-// newIndex requires that no record is on its way from the leader to the store.
+// newIndex returns an empty index. Every record that the leader has let through must already be in the
+// store, because the index never searches sequences above the store's current last one.
 func newIndex(b *Bucket) *index {
 	var state server.StreamState
 	b.store.FastState(&state)
 	return &index{bucket: b, subjects: map[string][]string{}, searched: seqset.Range(state.LastSeq+1, seqset.Endless)}
 }
 
-// add notes that the record on recordSubject names some chunks. It ignores a record without chunks.
-func (x *index) add(chunks, recordSubject string) {
-	known := x.subjects[chunks]
-	if chunks == "" || len(known) > 0 && known[len(known)-1] == recordSubject {
+// add notes that the record on recordSubject refers to chunkSubject. It ignores a record without chunks.
+func (x *index) add(chunkSubject, recordSubject string) {
+	known := x.subjects[chunkSubject]
+	if chunkSubject == "" || len(known) > 0 && known[len(known)-1] == recordSubject {
 		return
 	}
-	x.subjects[chunks] = append(known, recordSubject)
-	x.bytes += len(chunks) + len(recordSubject) + entryOverhead
+	x.subjects[chunkSubject] = append(known, recordSubject)
+	x.bytes += len(chunkSubject) + len(recordSubject) + entryOverhead
 }
 
 // addCurrent adds the record that is now stored on a subject, and returns its chunk subject or "".
-func (x *index) addCurrent(recordSubject string) (chunks string, err error) {
-	chunks, err = x.bucket.currentChunks(recordSubject)
-	x.add(chunks, recordSubject)
-	return chunks, err
+func (x *index) addCurrent(recordSubject string) (chunkSubject string, err error) {
+	chunkSubject, err = x.bucket.currentChunkSubject(recordSubject)
+	x.add(chunkSubject, recordSubject)
+	return chunkSubject, err
 }
 
-// forget removes the entry of purged chunks.
-func (x *index) forget(chunks string) { delete(x.subjects, chunks) }
+// forget removes the entry for a chunk subject that has been purged.
+func (x *index) forget(chunkSubject string) { delete(x.subjects, chunkSubject) }
 
-// lookup returns the subjects of the records that have named some chunks. If the chunks are older than maxPutAge, it
-// only reports that they are old.
-func (x *index) lookup(chunks string) (recordSubjects []string, old bool, err error) {
-	lastChunk, err := x.bucket.last(chunks)
+// lookup returns the subjects of the records that have referred to chunkSubject. If the last chunk is
+// older than maxPutAge, it does not search, and returns only old = true.
+func (x *index) lookup(chunkSubject string) (recordSubjects []string, old bool, err error) {
+	lastChunk, err := x.bucket.lastOn(chunkSubject)
 	if lastChunk == nil {
 		return nil, false, err
 	}
 	if time.Since(time.Unix(0, lastChunk.Time)) > maxPutAge {
 		return nil, true, nil
 	}
-	if x.subjects[chunks] == nil {
-		err = x.search(chunks, lastChunk.Seq) // a record is stored after its chunks
+	if x.subjects[chunkSubject] == nil {
+		err = x.search(chunkSubject, lastChunk.Seq) // a record is stored after its chunks
 	}
-	return x.subjects[chunks], false, err
+	return x.subjects[chunkSubject], false, err
 }
 
-// search adds the stored records from a sequence on, until it has added a record that names the wanted chunks.
+// search indexes the stored records from seq on, until it finds one that refers to the chunk subject wanted.
 func (x *index) search(wanted string, seq uint64) error {
 	for seq < seqset.Endless && x.subjects[wanted] == nil {
 		if x.searched.Has(seq) {
 			seq = x.searched.From(seq)[0].Last + 1
 			continue
 		}
-		m, err := x.bucket.next(x.bucket.recordPrefix+">", seq, nil)
+		m, err := x.bucket.nextMatch(x.bucket.recordPrefix+">", seq, nil)
 		if err != nil {
 			return err
 		}
@@ -90,8 +91,8 @@ func (x *index) search(wanted string, seq uint64) error {
 			return nil
 		}
 		// A full index is replaced only in the next round, and until then it must not keep growing.
-		if chunks := x.bucket.parseRecord(m.Body).chunkSubject; chunks == wanted || x.bytes <= maxCachedBytes {
-			x.add(chunks, m.Subject)
+		if chunkSubject := x.bucket.parseRecord(m.Body).chunkSubject; chunkSubject == wanted || x.bytes <= maxCachedBytes {
+			x.add(chunkSubject, m.Subject)
 			x.searched.Insert(seqset.Span{First: seq, Last: m.Seq})
 		}
 		seq = m.Seq + 1

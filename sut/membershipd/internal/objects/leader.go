@@ -10,10 +10,13 @@ import (
 // ends when the bucket is idle or this replica does not lead, so followers and unused buckets cost nothing.
 
 const (
+	// tidyInterval is the time between two checks for applied purges and for idleness.
 	tidyInterval = time.Second
-	idleTimeout  = time.Minute
+	// idleTimeout is how long the goroutine and its caches outlive the last request.
+	idleTimeout = time.Minute
 
-	// A publish that the stream refuses does not change the store, so waiting for the stream also needs polling.
+	// firstPoll and longestPoll are the range of await's backoff. A publish that the stream refuses does not change
+	// the store, so waiting for storeChanged alone is not enough.
 	firstPoll, longestPoll = 100 * time.Microsecond, 50 * time.Millisecond
 
 	// maxCachedBytes limits the index and the digests of one bucket, which is enough for about 500,000 objects.
@@ -21,7 +24,7 @@ const (
 	maxCachedBytes = 128 << 20
 )
 
-// requests are what waits for the leader, in order of arrival.
+// requests holds the work that waits for the leader, in order of arrival.
 type requests struct {
 	records []*recordRequest
 	purges  []purgeRequest
@@ -42,7 +45,7 @@ func (b *Bucket) enqueue(add func(queue *requests)) {
 	}
 }
 
-// takeQueue moves the queued requests behind the requests in work.
+// takeQueue appends the queued requests to work, and empties the queue.
 func (b *Bucket) takeQueue(work *requests) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,6 +71,7 @@ func (b *Bucket) serve() {
 	}
 }
 
+// stopIfIdle marks the serving goroutine as stopped if the queue is empty, and reports whether it did.
 func (b *Bucket) stopIfIdle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -75,8 +79,9 @@ func (b *Bucket) stopIfIdle() bool {
 	return !b.running
 }
 
-// abandon ends the requests at a replica that does not lead. Records get no answer, as on plain nats-server: the new
-// leader may have received the record too, and an error would contradict its ack.
+// abandon disposes of the requests on a replica that does not lead. Purges get an error. Records get
+// no response, as on plain nats-server: the new leader may have received the record too, and an error
+// would contradict its ack.
 func (b *Bucket) abandon(work *requests) {
 	for _, r := range work.records {
 		b.unreserve(r.size)
@@ -111,7 +116,7 @@ func (l *leader) leads() bool {
 	return !l.replica.Closed() && l.replica.Leads() && l.replica.Term() == l.term
 }
 
-// run returns when the term ends or the bucket is idle. It leaves the undecided requests in work.
+// run decides requests in rounds until the term ends or the bucket is idle. It leaves undecided requests in work.
 func (l *leader) run(work *requests) {
 	tidy := time.NewTicker(tidyInterval)
 	defer tidy.Stop()
@@ -134,7 +139,10 @@ func (l *leader) run(work *requests) {
 	}
 }
 
-// round performs the three steps of the package comment, and removes the decided requests from work.
+// round decides one round of requests, and removes the decided requests from work. It waits until all
+// earlier publishes are applied, so that a missing chunk is known to be lost. It then decides the
+// records, waits until those are applied too, and decides the purges. The package comment explains why
+// this order is safe.
 func (l *leader) round(work *requests) {
 	if !l.awaitArrivals() || !l.await(l.replica.ProposalBarrier()) {
 		return
@@ -144,8 +152,8 @@ func (l *leader) round(work *requests) {
 		l.index = newIndex(l.Bucket)
 		l.digests = map[string]*digest{}
 	}
-	for chunks := range work.uploads {
-		_, _ = l.hashChunks(chunks) // the check of the record meets the same error
+	for chunkSubject := range work.uploads {
+		_, _ = l.hashChunks(chunkSubject) // verifying the record reports any error later
 	}
 	work.uploads = nil
 

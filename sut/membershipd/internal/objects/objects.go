@@ -3,7 +3,8 @@
 // To nats-server, an object store is an ordinary stream, and a Put is three steps of the client:
 //
 //  1. It publishes the chunks to $O.BUCKET.C.NUID, with a new NUID. nats.go does not wait for their acks.
-//  2. It publishes a record to $O.BUCKET.M.NAME. The record names the chunks and replaces the old record.
+//  2. It publishes a record, the object's metadata, to $O.BUCKET.M.NAME. The record names the chunks by their NUID,
+//     and replaces the old record.
 //  3. It purges the old chunks. After an error it purges the new chunks instead, although the record may be stored.
 //
 // A Put therefore destroys both versions if a chunk is lost in step 1, or if the ack of step 2 is lost. The stream
@@ -52,14 +53,14 @@ type Bucket struct {
 	store       server.StreamStore
 	workarounds *workaround.Set
 
-	chunkPrefix, recordPrefix string
+	chunkPrefix, recordPrefix string // "$O.BUCKET.C." and "$O.BUCKET.M."
 
 	arrivals     atomic.Int64 // messages that have entered the stream's queue
 	waitingBytes atomic.Int64 // see maxWaitingBytes
-	requested    tick.Signal  // the queue has grown
-	storeChanged tick.Signal
+	requested    tick.Signal  // signaled when a request is added to queue
+	storeChanged tick.Signal  // signaled when the store adds or removes messages
 
-	mu      sync.Mutex
+	mu      sync.Mutex // guards queue and running
 	queue   requests
 	running bool // the goroutine that serves the queue exists
 }
@@ -77,12 +78,12 @@ func Guard(replica seam.Machine, workarounds *workaround.Set) *Bucket {
 		requested: tick.NewSignal(), storeChanged: tick.NewSignal(),
 	}
 	seam.AfterUpdates(b.store, func(int64, uint64, string) { b.storeChanged.Send() })
-	replica.OnArrivals(b.arrive)
+	replica.OnArrivals(b.onArrival)
 	return b
 }
 
-// arrive sees each publish before the stream does. It runs in the publisher's connection and must not block.
-func (b *Bucket) arrive(m seam.Arrival) {
+// arrive sees each publish before the stream does. It runs on the publisher's connection and must not block.
+func (b *Bucket) onArrival(m seam.Arrival) {
 	b.arrivals.Add(1)
 	switch {
 	case m.Refused(), !b.keepsChunks():
@@ -113,16 +114,16 @@ func (b *Bucket) reserve(size int64) *server.ApiError {
 
 func (b *Bucket) unreserve(size int64) { b.waitingBytes.Add(-size - requestOverhead) }
 
-// count returns how many messages the store has on a subject.
-func (b *Bucket) count(subject string) uint64 { return b.store.SubjectsTotals(subject)[subject] }
+// count returns the number of stored messages on a subject.
+func (b *Bucket) countOn(subject string) uint64 { return b.store.SubjectsTotals(subject)[subject] }
 
 // last returns the last message on a subject, or nil.
-func (b *Bucket) last(subject string) (*seam.Message, error) {
+func (b *Bucket) lastOn(subject string) (*seam.Message, error) {
 	return seam.ReadIfPresent(b.store.LoadLastMsg(subject, nil))
 }
 
 // next returns the first message that matches a filter at or after a sequence, or nil. buffer may be nil.
-func (b *Bucket) next(filter string, from uint64, buffer *server.StoreMsg) (*seam.Message, error) {
+func (b *Bucket) nextMatch(filter string, from uint64, buffer *server.StoreMsg) (*seam.Message, error) {
 	m, _, err := b.store.LoadNextMsg(filter, !server.IsValidLiteralSubject(filter), from, buffer)
 	return seam.ReadIfPresent(m, err)
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file has the second rule: chunks are purged only if no current record names them.
+// This file enforces the second of the package's two rules: chunks are purged only if no current record (an object's
+// metadata message) refers to them. A client that misses the ack of its record purges the chunks that it has just
+// uploaded. If the record was stored after all, that purge would destroy the only remaining version of the object.
 
 var errInUse = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
 
@@ -30,8 +32,8 @@ func (b *Bucket) Purge(c *seam.Call) {
 	var request server.JSApiStreamPurgeRequest
 	err := json.Unmarshal(c.Body, &request)
 	wholeSubject := err == nil && request.Sequence == 0 && request.Keep == 0
-	ofOneObject := b.isChunkSubject(request.Subject) || b.isRecordSubject(request.Subject)
-	if !wholeSubject || !ofOneObject || !b.keepsChunks() || b.follows() {
+	namesOneObject := b.isChunkSubject(request.Subject) || b.isRecordSubject(request.Subject)
+	if !wholeSubject || !namesOneObject || !b.keepsChunks() || b.isFollower() {
 		c.Proceed()
 		return
 	}
@@ -47,13 +49,14 @@ func (b *Bucket) isRecordSubject(subject string) bool {
 	return strings.HasPrefix(subject, b.recordPrefix) && server.IsValidLiteralSubject(subject)
 }
 
-// follows is false for a candidate, which may lead by the time that the server handles a request.
-func (b *Bucket) follows() bool {
+// follows reports whether this replica is a Raft follower. A candidate is not one: it may be the
+// leader by the time the server handles a request, so its purges must be checked.
+func (b *Bucket) isFollower() bool {
 	node := b.replica.Node()
 	return node != nil && node.State() == server.Follower
 }
 
-// decidePurges returns the purges that are undecided because the term has ended.
+// decidePurges passes on or rejects each purge, and returns the purges left undecided because the term has ended.
 func (l *leader) decidePurges(purges []purgeRequest) (undecided []purgeRequest) {
 	for i, p := range purges {
 		if !l.leads() {
@@ -76,6 +79,7 @@ func (l *leader) purgeRecord(p purgeRequest) {
 	p.call.Proceed()
 }
 
+// purgeChunks passes on the purge of a chunk subject, unless a current record refers to the chunks.
 func (l *leader) purgeChunks(p purgeRequest) {
 	if err := l.checkUnused(p.subject); err != nil {
 		p.call.Refuse(server.NewJSStreamPurgeFailedError(err))
@@ -93,17 +97,17 @@ func (l *leader) purgeChunks(p purgeRequest) {
 }
 
 // checkUnused returns errInUse if a current record names the chunks of a recent Put.
-func (l *leader) checkUnused(chunks string) error {
-	recordSubjects, _, err := l.index.lookup(chunks)
+func (l *leader) checkUnused(chunkSubject string) error {
+	recordSubjects, _, err := l.index.lookup(chunkSubject)
 	if err != nil {
 		return err
 	}
 	for _, subject := range slices.Backward(recordSubjects) {
-		current, err := l.currentChunks(subject)
+		current, err := l.currentChunkSubject(subject)
 		if err != nil {
 			return err
 		}
-		if current == chunks {
+		if current == chunkSubject {
 			l.workarounds.Count(workaround.ObjectDestroyed)
 			return errInUse
 		}
@@ -112,16 +116,17 @@ func (l *leader) checkUnused(chunks string) error {
 }
 
 // isPurging reports whether a purge that was let through is still to remove some of the chunks.
-func (l *leader) isPurging(chunks string) (bool, error) {
-	upTo, purged := l.purging[chunks]
+func (l *leader) isPurging(chunkSubject string) (bool, error) {
+	upTo, purged := l.purging[chunkSubject]
 	if !purged {
 		return false, nil
 	}
-	first, err := l.next(chunks, 0, &l.buffer)
+	first, err := l.nextMatch(chunkSubject, 0, &l.buffer)
 	return first != nil && first.Seq <= upTo, err
 }
 
-// forgetAppliedPurges reads no messages, because it runs every second while thousands of purges may be on their way.
+// forgetAppliedPurges removes the purges that have been applied from l.purging. It avoids reading
+// messages, because it runs every second while thousands of purges may be in flight.
 func (l *leader) forgetAppliedPurges() {
 	if len(l.purging) == 0 {
 		return
@@ -129,5 +134,5 @@ func (l *leader) forgetAppliedPurges() {
 	if node := l.replica.Node(); node == nil || seam.Drained(node) {
 		clear(l.purging)
 	}
-	maps.DeleteFunc(l.purging, func(chunks string, _ uint64) bool { return l.count(chunks) == 0 })
+	maps.DeleteFunc(l.purging, func(chunkSubject string, _ uint64) bool { return l.countOn(chunkSubject) == 0 })
 }

@@ -28,7 +28,7 @@ type record struct {
 	chunkSubject string
 }
 
-// parseRecord returns a record without chunks if the body is not valid.
+// parseRecord decodes a record. If the body is not valid JSON, it returns a record without chunks.
 func (b *Bucket) parseRecord(body []byte) (r record) {
 	if err := json.Unmarshal(body, &r); err != nil {
 		return record{}
@@ -46,8 +46,8 @@ func (b *Bucket) isChunkSubject(subject string) bool {
 }
 
 // currentChunks returns the chunk subject of the record that is now stored on a subject, or "".
-func (b *Bucket) currentChunks(recordSubject string) (string, error) {
-	m, err := b.last(recordSubject)
+func (b *Bucket) currentChunkSubject(recordSubject string) (string, error) {
+	m, err := b.lastOn(recordSubject)
 	if m == nil {
 		return "", err
 	}

@@ -10,10 +10,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file has the first rule: a record is stored only if its chunks are intact.
+// This file enforces the first of the package's two rules: a record (an object's metadata message) is stored only if
+// its chunks are intact. Otherwise a Put that has lost a chunk would replace a good object with an unreadable one.
 
-// maxRecordsPerRound keeps purges from piling up behind a burst of records. Each nats.go Put ends a wildcard
-// subscription, for which nats-server scans all unanswered API requests, so a pile of purges costs quadratic time.
+// maxRecordsPerRound keeps purges from piling up behind a burst of records. Each nats.go Put ends a
+// wildcard subscription, for which nats-server scans all unanswered API requests, so a pile of purges
+// costs quadratic time.
 const maxRecordsPerRound = 500
 
 var errPurged = errors.New("the object is unchanged: its new chunks were purged, so put it again")
@@ -40,7 +42,8 @@ func (b *Bucket) holdRecord(m seam.Arrival) {
 	b.enqueue(func(queue *requests) { queue.records = append(queue.records, r) })
 }
 
-// decideRecords returns the records that must wait for another round. The records of one object keep their order.
+// decideRecords decides up to maxRecordsPerRound records, and returns the records that must wait for
+// another round. Records for the same object keep their order.
 func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordRequest) {
 	postponedSubjects := map[string]bool{}
 	for i, r := range records {
@@ -113,7 +116,7 @@ func (l *leader) verify(r record, currentChunks string) error {
 // isRename reports whether a record names the complete chunks of an earlier Put. Their digest was checked then, and
 // checking it again would make a rename as slow as a download.
 func (l *leader) isRename(r record) (bool, error) {
-	if l.count(r.chunkSubject) != r.Chunks {
+	if l.countOn(r.chunkSubject) != r.Chunks {
 		return false, nil
 	}
 	subjects, old, err := l.index.lookup(r.chunkSubject)
