@@ -9,34 +9,43 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// shareAfter is how long a message is pending before the stores learn when it was delivered. Most acks
-// come sooner, and cost nothing.
-const shareAfter = time.Second
+// This file keeps a consumer's ack waits correct across a leader election (workaround AckWait).
+//
+// For each pending message, nats-server writes the message's publish time to the consumer stores, not
+// its delivery time. Only the leader's memory has the delivery time. If a message was published an
+// hour ago and delivered a second ago, a new leader therefore finds its ack wait expired and
+// redelivers it at once.
 
-// shareAckWaits tells all stores when ack waits began. The server gives them the time of the message in
-// place of that of its delivery, so the next leader would deliver an old message again at once.
-func (l *leader) shareAckWaits(s *stream) {
-	until := time.Now().Add(-shareAfter).UnixNano()
+// replicateAckWaitAfter is how long a message must be pending before its delivery time is replicated.
+// Most messages are acked sooner, and so cause no extra write.
+const replicateAckWaitAfter = time.Second
+
+// replicateAckWaits writes to all replicas the delivery times that have become older than
+// replicateAckWaitAfter since the last call.
+func (l *consumerLeader) replicateAckWaits(s *stream) {
+	until := time.Now().Add(-replicateAckWaitAfter).UnixNano()
 	for seq, p := range l.Pending() {
-		if l.shared < p.Timestamp && p.Timestamp <= until && !l.Overdue(seq) {
-			s.set.Count(workaround.AckWait)
+		if l.ackWaitsReplicated < p.Timestamp && p.Timestamp <= until && !l.Overdue(seq) {
+			s.workarounds.Count(workaround.AckWait)
 			l.Postpone(p.Sequence, seq, p.Timestamp)
 		}
 	}
-	l.shared = until
+	l.ackWaitsReplicated = until
 }
 
-// beginAckWaits prepares the store of a new leader: an ack wait that was not shared in time begins now.
-func (s *stream) beginAckWaits(c seam.Ledger) {
+// restartAckWaits corrects a new leader's store before the server loads it. A pending message that
+// still has its publish time was delivered too recently for replicateAckWaits, so its ack wait starts
+// now.
+func (s *stream) restartAckWaits(c seam.Ledger) {
 	state, err := c.Store().State()
 	if err != nil {
-		return // the server reads it next, and reports that
+		return // the server reads the state next, and reports the error
 	}
 	now := time.Now().UnixNano()
-	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) { // each block is loaded once
+	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) { // sorted, so that each block is loaded once
 		p := state.Pending[seq]
 		if msg, err := seam.Read(s.store.LoadMsg(seq, nil)); err == nil && msg.Time == p.Timestamp {
-			s.set.Count(workaround.AckWait)
+			s.workarounds.Count(workaround.AckWait)
 			_ = c.Store().UpdateDelivered(p.Sequence, seq, 1, now) // cannot fail
 		}
 	}

@@ -15,45 +15,55 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// admission has the checks that the meta leader lacks. It leaves malformed requests to the server.
+// admission checks JetStream API requests before the server handles them. It rejects requests that the
+// meta leader would accept although they break a stream or a consumer. Requests that cannot be parsed
+// are passed on, so that the client gets the server's usual error.
 type admission struct {
 	*Guard
 
-	js   *seam.Assigner
-	turn sync.Mutex // a check sees the proposals of all calls before it
+	js *seam.Assigner
+	// checkMu is held from a check until the server has handled the request, so that each check sees
+	// the assignments proposed for all earlier requests.
+	checkMu sync.Mutex
 }
 
-// check returns why a call for a stream is refused, or nil.
+// check returns the error with which to reject a request for a stream, or nil to let the request proceed.
 type check func(c *seam.Call, stream string) *server.ApiError
 
+// intercept installs the handlers for all API subjects that need a check.
 func (a *admission) intercept() error {
 	return errors.Join(
-		a.before(server.JSApiStreamCreate, a.stream), a.before(server.JSApiStreamUpdate, a.stream),
-		a.before(server.JSApiConsumerCreate, a.consumer), a.before(server.JSApiConsumerCreateEx, a.consumer),
-		a.before(server.JSApiDurableCreate, a.consumer),
-		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeleted),
-		seam.Intercept(a.srv, server.JSApiStreamPurge, a.purge),
+		a.interceptWith(server.JSApiStreamCreate, a.checkStream),
+		a.interceptWith(server.JSApiStreamUpdate, a.checkStream),
+		a.interceptWith(server.JSApiConsumerCreate, a.checkConsumer),
+		a.interceptWith(server.JSApiConsumerCreateEx, a.checkConsumer),
+		a.interceptWith(server.JSApiDurableCreate, a.checkConsumer),
+		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeletedDetails),
+		seam.Intercept(a.srv, server.JSApiStreamPurge, a.handlePurge),
 		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
-			a.hurry.Store(2 * idleTicks)
-			if name := (streamName{c.Account.Name, c.Stream()}); a.watch(name) == nil {
+			// Scan on every tick for a while, so that a failed restore is cleaned up quickly.
+			a.forcedScans.Store(2 * ticksPerIdleScan)
+			if name := (streamName{c.Account.Name, c.Stream()}); a.streamFor(name) == nil {
 				a.restoring.Store(name, true)
 			}
 			c.Proceed()
 		}))
 }
 
-func (a *admission) before(subject string, refusal check) error {
-	nameAt := strings.Index(subject, "*")
+// interceptWith installs a check for an API subject whose first wildcard is the stream name. Every
+// node receives each request, but only the meta leader runs the check.
+func (a *admission) interceptWith(subject string, checkRequest check) error {
+	nameOffset := strings.Index(subject, "*")
 	return seam.Intercept(a.srv, subject, func(c *seam.Call) {
-		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
-		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject != server.JSApiStreamUpdate {
-			s.prepareStart(c)
+		stream, _, _ := strings.Cut(c.Subject[nameOffset:], ".")
+		if s := a.streamFor(streamName{c.Account.Name, stream}); s != nil && subject != server.JSApiStreamUpdate {
+			s.prepareCreateRequest(c)
 		}
 		if a.srv.JetStreamIsLeader() {
-			a.turn.Lock()
-			defer a.turn.Unlock()
-			if why := refusal(c, stream); why != nil {
-				c.Refuse(why)
+			a.checkMu.Lock()
+			defer a.checkMu.Unlock()
+			if apiErr := checkRequest(c, stream); apiErr != nil {
+				c.Refuse(apiErr)
 				return
 			}
 		}
@@ -61,9 +71,9 @@ func (a *admission) before(subject string, refusal check) error {
 	})
 }
 
-// purge leaves the decision to the guard of an object store.
-func (a *admission) purge(c *seam.Call) {
-	s := a.watch(streamName{c.Account.Name, c.Stream()})
+// handlePurge passes the purge of an object store to package objects, and lets any other purge proceed.
+func (a *admission) handlePurge(c *seam.Call) {
+	s := a.streamFor(streamName{c.Account.Name, c.Stream()})
 	if s == nil || s.bucket == nil {
 		c.Proceed()
 		return
@@ -71,36 +81,41 @@ func (a *admission) purge(c *seam.Call) {
 	s.bucket.Purge(c)
 }
 
-// stream refuses settings with which this stream, or a copy of it, would not start again.
-func (a *admission) stream(c *seam.Call, name string) *server.ApiError {
+// checkStream rejects a configuration with which the stream, or a stream that mirrors or sources it,
+// would fail at its next start. If the request seals a stream that has delete markers, checkStream
+// rewrites the request to turn the markers off.
+func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 	var config server.StreamConfig
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
-		return nil //nolint:nilerr // the server answers it
+		return nil //nolint:nilerr // the server responds to this request
 	}
-	if err := checkSources(&config); err != nil && a.set.On(workaround.SourceFilter) {
-		a.set.Count(workaround.SourceFilter)
+	if err := checkSources(&config); err != nil && a.workarounds.On(workaround.SourceFilter) {
+		a.workarounds.Count(workaround.SourceFilter)
 		return server.NewJSStreamInvalidConfigError(err)
 	}
-	err := cmp.Or(checkSeal(&config), a.checkCopies(c.Account.Name, &config))
-	if err != nil && a.set.On(workaround.SealedInvalid) {
-		a.set.Count(workaround.SealedInvalid)
+	err := cmp.Or(checkSeal(&config), a.checkDownstreamMsgSize(c.Account.Name, &config))
+	if err != nil && a.workarounds.On(workaround.SealedInvalid) {
+		a.workarounds.Count(workaround.SealedInvalid)
 		return server.NewJSStreamInvalidConfigError(err)
 	}
-	if sealsMarkers(&config) && a.set.On(workaround.SealedInvalid) {
-		a.set.Count(workaround.SealedInvalid)
+	if sealedWithMarkers(&config) && a.workarounds.On(workaround.SealedInvalid) {
+		a.workarounds.Count(workaround.SealedInvalid)
 		a.log.Info("a seal ends subject_delete_marker_ttl, as it ends max_age", "account", c.Account.Name, "stream", name)
 		delete(fields, "subject_delete_marker_ttl")
-		fields["allow_msg_ttl"] = json.RawMessage("true") // the markers implied it
+		fields["allow_msg_ttl"] = json.RawMessage("true") // the marker TTL implied this setting
 		c.Body, _ = json.Marshal(fields)                  // cannot fail
 	}
 	return nil
 }
 
-// sealsMarkers reports settings that contradict each other: markers need the purges that a seal denies.
-func sealsMarkers(c *server.StreamConfig) bool { return c.Sealed && c.SubjectDeleteMarkerTTL > 0 }
+// sealedWithMarkers reports whether a stream is sealed and has subject delete markers. The two
+// conflict, because markers need the purges that sealing denies.
+func sealedWithMarkers(c *server.StreamConfig) bool { return c.Sealed && c.SubjectDeleteMarkerTTL > 0 }
 
-// checkSeal knows the settings that exclude "discard: new". A seal sets that after the leader's checks.
+// checkSeal rejects sealing a stream that allows schedules or counters. Both are incompatible with
+// "discard: new", which the server sets on a sealed stream only after the meta leader has validated
+// the request.
 func checkSeal(c *server.StreamConfig) error {
 	if c.Sealed && (c.AllowMsgSchedules || c.AllowMsgCounter) {
 		return errors.New("a stream with schedules or counters cannot be sealed, it would not start again; " +
@@ -109,6 +124,7 @@ func checkSeal(c *server.StreamConfig) error {
 	return nil
 }
 
+// checkSources rejects a source whose filter is not a valid subject.
 func checkSources(c *server.StreamConfig) error {
 	for _, s := range c.Sources {
 		if s != nil && s.FilterSubject != "" && !server.IsValidSubject(s.FilterSubject) {
@@ -118,14 +134,16 @@ func checkSources(c *server.StreamConfig) error {
 	return nil
 }
 
-func (a *admission) checkCopies(account string, origin *server.StreamConfig) error {
+// checkDownstreamMsgSize rejects a max_msg_size that exceeds the limit of a stream that mirrors or sources origin.
+func (a *admission) checkDownstreamMsgSize(account string, origin *server.StreamConfig) error {
 	if origin.MaxMsgSize <= 0 {
 		return nil
 	}
-	copies := func(s *server.StreamSource) bool { return s != nil && s.External == nil && s.Name == origin.Name }
+	readsOrigin := func(s *server.StreamSource) bool { return s != nil && s.External == nil && s.Name == origin.Name }
 	for _, c := range a.js.Streams(account) {
-		takesLess := c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize
-		if c.Name != origin.Name && takesLess && (copies(c.Mirror) || slices.ContainsFunc(c.Sources, copies)) {
+		hasLowerLimit := c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize
+		if c.Name != origin.Name && hasLowerLimit &&
+			(readsOrigin(c.Mirror) || slices.ContainsFunc(c.Sources, readsOrigin)) {
 			return fmt.Errorf("the stream %s copies this one and would not start again; first raise its max_msg_size "+
 				"from %d to %d", c.Name, c.MaxMsgSize, origin.MaxMsgSize)
 		}
@@ -133,29 +151,30 @@ func (a *admission) checkCopies(account string, origin *server.StreamConfig) err
 	return nil
 }
 
-// consumer refuses a filter that shares jobs with another consumer of a work queue, as a single server does.
-func (a *admission) consumer(c *seam.Call, stream string) *server.ApiError {
-	var queue bool
+// checkConsumer rejects a work queue consumer whose filters overlap another consumer's filters. A
+// standalone server rejects such a consumer itself, but a cluster can accept it.
+func (a *admission) checkConsumer(c *seam.Call, stream string) *server.ApiError {
+	var isWorkQueue bool
 	a.js.With(c.Account.Name, stream, func(s seam.Assignment) {
-		queue = s.Config.Retention == server.WorkQueuePolicy
+		isWorkQueue = s.Config.Retention == server.WorkQueuePolicy
 	})
 	var request server.CreateConsumerRequest
-	if !queue || !a.set.On(workaround.QueueRefiltered) || json.Unmarshal(c.Body, &request) != nil {
-		return nil //nolint:nilerr // the server answers it
+	if !isWorkQueue || !a.workarounds.On(workaround.QueueRefiltered) || json.Unmarshal(c.Body, &request) != nil {
+		return nil //nolint:nilerr // the server responds to this request
 	}
-	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), jobsOf(request.Config)
+	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), exclusiveFilters(request.Config)
 	others := a.js.Consumers(c.Account.Name, stream)
-	present, exists := others[name]
+	existing, exists := others[name]
 	switch {
-	case exists && (request.Action == server.ActionCreate || slices.Equal(jobsOf(present), wanted)),
+	case exists && (request.Action == server.ActionCreate || slices.Equal(exclusiveFilters(existing), wanted)),
 		!exists && (request.Action == server.ActionUpdate || unfiltered(&request.Config)):
-		return nil // the server's own answer is right
+		return nil // the server handles these cases correctly
 	}
 	delete(others, name)
 	for _, other := range others {
-		for _, taken := range jobsOf(other) {
+		for _, taken := range exclusiveFilters(other) {
 			if slices.ContainsFunc(wanted, func(f string) bool { return server.SubjectsCollide(f, taken) }) {
-				a.set.Count(workaround.QueueRefiltered)
+				a.workarounds.Count(workaround.QueueRefiltered)
 				return server.NewJSConsumerWQConsumerNotUniqueError()
 			}
 		}
@@ -163,8 +182,9 @@ func (a *admission) consumer(c *seam.Call, stream string) *server.ApiError {
 	return nil
 }
 
-// jobsOf returns the subjects that a consumer of a work queue must have to itself.
-func jobsOf(c server.ConsumerConfig) []string {
+// exclusiveFilters returns the filters that a work queue consumer must not share with another
+// consumer. The internal consumers of mirrors and sources have none.
+func exclusiveFilters(c server.ConsumerConfig) []string {
 	if c.Direct || c.Sourcing {
 		return nil
 	}

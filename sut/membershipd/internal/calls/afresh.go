@@ -15,36 +15,50 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// boundSubject asks a leader how far a follower's log may match its own. The id of a node follows.
+// This file resets an in-memory replica that can neither lead nor follow (workaround MemoryAfresh).
+//
+// The Raft log of an in-memory stream or consumer is lost in a restart. If all other peers restart,
+// one replica is left with the only data. Normally that replica becomes the leader, but during a
+// scale-up the empty peers may not know of it. Either they elect an empty leader, which the replica
+// can never follow, or the replica blocks the election. The group recovers only if the replica gives
+// up its data, so a stream's messages are first quarantined in a file.
+
+// boundSubject is a prefix that, followed by a peer ID, asks a leader up to which index a follower's
+// log can match the leader's log.
 const boundSubject = "unibus.assignment.bound."
 
-// startAfresh empties a replica in memory that has outlived the logs of all other members, and cannot lead.
-func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
+// resetIfStranded empties the local replica of an asset if it is an in-memory follower that is stuck
+// as described above.
+func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 	node := seam.RaftNode(m.srv, a.Group)
-	if node == nil || !m.set.On(workaround.MemoryAfresh) {
+	if node == nil || !m.workarounds.On(workaround.MemoryAfresh) {
 		return
 	}
-	own, _ := m.raft.Status(node)
-	if !own.InMemory || own.State != server.Follower || !m.overruled(ctx, a, own) && !m.neverAdded(ctx, a, own) {
+	status, _ := m.raft.Status(node)
+	if !status.InMemory || status.State != server.Follower ||
+		!m.leaderLacksCommits(ctx, a, status) && !m.neverAdded(ctx, a, status) {
 		return
 	}
 	member := m.js.Member(a)
-	if member.Node != node || m.js.Log(member).Processed < own.Commit {
+	if member.Node != node || m.js.Log(member).Processed < status.Commit {
 		return
 	}
 	log := m.log.With("account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
-	switch done, err := m.keepAndEmpty(log, a, member, own); {
+	switch done, err := m.quarantineAndReset(log, a, member, status); {
 	case err != nil:
 		log.Warn("cannot empty a replica in memory yet", "error", err)
 	case done:
-		m.set.Count(workaround.MemoryAfresh)
+		m.workarounds.Count(workaround.MemoryAfresh)
 		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
-			"last_index", own.LastIndex, "committed", own.Commit)
+			"last_index", status.LastIndex, "committed", status.Commit)
 	}
 }
 
-// keepAndEmpty erases nothing unless the messages of a stream are on the disk. Of a consumer it logs the state.
-func (m *mender) keepAndEmpty(log *slog.Logger, a seam.Asset, member seam.Member, own seam.RaftStatus) (bool, error) {
+// quarantineAndReset empties a replica and its Raft log, and reports whether it did. A stream is
+// emptied only after its messages have been written to a quarantine file. A consumer's state is only
+// logged.
+func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, member seam.Member,
+	status seam.RaftStatus) (bool, error) {
 	if a.ConsumerName != "" {
 		state, _, err := member.ConsumerState()
 		if err != nil {
@@ -52,41 +66,42 @@ func (m *mender) keepAndEmpty(log *slog.Logger, a seam.Asset, member seam.Member
 		}
 		log.Warn("the state of a consumer in memory that starts afresh", "delivered", state.Delivered.Stream,
 			"ack_floor", state.AckFloor.Stream, "unacknowledged", len(state.Pending))
-		return m.raft.StartAfresh(member, own)
+		return m.raft.StartAfresh(member, status)
 	}
-	held := func() (s server.StreamState) { member.Store().FastState(&s); return s }
-	before := held()
+	currentState := func() (s server.StreamState) { member.Store().FastState(&s); return s }
+	before := currentState()
 	if before.Msgs == 0 {
-		return m.raft.StartAfresh(member, own)
+		return m.raft.StartAfresh(member, status)
 	}
-	file, err := m.aside.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
+	file, err := m.quarantine.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
 	if err != nil {
 		return false, fmt.Errorf("keep its messages aside: %w", err)
 	}
-	defer m.aside.Refresh()
-	done, err := m.raft.StartAfresh(member, own)
-	if !done && held().LastSeq == before.LastSeq { // the next attempt writes another file
+	defer m.quarantine.Refresh()
+	done, err := m.raft.StartAfresh(member, status)
+	if !done && currentState().LastSeq == before.LastSeq { // nothing was erased, and a retry writes a new file
 		return false, errors.Join(err, file.Remove())
 	}
 	log.Warn("the messages of a replica in memory are kept aside", "messages", before.Msgs, "kept", file.Path)
 	return done, err
 }
 
-// overruled reports whether a follower has committed entries that its leader lacks. The server never removes those,
-// so the follower would not catch up. Empty members elect such a leader if they do not know of the follower.
-func (m *mender) overruled(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
-	if own.Leader == "" || own.Commit == 0 || own.LastTerm >= own.Term {
+// leaderLacksCommits reports whether this follower has committed entries that its leader does not
+// have. The server never truncates committed entries, so the follower would never catch up.
+func (m *assignmentMonitor) leaderLacksCommits(ctx context.Context, a seam.Asset, status seam.RaftStatus) bool {
+	if status.Leader == "" || status.Commit == 0 || status.LastTerm >= status.Term {
 		return false
 	}
-	bound, err := ask[*seam.Position](ctx, m.sys, boundSubject+own.Leader,
-		seam.Follower{Group: a.Group, Term: own.Term, Last: own.Last()})
-	return err == nil && bound != nil && bound.Index < own.Commit
+	bound, err := ask[*seam.Position](ctx, m.sys, boundSubject+status.Leader,
+		seam.Follower{Group: a.Group, Term: status.Term, Last: status.Last()})
+	return err == nil && bound != nil && bound.Index < status.Commit
 }
 
-// neverAdded reports whether a node that is no member yet has the only log. It has applied none of it and cannot
-// campaign, but refuses its vote to a member that had begun to add it.
-func (m *mender) neverAdded(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
-	if own.LastIndex == 0 || own.Commit > 0 || slices.Contains(own.Members, m.self) || len(a.Peers) == 1 {
+// neverAdded reports whether this node has the group's only log, but was never added to the group.
+// Such a node has applied nothing and cannot campaign, yet it refuses to vote for the peer that had
+// begun to add it.
+func (m *assignmentMonitor) neverAdded(ctx context.Context, a seam.Asset, status seam.RaftStatus) bool {
+	if status.LastIndex == 0 || status.Commit > 0 || slices.Contains(status.Members, m.self) || len(a.Peers) == 1 {
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(a.Peers), func(id string) bool { return id == m.self })

@@ -12,62 +12,66 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// retryLooks is the longest pause between two attempts to mend an asset.
-const retryLooks = 16
+// maxRetryScans is the largest number of scans between two attempts to repair an asset.
+const maxRetryScans = 16
 
-// mender finds the assignments that have failed on this node. The server keeps them, and never tries again.
+// assignmentMonitor finds and repairs the streams and consumers that are assigned to this node but do
+// not work on it. nats-server keeps such an assignment and never retries it.
 //
-//	look ──> diagnose (diagnosis.go) ──> remedies (remedies.go) ──> amend, at the meta leader
-type mender struct {
+// Each scan diagnoses every local asset (diagnosis.go) and applies the matching remedy (remedies.go).
+// Most remedies ask the meta leader for a new assignment (peers.go).
+type assignmentMonitor struct {
 	*Guard
 
-	js     *seam.Assigner
-	raft   *seam.Raft
-	sys    *nats.Conn
-	self   string
-	failed map[string]uint // by Raft group: in how many looks in a row
+	js          *seam.Assigner
+	raft        *seam.Raft
+	sys         *nats.Conn
+	self        string          // this node's Raft peer ID
+	failedScans map[string]uint // by Raft group: the number of consecutive scans that found a problem
 }
 
-// current is false while the assignments may be old, or half applied.
-func (m *mender) current() bool {
+// metaIsCurrent reports whether this node has a meta leader and has applied all committed meta
+// entries. Otherwise its assignments may be outdated or partly applied.
+func (m *assignmentMonitor) metaIsCurrent() bool {
 	meta := m.js.Meta()
 	return meta.Running && !meta.Catching && meta.Processed >= meta.Commit && !meta.Node.Leaderless()
 }
 
-// look takes each stream and consumer of the cluster through the workarounds that need its assignment.
-func (m *mender) look(ctx context.Context) {
-	if !m.current() {
+// scan visits every stream and consumer in the cluster, and runs the workarounds that depend on assignments.
+func (m *assignmentMonitor) scan(ctx context.Context) {
+	if !m.metaIsCurrent() {
 		return
 	}
-	failedBefore, here := m.failed, map[streamName]bool{}
-	m.failed = map[string]uint{}
+	failedBefore, localStreams := m.failedScans, map[streamName]bool{}
+	m.failedScans = map[string]uint{}
 	for _, a := range m.js.Assets() {
-		name, member := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
-		s := m.watch(name)
-		if a.Consumer == nil && (!member || runsUnreplicated(s)) {
+		name, assignedHere := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
+		s := m.streamFor(name)
+		if a.Consumer == nil && (!assignedHere || runsUnreplicated(s)) {
 			m.forgetRestore(a)
 		}
-		if a.Consumer != nil && s != nil && m.set.On(workaround.InterestMoved) && m.overlooked(a) {
-			m.followConsumer(m.js, name, s, a.ConsumerName)
+		if a.Consumer != nil && s != nil && m.workarounds.On(workaround.InterestMoved) && m.needsStandIn(a) {
+			m.syncStandIn(m.js, name, s, a.ConsumerName)
 		}
-		if member {
-			here[name] = true
-			m.admit(ctx, a)
-			m.startAfresh(ctx, a)
-			m.mendIfFailed(ctx, a, s, failedBefore[a.Group])
+		if assignedHere {
+			localStreams[name] = true
+			m.admitJoiningPeer(ctx, a)
+			m.resetIfStranded(ctx, a)
+			m.repairIfFailed(ctx, a, s, failedBefore[a.Group])
 		}
 	}
-	m.unwatchAllBut(here)
+	m.pruneStreams(localStreams)
 }
 
-// runsUnreplicated reports whether a stream has accepted its assignment, and has no Raft group. It takes nil.
+// runsUnreplicated reports whether a stream has accepted its assignment and has no Raft group. s may be nil.
 func runsUnreplicated(s *stream) bool {
 	return s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")
 }
 
-// forgetRestore takes a restore that this node will not receive out of its copy of the assignment.
-func (m *mender) forgetRestore(a seam.Asset) {
-	if !m.set.On(workaround.FailedAssignment) {
+// forgetRestore clears the pending restore from this node's copy of an assignment, so that the server
+// does not ask other nodes to receive the restore again.
+func (m *assignmentMonitor) forgetRestore(a seam.Asset) {
+	if !m.workarounds.On(workaround.FailedAssignment) {
 		return
 	}
 	m.js.With(a.Account, a.Stream, func(now seam.Assignment) {
@@ -77,8 +81,8 @@ func (m *mender) forgetRestore(a seam.Asset) {
 	})
 }
 
-// unwatchAllBut drops the streams that are neither assigned to this node nor run on it.
-func (m *mender) unwatchAllBut(assigned map[streamName]bool) {
+// pruneStreams drops the Guard's state for streams that are neither assigned to this node nor running on it.
+func (m *assignmentMonitor) pruneStreams(assigned map[streamName]bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	maps.DeleteFunc(m.streams, func(name streamName, _ *stream) bool {
@@ -90,51 +94,54 @@ func (m *mender) unwatchAllBut(assigned map[streamName]bool) {
 	})
 }
 
-// mendIfFailed takes an asset of this node, which had a diagnosis in so many looks before this one.
-func (m *mender) mendIfFailed(ctx context.Context, a seam.Asset, s *stream, looks uint) {
-	if !m.set.On(workaround.FailedAssignment) {
+// repairIfFailed diagnoses a local asset and repairs it if an attempt is due. scans is the number of
+// consecutive earlier scans that found a problem with the asset.
+func (m *assignmentMonitor) repairIfFailed(ctx context.Context, a seam.Asset, s *stream, scans uint) {
+	if !m.workarounds.On(workaround.FailedAssignment) {
 		return
 	}
-	m.closeRestore(a)
+	m.clearRestoreState(a)
 	d := m.diagnose(a, s)
 	if d == healthy {
 		return
 	}
-	looks++
-	m.failed[a.Group] = looks
-	confirmed := looks > 1 || a.Err != nil // without an error, the replica may only be starting
-	due := bits.OnesCount(looks) == 1 || looks%retryLooks == 0
+	scans++
+	m.failedScans[a.Group] = scans
+	confirmed := scans > 1 || a.Err != nil // without an error, the replica may only be starting
+	// Back off exponentially: try at the 1st, 2nd, 4th and 8th scan, then at every 16th.
+	due := bits.OnesCount(scans) == 1 || scans%maxRetryScans == 0
 	if !confirmed || !due {
 		return
 	}
-	if err := m.mend(ctx, a, s, d); err != nil {
+	if err := m.repair(ctx, a, s, d); err != nil {
 		m.log.Warn("cannot mend a failed assignment yet", "account", a.Account, "stream", a.Stream,
 			"consumer", a.ConsumerName, "diagnosis", d, "error", err)
 	}
 }
 
-// closeRestore drops the notes about the restore of a replica once that runs.
-func (m *mender) closeRestore(a seam.Asset) {
+// clearRestoreState drops the Guard's state for a stream's restore once the replica is running.
+func (m *assignmentMonitor) clearRestoreState(a seam.Asset) {
 	if a.Consumer != nil || !m.js.Replica(a).Running {
 		return
 	}
 	if a.Err == nil && len(a.Peers) > 1 {
-		m.endWait(a.Group)
+		m.stopAwaitingRestore(a.Group)
 	}
 	name := streamName{a.Account, a.Stream}
 	if _, restored := m.restoring.LoadAndDelete(name); restored {
 		m.releaseLog(name)
 	}
-	m.unrestored.Delete(a.Group)
+	m.failedRestores.Delete(a.Group)
 }
 
-// noteFailedRestore is needed because the server notes the failure in the restore's own assignment. A client may have
-// replaced that by creating or editing the stream.
+// noteFailedRestore records that a restore failed on this node. The server records the failure only in
+// the restore's assignment, which is lost if a client has created or updated the stream in the
+// meantime.
 func (g *Guard) noteFailedRestore(name streamName) {
 	if js := g.assigner.Load(); js != nil {
 		go js.With(name.Account, name.Stream, func(a seam.Assignment) {
 			if a.LogDeleted() {
-				g.unrestored.Store(a.Group, true)
+				g.failedRestores.Store(a.Group, true)
 			}
 		})
 	}

@@ -12,98 +12,117 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file rejects the commit of an atomic batch that nats-server would mishandle. There are two cases:
+//   - With discard_new_per_subject and a limit on the whole stream, the server miscounts a batch
+//     that has several messages for one subject. It accepts the batch and evicts stored messages
+//     (workaround BatchEvicts).
+//   - With one replica, a storage limit can stop a commit halfway (workaround BatchAtLimit,
+//     batch_storage.go).
+//
+// The check runs when the commit enters the stream's inbound queue. Messages ahead of it in the queue
+// are not stored yet, so they are tracked too, and counted as if they were.
+
 const (
-	// By default the server has 50 open batches for a stream, and drops one after ten idle seconds.
-	maxOpenBatches = 1000
-	batchIdle      = time.Minute
-	maxBatchID     = 64 // bytes; the server refuses longer ones
+	// maxOpenBatches and batchIdleTimeout limit the uncommitted batches that are tracked for one
+	// stream. Both are well above the server's defaults of 50 batches and ten idle seconds.
+	maxOpenBatches   = 1000
+	batchIdleTimeout = time.Minute
+	maxBatchIDLen    = 64 // bytes; the server refuses longer ones
 )
 
-// batches follows the atomic batches of a stream. It refuses a commit that a subject has no room for, or that a
-// storage limit would cut short (batchroom.go).
-type batches struct {
-	guard   *Guard
-	stream  *stream
-	limited bool // the guard knows the storage limits of its account
+// batchTracker tracks the atomic batches of one stream. It needs no lock, because the stream reports
+// one arriving message at a time.
+type batchTracker struct {
+	guard        *Guard
+	stream       *stream
+	checkStorage bool // whether commits are checked against the storage limits
 
-	active  bool // the stream allows batches
-	flooded bool // a batch was forgotten that the server may still have
-	open    map[string]*batch
-	queued  []growth // of each message in the stream's queue, the latest last
-	bytes   int64    // the sum of queued
+	active      bool              // whether the stream allowed atomic batches when last checked
+	flooded     bool              // whether a batch was ever evicted from open, which the server may still have
+	open        map[string]*batch // uncommitted batches by ID
+	queued      []growth          // one entry for each message in the stream's inbound queue, oldest first
+	queuedBytes int64             // the total size of queued
 }
 
-// A growth is what a message may add to the stream.
+// growth is what a message or a batch may add to the stream.
 type growth struct {
 	bytes    int64
-	subjects tally // nil unless the server miscounts them
+	subjects subjectCounts // nil unless serverMiscounts
 }
 
-// A tally counts messages by the subject that the stream gives them.
-type tally map[string]uint64
+// subjectCounts counts messages by their stored subject, that is, after the stream's subject transform.
+type subjectCounts map[string]uint64
 
+// batch is an atomic batch that has not been committed yet.
 type batch struct {
 	growth
 
-	counted tally // subjects, up to the last message of each that is no roll-up
-	touched time.Time
+	// counted is like subjects, but leaves out the rollup messages that come after a subject's last
+	// ordinary message.
+	counted    subjectCounts
+	lastActive time.Time
 }
 
-func (g *Guard) followBatches(account string, s *stream) {
-	limited := account == streams.AccountBus && g.set.On(workaround.BatchAtLimit)
-	if s.opened.Load() && (limited || g.set.On(workaround.BatchEvicts)) {
-		b := &batches{guard: g, stream: s, limited: limited, active: true, open: map[string]*batch{}}
-		s.replica.OnArrivals(b.arrive)
+// trackBatches starts tracking a stream's batches if either workaround applies. Storage limits are
+// known only for the application's account.
+func (g *Guard) trackBatches(account string, s *stream) {
+	limited := account == streams.AccountBus && g.workarounds.On(workaround.BatchAtLimit)
+	if s.opened.Load() && (limited || g.workarounds.On(workaround.BatchEvicts)) {
+		b := &batchTracker{guard: g, stream: s, checkStorage: limited, active: true, open: map[string]*batch{}}
+		s.replica.OnArrivals(b.onArrival)
 	}
 }
 
-func (b *batches) arrive(m seam.Arrival) {
+// onArrival handles a message that is about to enter the stream's inbound queue.
+func (b *batchTracker) onArrival(m seam.Arrival) {
 	id := seam.Header(m.Header, server.JSBatchId)
 	if !b.active && id == "" {
 		return
 	}
 	config := b.stream.replica.Config()
 	if b.active = config.AllowAtomicPublish; !b.active {
-		b.dequeue(0)
+		b.trimQueue(0)
 		return
 	}
-	b.dequeue(m.Ahead)
-	adds := growth{bytes: m.Size + recordOverhead}
-	if b.miscounts(&config) {
-		adds.subjects = tally{storedSubject(config.SubjectTransform, m.Subject): 1}
+	b.trimQueue(m.Ahead)
+	added := growth{bytes: m.Size + recordOverhead}
+	if b.serverMiscounts(&config) {
+		added.subjects = subjectCounts{storedSubject(config.SubjectTransform, m.Subject): 1}
 	}
 	if id != "" {
-		b.stage(id, m, adds)
-		adds = b.commit(id, m, &config)
+		b.stage(id, m, added)
+		added = b.commit(id, m, &config)
 	}
-	b.queued, b.bytes = append(b.queued, adds), b.bytes+adds.bytes
+	b.queued, b.queuedBytes = append(b.queued, added), b.queuedBytes+added.bytes
 }
 
-// dequeue forgets all but the latest messages.
-func (b *batches) dequeue(left int) {
-	for ; len(b.queued) > left; b.queued = b.queued[1:] {
-		b.bytes -= b.queued[0].bytes
+// trimQueue drops all but the newest remaining entries of queued, because the stream has processed the others.
+func (b *batchTracker) trimQueue(remaining int) {
+	for ; len(b.queued) > remaining; b.queued = b.queued[1:] {
+		b.queuedBytes -= b.queued[0].bytes
 	}
 }
 
-// miscounts reports settings with which the server counts a batch's messages for the wrong subject. It then accepts
-// too many for a subject, and these evict stored ones.
-func (b *batches) miscounts(c *server.StreamConfig) bool {
+// serverMiscounts reports whether the workaround BatchEvicts applies to a stream with this
+// configuration. The server then counts a batch's messages under the wrong subject, and so accepts too
+// many.
+func (b *batchTracker) serverMiscounts(c *server.StreamConfig) bool {
 	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
 	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
-	return limitsSubjects && limitsStream && b.guard.set.On(workaround.BatchEvicts)
+	return limitsSubjects && limitsStream && b.guard.workarounds.On(workaround.BatchEvicts)
 }
 
-func (b *batches) stage(id string, m seam.Arrival, adds growth) {
+// stage adds a message to its batch, and begins the batch at its first message.
+func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	if seam.Header(m.Header, server.JSBatchSeq) == "1" {
 		b.begin(id)
 	}
 	staged := b.open[id]
-	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // that one is not stored
+	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // an "eob" commit is not stored
 		return
 	}
-	staged.bytes, staged.touched = staged.bytes+adds.bytes, time.Now()
-	for subject := range adds.subjects {
+	staged.bytes, staged.lastActive = staged.bytes+added.bytes, time.Now()
+	for subject := range added.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
 			staged.counted[subject] = staged.subjects[subject]
@@ -111,37 +130,40 @@ func (b *batches) stage(id string, m seam.Arrival, adds growth) {
 	}
 }
 
-// begin makes room by forgetting the idlest batch. Its commit is then refused.
-func (b *batches) begin(id string) {
-	if len(id) > maxBatchID {
+// begin starts tracking a batch. If too many are open, it evicts the batch that has been idle longest,
+// whose commit will then be rejected.
+func (b *batchTracker) begin(id string) {
+	if len(id) > maxBatchIDLen {
 		return
 	}
-	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.touched) > batchIdle })
+	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.lastActive) > batchIdleTimeout })
 	if len(b.open) >= maxOpenBatches {
 		b.flooded = true
 		delete(b.open, slices.MinFunc(slices.Collect(maps.Keys(b.open)), func(x, y string) int {
-			return b.open[x].touched.Compare(b.open[y].touched)
+			return b.open[x].lastActive.Compare(b.open[y].lastActive)
 		}))
 	}
-	b.open[id] = &batch{growth{subjects: tally{}}, tally{}, time.Now()}
+	b.open[id] = &batch{growth{subjects: subjectCounts{}}, subjectCounts{}, time.Now()}
 }
 
-// commit returns what a message of a batch adds to the stream: nothing, unless it is a commit that is accepted.
-func (b *batches) commit(id string, m seam.Arrival, config *server.StreamConfig) growth {
+// commit returns what a batch message adds to the stream: the whole batch if the message is an
+// acceptable commit, and otherwise nothing. It rejects a commit for which there is no room.
+func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamConfig) growth {
 	if seam.Header(m.Header, server.JSBatchCommit) == "" {
 		return growth{}
 	}
 	staged := b.open[id]
 	delete(b.open, id)
 	switch {
-	case staged == nil && (b.flooded || b.miscounts(config)):
+	case staged == nil && (b.flooded || b.serverMiscounts(config)):
 		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
-	case staged == nil: // the server says what is wrong with it
-	case b.miscounts(config) && b.overfills(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
-		b.guard.set.Count(workaround.BatchEvicts)
+	case staged == nil: // the server reports the error for an unknown batch
+	case b.serverMiscounts(config) &&
+		b.exceedsSubjectLimit(staged, m, uint64(config.MaxMsgsPer)): //nolint:gosec // it is positive
+		b.guard.workarounds.Count(workaround.BatchEvicts)
 		m.RefuseBatch(server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject))
-	case !b.fits(config, b.bytes+staged.bytes):
-		b.guard.set.Count(workaround.BatchAtLimit)
+	case !b.fits(config, b.queuedBytes+staged.bytes):
+		b.guard.workarounds.Count(workaround.BatchAtLimit)
 		m.RefuseBatch(server.NewJSInsufficientResourcesError())
 	default:
 		return staged.growth
@@ -149,22 +171,25 @@ func (b *batches) commit(id string, m seam.Arrival, config *server.StreamConfig)
 	return growth{}
 }
 
-// overfills leaves the subjects with one message to the server, which counts at least one.
-func (b *batches) overfills(staged *batch, commit seam.Arrival, limit uint64) bool {
+// exceedsSubjectLimit reports whether a batch would take a subject above limit messages. Subjects with
+// a single message in the batch are left to the server, which always counts at least one.
+func (b *batchTracker) exceedsSubjectLimit(staged *batch, commit seam.Arrival, limit uint64) bool {
 	for subject, count := range staged.counted {
 		if count == 1 {
 			continue
 		}
-		if count+b.ahead(commit, subject)+commit.Count(subject) > limit {
+		if count+b.queuedAhead(commit, subject)+commit.Count(subject) > limit {
 			return true
 		}
 	}
 	return false
 }
 
-// ahead counts a subject's messages in the queue. Those from before an edit of the stream may have any subject.
-func (b *batches) ahead(commit seam.Arrival, subject string) uint64 {
-	count := uint64(commit.Ahead - len(b.queued)) //nolint:gosec // see dequeue
+// queuedAhead returns an upper bound for the number of messages on a subject that are queued ahead of
+// a commit. Messages that were queued before a configuration update turned tracking on have unknown
+// subjects, and all count.
+func (b *batchTracker) queuedAhead(commit seam.Arrival, subject string) uint64 {
+	count := uint64(commit.Ahead - len(b.queued)) //nolint:gosec // see trimQueue
 	for _, g := range b.queued {
 		if g.subjects == nil && g.bytes > 0 {
 			count++

@@ -6,7 +6,7 @@ import (
 )
 
 func TestAbandonedBatchesLeaveRoomForANewOne(t *testing.T) {
-	b := batches{open: map[string]*batch{}}
+	b := batchTracker{open: map[string]*batch{}}
 	for i := range maxOpenBatches {
 		b.begin(strconv.Itoa(i))
 	}

@@ -13,59 +13,69 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-const writeEnds = time.Second
+// This file checks that an atomic batch fits within the storage limits (workaround BatchAtLimit). On a
+// stream with one replica, nats-server checks those limits before each message of a commit. If it
+// reaches a limit halfway, it keeps the messages that it has already stored and sends no response.
 
-// ceilings are the bytes on this node at which the users' streams meet a limit of the node or of their account.
-type ceilings struct {
+// writeWaitTimeout is how long fits waits for a write in progress to finish.
+const writeWaitTimeout = time.Second
+
+// storageLimits holds the usage of this node, in bytes, at which the application's streams reach a
+// limit of the node or of their account.
+type storageLimits struct {
 	js           *seam.JetStream
 	file, memory int64
 }
 
-// measureCeilings takes locks that a publish must not wait for, so it runs ahead of the first batch.
-func (g *Guard) measureCeilings() {
-	if !g.set.On(workaround.BatchAtLimit) {
+// measureStorageLimits refreshes g.storageLimits. It takes locks that a publish must not wait for, so
+// it runs at startup and on every tick instead of when a batch arrives.
+func (g *Guard) measureStorageLimits() {
+	if !g.workarounds.On(workaround.BatchAtLimit) {
 		return
 	}
 	js, node := seam.OpenJetStream(g.srv), g.srv.JetStreamConfig()
 	bus, err := g.srv.LookupAccount(streams.AccountBus)
 	if js == nil || node == nil || err != nil {
-		return // the server stops
+		return // the server is shutting down
 	}
-	c := &ceilings{js, node.MaxStore, node.MaxMemory}
+	limits := &storageLimits{js, node.MaxStore, node.MaxMemory}
 	if account := bus.JetStreamUsage(); account.Limits.MaxStore > 0 {
-		here, _ := js.Used()
-		c.file = min(c.file, here+account.Limits.MaxStore-int64(account.Store)) //nolint:gosec // bytes on disks
+		usedHere, _ := js.Used()
+		limits.file = min(limits.file, usedHere+account.Limits.MaxStore-int64(account.Store)) //nolint:gosec // fits
 	}
-	g.ceilings.Store(c)
+	g.storageLimits.Store(limits)
 }
 
-func (g *Guard) room(in server.StorageType) int64 {
-	c := g.ceilings.Load()
-	if c == nil {
+// freeBytes returns how many more bytes this node can store before it reaches a limit.
+func (g *Guard) freeBytes(storage server.StorageType) int64 {
+	limits := g.storageLimits.Load()
+	if limits == nil {
 		return math.MaxInt64
 	}
-	file, memory := c.js.Used()
-	if in == server.MemoryStorage {
-		return c.memory - memory
+	file, memory := limits.js.Used()
+	if storage == server.MemoryStorage {
+		return limits.memory - memory
 	}
-	return c.file - file
+	return limits.file - file
 }
 
-// fits reports whether the stream can grow by some bytes. With one replica, the server checks the storage limits
-// before each message of a commit, and keeps those that it has stored.
-func (b *batches) fits(config *server.StreamConfig, bytes int64) bool {
-	if !b.limited || config.Replicas > 1 || bytes <= b.guard.room(config.Storage) {
+// fits reports whether the stream can grow by the given number of bytes without reaching a storage
+// limit. It is always true for a replicated stream.
+func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
+	if !b.checkStorage || config.Replicas > 1 || bytes <= b.guard.freeBytes(config.Storage) {
 		return true
 	}
 	if config.MaxBytes <= 0 {
 		return false
 	}
-	// The stream stops growing at its own limit. Its count of bytes agrees with the node's only between two writes.
-	// A writer may wait for the queue, which is locked now, so this cannot wait for ever.
-	ctx, cancel := context.WithTimeout(context.Background(), writeEnds)
+	// The stream stops growing at max_bytes, so it is enough if the remainder up to max_bytes fits.
+	// The stream's byte count agrees with the node's only between writes, hence the lock. The wait
+	// needs a timeout, because the writer may itself be waiting for the inbound queue, which is locked
+	// during this call.
+	ctx, cancel := context.WithTimeout(context.Background(), writeWaitTimeout)
 	defer cancel()
 	if await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock) {
 		defer b.stream.isolation.RUnlock()
 	}
-	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.room(config.Storage) //nolint:gosec // as above
+	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // fits
 }

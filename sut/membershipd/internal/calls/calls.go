@@ -1,13 +1,3 @@
-// Package calls has the workarounds that keep ordinary calls of JetStream from harming the embedded server. Package
-// workaround lists the bugs. Most have a file each, and act from these places:
-//
-//	hooks.go         at an event of the server, which waits meanwhile
-//	admission.go     before the server handles a request to its API
-//	cues.go          around the assignment of a consumer
-//	stream.go        when a store removes messages, and once a second for each stream
-//	assignments.go   every few seconds for each assignment
-//
-// space.go uses the same places to keep writes from the last disk space of a node.
 package calls
 
 import (
@@ -30,47 +20,58 @@ import (
 )
 
 const (
-	interval = time.Second
-	// A healthy node looks at the assignments only at every fifth tick.
-	idleTicks = 5
+	// tickInterval is the period of the Guard's two background loops.
+	tickInterval = time.Second
+	// ticksPerIdleScan is the number of ticks between two scans of the assignments on a healthy node.
+	ticksPerIdleScan = 5
 )
 
-// Guard serves one server.
+// Guard runs this package's workarounds for one embedded server.
 type Guard struct {
-	srv    *server.Server
-	set    *workaround.Set
-	owner  *leadership.Owner
-	aside  *diverged.Dir
-	log    *slog.Logger
-	failOn func(error)
+	srv         *server.Server
+	workarounds *workaround.Set
+	leadership  *leadership.Owner
+	quarantine  *diverged.Dir
+	log         *slog.Logger
+	failOn      func(error)
 
 	mu      sync.Mutex
-	streams map[streamName]*stream
+	streams map[streamName]*stream // guarded by mu; see streamFor
 
-	spending   atomic.Pointer[spending]
-	ceilings   atomic.Pointer[ceilings]
-	assigner   atomic.Pointer[seam.Assigner]
-	system     atomic.Pointer[nats.Conn]
-	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
-	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
-	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
-	held       sync.Map     // streamName -> seam.Member that applies no other leader's entries
-	marks      sync.Map     // streamName -> file that marks its restore as unfinished
-	unanswered sync.Map     // streamName -> func that sends the last answer of its restore
-	hurry      atomic.Int64 // ticks for which it looks at the assignments in any case
+	budget        atomic.Pointer[accountBudget] // nil until Spend
+	storageLimits atomic.Pointer[storageLimits] // nil until measureStorageLimits has run
+	assigner      atomic.Pointer[seam.Assigner] // nil until Start
+	sysConn       atomic.Pointer[nats.Conn]     // in the system account; nil until Start
+	// failedRestores has the names of the Raft groups whose restore failed on this node, until their replica runs.
+	failedRestores sync.Map
+	// awaitedRestores maps the Raft group of each restore that was assigned to this node to an
+	// *atomic.Bool, which is true while the node waits to lead the group.
+	awaitedRestores sync.Map
+	// restoring has the streamName of each restore, from the request until the replica runs.
+	restoring sync.Map
+	// heldLogs maps a streamName to the seam.Member that holdLog has put on hold.
+	heldLogs sync.Map
+	// restoreMarkers maps a streamName to the path of the file that marks its restore as unfinished.
+	restoreMarkers sync.Map
+	// restoreResponders maps a streamName to the func(seam.Answer) that sends the final response to its restore.
+	restoreResponders sync.Map
+	// forcedScans is the number of upcoming ticks that scan the assignments even if the node is healthy.
+	forcedScans atomic.Int64
 }
 
 type streamName struct{ Account, Stream string }
 
-// New takes a server that has not started. failOn gets nil, or an error after which the node must stop.
-func New(srv *server.Server, set *workaround.Set, owner *leadership.Owner, aside *diverged.Dir, log *slog.Logger,
-	failOn func(error)) *Guard {
-	return &Guard{srv: srv, set: set, owner: owner, aside: aside, log: log, failOn: failOn,
-		streams: map[streamName]*stream{}}
+// New returns a Guard for a server that has not been started yet. The Guard calls failOn with an error
+// after which the node must stop; failOn must ignore nil.
+func New(srv *server.Server, workarounds *workaround.Set, owner *leadership.Owner, quarantine *diverged.Dir,
+	log *slog.Logger, failOn func(error)) *Guard {
+	return &Guard{srv: srv, workarounds: workarounds, leadership: owner, quarantine: quarantine, log: log,
+		failOn: failOn, streams: map[streamName]*stream{}}
 }
 
-// assignments returns nil until the meta group runs; the server's notices can come before Start. The kept handle
-// outlasts that group, so that the hooks also protect logs and restores while the server stops.
+// assignments returns access to the meta group's assignments, or nil until the meta group runs. Hooks
+// can fire before Start, so it opens a handle on demand. The handle saved by Start stays usable after
+// the meta group stops, which lets the hooks protect Raft logs and restores during shutdown too.
 func (g *Guard) assignments() *seam.Assigner {
 	if js := g.assigner.Load(); js != nil {
 		return js
@@ -78,8 +79,9 @@ func (g *Guard) assignments() *seam.Assigner {
 	return seam.OpenAssigner(g.srv)
 }
 
-// watch returns nil if the server has no replica.
-func (g *Guard) watch(name streamName) *stream {
+// streamFor returns the Guard's state for the local replica of a stream, or nil if there is no such
+// replica. The first call for each replica installs the callbacks on its store and its inbound queue.
+func (g *Guard) streamFor(name streamName) *stream {
 	replica, ok := seam.MachineOf(g.srv, name.Account, name.Stream)
 	if !ok {
 		return nil
@@ -87,59 +89,65 @@ func (g *Guard) watch(name streamName) *stream {
 	g.mu.Lock()
 	s := g.streams[name]
 	if s == nil || s.replica != replica {
-		s = &stream{name: name.Stream, replica: replica, set: g.set, standIns: standIns{of: map[string]standIn{}},
-			log: g.log.With("account", name.Account, "stream", name.Stream)}
+		s = &stream{name: name.Stream, replica: replica, workarounds: g.workarounds,
+			standIns: standIns{byConsumer: map[string]standIn{}},
+			log:      g.log.With("account", name.Account, "stream", name.Stream)}
 		g.streams[name] = s
 	}
 	g.mu.Unlock()
 	s.once.Do(func() {
-		g.takeMessages(name.Account, s)
+		g.chargePublishes(name.Account, s)
 		s.open()
-		g.followBatches(name.Account, s)
+		g.trackBatches(name.Account, s)
 	})
 	return s
 }
 
-// Start guards a server that runs, until ctx ends. Its checks must come last, so call it before other checks
-// use seam.Intercept. sys is in the system account. whole reports whether the node is healthy.
-func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, whole func() bool) error {
+// Start starts the background loops, which run until ctx is done, and installs the admission checks.
+// The server must be running. The handler that is installed last runs first, and these checks must run
+// last, so call Start before any other use of seam.Intercept. sys is a connection in the system
+// account.
+func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, nodeHealthy func() bool) error {
 	assigner, raft := seam.OpenAssigner(g.srv), seam.OpenRaft(g.srv)
 	if assigner == nil || raft == nil {
-		return nil // the server stops
+		return nil // the server is shutting down
 	}
 	g.assigner.Store(assigner)
-	g.system.Store(sys)
-	g.measureCeilings()
-	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
+	g.sysConn.Store(sys)
+	g.measureStorageLimits()
+	m := &assignmentMonitor{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
-		for n := 0; tick.Wait(ctx, interval); n++ {
-			hurried := g.hurry.Add(-1) >= 0
-			if hurried || n%idleTicks == 0 || !whole() {
+		for n := 0; tick.Wait(ctx, tickInterval); n++ {
+			forced := g.forcedScans.Add(-1) >= 0
+			if forced || n%ticksPerIdleScan == 0 || !nodeHealthy() {
 				m.endPreferences()
-				m.look(ctx)
+				m.scan(ctx)
 			}
 		}
 	})
 	tasks.Go(func() {
-		clock, all := watchJumps(), map[streamName]*stream{}
-		for tick.Wait(ctx, interval) {
-			clock.distrust() // or an idle stream would find an old jump
-			for name := range g.marks.Range {
-				if s := g.watch(name.(streamName)); s != nil && !s.replica.Unassigned("") {
-					g.endRestore(name.(streamName))
+		clock, snapshot := newClockJumpDetector(), map[streamName]*stream{}
+		for tick.Wait(ctx, tickInterval) {
+			// Sample the clock on every tick. Otherwise a stream that has been idle would take an old
+			// jump for a new one.
+			clock.remainingDistrust()
+			// A marked stream that has accepted an assignment is no longer being restored.
+			for name := range g.restoreMarkers.Range {
+				if s := g.streamFor(name.(streamName)); s != nil && !s.replica.Unassigned("") {
+					g.unmarkRestore(name.(streamName))
 				}
 			}
-			g.measureCeilings()
-			clear(all)
+			g.measureStorageLimits()
+			clear(snapshot)
 			g.mu.Lock()
-			maps.Copy(all, g.streams)
+			maps.Copy(snapshot, g.streams)
 			g.mu.Unlock()
-			for name, s := range all {
-				s.tend(clock.distrust)
-				g.tendStandIns(assigner, name, s)
-				s.keepFailedJobs()
+			for name, s := range snapshot {
+				s.tick(clock.remainingDistrust)
+				g.tickStandIns(assigner, name, s)
+				s.checkInterest()
 			}
 		}
 	})
-	return errors.Join(m.listen(), (&admission{Guard: g, js: assigner}).intercept())
+	return errors.Join(m.subscribe(), (&admission{Guard: g, js: assigner}).intercept())
 }

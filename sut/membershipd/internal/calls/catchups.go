@@ -12,48 +12,55 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// firstCopyWithin is how soon a follower has the first message for which it asks a leader that is ready.
-const firstCopyWithin = 300 * time.Millisecond
+// This file speeds up the followers' catch-up after a restore. While the leader proposes the restored
+// consumers to the meta group, it drops catch-up requests, and a follower retries only after five
+// seconds. The restoring client is waiting for those followers (restore_confirm.go), so the leader's
+// node resends the requests.
 
-// catchUpRequest is a part of the server's message with which a follower asks for messages.
+// catchUpStartTimeout is how long a ready leader may take to get the first requested message to a follower.
+const catchUpStartTimeout = 300 * time.Millisecond
+
+// catchUpRequest has the fields that we need from the server's stream catch-up request.
 type catchUpRequest struct {
 	Peer       string `json:"peer"`
 	FirstSeq   uint64 `json:"first_seq"`
 	MinApplied uint64 `json:"min_applied"`
 }
 
-// repeatCatchUps sends a follower's first request again if that brings no message, until ctx ends. The leader drops
-// requests while it hands the restored consumers to the meta group, and the follower would wait for five seconds.
-func (r restored) repeatCatchUps(ctx context.Context) {
-	sys, js := r.system.Load(), r.assignments()
+// watchCatchUps subscribes to the stream's catch-up requests until ctx is done, and calls
+// resendIfDropped for the first request of each follower.
+func (r receivedRestore) watchCatchUps(ctx context.Context) {
+	sys, js := r.sysConn.Load(), r.assignments()
 	if sys == nil || js == nil {
 		return
 	}
 	var subject string
 	js.With(r.name.Account, r.name.Stream, func(a seam.Assignment) { subject = a.CatchUpSubject() })
-	var heard sync.Map
+	var seenPeers sync.Map
 	sub, err := sys.Subscribe(subject, func(msg *nats.Msg) {
 		var request catchUpRequest
 		if json.Unmarshal(msg.Data, &request) != nil {
 			return
 		}
-		if _, again := heard.LoadOrStore(request.Peer, true); !again {
-			go r.repeatCatchUp(ctx, sys, msg, request)
+		if _, seen := seenPeers.LoadOrStore(request.Peer, true); !seen {
+			go r.resendIfDropped(ctx, sys, msg, request)
 		}
 	})
-	if err == nil { // after any error the followers ask again themselves
-		_ = sys.FlushTimeout(answerWait)
+	if err == nil { // after an error, the followers still retry by themselves
+		_ = sys.FlushTimeout(requestTimeout)
 		context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() })
 	}
 }
 
-func (r restored) repeatCatchUp(ctx context.Context, sys *nats.Conn, msg *nats.Msg, request catchUpRequest) {
+// resendIfDropped waits until the leader can serve a catch-up request, and publishes the request again
+// if the follower has still received nothing.
+func (r receivedRestore) resendIfDropped(ctx context.Context, sys *nats.Conn, msg *nats.Msg, request catchUpRequest) {
 	ready := func() bool { _, _, applied := r.node.Progress(); return applied >= request.MinApplied }
-	if !await.Until(ctx, restorePoll, ready) || !await.Sleep(ctx, firstCopyWithin) {
+	if !await.Until(ctx, restorePoll, ready) || !await.Sleep(ctx, catchUpStartTimeout) {
 		return
 	}
-	has, err := ask[copyState](ctx, sys, copySubject+request.Peer, r.name)
-	if err == nil && has.Copying && has.LastSeq < request.FirstSeq {
+	progress, err := ask[replicaProgress](ctx, sys, progressSubject+request.Peer, r.name)
+	if err == nil && progress.Copying && progress.LastSeq < request.FirstSeq {
 		_ = sys.PublishMsg(msg)
 	}
 }

@@ -15,117 +15,135 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// parkFor postpones a redelivery for good.
+// This file holds the state of a consumer leader, and handles the removal of messages that are still
+// pending (workaround AckAllRemoved).
+//
+// nats-server treats the removal of a pending message as an ack of that message. With the ack policy
+// "all", the ack also covers every earlier message: if 1, 2 and 3 are pending and 3 is deleted, then 1
+// and 2 are never redelivered. To prevent that, the removed message is parked until all earlier
+// messages have been acked:
+//   - It is taken out of the leader's in-memory pending map, so that the server does not notice the
+//     removal.
+//   - It stays pending in the consumer stores, so that a client's ack of it still counts.
+//   - Its ack wait is moved far into the future, because the server also treats a failed redelivery
+//     as an ack.
+//
+// nats-server 2.15.4 marks such an ack as covering only one message. But 2.15.3 ignores the mark, both
+// as a follower and when it replays its log after a rollback, so leaders park messages on both
+// versions.
+
+// parkFor is how far the ack wait of a parked message is moved into the future.
 const parkFor = 10 * 365 * 24 * time.Hour
 
-// leader is one term of a consumer on this node. The consumer's lock guards it.
-//
-// The server takes the removal of a pending message for its ack. With the ack policy all, that covers
-// the messages before it. So such a message is parked until those are acknowledged. The leader's memory
-// lacks it, so that the server does not see the removal. The stores keep it, so that a client's ack of it
-// counts. Its ack wait never ends, because a failed redelivery is taken for an ack too.
-//
-// nats-server 2.15.4 marks such an ack as "only this one". 2.15.3 ignores the mark, as a follower and when it
-// applies its log after a rollback. So a leader parks on both.
-type leader struct {
+// consumerLeader is the state that the workarounds keep for one term in which this node leads a
+// consumer. It is guarded by the consumer's lock.
+type consumerLeader struct {
 	seam.Ledger
 
-	stored  server.SequencePair // as delivered, when keepHeld looked last
-	term    uint64
-	shared  int64 // the stores know the ack waits that began until then
-	parked  map[uint64]*server.Pending
-	from    map[uint64]*server.Pending // the server's map that had them; see renewed
-	gone    uint64                     // from the stream, at the last recount
-	scanned bool                       // for removals before this term
-	counted bool                       // see recount
-	checked bool                       // see countBetweenWrites
-	listed  bool                       // see passRemoved
-	due     bool                       // a call of release is on its way
+	lastDelivered        server.SequencePair // the store's delivered pair at the last undoFalseDelivery
+	term                 uint64
+	ackWaitsReplicated   int64                      // delivery times up to this one (Unix ns) are replicated
+	parked               map[uint64]*server.Pending // by stream sequence
+	parkedFrom           map[uint64]*server.Pending // the server's pending map when a message was last parked
+	removedAtRecount     uint64                     // the stream's LastSeq minus Msgs at the last recount
+	scanned              bool                       // removals from before this term have been handled
+	countedAtIdle        bool                       // recountIfDue has corrected num_pending
+	countedBetweenWrites bool                       // countBetweenWrites has corrected num_pending
+	hadSkipList          bool                       // the consumer had a skip list at the last skipRemoved
+	releaseScheduled     bool                       // a goroutine is about to call releaseParked
 }
 
-// leaderOf returns nil for a follower.
-func (s *stream) leaderOf(c seam.Ledger) *leader {
+// leaderOf returns the state for the consumer's current term, or nil if this replica does not lead.
+// The consumer must be locked.
+func (s *stream) leaderOf(c seam.Ledger) *consumerLeader {
 	if c.Term() == 0 {
 		return nil
 	}
-	if l, ok := s.leaders.Load(c); ok && l.(*leader).term == c.Term() {
-		return l.(*leader)
+	if l, ok := s.leaders.Load(c); ok && l.(*consumerLeader).term == c.Term() {
+		return l.(*consumerLeader)
 	}
-	l := &leader{Ledger: c, term: c.Term(), parked: map[uint64]*server.Pending{}}
+	l := &consumerLeader{Ledger: c, term: c.Term(), parked: map[uint64]*server.Pending{}}
 	s.leaders.Store(c, l)
 	return l
 }
 
-// removed handles the removal of a message in place of the server; of any messages for 0.
-func (s *stream) removed(c seam.Ledger, only uint64) {
-	if s.paced(c) {
+// handleRemoval updates a locked consumer after the message with sequence removedSeq was removed from
+// the stream, and before the server tells the consumer. A removedSeq of 0 means that any messages may
+// have been removed.
+func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
+	if s.needsPacingFix(c) {
 		if l := s.leaderOf(c); l != nil {
-			l.keepHeld(s)
+			l.undoFalseDelivery(s)
 			s.lowerFloor(c) // a purge acknowledges the pending messages below it
-			go s.afterPurge(c, func() { l.keepHeld(s) })
+			go s.afterPurge(c, func() { l.undoFalseDelivery(s) })
 		}
 	}
-	if !s.set.On(workaround.AckAllRemoved) {
+	if !s.workarounds.On(workaround.AckAllRemoved) {
 		return
 	}
 	cumulative := c.Config().AckPolicy != server.AckExplicit
 	if cumulative {
-		s.postpone(c.Store(), only)
+		s.parkInStore(c.Store(), removedSeq)
 	}
-	holes := s.holes(c.Pending(), only)
-	if len(holes) == 0 {
+	removed := s.removedPending(c.Pending(), removedSeq)
+	if len(removed) == 0 {
 		return
 	}
 	l := s.leaderOf(c)
 	if l == nil {
 		return
 	}
-	if l.renewed() {
-		l.release()
+	if l.pendingMapReplaced() {
+		l.releaseParked()
 	}
-	l.from = c.Pending()
-	for _, seq := range holes {
-		s.set.Count(workaround.AckAllRemoved)
-		a := c.Forget(seq)
+	l.parkedFrom = c.Pending()
+	for _, seq := range removed {
+		s.workarounds.Count(workaround.AckAllRemoved)
+		advisory := c.Forget(seq)
 		if cumulative {
-			l.parked[seq] = &server.Pending{Sequence: a.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
-			c.Postpone(a.ConsumerSeq, seq, l.parked[seq].Timestamp)
+			l.parked[seq] = &server.Pending{Sequence: advisory.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
+			c.Postpone(advisory.ConsumerSeq, seq, l.parked[seq].Timestamp)
 		} else {
-			c.Ack(a.ConsumerSeq, seq)
+			c.Ack(advisory.ConsumerSeq, seq)
 		}
-		if only != 0 {
-			a.Type, a.ID, a.Time = server.JSConsumerDeliveryTerminatedAdvisoryType, nuid.Next(), time.Now().UTC()
-			a.Stream, a.Reason = s.name, "Unacknowledged message was deleted"
-			c.Announce(a)
+		if removedSeq != 0 {
+			advisory.Type, advisory.ID, advisory.Time = server.JSConsumerDeliveryTerminatedAdvisoryType,
+				nuid.Next(), time.Now().UTC()
+			advisory.Stream, advisory.Reason = s.name, "Unacknowledged message was deleted"
+			c.Announce(advisory)
 		}
 	}
-	if cumulative && !l.due {
-		l.due = true
-		go s.afterPurge(c, l.release)
+	if cumulative && !l.releaseScheduled {
+		l.releaseScheduled = true
+		go s.afterPurge(c, l.releaseParked)
 	}
 }
 
+// afterPurge calls f with the consumer locked, after any purge in progress has released the stream's lock.
 func (s *stream) afterPurge(c seam.Ledger, f func()) {
 	s.replica.Node() // waits for the stream's lock
 	c.Locked(func(seam.Ledger) { f() })
 }
 
-// postpone prepares a replica for its election: the leader may fail before it has parked a message.
-func (s *stream) postpone(store server.ConsumerStore, only uint64) {
+// parkInStore moves the ack waits of removed messages into the future in the local store. Every
+// replica does this, because the leader may fail before it has parked the messages.
+func (s *stream) parkInStore(store server.ConsumerStore, removedSeq uint64) {
 	if state, err := store.BorrowState(); err == nil && state != nil {
-		for _, seq := range s.holes(state.Pending, only) {
+		for _, seq := range s.removedPending(state.Pending, removedSeq) {
 			_ = store.UpdateDelivered(state.Pending[seq].Sequence, seq, 1, time.Now().Add(parkFor).UnixNano()) // cannot fail
 		}
 	}
 }
 
-// holes returns the pending messages that are gone from behind the stream's first one, in order.
-func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64 {
-	if len(pending) == 0 || only != 0 && pending[only] == nil {
+// removedPending returns, in order, the pending sequences that are interior deletes: above the
+// stream's first sequence, but no longer stored. If removedSeq is not 0, it considers only that
+// sequence.
+func (s *stream) removedPending(pending map[uint64]*server.Pending, removedSeq uint64) []uint64 {
+	if len(pending) == 0 || removedSeq != 0 && pending[removedSeq] == nil {
 		return nil
 	}
-	state, candidates := s.state(), []uint64{only}
-	if only == 0 && state.NumDeleted > 0 {
+	state, candidates := s.state(), []uint64{removedSeq}
+	if removedSeq == 0 && state.NumDeleted > 0 {
 		candidates = slices.Sorted(maps.Keys(pending))
 	}
 	return slices.DeleteFunc(candidates, func(seq uint64) bool {
@@ -137,10 +155,12 @@ func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64
 	})
 }
 
-// parkInherited takes a consumer that is just being elected. It reads the parked messages from its store next, and
-// any purge would acknowledge them. So the stream applies nothing until they are parked again.
+// parkInherited parks again the messages that an earlier leader had parked. It runs during the
+// consumer's election, just before the server loads all pending messages, including the parked ones,
+// from the store. Any purge would then ack them, so the stream's writes are blocked until the new
+// leader has scanned its pending messages.
 func (g *Guard) parkInherited(e seam.Event) {
-	s, inherits := g.watch(nameOf(e)), false
+	s, inherits := g.streamFor(nameOf(e)), false
 	if s == nil || !s.opened.Load() {
 		return
 	}
@@ -152,44 +172,50 @@ func (g *Guard) parkInherited(e seam.Event) {
 	s.isolation.RLock()
 	go func() {
 		defer s.isolation.RUnlock()
-		ctx, cancel := context.WithTimeout(context.Background(), interval) // the election may fail
+		ctx, cancel := context.WithTimeout(context.Background(), tickInterval) // the election may fail
 		defer cancel()
 		await.Until(ctx, commitPoll, func() bool { return !s.awaitsScan(consumer) })
 	}()
 }
 
+// mayHaveParked reports whether the consumer's store can contain parked messages.
 func mayHaveParked(c seam.Ledger) bool {
 	state, err := c.Store().BorrowState()
 	return c.Config().AckPolicy != server.AckExplicit && err == nil && state != nil && len(state.Pending) > 0
 }
 
-// awaitsScan scans a leader that has read its store. It is false for a consumer that has closed.
+// awaitsScan scans the consumer if it leads and has loaded its store, and reports whether a scan is
+// still needed. It returns false for a closed consumer.
 func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
 	c.Locked(func(c seam.Ledger) {
 		scanned := false
 		if l := s.leaderOf(c); l != nil {
-			scanned = l.scan(s)
+			scanned = l.scanRemovals(s)
 		}
 		waits = !scanned && mayHaveParked(c)
 	})
 	return waits
 }
 
-// scan handles the removals from before this term. It returns false until a message has been pending.
+// scanRemovals handles, once per term, the pending messages that were removed before the term began.
+// It returns false as long as no message has been pending, because the server may not have loaded the
+// store yet.
 //
-// A paused consumer is scanned when it resumes. Its replica may have lost a pending message that a resync brings
-// back, and the scan would count that message as acknowledged. Only parked messages cannot wait; see parkInherited.
-func (l *leader) scan(s *stream) bool {
+// The scan of a paused consumer is put off until the consumer resumes. The stream replica may have
+// lost a pending message that a resync will bring back, and the scan would ack that message. The
+// exception is a consumer with parked messages, which cannot wait; see parkInherited.
+func (l *consumerLeader) scanRemovals(s *stream) bool {
 	if l.scanned || len(l.Pending()) == 0 {
 		return l.scanned
 	}
 	if !l.Paused() || hasParked(l.Pending()) {
 		l.scanned = true
-		s.removed(l.Ledger, 0)
+		s.handleRemoval(l.Ledger, 0)
 	}
 	return true
 }
 
+// hasParked reports whether any pending message has the far-future timestamp of a parked message.
 func hasParked(pending map[uint64]*server.Pending) bool {
 	parkedAfter := time.Now().Add(parkFor / 2).UnixNano()
 	for _, p := range pending {
@@ -200,36 +226,38 @@ func hasParked(pending map[uint64]*server.Pending) bool {
 	return false
 }
 
-func (l *leader) tend(s *stream) {
-	if s.set.On(workaround.ListedRemoved) {
-		l.passRemoved(s)
+// tick does the periodic work for a consumer that this node leads.
+func (l *consumerLeader) tick(s *stream) {
+	if s.workarounds.On(workaround.ListedRemoved) {
+		l.skipRemoved(s)
 	}
 	if l.Config().AckPolicy == server.AckNone {
 		return
 	}
-	if s.set.On(workaround.AckAllStale) {
-		s.vetAcks(l.Ledger) // for an ephemeral consumer, whose election has no hook
+	if s.workarounds.On(workaround.AckAllStale) {
+		s.vetAcks(l.Ledger) // the election of an ephemeral consumer fires no hook
 	}
-	l.scan(s)
-	l.release()
-	if s.set.On(workaround.AckWait) {
-		l.shareAckWaits(s)
+	l.scanRemovals(s)
+	l.releaseParked()
+	if s.workarounds.On(workaround.AckWait) {
+		l.replicateAckWaits(s)
 	}
-	if s.paced(l.Ledger) {
-		l.keepHeld(s)
-		s.mendPending(l.Ledger)
-		l.BeforeAckWait(s.mendPending)
+	if s.needsPacingFix(l.Ledger) {
+		l.undoFalseDelivery(s)
+		s.fixPacedState(l.Ledger)
+		l.BeforeAckWait(s.fixPacedState)
 	}
 }
 
-// release acknowledges the parked messages that have no pending one before them. After a reset it drops the
-// others: the stores no longer have them, and deliveries are numbered anew.
-func (l *leader) release() {
-	l.due = false
+// releaseParked acks the parked messages that no longer have a pending message before them. After a
+// consumer reset it also forgets the remaining ones, because the stores no longer have them and
+// deliveries are renumbered.
+func (l *consumerLeader) releaseParked() {
+	l.releaseScheduled = false
 	if len(l.parked) == 0 || l.Term() != l.term {
 		return
 	}
-	if l.renewed() {
+	if l.pendingMapReplaced() {
 		defer clear(l.parked)
 	} else {
 		l.storeParked()
@@ -243,14 +271,15 @@ func (l *leader) release() {
 	}
 }
 
-// renewed reports whether the server has replaced its map of pending messages since the last one was parked. It
-// does so at a reset, and may when none is left.
-func (l *leader) renewed() bool {
-	return reflect.ValueOf(l.from).Pointer() != reflect.ValueOf(l.Pending()).Pointer()
+// pendingMapReplaced reports whether the server has replaced its pending map since a message was last
+// parked. The server does so when the consumer is reset, and may do so when the map becomes empty.
+func (l *consumerLeader) pendingMapReplaced() bool {
+	return reflect.ValueOf(l.parkedFrom).Pointer() != reflect.ValueOf(l.Pending()).Pointer()
 }
 
-// storeParked makes the leader's store equal to the others again. A purge overwrites it from memory.
-func (l *leader) storeParked() {
+// storeParked puts the parked messages back into the leader's store. A purge overwrites that store
+// with the leader's in-memory state, which lacks them, while the followers' stores keep them.
+func (l *consumerLeader) storeParked() {
 	state, err := l.Store().State()
 	if err != nil || len(state.Pending) == 0 {
 		return
@@ -266,6 +295,7 @@ func (l *leader) storeParked() {
 	}
 }
 
+// vetAcks turns on the workaround AckAllStale for a consumer; see [seam.Ledger.VetAcks].
 func (s *stream) vetAcks(c seam.Ledger) {
-	c.VetAcks(func() { s.set.Count(workaround.AckAllStale) })
+	c.VetAcks(func() { s.workarounds.Count(workaround.AckAllStale) })
 }

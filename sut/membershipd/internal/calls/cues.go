@@ -8,37 +8,44 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// cueConsumers has the Guard act around the assignments and removals of consumers.
-func (g *Guard) cueConsumers(cues *seam.Cues) {
+// hookConsumerAssignments registers callbacks that run just before and just after the server applies
+// the assignment or removal of a consumer. Three workarounds need them:
+//   - ConsumerStart chooses the first sequence of an ephemeral consumer (start_time.go).
+//   - PendingRefiltered keeps a consumer signaled when its filters are removed (filter_removal.go).
+//   - InterestMoved updates the consumer's stand-in (standin.go).
+//
+// A server that is starting or catching up may run the callbacks out of order or skip them; see [seam.Cues].
+func (g *Guard) hookConsumerAssignments(cues *seam.Cues) {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
-		return // the server stops
+		return // the server is shutting down
 	}
 	self := meta.ID()
 	cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
 		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
-		here := slices.Contains(c.Group.Peers, self)
+		assignedHere := slices.Contains(c.Group.Peers, self)
 		ifOpen := func(f func(*stream)) {
-			if s := g.watch(name); s != nil && s.opened.Load() {
+			if s := g.streamFor(name); s != nil && s.opened.Load() {
 				f(s)
 			}
 		}
-		var listens bool
+		var mayLoseFilters bool
 		switch {
-		case !here || !c.Assigned():
-		case skipsFirst(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1 && g.set.On(workaround.ConsumerStart):
-			begin := c.ReserveStart()
-			before = func() { ifOpen(func(s *stream) { s.chooseStart(c, begin) }) }
-		case unfiltered(&c.Config) && g.set.On(workaround.PendingRefiltered):
-			listens = true
-			before = func() { ifOpen(func(s *stream) { s.dropFilters(c.Name) }) }
+		case !assignedHere || !c.Assigned():
+		case maySkipAtStart(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1 &&
+			g.workarounds.On(workaround.ConsumerStart):
+			setStart := c.ReserveStart()
+			before = func() { ifOpen(func(s *stream) { s.setEphemeralStart(c, setStart) }) }
+		case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
+			mayLoseFilters = true
+			before = func() { ifOpen(func(s *stream) { s.beforeFilterRemoval(c.Name) }) }
 		}
-		if listens || g.set.On(workaround.InterestMoved) && (!here || paces(&c.Config)) {
+		if mayLoseFilters || g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config)) {
 			after = func() {
-				if listens {
-					ifOpen(func(s *stream) { s.listen(c.Name) })
+				if mayLoseFilters {
+					ifOpen(func(s *stream) { s.resubscribe(c.Name) })
 				}
-				g.standIn(name, c.Name)
+				g.syncStandIns(name, c.Name)
 			}
 		}
 		return before, after

@@ -5,38 +5,44 @@ import (
 	"time"
 )
 
+// This file detects forward jumps of the wall clock (workaround DuplicateWindow). nats-server expires
+// message IDs from the duplicate window by the wall clock. After a jump it would drop them early, and
+// a leader would store each retried publish a second time. So expiry is suspended for a while after a
+// jump.
+
 const (
-	leastJump = time.Second
-	// distrustFor gives a node with a wrong clock the time to leave the cluster.
+	// minClockJump is the change between two samples above which the clock counts as having jumped.
+	minClockJump = time.Second
+	// distrustFor is how long IDs are kept after a jump. It gives a node with a wrong clock time to
+	// leave the cluster.
 	distrustFor = 10 * time.Second
 )
 
-// jumps watches the wall clock. The server drops message ids by that clock, so after a jump ahead a leader
-// would store every retry a second time.
-type jumps struct {
-	ahead func() time.Duration // of the monotonic clock
+// clockJumpDetector compares the wall clock with the monotonic clock.
+type clockJumpDetector struct {
+	offset func() time.Duration // how far the wall clock has run ahead of the monotonic clock
 
-	mu    sync.Mutex
-	was   time.Duration
-	until time.Time
+	mu            sync.Mutex
+	lastOffset    time.Duration // at the previous sample
+	distrustUntil time.Time
 }
 
-func watchJumps() *jumps {
+func newClockJumpDetector() *clockJumpDetector {
 	began := time.Now()
-	return &jumps{ahead: func() time.Duration {
+	return &clockJumpDetector{offset: func() time.Duration {
 		now := time.Now()
-		return now.Round(0).Sub(began.Round(0)) - now.Sub(began)
+		return now.Round(0).Sub(began.Round(0)) - now.Sub(began) // Round(0) strips the monotonic reading
 	}}
 }
 
-// distrust returns for how long no id may be dropped, or 0.
-func (j *jumps) distrust() time.Duration {
+// remainingDistrust samples the clock, and returns how much longer message IDs must be kept, or 0.
+func (j *clockJumpDetector) remainingDistrust() time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	is := j.ahead()
-	if is-j.was > leastJump {
-		j.until = time.Now().Add(distrustFor)
+	offset := j.offset()
+	if offset-j.lastOffset > minClockJump {
+		j.distrustUntil = time.Now().Add(distrustFor)
 	}
-	j.was = is
-	return max(time.Until(j.until), 0)
+	j.lastOffset = offset
+	return max(time.Until(j.distrustUntil), 0)
 }

@@ -15,7 +15,7 @@ import (
 
 func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var j jumps
+		var j clockJumpDetector
 		for i, step := range []struct{ after, ahead, want time.Duration }{
 			{0, time.Millisecond, 0},
 			{0, time.Hour, distrustFor},
@@ -25,8 +25,8 @@ func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
 			{0, 0, distrustFor},
 		} {
 			await.Sleep(t.Context(), step.after)
-			j.ahead = func() time.Duration { return step.ahead }
-			if got := j.distrust(); got != step.want {
+			j.offset = func() time.Duration { return step.ahead }
+			if got := j.remainingDistrust(); got != step.want {
 				t.Errorf("step %d: got %v, want %v", i, got, step.want)
 			}
 		}
@@ -60,8 +60,8 @@ func TestIDsOutlastAJump(t *testing.T) {
 
 	window(time.Hour)
 	stored()
-	s := New(srv, nil, nil, nil, slog.New(slog.DiscardHandler), must).watch(streamName{"$G", "S"})
-	s.tend(func() time.Duration { return time.Duration(delay.Load()) })
+	s := New(srv, nil, nil, nil, slog.New(slog.DiscardHandler), must).streamFor(streamName{"$G", "S"})
+	s.tick(func() time.Duration { return time.Duration(delay.Load()) })
 	window(short)
 	await.Sleep(t.Context(), 3*short)
 	if stored() {

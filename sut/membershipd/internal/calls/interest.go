@@ -9,59 +9,72 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file keeps messages that have reached max_deliver in an interest stream (workaround InterestFailedJobs).
+//
+// nats-server periodically checks an interest stream for messages whose acks it has missed, and then
+// removes everything below the consumers' ack floors. But an ack floor also moves past a message that
+// reached max_deliver without an ack. So once a consumer has max_deliver, the server's check is turned
+// off and replaced by removeAcknowledged, which stops at the first such message.
+
 const (
-	interestInterval = 3 * time.Second
-	// In a full search for missed acks, each consumer reads its messages from the first unacknowledged one on, which
-	// can be a whole backlog. The server's own check is about as frequent.
-	fullSearchEvery = 150 * time.Second
-	shortSearch     = 1000 // sequences
+	// interestCheckInterval is the time between two calls of removeAcknowledged.
+	interestCheckInterval = 3 * time.Second
+	// fullSearchInterval is the time between two full searches for missed acks. In a full search,
+	// every consumer reads its messages from the first unacked one on, which can be a whole backlog.
+	// The server's own check runs about as often.
+	fullSearchInterval = 150 * time.Second
+	// maxEarlySearch is the number of sequences below which a search is cheap enough to run between full searches.
+	maxEarlySearch = 1000
 )
 
-// searchesEarly reports whether a consumer need not wait for a full search: it has never searched, or has new acks
-// and little to read. first is the stream's first sequence.
+// searchesEarly reports whether a consumer should search for missed acks without waiting for the next
+// full search: either it has never searched, or it has new acks and little to read. first is the
+// stream's first sequence.
 func searchesEarly(c seam.Ledger, first uint64) bool {
 	stored, err := c.Store().State()
 	if err != nil || *c.CheckFloor() == 0 {
 		return true
 	}
 	from := max(*c.CheckFloor(), first)
-	return from <= stored.AckFloor.Stream && stored.Delivered.Stream < from+shortSearch
+	return from <= stored.AckFloor.Stream && stored.Delivered.Stream < from+maxEarlySearch
 }
 
-// keepFailedJobs takes the place of the server's periodic check of an interest stream, once a consumer has
-// max_deliver. That check removes everything below the ack floors, also messages that nobody has acknowledged.
-func (s *stream) keepFailedJobs() {
+// checkInterest runs on every tick. It decides whether the server or this package checks an interest
+// stream, and runs the replacement check when it is due.
+func (s *stream) checkInterest() {
 	if !s.opened.Load() || s.replica.Config().Retention != server.InterestPolicy {
 		return
 	}
-	if s.set.On(workaround.RedeliveredStays) {
-		s.ledgers.Each("", s.forgetRedeliveries)
+	if s.workarounds.On(workaround.RedeliveredStays) {
+		s.ledgers.Each("", s.clearStaleRedeliveries)
 	}
 	switch {
-	case !s.checksInterest && s.givesUp() && s.set.On(workaround.InterestFailedJobs):
-		s.set.Count(workaround.InterestFailedJobs)
-		s.checksInterest = s.replica.EndInterestChecks()
-	case s.checksInterest && s.interestChecked.IsZero() && !s.givesUp():
-		s.checksInterest = false
+	case !s.ownsInterestCheck && s.hasMaxDeliver() && s.workarounds.On(workaround.InterestFailedJobs):
+		s.workarounds.Count(workaround.InterestFailedJobs)
+		s.ownsInterestCheck = s.replica.EndInterestChecks()
+	// open turned the server's check off before the consumers were known, and none of them needs the replacement.
+	case s.ownsInterestCheck && s.lastInterestCheck.IsZero() && !s.hasMaxDeliver():
+		s.ownsInterestCheck = false
 		s.replica.ResumeInterestChecks()
 	}
-	if s.checksInterest && time.Since(s.interestChecked) >= interestInterval {
+	if s.ownsInterestCheck && time.Since(s.lastInterestCheck) >= interestCheckInterval {
 		s.removeAcknowledged()
-		s.interestChecked = time.Now()
+		s.lastInterestCheck = time.Now()
 	}
 }
 
-func (s *stream) givesUp() (limited bool) {
+// hasMaxDeliver reports whether any consumer that expects acks has max_deliver set.
+func (s *stream) hasMaxDeliver() (limited bool) {
 	s.ledgers.Each("", func(c seam.Ledger) { limited = limited || c.Config().MaxDeliver > 0 })
 	return limited
 }
 
-// removeAcknowledged leaves what fails to its next call.
+// removeAcknowledged removes the messages that every consumer has acked. After an error, the next call retries.
 func (s *stream) removeAcknowledged() {
 	state := s.state()
-	full := time.Since(s.fullSearch) >= fullSearchEvery
+	full := time.Since(s.lastFullSearch) >= fullSearchInterval
 	if full {
-		s.fullSearch = time.Now()
+		s.lastFullSearch = time.Now()
 	}
 	floor, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
 		return full || searchesEarly(c, state.FirstSeq)
@@ -72,6 +85,7 @@ func (s *stream) removeAcknowledged() {
 			err = errState
 			return
 		}
+		// A message that reached max_deliver keeps its redelivery count, and must stay in the stream.
 		for seq := range stored.Redelivered {
 			floor = min(floor, seq)
 		}

@@ -18,7 +18,7 @@ import (
 // One consumer is away. Another has done all messages but the tenth.
 func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 	t.Parallel()
-	const backlog, retried = 2 * shortSearch, 10
+	const backlog, retried = 2 * maxEarlySearch, 10
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -73,7 +73,7 @@ func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 	if first := s.state().FirstSeq; first != 4 {
 		t.Errorf("the stream begins at %d, want 4", first)
 	}
-	s.fullSearch = time.Now().Add(-fullSearchEvery)
+	s.lastFullSearch = time.Now().Add(-fullSearchInterval)
 	expect("after its interval", true)
 	check(js.DeleteConsumer(t.Context(), "S", "away"))
 	expect("after a consumer's deletion", false)

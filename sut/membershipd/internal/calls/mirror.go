@@ -9,25 +9,29 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// mirror is a replicated mirror that this node has led.
+// This file keeps the replicas of an empty mirror at the same sequence (workaround MirrorStart).
 //
-// The leader of an empty mirror moves its own store up to the origin's first message, and tells no
-// follower. Its next gap or message would not fit their stores. So a skip to that sequence goes first.
+// If the origin stream starts at sequence 100, the leader of an empty mirror advances its own store to
+// 99 without telling the followers. The next gap or message that it proposes does not fit their
+// stores, and they stop. So the leader first proposes a skip to its own last sequence.
+
+// mirror is the state for a replicated mirror that this node leads or has led.
 type mirror struct {
-	node   server.RaftNode
-	shared atomic.Uint64 // the latest skip of this term
+	node     server.RaftNode
+	lastSkip atomic.Uint64 // the sequence of the latest skip proposed in this term
 }
 
-// leadMirror runs before this node leads the stream.
+// leadMirror prepares a replicated mirror just before this node becomes its leader.
 func (s *stream) leadMirror() {
 	node := s.replica.Group()
 	if node == nil || s.replica.Config().Mirror == nil {
 		return
 	}
-	// A single replica passes a message that its limits refuse. After a scale-up, the next gap would fit no store.
+	// A mirror with one replica moves past a message that its limits reject. After a scale-up, the
+	// next gap would then fit no replica's store, so fetch such messages again.
 	s.replica.RewindMirror()
 	if m := s.mirror.Load(); m != nil && m.node == node {
-		m.shared.Store(0)
+		m.lastSkip.Store(0) // the callback from an earlier term is still installed
 		return
 	}
 	m := &mirror{node: node}
@@ -37,22 +41,22 @@ func (s *stream) leadMirror() {
 		if state.Msgs > 0 {
 			return 0
 		}
-		if before := m.shared.Swap(state.LastSeq); before == state.LastSeq {
+		if before := m.lastSkip.Swap(state.LastSeq); before == state.LastSeq {
 			return 0
 		}
-		s.set.CountIf(state.LastSeq > 0, workaround.MirrorStart)
+		s.workarounds.CountIf(state.LastSeq > 0, workaround.MirrorStart)
 		return state.LastSeq
 	})
 }
 
-// shareStart makes the replicas equal even if nothing follows.
-func (s *stream) shareStart() {
+// proposeMirrorStart proposes the skip for an empty mirror, so that the replicas agree even if no message follows.
+func (s *stream) proposeMirrorStart() {
 	m := s.mirror.Load()
 	if m == nil || !m.node.Leader() || s.replica.Config().Mirror == nil {
 		return
 	}
-	if state := s.state(); state.Msgs == 0 && state.LastSeq > m.shared.Load() {
-		s.set.Count(workaround.MirrorStart)
+	if state := s.state(); state.Msgs == 0 && state.LastSeq > m.lastSkip.Load() {
+		s.workarounds.Count(workaround.MirrorStart)
 		_ = seam.ProposeSkip(m.node, state.LastSeq) // the next tick tries again
 	}
 }

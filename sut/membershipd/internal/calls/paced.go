@@ -10,49 +10,62 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// paced reports whether a consumer needs this workaround.
-func (s *stream) paced(c seam.Ledger) bool {
-	return paces(c.Config()) && s.set.On(workaround.PacedSkip)
+// This file has the workaround PacedSkip. A paced consumer is one that delays deliveries, because it
+// has a rate limit or the replay policy "original".
+//
+// During the delay, nats-server has already advanced past the delayed message, but has not yet
+// recorded it as pending. A purge or the ack of another message in that interval makes the server
+// treat the delayed message as done, so that it is skipped or never redelivered. The functions here
+// correct the leader's state afterwards. In an interest stream, a stand-in also keeps the message from
+// being removed; see standin.go.
+
+// needsPacingFix reports whether the consumer is paced and the workaround is on.
+func (s *stream) needsPacingFix(c seam.Ledger) bool {
+	return isPaced(c.Config()) && s.workarounds.On(workaround.PacedSkip)
 }
 
-func paces(c *server.ConsumerConfig) bool {
+func isPaced(c *server.ConsumerConfig) bool {
 	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
 }
 
-// keepHeld corrects the store of a paced leader, in which a purge notes the message held back as delivered.
-// It shows as a step in the stream without a delivery.
-func (l *leader) keepHeld(s *stream) {
+// undoFalseDelivery corrects the leader's store after a purge has recorded the delayed message as
+// delivered. The symptom is that the delivered stream sequence has advanced while the consumer
+// sequence has not.
+func (l *consumerLeader) undoFalseDelivery(s *stream) {
 	state, err := l.Store().State()
 	if err != nil || l.Term() != l.term {
 		return
 	}
-	if at := &state.Delivered; at.Consumer > 0 && at.Consumer == l.stored.Consumer && at.Stream > l.stored.Stream {
-		held, err := seam.Read(s.store.LoadMsg(at.Stream, nil))
-		selects := func(filter string) bool { return server.SubjectsCollide(filter, held.Subject) }
+	if delivered := &state.Delivered; delivered.Consumer > 0 && delivered.Consumer == l.lastDelivered.Consumer &&
+		delivered.Stream > l.lastDelivered.Stream {
+		delayed, err := seam.Read(s.store.LoadMsg(delivered.Stream, nil))
+		matches := func(filter string) bool { return server.SubjectsCollide(filter, delayed.Subject) }
 		unreadable := err != nil && !seam.IsAbsent(err)
-		if unreadable || err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
-			s.set.Count(workaround.PacedSkip)
-			at.Stream--
-			state.AckFloor.Stream = min(state.AckFloor.Stream, at.Stream)
-			_ = l.Store().ForceUpdate(state) // it refuses if the message is pending
+		if unreadable || err == nil && slices.ContainsFunc(exclusiveFilters(*l.Config()), matches) {
+			s.workarounds.Count(workaround.PacedSkip)
+			delivered.Stream--
+			state.AckFloor.Stream = min(state.AckFloor.Stream, delivered.Stream)
+			_ = l.Store().ForceUpdate(state) // fails if the message is pending, and so was really delivered
 		}
 	}
-	l.stored = state.Delivered
+	l.lastDelivered = state.Delivered
 }
 
-func (s *stream) mendPending(c seam.Ledger) {
-	s.keepAcks(c)
+func (s *stream) fixPacedState(c seam.Ledger) {
+	s.reapplyAcks(c)
 	s.lowerFloor(c)
 }
 
+// lowerFloor moves the leader's ack floor back below its first pending message.
 func (s *stream) lowerFloor(c seam.Ledger) {
-	s.set.CountIf(*c.Floor() >= c.FirstPending(), workaround.PacedSkip)
+	s.workarounds.CountIf(*c.Floor() >= c.FirstPending(), workaround.PacedSkip)
 	c.LowerFloor()
 }
 
-// keepAcks ends the wait for a message that was acknowledged while a paced consumer held its redelivery back. That
-// delivery makes it pending again, for the leader alone and as if it were the first.
-func (s *stream) keepAcks(c seam.Ledger) {
+// reapplyAcks acks again each message that a client acked while its redelivery was being delayed. The
+// delayed redelivery makes the message pending again, but only in the leader's memory and as if it
+// were a first delivery.
+func (s *stream) reapplyAcks(c seam.Ledger) {
 	state, err := c.Store().State()
 	if err != nil {
 		return
@@ -61,7 +74,7 @@ func (s *stream) keepAcks(c seam.Ledger) {
 		if state.Pending[seq] != nil || c.Pending()[seq] == nil || c.Redelivered(seq) {
 			continue
 		}
-		s.set.Count(workaround.PacedSkip)
-		c.Ack(c.Forget(seq).ConsumerSeq, seq) // the stores count it as redelivered
+		s.workarounds.Count(workaround.PacedSkip)
+		c.Ack(c.Forget(seq).ConsumerSeq, seq) // also clears the redelivery count in the stores
 	}
 }

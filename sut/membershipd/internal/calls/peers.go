@@ -15,48 +15,59 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Subjects in the system account. The id of a node follows. Earlier releases do not answer.
+// This file has the requests that the nodes' assignment monitors send to each other: collecting the
+// state of a stream's replicas, and asking the meta leader for a new assignment. Requests and
+// responses are JSON, and the field names are the keys, so renaming a field breaks clusters that run
+// mixed releases.
+
+// Each subject is in the system account, and is followed by the peer ID of the node that should
+// respond. Nodes that run earlier releases do not respond.
 const (
 	reportSubject = "unibus.assignment.report."
 	amendSubject  = "unibus.assignment.amend."
-	answerWait    = time.Second
 )
 
-// report is what a node knows of its replica of a stream.
-type report struct {
-	Failed bool
-	InUse  bool                 // it leads, or has had messages or consumers
-	Config *server.StreamConfig // with which it ran last; nil if it has not
+const requestTimeout = time.Second
+
+// replicaReport describes one node's replica of a stream.
+type replicaReport struct {
+	Failed bool                 // the node's assignment has an error
+	InUse  bool                 // the replica leads, has consumers, or has ever stored a message
+	Config *server.StreamConfig // the configuration with which the replica last ran; nil if it never ran
 }
 
-// amendment asks the meta leader for another assignment. It is void unless Group and From still hold.
+// amendment asks the meta leader to propose a new assignment. The leader ignores it unless Group and
+// From still match the current assignment.
 type amendment struct {
 	streamName
 
 	Group    string
-	From, To *server.StreamConfig // To is nil to withdraw the stream
+	From, To *server.StreamConfig // To is nil to delete the stream
 	Consumer string               // if set, only this consumer is assigned again
 }
 
-func (m *mender) listen() error {
-	return errors.Join(serve(m.sys, reportSubject+m.self, m.report), serve(m.sys, amendSubject+m.self, m.propose),
+// subscribe starts responding to the other nodes' requests.
+func (m *assignmentMonitor) subscribe() error {
+	return errors.Join(serve(m.sys, reportSubject+m.self, m.reportReplica),
+		serve(m.sys, amendSubject+m.self, m.handleAmendment),
 		serve(m.sys, leftSubject+m.self, m.hasLeft), serve(m.sys, logSubject+m.self, m.endOfLog),
-		serve(m.sys, boundSubject+m.self, m.raft.Bound), serve(m.sys, copySubject+m.self, m.copyState))
+		serve(m.sys, boundSubject+m.self, m.raft.Bound), serve(m.sys, progressSubject+m.self, m.localProgress))
 }
 
-// poll returns the reports of the replicas that answer, this one included.
-func (m *mender) poll(ctx context.Context, a seam.Asset) (all []report) {
+// collectReports returns the reports of the stream's replicas that respond, including the local replica.
+func (m *assignmentMonitor) collectReports(ctx context.Context, a seam.Asset) (reports []replicaReport) {
 	for _, peer := range a.Peers {
-		if r, err := ask[report](ctx, m.sys, reportSubject+peer, streamName{a.Account, a.Stream}); err == nil {
-			all = append(all, r)
+		if r, err := ask[replicaReport](ctx, m.sys, reportSubject+peer, streamName{a.Account, a.Stream}); err == nil {
+			reports = append(reports, r)
 		}
 	}
-	return all
+	return reports
 }
 
-// report also prepares a failed replica for the assignment that follows.
-func (m *mender) report(name streamName) (r report) {
-	runs := m.watch(name) != nil
+// reportReplica describes the local replica of a stream. If the replica is not running, it also clears
+// the stopped Raft group from the assignment, so that the next assignment can start the replica.
+func (m *assignmentMonitor) reportReplica(name streamName) (r replicaReport) {
+	runs := m.streamFor(name) != nil
 	m.js.With(name.Account, name.Stream, func(a seam.Assignment) {
 		r.Failed = a.Err != nil
 		if !runs {
@@ -78,25 +89,30 @@ func (m *mender) report(name streamName) (r report) {
 	return r
 }
 
-func (m *mender) amend(ctx context.Context, change amendment) error {
+// requestAmendment sends an amendment to the meta leader. It is not an error if the leader ignores the amendment.
+func (m *assignmentMonitor) requestAmendment(ctx context.Context, change amendment) error {
 	meta := m.js.Meta().Node
 	if meta == nil || meta.Leaderless() {
 		return server.NewJSClusterNotAvailError()
 	}
 	proposed, err := ask[bool](ctx, m.sys, amendSubject+meta.GroupLeader(), change)
-	if !proposed && err == nil && change.To == nil { // a leader that caught up by a snapshot knows of no restore
+	// A meta leader that caught up from a snapshot does not know that the stream came from a restore,
+	// and declines to delete it. Assign the stream again instead.
+	if !proposed && err == nil && change.To == nil {
 		change.To = change.From
-		return m.amend(ctx, change)
+		return m.requestAmendment(ctx, change)
 	}
 	if proposed {
-		m.set.Count(workaround.FailedAssignment)
+		m.workarounds.Count(workaround.FailedAssignment)
 		m.log.Warn("a failed assignment is mended", "account", change.Account, "stream", change.Stream,
-			"consumer", change.Consumer, "withdrawn", change.To == nil, "same_settings", sameSettings(change.From, change.To))
+			"consumer", change.Consumer, "withdrawn", change.To == nil,
+			"same_settings", sameConfig(change.From, change.To))
 	}
 	return err
 }
 
-func (m *mender) propose(change amendment) (proposed bool) {
+// handleAmendment proposes an amendment if this node is the meta leader and the amendment still applies.
+func (m *assignmentMonitor) handleAmendment(change amendment) (proposed bool) {
 	meta := m.js.Meta().Node
 	if meta == nil || !m.srv.JetStreamIsLeader() {
 		return false
@@ -109,15 +125,17 @@ func (m *mender) propose(change amendment) (proposed bool) {
 	return proposed
 }
 
-// appliesTo is false if the assignment has changed since. Only a restore may be withdrawn.
+// appliesTo reports whether a is still the assignment that the amendment was made for. Only a stream
+// that was assigned by a restore may be deleted.
 func (c amendment) appliesTo(a seam.Assignment) bool {
-	if a.Group != c.Group || !sameSettings(a.Config, c.From) {
+	if a.Group != c.Group || !sameConfig(a.Config, c.From) {
 		return false
 	}
-	return c.To != nil || byRestore(a)
+	return c.To != nil || assignedByRestore(a)
 }
 
-// propose proposes the stream's assignment, and then those of its consumers.
+// propose proposes the stream's assignment followed by its consumers' assignments, or only the
+// assignment of c.Consumer if that is set.
 func (c amendment) propose(meta server.RaftNode, a seam.Assignment) error {
 	if c.Consumer == "" {
 		if err := a.Propose(meta, c.To); err != nil {
@@ -125,30 +143,32 @@ func (c amendment) propose(meta server.RaftNode, a seam.Assignment) error {
 		}
 	}
 	if c.To == nil {
-		return nil // the consumers go with their stream
+		return nil // deleting the stream deletes its consumers
 	}
 	return a.ProposeConsumers(meta, c.Consumer)
 }
 
-func sameSettings(a, b *server.StreamConfig) bool { return bytes.Equal(encode(a), encode(b)) }
+func sameConfig(a, b *server.StreamConfig) bool { return bytes.Equal(mustMarshal(a), mustMarshal(b)) }
 
-func encode[T any](v T) []byte {
+func mustMarshal[T any](v T) []byte {
 	b, _ := json.Marshal(v) // cannot fail
 	return b
 }
 
-func serve[Q, A any](nc *nats.Conn, subject string, answer func(Q) A) error {
+// serve responds to each JSON request on a subject with the result of handle.
+func serve[Q, A any](nc *nats.Conn, subject string, handle func(Q) A) error {
 	_, err := nc.Subscribe(subject, func(msg *nats.Msg) {
-		var question Q
-		if json.Unmarshal(msg.Data, &question) == nil {
-			_ = msg.Respond(encode(answer(question))) // the node asks again
+		var request Q
+		if json.Unmarshal(msg.Data, &request) == nil {
+			_ = msg.Respond(mustMarshal(handle(request))) // the requester retries
 		}
 	})
 	return err
 }
 
-func ask[A, Q any](ctx context.Context, nc *nats.Conn, subject string, question Q) (A, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
+// ask sends a JSON request and waits at most requestTimeout for the response.
+func ask[A, Q any](ctx context.Context, nc *nats.Conn, subject string, request Q) (A, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return sysreq.JSON[A](ctx, nc, subject, question)
+	return sysreq.JSON[A](ctx, nc, subject, request)
 }

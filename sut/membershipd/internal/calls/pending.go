@@ -7,71 +7,86 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file corrects a consumer's num_pending (workaround PendingCount), and keeps a last_per_subject
+// consumer from stalling at a removed message (workaround ListedRemoved).
+//
+// nats-server counts a consumer's undelivered messages at an election or on a client's request, and
+// then adjusts the count on each notification from the stream's store. If the store changes while the
+// server is counting, that change is counted twice, and the count stays wrong. With last_per_subject,
+// the server also leaves out messages that it will deliver. The fix is to count again at a moment when
+// the store is not changing.
+
 const (
-	// recountPause is how many times longer a stream waits for its next recounts than the last ones took.
-	recountPause = 100
-	takeOffice   = 50 * time.Millisecond // from the notice of an election until the server has counted
+	// recountPauseFactor limits the cost of recounting: a stream waits this many times as long as its
+	// last recounts took before it repeats them.
+	recountPauseFactor = 100
+	// electionCountDelay is the time allowed from the election event until the server has made its own count.
+	electionCountDelay = 50 * time.Millisecond
 )
 
-// countSoon takes a consumer that is just being elected.
-func (s *stream) countSoon(c seam.Ledger) {
+// recountAfterElection runs during a consumer's election, and counts again shortly afterwards if the
+// stream has changed in the meantime.
+func (s *stream) recountAfterElection(c seam.Ledger) {
 	before := s.state()
-	time.AfterFunc(takeOffice, func() {
+	time.AfterFunc(electionCountDelay, func() {
 		if now := s.state(); now.Msgs != before.Msgs || now.LastSeq != before.LastSeq {
 			s.countBetweenWrites(c)
 		}
 	})
 }
 
-// countBetweenWrites corrects num_pending once in a term, for a stream that may never rest.
+// countBetweenWrites corrects num_pending at most once per term, with the stream's writes blocked. It
+// covers streams that are never idle.
 func (s *stream) countBetweenWrites(c seam.Ledger) {
 	s.isolation.RLock()
 	defer s.isolation.RUnlock()
 	c.Locked(func(c seam.Ledger) {
-		if l := s.leaderOf(c); l != nil && !l.checked {
-			l.checked = l.count(s)
+		if l := s.leaderOf(c); l != nil && !l.countedBetweenWrites {
+			l.countedBetweenWrites = l.count(s)
 		}
 	})
 }
 
-// recount corrects num_pending while the stream rests: in each term, and after removals. The server follows the
-// store's reports. These repeat what it has counted at an election, or for a client's request, if the store changed
-// in that moment. With the policy last_per_subject it also leaves out messages that it will deliver.
-func (l *leader) recount(s *stream) {
-	msgs, last := s.size[0], s.size[1]
-	if l.counted && (l.gone == last-msgs || time.Now().Before(s.recountAt)) {
+// recountIfDue corrects num_pending while the stream is idle: once in each term, and again after
+// messages were removed.
+func (l *consumerLeader) recountIfDue(s *stream) {
+	msgs, last := s.lastSample[0], s.lastSample[1]
+	if l.countedAtIdle && (l.removedAtRecount == last-msgs || time.Now().Before(s.nextRecountAt)) {
 		return
 	}
 	began := time.Now()
-	l.counted, l.gone = l.count(s), last-msgs
-	s.counting += time.Since(began)
+	l.countedAtIdle, l.removedAtRecount = l.count(s), last-msgs
+	s.recountTime += time.Since(began)
 }
 
-// count returns false if it is too early.
-func (l *leader) count(s *stream) bool {
+// count recomputes num_pending from the stream's store. It returns false, and changes nothing, while a
+// last_per_subject consumer is still delivering its initial messages.
+func (l *consumerLeader) count(s *stream) bool {
 	before := l.Undelivered()
 	counted := l.Recount()
-	s.set.CountIf(l.Undelivered() != before, workaround.PendingCount)
+	s.workarounds.CountIf(l.Undelivered() != before, workaround.PendingCount)
 	return counted
 }
 
-// atRest reports whether the stream has a leader, and its replica has not changed since the last call.
-func (s *stream) atRest() bool {
-	node, state, before := s.replica.Node(), s.state(), s.size
-	s.size = [2]uint64{state.Msgs, state.LastSeq}
-	return s.size == before && (node == nil || !node.Leaderless())
+// sampleIdle reports whether the stream has a leader and the local replica has not changed since the
+// previous call.
+func (s *stream) sampleIdle() bool {
+	node, state, before := s.replica.Node(), s.state(), s.lastSample
+	s.lastSample = [2]uint64{state.Msgs, state.LastSeq}
+	return s.lastSample == before && (node == nil || !node.Leaderless())
 }
 
-// passRemoved keeps a consumer with the policy last_per_subject going. The server lists its first messages when it
-// creates it. At each one that has been removed since, it waits for the next publish or pull.
-func (l *leader) passRemoved(s *stream) {
+// skipRemoved advances a last_per_subject consumer past removed messages. When the server creates such
+// a consumer, it builds a skip list with the last sequence of each subject. At every listed message
+// that has been removed since, the server would stall until the next publish or pull request.
+func (l *consumerLeader) skipRemoved(s *stream) {
 	l.PassListed(func(seq uint64) bool {
 		_, err := s.store.LoadMsg(seq, nil)
-		s.set.CountIf(seam.IsAbsent(err), workaround.ListedRemoved)
+		s.workarounds.CountIf(seam.IsAbsent(err), workaround.ListedRemoved)
 		return seam.IsAbsent(err)
 	})
-	if l.listed || l.Listing() { // it waits after the last one, too
+	if l.hadSkipList || l.Listing() { // the server also stalls after the last listed message
 		l.Wake()
 	}
-	l.listed = l.Listing()
+	l.hadSkipList = l.Listing()
 }

@@ -9,60 +9,70 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// watchAssignments keeps this node from acting as the first leader of a group that has begun without it.
+// This file keeps a group's preferred leader from winning an election with an empty log (workaround
+// PreferredLeader).
 //
-// A preferred leader counts the votes of empty logs, so it could win with that of a restarted member in memory
-// against the only replica that still has the messages.
+// The assignment of a new Raft group names a preferred leader, which counts the votes of peers with
+// empty logs. That is safe only while the group is new. Suppose that n1 is preferred but learns of an
+// in-memory stream late, n2 and n3 store messages, and n3 restarts and loses its log. With n3's vote,
+// the empty n1 then wins against n2, the only replica that has the messages.
+
+// watchAssignments inspects each assignment before the server applies it. It notes the restores that
+// this node is to receive, and removes this node's preference from an assignment that arrives late,
+// that is, one that the meta leader already had before this node heard from it.
 func (g *Guard) watchAssignments() {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
-		return // the server stops
+		return // the server is shutting down
 	}
 	self := meta.ID()
 	seam.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
-		if g.set.On(workaround.RestoreReceiver) {
+		if g.workarounds.On(workaround.RestoreReceiver) {
 			g.expectRestore(assignment, self)
 		}
-		if !late || !g.set.On(workaround.PreferredLeader) {
+		if !late || !g.workarounds.On(workaround.PreferredLeader) {
 			return assignment
 		}
-		plain := withoutPreferred(assignment, self)
-		g.set.CountIf(!bytes.Equal(plain, assignment), workaround.PreferredLeader)
-		return plain
+		rewritten := withoutPreferred(assignment, self)
+		g.workarounds.CountIf(!bytes.Equal(rewritten, assignment), workaround.PreferredLeader)
+		return rewritten
 	})
 }
 
-// endPreferences does the same for a group in memory that this node has not come to lead within a second. It may be
-// cut off, and the others go on without it. The first member of a scale-up stays preferred: it has the data.
-func (m *mender) endPreferences() {
-	if !m.set.On(workaround.PreferredLeader) {
+// endPreferences ends this node's preference in each in-memory group whose log is still empty a second
+// after its creation. The node may be partitioned while the other peers go on without it. In a group
+// that is being scaled or moved the preference stays, because the preferred peer is the one that has
+// the data.
+func (m *assignmentMonitor) endPreferences() {
+	if !m.workarounds.On(workaround.PreferredLeader) {
 		return
 	}
 	for _, a := range m.js.Assets() {
 		node := seam.RaftNode(m.srv, a.Group)
-		if node == nil || time.Since(node.Created()) < interval {
+		if node == nil || time.Since(node.Created()) < tickInterval {
 			continue
 		}
 		if s, _ := m.raft.Status(node); !s.InMemory || s.LastIndex > 0 {
 			continue
 		}
 		if member := m.js.Member(a); member.Node == node && !member.Migrating() {
-			m.set.CountIf(m.raft.EndPreference(node), workaround.PreferredLeader)
+			m.workarounds.CountIf(m.raft.EndPreference(node), workaround.PreferredLeader)
 		}
 	}
 }
 
-// withoutPreferred leaves a group alone that has one member, or that waits for the data of its preferred one: in a
-// restore or a scale-up.
+// withoutPreferred returns the JSON of an assignment without its preferred leader, if that is the peer
+// id. It changes nothing for a group with one peer, or for a group that waits for the preferred peer's
+// data, as in a restore or a scale-up.
 func withoutPreferred(assignment []byte, id string) []byte {
 	var fields, group map[string]json.RawMessage
 	var peers []string
 	if json.Unmarshal(assignment, &fields) != nil || json.Unmarshal(fields["group"], &group) != nil ||
 		json.Unmarshal(group["peers"], &peers) != nil || len(peers) == 1 || group["desired"] != nil ||
-		group["scale_up"] != nil || !bytes.Equal(group["preferred"], encode(id)) {
+		group["scale_up"] != nil || !bytes.Equal(group["preferred"], mustMarshal(id)) {
 		return assignment
 	}
 	delete(group, "preferred")
-	fields["group"] = encode(group)
-	return encode(fields)
+	fields["group"] = mustMarshal(group)
+	return mustMarshal(fields)
 }

@@ -12,10 +12,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// expectRestore notes an assignment by which this node is to receive a replicated restore.
+// This file protects the receiver of a replicated restore: the node to which the client uploads the
+// backup, which is the group's preferred leader (workaround RestoreReceiver).
 //
-// The server begins that restore once it leads the group, and until then applies the log to no stream. If another
-// node leads first, it waits for ever, or panics at an entry.
+// nats-server begins the restore once the receiver leads the Raft group, and has no stream to apply
+// log entries to until the restore ends. If another node leads first, or takes over during the upload,
+// the receiver waits forever or panics at the first entry. So the receiver's Raft node is stopped in
+// the first case and put on hold in the second. The restore then fails, and the assignment monitor
+// cleans up.
+
+// expectRestore records an assignment that makes this node the receiver of a replicated restore.
 func (g *Guard) expectRestore(assignment []byte, self string) {
 	var a struct {
 		Group struct {
@@ -27,69 +33,72 @@ func (g *Guard) expectRestore(assignment []byte, self string) {
 		a.Group.Preferred != self || len(a.Group.Peers) == 1 {
 		return
 	}
-	waits := new(atomic.Bool)
-	waits.Store(true)
-	g.receives.LoadOrStore(a.Group.Name, waits)
+	waiting := new(atomic.Bool)
+	waiting.Store(true)
+	g.awaitedRestores.LoadOrStore(a.Group.Name, waiting)
 }
 
-// leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits for a restore.
-// It runs in the goroutine that applies the log, and ends it if such an entry is there already.
+// leadOrStop arranges for a waiting receiver's Raft node to stop before it applies an entry from
+// another leader. It runs in the server goroutine that applies the log, and ends that goroutine if
+// such an entry is already queued.
 func (g *Guard) leadOrStop(e seam.Event) {
-	waits, receives := g.receives.Load(e.Group)
-	if !receives {
+	waiting, isReceiver := g.awaitedRestores.Load(e.Group)
+	if !isReceiver {
 		return
 	}
 	js, node := g.assignments(), seam.RaftNode(g.srv, e.Group)
 	if js == nil || node == nil || js.Replica(seam.Asset{Account: e.Account, Stream: e.Stream}).Running {
 		return
 	}
-	if stopped := seam.StopAsFollower(node, waits.(*atomic.Bool)); stopped {
+	if stopped := seam.StopAsFollower(node, waiting.(*atomic.Bool)); stopped {
 		e.Abort()
 	}
 }
 
-// endWait takes a group whose restore begins here, or whose replica runs.
-func (g *Guard) endWait(group string) {
-	if waits, ok := g.receives.Load(group); ok {
-		waits.(*atomic.Bool).Store(false)
+// stopAwaitingRestore disarms leadOrStop for a Raft group, because its restore has begun or its
+// replica is running.
+func (g *Guard) stopAwaitingRestore(group string) {
+	if waiting, ok := g.awaitedRestores.Load(group); ok {
+		waiting.(*atomic.Bool).Store(false)
 	}
 }
 
-// awaitsRestoreAgain reports whether this node has ignored an assignment of a stream that it has restored. A meta
-// leader without a replica copies the restore into the next one, such as that which replaces a peer.
-func (m *mender) awaitsRestoreAgain(a seam.Asset) (restores bool) {
+// awaitsRestoreAgain reports whether a running stream has an assignment that announces a restore,
+// which the server ignores. A meta leader that has no replica of a restored stream copies the restore
+// into the next assignment, for example when it replaces a peer.
+func (m *assignmentMonitor) awaitsRestoreAgain(a seam.Asset) (restores bool) {
 	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { restores = now.Restores() })
 	return restores && m.js.Replica(a).Running
 }
 
-// missedRestore reports whether this node waits in vain to lead a stream, and to receive its restore.
-func (m *mender) missedRestore(a seam.Asset) bool {
-	waits, ok := m.receives.Load(a.Group)
-	if !ok || !waits.(*atomic.Bool).Load() || a.Err != nil || len(a.Peers) == 1 {
+// missedRestore reports whether this node still waits to receive a restore although its Raft node has
+// stopped or follows another leader.
+func (m *assignmentMonitor) missedRestore(a seam.Asset) bool {
+	waiting, ok := m.awaitedRestores.Load(a.Group)
+	if !ok || !waiting.(*atomic.Bool).Load() || a.Err != nil || len(a.Peers) == 1 {
 		return false
 	}
 	if m.js.Replica(a).Running {
 		return false
 	}
-	node := m.nodeOf(streamName{a.Account, a.Stream})
+	node := m.raftNodeOf(streamName{a.Account, a.Stream})
 	return node == nil || node.State() == server.Closed || node.State() == server.Follower && !node.Leaderless()
 }
 
-// holdLog keeps the entries of a later leader from a node that receives a restore. It has no stream for them until
-// the end, and would panic. Its restore then fails.
+// holdLog runs when a restore begins, and keeps the receiver from applying the entries of a later leader.
 func (g *Guard) holdLog(name streamName) {
-	if node := g.nodeOf(name); node != nil {
-		g.endWait(node.Group())
-		g.set.Count(workaround.RestoreReceiver)
+	if node := g.raftNodeOf(name); node != nil {
+		g.stopAwaitingRestore(node.Group())
+		g.workarounds.Count(workaround.RestoreReceiver)
 		receiver := seam.Member{Node: node}
-		g.held.Store(name, receiver)
-		_ = g.owner.Hold(receiver, leadership.Restore) // this reason also holds a leader
+		g.heldLogs.Store(name, receiver)
+		_ = g.leadership.Hold(receiver, leadership.Restore) // a hold for a restore also applies to a leader
 	}
 }
 
-// releaseLog may be called once the server applies the log to the stream.
+// releaseLog undoes holdLog. Call it only once the server has a stream to apply the log to.
 func (g *Guard) releaseLog(name streamName) {
-	if receiver, held := g.held.LoadAndDelete(name); held {
-		g.owner.Release(receiver.(seam.Member), leadership.Restore)
+	if receiver, held := g.heldLogs.LoadAndDelete(name); held {
+		g.leadership.Release(receiver.(seam.Member), leadership.Restore)
 	}
 }

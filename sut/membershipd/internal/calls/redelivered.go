@@ -7,23 +7,26 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// forgetRedeliveries removes the acknowledged messages that a store of the ack policy all counts as redelivered.
+// clearStaleRedeliveries removes the redelivery counts of acked messages from the local store of a
+// consumer with the ack policy "all" (workaround RedeliveredStays).
 //
-// A replica that starts applies its Raft log to a store that has some of it already. It notes a redelivery again,
-// and ignores the later ack that covered it. An interest stream then keeps the message as a failed job.
-func (s *stream) forgetRedeliveries(c seam.Ledger) {
+// A restarting replica replays its Raft log onto a store that already contains some of the entries. It
+// records a redelivery again, but ignores the later ack that covered it. An interest stream would then
+// keep the message as if it had reached max_deliver; see interest.go.
+func (s *stream) clearStaleRedeliveries(c seam.Ledger) {
 	config := c.Config()
 	if config.AckPolicy != server.AckAll {
 		return
 	}
 	state, err := c.Store().State()
-	if err != nil || state.Redelivered[state.AckFloor.Stream] > 0 { // no ack has moved that floor
+	// If the message at the ack floor still has a count, it was not an ack that moved the floor there.
+	if err != nil || state.Redelivered[state.AckFloor.Stream] > 0 {
 		return
 	}
-	for seq, again := range state.Redelivered {
-		failed := config.MaxDeliver > 0 && again >= uint64(config.MaxDeliver)
-		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !failed {
-			s.set.Count(workaround.RedeliveredStays)
+	for seq, redeliveries := range state.Redelivered {
+		reachedMaxDeliver := config.MaxDeliver > 0 && redeliveries >= uint64(config.MaxDeliver)
+		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !reachedMaxDeliver {
+			s.workarounds.Count(workaround.RedeliveredStays)
 			c.AckHere(0, seq)
 		}
 	}

@@ -12,29 +12,30 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Most remedies end with a new assignment, which makes the server try again.
+// remedies maps each diagnosis to its repair. Most repairs end by asking the meta leader to assign the
+// asset again, because a new assignment makes the server retry starting the replica.
 var remedies = map[diagnosis]func(failure, context.Context) error{
 	restoreMissed:    failure.abandonRestore,
 	restoreFailed:    failure.undoRestore,
-	restoreAwaited:   failure.assignAgain, // the next assignment announces none
+	restoreAwaited:   failure.assignAgain, // the new assignment announces no restore
 	logUnapplied:     failure.detachLog,
 	strayVoter:       failure.evictStrays,
 	consumerOutdated: failure.replaceConsumer,
 	consumerAbsent:   failure.assignAgain,
-	settingsRefused:  failure.correctSettings,
+	configRejected:   failure.correctConfig,
 	mirrorAtGap:      failure.discardLog,
 }
 
-// A failure is an asset with a diagnosis.
+// failure is an asset for which diagnose has found a problem.
 type failure struct {
-	m        *mender
+	monitor  *assignmentMonitor
 	asset    seam.Asset
-	stream   *stream         // nil if this node does not run it
-	assigned seam.Assignment // of that stream
+	stream   *stream         // the asset's stream; nil if this node does not run it
+	assigned seam.Assignment // the stream's current assignment
 }
 
-// mend applies the remedy of a diagnosis, unless the assignment has changed since.
-func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream, d diagnosis) error {
+// repair applies the remedy for a diagnosis, unless the stream was deleted or reassigned in the meantime.
+func (m *assignmentMonitor) repair(ctx context.Context, a seam.Asset, s *stream, d diagnosis) error {
 	assigned := m.assignmentOf(a)
 	deleted := assigned.Config == nil
 	replaced := a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err))
@@ -44,99 +45,113 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream, d diagnosis)
 	return remedies[d](failure{m, a, s, assigned}, ctx)
 }
 
-// assign asks the meta leader for a new assignment. Without settings it withdraws the stream.
-func (f failure) assign(ctx context.Context, settings *server.StreamConfig) error {
-	return f.m.amend(ctx, amendment{streamName: streamName{f.asset.Account, f.asset.Stream}, Group: f.assigned.Group,
-		From: f.assigned.Config, To: settings, Consumer: f.asset.ConsumerName})
+// assign asks the meta leader to assign the asset again, with the given stream configuration. A nil
+// configuration deletes the stream.
+func (f failure) assign(ctx context.Context, config *server.StreamConfig) error {
+	return f.monitor.requestAmendment(ctx, amendment{streamName: streamName{f.asset.Account, f.asset.Stream},
+		Group: f.assigned.Group, From: f.assigned.Config, To: config, Consumer: f.asset.ConsumerName})
 }
 
 func (f failure) assignAgain(ctx context.Context) error { return f.assign(ctx, f.assigned.Config) }
 
+// abandonRestore gives up a restore that this node will never receive.
 func (f failure) abandonRestore(ctx context.Context) error {
-	f.m.set.Count(workaround.RestoreReceiver)
-	stopGroup(f.m.js, f.asset)
-	return f.withdrawUnlessUsed(ctx)
+	f.monitor.workarounds.Count(workaround.RestoreReceiver)
+	stopGroup(f.monitor.js, f.asset)
+	return f.deleteUnlessUsed(ctx)
 }
 
+// undoRestore deletes what a failed restore has left on this node.
 func (f failure) undoRestore(ctx context.Context) error {
 	if f.stream != nil {
 		if err := f.stream.replica.Discard(); err != nil {
 			return err
 		}
 	}
-	return f.withdrawUnlessUsed(ctx)
+	return f.deleteUnlessUsed(ctx)
 }
 
-// withdrawUnlessUsed removes the stream of a restore. But a client may have created it too, or the other replicas may
-// have elected a leader. Then the stream stays, without any of the backup.
-func (f failure) withdrawUnlessUsed(ctx context.Context) error {
-	reports := f.m.poll(ctx, f.assigned.Asset)
-	allAnswer := len(reports) >= len(f.assigned.Peers)
-	inUse := slices.ContainsFunc(reports, func(r report) bool { return r.InUse })
-	if byRestore(f.assigned) && allAnswer && !inUse {
+// deleteUnlessUsed deletes the stream of a failed restore, so that the client can retry. That is
+// unsafe if a client has also created the stream, if the other replicas have elected a leader, or if a
+// replica does not respond. In those cases the stream is assigned again and stays, without any data
+// from the backup.
+func (f failure) deleteUnlessUsed(ctx context.Context) error {
+	reports := f.monitor.collectReports(ctx, f.assigned.Asset)
+	allResponded := len(reports) >= len(f.assigned.Peers)
+	inUse := slices.ContainsFunc(reports, func(r replicaReport) bool { return r.InUse })
+	if assignedByRestore(f.assigned) && allResponded && !inUse {
 		return f.assign(ctx, nil)
 	}
 	return f.assignAgain(ctx)
 }
 
+// detachLog makes the server apply the Raft log again. A new assignment has that effect only if the
+// old Raft node was detached first.
 func (f failure) detachLog(ctx context.Context) error {
-	f.m.js.Detach(f.asset)
+	f.monitor.js.Detach(f.asset)
 	return f.assignAgain(ctx)
 }
 
 func (f failure) evictStrays(ctx context.Context) error {
-	if strays := f.m.strayVoters(f.asset); len(strays) > 0 {
-		return f.m.evict(ctx, f.asset, strays)
+	if strays := f.monitor.strayVoters(f.asset); len(strays) > 0 {
+		return f.monitor.evict(ctx, f.asset, strays)
 	}
 	return nil
 }
 
 func (f failure) replaceConsumer(ctx context.Context) error {
-	if err := f.m.js.DiscardPredecessor(f.stream.replica, f.asset); err != nil {
+	if err := f.monitor.js.DiscardPredecessor(f.stream.replica, f.asset); err != nil {
 		return err
 	}
 	return f.assignAgain(ctx)
 }
 
-// discardLog lets the mirror catch up from its leader.
+// discardLog restarts a mirror's replica with an empty Raft log, so that it catches up from its leader.
 func (f failure) discardLog(context.Context) error {
-	f.m.set.Count(workaround.FailedAssignment)
+	f.monitor.workarounds.Count(workaround.FailedAssignment)
 	f.stream.replica.DiscardLog(server.ErrSequenceMismatch)
 	return nil
 }
 
-func (f failure) correctSettings(ctx context.Context) error {
-	settings, err := afterEdit(f.assigned, f.m.poll(ctx, f.asset), f.stream != nil)
+// correctConfig assigns the stream again with a configuration that its replicas can run.
+func (f failure) correctConfig(ctx context.Context) error {
+	config, err := workingConfig(f.assigned, f.monitor.collectReports(ctx, f.asset), f.stream != nil)
 	if err != nil {
 		return err
 	}
-	return f.assign(ctx, settings)
+	return f.assign(ctx, config)
 }
 
-// afterEdit returns the settings with which a stream can run. It reverts only an edit that no replica has
-// accepted: the earlier limits would delete messages there.
-func afterEdit(a seam.Assignment, reports []report, runs bool) (*server.StreamConfig, error) {
-	config, impossible := *a.Config, checkSeal(a.Config) != nil
-	if !impossible && sealsMarkers(&config) {
+// workingConfig returns a configuration with which a stream can run after a replica has rejected assignment a.
+//
+// It returns to the previous configuration only if no replica can have accepted the update, because
+// the previous limits could delete messages on a replica that has.
+func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*server.StreamConfig, error) {
+	config, invalidSeal := *a.Config, checkSeal(a.Config) != nil
+	if !invalidSeal && sealedWithMarkers(&config) {
 		config.SubjectDeleteMarkerTTL = 0
 		return &config, nil
 	}
-	if !impossible && !runs && server.IsNatsErr(a.Err, server.JSStorageResourcesExceededErr,
+	if !invalidSeal && !runsHere && server.IsNatsErr(a.Err, server.JSStorageResourcesExceededErr,
 		server.JSMemoryResourcesExceededErr, server.JSStreamSubjectOverlapErr) {
-		return &config, nil // a replica that starts is not checked for room, and the other stream has its edit by now
+		// Retry unchanged. A replica that starts is not checked against the storage limits, and a
+		// stream whose subjects overlapped has applied its own update by now.
+		return &config, nil
 	}
+	// Look for a previous configuration on which a majority of the replicas, all of them failed, agree.
 	for _, r := range reports {
-		same := len(slices.DeleteFunc(slices.Clone(reports), func(other report) bool {
-			return !other.Failed || !sameSettings(r.Config, other.Config)
+		agreeing := len(slices.DeleteFunc(slices.Clone(reports), func(other replicaReport) bool {
+			return !other.Failed || !sameConfig(r.Config, other.Config)
 		}))
 		switch {
-		case same <= len(a.Peers)/2:
-		case r.Config != nil && (impossible || runs && same == len(a.Peers)):
-			r.Config.Replicas, r.Config.Placement = config.Replicas, config.Placement // the group has them already
-			return r.Config, nil                                                      //nolint:nilerr // it is mended
-		case impossible: // it was in memory
+		case agreeing <= len(a.Peers)/2:
+		case r.Config != nil && (invalidSeal || runsHere && agreeing == len(a.Peers)):
+			// Keep the new replica count and placement, which the Raft group already has.
+			r.Config.Replicas, r.Config.Placement = config.Replicas, config.Placement
+			return r.Config, nil //nolint:nilerr // this configuration resolves a.Err
+		case invalidSeal: // the replicas were in memory and know no previous configuration
 			config.Sealed, config.Discard = false, server.DiscardOld
-			return &config, nil //nolint:nilerr // it is mended
+			return &config, nil //nolint:nilerr // this configuration resolves a.Err
 		}
 	}
 	return nil, fmt.Errorf("%d of %d replicas answer, and have no common settings to return to: %w", len(reports),

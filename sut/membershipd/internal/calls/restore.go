@@ -15,107 +15,125 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// marksDir, in the folder of an account, has a file for each stream that this node is receiving. Every release
-// of the server deletes it at its start, so no mark outlives a rollback.
-const marksDir = "__snapshots__/unfinished"
+// This file makes a stream restore atomic across a crash of the receiving node (workaround RestoreCommit).
+//
+// nats-server writes the backup directly into the stream's directory, so a crash would leave a stream
+// with part of the backup. To prevent that, a marker file is created before the first write and
+// removed once the stream is complete and flushed. At startup, DropUnfinished deletes every stream
+// that still has a marker. restore_confirm.go delays the response to the client until the other
+// replicas have the data too.
 
-// beginRestore marks a stream before the server writes the first part of a backup into it.
-func (g *Guard) beginRestore(name streamName) {
-	g.set.Count(workaround.RestoreCommit)
+// restoreMarkerDir is relative to an account's directory, and holds a marker file for each stream that
+// this node is restoring. Every nats-server release deletes __snapshots__ at startup, so no stale
+// marker survives a rollback to a release that does not know about markers.
+const restoreMarkerDir = "__snapshots__/unfinished"
+
+// markRestore creates the marker for a stream before the server writes the first part of a backup.
+func (g *Guard) markRestore(name streamName) {
+	g.workarounds.Count(workaround.RestoreCommit)
 	if g.hasFiles(name) {
-		return // they are not of this restore
+		return // the files predate this restore, and must not be deleted with it
 	}
-	mark := filepath.Join(g.srv.StoreDir(), name.Account, marksDir, name.Stream)
-	if err := durable.Create(mark, nil); err != nil && !errors.Is(err, fs.ErrExist) {
+	marker := filepath.Join(g.srv.StoreDir(), name.Account, restoreMarkerDir, name.Stream)
+	if err := durable.Create(marker, nil); err != nil && !errors.Is(err, fs.ErrExist) {
 		g.log.Warn("cannot mark a restore as unfinished", "account", name.Account, "stream", name.Stream, "error", err)
 	}
-	g.marks.Store(name, mark)
+	g.restoreMarkers.Store(name, marker)
 }
 
-// nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
-func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
+// raftNodeOf returns the local Raft node of a stream's assignment, or nil. The stream itself need not exist yet.
+func (g *Guard) raftNodeOf(name streamName) (node server.RaftNode) {
 	if js := g.assignments(); js != nil {
 		js.With(name.Account, name.Stream, func(a seam.Assignment) { node = a.Node() })
 	}
 	return node
 }
 
-// completeRestore secures a backup that so far only this node has.
+// completeRestore runs when this node has received the whole backup, just before the server responds
+// to the client.
 func (g *Guard) completeRestore(name streamName) {
-	g.endRestore(name)
-	s := g.watch(name)
+	g.unmarkRestore(name)
+	s := g.streamFor(name)
 	if s == nil || !s.opened.Load() {
 		return
 	}
-	node := g.nodeOf(name)
-	g.answerOnceDurable(name, s, node)
-	// Followers get the consumers one by one, and an interest stream keeps only what those so far need.
+	node := g.raftNodeOf(name)
+	g.respondOnceDurable(name, s, node)
+	// Followers get the consumers one at a time, and an interest stream keeps only the messages that
+	// its consumers so far need. So the consumers are assigned in order of their ack floors.
 	s.ledgers.SortByAckFloor()
 	if node == nil || s.blocks == nil {
 		return
 	}
-	// After a crash the server cuts the store back to its Raft snapshot, and the log lacks these messages.
+	// After a crash the server truncates the store to its last Raft snapshot and replays the log. The
+	// restored messages are not in the log, so a snapshot must cover them.
 	if err := node.InstallSnapshot(s.replica.State(), true); err != nil {
 		g.log.Warn("a crash would empty a restored stream until its followers have it", "account", name.Account,
 			"stream", name.Stream, "error", err)
 	}
 }
 
-// withhold takes the answer that ends a restore. The answers to a creation come from the system account.
-func (g *Guard) withhold(answer seam.Answer) bool {
+// withholdRestoreResponse takes over the response that ends a restore, and reports whether answer is
+// one. The response to a stream creation has the same type, but is sent from the system account, and
+// so does not match.
+func (g *Guard) withholdRestoreResponse(answer seam.Answer) bool {
 	var info struct{ Config struct{ Name string } }
-	_ = json.Unmarshal([]byte(answer.Body), &info) // without a name it is of no restore
-	send, restored := g.unanswered.LoadAndDelete(streamName{answer.Account.Name, info.Config.Name})
-	if restored {
+	_ = json.Unmarshal([]byte(answer.Body), &info) // after an error the name is empty, and matches no restore
+	send, isRestore := g.restoreResponders.LoadAndDelete(streamName{answer.Account.Name, info.Config.Name})
+	if isRestore {
 		go send.(func(seam.Answer))(answer)
 	}
-	return restored
+	return isRestore
 }
 
-// endStaleRetry ends the calling goroutine of the server, unless a restored consumer still waits here for its
-// assignment. The server asks for one again if there is none five seconds after the restore. That would bring back a
-// deleted consumer, even in a later stream of the same name.
-func (g *Guard) endStaleRetry(e seam.Event) {
+// abortStaleRetry keeps a deleted consumer from coming back (workaround RestoredConsumer). Five
+// seconds after a restore, the server proposes again each restored consumer that has no assignment.
+// That includes a consumer that a client has deleted since, even if the stream was replaced too. So
+// abortStaleRetry ends the server's goroutine, unless the consumer really is still waiting for its
+// assignment.
+func (g *Guard) abortStaleRetry(e seam.Event) {
 	name, consumer := nameOf(e), e.Consumer
-	_, nextRestore := g.marks.Load(name)
-	if s := g.watch(name); s == nil || nextRestore || !s.replica.Unassigned(consumer) {
+	_, nextRestore := g.restoreMarkers.Load(name)
+	if s := g.streamFor(name); s == nil || nextRestore || !s.replica.Unassigned(consumer) {
 		g.log.Info("a restored consumer has been deleted, and is not assigned again", "account", name.Account,
 			"stream", name.Stream, "consumer", consumer)
-		g.set.Count(workaround.RestoredConsumer)
+		g.workarounds.Count(workaround.RestoredConsumer)
 		e.Abort()
 	}
 }
 
-// endRestore removes the mark of a stream that is complete, or that a client has created in its place.
-func (g *Guard) endRestore(name streamName) {
-	mark, marked := g.marks.Load(name)
-	s := g.watch(name)
+// unmarkRestore flushes a stream and removes its restore marker. Call it when the restore is complete,
+// or when a client has created a stream of that name instead.
+func (g *Guard) unmarkRestore(name streamName) {
+	marker, marked := g.restoreMarkers.Load(name)
+	s := g.streamFor(name)
 	if !marked || s == nil || !s.opened.Load() {
 		return
 	}
 	if err := s.store.FlushAllPending(); err != nil {
-		return // the mark stays until the stream is on disk
+		return // keep the marker until the stream is on disk
 	}
-	if err := os.Remove(mark.(string)); !errors.Is(err, fs.ErrNotExist) {
-		g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(mark.(string)))))
+	if err := os.Remove(marker.(string)); !errors.Is(err, fs.ErrNotExist) {
+		g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(marker.(string)))))
 	}
-	g.marks.Delete(name)
+	g.restoreMarkers.Delete(name)
 }
 
-// DropUnfinished deletes what interrupted restores have written. Call it before anything reads the store.
+// DropUnfinished deletes the streams of an account whose restore was interrupted. Call it before
+// anything reads the store.
 func DropUnfinished(dataDir, account string, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, server.JetStreamStoreDir, account)
-	marks, _ := os.ReadDir(filepath.Join(dir, marksDir)) // it seldom exists
-	for _, mark := range marks {
-		log.Warn("a restore did not finish, and its messages are dropped", "account", account, "stream", mark.Name())
-		streams := filepath.Join(dir, "streams")
-		if err := errors.Join(os.RemoveAll(filepath.Join(streams, mark.Name())), durable.MkdirAll(streams),
-			durable.SyncDir(streams)); err != nil {
+	markers, _ := os.ReadDir(filepath.Join(dir, restoreMarkerDir)) // the directory usually does not exist
+	for _, marker := range markers {
+		log.Warn("a restore did not finish, and its messages are dropped", "account", account, "stream", marker.Name())
+		streamsDir := filepath.Join(dir, "streams")
+		if err := errors.Join(os.RemoveAll(filepath.Join(streamsDir, marker.Name())), durable.MkdirAll(streamsDir),
+			durable.SyncDir(streamsDir)); err != nil {
 			return err
 		}
 	}
-	if len(marks) == 0 {
+	if len(markers) == 0 {
 		return nil
 	}
-	return errors.Join(os.RemoveAll(filepath.Join(dir, filepath.Dir(marksDir))), durable.SyncDir(dir))
+	return errors.Join(os.RemoveAll(filepath.Join(dir, filepath.Dir(restoreMarkerDir))), durable.SyncDir(dir))
 }

@@ -15,19 +15,34 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-const (
-	// copySubject is in the system account. The id of a node follows. Earlier releases do not answer.
-	copySubject = "unibus.assignment.copy."
+// This file delays the success response to a restore until a crash can no longer undo the restore
+// (workaround RestoreCommit).
+//
+// nats-server responds as soon as the receiving node has the backup. Only afterwards does it tell the
+// followers about the messages and the meta group about the consumers, so a crash in between loses one
+// or the other. The response is therefore withheld until:
+//   - the stream's Raft group has committed the entry that announces the backup (awaitCommit),
+//   - the meta group has assigned every restored consumer (awaitConsumers), and
+//   - a majority of the replicas have caught up (awaitReplicas).
+//
+// If a step fails, the client gets an error instead.
 
-	// restorePoll is the pause between two looks at a restore for which a client waits.
+const (
+	// progressSubject is a prefix that, followed by a peer ID, asks a node for its replicaProgress.
+	// The subject is in the system account. Nodes that run earlier releases do not respond.
+	progressSubject = "unibus.assignment.copy."
+
+	// restorePoll is the polling interval while a client waits for the response.
 	restorePoll = 10 * time.Millisecond
-	// restoreStall is how long a restore may make no progress after its last chunk.
-	restoreStall = time.Minute
-	// copyGrace is how long a majority waits for the other replicas that answer.
-	copyGrace = 2 * time.Second
-	// copyPatience limits the wait for copies of a stream in files, because many clients give up after five seconds.
-	// Such a stream survives crashes without them, but needs the node that has received it.
-	copyPatience = 3 * time.Second
+	// restoreStallTimeout is how long a restore may make no progress after its last chunk.
+	restoreStallTimeout = time.Minute
+	// followerGrace is how long to wait for the remaining responsive followers once a majority has
+	// caught up. It is also how long a follower may be silent and still count as connected.
+	followerGrace = 2 * time.Second
+	// fileCatchUpTimeout limits the wait for the followers of a file-backed stream, because many
+	// clients time out after five seconds. Such a stream already survives a crash, but depends on the
+	// receiving node's disk until the followers have caught up.
+	fileCatchUpTimeout = 3 * time.Second
 )
 
 var (
@@ -35,47 +50,48 @@ var (
 	errStopped = errors.New("the node that received the backup no longer runs the stream")
 )
 
-// restored is a stream whose backup this node has received. The server reports success at once, and only then tells
-// the followers of the messages and the meta group of the consumers. A crash in between loses either.
-type restored struct {
+// receivedRestore is a restore whose backup this node has received, and whose client still waits for the response.
+type receivedRestore struct {
 	*Guard
 
 	name        streamName
 	stream      *stream
-	last        uint64          // sequence of the backup
-	node        server.RaftNode // nil for a single replica
-	term, index uint64          // of node, before it has told the followers
+	lastSeq     uint64          // the last sequence in the backup
+	node        server.RaftNode // nil for a stream with one replica
+	term, index uint64          // node's term and last index before it announced the backup
 }
 
-// answerOnceDurable withholds the server's next answer, that a restore has succeeded, until no crash can undo it.
-func (g *Guard) answerOnceDurable(name streamName, s *stream, node server.RaftNode) {
-	r := restored{Guard: g, name: name, stream: s, last: s.state().LastSeq, node: node}
-	repeating, stop := context.WithTimeout(context.Background(), restoreStall)
+// respondOnceDurable withholds the server's upcoming success response to a restore, and sends it, or
+// an error, after the steps described above.
+func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftNode) {
+	r := receivedRestore{Guard: g, name: name, stream: s, lastSeq: s.state().LastSeq, node: node}
+	catchUpCtx, stop := context.WithTimeout(context.Background(), restoreStallTimeout)
 	var err error
 	if node == nil {
 		err = s.saveConsumers()
 	} else {
 		r.term = node.Term()
 		r.index, _, _ = node.Progress()
-		r.repeatCatchUps(repeating)
+		r.watchCatchUps(catchUpCtx)
 	}
-	g.unanswered.Store(name, func(answer seam.Answer) {
+	g.restoreResponders.Store(name, func(answer seam.Answer) {
 		defer stop()
-		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitCopies} {
+		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitReplicas} {
 			if err == nil {
 				err = step()
 			}
 		}
 		if err != nil {
-			answer.Body = string(encode(server.ApiResponse{Type: server.JSApiStreamCreateResponseType,
+			answer.Body = string(mustMarshal(server.ApiResponse{Type: server.JSApiStreamCreateResponseType,
 				Error: server.NewJSStreamRestoreError(fmt.Errorf("%w; delete the stream, and restore again", err))}))
 		}
-		_ = answer.Send(g.srv) // it fails only if the server stops
+		_ = answer.Send(g.srv) // fails only if the server is shutting down
 	})
-	seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold)
+	seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
 }
 
-// saveConsumers writes their states now. The server does that later, and for a single replica no assignment has them.
+// saveConsumers writes the state of every consumer to its store now. The server would do so only
+// later, and with one replica no assignment carries the state.
 func (s *stream) saveConsumers() (errs error) {
 	s.ledgers.All(func(c seam.Ledger) {
 		if state, err := c.Store().State(); err == nil { // else the consumer has stopped
@@ -85,12 +101,12 @@ func (s *stream) saveConsumers() (errs error) {
 	return errs
 }
 
-// awaitCommit waits for the entry that tells the followers of the backup. Until then they can elect a leader of an
-// empty stream.
-func (r restored) awaitCommit() error {
+// awaitCommit waits until the entry that announces the backup to the followers is committed. Until
+// then, the followers could elect a leader whose stream is empty.
+func (r receivedRestore) awaitCommit() error {
 	for r.node != nil && await.Sleep(context.Background(), restorePoll) {
 		_, commit, _ := r.node.Progress()
-		if r.node.State() != server.Leader || r.node.Term() != r.term { // a server that stops does not lead
+		if r.node.State() != server.Leader || r.node.Term() != r.term { // also true during shutdown
 			return errDeposed
 		}
 		if commit > r.index {
@@ -100,47 +116,50 @@ func (r restored) awaitCommit() error {
 	return nil
 }
 
-// awaitConsumers waits until the meta group has committed all consumers. A start deletes those that it has not.
-func (r restored) awaitConsumers() error {
-	var left []string
+// awaitConsumers waits until the meta group has assigned all restored consumers. A restart would
+// delete any consumer that has no assignment.
+func (r receivedRestore) awaitConsumers() error {
+	var unassigned []string
 	r.stream.ledgers.All(func(c seam.Ledger) {
 		if !c.Config().Direct {
-			left = append(left, c.Name())
+			unassigned = append(unassigned, c.Name())
 		}
 	})
-	return r.whileProgressing(func() (uint64, error) {
-		left = slices.DeleteFunc(left, func(name string) bool { return !r.stream.replica.Unassigned(name) })
-		if len(left) > 0 {
-			return uint64(len(left)), fmt.Errorf("the meta leader does not assign the consumer %q", left[0])
+	return r.retryWhileProgressing(func() (uint64, error) {
+		unassigned = slices.DeleteFunc(unassigned, func(name string) bool { return !r.stream.replica.Unassigned(name) })
+		if len(unassigned) > 0 {
+			return uint64(len(unassigned)), fmt.Errorf("the meta leader does not assign the consumer %q", unassigned[0])
 		}
 		return 0, nil
 	})
 }
 
-// copyState is how far a node is with its replica.
-type copyState struct {
-	Assignments uint64 // index in the log of the meta group
+// replicaProgress says how far a node has caught up with a restored stream. It is sent between nodes as JSON.
+type replicaProgress struct {
+	Assignments uint64 // the last meta log index that the node has applied
 	LastSeq     uint64
-	Copying     bool
+	Copying     bool // the replica does not exist yet, or is still fetching messages
 }
 
-func (m *mender) copyState(name streamName) copyState {
-	c := copyState{Assignments: m.js.Meta().Processed, Copying: true}
-	if s := m.watch(name); s != nil && s.opened.Load() {
+func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
+	c := replicaProgress{Assignments: m.js.Meta().Processed, Copying: true}
+	if s := m.streamFor(name); s != nil && s.opened.Load() {
 		c.LastSeq = s.state().LastSeq
 		c.Copying = m.js.Replica(seam.Asset{Account: name.Account, Stream: name.Stream}).Copying
 	}
 	return c
 }
 
-// awaitCopies waits until a majority has the messages and the consumers, so that the stream outlives this node. It
-// also waits a little for the rest: a node that learns of a consumer by a snapshot of the meta group lacks its state.
-func (r restored) awaitCopies() error {
+// awaitReplicas waits until a majority of the replicas have the messages and the consumers, so that
+// the stream survives the loss of this node. It then waits briefly for the other replicas, because a
+// node that learns of a consumer from a meta snapshot does not get the consumer's state. For a
+// file-backed stream, it stops waiting and reports success after fileCatchUpTimeout.
+func (r receivedRestore) awaitReplicas() error {
 	js := r.assignments()
 	if r.node == nil || js == nil {
 		return nil
 	}
-	goal := copyState{Assignments: js.Meta().Commit, LastSeq: r.last}
+	goal := replicaProgress{Assignments: js.Meta().Commit, LastSeq: r.lastSeq}
 	var followers []*follower
 	for _, p := range r.node.Peers() {
 		if p.ID != r.node.ID() {
@@ -148,79 +167,85 @@ func (r restored) awaitCopies() error {
 		}
 	}
 	began, lastMinority := time.Now(), time.Now()
-	return r.whileProgressing(func() (progress uint64, _ error) {
-		var asking sync.WaitGroup
+	return r.retryWhileProgressing(func() (progress uint64, _ error) {
+		var requests sync.WaitGroup
 		for _, f := range followers {
-			asking.Go(func() { r.askFollower(f, goal) })
+			requests.Go(func() { r.pollFollower(f, goal) })
 		}
-		asking.Wait()
-		have, all, coming := 1, 1+len(followers), false
+		requests.Wait()
+		caughtUp, replicas, expectMore := 1, 1+len(followers), false
 		for _, f := range followers {
 			progress += f.progress
 			if f.complete {
-				have++
+				caughtUp++
 			}
-			coming = coming || !f.complete && f.deafSince.IsZero()
+			expectMore = expectMore || !f.complete && f.noRespondersSince.IsZero()
 		}
-		if have <= all/2 {
+		if caughtUp <= replicas/2 {
 			lastMinority = time.Now()
-		} else if !coming || time.Since(lastMinority) > copyGrace {
+		} else if !expectMore || time.Since(lastMinority) > followerGrace {
 			return 0, nil
 		}
-		if r.stream.blocks != nil && time.Since(began) > copyPatience {
+		if r.stream.blocks != nil && time.Since(began) > fileCatchUpTimeout {
 			r.log.Warn("a restored stream needs this node until other replicas have copied it", "account", r.name.Account,
 				"stream", r.name.Stream)
 			return 0, nil
 		}
-		return progress, fmt.Errorf("only %d of %d replicas have copied the backup", have, all)
+		return progress, fmt.Errorf("only %d of %d replicas have copied the backup", caughtUp, replicas)
 	})
 }
 
-// follower is another replica of a restored stream.
+// follower tracks the catch-up of another replica of a restored stream.
 type follower struct {
-	id        string
-	complete  bool
-	progress  uint64
-	deafSince time.Time // zero while it subscribes to copySubject
+	id                string
+	complete          bool
+	progress          uint64    // grows as the follower catches up; used only to detect a stall
+	noRespondersSince time.Time // zero while the follower subscribes to progressSubject
 }
 
-func (r restored) askFollower(f *follower, goal copyState) {
-	sys := r.system.Load()
+// pollFollower asks a follower for its progress towards goal, and updates f.
+func (r receivedRestore) pollFollower(f *follower, goal replicaProgress) {
+	sys := r.sysConn.Load()
 	if f.complete || sys == nil {
 		return
 	}
-	switch has, err := ask[copyState](context.Background(), sys, copySubject+f.id, r.name); {
+	switch got, err := ask[replicaProgress](context.Background(), sys, progressSubject+f.id, r.name); {
 	case err == nil:
-		f.complete = !has.Copying && has.LastSeq >= goal.LastSeq && has.Assignments >= goal.Assignments
-		f.progress, f.deafSince = min(has.LastSeq, goal.LastSeq)+min(has.Assignments, goal.Assignments), time.Time{}
-	case !errors.Is(err, nats.ErrNoResponders):
-	case f.deafSince.IsZero() || !r.follows(f.id):
-		f.deafSince = time.Now()
-	default: // it runs an earlier release, and the commit is all that can be known
-		f.complete = time.Since(f.deafSince) > copyGrace
+		f.complete = !got.Copying && got.LastSeq >= goal.LastSeq && got.Assignments >= goal.Assignments
+		f.progress, f.noRespondersSince = min(got.LastSeq, goal.LastSeq)+min(got.Assignments, goal.Assignments),
+			time.Time{}
+	case !errors.Is(err, nats.ErrNoResponders): // ask again at the next poll
+	case f.noRespondersSince.IsZero() || !r.recentlySeen(f.id):
+		f.noRespondersSince = time.Now()
+	default:
+		// The follower takes part in Raft but has no subscription, so it runs an earlier release. The
+		// commit is all that can be known about it.
+		f.complete = time.Since(f.noRespondersSince) > followerGrace
 	}
 }
 
-// follows reports whether a member of the stream's Raft group has answered lately.
-func (r restored) follows(id string) bool {
+// recentlySeen reports whether a peer of the stream's Raft group has responded within followerGrace.
+func (r receivedRestore) recentlySeen(id string) bool {
 	return slices.ContainsFunc(r.node.Peers(), func(p *server.Peer) bool {
-		return p.ID == id && time.Since(p.Last) < copyGrace
+		return p.ID == id && time.Since(p.Last) < followerGrace
 	})
 }
 
-// whileProgressing calls look until it succeeds. It returns its error once progress stays the same for restoreStall.
-func (r restored) whileProgressing(look func() (progress uint64, err error)) error {
-	var before uint64
-	for moved := time.Now(); ; await.Sleep(context.Background(), restorePoll) {
-		progress, err := look()
-		// Check this second: a stream that stops has no consumer left to wait for.
-		if now := r.watch(r.name); now != r.stream || !r.srv.Running() {
+// retryWhileProgressing calls try until it returns nil. If the progress that try reports stays the
+// same for restoreStallTimeout, it returns try's error. It returns errStopped if the stream stops.
+func (r receivedRestore) retryWhileProgressing(try func() (progress uint64, err error)) error {
+	var lastProgress uint64
+	for progressedAt := time.Now(); ; await.Sleep(context.Background(), restorePoll) {
+		progress, err := try()
+		// This check must follow try: a stopped stream has no consumers left to wait for, which looks
+		// like success.
+		if current := r.streamFor(r.name); current != r.stream || !r.srv.Running() {
 			return errStopped
 		}
-		if progress != before {
-			before, moved = progress, time.Now()
+		if progress != lastProgress {
+			lastProgress, progressedAt = progress, time.Now()
 		}
-		if err == nil || time.Since(moved) > restoreStall {
+		if err == nil || time.Since(progressedAt) > restoreStallTimeout {
 			return err
 		}
 	}

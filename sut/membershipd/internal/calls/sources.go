@@ -10,45 +10,52 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file makes a stream resume each of its sources at the right message, so that it neither copies
+// messages twice (workaround SourceTwice) nor skips any (workaround SourceSkip).
+
 const (
-	sourcesPoll = 5 * time.Millisecond
-	sourcesWait = 600 * time.Millisecond // the server's own delay, at most
+	sourceTimerPoll = 5 * time.Millisecond
+	maxSourceDelay  = 600 * time.Millisecond // the longest delay that the server uses
 )
 
-// startSources ends the delay after which a new leader reads from its store how far it has copied each source.
+// startSources makes a new leader set up its sources at once, instead of after the server's usual delay.
 //
-// An edit, or the health check of this node's earlier term, can start a source during that delay. The server would
-// then set it back behind the messages that are proposed but not stored, and copy them again. Such a start itself
-// takes 100 ms at least.
+// When the delay ends, the server reads from the store how far it has copied each source. But a
+// configuration update, or a health check left over from this node's earlier term, can start a source
+// during the delay. The server would then rewind that source to before the messages that are proposed
+// but not yet stored, and copy them again. Such an early start takes at least 100 ms, so ending the
+// delay at once gets ahead of it.
 func (s *stream) startSources() {
 	if len(s.replica.Config().Sources) == 0 {
 		return
 	}
 	delay := s.replica.SourceDelay()
-	go func() { // the server sets its timer after this call
-		ctx, cancel := context.WithTimeout(context.Background(), sourcesWait)
+	go func() { // the server starts its timer only after this hook returns
+		ctx, cancel := context.WithTimeout(context.Background(), maxSourceDelay)
 		defer cancel()
-		s.set.CountIf(await.Until(ctx, sourcesPoll, delay.End), workaround.SourceTwice)
+		s.workarounds.CountIf(await.Until(ctx, sourceTimerPoll, delay.End), workaround.SourceTwice)
 	}()
 }
 
-// resumeSources corrects each request with which the stream starts to copy a source.
+// resumeSources applies resumeSource to every consumer that the stream requests from one of its sources.
 func (s *stream) resumeSources() {
-	if !s.set.On(workaround.SourceSkip) {
+	if !s.workarounds.On(workaround.SourceSkip) {
 		return
 	}
 	s.replica.AmendSourceRequests(func(c *server.ConsumerConfig, from *server.StreamSource, copied uint64) bool {
 		changed := resumeSource(c, from, copied)
-		s.set.CountIf(changed, workaround.SourceSkip)
+		s.workarounds.CountIf(changed, workaround.SourceSkip)
 		return changed
 	})
 }
 
-// resumeSource makes the consumer of a source begin right behind what the stream has copied, or else where the
-// source's settings say. It reports whether it has changed the consumer.
+// resumeSource corrects the start position of a source's consumer, and reports whether it rewrote it.
+// The consumer starts right after copied, the last origin sequence that the stream has, or, if copied
+// is 0, where the source's configuration says.
 //
-// If a stream has nothing of a source yet, the server begins at the time of its last message, which may be of another
-// source. A retry can also outlast its term, and then begins behind messages that were proposed but never committed.
+// The server can start too late in two ways. If the stream has nothing from this source yet, the
+// server starts at the time of the stream's last message, which may come from another source. And a
+// retry left over from an earlier term starts after messages that were proposed but never committed.
 func resumeSource(c *server.ConsumerConfig, source *server.StreamSource, copied uint64) bool {
 	if c.OptStartTime == nil && c.OptStartSeq <= copied+1 {
 		return false

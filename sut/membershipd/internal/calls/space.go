@@ -13,124 +13,136 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 )
 
-// Bytes on a disk.
+// This file rejects publishes, streams, restores and consumers that would use up the disk space that a
+// node keeps in reserve. Package space keeps the budget; this file estimates what each request will
+// write.
+
+// Sizes in bytes.
 const (
-	recordOverhead = 128      // of a message in a block or a Raft log
-	replicaSize    = 64 << 10 // of the folders and small files of a new stream or consumer
-	maxRemoval     = 1 << 10  // of a message that removes a key or an object
+	recordOverhead = 128      // added to each message in a block file or a Raft log
+	replicaSize    = 64 << 10 // the directories and small files of a new stream or consumer
+	maxRemovalSize = 1 << 10  // the largest message that counts as deleting a key or an object
 )
 
-// spending is the budget of one account's file storage.
-type spending struct {
+// accountBudget is the disk budget together with the account to which it applies.
+type accountBudget struct {
 	*space.Budget
 
 	account string
 }
 
-// Spend holds an account to a budget. Call it after Start.
+// Spend starts enforcing a disk budget for an account's file storage. Call it after Start.
 func (g *Guard) Spend(account string, budget *space.Budget) error {
-	g.spending.Store(&spending{budget, account})
+	g.budget.Store(&accountBudget{budget, account})
 	js := g.assigner.Load()
 	if js == nil {
-		return nil // the server stops
+		return nil // the server is shutting down
 	}
 	a := &admission{Guard: g, js: js}
-	before := func(subject string, take func(c *seam.Call, stream string) error) error {
+	intercept := func(subject string, charge func(c *seam.Call, stream string) error) error {
 		return seam.Intercept(g.srv, subject, func(c *seam.Call) {
-			budget.CheckFiles() // a burst of new replicas can use up the descriptors between two reports
+			budget.CheckFiles() // a burst of new replicas can exhaust file descriptors between two reports
 			if c.Account.Name == account && g.srv.JetStreamIsLeader() {
 				stream, _, _ := strings.Cut(c.Subject[strings.Index(subject, "*"):], ".")
-				if err := take(c, stream); err != nil {
-					c.Refuse(noSpace(err))
+				if err := charge(c, stream); err != nil {
+					c.Refuse(noSpaceError(err))
 					return
 				}
 			}
 			c.Proceed()
 		})
 	}
-	return errors.Join(before(server.JSApiStreamCreate, a.takeStream), before(server.JSApiStreamRestore, a.takeRestore),
-		before(server.JSApiConsumerCreate, a.takeConsumer), before(server.JSApiConsumerCreateEx, a.takeConsumer),
-		before(server.JSApiDurableCreate, a.takeConsumer))
+	return errors.Join(intercept(server.JSApiStreamCreate, a.chargeStream),
+		intercept(server.JSApiStreamRestore, a.chargeRestore),
+		intercept(server.JSApiConsumerCreate, a.chargeConsumer),
+		intercept(server.JSApiConsumerCreateEx, a.chargeConsumer),
+		intercept(server.JSApiDurableCreate, a.chargeConsumer))
 }
 
-func noSpace(why error) *server.ApiError {
+func noSpaceError(cause error) *server.ApiError {
 	e := *server.NewJSStorageResourcesExceededError()
-	e.Description += ": " + why.Error()
+	e.Description += ": " + cause.Error()
 	return &e
 }
 
-// takeMessages refuses the publishes that the budget has no room for. A lower limit of the account would also fail
-// edits and the start of replicas.
-func (g *Guard) takeMessages(account string, s *stream) {
+// chargePublishes charges each publish to a file-backed stream to the budget, and rejects the publish
+// if there is no room. Lowering the account's storage limit is no alternative, because that would also
+// make configuration updates and the start of replicas fail.
+func (g *Guard) chargePublishes(account string, s *stream) {
 	if store := s.replica.Store(); store == nil || store.Type() != server.FileStorage {
 		return
 	}
 	var log space.Log
 	s.replica.OnArrivals(func(m seam.Arrival) {
-		budget := g.spending.Load()
+		budget := g.budget.Load()
 		if budget == nil || budget.account != account {
 			return
 		}
 		purpose := space.Add
-		if m.Size <= maxRemoval && removes(m.Header) {
+		if m.Size <= maxRemovalSize && isRemoval(m.Header) {
+			// Deletes may use part of the reserve, so that clients can still free space.
 			purpose = space.Maintain
 		}
-		var on space.Nodes
+		var nodes space.Nodes
 		if known := s.nodes.Load(); known != nil {
-			on = *known
+			nodes = *known
 		}
-		if err := budget.TakeMessage(purpose, m.Size+recordOverhead, on, &log); err != nil {
-			m.Refuse(noSpace(err))
+		if err := budget.TakeMessage(purpose, m.Size+recordOverhead, nodes, &log); err != nil {
+			m.Refuse(noSpaceError(err))
 		}
 	})
 }
 
-// removes reports whether a message has a header with which clients delete keys and objects.
-func removes(header []byte) bool {
+// isRemoval reports whether a message has one of the headers with which clients delete keys and objects.
+func isRemoval(header []byte) bool {
 	return seam.Header(header, server.JSMsgRollup) != "" || seam.Header(header, "KV-Operation") != ""
 }
 
-// takeStream also counts the streams on this node that the new one will copy in full.
-func (a *admission) takeStream(c *seam.Call, name string) error {
+// chargeStream charges the creation of a file-backed stream to the budget. The estimate includes the
+// size of each local stream that the new stream will mirror or source in full.
+func (a *admission) chargeStream(c *seam.Call, name string) error {
 	var config server.StreamConfig
 	var exists bool
 	a.js.With(c.Account.Name, name, func(seam.Assignment) { exists = true })
 	if exists || json.Unmarshal(c.Body, &config) != nil || config.Storage == server.MemoryStorage {
-		return nil //nolint:nilerr // the server answers it
+		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
 	var copied uint64
-	for _, from := range append(config.Sources, config.Mirror) {
-		if from == nil || !reflect.DeepEqual(*from, server.StreamSource{Name: from.Name}) {
+	for _, source := range append(config.Sources, config.Mirror) {
+		if source == nil || !reflect.DeepEqual(*source, server.StreamSource{Name: source.Name}) {
 			continue
 		}
-		if s := a.watch(streamName{c.Account.Name, from.Name}); s != nil && s.opened.Load() {
+		if s := a.streamFor(streamName{c.Account.Name, source.Name}); s != nil && s.opened.Load() {
 			copied += s.state().Bytes
 		}
 	}
 	if config.MaxMsgs > 0 || config.MaxMsgsPer > 0 || config.MaxAge > 0 || config.Retention != server.LimitsPolicy {
-		copied = 0 // it may keep only a few of them
+		copied = 0 // the new stream may keep only a few of the messages
 	}
-	return a.spending.Load().TakeReplica(space.Add, sizeWith(&config, copied), nil)
+	return a.budget.Load().TakeReplica(space.Add, minStreamSize(&config, copied), nil)
 }
 
-func (a *admission) takeRestore(c *seam.Call, _ string) error {
+// chargeRestore charges the restore of a file-backed stream to the budget.
+func (a *admission) chargeRestore(c *seam.Call, _ string) error {
 	var request server.JSApiStreamRestoreRequest
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.Storage == server.MemoryStorage {
-		return nil //nolint:nilerr // the server answers it
+		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
-	return a.spending.Load().TakeReplica(space.Add, sizeWith(&request.Config, request.State.Bytes), nil)
+	return a.budget.Load().TakeReplica(space.Add, minStreamSize(&request.Config, request.State.Bytes), nil)
 }
 
-// sizeWith returns the least size of a new stream that gets so many bytes of messages.
-func sizeWith(config *server.StreamConfig, messages uint64) int64 {
+// minStreamSize returns a lower bound for the disk usage of a new stream that receives messageBytes of messages.
+func minStreamSize(config *server.StreamConfig, messageBytes uint64) int64 {
 	if config.Compression != server.NoCompression {
 		return replicaSize
 	}
-	const anyDisk = 1 << 56 // a request can claim any size
-	return replicaSize + min(int64(min(messages, anyDisk)), cmp.Or(max(config.MaxBytes, 0), anyDisk))
+	const maxSize = 1 << 56 // larger than any disk; prevents overflow, since a request can claim any size
+	return replicaSize + min(int64(min(messageBytes, maxSize)), cmp.Or(max(config.MaxBytes, 0), maxSize))
 }
 
-func (a *admission) takeConsumer(c *seam.Call, stream string) error {
+// chargeConsumer charges the creation of a file-backed consumer to the budget. It never rejects the
+// update of an existing consumer.
+func (a *admission) chargeConsumer(c *seam.Call, stream string) error {
 	var request server.CreateConsumerRequest
 	var onDisk bool
 	var peers []string
@@ -138,9 +150,9 @@ func (a *admission) takeConsumer(c *seam.Call, stream string) error {
 		onDisk, peers = s.Config.Storage == server.FileStorage, s.Peers
 	})
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {
-		return nil //nolint:nilerr // the server answers it
+		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
-	err := a.spending.Load().TakeReplica(space.Maintain, replicaSize, nodesOf(a.js, peers))
+	err := a.budget.Load().TakeReplica(space.Maintain, replicaSize, nodesOf(a.js, peers))
 	if err == nil {
 		return nil
 	}

@@ -11,101 +11,117 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// standIns keep the messages of an interest stream for consumers whose interest the server overlooks.
+// This file keeps an interest stream from dropping messages that a consumer still needs (workaround
+// InterestMoved).
 //
-// A replica keeps only what its own consumers need. But while a stream moves or scales, its consumers reach a new
-// node after it, and leave an old node before it. And a paced consumer takes the message that it holds back for done.
-// A consumer may also fail to start on one node.
+// A replica of an interest stream keeps only the messages that the consumers on its own node need.
+// That loses messages in three cases:
+//   - While a stream moves or scales, its consumers reach a new node later than the stream does,
+//     and leave an old node earlier.
+//   - A consumer fails to start on one node.
+//   - A paced consumer (see paced.go) treats the message that it is delaying as done.
+//
+// In these cases the replica gets a stand-in: a hidden local consumer with the same filters. It
+// delivers nothing, so the replica keeps every message that matches.
+
+// standIns holds the stand-ins of one stream replica.
 type standIns struct {
-	mu sync.Mutex
-	of map[string]standIn // by consumer
+	mu         sync.Mutex
+	byConsumer map[string]standIn // keyed by the real consumer's name
 }
 
 type standIn struct {
 	seam.StandIn
 
 	filters []string
-	away    bool // the consumer is assigned to other nodes only
+	remote  bool // the real consumer is assigned only to other nodes
 }
 
-// overlooked reports whether a consumer needs a stand-in on this node.
-func (g *Guard) overlooked(a seam.Asset) bool {
-	return !slices.Contains(a.Peers, g.srv.NodeName()) || paces(a.Consumer) || a.Err != nil
+// needsStandIn reports whether a consumer needs a stand-in on this node.
+func (g *Guard) needsStandIn(a seam.Asset) bool {
+	return !slices.Contains(a.Peers, g.srv.NodeName()) || isPaced(a.Consumer) || a.Err != nil
 }
 
-// standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all that are
-// overlooked.
-func (g *Guard) standIn(name streamName, consumers ...string) {
+// syncStandIns calls syncStandIn for the named consumers of an interest stream. Without names, it does
+// so for all consumers that need a stand-in.
+func (g *Guard) syncStandIns(name streamName, consumers ...string) {
 	js := g.assignments()
-	replica, here := seam.MachineOf(g.srv, name.Account, name.Stream)
-	if !g.set.On(workaround.InterestMoved) || js == nil || !here || replica.Config().Retention != server.InterestPolicy {
+	replica, exists := seam.MachineOf(g.srv, name.Account, name.Stream)
+	if !g.workarounds.On(workaround.InterestMoved) || js == nil || !exists ||
+		replica.Config().Retention != server.InterestPolicy {
 		return
 	}
-	s := g.watch(name)
+	s := g.streamFor(name)
 	if s == nil {
 		return
 	}
 	if len(consumers) == 0 {
 		consumers = slices.DeleteFunc(js.ConsumerNames(name.Account, name.Stream), func(consumer string) bool {
 			a, assigned := js.Consumer(name.Account, name.Stream, consumer)
-			return !assigned || !g.overlooked(a)
+			return !assigned || !g.needsStandIn(a)
 		})
 	}
 	for _, consumer := range consumers {
-		g.followConsumer(js, name, s, consumer)
+		g.syncStandIn(js, name, s, consumer)
 	}
 }
 
-// tendStandIns makes up for missed cues, and follows the deliveries of paced consumers.
-func (g *Guard) tendStandIns(js *seam.Assigner, name streamName, s *stream) {
+// tickStandIns rechecks a stream's stand-ins, in case a callback for an assignment was missed, and
+// advances the stand-ins of paced consumers.
+func (g *Guard) tickStandIns(js *seam.Assigner, name streamName, s *stream) {
 	s.standIns.mu.Lock()
-	consumers := slices.Sorted(maps.Keys(s.standIns.of))
+	consumers := slices.Sorted(maps.Keys(s.standIns.byConsumer))
 	s.standIns.mu.Unlock()
 	for _, consumer := range consumers {
-		g.followConsumer(js, name, s, consumer)
+		g.syncStandIn(js, name, s, consumer)
 		s.releaseDelivered(consumer)
 	}
 }
 
+// releaseDelivered lets the stand-in of a local consumer give up the messages that the consumer has delivered.
 func (s *stream) releaseDelivered(consumer string) {
 	s.standIns.mu.Lock()
-	keeper, has := s.standIns.of[consumer]
-	s.standIns.mu.Unlock() // a removal waits for an edit, and that for its cues
-	if !has || keeper.away || !s.opened.Load() {
+	proxy, has := s.standIns.byConsumer[consumer]
+	// Unlock before removing messages, to avoid a deadlock: a removal waits for a configuration update
+	// in progress, and the update waits for its callbacks, which take this lock.
+	s.standIns.mu.Unlock()
+	if !has || proxy.remote || !s.opened.Load() {
 		return
 	}
 	var ledger *seam.Ledger
 	var delivered uint64
 	s.ledgers.Named(consumer, func(c seam.Ledger) {
-		c.LowerFloor() // from now on that must keep the pending messages
+		c.LowerFloor() // from now on, only the ack floor protects the pending messages
 		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
 			ledger, delivered = &c, stored.Delivered.Stream
 		}
 	})
 	if ledger != nil {
-		keeper.Release(*ledger, delivered, new(s.state()))
+		proxy.Release(*ledger, delivered, new(s.state()))
 	}
 }
 
-func (g *Guard) followConsumer(js *seam.Assigner, name streamName, s *stream, consumer string) {
+// syncStandIn creates, replaces or deletes the stand-in for one consumer, to match the consumer's assignment.
+func (g *Guard) syncStandIn(js *seam.Assigner, name streamName, s *stream, consumer string) {
 	s.standIns.mu.Lock()
 	defer s.standIns.mu.Unlock()
 	a, assigned := js.Consumer(name.Account, name.Stream, consumer)
-	old, had := s.standIns.of[consumer]
-	away := !slices.Contains(a.Peers, g.srv.NodeName())
+	old, had := s.standIns.byConsumer[consumer]
+	remote := !slices.Contains(a.Peers, g.srv.NodeName())
 	switch {
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
-		delete(s.standIns.of, consumer)
-	case !away && !paces(a.Consumer) && js.Replica(a).Exists:
-		delete(s.standIns.of, consumer)
-	case had && old.away == away && slices.Equal(old.filters, seam.FiltersOf(a.Consumer)):
+		delete(s.standIns.byConsumer, consumer)
+	case !remote && !isPaced(a.Consumer) && js.Replica(a).Exists:
+		delete(s.standIns.byConsumer, consumer)
+	case had && old.remote == remote && slices.Equal(old.filters, seam.FiltersOf(a.Consumer)):
 		return
 	default:
 		added := s.replica.AddStandIn(seam.FiltersOf(a.Consumer))
-		g.set.Count(workaround.InterestMoved)
-		s.standIns.of[consumer] = standIn{added, seam.FiltersOf(a.Consumer), away}
+		g.workarounds.Count(workaround.InterestMoved)
+		s.standIns.byConsumer[consumer] = standIn{added, seam.FiltersOf(a.Consumer), remote}
 	}
+	// Delete the old stand-in last. Deleting it removes the messages that no other local consumer needs.
 	if had {
-		_ = old.Delete() // it has no store that could fail
+		_ = old.Delete() // a stand-in has no store that could fail
 	}
 }

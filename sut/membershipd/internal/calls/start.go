@@ -10,53 +10,63 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// skipsFirst reports a consumer that the server would begin at the first match of a filter that has none before the
-// start time.
-func skipsFirst(c server.ConsumerConfig) bool {
+// This file makes a consumer with a start time and several filters start at the right message
+// (workaround ConsumerStart).
+//
+// If one filter has no match before the start time, nats-server starts at that filter's first match,
+// and skips the earlier matches of the other filters. The start is corrected in one of three places,
+// depending on the kind of consumer: at its election, at its assignment, or in its create request.
+
+// maySkipAtStart reports whether a consumer has a start time and several filters.
+func maySkipAtStart(c server.ConsumerConfig) bool {
 	return c.DeliverPolicy == server.DeliverByStartTime && c.OptStartTime != nil && len(c.FilterSubjects) > 1
 }
 
-// selectStart takes the election of a consumer.
+// selectStart corrects the start of a new consumer at its election.
 func (g *Guard) selectStart(e seam.Event) {
-	if s := g.watch(nameOf(e)); s != nil && s.opened.Load() {
-		g.set.CountIf(s.replica.SelectStart(e.Consumer), workaround.ConsumerStart)
+	if s := g.streamFor(nameOf(e)); s != nil && s.opened.Load() {
+		g.workarounds.CountIf(s.replica.SelectStart(e.Consumer), workaround.ConsumerStart)
 	}
 }
 
-// chooseStart serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
-// [seam.Machine.SelectStart].
-func (s *stream) chooseStart(c seam.NewConsumer, begin func(first uint64)) {
+// setEphemeralStart corrects the start of an ephemeral consumer with one replica, by passing its first
+// sequence to setStart. The server logs no election for such a consumer, so selectStart never runs for
+// it.
+func (s *stream) setEphemeralStart(c seam.NewConsumer, setStart func(first uint64)) {
 	var exists bool
 	s.ledgers.Named(c.Name, func(seam.Ledger) { exists = true })
-	if first := s.firstAt(*c.Config.OptStartTime); first > 0 && !exists {
-		s.set.Count(workaround.ConsumerStart)
-		begin(first)
+	if first := s.seqAtTime(*c.Config.OptStartTime); first > 0 && !exists {
+		s.workarounds.Count(workaround.ConsumerStart)
+		setStart(first)
 	}
 }
 
-// prepareStart gets the request for a consumer. That of a mirror or source has no assignment, and no client reads its
-// settings. So it gets a start sequence in place of a time that would make it skip messages.
-func (s *stream) prepareStart(c *seam.Call) {
+// prepareCreateRequest handles a request to create a consumer with a start time. It first fixes the
+// block timestamps, which the server is about to search. If the consumer belongs to a mirror or a
+// source, it has no assignment and no client reads its configuration, so the start time in the request
+// is replaced by a start sequence.
+func (s *stream) prepareCreateRequest(c *seam.Call) {
 	var request server.CreateConsumerRequest
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.OptStartTime == nil {
 		return
 	}
-	s.orderTimes()
+	s.fixBlockTimes()
 	config := &request.Config
-	if !config.Direct || !config.Sourcing || !skipsFirst(*config) || !s.opened.Load() ||
-		s.replica.Config().Retention != server.LimitsPolicy { // other streams make it durable
+	if !config.Direct || !config.Sourcing || !maySkipAtStart(*config) || !s.opened.Load() ||
+		s.replica.Config().Retention != server.LimitsPolicy { // with other policies the consumer is durable
 		return
 	}
-	if first := s.firstAt(*config.OptStartTime); first > 0 && s.set.On(workaround.ConsumerStart) {
-		s.set.Count(workaround.ConsumerStart)
+	if first := s.seqAtTime(*config.OptStartTime); first > 0 && s.workarounds.On(workaround.ConsumerStart) {
+		s.workarounds.Count(workaround.ConsumerStart)
 		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = server.DeliverByStartSequence, first, nil
-		c.Body = encode(request)
+		c.Body = mustMarshal(request)
 	}
 }
 
-// firstAt returns the sequence at which a consumer without filters begins; 0 if the store is closed.
-func (s *stream) firstAt(start time.Time) uint64 {
-	s.orderTimes()
+// seqAtTime returns the sequence at which an unfiltered consumer with this start time begins, or 0 if
+// the store is closed.
+func (s *stream) seqAtTime(start time.Time) uint64 {
+	s.fixBlockTimes()
 	last := s.state().LastSeq
 	return min(s.store.GetSeqFromTime(start), last+1)
 }

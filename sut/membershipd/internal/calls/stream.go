@@ -14,56 +14,59 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// stream follows the removals from this node's replica of a stream.
+// stream is the Guard's state for the local replica of one stream. A stream that is deleted and
+// created again gets a new one; see [Guard.streamFor].
 type stream struct {
-	name    string
-	set     *workaround.Set
-	log     *slog.Logger
-	replica seam.Machine
-	mirror  atomic.Pointer[mirror]
-	nodes   atomic.Pointer[space.Nodes] // see locate
+	name        string
+	workarounds *workaround.Set
+	log         *slog.Logger
+	replica     seam.Machine
+	mirror      atomic.Pointer[mirror]      // nil until this node has led the stream as a replicated mirror
+	nodes       atomic.Pointer[space.Nodes] // the nodes that have replicas; see cacheNodes
 
-	once      sync.Once
-	opened    atomic.Bool
-	store     server.StreamStore
-	blocks    *seam.Blocks    // nil in memory
-	bucket    *objects.Bucket // nil unless it is an object store
-	ledgers   seam.Ledgers
-	ids       *seam.IDTimer
-	isolation *sync.RWMutex
-	leaders   sync.Map // seam.Ledger -> *leader
-	standIns  standIns
-	listening sync.Mutex // see listen
+	once          sync.Once   // runs open
+	opened        atomic.Bool // open has succeeded, and has set store and the fields up to isolation
+	store         server.StreamStore
+	blocks        *seam.Blocks    // nil for memory storage
+	bucket        *objects.Bucket // nil unless the stream is a guarded object store
+	ledgers       seam.Ledgers    // the stream's local consumers
+	dedupeTimer   *seam.IDTimer   // expires IDs from the duplicate window
+	isolation     *sync.RWMutex   // held by the server during each publish, deletion and purge
+	leaders       sync.Map        // seam.Ledger -> *consumerLeader
+	standIns      standIns
+	resubscribeMu sync.Mutex // serializes resubscribe
 
-	size      [2]uint64     // see atRest
-	counting  time.Duration // for the recounts of this tick
-	recountAt time.Time
+	lastSample    [2]uint64     // the stream's Msgs and LastSeq at the last sampleIdle
+	recountTime   time.Duration // spent on recounts in this tick
+	nextRecountAt time.Time     // the earliest time for a repeated recount
 
-	// After open, only keepFailedJobs uses these.
-	checksInterest  bool
-	interestChecked time.Time
-	fullSearch      time.Time
+	// After open, only checkInterest and removeAcknowledged use these fields.
+	ownsInterestCheck bool // the server's check is off, and removeAcknowledged replaces it
+	lastInterestCheck time.Time
+	lastFullSearch    time.Time
 }
 
+// open installs the per-stream workarounds. It leaves s.opened false if the replica has no store.
 func (s *stream) open() {
 	s.store, s.ledgers = s.replica.Store(), s.replica.Ledgers()
 	if s.store == nil {
 		return
 	}
-	s.ids, s.isolation, s.blocks = s.replica.IDTimer(), s.replica.Isolation(), s.replica.Blocks()
-	// The checks pause until keepFailedJobs has seen the consumers.
-	if s.replica.Config().Retention == server.InterestPolicy && s.set.On(workaround.InterestFailedJobs) {
-		s.checksInterest = s.replica.EndInterestChecks()
+	s.dedupeTimer, s.isolation, s.blocks = s.replica.IDTimer(), s.replica.Isolation(), s.replica.Blocks()
+	// Turn the server's interest check off until checkInterest has seen whether a consumer has max_deliver.
+	if s.replica.Config().Retention == server.InterestPolicy && s.workarounds.On(workaround.InterestFailedJobs) {
+		s.ownsInterestCheck = s.replica.EndInterestChecks()
 	}
 	s.orderTimers()
 	s.resumeSources()
-	s.bucket = objects.Guard(s.replica, s.set)
+	s.bucket = objects.Guard(s.replica, s.workarounds)
 	s.opened.Store(true)
 	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		if seq == 0 {
-			s.orderTimes() // after it has cut the store back, the server finds the window for duplicates by time
+			// After truncating the store, the server looks up the start of the duplicate window by time.
+			s.fixBlockTimes()
 		}
-		s.ledgers.Each(subject, func(c seam.Ledger) { s.removed(c, seq) })
+		s.ledgers.Each(subject, func(c seam.Ledger) { s.handleRemoval(c, seq) })
 	})
 }
 
@@ -72,50 +75,55 @@ func (s *stream) state() (state server.StreamState) {
 	return state
 }
 
-// orderTimes lets a start time find its message.
-func (s *stream) orderTimes() {
-	if s.blocks != nil && s.set.On(workaround.BlockTimes) {
-		s.set.CountIf(s.blocks.OrderTimes(), workaround.BlockTimes)
+// fixBlockTimes repairs the timestamps of empty message blocks, which would make the server's binary
+// search for a start time skip messages (workaround BlockTimes).
+func (s *stream) fixBlockTimes() {
+	if s.blocks != nil && s.workarounds.On(workaround.BlockTimes) {
+		s.workarounds.CountIf(s.blocks.OrderTimes(), workaround.BlockTimes)
 	}
 }
 
-// tend looks after the duplicate window, and the mirror and the consumers that this node leads.
-func (s *stream) tend(keepIDsFor func() time.Duration) {
+// tick does the periodic work for the replica and its consumers. keepIDsFor returns how much longer
+// message IDs must stay in the duplicate window.
+func (s *stream) tick(keepIDsFor func() time.Duration) {
 	if !s.opened.Load() {
 		return
 	}
-	if s.set.On(workaround.DuplicateWindow) {
-		s.ids.Delay(keepIDsFor, func() { s.set.Count(workaround.DuplicateWindow) })
+	if s.workarounds.On(workaround.DuplicateWindow) {
+		s.dedupeTimer.Delay(keepIDsFor, func() { s.workarounds.Count(workaround.DuplicateWindow) })
 	}
-	s.shareStart()
-	s.orderTimes()
-	rests := s.atRest()
-	var deaf []string
+	s.proposeMirrorStart()
+	s.fixBlockTimes()
+	idle := s.sampleIdle()
+	// resubscribe and countBetweenWrites take stream locks, which come before a consumer's lock in the
+	// lock order. So they run after the loop.
+	var unsignaled []string
 	var uncounted []seam.Ledger
 	s.ledgers.All(func(c seam.Ledger) {
 		if len(c.Signals()) == 0 {
-			deaf = append(deaf, c.Name())
+			unsignaled = append(unsignaled, c.Name())
 		}
 		if l := s.leaderOf(c); l != nil {
-			l.tend(s)
+			l.tick(s)
 			switch {
-			case !s.set.On(workaround.PendingCount):
-			case rests:
-				l.recount(s)
-			case !l.counted && !l.checked:
+			case !s.workarounds.On(workaround.PendingCount):
+			case idle:
+				l.recountIfDue(s)
+			case !l.countedAtIdle && !l.countedBetweenWrites:
 				uncounted = append(uncounted, c)
 			}
 		}
 	})
-	for _, name := range deaf {
-		s.listen(name)
+	for _, name := range unsignaled {
+		s.resubscribe(name)
 	}
 	for _, c := range uncounted {
 		s.countBetweenWrites(c)
 	}
-	if s.counting > 0 {
-		s.counting, s.recountAt = 0, time.Now().Add(recountPause*s.counting)
+	if s.recountTime > 0 {
+		s.recountTime, s.nextRecountAt = 0, time.Now().Add(recountPauseFactor*s.recountTime)
 	}
+	// Drop the state of consumers that this node no longer leads.
 	for key, l := range s.leaders.Range {
 		var leads bool
 		key.(seam.Ledger).Locked(func(c seam.Ledger) { leads = c.Term() != 0 })

@@ -13,25 +13,38 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file orders the messages that a store's timers publish with the clients' writes (workaround TimerOrder).
+//
+// A subject delete marker, or the message of a schedule that fires, removes the earlier messages on a
+// subject when it is stored. If a client writes to that subject after the timer has looked at it,
+// nats-server removes the client's new message too. So timer messages are published with the stream's
+// writes blocked, after checking the subject again, and are dropped if a newer write has superseded
+// them.
+//
+// In a seam.Timed, a Schedule of 0 means that the message is a delete marker.
+
+// commitPoll is the polling interval for short waits on the server, such as for a proposal to be applied.
 const commitPoll = 2 * time.Millisecond
 
-// scheduledReplaces says whether the message of one schedule ends another schedule on its subject, as any other does.
+// scheduledReplaces reports whether a message produced by one schedule cancels another schedule on its
+// target subject, as any other message does. That depends on the nats-server version.
 var scheduledReplaces = semver.Compare("v"+server.VERSION, "v2.15.4") >= 0
 
-// orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
-// empties a subject when it is stored, which a client may have written since the timer looked.
+// orderTimers routes the store's delete markers and scheduled messages through fireInOrder.
 func (s *stream) orderTimers() {
-	if !s.set.On(workaround.TimerOrder) {
+	if !s.workarounds.On(workaround.TimerOrder) {
 		return
 	}
 	writes := s.replica.Writes()
 	s.replica.OnTimers(func(t seam.Timers, m seam.Timed) {
-		// Such a marker would empty another subject.
+		// If the subject transform would move a marker to another subject, the marker would empty the
+		// wrong subject. Expire the message without a marker.
 		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			s.expireLast(t, m.Subject)
 			return
 		}
-		// The server ignores any refusal. Then nothing in a full stream would ever expire.
+		// A full stream with "discard: new" rejects its own markers. The server ignores that error, so
+		// nothing would ever expire. Remove the expired message first, and retry the marker.
 		err := s.fireInOrder(writes, t, m, 0)
 		if m.Schedule == 0 && (errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)) {
 			_ = s.fireInOrder(writes, t, m, s.expireLast(t, m.Subject))
@@ -39,37 +52,42 @@ func (s *stream) orderTimers() {
 	})
 }
 
-// expireLast begins to remove the last message of a subject if it has expired, and returns its sequence or 0.
+// expireLast starts removing the last message on a subject if that message has expired. It returns the
+// message's sequence, or 0 if it removes nothing.
 func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
 	}
-	s.set.Count(workaround.TimerOrder)
+	s.workarounds.Count(workaround.TimerOrder)
 	t.Remove(last.Seq)
 	return last.Seq
 }
 
-// fireInOrder publishes a message, or drops one that is outdated. It takes the room of the sequence leaving, or 0.
-func (s *stream) fireInOrder(writes sync.Locker, t seam.Timers, m seam.Timed, leaving uint64) error {
+// fireInOrder publishes a timer message or drops it as superseded. It retries until that is decided,
+// or until this replica no longer leads. If removing is not 0, it first waits for the removal of that
+// sequence to make room.
+func (s *stream) fireInOrder(writes sync.Locker, t seam.Timers, m seam.Timed, removing uint64) error {
 	for poll := time.Tick(commitPoll); t.Leads(); <-poll {
-		if decided, err := s.fire(writes, t, m, leaving); decided {
+		if decided, err := s.tryFire(writes, t, m, removing); decided {
 			return err
 		}
 	}
 	return nil
 }
 
-// fire returns false while a proposal leaves open whether the message is outdated.
-func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving uint64) (bool, error) {
+// tryFire makes one attempt for fireInOrder. It returns false if a write to the subject is proposed
+// but not yet applied, so that it is not known whether the timer message is superseded.
+func (s *stream) tryFire(writes sync.Locker, t seam.Timers, m seam.Timed, removing uint64) (bool, error) {
 	subject := cmp.Or(seam.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
 	defer writes.Unlock()
-	if leaving > 0 {
-		s.awaitRemoval(leaving)
+	if removing > 0 {
+		s.awaitRemoval(removing)
 	}
 	node := s.replica.Node()
-	undecided := node != nil && t.InFlight(subject) && !seam.Drained(node) // before the store is read
+	// Check this before reading the store. In the other order, a write applied in between would be missed by both.
+	undecided := node != nil && t.InFlight(subject) && !seam.Drained(node)
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	switch {
 	case errors.Is(err, server.ErrStoreClosed):
@@ -78,8 +96,8 @@ func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving u
 		s.log.Error("a delete marker or a schedule does not fire: cannot read the message that it would remove",
 			"subject", subject, "error", err)
 		return true, err
-	case s.outdates(last, m):
-		s.set.Count(workaround.TimerOrder)
+	case s.supersedes(last, m):
+		s.workarounds.Count(workaround.TimerOrder)
 		return true, nil
 	case undecided:
 		return false, nil
@@ -87,17 +105,18 @@ func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving u
 	return true, t.Publish(m)
 }
 
-// awaitRemoval gives up after a second.
+// awaitRemoval waits at most a second for a message to disappear from the store.
 func (s *stream) awaitRemoval(seq uint64) {
-	for began, poll := time.Now(), time.Tick(commitPoll); time.Since(began) < interval; <-poll {
+	for began, poll := time.Now(), time.Tick(commitPoll); time.Since(began) < tickInterval; <-poll {
 		if _, err := s.store.LoadMsg(seq, nil); err != nil {
 			return
 		}
 	}
 }
 
-// outdates takes the last message of the subject that m would empty.
-func (s *stream) outdates(last *seam.Message, m seam.Timed) bool {
+// supersedes reports whether last, the last message on the subject that m would empty, must be kept,
+// so that m has to be dropped.
+func (s *stream) supersedes(last *seam.Message, m seam.Timed) bool {
 	switch {
 	case last == nil:
 		return false
@@ -107,7 +126,7 @@ func (s *stream) outdates(last *seam.Message, m seam.Timed) bool {
 	return last.Seq > m.Schedule && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
 }
 
-// storedSubject returns the subject under which a stream with this rule stores a message.
+// storedSubject returns the subject under which a stream with the given subject transform stores a message.
 func storedSubject(rule *server.SubjectTransformConfig, subject string) string {
 	if rule == nil || rule.Destination == "" {
 		return subject

@@ -29,7 +29,7 @@ func TestAMarkerRemovesNoUnreadableMessage(t *testing.T) {
 	}
 	replica, _ := seam.MachineOf(srv, "$G", "S")
 	s := &stream{replica: replica, store: unreadable{}, log: slog.New(slog.DiscardHandler)}
-	_, err := s.fire(new(sync.Mutex), seam.Timers{}, seam.Timed{Subject: "S"}, 0)
+	_, err := s.tryFire(new(sync.Mutex), seam.Timers{}, seam.Timed{Subject: "S"}, 0)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v, want the error of the store", err)
 	}

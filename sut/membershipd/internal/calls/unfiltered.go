@@ -9,13 +9,20 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file keeps a consumer working after an update removes all its filters (workaround PendingRefiltered).
+//
+// A stream signals each consumer about new messages on the subjects for which the consumer is
+// registered. After such an update, nats-server registers the consumer for no subject at all. The
+// consumer is never woken again, and an interest stream drops its messages.
+
 func unfiltered(c *server.ConsumerConfig) bool {
 	return c.FilterSubject == "" && len(c.FilterSubjects) == 0
 }
 
-// dropFilters comes just before an edit removes the filters of a consumer. The server then subscribes it to no
-// subject at all. It is not woken any more, and an interest stream drops its messages.
-func (s *stream) dropFilters(consumer string) {
+// beforeFilterRemoval runs just before an update that leaves a consumer without filters. It registers
+// the consumer for all subjects in a way that the update does not undo, so that no message is dropped
+// in between.
+func (s *stream) beforeFilterRemoval(consumer string) {
 	var filtered *seam.Ledger
 	s.ledgers.Named(consumer, func(c seam.Ledger) {
 		if !unfiltered(c.Config()) {
@@ -23,29 +30,31 @@ func (s *stream) dropFilters(consumer string) {
 		}
 	})
 	if filtered != nil {
-		s.set.Count(workaround.PendingRefiltered)
+		s.workarounds.Count(workaround.PendingRefiltered)
 		filtered.HearAll()
 	}
 }
 
-// listen subscribes a consumer to its filters after that edit, also if dropFilters has missed it.
-func (s *stream) listen(consumer string) {
-	s.listening.Lock()
-	defer s.listening.Unlock()
-	var deaf *seam.Ledger
+// resubscribe registers a consumer for the subjects that its configuration selects, if it is
+// registered for others. It runs after the update, and on each tick in case the callbacks for the
+// update were missed.
+func (s *stream) resubscribe(consumer string) {
+	s.resubscribeMu.Lock()
+	defer s.resubscribeMu.Unlock()
+	var stale *seam.Ledger
 	var filters []string
 	s.ledgers.Named(consumer, func(c seam.Ledger) {
 		filters = seam.FiltersOf(c.Config())
 		if !slices.Equal(c.Signals(), filters) {
-			deaf = &c
+			stale = &c
 		}
 	})
-	if deaf == nil || !s.set.On(workaround.PendingRefiltered) {
+	if stale == nil || !s.workarounds.On(workaround.PendingRefiltered) {
 		return
 	}
-	s.set.Count(workaround.PendingRefiltered)
-	deaf.Hear(filters)
-	deaf.Locked(func(c seam.Ledger) {
+	s.workarounds.Count(workaround.PendingRefiltered)
+	stale.Hear(filters)
+	stale.Locked(func(c seam.Ledger) {
 		if c.Term() != 0 {
 			c.Recount()
 			c.Wake()

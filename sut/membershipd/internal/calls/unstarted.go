@@ -11,34 +11,41 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
-// may have acknowledged messages that the store lacks.
-func (g *Guard) keepLog(name streamName) {
+// This file preserves the Raft log of a replica that fails to start (workaround UnstartedLog).
+//
+// nats-server deletes that log, although this node's copy has counted towards commits, and may hold
+// acknowledged writes that the store lacks. The hooks here run just before the deletion and detach the
+// Raft node from the assignment, so that the server finds nothing to delete. The assignment monitor
+// retries the replica later.
+
+// keepStreamLog preserves the Raft log of a stream that failed to start, if the stream has files on this node.
+func (g *Guard) keepStreamLog(name streamName) {
 	if js := g.assignments(); js != nil && g.hasFiles(name) {
-		g.set.Count(workaround.UnstartedLog)
+		g.workarounds.Count(workaround.UnstartedLog)
 		stopGroup(js, seam.Asset{Account: name.Account, Stream: name.Stream})
 	}
 }
 
+// hasFiles reports whether the stream may have a directory in this node's store.
 func (g *Guard) hasFiles(name streamName) bool {
 	_, err := os.Stat(filepath.Join(g.srv.StoreDir(), name.Account, "streams", name.Stream))
 	return !errors.Is(err, os.ErrNotExist)
 }
 
-// saveConsumer runs before the server deletes the Raft log of a consumer that does not start, and with it this
-// node's votes and acks.
+// keepConsumerLog preserves the Raft log, and so the votes and acks, of a consumer that failed to start.
 //
-// A scale-down lowers num_replicas of a stream before that of its consumers. A node that restarts in between
-// refuses them, so they start with the stream's number.
-func (g *Guard) saveConsumer(e seam.Event) {
+// One failure is repaired at once. A scale-down lowers the stream's num_replicas before the
+// consumers'. A node that restarts in between rejects the consumers for having more replicas than
+// their stream, so they are started with the stream's replica count instead.
+func (g *Guard) keepConsumerLog(e seam.Event) {
 	js := g.assignments()
 	if js == nil {
 		return
 	}
-	g.set.Count(workaround.UnstartedLog)
+	g.workarounds.Count(workaround.UnstartedLog)
 	a := seam.Asset{Account: e.Account, Stream: e.Stream, Consumer: new(server.ConsumerConfig), ConsumerName: e.Consumer}
 	if !server.IsNatsErr(e.Err, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
-		g.standIn(nameOf(e), e.Consumer)
+		g.syncStandIns(nameOf(e), e.Consumer)
 		stopGroup(js, a)
 		return
 	}
@@ -46,7 +53,7 @@ func (g *Guard) saveConsumer(e seam.Event) {
 	js.StartWithStreamReplicas(a)
 }
 
-// stopGroup keeps the log of this node's member, which has counted towards commits.
+// stopGroup detaches an asset's local Raft node from its assignment and stops it, which leaves its log on disk.
 func stopGroup(js *seam.Assigner, a seam.Asset) {
 	if node := js.Detach(a); node != nil {
 		node.Stop()

@@ -12,34 +12,45 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Questions about a Raft group. The id of a node follows.
+// This file restores leader elections in Raft groups that scaling has left with an unusable membership
+// (workaround StrayVoters).
+//
+// A stray voter is a peer that counts towards the quorum but is not in the group's assignment. There
+// are two ways to get one:
+//   - A scale-down overtakes a scale-up. The leader reports itself as the only peer while its
+//     proposal to add another peer is still queued. That peer deletes its replica, but then counts
+//     in a quorum of two.
+//   - A peer misses the removal of another peer, and later has the only log that survives a
+//     restart. Votes from empty logs elect it only if every peer that it knows of has voted,
+//     including the removed one.
+//
+// Changing the membership without a quorum bypasses Raft's safety rules, so each repair first asks the
+// other nodes whether it is safe.
+
+// Requests about a Raft group, in the system account. Each subject is followed by a peer ID.
 const (
-	leftSubject = "unibus.assignment.left." // whether the node has left it
-	logSubject  = "unibus.assignment.log."  // where its log ends
+	leftSubject = "unibus.assignment.left." // has the node left the group?
+	logSubject  = "unibus.assignment.log."  // where does the node's log end?
 )
 
-// strayVoters returns the voters in the Raft group of an asset that are not assigned to it, and that no leader will
-// remove.
-//
-// A scale-down can overtake a scale-up: the leader reports itself as the only member while its proposal to add
-// a peer is still queued. That peer deletes its replica, and then counts in a quorum of two.
-//
-// A member can also miss the removal of a peer, and then be the only one whose log outlives a restart. Empty votes
-// elect it only if all members that it knows have voted.
-func (m *mender) strayVoters(a seam.Asset) []string {
+// strayVoters returns the stray voters in an asset's Raft group, unless the group has a leader that
+// will remove them.
+func (m *assignmentMonitor) strayVoters(a seam.Asset) []string {
 	node := m.js.Replica(a).Node
 	if node == nil || node.Group() != a.Group {
 		return nil
 	}
 	leaderRemovesThem := len(a.Peers) > 1 && !node.Leaderless()
-	if leaderRemovesThem || !m.set.On(workaround.StrayVoters) {
+	if leaderRemovesThem || !m.workarounds.On(workaround.StrayVoters) {
 		return nil
 	}
 	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return slices.Contains(a.Peers, id) })
 }
 
-// evict removes voters without a quorum, once each has left the cluster or has confirmed that it has no replica.
-func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error {
+// evict removes stray voters from a group without a quorum, and starts an election. It does nothing
+// until each of the voters has left the cluster or has confirmed that it has no replica. If the asset
+// has several peers, none of them may lead or have a newer log than this node.
+func (m *assignmentMonitor) evict(ctx context.Context, a seam.Asset, voters []string) error {
 	node, meta := m.js.Replica(a).Node, m.js.Meta().Node
 	if node == nil || meta == nil || node.Group() != a.Group {
 		return nil
@@ -50,39 +61,42 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 			return err
 		}
 	}
-	own, known := m.raft.Status(node)
+	status, known := m.raft.Status(node)
 	if len(a.Peers) == 1 {
-		m.owner.StepDown(node, leadership.StrayVoter) // the server evicts only without a leader
-		// A move may have replaced this node with one that an operator has removed since.
+		m.leadership.StepDown(node, leadership.StrayVoter) // the server evicts peers only in a leaderless group
+		// A move may have replaced this node in the group with a node that an operator has since removed.
 		m.raft.Rejoin(node)
-	} else if !known || !m.allYield(ctx, a.Group, a.Peers, own) {
+	} else if !known || !m.allYield(ctx, a.Group, a.Peers, status) {
 		return nil
 	}
-	if others := len(own.Members) - len(voters) - 1; known && others >= own.Quorum {
-		return m.countEmptyVotes(a, node, own.Quorum) // the server refuses to evict from such a group
+	if others := len(status.Members) - len(voters) - 1; known && others >= status.Quorum {
+		return m.countEmptyVotes(a, node, status.Quorum) // the server refuses to evict if the rest is a quorum
 	}
 	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
 		return err
 	}
-	m.set.Count(workaround.StrayVoters)
+	m.workarounds.Count(workaround.StrayVoters)
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
-	return m.owner.Campaign(node, leadership.StrayVoter)
+	return m.leadership.Campaign(node, leadership.StrayVoter)
 }
 
-// countEmptyVotes lets members with empty logs elect this one. The server ends that after five minutes at most.
-func (m *mender) countEmptyVotes(a seam.Asset, node server.RaftNode, quorum int) error {
+// countEmptyVotes lets the votes of peers with empty logs count for this node, and starts an election.
+// The server returns to the normal rule after at most five minutes.
+func (m *assignmentMonitor) countEmptyVotes(a seam.Asset, node server.RaftNode, quorum int) error {
 	if _, _, err := node.RescueQuorum(quorum); err != nil {
 		return err
 	}
-	m.set.Count(workaround.StrayVoters)
+	m.workarounds.Count(workaround.StrayVoters)
 	m.log.Warn("a voter has no replica, so the votes of empty logs count for the newest log", "account", a.Account,
 		"stream", a.Stream, "consumer", a.ConsumerName)
-	return m.owner.Campaign(node, leadership.StrayVoter)
+	return m.leadership.Campaign(node, leadership.StrayVoter)
 }
 
-func (m *mender) hasLeft(group string) bool {
-	if !m.current() {
+// hasLeft reports whether this node is certain that it is not assigned to a Raft group and runs no
+// Raft node for it.
+func (m *assignmentMonitor) hasLeft(group string) bool {
+	if !m.metaIsCurrent() {
 		return false
 	}
 	return slices.ContainsFunc(m.js.Assets(), func(a seam.Asset) bool {
@@ -90,18 +104,21 @@ func (m *mender) hasLeft(group string) bool {
 	})
 }
 
-// logEnd is a node's last entry in the log of a Raft group.
+// logEnd is the position of the last entry in a node's Raft log. It is sent between nodes as JSON.
 type logEnd struct {
 	Term, Index uint64
 	Leads       bool
 }
 
-// yields reports whether a node leaves the lead to a member. A nil end is unknown.
-func (e *logEnd) yields(to seam.RaftStatus) bool {
-	return e != nil && !e.Leads && cmp.Or(cmp.Compare(e.Term, to.LastTerm), cmp.Compare(e.Index, to.LastIndex)) <= 0
+// yields reports whether the node neither leads nor has a newer log than candidate. A nil logEnd is
+// unknown, and does not yield.
+func (e *logEnd) yields(candidate seam.RaftStatus) bool {
+	return e != nil && !e.Leads &&
+		cmp.Or(cmp.Compare(e.Term, candidate.LastTerm), cmp.Compare(e.Index, candidate.LastIndex)) <= 0
 }
 
-func (m *mender) endOfLog(group string) *logEnd {
+// endOfLog returns the end of this node's log for a Raft group, or nil if it is unknown.
+func (m *assignmentMonitor) endOfLog(group string) *logEnd {
 	if node := seam.RaftNode(m.srv, group); node != nil {
 		if s, ok := m.raft.Status(node); ok && s.State != server.Closed {
 			return &logEnd{s.LastTerm, s.LastIndex, s.State == server.Leader}
@@ -110,29 +127,32 @@ func (m *mender) endOfLog(group string) *logEnd {
 	return nil
 }
 
-// allYield reports whether all these nodes answer, and none leads the group or has a newer log than that member.
-func (m *mender) allYield(ctx context.Context, group string, nodes []string, to seam.RaftStatus) bool {
+// allYield reports whether all the nodes respond, and none of them leads the group or has a newer log
+// than candidate.
+func (m *assignmentMonitor) allYield(ctx context.Context, group string, nodes []string,
+	candidate seam.RaftStatus) bool {
 	return !slices.ContainsFunc(nodes, func(id string) bool {
 		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, group)
-		return err != nil || !end.yields(to)
+		return err != nil || !end.yields(candidate)
 	})
 }
 
-// admit lets a new member campaign if it has the newest log.
+// admitJoiningPeer lets this node campaign if it is still joining a group but has the newest log.
 //
-// The server waits for a leader to confirm a new member, and can forget that in a restart. If the leader is lost
-// then, a member with the newest log neither campaigns nor votes for another.
-func (m *mender) admit(ctx context.Context, a seam.Asset) {
+// A new peer may not campaign until a leader has confirmed it, and a restart can make the server
+// forget the confirmation. If the leader is then lost, the peer with the newest log neither campaigns
+// nor votes for another.
+func (m *assignmentMonitor) admitJoiningPeer(ctx context.Context, a seam.Asset) {
 	node := seam.RaftNode(m.srv, a.Group)
 	if node == nil {
 		return
 	}
-	own, _ := m.raft.Status(node)
-	if !own.Joining || own.LastIndex == 0 || !m.set.On(workaround.StrayVoters) {
+	status, _ := m.raft.Status(node)
+	if !status.Joining || status.LastIndex == 0 || !m.workarounds.On(workaround.StrayVoters) {
 		return
 	}
-	if m.allYield(ctx, a.Group, a.Peers, own) && m.raft.Admit(node, own) {
-		m.set.Count(workaround.StrayVoters)
+	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.Admit(node, status) {
+		m.workarounds.Count(workaround.StrayVoters)
 		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
 			"stream", a.Stream, "consumer", a.ConsumerName)
 	}
