@@ -109,8 +109,8 @@ func appendLimitEvictions(removes []seam.Removal, store server.StreamStore, cfg 
 		if r := removalOf(m); !slices.Contains(removes, r) {
 			r.Oldest = true
 			removes = append(removes, r)
-			msgs = msgs - 1
-			bytes = bytes - r.Size
+			msgs--
+			bytes -= r.Size
 		}
 		next = m.Seq + 1
 	}

@@ -163,7 +163,8 @@ func (t *tail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
 // tail.
 func (t *tail) mayHaveRemoved(cfg server.StreamConfig) bool {
 	return hasEvictionLimit(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup ||
-		cfg.Retention != server.LimitsPolicy || slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
+		cfg.Retention != server.LimitsPolicy ||
+		slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
 }
 
 // predatesConfigUpdate reports whether a message of the tail may have been published under an earlier
