@@ -94,7 +94,10 @@ func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 		a.workarounds.Count(workaround.SourceFilter)
 		return server.NewJSStreamInvalidConfigError(err)
 	}
-	err := cmp.Or(checkSeal(&config), a.checkDownstreamMsgSize(c.Account.Name, &config))
+	err := checkSeal(&config)
+	if err == nil {
+		err = a.checkDownstreamMsgSize(c.Account.Name, &config)
+	}
 	if err != nil && a.workarounds.On(workaround.SealedInvalid) {
 		a.workarounds.Count(workaround.SealedInvalid)
 		return server.NewJSStreamInvalidConfigError(err)
@@ -162,7 +165,8 @@ func (a *admission) checkConsumer(c *seam.Call, stream string) *server.ApiError 
 	if !isWorkQueue || !a.workarounds.On(workaround.QueueRefiltered) || json.Unmarshal(c.Body, &request) != nil {
 		return nil //nolint:nilerr // the server responds to this request
 	}
-	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), exclusiveFilters(request.Config)
+	name := cmp.Or(request.Config.Name, request.Config.Durable)
+	wanted := exclusiveFilters(request.Config)
 	others := a.js.Consumers(c.Account.Name, stream)
 	existing, exists := others[name]
 	switch {

@@ -42,10 +42,12 @@ func (m *assignmentMonitor) scan(ctx context.Context) {
 	if !m.metaIsCurrent() {
 		return
 	}
-	failedBefore, localStreams := m.failedScans, map[streamName]bool{}
+	failedBefore := m.failedScans
+	localStreams := map[streamName]bool{}
 	m.failedScans = map[string]uint{}
 	for _, a := range m.js.Assets() {
-		name, assignedHere := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
+		name := streamName{a.Account, a.Stream}
+		assignedHere := slices.Contains(a.Peers, m.self)
 		s := m.streamFor(name)
 		if a.Consumer == nil && (!assignedHere || runsUnreplicated(s)) {
 			m.forgetRestore(a)

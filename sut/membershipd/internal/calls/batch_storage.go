@@ -21,7 +21,7 @@ import (
 const writeWaitTimeout = time.Second
 
 // storageLimits holds the usage of this node, in bytes, at which the application's streams reach a
-// limit of the node or of their account.
+// limit. For file storage that is the node's or the account's limit, and for memory the node's.
 type storageLimits struct {
 	js           *seam.JetStream
 	file, memory int64
@@ -41,7 +41,7 @@ func (g *Guard) measureStorageLimits() {
 	limits := &storageLimits{js, node.MaxStore, node.MaxMemory}
 	if account := bus.JetStreamUsage(); account.Limits.MaxStore > 0 {
 		usedHere, _ := js.Used()
-		limits.file = min(limits.file, usedHere+account.Limits.MaxStore-int64(account.Store)) //nolint:gosec // fits
+		limits.file = min(limits.file, usedHere+account.Limits.MaxStore-int64(account.Store)) //nolint:gosec // < 2^63
 	}
 	g.storageLimits.Store(limits)
 }
@@ -77,5 +77,5 @@ func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
 	if await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock) {
 		defer b.stream.isolation.RUnlock()
 	}
-	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // fits
+	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // < 2^63
 }

@@ -93,7 +93,8 @@ func (b *batchTracker) onArrival(m seam.Arrival) {
 		b.stage(id, m, added)
 		added = b.commit(id, m, &config)
 	}
-	b.queued, b.queuedBytes = append(b.queued, added), b.queuedBytes+added.bytes
+	b.queued = append(b.queued, added)
+	b.queuedBytes += added.bytes
 }
 
 // trimQueue drops all but the newest remaining entries of queued, because the stream has processed the others.
@@ -121,7 +122,8 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // an "eob" commit is not stored
 		return
 	}
-	staged.bytes, staged.lastActive = staged.bytes+added.bytes, time.Now()
+	staged.bytes += added.bytes
+	staged.lastActive = time.Now()
 	for subject := range added.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {

@@ -126,7 +126,8 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 		}
 	})
 	tasks.Go(func() {
-		clock, snapshot := newClockJumpDetector(), map[streamName]*stream{}
+		clock := newClockJumpDetector()
+		snapshot := map[streamName]*stream{}
 		for tick.Wait(ctx, tickInterval) {
 			// Sample the clock on every tick. Otherwise a stream that has been idle would take an old
 			// jump for a new one.

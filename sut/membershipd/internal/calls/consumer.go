@@ -107,9 +107,11 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 			c.Ack(advisory.ConsumerSeq, seq)
 		}
 		if removedSeq != 0 {
-			advisory.Type, advisory.ID, advisory.Time = server.JSConsumerDeliveryTerminatedAdvisoryType,
-				nuid.Next(), time.Now().UTC()
-			advisory.Stream, advisory.Reason = s.name, "Unacknowledged message was deleted"
+			advisory.Type = server.JSConsumerDeliveryTerminatedAdvisoryType
+			advisory.ID = nuid.Next()
+			advisory.Time = time.Now().UTC()
+			advisory.Stream = s.name
+			advisory.Reason = "Unacknowledged message was deleted"
 			c.Announce(advisory)
 		}
 	}
@@ -142,7 +144,8 @@ func (s *stream) removedPending(pending map[uint64]*server.Pending, removedSeq u
 	if len(pending) == 0 || removedSeq != 0 && pending[removedSeq] == nil {
 		return nil
 	}
-	state, candidates := s.state(), []uint64{removedSeq}
+	state := s.state()
+	candidates := []uint64{removedSeq}
 	if removedSeq == 0 && state.NumDeleted > 0 {
 		candidates = slices.Sorted(maps.Keys(pending))
 	}
@@ -160,11 +163,12 @@ func (s *stream) removedPending(pending map[uint64]*server.Pending, removedSeq u
 // from the store. Any purge would then ack them, so the stream's writes are blocked until the new
 // leader has scanned its pending messages.
 func (g *Guard) parkInherited(e seam.Event) {
-	s, inherits := g.streamFor(nameOf(e)), false
+	s := g.streamFor(nameOf(e))
 	if s == nil || !s.opened.Load() {
 		return
 	}
 	var consumer seam.Ledger
+	var inherits bool
 	s.ledgers.Named(e.Consumer, func(c seam.Ledger) { consumer, inherits = c, mayHaveParked(c) })
 	if !inherits {
 		return

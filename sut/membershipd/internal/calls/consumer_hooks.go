@@ -29,11 +29,11 @@ func (g *Guard) hookConsumerAssignments(cues *seam.Cues) {
 				f(s)
 			}
 		}
+		singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
 		var mayLoseFilters bool
 		switch {
 		case !assignedHere || !c.Assigned():
-		case maySkipAtStart(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1 &&
-			g.workarounds.On(workaround.ConsumerStart):
+		case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
 			setStart := c.ReserveStart()
 			before = func() { ifOpen(func(s *stream) { s.setEphemeralStart(c, setStart) }) }
 		case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):

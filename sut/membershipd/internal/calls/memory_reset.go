@@ -35,8 +35,11 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 		return
 	}
 	status, _ := m.raft.Status(node)
-	if !status.InMemory || status.State != server.Follower ||
-		!m.leaderLacksCommits(ctx, a, status) && !m.neverAdded(ctx, a, status) {
+	if !status.InMemory || status.State != server.Follower {
+		return
+	}
+	stranded := m.leaderLacksCommits(ctx, a, status) || m.neverAdded(ctx, a, status)
+	if !stranded {
 		return
 	}
 	member := m.js.Member(a)

@@ -36,8 +36,9 @@ func (l *consumerLeader) undoFalseDelivery(s *stream) {
 	if err != nil || l.Term() != l.term {
 		return
 	}
-	if delivered := &state.Delivered; delivered.Consumer > 0 && delivered.Consumer == l.lastDelivered.Consumer &&
-		delivered.Stream > l.lastDelivered.Stream {
+	delivered := &state.Delivered
+	noNewDelivery := delivered.Consumer > 0 && delivered.Consumer == l.lastDelivered.Consumer
+	if noNewDelivery && delivered.Stream > l.lastDelivered.Stream {
 		delayed, err := seam.Read(s.store.LoadMsg(delivered.Stream, nil))
 		matches := func(filter string) bool { return server.SubjectsCollide(filter, delayed.Subject) }
 		unreadable := err != nil && !seam.IsAbsent(err)

@@ -50,12 +50,13 @@ func (s *stream) countBetweenWrites(c seam.Ledger) {
 // recountIfDue corrects num_pending while the stream is idle: once in each term, and again after
 // messages were removed.
 func (l *consumerLeader) recountIfDue(s *stream) {
-	msgs, last := s.lastSample[0], s.lastSample[1]
-	if l.countedAtIdle && (l.removedAtRecount == last-msgs || time.Now().Before(s.nextRecountAt)) {
+	removed := s.lastSample.lastSeq - s.lastSample.msgs
+	if l.countedAtIdle && (l.removedAtRecount == removed || time.Now().Before(s.nextRecountAt)) {
 		return
 	}
 	began := time.Now()
-	l.countedAtIdle, l.removedAtRecount = l.count(s), last-msgs
+	l.countedAtIdle = l.count(s)
+	l.removedAtRecount = removed
 	s.recountTime += time.Since(began)
 }
 
@@ -68,11 +69,16 @@ func (l *consumerLeader) count(s *stream) bool {
 	return counted
 }
 
+// streamSample is the part of a stream's state that shows whether messages were added or removed.
+type streamSample struct{ msgs, lastSeq uint64 }
+
 // sampleIdle reports whether the stream has a leader and the local replica has not changed since the
 // previous call.
 func (s *stream) sampleIdle() bool {
-	node, state, before := s.replica.Node(), s.state(), s.lastSample
-	s.lastSample = [2]uint64{state.Msgs, state.LastSeq}
+	node := s.replica.Node()
+	state := s.state()
+	before := s.lastSample
+	s.lastSample = streamSample{msgs: state.Msgs, lastSeq: state.LastSeq}
 	return s.lastSample == before && (node == nil || !node.Leaderless())
 }
 

@@ -68,8 +68,11 @@ func withoutPreferred(assignment []byte, id string) []byte {
 	var fields, group map[string]json.RawMessage
 	var peers []string
 	if json.Unmarshal(assignment, &fields) != nil || json.Unmarshal(fields["group"], &group) != nil ||
-		json.Unmarshal(group["peers"], &peers) != nil || len(peers) == 1 || group["desired"] != nil ||
-		group["scale_up"] != nil || !bytes.Equal(group["preferred"], mustMarshal(id)) {
+		json.Unmarshal(group["peers"], &peers) != nil {
+		return assignment
+	}
+	awaitsPreferredData := group["desired"] != nil || group["scale_up"] != nil
+	if len(peers) == 1 || awaitsPreferredData || !bytes.Equal(group["preferred"], mustMarshal(id)) {
 		return assignment
 	}
 	delete(group, "preferred")

@@ -127,7 +127,8 @@ func (f failure) correctConfig(ctx context.Context) error {
 // It returns to the previous configuration only if no replica can have accepted the update, because
 // the previous limits could delete messages on a replica that has.
 func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*server.StreamConfig, error) {
-	config, invalidSeal := *a.Config, checkSeal(a.Config) != nil
+	config := *a.Config
+	invalidSeal := checkSeal(a.Config) != nil
 	if !invalidSeal && sealedWithMarkers(&config) {
 		config.SubjectDeleteMarkerTTL = 0
 		return &config, nil

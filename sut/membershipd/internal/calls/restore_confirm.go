@@ -173,7 +173,9 @@ func (r receivedRestore) awaitReplicas() error {
 			requests.Go(func() { r.pollFollower(f, goal) })
 		}
 		requests.Wait()
-		caughtUp, replicas, expectMore := 1, 1+len(followers), false
+		caughtUp := 1
+		replicas := 1 + len(followers)
+		expectMore := false
 		for _, f := range followers {
 			progress += f.progress
 			if f.complete {
@@ -212,8 +214,8 @@ func (r receivedRestore) pollFollower(f *follower, goal replicaProgress) {
 	switch got, err := ask[replicaProgress](context.Background(), sys, progressSubject+f.id, r.name); {
 	case err == nil:
 		f.complete = !got.Copying && got.LastSeq >= goal.LastSeq && got.Assignments >= goal.Assignments
-		f.progress, f.noRespondersSince = min(got.LastSeq, goal.LastSeq)+min(got.Assignments, goal.Assignments),
-			time.Time{}
+		f.progress = min(got.LastSeq, goal.LastSeq) + min(got.Assignments, goal.Assignments)
+		f.noRespondersSince = time.Time{}
 	case !errors.Is(err, nats.ErrNoResponders): // ask again at the next poll
 	case f.noRespondersSince.IsZero() || !r.recentlySeen(f.id):
 		f.noRespondersSince = time.Now()

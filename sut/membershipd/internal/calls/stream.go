@@ -36,7 +36,7 @@ type stream struct {
 	standIns      standIns
 	resubscribeMu sync.Mutex // serializes resubscribe
 
-	lastSample    [2]uint64     // the stream's Msgs and LastSeq at the last sampleIdle
+	lastSample    streamSample  // taken by sampleIdle
 	recountTime   time.Duration // spent on recounts in this tick
 	nextRecountAt time.Time     // the earliest time for a repeated recount
 
@@ -48,11 +48,14 @@ type stream struct {
 
 // open installs the per-stream workarounds. It leaves s.opened false if the replica has no store.
 func (s *stream) open() {
-	s.store, s.ledgers = s.replica.Store(), s.replica.Ledgers()
+	s.store = s.replica.Store()
+	s.ledgers = s.replica.Ledgers()
 	if s.store == nil {
 		return
 	}
-	s.dedupeTimer, s.isolation, s.blocks = s.replica.IDTimer(), s.replica.Isolation(), s.replica.Blocks()
+	s.dedupeTimer = s.replica.IDTimer()
+	s.isolation = s.replica.Isolation()
+	s.blocks = s.replica.Blocks()
 	// Turn the server's interest check off until checkInterest has seen whether a consumer has max_deliver.
 	if s.replica.Config().Retention == server.InterestPolicy && s.workarounds.On(workaround.InterestFailedJobs) {
 		s.ownsInterestCheck = s.replica.EndInterestChecks()
@@ -121,7 +124,8 @@ func (s *stream) tick(keepIDsFor func() time.Duration) {
 		s.countBetweenWrites(c)
 	}
 	if s.recountTime > 0 {
-		s.recountTime, s.nextRecountAt = 0, time.Now().Add(recountPauseFactor*s.recountTime)
+		s.nextRecountAt = time.Now().Add(recountPauseFactor * s.recountTime)
+		s.recountTime = 0
 	}
 	// Drop the state of consumers that this node no longer leads.
 	for key, l := range s.leaders.Range {

@@ -13,6 +13,8 @@ import (
 // would outlast the client's timeout, so the leader hashes a large upload while the upload is still running.
 
 const (
+	mebibyte = 1 << 20
+
 	// readAheadInterval is the average number of bytes of an upload between two requests to hash it.
 	readAheadInterval = 1 << 20
 	// maxHashedPerRound limits how long one upload can delay the other requests of its bucket.
@@ -73,7 +75,7 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 		d.chunks++
 		before := d.size
 		d.size += uint64(len(m.Body))
-		if d.size>>20 != before>>20 {
+		if d.size/mebibyte != before/mebibyte {
 			l.releaseCache(d, m.Seq)
 		}
 	}
