@@ -104,7 +104,7 @@ func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 	}
 	if sealedWithMarkers(&config) && a.workarounds.On(workaround.SealedInvalid) {
 		a.workarounds.Count(workaround.SealedInvalid)
-		a.log.Info("a seal ends subject_delete_marker_ttl, as it ends max_age", "account", c.Account.Name, "stream", name)
+		a.log.Info("sealing turns off subject_delete_marker_ttl", "account", c.Account.Name, "stream", name)
 		delete(fields, "subject_delete_marker_ttl")
 		fields["allow_msg_ttl"] = json.RawMessage("true") // the marker TTL implied this setting
 		c.Body, _ = json.Marshal(fields)                  // cannot fail

@@ -116,7 +116,7 @@ func (m *assignmentMonitor) repairIfFailed(ctx context.Context, a seam.Asset, s 
 		return
 	}
 	if err := m.repair(ctx, a, s, d); err != nil {
-		m.log.Warn("cannot mend a failed assignment yet", "account", a.Account, "stream", a.Stream,
+		m.log.Warn("cannot repair a failed assignment yet; will retry", "account", a.Account, "stream", a.Stream,
 			"consumer", a.ConsumerName, "diagnosis", d, "error", err)
 	}
 }

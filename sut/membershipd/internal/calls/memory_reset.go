@@ -49,7 +49,7 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 	log := m.log.With("account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
 	switch done, err := m.quarantineAndReset(log, a, member, status); {
 	case err != nil:
-		log.Warn("cannot empty a replica in memory yet", "error", err)
+		log.Warn("cannot reset an in-memory replica yet; will retry", "error", err)
 	case done:
 		m.workarounds.Count(workaround.MemoryAfresh)
 		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
@@ -67,7 +67,7 @@ func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, m
 		if err != nil {
 			return false, err
 		}
-		log.Warn("the state of a consumer in memory that starts afresh", "delivered", state.Delivered.Stream,
+		log.Warn("discarding the state of an in-memory consumer", "delivered", state.Delivered.Stream,
 			"ack_floor", state.AckFloor.Stream, "unacknowledged", len(state.Pending))
 		return m.raft.StartAfresh(member, status)
 	}
@@ -78,14 +78,14 @@ func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, m
 	}
 	file, err := m.quarantine.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
 	if err != nil {
-		return false, fmt.Errorf("keep its messages aside: %w", err)
+		return false, fmt.Errorf("quarantine the replica's messages: %w", err)
 	}
 	defer m.quarantine.Refresh()
 	done, err := m.raft.StartAfresh(member, status)
 	if !done && currentState().LastSeq == before.LastSeq { // nothing was erased, and a retry writes a new file
 		return false, errors.Join(err, file.Remove())
 	}
-	log.Warn("the messages of a replica in memory are kept aside", "messages", before.Msgs, "kept", file.Path)
+	log.Warn("quarantined the messages of an in-memory replica", "messages", before.Msgs, "kept", file.Path)
 	return done, err
 }
 

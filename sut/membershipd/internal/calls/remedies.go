@@ -155,6 +155,6 @@ func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*
 			return &config, nil //nolint:nilerr // this configuration resolves a.Err
 		}
 	}
-	return nil, fmt.Errorf("%d of %d replicas answer, and have no common settings to return to: %w", len(reports),
+	return nil, fmt.Errorf("%d of %d replicas responded, and agree on no previous configuration: %w", len(reports),
 		len(a.Peers), a.Err)
 }

@@ -68,8 +68,8 @@ func (g *Guard) completeRestore(name streamName) {
 	// After a crash the server truncates the store to its last Raft snapshot and replays the log. The
 	// restored messages are not in the log, so a snapshot must cover them.
 	if err := node.InstallSnapshot(s.replica.State(), true); err != nil {
-		g.log.Warn("a crash would empty a restored stream until its followers have it", "account", name.Account,
-			"stream", name.Stream, "error", err)
+		g.log.Warn("cannot snapshot a restored stream; a crash would empty it until its followers have caught up",
+			"account", name.Account, "stream", name.Stream, "error", err)
 	}
 }
 

@@ -46,7 +46,7 @@ const (
 )
 
 var (
-	errDeposed = errors.New("the node that received the backup has lost the lead")
+	errDeposed = errors.New("the node that received the backup is no longer the stream leader")
 	errStopped = errors.New("the node that received the backup no longer runs the stream")
 )
 
@@ -128,7 +128,7 @@ func (r receivedRestore) awaitConsumers() error {
 	return r.retryWhileProgressing(func() (uint64, error) {
 		unassigned = slices.DeleteFunc(unassigned, func(name string) bool { return !r.stream.replica.Unassigned(name) })
 		if len(unassigned) > 0 {
-			return uint64(len(unassigned)), fmt.Errorf("the meta leader does not assign the consumer %q", unassigned[0])
+			return uint64(len(unassigned)), fmt.Errorf("the meta leader has not assigned the consumer %q", unassigned[0])
 		}
 		return 0, nil
 	})

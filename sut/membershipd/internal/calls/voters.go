@@ -76,7 +76,7 @@ func (m *assignmentMonitor) evict(ctx context.Context, a seam.Asset, voters []st
 		return err
 	}
 	m.workarounds.Count(workaround.StrayVoters)
-	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
+	m.log.Warn("evicted a Raft voter that has no replica", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
 	return m.leadership.Campaign(node, leadership.StrayVoter)
 }
@@ -153,7 +153,7 @@ func (m *assignmentMonitor) admitJoiningPeer(ctx context.Context, a seam.Asset) 
 	}
 	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.Admit(node, status) {
 		m.workarounds.Count(workaround.StrayVoters)
-		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
-			"stream", a.Stream, "consumer", a.ConsumerName)
+		m.log.Warn("letting a joining Raft peer campaign: it has the newest log and there is no leader",
+			"account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
 	}
 }
