@@ -12,11 +12,21 @@ import (
 	"time"
 )
 
-// RunArchive is [Run] for a file of 'nats audit gather'. It connects to nothing.
+// This file runs the checks on an archive made by 'nats audit gather'. It rebuilds each server's
+// monitoring responses from the archive and feeds them to the code that reads a live cluster.
 //
-// That command asks one server after the other, so the replicas of a busy stream always differ. It
-// asks for the streams twice, though: with each server, and again at its end. These are two looks if
-// enough time lies between them.
+// The command queries the servers one after another, so the replicas of a busy stream always differ
+// within one pass. However, it records the streams twice: in each server's jsz response, and stream
+// by stream at the end. If the passes are at least secondLook apart, they serve as the two
+// snapshots that the checks need. Everything else is recorded once, and is the same in both
+// snapshots.
+
+// RunArchive is like [Run], but reads an archive made by 'nats audit gather' and makes no network
+// connections.
+//
+// With its default flags, that command records every stream twice. If the archive has only one
+// record, or the two are too close in time, problems that may be transient are listed in
+// [Report.Missing] as suspected instead of being reported as findings.
 func RunArchive(ctx context.Context, file string, ignore []string) (*Report, error) {
 	if err := knownChecks(ignore); err != nil {
 		return nil, err
@@ -30,17 +40,18 @@ func RunArchive(ctx context.Context, file string, ignore []string) (*Report, err
 	if err != nil {
 		return nil, fmt.Errorf("read the archive %s: %w", file, err)
 	}
-	const clocks = "clocks-apart" // an archive does not tell when each question was sent
-	if !slices.Contains(ignore, clocks) {
+	// Comparing clocks needs the time at which each request was sent, which an archive lacks.
+	const clockCheck = "clocks-apart"
+	if !slices.Contains(ignore, clockCheck) {
 		s.skip("clocks", needsLive)
 	}
 	if len(s.Streams) > 0 {
 		s.skip("samples of messages", needsLive)
 		s.skip("the limits of accounts, except on bytes without tiers", needsLive)
 	}
-	findings, _ := judge(s, append(slices.Clone(ignore), clocks))
+	findings, _ := judge(s, append(slices.Clone(ignore), clockCheck))
 	if s.before == nil && len(s.Streams) > 0 {
-		findings = s.withoutSuspicions(findings)
+		findings = s.demoteUnconfirmed(findings)
 	}
 	r := s.report(findings, ignore)
 	r.Gathered = s.At.UTC()
@@ -49,12 +60,14 @@ func RunArchive(ctx context.Context, file string, ignore []string) (*Report, err
 
 const needsLive = "a connection to the cluster"
 
-// withoutSuspicions moves the findings that only a second look could decide to what is missing.
-func (s *snapshot) withoutSuspicions(findings []Finding) []Finding {
+// demoteUnconfirmed removes the findings that only a second snapshot could confirm, and records
+// their evidence as missing data. The findings of clusterChecks are kept, because an archive never
+// has more than one record of routes, health and the meta group.
+func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
 	s.skip("whether replicas and consumers move on", "an archive of 'nats audit gather' with its default flags")
 	return slices.DeleteFunc(findings, func(f Finding) bool {
-		mayPass := func(c check) bool { return c.id == f.ID && c.passes }
-		if !slices.ContainsFunc(checks, mayPass) || slices.ContainsFunc(clusterChecks, mayPass) {
+		needsConfirmation := func(c check) bool { return c.id == f.ID && c.passes }
+		if !slices.ContainsFunc(checks, needsConfirmation) || slices.ContainsFunc(clusterChecks, needsConfirmation) {
 			return false
 		}
 		for _, line := range f.Evidence {
@@ -64,13 +77,15 @@ func (s *snapshot) withoutSuspicions(findings []Finding) []Finding {
 	})
 }
 
+// snapshot returns the archive's last snapshot. Its before field is nil if the archive holds only
+// one.
 func (a *archive) snapshot(ctx context.Context) (*snapshot, error) {
-	first := &archiveLook{archive: a}
+	first := &archiveSource{archive: a}
 	before, err := look(ctx, []Source{first})
-	if err != nil || first.only {
+	if err != nil || first.singlePass {
 		return before, cmp.Or(err, ctx.Err())
 	}
-	s, err := look(ctx, []Source{&archiveLook{archive: a, second: true}})
+	s, err := look(ctx, []Source{&archiveSource{archive: a, secondPass: true}})
 	if err != nil {
 		return nil, err
 	}
@@ -78,18 +93,18 @@ func (a *archive) snapshot(ctx context.Context) (*snapshot, error) {
 	return s, ctx.Err()
 }
 
-// archiveLook is one of an archive's two looks.
-type archiveLook struct {
+// archiveSource is a [Source] that replays one of the two passes in an archive.
+type archiveSource struct {
 	*archive
-	second bool
-	only   bool // the look has shown that there is no second one
+	secondPass bool
+	singlePass bool // set by look if some server has no usable second pass
 }
 
-func (l *archiveLook) look(ctx context.Context, s *snapshot) error {
+func (l *archiveSource) look(ctx context.Context, s *snapshot) error {
 	s.askedAll = true
 	for _, name := range slices.Sorted(maps.Keys(l.servers)) {
-		progress(ctx, "reading the answers of "+name)
-		r := recording{endpoints: object{}, later: map[string][]json.RawMessage{}}
+		reportProgress(ctx, "reading the answers of "+name)
+		r := serverRecording{endpoints: jsonObject{}, secondStreams: map[string][]json.RawMessage{}}
 		for _, art := range l.servers[name] {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
@@ -98,13 +113,13 @@ func (l *archiveLook) look(ctx context.Context, s *snapshot) error {
 				s.miss(art.file, err.Error())
 			}
 		}
-		l.only = l.only || !r.twoLooks()
-		s.askedAll = s.askedAll && !r.linksBeyond(l.clusters)
-		if err := s.addRecorded(r.answers(l.second)); err != nil {
+		l.singlePass = l.singlePass || !r.hasTwoPasses()
+		s.askedAll = s.askedAll && !r.hasGatewayOutside(l.clusters)
+		if err := s.addRecorded(r.responses(l.secondPass)); err != nil {
 			s.miss("the server "+name, err.Error())
-			s.askedAll = false // it is not down
+			s.askedAll = false // otherwise the server would be reported as down
 		}
-		if have, want := r.streams(), member[int](r.jsz, "streams"); have < want {
+		if have, want := r.streamCount(), jsonMember[int](r.jsz, "streams"); have < want {
 			s.miss("the streams of "+name, fmt.Sprintf("the archive has %d of %d", have, want))
 		}
 	}
@@ -114,81 +129,85 @@ func (l *archiveLook) look(ctx context.Context, s *snapshot) error {
 	return nil
 }
 
-// object is JSON of which single members are replaced.
-type object map[string]json.RawMessage
+// jsonObject is a JSON object whose members can be read and replaced without decoding the others.
+type jsonObject map[string]json.RawMessage
 
-// member returns the zero value for a member that is missing or of another type.
-func member[T any](o object, name string) (v T) {
+// jsonMember decodes one member of o. It returns the zero value if the member is missing or has
+// another type.
+func jsonMember[T any](o jsonObject, name string) (v T) {
 	_ = json.Unmarshal(o[name], &v)
 	return v
 }
 
-func encoded[T any](v T) json.RawMessage {
-	b, _ := json.Marshal(v) // it was decoded from JSON
+func toJSON[T any](v T) json.RawMessage {
+	b, _ := json.Marshal(v) // cannot fail: v was decoded from JSON
 	return b
 }
 
-// recording is what an archive has of one server.
-type recording struct {
-	endpoints     object
-	jsz           object
-	accounts      []object                     // of all pages of jsz
-	later         map[string][]json.RawMessage // the streams of the second look, by account
-	laterAccounts []object                     // without their streams
-	laterAt       time.Time                    // the second look began after this
+// serverRecording holds one server's responses from an archive.
+type serverRecording struct {
+	endpoints      jsonObject                   // responses by monitoring endpoint, such as "varz"
+	jsz            jsonObject                   // the last page of the jsz response
+	accounts       []jsonObject                 // account details from all jsz pages
+	secondStreams  map[string][]json.RawMessage // stream details of the second pass, by account
+	secondAccounts []jsonObject                 // account details recorded before that pass, without streams
+	secondAt       time.Time                    // the second pass began after this time
 }
 
-func (r *recording) read(a *archive, art artifact) error {
-	data, at, err := a.answer(art.file)
+// read adds one artifact of a to the recording.
+func (r *serverRecording) read(a *archive, art artifact) error {
+	data, at, err := a.readResponse(art.file)
 	if err != nil {
 		return err
 	}
 	switch art.kind {
 	case streamArtifact:
-		r.later[art.account] = append(r.later[art.account], data)
+		r.secondStreams[art.account] = append(r.secondStreams[art.account], data)
 	case accountArtifact:
-		var account object
+		var account jsonObject
 		err = json.Unmarshal(data, &account)
-		r.laterAccounts = append(r.laterAccounts, account)
-		if at.After(r.laterAt) {
-			r.laterAt = at
+		r.secondAccounts = append(r.secondAccounts, account)
+		if at.After(r.secondAt) {
+			r.secondAt = at
 		}
 	case jszArtifact:
 		r.jsz = nil
 		err = json.Unmarshal(data, &r.jsz)
-		r.accounts = append(r.accounts, member[[]object](r.jsz, "account_details")...)
+		r.accounts = append(r.accounts, jsonMember[[]jsonObject](r.jsz, "account_details")...)
 	default:
-		r.endpoints[serverEndpoints[art.kind]] = data
+		r.endpoints[endpointByKind[art.kind]] = data
 	}
 	return err
 }
 
-// streams counts the streams in the answers.
-func (r *recording) streams() (n int) {
+// streamCount returns the number of streams whose details are in the jsz pages.
+func (r *serverRecording) streamCount() (n int) {
 	for _, account := range r.accounts {
-		n += len(member[[]struct{}](account, "stream_detail"))
+		n += len(jsonMember[[]struct{}](account, "stream_detail"))
 	}
 	return n
 }
 
-// twoLooks reports whether the server's streams were gathered twice, alike and far enough apart.
-func (r *recording) twoLooks() bool {
-	if member[int](r.jsz, "streams") == 0 {
+// hasTwoPasses reports whether the server's streams and consumers were recorded twice, at least
+// secondLook apart. A server without streams needs no second pass.
+func (r *serverRecording) hasTwoPasses() bool {
+	if jsonMember[int](r.jsz, "streams") == 0 {
 		return true
 	}
-	consumers := member[int](r.jsz, "consumers") == 0
-	for _, streams := range r.later {
-		consumers = consumers || slices.ContainsFunc(streams, func(st json.RawMessage) bool {
-			return bytes.Contains(st, []byte(`consumer_detail"`))
+	consumersRecorded := jsonMember[int](r.jsz, "consumers") == 0
+	for _, streams := range r.secondStreams {
+		consumersRecorded = consumersRecorded || slices.ContainsFunc(streams, func(detail json.RawMessage) bool {
+			return bytes.Contains(detail, []byte(`consumer_detail"`))
 		})
 	}
-	apart := r.laterAt.Sub(member[time.Time](r.jsz, "now"))
-	return len(r.accounts) > 0 && len(r.later) > 0 && consumers && apart >= secondLook
+	apart := r.secondAt.Sub(jsonMember[time.Time](r.jsz, "now"))
+	return len(r.accounts) > 0 && len(r.secondStreams) > 0 && consumersRecorded && apart >= secondLook
 }
 
-// linksBeyond reports whether the server has a gateway to a cluster that was not gathered.
-func (r *recording) linksBeyond(clusters map[string]bool) bool {
-	for name := range member[object](member[object](r.endpoints, "gatewayz"), "outbound_gateways") {
+// hasGatewayOutside reports whether the server has an outbound gateway to a cluster that is not in
+// clusters.
+func (r *serverRecording) hasGatewayOutside(clusters map[string]bool) bool {
+	for name := range jsonMember[jsonObject](jsonMember[jsonObject](r.endpoints, "gatewayz"), "outbound_gateways") {
 		if !clusters[name] {
 			return true
 		}
@@ -196,26 +215,29 @@ func (r *recording) linksBeyond(clusters map[string]bool) bool {
 	return false
 }
 
-// answers returns what the server would have answered to a look.
-func (r *recording) answers(second bool) object {
+// responses returns the server's responses by endpoint, as a live server would have sent them. It
+// merges the jsz pages into one and, for the second pass, substitutes that pass's stream details.
+// It modifies r.
+func (r *serverRecording) responses(second bool) jsonObject {
 	if r.jsz == nil {
-		if member[object](member[object](r.endpoints, "varz"), "jetstream")["config"] == nil { // so it was not asked
+		// The archive has no jsz response for a server without JetStream. That is not missing data.
+		if jsonMember[jsonObject](jsonMember[jsonObject](r.endpoints, "varz"), "jetstream")["config"] == nil {
 			r.endpoints["jsz"] = []byte(`{"disabled":true}`)
 		}
 		return r.endpoints
 	}
-	if len(r.accounts) == 0 { // gathered with --no-details
-		r.accounts, second = r.laterAccounts, true
+	if len(r.accounts) == 0 { // gathered with --no-details, so only the second pass has streams
+		r.accounts, second = r.secondAccounts, true
 	}
-	if second && len(r.later) > 0 {
-		r.jsz["now"] = encoded(r.laterAt)
+	if second && len(r.secondStreams) > 0 {
+		r.jsz["now"] = toJSON(r.secondAt)
 		for _, account := range r.accounts {
 			if account != nil {
-				account["stream_detail"] = encoded(r.later[member[string](account, "id")])
+				account["stream_detail"] = toJSON(r.secondStreams[jsonMember[string](account, "id")])
 			}
 		}
 	}
-	r.jsz["account_details"] = encoded(r.accounts)
-	r.endpoints["jsz"] = encoded(r.jsz)
+	r.jsz["account_details"] = toJSON(r.accounts)
+	r.endpoints["jsz"] = toJSON(r.jsz)
 	return r.endpoints
 }

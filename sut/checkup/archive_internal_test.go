@@ -19,7 +19,7 @@ func rewritten(t *testing.T, name string, edit func(string) string, damage func(
 	t.Helper()
 	b, err := os.ReadFile("testdata/audit-lost-block.json")
 	noError(t, err)
-	var files object
+	var files jsonObject
 	noError(t, json.Unmarshal(b, &files))
 	file, err := os.Create(filepath.Join(t.TempDir(), "audit.zip"))
 	noError(t, err)

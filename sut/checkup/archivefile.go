@@ -12,7 +12,8 @@ import (
 	"time"
 )
 
-// Limits on what is unpacked of an archive. Profiles, connections and subscriptions are not.
+// Limits on the uncompressed size of one file, and of all files of one server. Artifacts that are
+// never read, such as profiles, connections and subscriptions, do not count.
 const (
 	maxArchivedFile   = 256 << 20
 	maxArchivedServer = 1 << 30
@@ -20,24 +21,26 @@ const (
 
 const manifestName = "capture/misc/manifest.json"
 
-// archive is a file of 'nats audit gather'. jsm.go/audit/archive specifies the format; its own
-// reader has no limits, and gives up on the whole if one file is missing.
+// archive is an open zip file made by 'nats audit gather'. The format is specified by
+// jsm.go/audit/archive. That package's reader is not used because it has no size limits and rejects
+// the whole archive if one file is missing.
 type archive struct {
 	*zip.ReadCloser
-	files    map[string]*zip.File
-	servers  map[string][]artifact // pages are in order
-	clusters map[string]bool
+	files    map[string]*zip.File  // by path in the archive
+	servers  map[string][]artifact // by server name; sorted by path, which keeps pages in order
+	clusters map[string]bool       // names of the clusters that were recorded
 }
 
-// artifact is one answer of a server.
+// artifact identifies a file in the archive that holds one response from a server.
 type artifact struct{ file, kind, account string }
 
-// serverEndpoints names the monitoring endpoint of each kind of artifact that has a single page.
-var serverEndpoints = map[string]string{
+// endpointByKind maps the kinds of artifact that are replayed unchanged to their monitoring
+// endpoints.
+var endpointByKind = map[string]string{
 	"variables": "varz", "routes": "routez", "gateways": "gatewayz", "leafs": "leafz", "health": "healthz",
 }
 
-// The other kinds that are read, in the order in which they are gathered.
+// The kinds of artifact that hold JetStream data, in the order in which they are recorded.
 const (
 	jszArtifact     = "jetstream_info"
 	accountArtifact = "account_jetstream_info"
@@ -61,6 +64,8 @@ func openArchive(file string) (*archive, error) {
 	return a, nil
 }
 
+// readManifest fills a.servers and a.clusters from the manifest, which lists the tags of every
+// file.
 func (a *archive) readManifest() error {
 	var manifest map[string][]struct{ Name, Value string }
 	if err := a.decode(manifestName, &manifest); err != nil {
@@ -73,7 +78,7 @@ func (a *archive) readManifest() error {
 			tags[tag.Name] = tag.Value
 		}
 		server, kind := tags["server"], tags["artifact_type"]
-		if serverEndpoints[kind] == "" && kind != jszArtifact && kind != accountArtifact && kind != streamArtifact {
+		if endpointByKind[kind] == "" && kind != jszArtifact && kind != accountArtifact && kind != streamArtifact {
 			continue
 		}
 		if f := a.files[file]; f != nil && f.UncompressedSize64 <= maxArchivedFile {
@@ -88,12 +93,13 @@ func (a *archive) readManifest() error {
 	return nil
 }
 
+// decode unpacks a JSON file from the archive and decodes it.
 func (a *archive) decode(file string, into any) error {
 	f := a.files[file]
 	if f == nil {
 		return fs.ErrNotExist
 	}
-	if f.UncompressedSize64 > maxArchivedFile { // the zip reader holds a file to this size
+	if f.UncompressedSize64 > maxArchivedFile { // archive/zip enforces the declared size
 		return fmt.Errorf("it unpacks to more than %s", size(maxArchivedFile))
 	}
 	r, err := f.Open()
@@ -101,15 +107,16 @@ func (a *archive) decode(file string, into any) error {
 		return err
 	}
 	defer func() { _ = r.Close() }() // read-only
-	b, err := io.ReadAll(r)          // to the end, where the checksum is compared
+	b, err := io.ReadAll(r)          // the checksum is verified only at EOF
 	if err != nil {
 		return err
 	}
 	return json.Unmarshal(b, into)
 }
 
-// answer returns an artifact without its envelope, and the server's time if it has an envelope.
-func (a *archive) answer(file string) (data json.RawMessage, at time.Time, err error) {
+// readResponse returns the response stored in a file. If the response is wrapped in a system API
+// envelope, readResponse unwraps it and also returns the server's timestamp.
+func (a *archive) readResponse(file string) (data json.RawMessage, at time.Time, err error) {
 	if err := a.decode(file, &data); err != nil {
 		return nil, at, err
 	}

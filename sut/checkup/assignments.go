@@ -14,23 +14,29 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
+// The meta group assigns every stream and consumer to servers. This file finds the two ways in
+// which assignments and servers can disagree: an offline asset is assigned but not running, as
+// happens after a downgrade, and an orphaned stream is running but not assigned.
+
 // assignmentChecks compare what the meta group has assigned with what the servers run.
 var assignmentChecks = []check{
 	{
-		id: "offline", about: "offline streams and consumers", needs: accountAccess, judge: offline, probe: findIdle,
+		id: "offline", about: "offline streams and consumers", needs: accountAccess,
+		judge: offlineAssets, probe: probeOfflineStreams,
 		severity: Critical, problem: "Servers refuse to run streams or consumers",
 		fix: "after a downgrade, go back to the release that created them",
 	},
 	{
-		id: "orphan", about: "orphaned streams", needs: serversAccess, passes: true, judge: orphans,
+		id: "orphan", about: "orphaned streams", needs: serversAccess, passes: true, judge: orphanedStreams,
 		severity: Critical, problem: "Servers run streams that the meta leader does not know: a restart may delete them",
 		fix: "copy their directories from the store before you restart these servers",
 	},
 }
 
+// offlineAsset is a stream or consumer that exists, but that its servers refuse to run.
 type offlineAsset struct {
 	Asset
-	why string
+	reason string
 }
 
 func (o offlineAsset) String() string {
@@ -40,45 +46,47 @@ func (o offlineAsset) String() string {
 	return "stream " + o.Stream
 }
 
-func offline(s *snapshot) []Finding {
+func offlineAssets(s *snapshot) []Finding {
 	slices.SortFunc(s.Offline, func(a, b offlineAsset) int {
 		return cmp.Or(cmp.Compare(a.Stream, b.Stream), cmp.Compare(a.Consumer, b.Consumer))
 	})
 	var f Finding
 	for _, o := range s.Offline {
-		f.list(o.String()+": "+o.why, o.Asset)
+		f.list(o.String()+": "+o.reason, o.Asset)
 	}
 	return proven(f)
 }
 
-// findIdle finds offline streams without a user of their account. jsz and healthz leave them out,
-// but their servers still subscribe to the meta leader's requests for their state.
-func findIdle(ctx context.Context, s *snapshot) {
-	unlisted := map[accountKey]*account{}
+// probeOfflineStreams finds offline streams in the accounts for which no user has listed the
+// streams. jsz and healthz omit an offline stream, but its servers still subscribe to the meta
+// leader's stream info requests. A stream that has such a subscription and is not in the snapshot
+// is recorded in s.idle, and is reported as offline if the previous snapshot recorded it too.
+func probeOfflineStreams(ctx context.Context, s *snapshot) {
+	unlistedAccounts := map[accountKey]*account{}
 	for i, a := range s.Accounts {
 		if !a.listed {
-			unlisted[a.key()] = &s.Accounts[i]
+			unlistedAccounts[a.key()] = &s.Accounts[i]
 		}
 	}
-	if len(unlisted) == 0 || s.before != nil && s.before.noneIdle {
+	if len(unlistedAccounts) == 0 || s.before != nil && s.before.noneIdle {
 		return
 	}
 	s.idle = map[streamKey]bool{}
 	var failed atomic.Bool
 	var mu sync.Mutex
-	each(ctx, s.Nodes, func(n *node) {
-		if n.JS == nil || n.JS.Meta == nil || n.Untold["jsz"] != nil || !release.AtLeast(n.Version, "v2.11.9") {
+	inParallel(ctx, s.Nodes, func(n *node) {
+		if n.JS == nil || n.JS.Meta == nil || n.Failed["jsz"] != nil || !release.AtLeast(n.Version, "v2.11.9") {
 			return
 		}
-		err := n.answersFor(ctx, func(k streamKey) {
+		err := n.forEachAssignedStream(ctx, func(k streamKey) {
 			mu.Lock()
 			defer mu.Unlock()
-			a := unlisted[accountKey{k.realm, k.account}]
+			a := unlistedAccounts[accountKey{k.realm, k.account}]
 			if a == nil || s.idle[k] || s.find(k) != nil {
 				return
 			}
 			s.idle[k], s.again = true, true
-			if s.before != nil && s.before.idle[k] { // else it may just have been created
+			if s.before != nil && s.before.idle[k] { // if seen only once, it may just have been created
 				s.Offline = append(s.Offline, offlineAsset{a.asset(k.name, ""), "it is assigned, and no server runs it"})
 			}
 		})
@@ -90,11 +98,12 @@ func findIdle(ctx context.Context, s *snapshot) {
 	s.noneIdle = len(s.idle) == 0 && !failed.Load()
 }
 
-// answersFor tells the streams whose state the server offers to the meta leader.
-func (n *node) answersFor(ctx context.Context, tell func(streamKey)) error {
-	q := question{"subsz", "subs=true&limit=" + noLimit + "&acc=" + url.QueryEscape(n.System),
+// forEachAssignedStream calls visit for each stream for which the server subscribes to
+// $JSC.SI.<account>.<stream>, the subject on which the meta leader requests stream info.
+func (n *node) forEachAssignedStream(ctx context.Context, visit func(streamKey)) error {
+	q := monitorRequest{"subsz", "subs=true&limit=" + noLimit + "&acc=" + url.QueryEscape(n.System),
 		fmt.Sprintf(`{"subscriptions":true,"limit":%s,"account":%q}`, noLimit, n.System)}
-	return n.asker(ctx, q, cost{n.assets(), true}, func(d *json.Decoder) error {
+	return n.send(ctx, q, requestCost{n.assetCount(), true}, func(d *json.Decoder) error {
 		return readObject(d, &struct{}{}, "subscriptions_list", func() error {
 			return readEach(d, '[', func() error {
 				var sub struct {
@@ -103,7 +112,7 @@ func (n *node) answersFor(ctx context.Context, tell func(streamKey)) error {
 				err := d.Decode(&sub)
 				rest, ok := strings.CutPrefix(sub.Subject, "$JSC.SI.")
 				if dot := strings.LastIndex(rest, "."); ok && dot > 0 && !strings.ContainsAny(rest, "*>") {
-					tell(streamKey{n.Realm, rest[:dot], rest[dot+1:]})
+					visit(streamKey{n.Realm, rest[:dot], rest[dot+1:]})
 				}
 				return err
 			})
@@ -111,17 +120,18 @@ func (n *node) answersFor(ctx context.Context, tell func(streamKey)) error {
 	})
 }
 
-// orphans finds the streams that the list of their account has lacked at both looks.
-func orphans(s *snapshot) []Finding {
+// orphanedStreams finds the streams that servers run, but that were absent from their account's
+// stream list in both snapshots.
+func orphanedStreams(s *snapshot) []Finding {
 	var f Finding
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if was := cmp.Or(s.before, s).find(st.key()); st.unlisted && was != nil && was.unlisted && was.Created == st.Created {
-			var on []string
+			var servers []string
 			for _, r := range st.Copies {
-				on = append(on, shortName(r.Node))
+				servers = append(servers, shortName(r.Node))
 			}
-			f.list(s.label(st)+" on "+list(on), st.asset())
+			f.list(s.label(st)+" on "+list(servers), st.asset())
 		}
 	}
 	return proven(f)

@@ -59,7 +59,7 @@ func (t threat) rank() int {
 func (f *fleet) threats(v release.Version) []threat {
 	var all []threat
 	for _, b := range bugsOf(v) {
-		if e := f.uses(b.Needs); e.possible {
+		if e := f.exposureTo(b.Needs); e.possible {
 			all = append(all, threat{b, e})
 		}
 	}
@@ -92,7 +92,7 @@ func unseenBugs(name string, threats []threat) string {
 		unseen = append(unseen, t.unseen...)
 	}
 	return fmt.Sprintf("%s of %s concerning %s", count(len(threats), "known bug", "known bugs"), name,
-		list(sortedOnce(unseen)))
+		list(sortedUnique(unseen)))
 }
 
 // skipUnknown says so if the table was not compared with a version.

@@ -9,80 +9,88 @@ import (
 	"strings"
 )
 
-// Shares of a limit at which findings begin.
+// Fractions of a limit at which usage becomes a warning, and critical.
 const (
-	nearlyFull = 0.80
-	full       = 0.95
+	warningUsage  = 0.80
+	criticalUsage = 0.95
 )
 
-// listUsage adds evidence if so many bytes are near their limit, and reports whether they are.
-func (f *Finding) listUsage(who, what string, used uint64, limit int64) bool {
+// addUsage adds evidence to f if used is near limit, and reports whether it did. Both are in bytes;
+// a limit of 0 or less means unlimited. At criticalUsage, f becomes critical.
+func (f *Finding) addUsage(owner, resource string, used uint64, limit int64) bool {
 	share := float64(used) / float64(limit)
-	if limit <= 0 || share < nearlyFull {
+	if limit <= 0 || share < warningUsage {
 		return false
 	}
-	if share >= full {
+	if share >= criticalUsage {
 		f.Severity = Critical
 	}
-	f.list(fmt.Sprintf("%s uses %.0f%% of its %s limit (%s of %s)", who, 100*share, what, size(used), size(uint64(limit))))
+	f.list(fmt.Sprintf("%s uses %.0f%% of its %s limit (%s of %s)", owner, 100*share, resource,
+		size(used), size(uint64(limit))))
 	return true
 }
 
+// storageFull finds servers that are near their JetStream disk or memory limit. It also names the
+// largest unlimited stream, as a candidate for a limit.
 func storageFull(s *snapshot) []Finding {
 	var f Finding
 	for _, n := range s.Nodes {
 		if n.JS != nil {
-			f.listUsage(n.Name, "disk", n.JS.Storage, n.JS.Config.MaxStorage)
-			f.listUsage(n.Name, "memory", n.JS.Memory, n.JS.Config.MaxMemory)
+			f.addUsage(n.Name, "disk", n.JS.Storage, n.JS.Config.MaxStorage)
+			f.addUsage(n.Name, "memory", n.JS.Memory, n.JS.Config.MaxMemory)
 		}
 	}
-	if st := s.largestWithoutLimit(); st != nil && len(f.Evidence) > 0 {
+	if st := s.largestUnlimitedStream(); st != nil && len(f.Evidence) > 0 {
 		f.list(fmt.Sprintf("%s has %s, and no limit", s.label(st), size(st.State.Bytes)), st.asset())
 	}
 	return proven(f)
 }
 
+// accountFull finds accounts that are at or near their JetStream limits.
 func accountFull(s *snapshot) []Finding {
-	streams := map[streamKey][]*stream{}
+	streamsByAccount := map[streamKey][]*stream{}
 	for i := range s.Streams {
 		k := s.Streams[i].key()
 		k.name = ""
-		streams[k] = append(streams[k], &s.Streams[i])
+		streamsByAccount[k] = append(streamsByAccount[k], &s.Streams[i])
 	}
 	f := Finding{Severity: Warning}
 	for _, a := range s.Accounts {
 		for _, name := range slices.Sorted(maps.Keys(a.Tiers)) {
-			s.listTier(&f, a, name, streams[streamKey{realm: a.Realm, account: cmp.Or(a.ID, a.Name)}])
+			s.addTierUsage(&f, a, name, streamsByAccount[streamKey{realm: a.Realm, account: cmp.Or(a.ID, a.Name)}])
 		}
 	}
 	return proven(f)
 }
 
-// listTier adds the limits of one tier that an account with these streams is near.
-func (s *snapshot) listTier(f *Finding, a account, name string, streams []*stream) {
-	t, who := a.Tiers[name], strings.TrimSpace("the account "+a.Name)
-	copies := int64(1) // usage counts all replicas, and the limits of a tier count one
-	if r, err := strconv.Atoi(strings.TrimPrefix(name, "R")); err == nil {
-		who, copies = "tier "+name+" of "+who, int64(r)
+// addTierUsage adds evidence for each limit of one account tier that is reached or nearly reached.
+// tierName is "R1", "R3" and so on, or "" for an account without tiers. streams holds all of the
+// account's streams.
+func (s *snapshot) addTierUsage(f *Finding, a account, tierName string, streams []*stream) {
+	t, who := a.Tiers[tierName], strings.TrimSpace("the account "+a.Name)
+	replicas := int64(1) // a tier's usage counts all replicas, but its byte limits are per replica
+	if r, err := strconv.Atoi(strings.TrimPrefix(tierName, "R")); err == nil {
+		who, replicas = "tier "+tierName+" of "+who, int64(r)
 		streams = slices.DeleteFunc(slices.Clone(streams), func(st *stream) bool { return st.Config.Replicas != r })
 	}
-	if f.listUsage(who, "disk", t.Storage, t.Limits.Storage*copies) {
-		s.listLargest(f, streams, "file")
+	if f.addUsage(who, "disk", t.Storage, t.Limits.Storage*replicas) {
+		s.addLargestStream(f, streams, "file")
 	}
-	if f.listUsage(who, "memory", t.Memory, t.Limits.Memory*copies) {
-		s.listLargest(f, streams, "memory")
+	if f.addUsage(who, "memory", t.Memory, t.Limits.Memory*replicas) {
+		s.addLargestStream(f, streams, "memory")
 	}
 	if limit := t.Limits.Streams; limit > 0 && t.Streams >= limit {
 		f.list(fmt.Sprintf("%s has %d of %d streams", who, t.Streams, limit))
 	}
-	for _, st := range streams { // max_consumers holds for each stream
+	for _, st := range streams { // max_consumers is a limit per stream
 		if limit := t.Limits.Consumers; limit > 0 && st.State.Consumers >= limit {
 			f.list(fmt.Sprintf("%s has all the consumers that %s allows: %d", s.label(st), who, limit), st.asset())
 		}
 	}
 }
 
-func (s *snapshot) listLargest(f *Finding, streams []*stream, storage string) {
+// addLargestStream adds evidence that names the largest of the streams with the given storage type.
+func (s *snapshot) addLargestStream(f *Finding, streams []*stream, storage string) {
 	streams = slices.DeleteFunc(slices.Clone(streams), func(st *stream) bool { return st.Config.Storage != storage })
 	if len(streams) > 0 {
 		st := slices.MaxFunc(streams, func(a, b *stream) int { return cmp.Compare(a.State.Bytes, b.State.Bytes) })
@@ -90,7 +98,7 @@ func (s *snapshot) listLargest(f *Finding, streams []*stream, storage string) {
 	}
 }
 
-func (s *snapshot) largestWithoutLimit() *stream {
+func (s *snapshot) largestUnlimitedStream() *stream {
 	var largest *stream
 	for i := range s.Streams {
 		st := &s.Streams[i]
@@ -102,10 +110,11 @@ func (s *snapshot) largestWithoutLimit() *stream {
 	return largest
 }
 
+// connectionsFull finds servers that are near max_connections.
 func connectionsFull(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
-		if n.MaxConn > 0 && float64(n.Connections) >= nearlyFull*float64(n.MaxConn) {
+		if n.MaxConn > 0 && float64(n.Connections) >= warningUsage*float64(n.MaxConn) {
 			lines = append(lines, fmt.Sprintf("%s has %d of %d connections", n.Name, n.Connections, n.MaxConn))
 		}
 	}

@@ -1,8 +1,3 @@
-// Package checkup looks at a running cluster of nats-server and says what will hurt. It only asks:
-// monitoring endpoints, the same questions through the system account, and read-only calls of the
-// JetStream API. It changes nothing.
-//
-//	Source ──ask──> snapshot ──checks──> Finding ──> Report
 package checkup
 
 import (
@@ -44,11 +39,11 @@ func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error
 		}
 		findings, passing := judge(s, ignore)
 		// What only the second look has reached is not confirmed yet.
-		again := looks == 1 && (passing || s.again) || looks == 2 && s.reach() > before.reach()
+		again := looks == 1 && (passing || s.again) || looks == 2 && s.streamReporters() > before.streamReporters()
 		if !again {
 			return s.report(findings, ignore), nil
 		}
-		progress(ctx, "waiting for another look")
+		reportProgress(ctx, "waiting for another look")
 		if !await.Sleep(ctx, secondLook) {
 			return nil, context.Cause(ctx)
 		}
@@ -66,9 +61,9 @@ func knownChecks(ids []string) error {
 }
 
 func (s *snapshot) report(findings []Finding, ignore []string) *Report {
-	coverage := s.cover()
+	coverage := s.computeCoverage()
 	r := &Report{Cluster: s.name(), Streams: len(s.Streams), Findings: findings, Skipped: s.skipped(ignore)}
-	r.Coverage, r.Missing = coverage, sortedOnce(s.misses)
+	r.Coverage, r.Missing = coverage, sortedUnique(s.misses)
 	for _, n := range s.Nodes {
 		r.Servers = append(r.Servers, Server{n.Name, n.Version})
 	}
@@ -127,5 +122,5 @@ func (s *snapshot) skipped(ignore []string) []Skipped {
 			out = append(out, g)
 		}
 	}
-	return s.addSkips(out)
+	return s.appendSkipped(out)
 }

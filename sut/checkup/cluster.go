@@ -114,7 +114,7 @@ func (s *snapshot) gone(p peer) bool {
 func serverDown(s *snapshot) (out []Finding) {
 	for _, members := range s.metaGroups() {
 		if leader, ok := leaderOf(members); ok {
-			out = append(out, s.missingMembers(leader.JS.Meta, answered(members))...)
+			out = append(out, s.missingMembers(leader.JS.Meta, nameAndIDSet(members))...)
 		}
 	}
 	silent := s.Dead
@@ -193,7 +193,7 @@ func missingRoutes(s *snapshot) []Finding {
 	var lines []string
 	for i, a := range s.Nodes {
 		for _, b := range s.Nodes[i+1:] {
-			if !a.routesTo(&b) || a.Untold["routez"] != nil {
+			if !a.routesTo(&b) || a.Failed["routez"] != nil {
 				continue
 			}
 			have := 0

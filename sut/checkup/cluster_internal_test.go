@@ -43,14 +43,14 @@ func clusterCases() []checkCase {
 			n := s.node("n1")
 			n.Routes = slices.Delete(slices.Clone(n.Routes), 0, 1)
 		}, finds: []string{"missing-routes"}, says: "have 2 of 3 routes"},
-		{name: "a sick server", change: func(s *snapshot) { s.node("n2").Health = []complaint{{Error: "not current"}} },
+		{name: "a sick server", change: func(s *snapshot) { s.node("n2").Health = []healthError{{Error: "not current"}} },
 			finds: []string{"unhealthy"}},
 		{name: "a replica that was not current at one look", change: func(s *snapshot) {
-			s.node("n2").Health = []complaint{{Account: "APP", Stream: "GONE", Error: "stream not found"}}
+			s.node("n2").Health = []healthError{{Account: "APP", Stream: "GONE", Error: "stream not found"}}
 			s.before = &snapshot{}
 		}},
 		{name: "a stream that no server has recovered", change: func(s *snapshot) {
-			s.node("n2").Health = []complaint{{Account: "APP", Stream: "GONE", Error: "'APP > GONE' could not be recovered"}}
+			s.node("n2").Health = []healthError{{Account: "APP", Stream: "GONE", Error: "'APP > GONE' could not be recovered"}}
 		}, finds: []string{"unhealthy"}, says: "GONE"},
 		{name: "an API without a leader", change: func(s *snapshot) { s.Unavailable = []string{"n1: unavailable"} },
 			finds: []string{"jetstream-unavailable"}},
@@ -77,7 +77,7 @@ func clusterCases() []checkCase {
 		}, finds: []string{"offline"}, says: "stream NEW: unsupported"},
 		{name: "a stream that the meta leader does not list", change: func(s *snapshot) {
 			s.Accounts[0].listed = true
-			s.addStreams(&view{streams: &listing{}}, &s.Accounts[0], nil)
+			s.addStreams(&accountView{streams: &listing{}}, &s.Accounts[0], nil)
 		}, finds: []string{"orphan"}, says: "on n1, n2 and n3"},
 		{name: "a stream that was created after the list", change: func(s *snapshot) {
 			s.Streams[0].unlisted, s.before = true, &snapshot{}

@@ -17,12 +17,12 @@ type Connection struct {
 	Conn    *nats.Conn
 	Timeout time.Duration // how long a server may be silent, beyond what a question is known to take
 
-	api  string // the prefix of the JetStream API; "" for the usual one
-	link *link  // nil unless [Connect] made the connection
+	api  string    // the prefix of the JetStream API; "" for the usual one
+	link *watchdog // nil unless [Connect] made the connection
 }
 
 func (c Connection) look(ctx context.Context, s *snapshot) error {
-	nodes, err := c.meetAll(ctx)
+	nodes, err := c.discoverServers(ctx)
 	if c.Conn.IsClosed() {
 		err = cmp.Or(c.Conn.LastError(), nats.ErrConnectionClosed)
 		s.miss("a connection has ended", err.Error())
@@ -36,9 +36,9 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 	if len(nodes) > 0 {
 		return nil
 	}
-	v := newAccountAPI(c).view(ctx)
+	v := newAccountAPI(c).readAccount(ctx)
 	s.views = append(s.views, v)
-	if err != nil && outOfReach(v.err) && !outOfReach(err) { // it may well be the system account
+	if err != nil && outOfReach(v.listErr) && !outOfReach(err) { // it may well be the system account
 		s.miss("the servers", err.Error())
 	}
 	return nil
@@ -47,7 +47,7 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 // outOfReach reports whether err says that the user has no such access, and not that it has failed.
 func outOfReach(err error) bool {
 	return errors.Is(err, errDenied) || errors.Is(err, nats.ErrNoResponders) ||
-		refusedWith(err, codeNotEnabled) || refusedWith(err, codeNotEnabledForAccount)
+		hasErrorCode(err, codeNotEnabled) || hasErrorCode(err, codeNotEnabledForAccount)
 }
 
 // greeting is what a server tells every client.
@@ -62,9 +62,9 @@ func (c Connection) greeting() (n node) {
 
 func (c Connection) await(ctx context.Context, subject string, patience time.Duration) (context.Context, func()) {
 	if c.link == nil {
-		c.link = newLink()
+		c.link = newWatchdog()
 	}
-	return c.link.await(ctx, subject, c.Timeout+patience)
+	return c.link.requestContext(ctx, subject, c.Timeout+patience)
 }
 
 // request waits for one answer, for which the server may take longer by patience.

@@ -6,44 +6,52 @@ import (
 	"time"
 )
 
+// This file checks each consumer against its stream. Every invariant receives a consumerView, in
+// which c is the consumer now, c.was is the consumer in the previous snapshot, and c.stream is its
+// stream. See invariant.go for why two snapshots are needed.
+//
+// Note that Delivered.Consumer counts deliveries, including redeliveries, whereas Delivered.Stream
+// is the stream sequence that the consumer has advanced to.
+
 const (
-	maxStall      = 5 * time.Second // a busy server may take this long to deliver
-	maxUnattended = time.Minute     // between two pulls of a client that polls
+	maxStall        = 5 * time.Second // how long a busy server may take to deliver or store a message
+	maxPullInterval = time.Minute     // how long a polling client may pause between two pull requests
 )
 
 var consumerChecks = []check{
 	{
 		id: "consumer-ahead", about: "consumers against their streams", needs: accountAccess, passes: true,
-		judge:    ofConsumers(consumerAhead),
+		judge:    forEachConsumer(consumerAhead),
 		severity: Critical, problem: "Consumers are ahead of their stream: they skip the next messages",
 	},
 	{
 		id: "consumer-stalled", about: "stalled consumers", needs: accountAccess, passes: true,
-		judge:    ofConsumers(notDelivering, notRedelivering),
+		judge:    forEachConsumer(notDelivering, notRedelivering),
 		severity: Critical, problem: "Consumers have messages and waiting clients, and deliver nothing",
 	},
 	{
-		id: "ack-window-full", about: "ack windows", needs: accountAccess, passes: true, judge: ofConsumers(ackWindowFull),
+		id: "ack-window-full", about: "ack windows", needs: accountAccess, passes: true,
+		judge:    forEachConsumer(ackWindowFull),
 		severity: Critical, problem: "Consumers are stuck at max_ack_pending: they deliver no new messages",
 	},
 	{
 		id: "consumer-skipped", about: "skipped messages", needs: accountAccess, passes: true,
-		judge:    ofConsumers(overtaken, tooFewDeliveries),
+		judge:    forEachConsumer(removedBeforeDelivery, tooFewDeliveries),
 		severity: Warning, problem: "Consumers have missed messages",
 	},
 	{
 		id: "consumer-miscounts", about: "the counters of consumers", needs: accountAccess, passes: true,
-		judge:    ofConsumers(consumerMiscounts),
+		judge:    forEachConsumer(consumerMiscounts),
 		severity: Warning, problem: "The counters of consumers contradict their stream",
 	},
 	{
 		id: "consumer-idle", about: "paused and unused consumers", needs: accountAccess, passes: true,
-		judge:    ofConsumers(consumerIdle),
+		judge:    forEachConsumer(consumerIdle),
 		severity: Note, problem: "Messages wait for consumers that are paused or have no client",
 	},
 }
 
-// filters is empty for a consumer that selects everything.
+// filters returns the consumer's filter subjects, or nothing if it has no filter.
 func (c *consumerConfig) filters() []string {
 	if c.Filter != "" && c.Filter != ">" {
 		return []string{c.Filter}
@@ -51,46 +59,53 @@ func (c *consumerConfig) filters() []string {
 	return c.Filters
 }
 
-// paced reports whether the consumer holds messages back on purpose.
-func (c consumerView) paced() bool {
+// throttled reports whether the consumer may hold messages back on purpose.
+func (c consumerView) throttled() bool {
 	return c.Paused || c.was.Paused || c.Config.ReplayPolicy == "original" || c.Config.RateLimit > 0 ||
 		cmp.Or(c.Config.PriorityPolicy, "none") != "none"
 }
 
-func (c *consumerInfo) attended() bool { return c.Waiting > 0 || c.PushBound }
+// hasClient reports whether a pull request is waiting or a push subscriber is bound.
+func (c *consumerInfo) hasClient() bool { return c.Waiting > 0 || c.PushBound }
 
-func (c *consumerInfo) windowFull() bool {
+func (c *consumerInfo) atMaxAckPending() bool {
 	return c.Config.MaxAckPending > 0 && c.AckPending >= c.Config.MaxAckPending
 }
 
-// ackWait is the longest time until a redelivery, unless a nak asks for more.
-func (c *consumerConfig) ackWait() time.Duration {
+// maxAckWait returns the longest time until a redelivery, unless a nak asks for a longer delay.
+func (c *consumerConfig) maxAckWait() time.Duration {
 	return slices.Max(append([]time.Duration{c.AckWait}, c.BackOff...))
 }
 
-// undelivered is the least number of messages that the consumer has before it, of those that the
-// stream had at the earlier look. It is 0 if a filter or the deliver policy hides that.
-func (c consumerView) undelivered() uint64 {
+// minUndelivered returns a lower bound on the number of messages that the consumer has yet to
+// deliver. It is computed from the stream's state, independently of the server's pending count.
+// Only messages that were already stored in the previous snapshot count, and every hole is assumed
+// to lie ahead of the consumer. The result is 0 if a filter or the deliver policy makes the number
+// unknowable.
+func (c consumerView) minUndelivered() uint64 {
 	started := c.Config.DeliverPolicy == "all" || c.Delivered.Consumer > 0
-	if !started || c.Config.DeliverPolicy == "last_per_subject" || !c.of.Config.selectedBy(c.Config.filters()) {
+	if !started || c.Config.DeliverPolicy == "last_per_subject" || !c.stream.Config.coveredBy(c.Config.filters()) {
 		return 0
 	}
-	return excess(c.of.was.State.Last, max(c.Delivered.Stream, c.of.State.oldest()-1)+c.of.State.holes())
+	return subOrZero(c.stream.was.State.Last, max(c.Delivered.Stream, c.stream.State.firstSeq()-1)+c.stream.State.holes())
 }
 
-// fixConsumer has the consumer read its state again.
-func (c consumerView) fixConsumer() string {
+// reloadAdvice returns advice on how to make the consumer reload its state.
+func (c consumerView) reloadAdvice() string {
 	if c.Group != nil && len(c.Group.Peers) > 0 {
 		return "let another replica lead: `nats consumer cluster step-down STREAM CONSUMER`"
 	}
 	return "restart the server that `nats consumer info STREAM CONSUMER` names, unless it keeps streams in memory"
 }
 
+// consumerAhead finds a consumer whose position was beyond the end of its stream in both snapshots.
+// The stream replica on the consumer leader's server also counts as the end, because the consumer
+// reads from that replica. A consumer that is waiting for a future start sequence is allowed.
 func consumerAhead(c consumerView) []violation {
-	last := c.of.State.Last
+	last := c.stream.State.Last
 	reached := min(max(c.Delivered.Stream, c.AckFloor.Stream), max(c.was.Delivered.Stream, c.was.AckFloor.Stream))
-	if c.Group != nil && c.of.copyOn(c.Group.Leader) != nil {
-		last = max(last, c.of.copyOn(c.Group.Leader).State.Last)
+	if c.Group != nil && c.stream.replicaOn(c.Group.Leader) != nil {
+		last = max(last, c.stream.replicaOn(c.Group.Leader).State.Last)
 	}
 	if reached <= last || reached < c.Config.StartSeq && c.Delivered.Consumer == 0 {
 		return nil
@@ -99,110 +114,124 @@ func consumerAhead(c consumerView) []violation {
 		"then create CONSUMER again", "it is at sequence %d, and the stream ends at %d", reached, last)
 }
 
-// starved reports whether clients have waited in vain at both looks.
-func (c consumerView) starved() bool {
-	return c.attended() && c.was.attended() && c.at(c.was) && !c.paced()
+// clientsStarved reports whether clients were waiting in both snapshots and the consumer, although
+// not throttled, made no progress in between.
+func (c consumerView) clientsStarved() bool {
+	return c.hasClient() && c.was.hasClient() && c.sameProgress(c.was) && !c.throttled()
 }
 
+// notDelivering finds a consumer that has new messages, waiting clients and room for more unacked
+// messages, but has delivered nothing for maxStall.
 func notDelivering(c consumerView) []violation {
-	pending := max(min(c.Pending, c.was.Pending), c.undelivered())
-	if pending == 0 || !c.starved() || c.windowFull() || c.age(c.Delivered.Active) < maxStall {
+	pending := max(min(c.Pending, c.was.Pending), c.minUndelivered())
+	if pending == 0 || !c.clientsStarved() || c.atMaxAckPending() || c.age(c.Delivered.Active) < maxStall {
 		return nil
 	}
 	if c.Config.FlowControl {
-		return doubtful(true, violated("see that the client of CONSUMER reads, and may publish to $JS.FC.>",
+		return warnOnlyIf(true, violated("see that the client of CONSUMER reads, and may publish to $JS.FC.>",
 			"%d messages wait for an answer to flow control", pending))
 	}
-	// With a filter, the server's count may be all that is wrong.
-	return doubtful(c.of.State.Msgs == 0 || c.undelivered() == 0 && c.of.State.removed() > 0,
-		violated(c.fixConsumer(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
+	// If the stream's state does not confirm that messages are waiting, as with a filter, the only
+	// fault may be the server's pending count.
+	return warnOnlyIf(c.stream.State.Msgs == 0 || c.minUndelivered() == 0 && c.stream.State.removed() > 0,
+		violated(c.reloadAdvice(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
 }
 
+// notRedelivering finds a consumer whose unacked messages are long overdue for redelivery. This is
+// only a warning, because the delay of a nak is not visible in the consumer info.
 func notRedelivering(c consumerView) []violation {
-	idle := c.age(c.lastUsed())
-	if c.AckPending == 0 || c.windowFull() || !c.starved() || idle < c.Config.ackWait()+maxSilent {
+	idle := c.age(c.lastActive())
+	if c.AckPending == 0 || c.atMaxAckPending() || !c.clientsStarved() || idle < c.Config.maxAckWait()+maxSilence {
 		return nil
 	}
-	return doubtful(true, violated("unless clients have asked for this delay with a nak, "+c.fixConsumer(),
+	return warnOnlyIf(true, violated("unless clients have asked for this delay with a nak, "+c.reloadAdvice(),
 		"%d unacknowledged messages were not delivered again for %s; the ack wait is %s",
-		c.AckPending, short(idle), short(c.Config.ackWait())))
+		c.AckPending, short(idle), short(c.Config.maxAckWait())))
 }
 
-// ackWindowFull spares the window of a slow client, which is full too, but moves.
+// ackWindowFull finds a consumer that is stuck at max_ack_pending. A slow client also keeps its
+// consumer at the limit, so the consumer is reported only if neither its ack floor nor its
+// delivered sequence has moved.
 func ackWindowFull(c consumerView) []violation {
-	if !c.windowFull() || !c.was.windowFull() || c.Pending == 0 || c.Paused || c.AckFloor != c.was.AckFloor ||
+	if !c.atMaxAckPending() || !c.was.atMaxAckPending() || c.Pending == 0 || c.Paused || c.AckFloor != c.was.AckFloor ||
 		c.Delivered.Stream != c.was.Delivered.Stream {
 		return nil
 	}
-	idle, wait := c.age(c.AckFloor.Active), c.Config.ackWait()
-	working := c.Redelivered == 0 && c.age(c.Delivered.Active) < wait
+	idle, wait := c.age(c.AckFloor.Active), c.Config.maxAckWait()
+	withinAckWait := c.Redelivered == 0 && c.age(c.Delivered.Active) < wait
 	oneAtATime := c.Config.MaxAckPending == 1
-	ackedLately := c.AckFloor.Active > 0 && (idle < maxStall || oneAtATime && idle < maxSilent)
-	if working && ackedLately {
+	ackedLately := c.AckFloor.Active > 0 && (idle < maxStall || oneAtATime && idle < maxSilence)
+	if withinAckWait && ackedLately {
 		return nil
 	}
-	inUse := c.attended() || c.Delivered.Consumer > c.was.Delivered.Consumer
-	return doubtful(working || !inUse || idle < wait+maxStall,
+	inUse := c.hasClient() || c.Delivered.Consumer > c.was.Delivered.Consumer
+	return warnOnlyIf(withinAckWait || !inUse || idle < wait+maxStall,
 		violated("find out why the clients do not acknowledge: `nats consumer info STREAM CONSUMER`; "+
 			"max_deliver ends the redelivery of messages that always fail",
 			"%d of %d unacknowledged, no ack for %s, ack floor at %d, %d more wait",
 			c.AckPending, c.Config.MaxAckPending, short(idle), c.AckFloor.Stream, c.Pending))
 }
 
-// overtaken finds consumers whose next messages a limit has removed.
-func overtaken(c consumerView) []violation {
-	cfg := &c.of.Config
-	missed := excess(c.of.was.State.oldest(), c.Delivered.Stream+1)
+// removedBeforeDelivery finds a consumer whose next messages were removed by a stream limit. It
+// ignores filtered consumers, for which those messages may not have been meant, and streams in
+// which newer messages replace older ones by design.
+func removedBeforeDelivery(c consumerView) []violation {
+	cfg := &c.stream.Config
+	missed := subOrZero(c.stream.was.State.firstSeq(), c.Delivered.Stream+1)
 	limited := cfg.MaxAge > 0 || cfg.Discard != "new" && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
 	if missed == 0 || !limited || c.Delivered.Consumer == 0 || cfg.MaxMsgsPer > 0 || cfg.AllowRollup ||
-		!cfg.selectedBy(c.Config.filters()) {
+		!cfg.coveredBy(c.Config.filters()) {
 		return nil
 	}
 	return violated("add clients to CONSUMER, or raise the limits: `nats stream edit STREAM`",
 		"the stream removed %d messages after sequence %d before they were delivered", missed, c.Delivered.Stream)
 }
 
-// tooFewDeliveries finds consumers that have passed more stored messages than they have delivered.
+// tooFewDeliveries finds an unfiltered consumer that has advanced past more stored messages than it
+// has made deliveries.
 func tooFewDeliveries(c consumerView) []violation {
-	st := c.of.State
-	passed := excess(min(c.was.Delivered.Stream, c.Delivered.Stream)+1, st.oldest()+st.holes())
+	st := c.stream.State
+	passed := subOrZero(min(c.was.Delivered.Stream, c.Delivered.Stream)+1, st.firstSeq()+st.holes())
 	if c.Config.DeliverPolicy != "all" || passed <= c.Delivered.Consumer || c.Delivered.Stream > st.Last ||
-		!c.of.Config.selectedBy(c.Config.filters()) {
+		!c.stream.Config.coveredBy(c.Config.filters()) {
 		return nil
 	}
 	return violated("unless CONSUMER was reset or had another filter, read the messages with a new consumer: "+
 		"`nats consumer add STREAM`", "it has passed %d messages with %d deliveries", passed, c.Delivered.Consumer)
 }
 
+// consumerMiscounts finds an idle consumer whose counters contradict each other or the stream's
+// state.
 func consumerMiscounts(c consumerView) []violation {
-	st := c.of.State
-	if !c.at(c.was) || c.Delivered.Stream > st.Last {
+	st := c.stream.State
+	if !c.sameProgress(c.was) || c.Delivered.Stream > st.Last {
 		return nil
 	}
-	most := min(st.Msgs, st.Last-c.Delivered.Stream)
+	maxPending := min(st.Msgs, st.Last-c.Delivered.Stream)
 	switch {
 	case c.AckFloor.Stream > c.Delivered.Stream || c.AckFloor.Consumer > c.Delivered.Consumer:
-		return violated(c.fixConsumer(), "its ack floor is at delivery %d and sequence %d, after %s",
-			c.AckFloor.Consumer, c.AckFloor.Stream, c.progress())
-	case !c.of.unchanged() || c.Pending != c.was.Pending:
+		return violated(c.reloadAdvice(), "its ack floor is at delivery %d and sequence %d, after %s",
+			c.AckFloor.Consumer, c.AckFloor.Stream, c.describeProgress())
+	case !c.stream.unchanged() || c.Pending != c.was.Pending:
 		return nil
-	case c.Pending > most:
-		return violated(c.fixConsumer(), "it counts %d undelivered messages of at most %d", c.Pending, most)
-	case c.Pending < c.undelivered() && !c.paced():
-		return violated(c.fixConsumer(), "it counts %d undelivered messages of at least %d", c.Pending, c.undelivered())
-	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.age(c.Delivered.Active) > c.Config.ackWait():
-		return violated(c.fixConsumer(), "it waits for %d acks, and the stream has %d messages", c.AckPending, st.Msgs)
+	case c.Pending > maxPending:
+		return violated(c.reloadAdvice(), "it counts %d undelivered messages of at most %d", c.Pending, maxPending)
+	case c.Pending < c.minUndelivered() && !c.throttled():
+		return violated(c.reloadAdvice(), "it counts %d undelivered messages of at least %d", c.Pending, c.minUndelivered())
+	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.age(c.Delivered.Active) > c.Config.maxAckWait():
+		return violated(c.reloadAdvice(), "it waits for %d acks, and the stream has %d messages", c.AckPending, st.Msgs)
 	}
 	return nil
 }
 
+// consumerIdle finds a consumer that has pending messages and is paused or has no client.
 func consumerIdle(c consumerView) []violation {
-	switch idle := c.age(c.lastUsed()); {
+	switch idle := c.age(c.lastActive()); {
 	case c.Pending == 0:
 	case c.Paused:
 		return violated("`nats consumer resume STREAM CONSUMER`", "paused until %v, %d messages wait",
 			c.Config.PauseUntil, c.Pending)
-	case !c.attended() && !c.was.attended() && c.was.Pending > 0 && c.at(c.was) && idle > maxUnattended:
+	case !c.hasClient() && !c.was.hasClient() && c.was.Pending > 0 && c.sameProgress(c.was) && idle > maxPullInterval:
 		return violated("start or restart the clients of CONSUMER", "no client asks, %d messages wait", c.Pending)
 	}
 	return nil

@@ -6,8 +6,14 @@ import (
 	"slices"
 )
 
-// answered is the set of the names and IDs of the nodes. "" is in it, because a node without a name cannot be awaited.
-func answered(nodes []node) map[string]bool {
+// This file works out how much of the cluster a snapshot covers, so that a cluster that answers
+// only in part is never reported as healthy. The expected numbers come from what the responding
+// servers say about the others: routes, gateways, leaf node connections, the meta group's peers and
+// JetStream's totals. Whatever is expected but absent is recorded in the snapshot's gaps.
+
+// nameAndIDSet returns the set of the nodes' names and IDs. The set includes "", so that a
+// neighbour without a name is never waited for or reported as silent.
+func nameAndIDSet(nodes []node) map[string]bool {
 	set := map[string]bool{"": true}
 	for i := range nodes {
 		set[nodes[i].ID], set[nodes[i].Name] = true, true
@@ -15,47 +21,50 @@ func answered(nodes []node) map[string]bool {
 	return set
 }
 
-// silentNeighbours lists the servers that the nodes are connected to, and that are not among them.
-// Leaf nodes count if they were asked, through the system account. Gateways tell only IDs.
+// silentNeighbours returns the servers that nodes are connected to but that are not in nodes, by
+// name if it is known and otherwise by ID. Gateway connections reveal only IDs. A leaf node counts
+// only if askedAll is set and it is connected in the system account, because only then has it
+// received the request.
 func silentNeighbours(nodes []node, askedAll bool) (silent []string) {
-	known, found := answered(nodes), map[string]string{}
+	known, neighbours := nameAndIDSet(nodes), map[string]string{}
 	for i := range nodes {
 		n := &nodes[i]
 		for _, r := range n.Routes {
-			found[r.RemoteID] = cmp.Or(r.Remote, found[r.RemoteID])
+			neighbours[r.RemoteID] = cmp.Or(r.Remote, neighbours[r.RemoteID])
 		}
-		for _, cluster := range n.otherClusters() {
+		for _, cluster := range n.gatewayClusters() {
 			for _, g := range append([]gateway{n.Gateways.Out[cluster]}, n.Gateways.In[cluster]...) {
 				id := g.Connection.RemoteID
-				found[id] = cmp.Or(found[id], id)
+				neighbours[id] = cmp.Or(neighbours[id], id)
 			}
 		}
 		for _, l := range n.Leaves {
 			if askedAll && l.Account == n.System {
-				found[l.Remote] = ""
+				neighbours[l.Remote] = ""
 			}
 		}
 	}
-	for id, name := range found {
+	for id, name := range neighbours {
 		if !known[id] {
 			silent = append(silent, cmp.Or(name, id))
 		}
 	}
-	return sortedOnce(silent)
+	return sortedUnique(silent)
 }
 
-// cover counts what was examined, and notes what was not.
-func (s *snapshot) cover() Coverage {
-	c := Coverage{Servers: s.coverServers(), Accounts: Count{len(s.Accounts), len(s.Accounts) + s.unread.accounts}}
+// computeCoverage counts the examined and the expected servers, accounts, streams and consumers. It
+// records those that were not examined in the snapshot's gaps.
+func (s *snapshot) computeCoverage() Coverage {
+	c := Coverage{Servers: s.countServers(), Accounts: Count{len(s.Accounts), len(s.Accounts) + s.unread.accounts}}
 	c.Streams.Expected, c.Consumers.Expected = len(s.Streams)+s.unread.streams, s.unread.consumers
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if onlyNamed(st.Group) {
+		if nameOnly(st.Group) {
 			s.miss("the stream "+s.label(st), "none of its servers answers for it")
 		} else {
 			c.Streams.Examined++
 		}
-		s.coverConsumers(st, &c.Consumers)
+		s.countConsumers(st, &c.Consumers)
 	}
 	for _, o := range s.Offline {
 		if s.miss("the "+o.String(), "it is offline"); o.Consumer == "" {
@@ -64,8 +73,9 @@ func (s *snapshot) cover() Coverage {
 			c.Consumers.Expected++
 		}
 	}
-	for i := range s.Nodes { // there are at least as many as one server has counted
-		if n := &s.Nodes[i]; n.JS != nil && n.Untold["jsz"] != nil {
+	// If a server's replicas could not be read, its totals are still a lower bound.
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.JS != nil && n.Failed["jsz"] != nil {
 			c.Accounts.Expected = max(c.Accounts.Expected, n.JS.Accounts)
 			c.Streams.Expected = max(c.Streams.Expected, n.JS.Streams)
 			c.Consumers.Expected = max(c.Consumers.Expected, n.JS.Consumers)
@@ -74,17 +84,18 @@ func (s *snapshot) cover() Coverage {
 	return c
 }
 
-// coverConsumers leaves out a silent consumer that was not silent at the look before: a list also
-// names those that are being created or deleted.
-func (s *snapshot) coverConsumers(st *stream, n *Count) {
+// countConsumers adds the stream's consumers to n. In a responsive stream, an unresponsive consumer
+// counts only if it was also unresponsive in the previous snapshot, because consumer lists also
+// name consumers that are just being created or deleted.
+func (s *snapshot) countConsumers(st *stream, n *Count) {
 	was := cmp.Or(s.before.find(st.key()), st)
 	for _, c := range st.Consumers {
-		at, known := slices.BinarySearchFunc(was.Consumers, c, consumerOrder)
+		at, known := slices.BinarySearchFunc(was.Consumers, c, compareConsumers)
 		switch {
-		case !onlyNamed(c.Group):
+		case !nameOnly(c.Group):
 			n.Examined++
-		case onlyNamed(st.Group):
-		case known && onlyNamed(was.Consumers[at].Group):
+		case nameOnly(st.Group):
+		case known && nameOnly(was.Consumers[at].Group):
 			s.miss("the consumer "+c.Name+" of "+s.label(st), "none of its servers answers for it")
 		default:
 			continue
@@ -93,10 +104,10 @@ func (s *snapshot) coverConsumers(st *stream, n *Count) {
 	}
 }
 
-// reach counts the servers and the users that have told their streams.
-func (s *snapshot) reach() (n int) {
+// streamReporters returns the number of servers and accounts that have reported their streams.
+func (s *snapshot) streamReporters() (n int) {
 	for i := range s.Nodes {
-		if s.Nodes[i].Untold["jsz"] == nil {
+		if s.Nodes[i].Failed["jsz"] == nil {
 			n++
 		}
 	}
@@ -108,26 +119,30 @@ func (s *snapshot) reach() (n int) {
 	return n
 }
 
-// onlyNamed reports whether a stream or consumer is known only by its name.
-func onlyNamed(g *group) bool { return g != nil && g.Name == "" && g.Leader == "" && len(g.Peers) == 0 }
+// nameOnly reports whether g is the empty placeholder group of a stream or consumer that was listed
+// by name, but for which no server responded.
+func nameOnly(g *group) bool { return g != nil && g.Name == "" && g.Leader == "" && len(g.Peers) == 0 }
 
-var topics = map[string]string{
+// endpointTopics says, for use in the report, what each monitoring endpoint describes.
+var endpointTopics = map[string]string{
 	"jsz": "streams", "routez": "routes", "gatewayz": "gateways", "leafz": "leaf nodes", "healthz": "health",
 }
 
-func (s *snapshot) coverServers() Count {
-	known := answered(s.Nodes)
-	c := Count{len(s.Nodes), len(s.Nodes) + s.coverAbsent() + s.coverHolders()}
+// countServers counts the servers and records their failed endpoints. A server whose jsz request
+// failed does not count as examined.
+func (s *snapshot) countServers() Count {
+	known := nameAndIDSet(s.Nodes)
+	c := Count{len(s.Nodes), len(s.Nodes) + s.countAbsentServers() + s.countReplicaHosts()}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Untold["jsz"] != nil {
+		if n.Failed["jsz"] != nil {
 			c.Examined--
 		}
-		for endpoint, err := range n.Untold {
-			if what := "the " + topics[endpoint] + " of " + shortName(n.Name); endpoint == "jsz" {
-				s.miss(what, err.Error()) // without them, the report says next to nothing
+		for endpoint, err := range n.Failed {
+			if what := "the " + endpointTopics[endpoint] + " of " + shortName(n.Name); endpoint == "jsz" {
+				s.miss(what, err.Error()) // even if denied: almost every check needs the streams
 			} else {
-				s.fail(what, err)
+				s.addFailure(what, err)
 			}
 		}
 		for _, l := range n.Leaves {
@@ -139,13 +154,13 @@ func (s *snapshot) coverServers() Count {
 	return c
 }
 
-// coverHolders names and counts the servers that the user of an account knows only from the replicas of
-// its streams.
-func (s *snapshot) coverHolders() (n int) {
+// countReplicaHosts counts, and records as skipped, the servers that an account user knows only as
+// members of its streams' Raft groups.
+func (s *snapshot) countReplicaHosts() (n int) {
 	if s.Access == serversAccess {
 		return 0
 	}
-	known := answered(s.Nodes)
+	known := nameAndIDSet(s.Nodes)
 	for i := range s.Streams {
 		for _, name := range s.Streams[i].Group.members() {
 			if !known[name] {
@@ -158,30 +173,34 @@ func (s *snapshot) coverHolders() (n int) {
 	return n
 }
 
-// coverAbsent names the servers that should have answered, and returns how many there are at least:
-// a URL, an ID and a name may stand for the same one.
-func (s *snapshot) coverAbsent() int {
+// countAbsentServers records as missing the servers that should have responded, and returns a lower
+// bound on their number. The exact number is unknown, because a monitoring URL, a server ID and a
+// server name may all refer to the same server.
+func (s *snapshot) countAbsentServers() int {
 	why := "no answer"
 	if !s.askedAll {
 		why = "no answer at any URL of --monitor"
 	}
-	absent, members := s.absentMembers()
+	absent, members := s.absentMetaPeers()
 	if members > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.listed }) {
 		s.miss("streams and consumers that only the absent servers hold", "only a user of their account can list them")
 	}
 	if nameless := members - len(absent); nameless > len(s.Silent) {
 		s.miss(count(nameless, "member", "members")+" of the meta group", why)
 	}
-	var unnamed []string
+	var bareIDs []string
 	for _, name := range s.Silent {
 		if len(name) == serverIDLength {
-			unnamed = append(unnamed, name)
+			bareIDs = append(bareIDs, name)
 		} else {
 			absent = append(absent, name)
 		}
 	}
-	if absent = sortedOnce(absent); len(s.Silent) > len(absent) { // else they may all have been named
-		members, absent = max(members, len(s.Silent)), append(absent, unnamed...)
+	// List the bare IDs only if the names cannot account for all silent servers. Otherwise one
+	// server could appear twice, by name and by ID.
+	absent = sortedUnique(absent)
+	if len(s.Silent) > len(absent) {
+		members, absent = max(members, len(s.Silent)), append(absent, bareIDs...)
 	} else {
 		members = max(members, len(absent))
 	}
@@ -194,38 +213,43 @@ func (s *snapshot) coverAbsent() int {
 	return max(members, len(s.Dead))
 }
 
+// serverIDLength is the length of a server ID, which is a public NKey.
 const serverIDLength = 56
 
-// absentMembers names and counts the members of meta groups that have not answered.
-func (s *snapshot) absentMembers() (absent []string, total int) {
+// absentMetaPeers returns the names of the meta group members that did not respond, and their
+// number. The number can exceed the names when a group has no responding leader, because it is then
+// derived from the group's size.
+func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 	for _, members := range s.metaGroups() {
-		witness, led := leaderOf(members)
-		if !led {
-			witness = members[0]
+		reporter, hasLeader := leaderOf(members)
+		if !hasLeader {
+			reporter = members[0]
 		}
-		present, before := answered(members), len(absent) // another realm may use the same names
-		bySize := witness.JS.Meta.Size - len(members)
-		for _, name := range sortedOnce(witness.metaMembers()) {
+		present, absentBefore := nameAndIDSet(members), len(absent) // per group: realms may share names
+		absentBySize := reporter.JS.Meta.Size - len(members)
+		for _, name := range sortedUnique(reporter.metaMembers()) {
 			if present[name] {
 				continue
 			}
 			at := slices.IndexFunc(s.Nodes, func(n node) bool { return n.Name == name && n.JS == nil })
 			if at < 0 {
 				absent = append(absent, name)
-			} else if bySize--; s.Nodes[at].Untold["jsz"] == nil {
+			} else if absentBySize--; s.Nodes[at].Failed["jsz"] == nil {
 				s.miss("the streams of "+name, "it is a member of the meta group, and its JetStream is off")
 			}
 		}
-		if led { // else older releases tell only the size
-			bySize = 0
+		// A leader names all of its peers. In older releases, a follower reports only the group's size.
+		if hasLeader {
+			absentBySize = 0
 		}
-		total += max(len(absent)-before, bySize)
+		total += max(len(absent)-absentBefore, absentBySize)
 	}
 	return absent, total
 }
 
-// fail notes what could not be read: as skipped if the user may not ask, and else as missing.
-func (g *gaps) fail(what string, err error) {
+// addFailure records that what could not be read: as skipped if the user lacks the permission, and
+// otherwise as missing.
+func (g *gaps) addFailure(what string, err error) {
 	if errors.Is(err, errDenied) {
 		g.skip(what, "a user with more permissions")
 	} else {

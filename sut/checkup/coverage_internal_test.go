@@ -27,7 +27,7 @@ func TestRealms(t *testing.T) {
 	hub := startNode(t, "hub1", "domain: hub", testAccounts+`leafnodes { listen: "127.0.0.1:-1" }`)
 	v, err := hub.Varz(nil)
 	noError(t, err)
-	far := startTap(t, fmt.Sprint("127.0.0.1:", v.LeafNode.Port), 3*quiet)
+	far := startTap(t, fmt.Sprint("127.0.0.1:", v.LeafNode.Port), 3*batchGap)
 	edge := startNode(t, "edge1", "domain: edge", testAccounts+fmt.Sprintf(`leafnodes { remotes: [
 		{url: "nats://app:app@%s", account: APP}, {url: "nats://sys:sys@%[1]s", account: "$SYS"}] }`, far.address))
 	c := testCluster{hub, edge, startNode(t, "twin", "", testAccounts), startNode(t, "twin", "", testAccounts)}
@@ -46,7 +46,7 @@ func TestRealms(t *testing.T) {
 	s, err := look(t.Context(), []Source{app, sys, c[2:].monitor()})
 	noError(t, err)
 	all := Count{4, 4}
-	if got := s.cover(); got != (Coverage{Servers: all, Accounts: all, Streams: all}) || len(leafDown(s)) > 0 {
+	if got := s.computeCoverage(); got != (Coverage{Servers: all, Accounts: all, Streams: all}) || len(leafDown(s)) > 0 {
 		t.Errorf("covers %+v, misses %q, and finds %q", got, s.misses, leafDown(s))
 	}
 	for _, st := range s.Streams {
@@ -144,7 +144,7 @@ func TestPagesWithGaps(t *testing.T) {
 func TestSparesMaxPending(t *testing.T) {
 	t.Parallel()
 	c := testCluster{startNode(t, "n1", "", testAccounts+"max_pending: 1MB")}
-	nodes, err := c.connect(t, "sys").meetAll(t.Context())
+	nodes, err := c.connect(t, "sys").discoverServers(t.Context())
 	noError(t, err)
 	nodes[0].JS.Streams = 10_000
 	if err := nodes[0].readReplicas(t.Context(), false); !strings.Contains(fmt.Sprint(err), "max_pending") {
@@ -155,7 +155,7 @@ func TestSparesMaxPending(t *testing.T) {
 func TestWaitsWhileBytesArrive(t *testing.T) {
 	for size, want := range map[int]time.Duration{1000: 13 * time.Second, len("PING\r\n"): 3 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			l, start := newLink(), time.Now()
+			l, start := newWatchdog(), time.Now()
 			near, far := net.Pipe()
 			go func() { _, _ = io.Copy(io.Discard, watchedConn{near, l}) }()
 			go func() {
@@ -164,9 +164,9 @@ func TestWaitsWhileBytesArrive(t *testing.T) {
 				}
 				_ = far.Close()
 			}()
-			ctx, done := l.await(t.Context(), "jsz", 3*time.Second)
+			ctx, done := l.requestContext(t.Context(), "jsz", 3*time.Second)
 			defer done()
-			if <-ctx.Done(); time.Since(start) != want || !errors.Is(context.Cause(ctx), errSilent) {
+			if <-ctx.Done(); time.Since(start) != want || !errors.Is(context.Cause(ctx), errTimeout) {
 				t.Errorf("%d bytes a second: %v after %s", size, context.Cause(ctx), time.Since(start))
 			}
 		})
@@ -231,11 +231,11 @@ func TestOfflineWithoutItsUser(t *testing.T) {
 		subs := fmt.Sprintf(`{"subscriptions_list":[
 			{"subject":"%s.%s"},{"subject":"%[1]s.%[3]s"},{"subject":"%[1]s.%[4]s"}]}`,
 			"$JSC.SI."+s.Streams[0].AccountID, s.Streams[0].Config.Name, names[0], names[1])
-		s.node("n2").asker = func(_ context.Context, _ question, _ cost, read func(*json.Decoder) error) error {
+		s.node("n2").send = func(_ context.Context, _ monitorRequest, _ requestCost, read func(*json.Decoder) error) error {
 			return read(json.NewDecoder(strings.NewReader(subs)))
 		}
 		s.before, before = before, s
-		findIdle(t.Context(), s)
+		probeOfflineStreams(t.Context(), s)
 	}
 	if got := fmt.Sprint(before.Offline); got != "[stream NEW]" {
 		t.Errorf("offline: %s", got)
@@ -245,7 +245,7 @@ func TestOfflineWithoutItsUser(t *testing.T) {
 func TestGivesUpOnASilentAPI(t *testing.T) {
 	t.Parallel()
 	c := testCluster{startNode(t, "n1", "", testAccounts)}.connect(t, "app")
-	c.api, c.Timeout = "mock", 100*time.Millisecond-listWait
+	c.api, c.Timeout = "mock", 100*time.Millisecond-listGatherTimeout
 	asked, err := c.Conn.SubscribeSync("mock.>")
 	noError(t, err)
 	api := newAccountAPI(c)

@@ -9,14 +9,16 @@ import (
 	"time"
 )
 
-// Deployment is what a cluster tells about how it is set up.
+// Deployment describes the servers, streams and consumers of a running cluster.
 type Deployment struct {
 	Nodes   []DeployedNode
-	Streams []DeployedStream // in the order of their accounts
+	Streams []DeployedStream // sorted by account
 	Unknown []string         // what could not be read, and why
 }
 
-// DeployedNode is a server as it signs its answers. Only the system account learns its settings.
+// DeployedNode describes a server. The fields with JSON names come from the server info that
+// accompanies every system API response. MaxPayload and SyncInterval are set only for a user of the
+// system account; for other users, Leaf is a heuristic.
 type DeployedNode struct {
 	ID      string   `json:"id"`
 	Name    string   `json:"name"`
@@ -33,27 +35,29 @@ type DeployedNode struct {
 // DeployedStream is a stream with its consumers, as the JetStream API describes them.
 type DeployedStream struct {
 	Name      string
-	Account   string // "" for the user's own, and for the global account
-	Node      string // one that has a replica, if that is known
+	Account   string // "" for the connected user's account and for the global account
+	Node      string // the stream leader, if known
 	Info      json.RawMessage
 	Consumers []json.RawMessage
 }
 
-// rollCall is the one question that all servers answer for a user of any account.
-var rollCall = question{endpoint: "connz", body: `{"limit":1}`}
+// discoveryRequest is a minimal connz request. Unlike the other endpoints used here, connz is
+// answered by all servers for a user of any account.
+var discoveryRequest = monitorRequest{endpoint: "connz", body: `{"limit":1}`}
 
-// Deployment reads the servers, streams and consumers that the user may see. It changes nothing.
+// Deployment reads the servers, streams and consumers that are visible to the connected user. It
+// changes nothing in the cluster.
 func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 	s := &snapshot{verbatim: true}
 	if err := s.take(ctx, []Source{c}); err != nil {
 		return d, err
 	}
-	answers := c.callRoll(ctx)
+	answers := c.pingServers(ctx)
 	if err := ctx.Err(); err != nil {
 		return d, err
 	}
 	for _, n := range s.Nodes {
-		if err := n.Untold["jsz"]; err != nil {
+		if err := n.Failed["jsz"]; err != nil {
 			d.Unknown = append(d.Unknown, "the streams of "+n.Name+": "+err.Error())
 		}
 	}
@@ -61,31 +65,32 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 		d.Unknown = append(d.Unknown, s.needs(accountAccess))
 	} else {
 		d.Unknown = append(d.Unknown, s.misses...)
-		for _, g := range s.addSkips(nil) {
+		for _, g := range s.appendSkipped(nil) {
 			d.Unknown = append(d.Unknown, list(g.Checks)+": needs "+g.Needs)
 		}
 	}
 	if len(answers) == 0 && c.Conn.ConnectedClusterName() != "" {
 		d.Unknown = append(d.Unknown, "servers without a replica: the user may not ask for them")
 	}
-	own := DeployedNode{Name: c.Conn.ConnectedServerName(), Version: c.Conn.ConnectedServerVersion(),
+	connected := DeployedNode{Name: c.Conn.ConnectedServerName(), Version: c.Conn.ConnectedServerVersion(),
 		Cluster: c.Conn.ConnectedClusterName(), Domain: answers[c.Conn.ConnectedServerId()].Domain}
-	d.Nodes = s.deployedNodes(own, answers)
+	d.Nodes = s.deployedNodes(connected, answers)
 	for _, st := range s.Streams {
 		d.addStream(st)
 	}
 	return d, nil
 }
 
-// callRoll returns the servers that answer, by their IDs: none if the user may not ask.
-func (c Connection) callRoll(ctx context.Context) map[string]DeployedNode {
+// pingServers returns the servers that respond to discoveryRequest, by ID. The result is empty if
+// the user may not send the request.
+func (c Connection) pingServers(ctx context.Context) map[string]DeployedNode {
 	const pause = 250 * time.Millisecond
-	call, err := c.broadcast(ctx, rollCall.message("PING"))
+	call, err := c.broadcast(ctx, discoveryRequest.message("PING"))
 	if err != nil {
 		return nil
 	}
 	defer call.close()
-	servers, _ := call.round(ctx, pause) // the caller says that none has answered
+	servers, _ := call.nextBatch(ctx, pause) // the caller reports an empty result
 	answers := map[string]DeployedNode{}
 	for _, n := range servers {
 		answers[n.ID] = n
@@ -93,25 +98,28 @@ func (c Connection) callRoll(ctx context.Context) map[string]DeployedNode {
 	return answers
 }
 
-// deployedNodes lists the servers that have answered, and those that others name. The latter are
-// taken to be like the one that the client is connected to.
-func (s *snapshot) deployedNodes(own DeployedNode, answers map[string]DeployedNode) []DeployedNode {
+// deployedNodes returns the servers in answers, the connected server, and the servers of its
+// cluster that are known only as stream peers, sorted by name. Those peers are assumed to have the
+// connected server's version and domain.
+func (s *snapshot) deployedNodes(connected DeployedNode, answers map[string]DeployedNode) []DeployedNode {
 	nodes := map[string]DeployedNode{}
-	for _, name := range append(s.peers(own.Cluster), own.Name) {
-		nodes[name] = DeployedNode{Name: name, Version: own.Version, Cluster: own.Cluster, Domain: own.Domain}
+	for _, name := range append(s.streamPeers(connected.Cluster), connected.Name) {
+		nodes[name] = DeployedNode{Name: name, Version: connected.Version, Cluster: connected.Cluster,
+			Domain: connected.Domain}
 	}
 	for _, n := range answers {
-		n.Leaf = n.Name != own.Name && (n.Domain != own.Domain || n.Cluster == "" || n.Cluster == n.Name)
+		n.Leaf = n.Name != connected.Name && (n.Domain != connected.Domain || n.Cluster == "" || n.Cluster == n.Name)
 		if at := slices.IndexFunc(s.Nodes, func(x node) bool { return x.ID == n.ID }); at >= 0 && s.askedAll {
-			n.takeSettings(s.Nodes[at])
+			n.copySettings(s.Nodes[at])
 		}
 		nodes[n.Name] = n
 	}
 	return slices.SortedFunc(maps.Values(nodes), func(a, b DeployedNode) int { return cmp.Compare(a.Name, b.Name) })
 }
 
-// peers names the servers of a cluster that have replicas.
-func (s *snapshot) peers(cluster string) (names []string) {
+// streamPeers returns the names of the servers in cluster that hold stream replicas. Names may
+// repeat.
+func (s *snapshot) streamPeers(cluster string) (names []string) {
 	for _, st := range s.Streams {
 		if g := st.Group; g != nil && cluster != "" && g.Name == cluster && g.Leader != "" {
 			names = append(names, g.Leader)
@@ -123,7 +131,7 @@ func (s *snapshot) peers(cluster string) (names []string) {
 	return names
 }
 
-func (n *DeployedNode) takeSettings(from node) {
+func (n *DeployedNode) copySettings(from node) {
 	n.Leaf, n.MaxPayload = len(from.Leaf.Remotes) > 0, from.MaxPayload
 	switch {
 	case from.JS == nil:
@@ -153,18 +161,19 @@ func (d *Deployment) addStream(st stream) {
 	d.Streams = append(d.Streams, out)
 }
 
-// verbatimStream is a stream in jsz that also keeps the server's own words.
+// verbatimStream is a streamInfo that keeps the raw JSON of the stream and its consumers when it is
+// decoded.
 type verbatimStream streamInfo
 
 func (s *verbatimStream) UnmarshalJSON(b []byte) error {
-	var words struct {
+	var detail struct {
 		Consumers []json.RawMessage `json:"consumer_detail"`
 	}
-	if err := cmp.Or(json.Unmarshal(b, (*streamInfo)(s)), json.Unmarshal(b, &words)); err != nil {
+	if err := cmp.Or(json.Unmarshal(b, (*streamInfo)(s)), json.Unmarshal(b, &detail)); err != nil {
 		return err
 	}
 	s.raw = slices.Clone(b)
-	for i, raw := range words.Consumers {
+	for i, raw := range detail.Consumers {
 		s.Consumers[i].raw = raw
 	}
 	return nil

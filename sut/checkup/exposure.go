@@ -14,19 +14,23 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// port is a listener, and who connects to it.
+// This file checks how well the servers' ports are protected: authentication, TLS and certificate
+// expiry. The first two ignore ports that listen only on a loopback address.
+
+// port is one of a server's listeners, together with its purpose.
 type port struct {
 	listener
-	serves string
-	used   bool
-	// It takes the users of the client port, unless it has a login of its own. No server tells that.
+	serves  string // who connects, as worded in the report
+	enabled bool
+	// sharesUsers is set if the port accepts the client port's users unless it has its own
+	// authorization. No monitoring endpoint shows which is the case.
 	sharesUsers bool
 }
 
 func (n *node) ports() []port {
-	routes := listener{Host: n.Cluster.Host, TLS: n.Cluster.TLS, CertUntil: n.Cluster.CertUntil}
+	routes := listener{Host: n.Cluster.Host, TLS: n.Cluster.TLS, CertExpiry: n.Cluster.CertExpiry}
 	websocket, mqtt := n.Websocket.listener, n.MQTT.listener
-	websocket.TLS, mqtt.TLS = !n.Websocket.NoTLS, !mqtt.CertUntil.IsZero() || n.hidesMQTTTLS()
+	websocket.TLS, mqtt.TLS = !n.Websocket.NoTLS, !mqtt.CertExpiry.IsZero() || n.mqttTLSUnknown()
 	return []port{
 		{n.listener, "clients", true, false},
 		{routes, "routes", len(n.Routes) > 0, false},
@@ -37,26 +41,30 @@ func (n *node) ports() []port {
 	}
 }
 
-// hidesMQTTTLS reports whether the port for MQTT may have TLS without showing it. Only the end of its
-// certificate tells, and not every server names that.
-func (n *node) hidesMQTTTLS() bool {
-	namesEnds := !n.CertUntil.IsZero() || !n.TLS && release.AtLeast(n.Version, "v2.12.4")
-	return n.MQTT.TLSTimeout > 0 && n.MQTT.CertUntil.IsZero() && !namesEnds
+// mqttTLSUnknown reports whether the MQTT port may use TLS although varz does not show it. The only
+// reliable sign of TLS on that port is a certificate expiry date, which older servers do not
+// report.
+func (n *node) mqttTLSUnknown() bool {
+	reportsExpiry := !n.CertExpiry.IsZero() || !n.TLS && release.AtLeast(n.Version, "v2.12.4")
+	return n.MQTT.TLSTimeout > 0 && n.MQTT.CertExpiry.IsZero() && !reportsExpiry
 }
 
-func (p port) exposed() bool { return p.used && !loopback(p.Host) }
+func (p port) exposed() bool { return p.enabled && !isLoopback(p.Host) }
 
-func loopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
+func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
-// anonymousLogin is an attempt to connect without a login. Nothing else tells: a server says
-// auth_required with a no_auth_user too, and if only its system account has users.
+// anonymousLogin is an attempt to connect to a server without credentials. Trying is the only way
+// to find out: a server also reports auth_required if it has a no_auth_user, or if only its system
+// account has users.
 type anonymousLogin struct {
-	connect         func() (*nats.Conn, error) // nil if the server's address is not known
-	tried, accepted bool
+	connect    func() (*nats.Conn, error) // nil if the server's address is not known
+	conclusive bool                       // the server clearly accepted or refused the client
+	accepted   bool
 }
 
-// reachAt takes the host of a server's monitoring port for that of its client port.
-func (v *varz) reachAt(monitorURL string, secure *tls.Config, timeout time.Duration) {
+// prepareAnonymousLogin sets up v.anonymous for a server that was reached over HTTP. It assumes
+// that the client port is on the same host as monitorURL.
+func (v *varz) prepareAnonymousLogin(monitorURL string, tlsConfig *tls.Config, timeout time.Duration) {
 	u, err := url.Parse(monitorURL)
 	if err != nil || v.Port <= 0 {
 		return
@@ -64,28 +72,29 @@ func (v *varz) reachAt(monitorURL string, secure *tls.Config, timeout time.Durat
 	o := nats.GetDefaultOptions()
 	o.Url = net.JoinHostPort(u.Hostname(), strconv.Itoa(v.Port))
 	o.Name, o.Timeout, o.AllowReconnect = "chaos check", timeout, false
-	if secure != nil && v.TLS {
-		o.Secure, o.TLSConfig = true, &tls.Config{RootCAs: secure.RootCAs, MinVersion: tls.VersionTLS12}
+	if tlsConfig != nil && v.TLS {
+		o.Secure, o.TLSConfig = true, &tls.Config{RootCAs: tlsConfig.RootCAs, MinVersion: tls.VersionTLS12}
 	}
 	v.anonymous.connect = o.Connect
 }
 
-// tryAnonymous tries each server once. A server that refuses writes a line to its log.
-func tryAnonymous(ctx context.Context, s *snapshot) {
+// probeAnonymousLogins tries to connect to each exposed server without credentials. It reuses the
+// results of the previous snapshot, because every refusal leaves an error in the server's log.
+func probeAnonymousLogins(ctx context.Context, s *snapshot) {
 	known := map[string]anonymousLogin{}
 	for _, c := range s.conns {
 		known[c.Conn.ConnectedServerId()] = anonymousLogin{connect: c.anonymous}
 	}
 	if s.before != nil {
 		for _, n := range s.before.Nodes {
-			known[n.ID] = anonymousLogin{tried: n.anonymous.tried, accepted: n.anonymous.accepted}
+			known[n.ID] = anonymousLogin{conclusive: n.anonymous.conclusive, accepted: n.anonymous.accepted}
 		}
 	}
-	each(ctx, s.Nodes, func(n *node) {
+	inParallel(ctx, s.Nodes, func(n *node) {
 		if a, ok := known[n.ID]; ok {
 			n.anonymous = a
 		}
-		if n.anonymous.connect != nil && !n.Verify && !loopback(n.Host) {
+		if n.anonymous.connect != nil && !n.Verify && !isLoopback(n.Host) {
 			n.anonymous.try(n.ID)
 		}
 	})
@@ -94,22 +103,23 @@ func tryAnonymous(ctx context.Context, s *snapshot) {
 func (a *anonymousLogin) try(serverID string) {
 	nc, err := a.connect()
 	if err != nil {
-		alert := (*net.OpError)(nil) // of TLS: the server wants a certificate
-		a.tried = errors.Is(err, nats.ErrAuthorization) || errors.As(err, &alert) && alert.Op == "remote error"
+		alert := (*net.OpError)(nil) // a TLS alert, taken to mean that a client certificate is required
+		a.conclusive = errors.Is(err, nats.ErrAuthorization) || errors.As(err, &alert) && alert.Op == "remote error"
 		return
 	}
 	defer nc.Close()
-	a.accepted = nc.ConnectedServerId() == serverID // a forwarded port may lead elsewhere
-	a.tried = a.accepted
+	a.accepted = nc.ConnectedServerId() == serverID // a forwarded port may lead to another server
+	a.conclusive = a.accepted
 }
 
+// noAuthentication finds ports that admit clients without credentials.
 func noAuthentication(s *snapshot) []Finding {
 	var lines []string
 	var untried []node
 	for _, n := range s.Nodes {
-		refused := n.anonymous.tried && !n.anonymous.accepted
+		refused := n.anonymous.conclusive && !n.anonymous.accepted
 		switch {
-		case loopback(n.Host), n.Verify, refused:
+		case isLoopback(n.Host), n.Verify, refused:
 		case !n.Auth:
 			lines = append(lines, n.Name+" asks for no login")
 		case n.anonymous.accepted:
@@ -133,10 +143,11 @@ func noAuthentication(s *snapshot) []Finding {
 	return found(lines)
 }
 
+// noTLS finds exposed ports without TLS.
 func noTLS(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
-		if n.hidesMQTTTLS() && !loopback(n.MQTT.Host) {
+		if n.mqttTLSUnknown() && !isLoopback(n.MQTT.Host) {
 			s.skip("TLS for MQTT", "a look at the configuration, or nats-server 2.12.4 or later")
 		}
 		for _, p := range n.ports() {
@@ -148,24 +159,26 @@ func noTLS(s *snapshot) []Finding {
 	return found(lines)
 }
 
-// renewBefore is how long before its end a certificate should be replaced.
+// renewBefore is how long before its expiry a certificate should be replaced.
 const renewBefore = 14 * 24 * time.Hour
 
-func certificateEnds(s *snapshot) []Finding {
+// expiringCertificates finds certificates that expire within renewBefore, by their server's clock.
+// An expired certificate is critical.
+func expiringCertificates(s *snapshot) []Finding {
 	f := Finding{Severity: Warning}
 	for _, n := range s.Nodes {
 		for _, p := range n.ports() {
-			left := p.CertUntil.Sub(n.Now)
-			if p.CertUntil.IsZero() && p.used && p.TLS {
+			left := p.CertExpiry.Sub(n.Now)
+			if p.CertExpiry.IsZero() && p.enabled && p.TLS {
 				s.skip("certificates for "+p.serves, "servers that tell when they end, as nats-server does from 2.12.4 on")
 			}
-			if p.CertUntil.IsZero() || left > renewBefore {
+			if p.CertExpiry.IsZero() || left > renewBefore {
 				continue
 			}
 			if left <= 0 {
 				f.Severity = Critical
 			}
-			f.list("the certificate for " + p.serves + " of " + n.Name + " ends at " + p.CertUntil.Format(time.DateTime))
+			f.list("the certificate for " + p.serves + " of " + n.Name + " ends at " + p.CertExpiry.Format(time.DateTime))
 		}
 	}
 	return proven(f)

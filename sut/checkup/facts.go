@@ -47,9 +47,9 @@ type snapshot struct {
 	conns     []Connection
 	index     streamIndex
 	verbatim  bool                                       // streams and consumers keep the words of the servers
-	views     []*view                                    // until they are added
+	views     []*accountView                             // until they are added
 	unread    struct{ accounts, streams, consumers int } // known only by their number
-	idle      map[streamKey]bool                         // see [findIdle]
+	idle      map[streamKey]bool                         // see [probeOfflineStreams]
 	noneIdle  bool                                       // so the next look need not ask
 	gaps
 }
@@ -71,10 +71,10 @@ type stream struct {
 // replica is one node's own replica of a stream.
 type replica struct {
 	Node      string
-	State     state
+	State     streamState
 	Group     *group         // as this node sees it
 	Consumers []consumerInfo // this node's own replicas, by name
-	Created   instant
+	Created   timestamp
 	Config    *streamConfig
 }
 

@@ -8,69 +8,83 @@ import (
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
-// feature is something that a known bug needs. If it has no function, no server tells of it.
+// This file decides whether a cluster is exposed to a known nats-server bug. Each entry in the
+// serverbugs table lists the features that the bug needs, such as "gateways" or "replicas". The
+// cluster is exposed if one server has all the server features and one stream has all the stream
+// features.
+//
+// Some features cannot be observed, either at all or with the user's access, so there are three
+// outcomes: not exposed, possibly exposed and certainly exposed. See [exposure].
+
+// feature is a precondition of a known bug. Its stream and server functions detect it. A feature
+// that has neither cannot be observed.
 type feature struct {
 	name   string
 	stream func(*serverbugs.Stream) bool
 	server func(*node) bool
 
-	tells  access // that server needs
-	hidden bool   // server can only rule it out
-	usual  bool   // nearly all streams have it, so it is presumed if none can be seen
+	minAccess     access // the access required to evaluate server
+	unconfirmable bool   // server can rule the feature out, but cannot confirm it
+	common        bool   // almost always in use, so it is assumed when it cannot be observed
 }
 
-// features has the words that the table of bugs may use below "needs".
-var features = withThoseOfStreams(map[string]feature{
-	"jetstream": {name: "JetStream", server: hasJetStream, tells: serversAccess, usual: true},
+// features holds the features by the keywords that the serverbugs table may use under "needs".
+var features = withStreamFeatures(map[string]feature{
+	"jetstream": {name: "JetStream", server: hasJetStream, minAccess: serversAccess, common: true},
 	"cluster":   {name: "a cluster", server: isClustered},
-	"auth":      {name: "authentication", server: asksForLogin},
+	"auth":      {name: "authentication", server: requiresAuth},
 	"tls":       {name: "TLS", server: func(n *node) bool { return n.TLS }},
 
-	"gateways":    onServers("gateways", func(n *node) bool { return n.Gateway.Port != 0 }),
-	"leaf-port":   onServers("leaf nodes", func(n *node) bool { return n.Leaf.Port != 0 }),
-	"leafnodes":   onServers("leaf nodes", func(n *node) bool { return n.Leaf.Port != 0 || len(n.Leaf.Remotes) > 0 }),
-	"mqtt":        onServers("MQTT", func(n *node) bool { return n.MQTT.Port != 0 }),
-	"no-mqtt":     onServers("MQTT switched off", func(n *node) bool { return n.MQTT.Port == 0 }),
-	"operator":    onServers("operator mode", func(n *node) bool { return len(n.Operators) > 0 }),
-	"sync-always": onServers("sync_interval always", func(n *node) bool { return n.JS != nil && n.JS.Config.SyncAlways }),
-	"websocket":   onServers("websockets", func(n *node) bool { return n.Websocket.Port != 0 }),
+	"gateways":  serverFeature("gateways", func(n *node) bool { return n.Gateway.Port != 0 }),
+	"leaf-port": serverFeature("leaf nodes", func(n *node) bool { return n.Leaf.Port != 0 }),
+	"leafnodes": serverFeature("leaf nodes", func(n *node) bool { return n.Leaf.Port != 0 || len(n.Leaf.Remotes) > 0 }),
+	"mqtt":      serverFeature("MQTT", func(n *node) bool { return n.MQTT.Port != 0 }),
+	"no-mqtt":   serverFeature("MQTT switched off", func(n *node) bool { return n.MQTT.Port == 0 }),
+	"operator":  serverFeature("operator mode", func(n *node) bool { return len(n.Operators) > 0 }),
+	"sync-always": serverFeature("sync_interval always",
+		func(n *node) bool { return n.JS != nil && n.JS.Config.SyncAlways }),
+	"websocket": serverFeature("websockets", func(n *node) bool { return n.Websocket.Port != 0 }),
 
-	"auth-callout":        {name: "an auth callout", server: asksForLogin, tells: serversAccess, hidden: true},
-	"authorization-block": {name: "an authorization block", server: hasOwnUsers, tells: serversAccess, hidden: true},
-	"no-auth-user":        {name: "no_auth_user", server: hasOwnUsers, tells: serversAccess, hidden: true},
-	"permissions":         {name: "permissions", server: asksForLogin, tells: serversAccess, hidden: true},
-	"client-certs":        {name: "client certificates"},
-	"encryption":          {name: "encryption at rest"},
-	"imports":             {name: "imports"},
-	"secret-flags":        {name: "credentials in flags"},
+	"auth-callout": {name: "an auth callout", server: requiresAuth, minAccess: serversAccess, unconfirmable: true},
+	"authorization-block": {
+		name: "an authorization block", server: hasConfiguredUsers, minAccess: serversAccess, unconfirmable: true,
+	},
+	"no-auth-user": {name: "no_auth_user", server: hasConfiguredUsers, minAccess: serversAccess, unconfirmable: true},
+	"permissions":  {name: "permissions", server: requiresAuth, minAccess: serversAccess, unconfirmable: true},
+	"client-certs": {name: "client certificates"},
+	"encryption":   {name: "encryption at rest"},
+	"imports":      {name: "imports"},
+	"secret-flags": {name: "credentials in flags"},
 
-	"consumers": {usual: true},
-	"file":      {usual: true},
-	"replicas":  {usual: true, server: isClustered},
+	"consumers": {common: true},
+	"file":      {common: true},
+	"replicas":  {common: true, server: isClustered},
 })
 
-func hasJetStream(n *node) bool { return n.JS != nil && !n.JS.Disabled || n.Untold["jsz"] != nil }
-func isClustered(n *node) bool  { return n.Cluster.Name != "" }
-func asksForLogin(n *node) bool { return n.Auth }
-func hasOwnUsers(n *node) bool  { return n.Auth && len(n.Operators) == 0 }
+func hasJetStream(n *node) bool       { return n.JS != nil && !n.JS.Disabled || n.Failed["jsz"] != nil }
+func isClustered(n *node) bool        { return n.Cluster.Name != "" }
+func requiresAuth(n *node) bool       { return n.Auth }
+func hasConfiguredUsers(n *node) bool { return n.Auth && len(n.Operators) == 0 }
 
-func onServers(name string, has func(*node) bool) feature {
-	return feature{name: name, server: has, tells: serversAccess}
+func serverFeature(name string, has func(*node) bool) feature {
+	return feature{name: name, server: has, minAccess: serversAccess}
 }
 
-func withThoseOfStreams(all map[string]feature) map[string]feature {
-	for word, of := range serverbugs.Features {
-		f := all[word]
-		f.name, f.stream = of.Name, of.In
-		all[word] = f
+// withStreamFeatures merges the stream features defined by serverbugs into all, and returns all.
+func withStreamFeatures(all map[string]feature) map[string]feature {
+	for keyword, streamFeature := range serverbugs.Features {
+		f := all[keyword]
+		f.name, f.stream = streamFeature.Name, streamFeature.In
+		all[keyword] = f
 	}
 	return all
 }
 
-// setup returns the settings by which bugs are matched.
-func (st *stream) setup() *serverbugs.Stream {
+// bugSettings converts the stream and its consumers to the form against which bugs are matched. If
+// the stream has consumers but none could be listed, one consumer with empty settings stands in.
+func (st *stream) bugSettings() *serverbugs.Stream {
 	s := &serverbugs.Stream{Consumers: make([]serverbugs.Consumer, max(len(st.Consumers), min(st.State.Consumers, 1)))}
-	config, _ := json.Marshal(st.Config) // both types are parts of the server's JSON
+	config, _ := json.Marshal(st.Config) // both types use the server's JSON keys
 	_ = json.Unmarshal(config, s)
 	for i := range st.Consumers {
 		c := &st.Consumers[i].Config
@@ -81,29 +95,32 @@ func (st *stream) setup() *serverbugs.Stream {
 	return s
 }
 
-// fleet is the servers that run one version, and the streams that they may hold.
+// fleet is the set of servers that run one nats-server version, with the streams that they may
+// hold.
 type fleet struct {
 	access   access
-	complete bool // there are no other streams
+	complete bool // streams is known to hold all of the fleet's streams
 	nodes    []*node
 	streams  []*stream
-	setups   map[*stream]*serverbugs.Stream
-	known    map[string]exposure // many bugs need the same
+	settings map[*stream]*serverbugs.Stream
+	cache    map[string]exposure // results of exposureTo; many bugs need the same features
 }
 
+// fleet returns the fleet for a version. A stream whose replicas are unknown belongs to every
+// fleet.
 func (s *snapshot) fleet(version string) *fleet {
-	f := &fleet{access: s.Access, known: map[string]exposure{}, setups: map[*stream]*serverbugs.Stream{}}
+	f := &fleet{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
 	f.complete = s.Access == serversAccess && len(s.misses) == 0
-	runs := map[string]bool{}
+	inFleet := map[string]bool{}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Version == version {
-			f.nodes, runs[n.Name] = append(f.nodes, n), true
+			f.nodes, inFleet[n.Name] = append(f.nodes, n), true
 		}
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return runs[r.Node] }) {
-			f.streams, f.setups[st] = append(f.streams, st), st.setup()
+		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return inFleet[r.Node] }) {
+			f.streams, f.settings[st] = append(f.streams, st), st.bugSettings()
 		}
 	}
 	return f
@@ -111,35 +128,36 @@ func (s *snapshot) fleet(version string) *fleet {
 
 // exposure says whether a fleet uses all the features that a bug needs.
 type exposure struct {
-	possible bool
-	unseen   []string  // features of which the access does not tell
-	streams  []*stream // that have them; none if they are features of servers
+	possible bool      // no needed feature was ruled out
+	unseen   []string  // names of the needed features that could not be observed
+	streams  []*stream // the affected streams; empty if only server features are needed
 }
 
 func (e exposure) certain() bool { return e.possible && len(e.unseen) == 0 }
 
-func (f *fleet) uses(needs []string) exposure {
+// exposureTo returns the fleet's exposure to a bug that needs the given feature keywords.
+func (f *fleet) exposureTo(needs []string) exposure {
 	key := strings.Join(needs, " ")
-	e, ok := f.known[key]
+	e, ok := f.cache[key]
 	if !ok {
-		servers := f.serversUse(needs)
-		e = f.streamsUse(needs)
+		servers := f.serverExposure(needs)
+		e = f.streamExposure(needs)
 		e.possible, e.unseen = e.possible && servers.possible, append(e.unseen, servers.unseen...)
-		f.known[key] = e
+		f.cache[key] = e
 	}
 	return e
 }
 
-// serversUse looks for one server with all the features that are not those of streams.
-func (f *fleet) serversUse(needs []string) (e exposure) {
+// serverExposure looks for one server that has all the server features in needs.
+func (f *fleet) serverExposure(needs []string) (e exposure) {
 	nodes := slices.Clone(f.nodes)
-	for _, word := range needs {
-		ft := features[word]
-		told := ft.server != nil && f.access >= ft.tells
-		if told {
+	for _, keyword := range needs {
+		ft := features[keyword]
+		observable := ft.server != nil && f.access >= ft.minAccess
+		if observable {
 			nodes = slices.DeleteFunc(nodes, func(n *node) bool { return !ft.server(n) })
 		}
-		if ft.hidden || !told && ft.stream == nil && !ft.usual {
+		if ft.unconfirmable || !observable && ft.stream == nil && !ft.common {
 			e.unseen = append(e.unseen, ft.name)
 		}
 	}
@@ -147,14 +165,15 @@ func (f *fleet) serversUse(needs []string) (e exposure) {
 	return e
 }
 
-// streamsUse looks for streams with all the features that are those of streams.
-func (f *fleet) streamsUse(needs []string) exposure {
+// streamExposure looks for streams that have all the stream features in needs. If there are none,
+// the bug is ruled out only if all of the fleet's streams are known.
+func (f *fleet) streamExposure(needs []string) exposure {
 	var unseen []string
 	streams, needed := slices.Clone(f.streams), false
-	for _, word := range needs {
-		if ft := features[word]; ft.stream != nil {
-			streams, needed = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.setups[st]) }), true
-			if !ft.usual || len(f.streams) > 0 {
+	for _, keyword := range needs {
+		if ft := features[keyword]; ft.stream != nil {
+			streams, needed = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.settings[st]) }), true
+			if !ft.common || len(f.streams) > 0 {
 				unseen = append(unseen, ft.name)
 			}
 		}

@@ -6,14 +6,16 @@ import (
 	"sync"
 )
 
-// gaps collects what a look has not examined. It is safe for concurrent use.
+// gaps records what a snapshot does not cover. Its skip and miss methods are safe for concurrent
+// use.
 type gaps struct {
 	mu     sync.Mutex
-	skips  map[string][]string // by what they need
+	skips  map[string][]string // what was skipped, keyed by what is needed to check it
 	misses []string
 }
 
-// skip notes something that the given access does not allow, and what it needs.
+// skip records something that cannot be checked with the available access or data, and what is
+// needed to check it. The report stays complete.
 func (g *gaps) skip(what, needs string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -23,7 +25,7 @@ func (g *gaps) skip(what, needs string) {
 	g.skips[needs] = append(g.skips[needs], what)
 }
 
-// miss notes something that the cluster should have told, and why it has not. This makes the
+// miss records something that the cluster should have reported, and why it did not. This makes the
 // report incomplete.
 func (g *gaps) miss(what, why string) {
 	g.mu.Lock()
@@ -31,16 +33,18 @@ func (g *gaps) miss(what, why string) {
 	g.misses = append(g.misses, what+": "+why)
 }
 
-// addSkips adds what was noted to groups.
-func (g *gaps) addSkips(groups []Skipped) []Skipped {
+// appendSkipped merges the recorded skips into groups, which has one entry for each need.
+func (g *gaps) appendSkipped(groups []Skipped) []Skipped {
 	for _, needs := range slices.Sorted(maps.Keys(g.skips)) {
 		at := slices.IndexFunc(groups, func(s Skipped) bool { return s.Needs == needs })
 		if at < 0 {
 			at, groups = len(groups), append(groups, Skipped{Needs: needs})
 		}
-		groups[at].Checks = append(groups[at].Checks, several(sortedOnce(g.skips[needs]))...)
+		groups[at].Checks = append(groups[at].Checks, several(sortedUnique(g.skips[needs]))...)
 	}
 	return groups
 }
 
-func sortedOnce(lines []string) []string { return slices.Compact(slices.Sorted(slices.Values(lines))) }
+func sortedUnique(lines []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(lines)))
+}

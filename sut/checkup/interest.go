@@ -9,54 +9,62 @@ import (
 	"strings"
 )
 
-// maxSubscriptions bounds an answer of subsz. It cannot be paged: older releases shuffle the list.
+// A stream stores a published message only if its leader subscribes to the message's subject. This
+// file compares each stream's configured subjects with the subscriptions that subsz shows on its
+// leader.
+
+// maxSubscriptions limits the size of a subsz response. Paging is not an option, because older
+// releases return the list in a different order each time.
 const maxSubscriptions = 50_000
 
 var interestChecks = []check{{
 	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, passes: true,
-	probe: readSubscriptions, judge: ofStreams(notSubscribed), severity: Critical,
+	probe: probeSubscriptions, judge: forEachStream(notSubscribed), severity: Critical,
 	problem: "Streams do not listen on their subjects: what is published there is not stored",
 }}
 
-// listener is the server that must subscribe to a stream's subjects, or "" if none says that it leads.
-func (st *stream) listener() string {
+// subscribingServer returns the server that must subscribe to the stream's subjects, or "" if no
+// replica claims to be the leader.
+func (st *stream) subscribingServer() string {
 	for _, c := range st.Copies {
-		if c.Group == nil || leads(c.Group, c.Node) {
+		if c.Group == nil || isLeader(c.Group, c.Node) {
 			return c.Node
 		}
 	}
 	return ""
 }
 
-// readSubscriptions asks each server once for each account in which it leads streams.
-func readSubscriptions(ctx context.Context, s *snapshot) {
-	type place struct {
+// probeSubscriptions sets the unheard field of each stream to the subjects for which its leader has
+// no subscription. It sends one request for each server and each account in which that server leads
+// streams.
+func probeSubscriptions(ctx context.Context, s *snapshot) {
+	type serverAccount struct {
 		node    *node
 		account string
 	}
-	nodes, led := map[[2]string]*node{}, map[place][]*stream{}
+	nodes, streamsLed := map[[2]string]*node{}, map[serverAccount][]*stream{}
 	for i, n := range s.Nodes {
 		nodes[[2]string{n.Realm, n.Name}] = &s.Nodes[i]
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if at := (place{nodes[[2]string{st.Realm, st.listener()}], st.key().account}); at.node != nil &&
+		if at := (serverAccount{nodes[[2]string{st.Realm, st.subscribingServer()}], st.key().account}); at.node != nil &&
 			len(st.Config.Subjects) > 0 {
-			led[at] = append(led[at], st)
+			streamsLed[at] = append(streamsLed[at], st)
 		}
 	}
-	each(ctx, slices.Collect(maps.Keys(led)), func(at *place) {
+	inParallel(ctx, slices.Collect(maps.Keys(streamsLed)), func(at *serverAccount) {
 		what := "the subscriptions of streams on " + at.node.Name
 		subjects, err := at.node.subscriptions(ctx, at.account)
 		if err != nil {
-			s.fail(what, err)
+			s.addFailure(what, err)
 			return
 		}
 		if len(subjects) >= maxSubscriptions {
 			s.skip(what, fmt.Sprintf("fewer than %d subscriptions of an account on one server", maxSubscriptions))
 			return
 		}
-		for _, st := range led[*at] {
+		for _, st := range streamsLed[*at] {
 			st.unheard = slices.DeleteFunc(slices.Clone(st.Config.Subjects), func(subject string) bool {
 				_, ok := slices.BinarySearch(subjects, subject)
 				return ok
@@ -65,16 +73,17 @@ func readSubscriptions(ctx context.Context, s *snapshot) {
 	})
 }
 
-// subscriptions returns the sorted subjects of an account's clients and streams on a server.
+// subscriptions returns the sorted subjects to which an account's clients and streams subscribe on
+// the server.
 func (n *node) subscriptions(ctx context.Context, account string) (subjects []string, err error) {
 	var answer struct {
 		List []struct {
 			Subject string `json:"subject"`
 		} `json:"subscriptions_list"`
 	}
-	err = n.ask(ctx, question{"subsz",
+	err = n.query(ctx, monitorRequest{"subsz",
 		fmt.Sprintf("subs=true&limit=%d&acc=%s", maxSubscriptions, url.QueryEscape(account)),
-		fmt.Sprintf(`{"subscriptions":true,"limit":%d,"account":%s}`, maxSubscriptions, encoded(account))}, &answer)
+		fmt.Sprintf(`{"subscriptions":true,"limit":%d,"account":%s}`, maxSubscriptions, toJSON(account))}, &answer)
 	for _, sub := range answer.List {
 		subjects = append(subjects, sub.Subject)
 	}
@@ -82,18 +91,20 @@ func (n *node) subscriptions(ctx context.Context, account string) (subjects []st
 	return subjects, err
 }
 
-// notSubscribed wants the same of both looks: a new leader, or a new subject, takes a moment.
+// notSubscribed finds a stream whose leader lacks subscriptions. The leader and the subjects must
+// be the same in both snapshots, because it takes a moment to subscribe after an election or a
+// configuration update.
 func notSubscribed(v streamView) []violation {
-	if v.s.recorded {
-		v.s.skip("the subscriptions of streams", "a connection to the cluster")
+	if v.snap.recorded {
+		v.snap.skip("the subscriptions of streams", "a connection to the cluster")
 	}
-	if len(v.unheard) == 0 || v.listener() != v.was.listener() || !slices.Equal(v.unheard, v.was.unheard) {
+	if len(v.unheard) == 0 || v.subscribingServer() != v.was.subscribingServer() || !slices.Equal(v.unheard, v.was.unheard) {
 		return nil
 	}
 	fix := "restart SERVER"
 	if v.Config.Replicas > 1 {
 		fix = "`nats stream cluster step-down STREAM`, then restart SERVER"
 	}
-	return onServer(v.listener(),
-		violated(fix, "%s has no subscription for %s", v.listener(), strings.Join(several(v.unheard), ", ")))
+	return onServer(v.subscribingServer(),
+		violated(fix, "%s has no subscription for %s", v.subscribingServer(), strings.Join(several(v.unheard), ", ")))
 }

@@ -30,7 +30,7 @@ func TestOnlySubscriptionsOfTheStreamsAccountCount(t *testing.T) {
 		noError(t, err)
 		bills := s.stream("BILLS")
 		bills.Config.Subjects = append(bills.Config.Subjects, "refund.*")
-		if readSubscriptions(t.Context(), s); !slices.Equal(bills.unheard, []string{"refund.*"}) {
+		if probeSubscriptions(t.Context(), s); !slices.Equal(bills.unheard, []string{"refund.*"}) {
 			t.Errorf("%T misses subscriptions for %q", source, bills.unheard)
 		}
 	}

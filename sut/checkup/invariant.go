@@ -8,57 +8,71 @@ import (
 	"time"
 )
 
-// streamView is a stream at two looks. A look is not atomic: each server reads each stream and
-// consumer at its own moment. But all of one look precedes all of the next. So an invariant compares
-// a counter that only grows with what another one was, or relies on what has not changed.
+// This file is the framework for checks on streams and consumers. An invariant is a function that
+// takes a view, which is one stream or consumer in two snapshots, and returns the violations that
+// it finds. forEachStream and forEachConsumer turn invariants into a check.
 //
-// At the first look, was is the stream itself. An invariant then reports what it would report if
-// nothing changed, and that asks for the second look.
+// A snapshot is not atomic: each server reads each stream and consumer at a different moment. If a
+// stream ends at sequence 100 and its consumer is at 105 in the same snapshot, five messages may
+// simply have arrived between the two reads. But every read of one snapshot precedes every read of
+// the next. If the consumer was at 105 in the first snapshot and the stream ends at 100 in the
+// second, something is wrong. An invariant must therefore either compare a counter that only grows
+// with an earlier value of another counter, or rely on values that are the same in both snapshots.
+//
+// In the first snapshot there is no earlier state, so a view compares the stream with itself. An
+// invariant then reports what it would report if nothing changed, and such a provisional finding
+// makes Run take the second snapshot.
+
+// streamView is a stream in two snapshots. The embedded stream is the current state.
 type streamView struct {
 	*stream
-	was *stream
-	s   *snapshot
+	was  *stream   // in the previous snapshot; the embedded stream itself if there is none
+	snap *snapshot // the current snapshot
 }
 
-// consumerView is a consumer at two looks, in the words of its leader.
+// consumerView is a consumer in two snapshots, as reported by the consumer leader.
 type consumerView struct {
 	*consumerInfo
-	was *consumerInfo
-	of  streamView
+	was    *consumerInfo
+	stream streamView
 }
 
-// violation is how a stream or consumer breaks an invariant.
+// violation describes how a stream or consumer breaks an invariant.
 type violation struct {
 	evidence string
-	severity Severity // if not that of the check
-	fix      string   // STREAM and CONSUMER stand for their names, SERVER for server
-	server   string
-	consumer string
+	severity Severity // "" for the check's default severity
+	fix      string   // advice, with the placeholders STREAM, CONSUMER and SERVER
+	server   string   // replaces SERVER
+	consumer string   // replaces CONSUMER; "" if the violation concerns the stream
 }
 
+// violated returns a single violation with the given advice and formatted evidence.
 func violated(fix, format string, args ...any) []violation {
 	return []violation{{fix: fix, evidence: fmt.Sprintf(format, args...)}}
 }
 
-// doubtful lowers violations to warnings if they may have a harmless cause.
-func doubtful(doubt bool, all []violation) []violation {
-	for i := range all {
-		if doubt {
-			all[i].severity = Warning
+// warnOnlyIf lowers the violations to warnings if mayBeHarmless is set, and returns them.
+func warnOnlyIf(mayBeHarmless bool, violations []violation) []violation {
+	for i := range violations {
+		if mayBeHarmless {
+			violations[i].severity = Warning
 		}
 	}
-	return all
+	return violations
 }
 
-func onServer(name string, all []violation) []violation {
-	for i := range all {
-		all[i].server = name
+// onServer sets the server that the violations' advice refers to, and returns them.
+func onServer(name string, violations []violation) []violation {
+	for i := range violations {
+		violations[i].server = name
 	}
-	return all
+	return violations
 }
 
-// view reports false for a stream that has not told its state at both looks.
-func (s *snapshot) view(st *stream) (streamView, bool) {
+// streamView pairs st with its state in the previous snapshot. It returns false if st is nil, was
+// recreated in between, or did not report its state in both snapshots. (A stream that is known only
+// by name has a replica count of 0.)
+func (s *snapshot) streamView(st *stream) (streamView, bool) {
 	v := streamView{st, st, s}
 	if st != nil && s.before != nil {
 		v.was = s.before.find(st.key())
@@ -66,38 +80,40 @@ func (s *snapshot) view(st *stream) (streamView, bool) {
 	return v, v.was != nil && st.Config.Replicas > 0 && v.was.Config.Replicas > 0 && v.was.Created == st.Created
 }
 
-// ofStreams makes a check of invariants. The first one that a stream violates speaks for it.
-// Violations with the same advice share a finding.
-func ofStreams(invariants ...func(streamView) []violation) func(*snapshot) []Finding {
+// forEachStream returns a check function that applies the invariants to every stream. For each
+// stream, only the first invariant that fails is reported. Violations with the same advice and
+// severity share a finding.
+func forEachStream(invariants ...func(streamView) []violation) func(*snapshot) []Finding {
 	return func(s *snapshot) (out []Finding) {
 		var kinds []violation // one for each finding
 		for i := range s.Streams {
-			v, ok := s.view(&s.Streams[i])
+			v, ok := s.streamView(&s.Streams[i])
 			if !ok {
 				continue
 			}
-			for _, bad := range firstViolated(v, invariants) {
-				kind := violation{severity: bad.severity, fix: bad.fix}
+			for _, found := range firstViolated(v, invariants) {
+				kind := violation{severity: found.severity, fix: found.fix}
 				if !slices.Contains(kinds, kind) {
-					kinds, out = append(kinds, kind), append(out, Finding{Severity: bad.severity})
+					kinds, out = append(kinds, kind), append(out, Finding{Severity: found.severity})
 				}
-				v.report(&out[slices.Index(kinds, kind)], bad)
+				v.addToFinding(&out[slices.Index(kinds, kind)], found)
 			}
 		}
 		return out
 	}
 }
 
-// ofConsumers is ofStreams for the consumers that had a leader at both looks.
-func ofConsumers(invariants ...func(consumerView) []violation) func(*snapshot) []Finding {
-	return ofStreams(func(v streamView) (out []violation) {
-		if !v.reliable() {
+// forEachConsumer is like [forEachStream] for consumers. It skips a consumer unless both the
+// consumer and its stream had a leader in both snapshots.
+func forEachConsumer(invariants ...func(consumerView) []violation) func(*snapshot) []Finding {
+	return forEachStream(func(v streamView) (out []violation) {
+		if !v.hadLeader() {
 			return nil
 		}
 		for _, c := range v.consumers() {
-			for _, bad := range firstViolated(c, invariants) {
-				bad.consumer = c.Name
-				out = append(out, bad)
+			for _, found := range firstViolated(c, invariants) {
+				found.consumer = c.Name
+				out = append(out, found)
 			}
 		}
 		return out
@@ -106,33 +122,35 @@ func ofConsumers(invariants ...func(consumerView) []violation) func(*snapshot) [
 
 func firstViolated[V any](v V, invariants []func(V) []violation) []violation {
 	for _, invariant := range invariants {
-		if all := invariant(v); len(all) > 0 {
-			return all
+		if violations := invariant(v); len(violations) > 0 {
+			return violations
 		}
 	}
 	return nil
 }
 
-// report adds a violation to a finding. The advice names the first of the finding's assets.
-func (v streamView) report(f *Finding, bad violation) {
-	label, asset := v.s.label(v.stream), v.asset()
-	if asset.Consumer = bad.consumer; bad.consumer != "" {
-		label = "consumer " + bad.consumer + " of " + label
+// addToFinding adds a violation to f. The placeholders in the advice are filled in from the first
+// violation that is added.
+func (v streamView) addToFinding(f *Finding, found violation) {
+	label, asset := v.snap.label(v.stream), v.asset()
+	if asset.Consumer = found.consumer; found.consumer != "" {
+		label = "consumer " + found.consumer + " of " + label
 	}
 	if len(f.Assets) == 0 {
 		stream := quoted(asset.Stream)
 		if v.Domain != "" {
 			stream = "--js-domain " + quoted(v.Domain) + " " + stream
 		}
-		f.Fix = strings.NewReplacer("STREAM", stream, "CONSUMER", quoted(bad.consumer), "SERVER", quoted(bad.server)).
-			Replace(bad.fix)
+		f.Fix = strings.NewReplacer("STREAM", stream, "CONSUMER", quoted(found.consumer), "SERVER", quoted(found.server)).
+			Replace(found.fix)
 	}
 	if len(f.Assets) == 0 || f.Assets[len(f.Assets)-1] != asset {
 		f.Assets = append(f.Assets, asset)
 	}
-	f.Evidence = append(f.Evidence, label+": "+bad.evidence)
+	f.Evidence = append(f.Evidence, label+": "+found.evidence)
 }
 
+// consumers returns views of the consumers that existed and had a leader in both snapshots.
 func (v streamView) consumers() (out []consumerView) {
 	was := make(map[string]*consumerInfo, len(v.was.Consumers))
 	for i := range v.was.Consumers {
@@ -140,17 +158,21 @@ func (v streamView) consumers() (out []consumerView) {
 	}
 	for i := range v.Consumers {
 		c := &v.Consumers[i]
-		if old := was[c.Name]; old != nil && old.Created == c.Created && v.s.led(c.Group) && v.s.led(old.Group) {
+		if old := was[c.Name]; old != nil && old.Created == c.Created && v.snap.reportedByLeader(c.Group) && v.snap.reportedByLeader(old.Group) {
 			out = append(out, consumerView{c, old, v})
 		}
 	}
 	return out
 }
 
-// led reports whether a group has a leader, and is described by it. A follower lists the leader
-// among its peers.
-func (s *snapshot) led(g *group) bool { return g == nil || !s.leaderless(g) && g.peer(g.Leader) == nil }
+// reportedByLeader reports whether g has a working leader and is that leader's own description of
+// the group. A follower's description can be recognised because it lists the leader among the
+// peers. A nil group, as on a standalone server, qualifies.
+func (s *snapshot) reportedByLeader(g *group) bool {
+	return g == nil || !s.leaderless(g) && g.peer(g.Leader) == nil
+}
 
+// peer returns the peer with the given name, or nil. g may be nil.
 func (g *group) peer(name string) *peer {
 	if g != nil {
 		if i := slices.IndexFunc(g.Peers, func(p peer) bool { return p.Name == name }); i >= 0 {
@@ -160,29 +182,38 @@ func (g *group) peer(name string) *peer {
 	return nil
 }
 
-// reliable reports whether the stream's state can be held against that of others.
-func (v streamView) reliable() bool { return v.s.led(v.Group) && v.s.led(v.was.Group) }
+// hadLeader reports whether a working leader, not necessarily the same one, reported the stream's
+// state in both snapshots. Otherwise the state may be stale, and must not be compared with
+// consumers or other streams.
+func (v streamView) hadLeader() bool {
+	return v.snap.reportedByLeader(v.Group) && v.snap.reportedByLeader(v.was.Group)
+}
 
-func (c *consumerInfo) lastUsed() instant {
+// lastActive returns the time of the consumer's last delivery or ack, or else of its creation.
+func (c *consumerInfo) lastActive() timestamp {
 	return max(c.Created, c.Delivered.Active, c.AckFloor.Active)
 }
 
-// provisional reports whether a second look can follow.
+// provisional reports whether s is the first snapshot of a live cluster, so that a second one can
+// still confirm its findings.
 func (s *snapshot) provisional() bool { return s.before == nil && !s.recorded }
 
-// now is the time of the deciding look, by the leader's clock.
-func (v streamView) now() instant {
-	now := cmp.Or(v.Now, instantOf(v.s.At))
-	if v.s.provisional() {
-		now += instant(secondLook)
+// now returns the time against which ages are measured, by the stream leader's clock if it is
+// known. For a provisional snapshot this is the expected time of the second one, so that a timeout
+// that will have expired by then triggers the second snapshot.
+func (v streamView) now() timestamp {
+	now := cmp.Or(v.Now, timestampOf(v.snap.At))
+	if v.snap.provisional() {
+		now += timestamp(secondLook)
 	}
 	return now
 }
 
-// age is how long ago something happened to the consumer, or else how old it is.
-func (c consumerView) age(event instant) time.Duration {
-	return c.of.now().since(max(event, c.Created))
+// age returns the time since event, or since the consumer's creation if event is unset or earlier.
+func (c consumerView) age(event timestamp) time.Duration {
+	return c.stream.now().since(max(event, c.Created))
 }
 
-// unchanged reports whether the stream has neither stored nor removed a message.
-func (v streamView) unchanged() bool { return v.State.holds(v.was.State) }
+// unchanged reports whether the stream has neither stored nor removed a message between the
+// snapshots.
+func (v streamView) unchanged() bool { return v.State.sameRange(v.was.State) }

@@ -11,6 +11,10 @@ import (
 	"time"
 )
 
+// This file reads every server's replicas from the jsz monitoring endpoint, and merges the replicas
+// into one stream value for each stream.
+
+// jsz holds the fields of a jsz response that the checks use.
 type jsz struct {
 	ID        string    `json:"server_id"`
 	Now       time.Time `json:"now"`
@@ -30,31 +34,35 @@ type jsz struct {
 	} `json:"config"`
 	Meta *metaGroup `json:"meta_cluster"`
 
-	details []accountDetail // until they are gathered
+	details []accountDetail // released by mergeReplicas
 }
 
+// accountDetail is an account's entry in a jsz response.
 type accountDetail struct {
 	ID         string `json:"id"`
 	Name       string `json:"name"`
 	Memory     uint64 `json:"memory"`
 	Storage    uint64 `json:"storage"`
-	MaxMemory  uint64 `json:"reserved_memory"` // despite the name; -1 is cast to unsigned
+	MaxMemory  uint64 `json:"reserved_memory"` // the limit, despite the key; unlimited is -1 cast to uint64
 	MaxStorage uint64 `json:"reserved_storage"`
 
 	streams []*streamInfo
 }
 
-// allReplicas asks for all accounts at once. Pages would not bound the answer, because an account
-// cannot be split, and older releases do not sort the first page, so that pages overlap.
-var allReplicas = question{"jsz", "accounts=true&streams=true&consumers=true&config=true&limit=" + noLimit,
+// allReplicasRequest requests all accounts, streams and consumers in one response. Paging would not
+// limit the response size, because an account cannot be split across pages. Also, older releases do
+// not sort the first page, so pages can overlap.
+var allReplicasRequest = monitorRequest{"jsz", "accounts=true&streams=true&consumers=true&config=true&limit=" + noLimit,
 	`{"accounts":true,"streams":true,"consumer":true,"config":true,"limit":` + noLimit + "}"}
 
+// noLimit is a page size that is large enough to turn paging off.
 const noLimit = "1000000000"
 
-// readReplicas asks a server for its replicas of streams and consumers.
+// readReplicas replaces n.JS with a jsz response that includes the server's stream and consumer
+// replicas. If verbatim is set, their raw JSON is kept too.
 func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 	var js jsz
-	err := n.asker(ctx, allReplicas, cost{n.assets(), true}, func(d *json.Decoder) error {
+	err := n.send(ctx, allReplicasRequest, requestCost{n.assetCount(), true}, func(d *json.Decoder) error {
 		return readObject(d, &js, "account_details", func() error {
 			return readEach(d, '[', func() error {
 				js.details = append(js.details, accountDetail{})
@@ -68,7 +76,7 @@ func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 	if js.ID != "" && js.ID != n.ID {
 		return errors.New("another server has answered: was it restarted, or is this a load balancer?")
 	}
-	accounts := min(n.JS.Accounts, js.Accounts) // one may have come or gone
+	accounts := min(n.JS.Accounts, js.Accounts) // an account may have been added or removed meanwhile
 	if n.JS = &js; len(js.details) < accounts {
 		return fmt.Errorf("the answer has %d of %d accounts", len(js.details), accounts)
 	}
@@ -88,21 +96,22 @@ func (a *accountDetail) read(d *json.Decoder, verbatim bool) error {
 	})
 }
 
-// readServers asks all servers for their replicas at about the same time, and then for their health.
+// readServers reads the replicas of all servers in parallel, so that their states are close in
+// time, and then reads the servers' health.
 func (s *snapshot) readServers(ctx context.Context) {
-	progress(ctx, "reading the streams of "+count(len(s.Nodes), "server", "servers"))
-	each(ctx, s.Nodes, func(n *node) {
+	reportProgress(ctx, "reading the streams of "+count(len(s.Nodes), "server", "servers"))
+	inParallel(ctx, s.Nodes, func(n *node) {
 		if n.JS != nil {
-			n.told("jsz", n.readReplicas(ctx, s.verbatim))
+			n.recordResult("jsz", n.readReplicas(ctx, s.verbatim))
 		}
 	})
-	s.findRealms()
-	s.gatherStreams()
-	each(ctx, s.Nodes, func(n *node) { n.readHealth(ctx) })
+	s.assignRealms()
+	s.mergeReplicas()
+	inParallel(ctx, s.Nodes, func(n *node) { n.readHealth(ctx) })
 }
 
-// gatherStreams groups what each node says of its own replicas.
-func (s *snapshot) gatherStreams() {
+// mergeReplicas builds s.Accounts and s.Streams from the replicas that each server has reported.
+func (s *snapshot) mergeReplicas() {
 	streams, accounts := map[streamKey]*stream{}, map[accountKey]bool{}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
@@ -115,21 +124,21 @@ func (s *snapshot) gatherStreams() {
 				s.Accounts, accounts[a.key()] = append(s.Accounts, a), true
 			}
 			for j, info := range detail.streams {
-				// Older releases omit the configuration's copy of the name.
-				info.Config.Name, info.Now = cmp.Or(info.Config.Name, info.Name), instantOf(n.JS.Now)
+				// In older releases, the name is missing from the configuration.
+				info.Config.Name, info.Now = cmp.Or(info.Config.Name, info.Name), timestampOf(n.JS.Now)
 				k := streamKey{a.Realm, a.ID, info.Config.Name}
 				if streams[k] == nil {
 					streams[k] = new(a.stream(*info))
 				}
-				streams[k].addCopy(n.Name, info)
-				detail.streams[j] = nil
+				streams[k].addReplica(n.Name, info)
+				detail.streams[j] = nil // release the memory as we go
 			}
 		}
 		n.JS.details = nil
 	}
 	s.Streams = slices.Grow(s.Streams, len(streams))
 	for _, st := range streams {
-		st.gatherConsumers()
+		st.mergeConsumers()
 		s.Streams = append(s.Streams, *st)
 	}
 }
@@ -141,8 +150,11 @@ func (a *accountDetail) account(n *node) account {
 		Tiers: map[string]tier{"": t}, knownTo: n}
 }
 
-func (st *stream) addCopy(node string, info *streamInfo) {
-	slices.SortFunc(info.Consumers, consumerOrder)
+// addReplica adds a server's replica to st. If the server is the best authority on the stream so
+// far, its info also becomes the stream's info. A replica with the same configuration as the first
+// one shares that value, to save memory.
+func (st *stream) addReplica(node string, info *streamInfo) {
+	slices.SortFunc(info.Consumers, compareConsumers)
 	c := replica{Node: node, State: info.State, Group: info.Group, Consumers: info.Consumers, Created: info.Created}
 	if len(st.Copies) > 0 && reflect.DeepEqual(st.Copies[0].Config, &info.Config) {
 		c.Config = st.Copies[0].Config
@@ -150,34 +162,35 @@ func (st *stream) addCopy(node string, info *streamInfo) {
 		c.Config = new(info.Config)
 	}
 	st.Copies = append(st.Copies, c)
-	if knowsBetter(node, info.Group, st.Group) {
+	if moreAuthoritative(node, info.Group, st.Group) {
 		st.streamInfo = *info
 	}
 }
 
-// gatherConsumers takes the best word on each consumer.
-func (st *stream) gatherConsumers() {
+// mergeConsumers builds st.Consumers from the replicas, using the most authoritative report of each
+// consumer.
+func (st *stream) mergeConsumers() {
 	st.Consumers = nil
-	at := map[string]int{}
+	indexByName := map[string]int{}
 	for _, r := range st.Copies {
 		for _, c := range r.Consumers {
-			if i, ok := at[c.Name]; !ok {
-				at[c.Name] = len(st.Consumers)
+			if i, ok := indexByName[c.Name]; !ok {
+				indexByName[c.Name] = len(st.Consumers)
 				st.Consumers = append(st.Consumers, c)
-			} else if knowsBetter(r.Node, c.Group, st.Consumers[i].Group) {
+			} else if moreAuthoritative(r.Node, c.Group, st.Consumers[i].Group) {
 				st.Consumers[i] = c
 			}
 		}
 	}
-	slices.SortFunc(st.Consumers, consumerOrder)
+	slices.SortFunc(st.Consumers, compareConsumers)
 }
 
-// knowsBetter reports whether a node's view of a group beats another: it leads, or it at least knows
-// a leader.
-func knowsBetter(node string, view, other *group) bool {
-	return leads(view, node) || view != nil && view.Leader != "" && leads(other, "")
+// moreAuthoritative reports whether the group that node reported should be preferred to other. It
+// should if node is the leader, or if node knows a leader and other has none.
+func moreAuthoritative(node string, reported, other *group) bool {
+	return isLeader(reported, node) || reported != nil && reported.Leader != "" && isLeader(other, "")
 }
 
-func leads(g *group, node string) bool { return g != nil && g.Leader == node }
+func isLeader(g *group, node string) bool { return g != nil && g.Leader == node }
 
-func consumerOrder(a, b consumerInfo) int { return cmp.Compare(a.Name, b.Name) }
+func compareConsumers(a, b consumerInfo) int { return cmp.Compare(a.Name, b.Name) }

@@ -44,7 +44,7 @@ func TestLab(t *testing.T) {
 	}
 }
 
-func cell(alarms []string) string { return cmp.Or(strings.Join(sortedOnce(alarms), ", "), "-") }
+func cell(alarms []string) string { return cmp.Or(strings.Join(sortedUnique(alarms), ", "), "-") }
 
 func (l *lab) alarms(r *Report, err error) (ids []string) {
 	noError(l.t, err)

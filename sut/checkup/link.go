@@ -13,118 +13,129 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// This file implements request timeouts. A fixed timeout does not work, because a large response
+// over a slow network can take minutes. Instead, a request times out when the whole connection has
+// received no data for a while. A request also fails as soon as the server reports a permissions
+// violation for it, since no response will follow.
+
 const (
-	longestWait = 10 * time.Minute // for one answer, even if bytes trickle in
-	pingSize    = 64               // more than a PING takes, also in TLS; a PING is no part of an answer
+	maxResponseTime = 10 * time.Minute // after this, incoming data no longer extends a request's timeout
+	maxPingSize     = 64               // exceeds the size of a PING, even with TLS; PINGs are not progress
 )
 
 var (
-	errSilent  = errors.New("no answer")
+	errTimeout = errors.New("no answer")
 	errDenied  = errors.New("the user may not publish")
 	errNoInbox = errors.New("the user may not subscribe to answers; does it need --inbox-prefix?")
 )
 
-// link decides how long an answer is worth waiting for: as long as bytes arrive, since a large
-// answer over a slow network takes its time, and no longer once the server has denied the request.
-type link struct {
-	mu      sync.Mutex
-	heard   time.Time
-	denied  map[string]error // by subject; "" stands for all
-	waiting map[*context.CancelCauseFunc]string
+// watchdog observes one connection and cancels the requests that will not get a response.
+type watchdog struct {
+	mu         sync.Mutex
+	lastReadAt time.Time                           // when data other than a PING last arrived
+	denied     map[string]error                    // permission errors by subject; "" applies to all subjects
+	waiting    map[*context.CancelCauseFunc]string // the subjects of the pending requests, by cancel function
 }
 
-func newLink() *link {
-	return &link{denied: map[string]error{}, waiting: map[*context.CancelCauseFunc]string{}}
+func newWatchdog() *watchdog {
+	return &watchdog{denied: map[string]error{}, waiting: map[*context.CancelCauseFunc]string{}}
 }
 
-// await returns the context for a request. Its cause says why it has ended.
-func (l *link) await(ctx context.Context, subject string, silence time.Duration) (context.Context, func()) {
+// requestContext returns the context for a request on subject, and a function that must be called
+// when the request is over. The context is cancelled when the connection has been idle for
+// idleTimeout, or when the request is denied; [context.Cause] tells which.
+func (w *watchdog) requestContext(
+	ctx context.Context, subject string, idleTimeout time.Duration,
+) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := errors.Join(l.denied[""], l.denied[subject]); err != nil {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := errors.Join(w.denied[""], w.denied[subject]); err != nil {
 		cancel(err)
 	}
-	l.waiting[&cancel] = subject
+	w.waiting[&cancel] = subject
 	start := time.Now()
 	var timer *time.Timer
-	timer = time.AfterFunc(silence, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if left := time.Until(l.heard.Add(silence)); left > 0 && time.Since(start) < longestWait && ctx.Err() == nil {
+	timer = time.AfterFunc(idleTimeout, func() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if left := time.Until(w.lastReadAt.Add(idleTimeout)); left > 0 && time.Since(start) < maxResponseTime && ctx.Err() == nil {
 			timer.Reset(left)
 			return
 		}
-		cancel(fmt.Errorf("%w for %s", errSilent, silence.Round(time.Millisecond)))
+		cancel(fmt.Errorf("%w for %s", errTimeout, idleTimeout.Round(time.Millisecond)))
 	})
 	return ctx, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.waiting, &cancel)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.waiting, &cancel)
 		timer.Stop()
 		cancel(nil)
 	}
 }
 
-// onError ends the requests that a server denies. It does not answer them, but sends an error.
-func (l *link) onError(_ *nats.Conn, _ *nats.Subscription, err error) {
+// onError is the connection's asynchronous error handler. It cancels the requests that a
+// permissions violation affects, and remembers the violation for later requests. A violation that
+// is not about a publish is taken to concern the inbox subscription, which affects every request.
+func (w *watchdog) onError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	if !errors.Is(err, nats.ErrPermissionViolation) {
 		return
 	}
 	subject, cause := "", errNoInbox
 	if _, rest, ok := strings.Cut(err.Error(), "Publish to "); ok {
 		if subject, err = strconv.Unquote(rest); err != nil {
-			return // the request runs into its timeout
+			return // the subject is unknown, so the request will time out instead
 		}
 		cause = fmt.Errorf("%w to %s", errDenied, subject)
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.denied[subject] = cause
-	for cancel, to := range l.waiting {
-		if subject == "" || subject == to {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.denied[subject] = cause
+	for cancel, requestSubject := range w.waiting {
+		if subject == "" || subject == requestSubject {
 			(*cancel)(cause)
 		}
 	}
 }
 
-// watch makes the link hear what a new connection receives.
-func (l *link) watch(c net.Conn, err error) (net.Conn, error) {
+// watch wraps the result of a dial, so that the watchdog sees the connection's reads.
+func (w *watchdog) watch(c net.Conn, err error) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return watchedConn{c, l}, nil
+	return watchedConn{c, w}, nil
 }
 
 type watchedConn struct {
 	net.Conn
-	link *link
+	watchdog *watchdog
 }
 
 func (c watchedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
-	if n > pingSize {
-		c.link.mu.Lock()
-		c.link.heard = time.Now()
-		c.link.mu.Unlock()
+	if n > maxPingSize {
+		c.watchdog.mu.Lock()
+		c.watchdog.lastReadAt = time.Now()
+		c.watchdog.mu.Unlock()
 	}
 	return n, err
 }
 
 type watchedDialer struct {
 	nats.CustomDialer
-	link *link
+	watchdog *watchdog
 }
 
 func (d watchedDialer) Dial(network, address string) (net.Conn, error) {
-	return d.link.watch(d.CustomDialer.Dial(network, address))
+	return d.watchdog.watch(d.CustomDialer.Dial(network, address))
 }
 
-// attach is an option of a NATS connection. It comes after any that sets a dialer.
-func (l *link) attach(o *nats.Options) error {
+// attach is a [nats.Option] that installs the watchdog. It wraps the dialer, so it must come after
+// any option that sets one.
+func (w *watchdog) attach(o *nats.Options) error {
 	if o.CustomDialer == nil {
 		o.CustomDialer = &net.Dialer{Timeout: o.Timeout}
 	}
-	o.CustomDialer, o.AsyncErrorCB = watchedDialer{o.CustomDialer, l}, l.onError
+	o.CustomDialer, o.AsyncErrorCB = watchedDialer{o.CustomDialer, w}, w.onError
 	return nil
 }

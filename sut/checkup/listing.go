@@ -13,35 +13,38 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// pagesInFlight is small: for each page the meta leader asks up to 256 streams or consumers.
+// pagesInFlight limits the concurrent page requests of one listing. It is small because the meta
+// leader queries up to 256 streams or consumers for each page.
 const pagesInFlight = 4
 
-// listing is the streams of an account or the consumers of a stream.
+// listing is the list of an account's streams or of a stream's consumers.
 type listing struct {
-	total   int
-	items   map[string]json.RawMessage // by name; nil if only the name is known
-	offline map[string]string          // why a server refuses to run them
+	total   int                        // the number of items according to the server
+	items   map[string]json.RawMessage // info by name; nil if only the name is known
+	offline map[string]string          // the reason why an item is offline, by name
 }
 
+// listPage is one page of a response to a LIST or NAMES call.
 type listPage struct {
 	Total     int               `json:"total"`
 	Limit     int               `json:"limit"`
 	Streams   []json.RawMessage `json:"streams"`
 	Consumers []json.RawMessage `json:"consumers"`
-	Missing   []string          `json:"missing"` // their leaders did not answer
+	Missing   []string          `json:"missing"` // items whose leaders did not respond
 	Offline   map[string]string `json:"offline"`
 }
 
-// list lists the kind "STREAM" of "", or "CONSUMER" of "." and a stream's name. After an error, it
-// returns what it has got.
-func (a *accountAPI) list(ctx context.Context, kind, of string) (*listing, error) {
-	l, err := a.pages(ctx, kind+".LIST"+of)
-	if err == nil && len(l.items) < l.total { // a deletion has shifted the pages
-		l, err = a.pages(ctx, kind+".LIST"+of)
+// list lists streams, with kind "STREAM" and an empty suffix, or a stream's consumers, with kind
+// "CONSUMER" and a suffix such as ".ORDERS". If the user may not call LIST, it falls back to NAMES
+// and one INFO call for each name. On error, it also returns the items read so far.
+func (a *accountAPI) list(ctx context.Context, kind, suffix string) (*listing, error) {
+	l, err := a.readPages(ctx, kind+".LIST"+suffix)
+	if err == nil && len(l.items) < l.total { // a concurrent deletion shifts the pages, so retry once
+		l, err = a.readPages(ctx, kind+".LIST"+suffix)
 	}
 	if errors.Is(err, errDenied) {
-		if named, failed := a.pages(ctx, kind+".NAMES"+of); failed == nil {
-			l, err = named, a.describe(ctx, named, kind+".INFO"+of)
+		if named, namesErr := a.readPages(ctx, kind+".NAMES"+suffix); namesErr == nil {
+			l, err = named, a.fetchInfos(ctx, named, kind+".INFO"+suffix)
 		}
 	}
 	if err == nil && len(l.items) < l.total {
@@ -50,8 +53,9 @@ func (a *accountAPI) list(ctx context.Context, kind, of string) (*listing, error
 	return l, err
 }
 
-// pages advances by the limit of a page, because the offset also counts what is missing.
-func (a *accountAPI) pages(ctx context.Context, call string) (*listing, error) {
+// readPages reads all pages of a LIST or NAMES call. The offset advances by the page limit, not by
+// the number of items received, because the server's offset also counts the missing items.
+func (a *accountAPI) readPages(ctx context.Context, call string) (*listing, error) {
 	l := &listing{items: map[string]json.RawMessage{}, offline: map[string]string{}}
 	var mu sync.Mutex
 	read := func(offset int) (p listPage, err error) {
@@ -74,6 +78,7 @@ func (a *accountAPI) pages(ctx context.Context, call string) (*listing, error) {
 	return l, g.Wait()
 }
 
+// add adds the items of a page, which are objects for a LIST call and strings for a NAMES call.
 func (l *listing) add(p listPage) error {
 	l.total = max(l.total, p.Total)
 	for _, raw := range slices.Concat(p.Streams, p.Consumers) {
@@ -96,25 +101,27 @@ func (l *listing) add(p listPage) error {
 			l.items[name] = raw
 		}
 	}
-	for _, name := range p.Missing { // the page may also have it, with a state of zeros
+	for _, name := range p.Missing { // overrides any entry on the page, whose state would be all zeros
 		l.items[name] = nil
 	}
 	maps.Copy(l.offline, p.Offline)
 	return nil
 }
 
-// describe asks for the items of a list of names one by one.
-func (a *accountAPI) describe(ctx context.Context, l *listing, call string) (failed error) {
+// fetchInfos fills in a listing of names with one INFO call for each item. An item whose call times
+// out stays in the listing without info, and any other failure removes it. An item that was deleted
+// in the meantime is not an error.
+func (a *accountAPI) fetchInfos(ctx context.Context, l *listing, call string) (failed error) {
 	var mu sync.Mutex
-	each(ctx, l.names(), func(name *string) {
+	inParallel(ctx, l.names(), func(name *string) {
 		var raw json.RawMessage
 		err := a.call(ctx, call+"."+*name, "", &raw)
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
-		case err == nil, errors.Is(err, errSilent):
+		case err == nil, errors.Is(err, errTimeout):
 			l.items[*name] = raw
-		case refusedWith(err, codeNoStream), refusedWith(err, codeNoConsumer):
+		case hasErrorCode(err, codeNoStream), hasErrorCode(err, codeNoConsumer):
 			delete(l.items, *name)
 			l.total--
 		default:

@@ -124,7 +124,7 @@ func Connect(l Login, timeout time.Duration) (Connection, error) {
 	if err != nil {
 		return Connection{}, fmt.Errorf("read the login: %w", err)
 	}
-	link := newLink()
+	link := newWatchdog()
 	nc, err := nats.Connect(l.URL, append(append(options, login...), link.attach)...)
 	if err != nil {
 		advice := ""

@@ -14,12 +14,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// This file holds the checks that read stored messages, because the counters in stream and consumer
+// info cannot reveal the problem. Each check is a sampler (see samples.go), made of a predicate
+// that selects streams and a function that reads a few messages from each.
+
 var messageChecks = []check{
-	sampler{applies: hasReplicatedMessages, direct: true, read: contentDiffers, check: check{
+	sampler{applies: hasReplicatedMessages, needsDirectGet: true, read: contentDiffers, check: check{
 		id: "content-differs", about: "the content",
 		severity: Critical, problem: "Replicas answer the same read with different messages",
 	}}.asCheck(),
-	sampler{applies: hasOddHoles, read: messagesLost, check: check{
+	sampler{applies: hasUnexplainedHoles, read: messagesLost, check: check{
 		id: "messages-lost", about: "the cause of the holes",
 		severity: Warning, problem: "Servers have dropped messages from damaged files",
 	}}.asCheck(),
@@ -27,24 +31,25 @@ var messageChecks = []check{
 		id: "timer-overdue", about: "the TTLs and schedules",
 		severity: Warning, problem: "Messages have outlived their TTL, or schedules have not fired",
 	}}.asCheck(),
-	sampler{applies: hasIdleFilters, read: messagesOverlooked, check: check{
+	sampler{applies: hasIdleFilteredConsumers, read: messagesOverlooked, check: check{
 		id: "messages-overlooked", about: "the filtered consumers",
 		severity: Warning, problem: "Consumers report nothing pending, and their stream has messages for them",
 	}}.asCheck(),
-	sampler{applies: hasMixedOrigins, read: newestNotCopied, check: check{
+	sampler{applies: hasOriginsToSample, read: newestNotCopied, check: check{
 		id: "source-stale", about: "the newest copies",
 		severity: Warning, problem: "Mirrors or sources report no lag, and lack the newest messages of their origin",
 	}}.asCheck(),
 }
 
-// storedMessage is a message without its payload.
+// storedMessage is a STREAM.MSG.GET result without its subject and payload.
 type storedMessage struct {
-	Seq    uint64  `json:"seq"`
-	Time   instant `json:"time"`
-	Header []byte  `json:"hdrs"`
+	Seq    uint64    `json:"seq"`
+	Time   timestamp `json:"time"`
+	Header []byte    `json:"hdrs"`
 }
 
-// getRequest asks for the first message from Seq on that Next selects, or the last that Last does.
+// getRequest is the body of a STREAM.MSG.GET or DIRECT.GET request. It selects either the first
+// message at or after Seq that matches Next, or the last message that matches Last.
 type getRequest struct {
 	Seq  uint64 `json:"seq,omitempty"`
 	Next string `json:"next_by_subj,omitempty"`
@@ -56,8 +61,9 @@ func (r getRequest) String() string {
 	return string(b)
 }
 
-// get asks the leader. The sequence is 0 if there is no such message.
-func (st *stream) get(ctx context.Context, r getRequest) (storedMessage, error) {
+// getMessage reads a message from the stream leader. If no message matches, it returns a zero
+// message and no error.
+func (st *stream) getMessage(ctx context.Context, r getRequest) (storedMessage, error) {
 	const noMessage = 10037
 	var answer struct {
 		Message storedMessage `json:"message"`
@@ -73,20 +79,23 @@ func hasReplicatedMessages(v streamView) bool {
 	return v.Config.Replicas > 1 && v.was.State.Msgs > 0
 }
 
-// contentDiffers reads at evenly spaced sequences. A random replica answers a direct get and does
-// not say its name. Ten reads miss one of three replicas in 2% of the cases.
+// contentDiffers reads a few evenly spaced sequences repeatedly, and reports those for which it
+// gets different messages. A direct get is served by a random replica that does not identify
+// itself, so repeating it is the only way to compare replicas. Ten reads miss a given one of three
+// replicas 2% of the time. The second snapshot reads three times as often, because it has to see
+// the same difference again to confirm it.
 func contentDiffers(ctx context.Context, v streamView) (out []violation, err error) {
 	reads, st := 10, v.was.State
-	if !v.s.provisional() {
+	if !v.snap.provisional() {
 		reads *= 3
 	}
-	places := min(samplesEach, excess(st.Last+1, st.First))
-	for i := range places {
-		seq := st.First + (st.Last-st.First)/max(places-1, 1)*i
-		if i == places-1 {
+	positions := min(samplesPerStream, subOrZero(st.Last+1, st.First))
+	for i := range positions {
+		seq := st.First + (st.Last-st.First)/max(positions-1, 1)*i
+		if i == positions-1 {
 			seq = st.Last
 		}
-		answers, err := v.readReplicas(ctx, seq, reads)
+		answers, err := v.distinctDirectGets(ctx, seq, reads)
 		if err != nil {
 			return nil, err
 		}
@@ -99,34 +108,38 @@ func contentDiffers(ctx context.Context, v streamView) (out []violation, err err
 	return out, nil
 }
 
-// readReplicas returns the distinct answers. It ignores those of mirrors, which may answer too, and
-// "not found", which does not say who sent it.
-func (st *stream) readReplicas(ctx context.Context, seq uint64, reads int) (answers []string, err error) {
+// distinctDirectGets repeats a direct get for the first message at or after seq, and returns a
+// description of each distinct result. It ignores responses from mirrors, which may also serve the
+// request, and "not found" responses, which do not say which stream sent them.
+func (st *stream) distinctDirectGets(ctx context.Context, seq uint64, reads int) (answers []string, err error) {
 	for range reads {
 		msg, err := st.api.request(ctx, "DIRECT.GET."+st.Config.Name, getRequest{Seq: seq, Next: ">"}.String())
 		if err != nil {
 			return nil, err
 		}
-		// the server's own headers follow those of a republished message
-		last := func(key string) string {
+		// A republished message already has these headers. The responding server's values come last.
+		lastHeader := func(key string) string {
 			all := append([]string{""}, msg.Header.Values(key)...)
 			return all[len(all)-1]
 		}
-		if last(nats.JSStream) == st.Config.Name {
-			sum := sha256.Sum256(append([]byte(last(nats.JSSubject)+" "), msg.Data...))
-			answers = append(answers, fmt.Sprintf("message %s (digest %x)", last(nats.JSSequence), sum[:4]))
+		if lastHeader(nats.JSStream) == st.Config.Name {
+			sum := sha256.Sum256(append([]byte(lastHeader(nats.JSSubject)+" "), msg.Data...))
+			answers = append(answers, fmt.Sprintf("message %s (digest %x)", lastHeader(nats.JSSequence), sum[:4]))
 		}
 	}
-	return sortedOnce(answers), nil
+	return sortedUnique(answers), nil
 }
 
-// hasOddHoles has a limit, because a server names its losses only in an answer that lists all holes.
-func hasOddHoles(v streamView) bool {
+// hasUnexplainedHoles reports whether a file stream has holes that its configuration does not
+// explain. Streams with very many holes are excluded, because the server reports lost data only in
+// a response that also lists every hole.
+func hasUnexplainedHoles(v streamView) bool {
 	const maxHoles = 100_000
 	return v.Config.Storage == "file" && !v.Config.makesHoles() && v.Mirror == nil &&
 		v.State.holes() > 0 && v.State.holes() <= maxHoles
 }
 
+// messagesLost asks the stream leader whether it has dropped data from damaged files.
 func messagesLost(ctx context.Context, v streamView) ([]violation, error) {
 	var info struct {
 		State struct {
@@ -147,15 +160,16 @@ func hasTimers(v streamView) bool {
 	return (v.Config.AllowTTL || v.Config.AllowSchedules) && v.State.Msgs > 0 && !v.Config.Sealed
 }
 
-// timersOverdue reads the oldest messages, where those that should be gone collect.
+// timersOverdue looks for a message whose TTL or schedule is overdue. It reads the oldest messages,
+// since that is where such messages accumulate.
 func timersOverdue(ctx context.Context, v streamView) ([]violation, error) {
 	from := v.State.First
-	for range samplesEach {
-		m, err := v.get(ctx, getRequest{Seq: from, Next: ">"})
+	for range samplesPerStream {
+		m, err := v.getMessage(ctx, getRequest{Seq: from, Next: ">"})
 		if err != nil || m.Seq == 0 {
 			return nil, err
 		}
-		if what, due := v.Config.timer(m); due > 0 && v.now().since(due) > expiryGrace {
+		if what, due := v.Config.messageDeadline(m); due > 0 && v.now().since(due) > expiryGrace {
 			return violated("restart the servers of STREAM one at a time; failing that, publish the message again",
 				"message %d should have %s at %v", m.Seq, what, due), nil
 		}
@@ -164,8 +178,9 @@ func timersOverdue(ctx context.Context, v streamView) ([]violation, error) {
 	return nil, nil
 }
 
-// timer says how and when a message should leave the stream. The time is 0 if it may stay.
-func (c *streamConfig) timer(m storedMessage) (what string, due instant) {
+// messageDeadline returns the time at which m should leave the stream, and "fired" or "expired" to
+// say how. due is 0 if m has neither a one-time schedule nor a TTL.
+func (c *streamConfig) messageDeadline(m storedMessage) (verb string, due timestamp) {
 	var header nats.Header
 	if len(m.Header) > 0 {
 		header, _ = nats.DecodeHeadersMsg(m.Header) // a malformed header sets no timer
@@ -178,39 +193,46 @@ func (c *streamConfig) timer(m storedMessage) (what string, due instant) {
 	text := cmp.Or(header.Get("Nats-TTL"), c.MaxAge.String())
 	ttl, err := time.ParseDuration(text)
 	if err != nil {
-		ttl, err = time.ParseDuration(text + "s")
+		ttl, err = time.ParseDuration(text + "s") // a bare number means seconds
 	}
 	if err != nil || ttl <= 0 || !c.AllowTTL {
 		return "", 0
 	}
-	return "expired", m.Time + instant(max(ttl, c.MarkerTTL))
+	return "expired", m.Time + timestamp(max(ttl, c.MarkerTTL))
 }
 
-// idleFilter reports whether only a read can tell that a consumer has nothing to deliver.
-func idleFilter(c consumerView) bool {
-	if c.Pending != 0 || c.Config.Durable == "" || c.of.Config.selectedBy(c.Config.filters()) || c.paced() {
+// isIdleFiltered reports whether c is a durable, filtered consumer that claims to have nothing
+// pending although it has not reached the end of the stream. Only reading the stream can verify the
+// claim.
+func isIdleFiltered(c consumerView) bool {
+	if c.Pending != 0 || c.Config.Durable == "" || c.stream.Config.coveredBy(c.Config.filters()) || c.throttled() {
 		return false
 	}
-	beforeEnd := c.of.State.Msgs > 0 && c.Delivered.Stream < c.of.State.Last
+	beforeEnd := c.stream.State.Msgs > 0 && c.Delivered.Stream < c.stream.State.Last
 	startKnown := c.Delivered.Consumer > 0 || c.Config.DeliverPolicy == "all"
 	return beforeEnd && c.Config.DeliverPolicy != "last_per_subject" && startKnown
 }
 
-func hasIdleFilters(v streamView) bool { return slices.ContainsFunc(v.consumers(), idleFilter) }
+func hasIdleFilteredConsumers(v streamView) bool {
+	return slices.ContainsFunc(v.consumers(), isIdleFiltered)
+}
 
+// messagesOverlooked looks for a message ahead of an idle consumer that matches its filter. The
+// message must have been stored by the previous snapshot, or it could be newer than the consumer's
+// pending count.
 func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err error) {
 	reads := 0
-	for _, c := range slices.DeleteFunc(v.consumers(), func(c consumerView) bool { return !idleFilter(c) }) {
+	for _, c := range slices.DeleteFunc(v.consumers(), func(c consumerView) bool { return !isIdleFiltered(c) }) {
 		for _, filter := range c.Config.filters() {
-			if reads++; reads > samplesEach {
+			if reads++; reads > samplesPerStream {
 				return out, errPartlyRead
 			}
-			m, err := v.get(ctx, getRequest{Seq: c.Delivered.Stream + 1, Next: filter})
+			m, err := v.getMessage(ctx, getRequest{Seq: c.Delivered.Stream + 1, Next: filter})
 			if err != nil {
 				return nil, err
 			}
 			if m.Seq > 0 && m.Seq <= v.was.State.Last {
-				out = append(out, violation{consumer: c.Name, fix: "unless it had another filter then, " + c.fixConsumer(),
+				out = append(out, violation{consumer: c.Name, fix: "unless it had another filter then, " + c.reloadAdvice(),
 					evidence: fmt.Sprintf("message %d matches %s, and was not delivered", m.Seq, filter)})
 			}
 		}
@@ -218,37 +240,42 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 	return out, nil
 }
 
-// mixed reports whether a filter or other sources keep the counters from telling what was copied.
-func mixed(c copyView) bool {
+// needsSampling reports whether a mirror or source claims to be up to date, and a filter or other
+// writers to its stream make it impossible to verify that from the counters. It excludes origins
+// that cannot be read and transforms that change subjects, since the sample compares messages by
+// subject.
+func needsSampling(c originView) bool {
 	renames := slices.ContainsFunc(c.Transforms, func(t transform) bool { return t.To != "" && t.To != t.From })
-	if !c.seen || c.from.api == nil {
+	if !c.originKnown || c.from.api == nil {
 		return false
 	}
-	oneToOne := c.sole() && c.whole()
-	return !oneToOne && c.Lag == 0 && !c.resuming() && !renames
+	oneToOne := c.isOnlyInput() && c.copiesEverything()
+	return !oneToOne && c.Lag == 0 && !c.mayBeResuming() && !renames
 }
 
-func hasMixedOrigins(v streamView) bool {
-	return !v.Config.consumed() && !v.Config.Sealed && v.Config.Transform == nil &&
-		slices.ContainsFunc(v.copies(nil), mixed)
+func hasOriginsToSample(v streamView) bool {
+	return !v.Config.removesOnAck() && !v.Config.Sealed && v.Config.Transform == nil &&
+		slices.ContainsFunc(v.originViews(nil), needsSampling)
 }
 
+// newestNotCopied compares the last message on one subject in each origin with the last message on
+// that subject in the stream, and reports the origins whose message is newer.
 func newestNotCopied(ctx context.Context, v streamView) (out []violation, err error) {
-	all := slices.DeleteFunc(v.copies(nil), func(c copyView) bool { return !mixed(c) })
-	slices.SortFunc(all, func(a, b copyView) int { return cmp.Compare(b.from.Created, a.from.Created) })
-	for i, c := range all { // the youngest origins may have been created again
-		if i == samplesEach {
+	origins := slices.DeleteFunc(v.originViews(nil), func(c originView) bool { return !needsSampling(c) })
+	slices.SortFunc(origins, func(a, b originView) int { return cmp.Compare(b.from.Created, a.from.Created) })
+	for i, c := range origins { // newest first: these are the most likely to have been recreated
+		if i == samplesPerStream {
 			return out, errPartlyRead
 		}
-		subject := append(c.filters(), c.from.Config.stored()...)[0]
-		newest, err1 := c.from.get(ctx, getRequest{Last: subject})
-		copied, err2 := v.get(ctx, getRequest{Last: subject})
+		subject := append(c.filters(), c.from.Config.storedSubjects()...)[0]
+		newest, err1 := c.from.getMessage(ctx, getRequest{Last: subject})
+		copied, err2 := v.getMessage(ctx, getRequest{Last: subject})
 		if err := cmp.Or(err1, err2); err != nil {
 			return nil, err
 		}
-		due := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime && (copied.Seq > 0 || v.State.removed() == 0)
-		if due && newest.Time.since(copied.Time) > clockGrace {
-			out = append(out, violated(c.fixStalled(), "%s has newer messages on %s than its own last one (sequence %d)",
+		mustBeCopied := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime && (copied.Seq > 0 || v.State.removed() == 0)
+		if mustBeCopied && newest.Time.since(copied.Time) > clockSkewGrace {
+			out = append(out, violated(c.stallAdvice(), "%s has newer messages on %s than its own last one (sequence %d)",
 				c.Name, subject, copied.Seq)...)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // sampleCases check the way from a sample to its finding. TestSamples takes the samples.
 func sampleCases() (out []twoLooks) {
 	for _, c := range messageChecks {
-		found := onOrders(func(st *stream) { st.keep(c.id, sample{violations: violated("get STREAM", "a sample")}) })
+		found := onOrders(func(st *stream) { st.storeSample(c.id, sample{violations: violated("get STREAM", "a sample")}) })
 		out = append(out, twoLooks{"a sample shows " + c.id, found, nil, c.id, "ORDERS: a sample\nget ORDERS"})
 	}
 	return out
@@ -60,7 +60,7 @@ func TestSamples(t *testing.T) {
 		}
 	}
 	expect("", func(*stream) {})
-	expect("message 1 should have expired", func(st *stream) { st.Now += instant(2 * time.Hour) })
+	expect("message 1 should have expired", func(st *stream) { st.Now += timestamp(2 * time.Hour) })
 	expect("message 4 matches o.3", func(st *stream) {
 		st.Consumers[slices.IndexFunc(st.Consumers, func(c consumerInfo) bool { return c.Name == "3" })].Pending = 0
 	})
@@ -73,7 +73,7 @@ func TestSamples(t *testing.T) {
 	expect("TILL has newer messages", sourcing)
 	s, err := look(ctx, []Source{conn})
 	noError(t, err)
-	answers, err := s.stream("ORDERS").readReplicas(ctx, 4, 2)
+	answers, err := s.stream("ORDERS").distinctDirectGets(ctx, 4, 2)
 	if err != nil || len(answers) != 1 || !strings.HasPrefix(answers[0], "message 4 ") {
 		t.Errorf("a direct get returns %q, %v", answers, err)
 	}
@@ -99,7 +99,8 @@ func TestTimerOfAMessage(t *testing.T) {
 		"Nats-TTL: 5": 5 * time.Second, "Nats-TTL: 2m": 2 * time.Minute, "Nats-TTL: never": 0, "Other: 1": time.Hour,
 		"Nats-Schedule: @at 1970-01-01T00:00:07Z": 7 * time.Second,
 	} {
-		if _, due := config.timer(storedMessage{Header: []byte("NATS/1.0\r\n" + header + "\r\n\r\n")}); due.since(0) != want {
+		_, due := config.messageDeadline(storedMessage{Header: []byte("NATS/1.0\r\n" + header + "\r\n\r\n")})
+		if due.since(0) != want {
 			t.Errorf("%s: due after %v, want %v", header, due.since(0), want)
 		}
 	}

@@ -25,12 +25,12 @@ type Monitor struct {
 
 func (m Monitor) look(ctx context.Context, s *snapshot) (failed error) {
 	var mu sync.Mutex
-	each(ctx, m.URLs, func(address *string) {
+	inParallel(ctx, m.URLs, func(address *string) {
 		base := strings.TrimSuffix(*address, "/")
 		if !strings.Contains(base, "://") {
 			base = "http://" + base
 		}
-		n, err := meet(ctx, m.asker(ctx, base))
+		n, err := readNode(ctx, m.asker(ctx, base))
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -38,7 +38,7 @@ func (m Monitor) look(ctx context.Context, s *snapshot) (failed error) {
 			s.Dead = append(s.Dead, failed.Error())
 			return
 		}
-		n.reachAt(base, m.TLS, m.Timeout)
+		n.prepareAnonymousLogin(base, m.TLS, m.Timeout)
 		s.add(n)
 		s.Access = serversAccess
 	})
@@ -47,8 +47,8 @@ func (m Monitor) look(ctx context.Context, s *snapshot) (failed error) {
 }
 
 // asker asks one monitoring port. It keeps its connections until ctx ends.
-func (m Monitor) asker(ctx context.Context, base string) asker {
-	l := newLink()
+func (m Monitor) asker(ctx context.Context, base string) sendFunc {
+	l := newWatchdog()
 	client := &http.Client{Transport: &http.Transport{
 		TLSClientConfig: m.TLS,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -56,8 +56,8 @@ func (m Monitor) asker(ctx context.Context, base string) asker {
 		},
 	}}
 	context.AfterFunc(ctx, client.CloseIdleConnections)
-	return func(ctx context.Context, q question, c cost, read func(*json.Decoder) error) error {
-		ctx, done := l.await(ctx, q.endpoint, m.Timeout+c.patience())
+	return func(ctx context.Context, q monitorRequest, c requestCost, read func(*json.Decoder) error) error {
+		ctx, done := l.requestContext(ctx, q.endpoint, m.Timeout+c.extraTimeout())
 		defer done()
 		err := get(ctx, client, base, q, read)
 		if err == nil {
@@ -73,7 +73,9 @@ func (m Monitor) asker(ctx context.Context, base string) asker {
 	}
 }
 
-func get(ctx context.Context, client *http.Client, base string, q question, read func(*json.Decoder) error) error {
+func get(
+	ctx context.Context, client *http.Client, base string, q monitorRequest, read func(*json.Decoder) error,
+) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/"+q.endpoint+"?"+q.query, nil)
 	if err != nil {
 		return err

@@ -10,29 +10,30 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// node is one server, in its own words.
+// node holds what one server reports about itself.
 type node struct {
 	varz
-	Realm    string // see [snapshot.findRealms]
+	Realm    string // see [snapshot.assignRealms]
 	JS       *jsz   // nil without JetStream
 	Routes   []route
 	Gateways gatewayz
 	Leaves   []leaf
-	Health   []complaint
-	Untold   map[string]error // the endpoints that have failed
+	Health   []healthError
+	Failed   map[string]error // errors by monitoring endpoint, such as "jsz"
 
-	// The node's clock minus that of this machine lies between these two.
+	// The server's clock minus the local clock is between clockMin and clockMax. The interval is as
+	// wide as the round trip of the varz request.
 	clockMin, clockMax time.Duration
-	asker              asker
+	send               sendFunc
 }
 
 type route struct {
 	RemoteID string `json:"remote_id"`
 	Remote   string `json:"remote_name"`
-	Account  string `json:"account"` // of a route that serves one account only
+	Account  string `json:"account"` // set if the route is dedicated to one account
 }
 
-// gatewayz has the connections to other clusters, by their names.
+// gatewayz holds a server's gateway connections, by remote cluster name.
 type gatewayz struct {
 	Out map[string]gateway   `json:"outbound_gateways"`
 	In  map[string][]gateway `json:"inbound_gateways"`
@@ -48,22 +49,24 @@ type gateway struct {
 type leaf struct {
 	Remote  string `json:"name"`
 	Account string `json:"account"`
-	Spoke   bool   `json:"is_spoke"` // this end has dialled
+	Spoke   bool   `json:"is_spoke"` // this end initiated the connection
 }
 
-// complaint is an entry of healthz.
-type complaint struct {
+// healthError is one error in a healthz response.
+type healthError struct {
 	Account  string `json:"account"`
 	Stream   string `json:"stream"`
 	Consumer string `json:"consumer"`
 	Error    string `json:"error"`
 }
 
-// meet asks a server who it is and whom it is connected to. These answers are small.
-func meet(ctx context.Context, ask asker) (node, error) {
-	n := node{asker: ask, Untold: map[string]error{}}
+// readNode reads a server's identity, connections and JetStream totals, all of which are small
+// responses. Only a varz failure is returned as an error; other failures are recorded in the node's
+// Failed map.
+func readNode(ctx context.Context, send sendFunc) (node, error) {
+	n := node{send: send, Failed: map[string]error{}}
 	sent := time.Now()
-	if err := n.ask(ctx, question{endpoint: "varz"}, &n.varz); err != nil {
+	if err := n.query(ctx, monitorRequest{endpoint: "varz"}, &n.varz); err != nil {
 		return n, err
 	}
 	if n.ID == "" && n.Version == "" {
@@ -71,7 +74,7 @@ func meet(ctx context.Context, ask asker) (node, error) {
 	}
 	n.Name, n.clockMin, n.clockMax = cmp.Or(n.Name, n.ID), time.Until(n.Now), n.Now.Sub(sent)
 	read := func(endpoint string, answer any) bool {
-		return n.told(endpoint, n.ask(ctx, question{endpoint: endpoint}, answer))
+		return n.recordResult(endpoint, n.query(ctx, monitorRequest{endpoint: endpoint}, answer))
 	}
 	var links struct {
 		Routes []route `json:"routes"`
@@ -94,10 +97,11 @@ func meet(ctx context.Context, ask asker) (node, error) {
 	return n, nil
 }
 
-// told notes how a question has ended.
-func (n *node) told(endpoint string, err error) bool {
+// recordResult records err, if any, as the endpoint's failure, and reports whether the request
+// succeeded.
+func (n *node) recordResult(endpoint string, err error) bool {
 	if err != nil {
-		n.Untold[endpoint] = err
+		n.Failed[endpoint] = err
 	}
 	return err == nil
 }
@@ -109,28 +113,32 @@ func (n *node) domain() string {
 	return n.JS.Config.Domain
 }
 
-func (n *node) assets() int {
+// assetCount returns the number of streams and consumers on the server.
+func (n *node) assetCount() int {
 	if n.JS == nil {
 		return 0
 	}
 	return n.JS.Streams + n.JS.Consumers
 }
 
-// readHealth asks healthz. It alone compares what a server runs with what it should run.
+// readHealth reads healthz, the only endpoint that compares what a server runs with what is
+// assigned to it.
 func (n *node) readHealth(ctx context.Context) {
-	q := question{"healthz", "details=true", `{"details":true}`}
-	single := n.JS != nil && n.JS.Meta == nil && n.Cluster.Port == 0
-	if !single && !release.AtLeast(n.Version, "v2.11.0") { // there, a full check restarts replicas
-		q = question{"healthz", "js-server-only=true", `{"js-server-only":true}`}
+	q := monitorRequest{"healthz", "details=true", `{"details":true}`}
+	standalone := n.JS != nil && n.JS.Meta == nil && n.Cluster.Port == 0
+	// Before 2.11, a full health check on a clustered server restarts the replicas that it finds
+	// unhealthy, and a checkup must not change anything.
+	if !standalone && !release.AtLeast(n.Version, "v2.11.0") {
+		q = monitorRequest{"healthz", "js-server-only=true", `{"js-server-only":true}`}
 	}
 	var health struct {
-		Status string      `json:"status"`
-		Error  string      `json:"error"`
-		Errors []complaint `json:"errors"`
+		Status string        `json:"status"`
+		Error  string        `json:"error"`
+		Errors []healthError `json:"errors"`
 	}
-	n.told("healthz", n.asker(ctx, q, cost{assets: n.assets()}, into(&health)))
-	slices.SortFunc(health.Errors, func(a, b complaint) int { return cmp.Compare(a.Error, b.Error) })
+	n.recordResult("healthz", n.send(ctx, q, requestCost{assets: n.assetCount()}, decodeInto(&health)))
+	slices.SortFunc(health.Errors, func(a, b healthError) int { return cmp.Compare(a.Error, b.Error) })
 	if n.Health = health.Errors; len(n.Health) == 0 && health.Status != "ok" && health.Status != "" {
-		n.Health = []complaint{{Error: cmp.Or(health.Error, health.Status)}}
+		n.Health = []healthError{{Error: cmp.Or(health.Error, health.Status)}}
 	}
 }

@@ -8,31 +8,43 @@ import (
 	"time"
 )
 
+// This file checks mirrors and sources against their origins, the streams from which they copy. The
+// lag that a server reports is not enough: it is computed when a message arrives, so a mirror that
+// receives nothing can report a lag of 0 indefinitely. Where the origin is in the snapshot too, the
+// invariants compare the states of the two streams instead.
+//
+// A typical cause is an origin that was deleted and created again. Its sequences restart at 1,
+// while a mirror that had reached 500 waits for 501 and misses the first 500 new messages.
+
 const (
-	maxLag     = 1000        // messages
-	clockGrace = time.Second // between the timestamps of two servers
+	maxLag         = 1000        // messages or Raft entries that a healthy follower may lag by
+	clockSkewGrace = time.Second // allowed difference between two servers' timestamps
 )
 
 var originChecks = []check{
 	{
 		id: "source-incomplete", about: "copies against their origins", needs: accountAccess, passes: true,
-		judge:    ofOrigins(copyAhead, copyStalled, originRecreated, copyLacks),
+		judge:    forEachOrigin(aheadOfOrigin, copyingStalled, originRecreated, fewerThanOrigin),
 		severity: Critical, problem: "Mirrors or sources lack messages of their origin, and do not fetch them",
 	},
 	{
-		id: "source-behind", about: "mirrors and sources", needs: accountAccess, passes: true, judge: ofOrigins(sourceBehind),
+		id: "source-behind", about: "mirrors and sources", needs: accountAccess, passes: true,
+		judge:    forEachOrigin(sourceBehind),
 		severity: Warning, problem: "Mirrors or sources are behind their origin",
 	},
 }
 
-// copyView is a mirror, or one source of a stream, at two looks.
-type copyView struct {
-	origin   // with the start from the configuration
-	was      origin
-	to, from streamView
-	seen     bool // from is valid
+// originView is the link from an origin to a mirror, or to a stream that sources it, in two
+// snapshots. The embedded origin is the link's current status, with the start position filled in
+// from the configuration.
+type originView struct {
+	origin      // with the start from the configuration
+	was         origin
+	to, from    streamView // to is the copying stream, and from is its origin
+	originKnown bool       // from is valid, and both streams had a leader in both snapshots
 }
 
+// origins returns the status of the stream's mirror, or else of its sources.
 func (st *stream) origins() []origin {
 	if st.Mirror != nil {
 		return []origin{*st.Mirror}
@@ -40,7 +52,7 @@ func (st *stream) origins() []origin {
 	return st.Sources
 }
 
-// filters is empty if everything is copied.
+// filters returns the subjects that are copied, or nothing if there is no filter.
 func (o originConfig) filters() []string {
 	if o.Filter != "" {
 		return []string{o.Filter}
@@ -52,31 +64,37 @@ func (o originConfig) filters() []string {
 	return all
 }
 
-func (o originConfig) api() string {
+// apiPrefix returns the API prefix of an origin in another account or domain, and "" for a local
+// origin.
+func (o originConfig) apiPrefix() string {
 	if o.External == nil {
 		return ""
 	}
 	return o.External.API
 }
 
-// id tells the sources of a stream apart. Servers list them in any order.
-func (o originConfig) id() string { return fmt.Sprint(o.Name, " ", o.api(), o.filters()) }
+// id identifies a source within its stream. The index cannot be used, because servers list sources
+// in any order.
+func (o originConfig) id() string { return fmt.Sprint(o.Name, " ", o.apiPrefix(), o.filters()) }
 
-func ofOrigins(invariants ...func(copyView) []violation) func(*snapshot) []Finding {
+// forEachOrigin is like [forEachStream] for every mirror and source. An origin behind an imported
+// API is only a guess (see findOrigin), so its violations are warnings unless the server itself
+// reports a lag or an error.
+func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) []Finding {
 	return func(s *snapshot) []Finding {
-		abroad := s.externalOrigins()
-		return ofStreams(func(v streamView) (out []violation) {
-			for _, c := range v.copies(abroad) {
+		externals := s.indexExternalOrigins()
+		return forEachStream(func(v streamView) (out []violation) {
+			for _, c := range v.originViews(externals) {
 				name := c.Name
 				if c.from.stream != nil {
 					name = s.label(c.from.stream)
-				} else if c.api() != "" {
+				} else if c.apiPrefix() != "" {
 					s.skip(s.label(v.stream)+" against its origin "+name, "access to the account or domain of the origin")
 				}
-				guessed := c.api() != "" && !strings.HasPrefix(c.api(), "$JS.") && c.Lag == 0 && c.Error == nil
-				for _, bad := range doubtful(guessed, firstViolated(c, invariants)) {
-					bad.evidence = "from " + name + ": " + bad.evidence
-					out = append(out, bad)
+				originGuessed := c.apiPrefix() != "" && !strings.HasPrefix(c.apiPrefix(), "$JS.") && c.Lag == 0 && c.Error == nil
+				for _, found := range warnOnlyIf(originGuessed, firstViolated(c, invariants)) {
+					found.evidence = "from " + name + ": " + found.evidence
+					out = append(out, found)
 				}
 			}
 			slices.SortFunc(out, func(a, b violation) int { return cmp.Compare(a.evidence, b.evidence) })
@@ -85,9 +103,11 @@ func ofOrigins(invariants ...func(copyView) []violation) func(*snapshot) []Findi
 	}
 }
 
-func (v streamView) copies(abroad map[streamKey][]*stream) (out []copyView) {
-	if len(v.origins()) == 0 || !v.s.led(v.Group) || !v.s.led(v.was.Group) {
-		return nil // only a leader copies
+// originViews returns a view of each mirror or source that the stream had in both snapshots.
+// externals comes from indexExternalOrigins; if it is nil, only local origins are resolved.
+func (v streamView) originViews(externals map[streamKey][]*stream) (out []originView) {
+	if len(v.origins()) == 0 || !v.snap.reportedByLeader(v.Group) || !v.snap.reportedByLeader(v.was.Group) {
+		return nil // only the stream leader runs mirrors and sources
 	}
 	was, configs := map[string]origin{}, map[string]originConfig{}
 	for _, o := range v.was.origins() {
@@ -106,37 +126,40 @@ func (v streamView) copies(abroad map[streamKey][]*stream) (out []copyView) {
 		} else if v.Config.Mirror != nil {
 			o.originConfig = *v.Config.Mirror
 		}
-		from, ok := v.s.view(v.findOrigin(o, abroad))
-		out = append(out, copyView{o, old, v, from, ok && from.reliable() && v.reliable()})
+		from, ok := v.snap.streamView(v.findOrigin(o, externals))
+		out = append(out, originView{o, old, v, from, ok && from.hadLeader() && v.hadLeader()})
 	}
 	return out
 }
 
-// externalOrigins lists streams by domain, account and name, and by name alone.
-func (s *snapshot) externalOrigins() map[streamKey][]*stream {
-	all := map[streamKey][]*stream{}
+// indexExternalOrigins indexes the streams for findOrigin. Each stream is listed under its name
+// alone and, if it has a domain, under a key that has the domain in place of the realm.
+func (s *snapshot) indexExternalOrigins() map[streamKey][]*stream {
+	index := map[streamKey][]*stream{}
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if k := st.key(); st.Domain != "" {
 			k.realm = st.Domain
-			all[k] = append(all[k], st)
+			index[k] = append(index[k], st)
 		}
 		k := streamKey{name: st.Config.Name}
-		all[k] = append(all[k], st)
+		index[k] = append(index[k], st)
 	}
-	return all
+	return index
 }
 
-// findOrigin returns nil for an origin that was not seen. An imported API does not name its account,
-// so the origin is taken to be the only other stream of that name.
-func (v streamView) findOrigin(o origin, abroad map[streamKey][]*stream) *stream {
+// findOrigin returns the stream that o copies from, or nil if it is not in the snapshot or is
+// ambiguous. A prefix of the form $JS.<domain>.API names a domain. Any other prefix is an imported
+// API, which does not reveal its account, so the origin is assumed to be the only other stream with
+// that name.
+func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *stream {
 	k := v.key()
-	if k.name = o.Name; o.api() == "" {
-		return v.s.find(k)
+	if k.name = o.Name; o.apiPrefix() == "" {
+		return v.snap.find(k)
 	}
-	candidates := abroad[streamKey{name: o.Name}]
-	if rest, ok := strings.CutPrefix(o.api(), "$JS."); ok {
-		candidates = abroad[streamKey{strings.TrimSuffix(rest, ".API"), k.account, k.name}]
+	candidates := externals[streamKey{name: o.Name}]
+	if rest, ok := strings.CutPrefix(o.apiPrefix(), "$JS."); ok {
+		candidates = externals[streamKey{strings.TrimSuffix(rest, ".API"), k.account, k.name}]
 	}
 	if len(candidates) <= 2 {
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(st *stream) bool { return st.key() == k })
@@ -147,31 +170,38 @@ func (v streamView) findOrigin(o origin, abroad map[streamKey][]*stream) *stream
 	return candidates[0]
 }
 
-// whole reports whether every message of the origin should be copied.
-func (c copyView) whole() bool {
-	return c.seen && c.from.Config.selectedBy(c.filters()) && !c.to.Config.Sealed &&
+// copiesEverything reports whether the origin is known and every new message in it should be
+// copied: no filter excludes any, the copying stream is not sealed, and the start position has been
+// reached.
+func (c originView) copiesEverything() bool {
+	return c.originKnown && c.from.Config.coveredBy(c.filters()) && !c.to.Config.Sealed &&
 		c.StartSeq <= c.from.was.State.Last && c.StartTime <= c.from.was.State.LastTime
 }
 
-// sole reports whether all messages of the stream come from this origin.
-func (c copyView) sole() bool { return len(c.to.origins()) == 1 && len(c.to.Config.Subjects) == 0 }
+// isOnlyInput reports whether all of the copying stream's messages come from this origin.
+func (c originView) isOnlyInput() bool {
+	return len(c.to.origins()) == 1 && len(c.to.Config.Subjects) == 0
+}
 
-// reached is the last sequence of the origin that was copied, if the server tells.
-func (c copyView) reached() (uint64, bool) {
+// lastCopiedSeq returns the origin sequence that was copied last, and whether it is known. A mirror
+// keeps the origin's sequences; for a source, only newer servers report it.
+func (c originView) lastCopiedSeq() (uint64, bool) {
 	if c.to.Mirror != nil {
 		return c.to.State.Last, true
 	}
 	return c.Seq, c.Seq > 0
 }
 
-func (c copyView) standing() bool {
+// madeNoProgress reports whether nothing was copied between the snapshots.
+func (c originView) madeNoProgress() bool {
 	return c.to.State.Last == c.to.was.State.Last || c.Seq > 0 && c.Seq == c.was.Seq
 }
 
-// outlived reports whether the copy has messages from before its origin began. A restored origin is
-// younger than its own messages.
-func (c copyView) outlived() bool {
-	if !c.seen || !c.sole() {
+// predatesOrigin reports whether the copying stream has messages from before its origin was
+// created, which means that the origin was recreated. An origin that was restored from a backup
+// does not count; it is recognised by being younger than its own messages.
+func (c originView) predatesOrigin() bool {
+	if !c.originKnown || !c.isOnlyInput() {
 		return false
 	}
 	copyIsOlder := c.to.State.Msgs > 0 && c.to.State.FirstTime < c.from.Created && c.to.Created < c.from.Created
@@ -182,20 +212,23 @@ func (c copyView) outlived() bool {
 const fixRecreated = "keep this stream, which may have the only copy of older messages " +
 	"(`nats stream backup STREAM DIR`), and copy the origin into a new one"
 
-func copyAhead(c copyView) []violation {
-	if seq := min(c.Seq, c.was.Seq); c.seen && !c.resuming() && seq > max(c.from.State.Last, c.StartSeq) {
+// aheadOfOrigin finds a mirror or source whose position was beyond the end of its origin in both
+// snapshots, unless its configured start sequence explains that.
+func aheadOfOrigin(c originView) []violation {
+	if seq := min(c.Seq, c.was.Seq); c.originKnown && !c.mayBeResuming() && seq > max(c.from.State.Last, c.StartSeq) {
 		return violated(fixRecreated, "the source is at sequence %d, and the origin ends at %d", seq, c.from.State.Last)
 	}
-	if last := min(c.to.State.Last, c.to.was.State.Last); c.seen && c.to.Mirror != nil &&
+	if last := min(c.to.State.Last, c.to.was.State.Last); c.originKnown && c.to.Mirror != nil &&
 		last > c.from.State.Last && last >= c.StartSeq {
 		return violated(fixRecreated, "the mirror is at sequence %d, and the origin ends at %d", last, c.from.State.Last)
 	}
 	return nil
 }
 
-func (c copyView) fixStalled() string {
+// stallAdvice returns advice for the most likely cause of a stall.
+func (c originView) stallAdvice() string {
 	switch {
-	case c.outlived():
+	case c.predatesOrigin():
 		return "the origin was created again; " + fixRecreated
 	case c.External != nil && c.Active < secondLook:
 		return "let answers to flow control reach the origin: export and import the service $JS.FC.>, " +
@@ -204,67 +237,76 @@ func (c copyView) fixStalled() string {
 	return "look for the cause in `nats stream info STREAM` and the log; a new leader starts the copy again"
 }
 
-// resuming reports whether the copy may be between two leaders, which takes some seconds.
-func (c copyView) resuming() bool {
-	return c.Active < 0 || c.Active > secondLook && c.Active < maxSilent
+// mayBeResuming reports whether the link has had no contact yet, or lost it only recently. Both are
+// normal for some seconds after a leader change.
+func (c originView) mayBeResuming() bool {
+	return c.Active < 0 || c.Active > secondLook && c.Active < maxSilence
 }
 
-// copyStalled does not trust the reported lag, which is that of the last message that arrived.
-func copyStalled(c copyView) []violation {
-	if !c.whole() || !c.standing() || c.resuming() || c.from.State.Msgs == 0 {
+// copyingStalled finds a mirror or source that made no progress although its origin already had
+// newer messages in the previous snapshot. If the last copied sequence is unknown, it falls back on
+// the reported lag and on the timestamps of the streams' last messages.
+func copyingStalled(c originView) []violation {
+	if !c.copiesEverything() || !c.madeNoProgress() || c.mayBeResuming() || c.from.State.Msgs == 0 {
 		return nil
 	}
 	from, holes := c.from.was.State, c.from.State.holes()
-	seq, exact := c.reached()
+	seq, exact := c.lastCopiedSeq()
 	behind := from.Last > max(seq, c.from.State.First-1)+holes
 	if !exact {
 		behind = holes == 0 && from.Last >= c.from.State.First &&
-			(min(c.Lag, c.was.Lag) > 0 || from.LastTime.since(c.to.State.LastTime) > clockGrace)
+			(min(c.Lag, c.was.Lag) > 0 || from.LastTime.since(c.to.State.LastTime) > clockSkewGrace)
 	}
 	if !behind {
 		return nil
 	}
-	// A stream also drops duplicates, and refuses what exceeds its limits. Clocks may differ.
-	counted := c.sole() && (exact || c.to.State.Last < from.Last || c.from.Created > c.to.Created)
-	doubt := c.to.Config.refusesAt(c.to.State) != "" || !counted && c.Lag == 0 && c.Error == nil
-	return doubtful(doubt, violated(c.fixStalled(), "it reports a lag of %d and stays at its sequence %d; "+
+	// The gap may be harmless: a stream drops duplicates and rejects messages beyond its limits, and
+	// timestamps from two servers can be skewed.
+	shownBySequences := c.isOnlyInput() && (exact || c.to.State.Last < from.Last || c.from.Created > c.to.Created)
+	mayBeHarmless := c.to.Config.rejectingLimit(c.to.State) != "" || !shownBySequences && c.Lag == 0 && c.Error == nil
+	return warnOnlyIf(mayBeHarmless, violated(c.stallAdvice(), "it reports a lag of %d and stays at its sequence %d; "+
 		"the origin has newer messages up to %d", c.Lag, c.to.State.Last, c.from.State.Last))
 }
 
-// originRecreated finds copies that went on at their old sequence. A source that tells its sequence
-// is of a release that notices a new origin.
-func originRecreated(c copyView) []violation {
-	if !c.outlived() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.to.State.Last {
+// originRecreated finds a mirror or source that continued at its old sequence after the origin was
+// recreated, and so skipped the origin's first messages. Sources that report their sequence are
+// exempt, because the releases that report it also detect a recreated origin.
+func originRecreated(c originView) []violation {
+	if !c.predatesOrigin() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.to.State.Last {
 		return nil
 	}
 	mirrorOverlaps := c.to.Mirror != nil && c.from.State.First <= c.to.State.First
 	sameEnd := c.to.was.State.Last <= c.from.State.Last && c.to.State.Last >= c.from.was.State.Last
-	proven := mirrorOverlaps || c.whole() && c.Lag == 0 && sameEnd
-	return doubtful(!proven, violated(fixRecreated, "the origin was created again at %v; the copy has older messages, "+
+	certain := mirrorOverlaps || c.copiesEverything() && c.Lag == 0 && sameEnd
+	return warnOnlyIf(!certain, violated(fixRecreated, "the origin was created again at %v; the copy has older messages, "+
 		"and skips new ones up to its old sequence", c.from.Created))
 }
 
-// copyLacks counts the messages of a copy that claims to be complete.
-func copyLacks(c copyView) []violation {
-	if !c.whole() || c.Lag+c.was.Lag > 0 || c.Active < 0 || c.Active > secondLook || c.StartSeq > 1 || c.StartTime > 0 {
+// fewerThanOrigin finds a mirror or source that reports no lag but has fewer messages than it
+// should. A mirror must have no more holes than its origin. A stream with sources must have stored
+// at least as many messages, ever, as the origin holds.
+func fewerThanOrigin(c originView) []violation {
+	if !c.copiesEverything() || c.Lag+c.was.Lag > 0 || c.Active < 0 || c.Active > secondLook || c.StartSeq > 1 || c.StartTime > 0 {
 		return nil
 	}
 	from, to := c.from.State, c.to.State
-	lacks := excess(min(c.from.was.State.Msgs, from.Msgs), to.Last)
+	lacks := subOrZero(min(c.from.was.State.Msgs, from.Msgs), to.Last)
 	if c.to.Mirror != nil {
-		if c.to.Config.makesHoles() || from.oldest() > c.to.was.State.oldest() {
+		if c.to.Config.makesHoles() || from.firstSeq() > c.to.was.State.firstSeq() {
 			return nil
 		}
-		lacks = excess(c.to.was.State.holes(), from.holes())
+		lacks = subOrZero(c.to.was.State.holes(), from.holes())
 	}
 	if lacks == 0 {
 		return nil
 	}
-	return doubtful(true, violated("unless they were deleted, duplicates or too large, "+fixRecreated,
+	return warnOnlyIf(true, violated("unless they were deleted, duplicates or too large, "+fixRecreated,
 		"it reports no lag, and lacks at least %d of the origin's %d messages", lacks, from.Msgs))
 }
 
-func sourceBehind(c copyView) []violation {
+// sourceBehind finds a mirror or source that reports an error, has lost contact or lags, or whose
+// filter matches none of the origin's subjects.
+func sourceBehind(c originView) []violation {
 	const fix = "check that the origin exists and can be reached: `nats stream info STREAM`"
 	switch {
 	case c.Error != nil:
@@ -273,23 +315,24 @@ func sourceBehind(c copyView) []violation {
 		return violated(fix, "no server that answered has this stream")
 	case c.Active < 0 && c.was.Active < 0:
 		return violated(fix, "no contact yet")
-	case c.Active > maxSilent:
+	case c.Active > maxSilence:
 		return violated(fix, "last contact %s", ago(c.Active))
 	case min(c.Lag, c.was.Lag) > maxLag:
 		return violated(fix, "%d messages behind", c.Lag)
-	case len(copyStalled(c)) == 0 && c.was.Lag > 0 && c.Lag >= c.was.Lag && c.standing():
-		return violated(c.fixStalled(), "%d messages behind, and none arrives", c.Lag)
-	case c.seen && len(c.from.Config.unmatched(c.filters())) > 0:
+	case len(copyingStalled(c)) == 0 && c.was.Lag > 0 && c.Lag >= c.was.Lag && c.madeNoProgress():
+		return violated(c.stallAdvice(), "%d messages behind, and none arrives", c.Lag)
+	case c.originKnown && len(c.from.Config.unmatchedFilters(c.filters())) > 0:
 		return violated("correct the filter: `nats stream edit STREAM`", "the origin does not take %s",
-			list(c.from.Config.unmatched(c.filters())))
+			list(c.from.Config.unmatchedFilters(c.filters())))
 	}
 	return nil
 }
 
-// originMissing reports whether no server has listed the origin, and no recent contact shows that it exists.
-func (c copyView) originMissing() bool {
-	if c.from.stream != nil || c.api() != "" {
+// originMissing reports whether a local origin is absent from the snapshot, and no recent contact
+// shows that it exists. A provisional snapshot ignores the contact, so that a second one is taken.
+func (c originView) originMissing() bool {
+	if c.from.stream != nil || c.apiPrefix() != "" {
 		return false
 	}
-	return c.Active < 0 || c.Active > secondLook || c.to.s.provisional()
+	return c.Active < 0 || c.Active > secondLook || c.to.snap.provisional()
 }

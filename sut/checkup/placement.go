@@ -7,8 +7,9 @@ import (
 	"strings"
 )
 
-// oneReplica finds what is lost with one disk. Streams in memory and mirrors are left out: their
-// messages exist elsewhere, or are meant to be lost.
+// oneReplica finds file streams with one replica, and durable consumers with one replica on a
+// replicated stream. Memory streams are not meant to last and a mirror's messages exist elsewhere,
+// so neither is reported.
 func oneReplica(s *snapshot) []Finding {
 	var streams, consumers Finding
 	for i := range s.Streams {
@@ -20,11 +21,11 @@ func oneReplica(s *snapshot) []Finding {
 			}
 			messages := count(int(st.State.Msgs), "message", "messages")
 			streams.list(s.label(st)+where+": "+messages+", "+size(st.State.Bytes), st.asset())
-			streams.Fix = cmp.Or(streams.Fix, st.toThreeReplicas())
+			streams.Fix = cmp.Or(streams.Fix, st.scaleUpAdvice())
 		}
 		for _, c := range st.Consumers {
 			if c.Config.Durable != "" && c.Config.Replicas == 1 && st.Config.Replicas > 1 {
-				s.listConsumer(&consumers, st, c.Name)
+				s.addUnderReplicatedConsumer(&consumers, st, c.Name)
 			}
 		}
 	}
@@ -35,49 +36,52 @@ func oneReplica(s *snapshot) []Finding {
 	return proven(streams, consumers)
 }
 
-// toThreeReplicas says how to give a stream three replicas.
-func (st *stream) toThreeReplicas() string {
+// scaleUpAdvice returns advice on how to give the stream three replicas.
+func (st *stream) scaleUpAdvice() string {
 	edit := "`nats stream edit " + quoted(st.Config.Name) + " --replicas 3`"
-	if st.Group == nil || st.Group.Name == "" || st.Group.Name == st.Group.Leader { // a single leaf names itself
+	if st.Group == nil || st.Group.Name == "" || st.Group.Name == st.Group.Leader { // a lone leaf node's cluster has its name
 		return "run three servers as a cluster, then: " + edit
 	}
 	return edit
 }
 
-// listConsumer adds a consumer that should have as many replicas as its stream.
-func (s *snapshot) listConsumer(f *Finding, st *stream, name string) {
-	about := st.asset()
-	about.Consumer = name
-	f.list(name+" of "+s.label(st), about)
+// addUnderReplicatedConsumer adds to f a consumer that should have as many replicas as its stream.
+func (s *snapshot) addUnderReplicatedConsumer(f *Finding, st *stream, name string) {
+	asset := st.asset()
+	asset.Consumer = name
+	f.list(name+" of "+s.label(st), asset)
 	f.Fix = cmp.Or(f.Fix,
 		fmt.Sprintf("`nats consumer edit %s %s --replicas %d`", quoted(st.Config.Name), quoted(name), st.Config.Replicas))
 }
 
+// evenReplicas finds streams and consumers with two or four replicas, which tolerate no more
+// failures than one or three.
 func evenReplicas(s *snapshot) []Finding {
-	even := map[int]*Finding{
+	byReplicas := map[int]*Finding{
 		2: {Severity: Warning, Problem: "Streams or consumers have two replicas: they stop if either server fails"},
 		4: {Severity: Note, Problem: "Streams or consumers have four replicas: they survive one failure, as three do"},
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if f := even[st.Config.Replicas]; f != nil {
+		if f := byReplicas[st.Config.Replicas]; f != nil {
 			f.list(s.label(st), st.asset())
-			f.Fix = cmp.Or(f.Fix, st.toThreeReplicas())
+			f.Fix = cmp.Or(f.Fix, st.scaleUpAdvice())
 			continue
 		}
 		for _, c := range st.Consumers {
-			if f := even[c.Config.Replicas]; f != nil {
-				s.listConsumer(f, st, c.Name)
+			if f := byReplicas[c.Config.Replicas]; f != nil {
+				s.addUnderReplicatedConsumer(f, st, c.Name)
 			}
 		}
 	}
-	return proven(*even[2], *even[4])
+	return proven(*byReplicas[2], *byReplicas[4])
 }
 
-// zoneKeys are how operators call a failure domain in server tags, the most telling first.
+// zoneKeys lists the server tag keys that commonly name a failure domain, in order of preference.
 var zoneKeys = []string{"az", "zone", "availability-zone", "availability_zone", "dc", "datacenter", "site", "rack"}
 
-// zone returns the tag that names the server's failure domain, or "".
+// zone returns the tag that names the server's failure domain, such as "az:a" or "rack1", or "" if
+// there is none. The key in the server's unique_tag setting takes precedence over zoneKeys.
 func (v *varz) zone() string {
 	keys := zoneKeys
 	if unique := strings.TrimRight(v.JetStream.Config.UniqueTag, ":=-_"); unique != "" {
@@ -85,8 +89,8 @@ func (v *varz) zone() string {
 	}
 	for _, key := range keys {
 		for _, tag := range v.Tags {
-			short := tag[strings.LastIndex(tag, "/")+1:] // topology.kubernetes.io/zone=a
-			value, ok := strings.CutPrefix(short, key[strings.LastIndex(key, "/")+1:])
+			unqualified := tag[strings.LastIndex(tag, "/")+1:] // as in topology.kubernetes.io/zone=a
+			value, ok := strings.CutPrefix(unqualified, key[strings.LastIndex(key, "/")+1:])
 			if ok && strings.IndexAny(value, ":=-_0123456789") == 0 {
 				return tag
 			}
@@ -95,7 +99,8 @@ func (v *varz) zone() string {
 	return ""
 }
 
-// oneZone finds streams that lose their quorum with one zone.
+// oneZone finds streams that lose their quorum if one zone fails, because it holds several replicas
+// and at least half of them.
 func oneZone(s *snapshot) []Finding {
 	zones := map[string]string{}
 	for _, n := range s.Nodes {
@@ -120,13 +125,14 @@ func oneZone(s *snapshot) []Finding {
 	return proven(f)
 }
 
-// largestZone returns the zone with most of the stream's replicas. zones is by server.
+// largestZone returns the zone that holds the most replicas of the stream, and their number. zones
+// maps server names to zones.
 func (st *stream) largestZone(zones map[string]string) (largest string, replicas int) {
-	in := map[string]int{}
+	replicasIn := map[string]int{}
 	for _, c := range st.Copies {
 		zone := zones[c.Node]
-		if in[zone]++; zone != "" && in[zone] > replicas {
-			largest, replicas = zone, in[zone]
+		if replicasIn[zone]++; zone != "" && replicasIn[zone] > replicas {
+			largest, replicas = zone, replicasIn[zone]
 		}
 	}
 	return largest, replicas

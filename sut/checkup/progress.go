@@ -7,8 +7,8 @@ import (
 
 type progressKey struct{}
 
-// WithProgress returns a context with which [Run] tells show what it is doing. The calls do not
-// overlap.
+// WithProgress returns a context that makes [Run] and [RunArchive] call show with a short
+// description of each step as it begins. Calls to show are never concurrent.
 func WithProgress(ctx context.Context, show func(doing string)) context.Context {
 	var mu sync.Mutex
 	return context.WithValue(ctx, progressKey{}, func(doing string) {
@@ -18,7 +18,7 @@ func WithProgress(ctx context.Context, show func(doing string)) context.Context 
 	})
 }
 
-func progress(ctx context.Context, doing string) {
+func reportProgress(ctx context.Context, doing string) {
 	if show, ok := ctx.Value(progressKey{}).(func(string)); ok {
 		show(doing)
 	}

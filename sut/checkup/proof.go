@@ -13,63 +13,73 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// oldestRunnable is the first release that the harness can start.
+// This file builds a finding's proof: a shell command that writes an experiment file and runs it
+// with 'chaos run'. The experiment starts a new cluster with the user's release and the offending
+// setting, and injects the fault that the finding warns of. For a stream with one replica, for
+// example, it kills the leader and wipes its disk.
+
+// oldestRunnable is the oldest nats-server release that the harness can start.
 const oldestRunnable = "v2.9.0"
 
-// trial is an experiment for 'chaos run' that fails because of a finding. Its parts are YAML, in
-// which STREAM stands for the copy of the stream.
-type trial struct {
-	jetstream string // settings of the servers
-	stream    string // settings of the stream, beside its replicas
-	fault     string
+// proofExperiment holds the parts of an experiment that are specific to a finding. In them, STREAM
+// stands for the name of the experiment's stream.
+type proofExperiment struct {
+	jetstream string // contents of the servers' jetstream configuration block
+	stream    string // extra stream settings in YAML, with a leading comma
+	fault     string // the fault, in YAML
 }
 
-// Faults of trials. An outage is longer than the 25 s that an experiment allows by default.
+// Faults for proof experiments. outage must be followed by a target. It lasts longer than the 25 s
+// of unavailability that an experiment allows by default.
 const (
 	powerFailure = "fault: power-failure, target: all, keep: 0"
 	outage       = "fault: kill, for: 30s, target: "
 )
 
-// trials has, by check, the trial for a stream and its server.
-var trials = map[string]func(*stream, node) trial{
-	"one-replica": func(*stream, node) trial { return trial{fault: "fault: kill-and-wipe, target: leader of STREAM"} },
-	"one-zone":    func(*stream, node) trial { return trial{fault: outage + "majority of STREAM"} },
-	"even-replicas": func(st *stream, _ node) trial {
+// proofExperiments maps a check ID to the function that builds its experiment from an affected
+// stream and that stream's server.
+var proofExperiments = map[string]func(*stream, node) proofExperiment{
+	"one-replica": func(*stream, node) proofExperiment {
+		return proofExperiment{fault: "fault: kill-and-wipe, target: leader of STREAM"}
+	},
+	"one-zone": func(*stream, node) proofExperiment { return proofExperiment{fault: outage + "majority of STREAM"} },
+	"even-replicas": func(st *stream, _ node) proofExperiment {
 		if st.Config.Replicas == 2 {
-			return trial{fault: outage + "follower of STREAM"}
+			return proofExperiment{fault: outage + "follower of STREAM"}
 		}
-		return trial{fault: outage + "leader and a follower of STREAM"}
+		return proofExperiment{fault: outage + "leader and a follower of STREAM"}
 	},
-	"sync-interval": func(_ *stream, n node) trial {
+	"sync-interval": func(_ *stream, n node) proofExperiment {
 		if n.JS == nil || n.JS.Config.Sync <= 0 || n.JS.Config.Sync == 2*time.Minute { // the default
-			return trial{fault: powerFailure}
+			return proofExperiment{fault: powerFailure}
 		}
-		return trial{jetstream: fmt.Sprintf("sync_interval: %q", n.JS.Config.Sync), fault: powerFailure}
+		return proofExperiment{jetstream: fmt.Sprintf("sync_interval: %q", n.JS.Config.Sync), fault: powerFailure}
 	},
-	"async-persist": func(*stream, node) trial {
-		return trial{jetstream: "sync_interval: always", stream: ", persist_mode: async", fault: powerFailure}
+	"async-persist": func(*stream, node) proofExperiment {
+		return proofExperiment{jetstream: "sync_interval: always", stream: ", persist_mode: async", fault: powerFailure}
 	},
-	"storage-full": func(*stream, node) trial {
-		return trial{fault: "fault: disk-full, for: 40s, target: all, restart: true"}
+	"storage-full": func(*stream, node) proofExperiment {
+		return proofExperiment{fault: "fault: disk-full, for: 40s, target: all, restart: true"}
 	},
 }
 
-// proof returns a command that shows a finding on a copy, or "". The copy has the cluster's release
-// and the settings that the finding is about, so the command needs no access to the cluster.
+// proof returns a command that demonstrates f on a new cluster, or "" if there is none. The command
+// is self-contained and needs no access to the checked cluster.
 func (s *snapshot) proof(f Finding) string {
-	design := trials[f.ID]
-	if design == nil {
+	build := proofExperiments[f.ID]
+	if build == nil {
 		return ""
 	}
-	st := s.affected(f)
+	st := s.affectedStream(f)
 	if st == nil {
 		return ""
 	}
-	n := s.hostOf(st)
-	if !semver.IsValid("v"+n.Version) || !release.AtLeast(n.Version, oldestRunnable) { // it goes into a command
+	n := s.leaderOrAnyNode(st)
+	// The version comes from the server and ends up in a shell command, so it must be validated.
+	if !semver.IsValid("v"+n.Version) || !release.AtLeast(n.Version, oldestRunnable) {
 		return ""
 	}
-	t, nodes := design(st, n), max(st.Config.Replicas, 3)
+	t, nodes := build(st, n), max(st.Config.Replicas, 3)
 	if n.Cluster.Name == "" {
 		nodes = 1
 	}
@@ -81,16 +91,16 @@ func (s *snapshot) proof(f Finding) string {
 	}
 	experiment := fmt.Sprintf(`printf '%%s\n' 'cluster: {%s}' 'streams: [{name: STREAM, replicas: %d%s}]' `+
 		`'load: [{do: publish, to: STREAM}]' 'faults: [{%s}]'`, cluster, st.Config.Replicas, t.stream, t.fault)
-	experiment = strings.ReplaceAll(experiment, "STREAM", "COPY_"+notInName.ReplaceAllString(st.Config.Name, "_"))
+	experiment = strings.ReplaceAll(experiment, "STREAM", "COPY_"+unsafeNameChars.ReplaceAllString(st.Config.Name, "_"))
 	commands = append(commands, experiment+" > "+file+".yaml", "chaos run "+file+".yaml")
 	return strings.Join(commands, " && ")
 }
 
-var notInName = regexp.MustCompile(`[^\w-]`)
+var unsafeNameChars = regexp.MustCompile(`[^\w-]`)
 
-// affected returns a stream that the finding is about, or nil for one about a consumer. A finding
-// about servers affects any stream on disk.
-func (s *snapshot) affected(f Finding) *stream {
+// affectedStream returns the first stream that f names, or nil if the first asset is a consumer. A
+// finding without assets concerns servers, so any file stream will do.
+func (s *snapshot) affectedStream(f Finding) *stream {
 	first := cmp.Or(f.Assets...)
 	i := slices.IndexFunc(s.Streams, func(st stream) bool {
 		return st.asset() == first || len(f.Assets) == 0 && st.Config.Storage == "file"
@@ -101,7 +111,7 @@ func (s *snapshot) affected(f Finding) *stream {
 	return &s.Streams[i]
 }
 
-// hostOf returns the stream's leader or, if that did not answer, another server.
-func (s *snapshot) hostOf(st *stream) node {
-	return s.Nodes[max(0, slices.IndexFunc(s.Nodes, func(n node) bool { return leads(st.Group, n.Name) }))]
+// leaderOrAnyNode returns the stream leader, or the first server if the leader did not respond.
+func (s *snapshot) leaderOrAnyNode(st *stream) node {
+	return s.Nodes[max(0, slices.IndexFunc(s.Nodes, func(n node) bool { return isLeader(st.Group, n.Name) }))]
 }

@@ -14,11 +14,11 @@ import (
 func TestProofs(t *testing.T) {
 	s := recorded(t, healthy)
 	st := &s.Streams[0]
-	st.Config.Name, s.hostOf(st).JS.Config.Sync = "it's", time.Minute
+	st.Config.Name, s.leaderOrAnyNode(st).JS.Config.Sync = "it's", time.Minute
 	replicas := map[string][]int{"one-replica": {1}, "async-persist": {1}, "even-replicas": {2, 4}, "one-zone": {3},
 		"sync-interval": {3}, "storage-full": {3}}
 	var got strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(trials)) {
+	for _, id := range slices.Sorted(maps.Keys(proofExperiments)) {
 		if !slices.Contains(IDs(), id) || replicas[id] == nil {
 			t.Errorf("the trial %s has no check or no case", id)
 		}

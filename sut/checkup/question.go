@@ -9,33 +9,35 @@ import (
 	"time"
 )
 
-// question is one of nats-server's monitoring endpoints, with its options for HTTP and for
-// requests.
-type question struct{ endpoint, query, body string }
+// monitorRequest is a request to one of nats-server's monitoring endpoints, such as "jsz". It holds
+// the options in two forms: query for HTTP, and a JSON body for the system account.
+type monitorRequest struct{ endpoint, query, body string }
 
-// asker carries questions to one server.
-type asker func(ctx context.Context, q question, c cost, read func(*json.Decoder) error) error
+// sendFunc sends a request to one particular server and passes the response to read. There are
+// implementations for HTTP, the system account and archives.
+type sendFunc func(ctx context.Context, q monitorRequest, c requestCost, read func(*json.Decoder) error) error
 
-// cost is what a question takes of a server. It is zero for most.
-type cost struct {
-	assets int  // streams and consumers that the server goes through
-	listed bool // they are in the answer
+// requestCost estimates the work that a request causes on a server. It is zero for most requests.
+type requestCost struct {
+	assets     int  // number of streams and consumers that the server visits
+	inResponse bool // the response describes each of them, so it can be large
 }
 
-// patience is how much longer than usual the server may be silent.
-func (c cost) patience() time.Duration { return time.Duration(c.assets) * time.Millisecond }
+// extraTimeout returns the time to add to the request's timeout.
+func (c requestCost) extraTimeout() time.Duration { return time.Duration(c.assets) * time.Millisecond }
 
-// ask asks the server itself.
-func (n *node) ask(ctx context.Context, q question, answer any) error {
-	return n.asker(ctx, q, cost{}, into(answer))
+// query sends a cheap request to the server and decodes the response into answer.
+func (n *node) query(ctx context.Context, q monitorRequest, answer any) error {
+	return n.send(ctx, q, requestCost{}, decodeInto(answer))
 }
 
-func into(answer any) func(*json.Decoder) error {
+func decodeInto(answer any) func(*json.Decoder) error {
 	return func(d *json.Decoder) error { return d.Decode(answer) }
 }
 
-// readObject reads an object into v, but leaves the value of one key to read. That way an answer of
-// many megabytes is never in memory as text.
+// readObject decodes a JSON object into v, except for the value of key, which read must consume
+// from d. This lets the caller stream a value of many megabytes instead of holding its text in
+// memory.
 func readObject(d *json.Decoder, v any, key string, read func() error) error {
 	rest := map[string]json.RawMessage{}
 	err := readEach(d, '{', func() error {
@@ -58,7 +60,8 @@ func readObject(d *json.Decoder, v any, key string, read func() error) error {
 	return cmp.Or(err, json.Unmarshal(b, v))
 }
 
-// readEach calls read for each element of an array or an object. null has none.
+// readEach consumes a JSON array or object, as selected by open, and calls read to consume each
+// element or member. It treats null as empty.
 func readEach(d *json.Decoder, open json.Delim, read func() error) error {
 	if t, err := d.Token(); err != nil || t == nil {
 		return err

@@ -2,19 +2,24 @@ package checkup
 
 import "cmp"
 
-// findRealms tells which servers share their streams: the members of one meta group do, and any
-// other server is alone. The domain does not say so, because independent servers may have the same
-// one, or none. A realm is called after its domain if that is unique, else after a cluster or server.
-func (s *snapshot) findRealms() {
-	named := map[string][]*node{}
+// assignRealms sets the Realm of every node. A realm is a set of servers that share one namespace
+// of streams: the members of a meta group, or a single standalone server. The JetStream domain does
+// not identify a realm, because independent servers may have the same domain, or none.
+//
+// Each cluster or standalone server starts as a site of its own. Sites in the same domain are
+// joined if a gateway or the meta group's peer list connects them. A realm is named after its
+// domain ("hub"), after its first site if it has no domain ("east"), or after both if several
+// realms share the domain ("hub/east").
+func (s *snapshot) assignRealms() {
+	nodesByName := map[string][]*node{}
 	for i := range s.Nodes {
-		named[s.Nodes[i].Name] = append(named[s.Nodes[i].Name], &s.Nodes[i])
+		nodesByName[s.Nodes[i].Name] = append(nodesByName[s.Nodes[i].Name], &s.Nodes[i])
 	}
-	own := func(n *node) site {
+	siteOf := func(n *node) site {
 		switch {
 		case n.Cluster.Name != "" && (n.Cluster.Port != 0 || n.JS != nil && n.JS.Meta != nil):
 			return site{n.domain(), n.Cluster.Name}
-		case len(named[n.Name]) > 1:
+		case len(nodesByName[n.Name]) > 1:
 			return site{n.domain(), n.Name + "-" + shortName(n.ID)}
 		}
 		return site{n.domain(), shortName(n.Name)}
@@ -22,33 +27,34 @@ func (s *snapshot) findRealms() {
 	sites := siteSets{}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		for _, cluster := range n.otherClusters() {
-			sites.join(own(n), site{n.domain(), cluster})
+		for _, cluster := range n.gatewayClusters() {
+			sites.join(siteOf(n), site{n.domain(), cluster})
 		}
 		for _, name := range n.metaMembers() {
-			if others := named[name]; len(others) == 1 && len(named[n.Name]) == 1 && others[0].domain() == n.domain() {
-				sites.join(own(n), own(others[0]))
+			if others := nodesByName[name]; len(others) == 1 && len(nodesByName[n.Name]) == 1 && others[0].domain() == n.domain() {
+				sites.join(siteOf(n), siteOf(others[0]))
 			}
 		}
 	}
-	first, shared := map[string]site{}, map[string]bool{} // by domain
+	firstRoot, shared := map[string]site{}, map[string]bool{} // by domain
 	for i := range s.Nodes {
-		root := sites.root(own(&s.Nodes[i]))
-		first[root.domain] = cmp.Or(first[root.domain], root)
-		shared[root.domain] = shared[root.domain] || first[root.domain] != root
+		root := sites.root(siteOf(&s.Nodes[i]))
+		firstRoot[root.domain] = cmp.Or(firstRoot[root.domain], root)
+		shared[root.domain] = shared[root.domain] || firstRoot[root.domain] != root
 	}
 	for i := range s.Nodes {
-		root := sites.root(own(&s.Nodes[i]))
+		root := sites.root(siteOf(&s.Nodes[i]))
 		if s.Nodes[i].Realm = cmp.Or(root.domain, root.name); root.domain != "" && shared[root.domain] {
 			s.Nodes[i].Realm += "/" + root.name
 		}
 	}
 }
 
-// site is a cluster or a single server.
+// site is a cluster or a standalone server.
 type site struct{ domain, name string }
 
-// siteSets is a disjoint-set forest. The root of a set is its first site by name.
+// siteSets is a disjoint-set forest that maps a site to its parent. The root of a set is the site
+// whose name sorts first.
 type siteSets map[site]site
 
 func (p siteSets) root(s site) site {
@@ -67,8 +73,9 @@ func (p siteSets) join(a, b site) {
 	}
 }
 
-// otherClusters names the clusters that the server has gateways to, or should have.
-func (n *node) otherClusters() (clusters []string) {
+// gatewayClusters returns the other clusters to which the server has a configured, outbound or
+// inbound gateway.
+func (n *node) gatewayClusters() (clusters []string) {
 	for _, r := range n.Gateway.Remotes {
 		if r.Name != n.Gateway.Name {
 			clusters = append(clusters, r.Name)
@@ -80,10 +87,10 @@ func (n *node) otherClusters() (clusters []string) {
 	for name := range n.Gateways.In {
 		clusters = append(clusters, name)
 	}
-	return sortedOnce(clusters)
+	return sortedUnique(clusters)
 }
 
-// metaMembers names the members of its meta group that the server knows.
+// metaMembers returns the names of the meta leader and the meta group peers that the server knows.
 func (n *node) metaMembers() (members []string) {
 	if n.JS == nil || n.JS.Meta == nil {
 		return nil

@@ -8,47 +8,62 @@ import (
 	"time"
 )
 
+// This file detects replicas of a stream or consumer that have diverged, using only their counters.
+//
+// Replicas are read at different moments, and followers lag, so unequal counters alone prove
+// nothing. But healthy replicas apply the same log and pass through the same states. Two replicas
+// have diverged if no delay can explain their difference. That is easy to see in an idle stream,
+// where the difference simply persists. For a busy stream, each rule under diverged uses a quantity
+// that ordinary traffic cannot change, or can change in one direction only. For example, a stream
+// that only appends and trims creates no holes. If one replica has 3 holes in both snapshots and
+// another has none, they have diverged, however many messages arrived in between.
+//
+// If replicas can be shown neither to agree nor to diverge, the stream is listed as not checked.
+
 var replicaChecks = []check{
 	{
 		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, passes: true,
-		judge:    ofStreams(replicasDiffer),
+		judge:    forEachStream(replicasDiffer),
 		severity: Critical, problem: "Replicas differ: what clients read depends on the leader",
 	},
 	{
 		id: "consumer-replicas-differ", about: "replicas of consumers", needs: serversAccess, passes: true,
-		judge:    ofConsumers(consumerReplicasDiffer),
+		judge:    forEachConsumer(consumerReplicasDiffer),
 		severity: Critical, problem: "Replicas of consumers differ: the next leader repeats or skips messages",
 	},
 	{
 		id: "replica-behind", about: "replicas that are behind", needs: accountAccess, passes: true,
-		judge:    ofStreams(replicaBehind, peerBehind),
+		judge:    forEachStream(replicaBehind, peerBehind),
 		severity: Warning, problem: "Replicas are behind or gone: they cannot take over",
 	},
 }
 
-// oldest is the first sequence. Servers report that of an empty stream in several ways.
-func (a state) oldest() uint64 {
+// firstSeq returns the first sequence, or Last+1 for an empty stream. Servers report the first
+// sequence of an empty stream in several ways.
+func (a streamState) firstSeq() uint64 {
 	if a.Msgs == 0 {
 		return a.Last + 1
 	}
 	return a.First
 }
 
-// holes counts the sequences between the first and the last that have no message.
-func (a state) holes() uint64 { return excess(a.Last+1, a.oldest()+a.Msgs) }
+// holes returns the number of sequences between the first and the last that have no message.
+func (a streamState) holes() uint64 { return subOrZero(a.Last+1, a.firstSeq()+a.Msgs) }
 
-// removed counts all sequences without a message. It only grows.
-func (a state) removed() uint64 { return excess(a.Last, a.Msgs) }
+// removed returns the number of sequences up to the last that have no message. It never decreases.
+func (a streamState) removed() uint64 { return subOrZero(a.Last, a.Msgs) }
 
-// holds compares the number of messages, and their range.
-func (a state) holds(b state) bool {
-	return a.Msgs == b.Msgs && a.oldest() == b.oldest() && a.Last == b.Last
+// sameRange reports whether a and b have the same first sequence, last sequence and message count.
+func (a streamState) sameRange(b streamState) bool {
+	return a.Msgs == b.Msgs && a.firstSeq() == b.firstSeq() && a.Last == b.Last
 }
 
-// equals also compares what tells of the content. The time of a deleted message is not reliable.
-func (a state) equals(b state) bool {
+// equals is like sameRange, but also compares the values that depend on content: bytes, subjects
+// and the last timestamp. The timestamp is ignored if there are holes, because the last message may
+// have been deleted, and its time is then unreliable.
+func (a streamState) equals(b streamState) bool {
 	switch {
-	case !a.holds(b):
+	case !a.sameRange(b):
 		return false
 	case a.Msgs == 0:
 		return true
@@ -59,49 +74,54 @@ func (a state) equals(b state) bool {
 	return timeUnreliable || a.LastTime == b.LastTime
 }
 
-// excess is a-b, or 0 if b is greater.
-func excess(a, b uint64) uint64 { return a - min(a, b) }
+// subOrZero returns a-b, or 0 if b is greater than a.
+func subOrZero(a, b uint64) uint64 { return a - min(a, b) }
 
-// consumed reports whether acks remove messages.
-func (c *streamConfig) consumed() bool {
+// removesOnAck reports whether acks remove messages.
+func (c *streamConfig) removesOnAck() bool {
 	return c.Retention == "interest" || c.Retention == "workqueue"
 }
 
-// makesHoles reports whether ordinary use removes other messages than the oldest.
+// makesHoles reports whether normal use of the stream removes messages other than the oldest.
 func (c *streamConfig) makesHoles() bool {
-	return c.consumed() || c.MaxMsgsPer > 0 || c.AllowRollup || c.AllowTTL || c.AllowSchedules
+	return c.removesOnAck() || c.MaxMsgsPer > 0 || c.AllowRollup || c.AllowTTL || c.AllowSchedules
 }
 
-// removesLocally reports whether each replica removes messages at its own time.
-func (c *streamConfig) removesLocally() bool { return c.consumed() || c.MaxAge > 0 || c.AllowTTL }
+// removesIndependently reports whether each replica removes messages at its own time, in response
+// to acks or timers, instead of at a fixed position in the stream's log.
+func (c *streamConfig) removesIndependently() bool {
+	return c.removesOnAck() || c.MaxAge > 0 || c.AllowTTL
+}
 
-// track is a replica at both looks.
-type track struct {
+// replicaView is the state of one server's replica in two snapshots.
+type replicaView struct {
 	node     string
-	was, now state
+	was, now streamState
 }
 
-func (t track) still() bool { return t.now.holds(t.was) }
+func (r replicaView) unchanged() bool { return r.now.sameRange(r.was) }
 
-// tracks leaves out replicas that were seen only once, and those of former members.
-func (v streamView) tracks() (out []track) {
+// replicaViews returns the replicas that are in both snapshots, except those on servers that the
+// leader no longer lists as members.
+func (v streamView) replicaViews() (out []replicaView) {
 	for _, r := range v.Copies {
-		member := v.Group == nil || !v.s.led(v.Group) || leads(v.Group, r.Node) || v.Group.peer(r.Node) != nil
-		if old := v.was.copyOn(r.Node); old != nil && member {
-			out = append(out, track{r.Node, old.State, r.State})
+		member := v.Group == nil || !v.snap.reportedByLeader(v.Group) || isLeader(v.Group, r.Node) || v.Group.peer(r.Node) != nil
+		if old := v.was.replicaOn(r.Node); old != nil && member {
+			out = append(out, replicaView{r.Node, old.State, r.State})
 		}
 	}
 	return out
 }
 
-func (st *stream) copyOn(node string) *replica {
+// replicaOn returns the stream's replica on the named server, or nil.
+func (st *stream) replicaOn(node string) *replica {
 	if i := slices.IndexFunc(st.Copies, func(r replica) bool { return r.Node == node }); i >= 0 {
 		return &st.Copies[i]
 	}
 	return nil
 }
 
-// consumer returns the node's replica of a consumer, or nil. r may be nil.
+// consumer returns the same server's replica of the named consumer, or nil. r may be nil.
 func (r *replica) consumer(name string) *consumerInfo {
 	if r != nil {
 		byName := func(c consumerInfo, name string) int { return cmp.Compare(c.Name, name) }
@@ -112,69 +132,79 @@ func (r *replica) consumer(name string) *consumerInfo {
 	return nil
 }
 
-// catchingUp reports whether the leader knows that a member lacks entries of the log.
+// catchingUp reports whether the leader knows that node lacks log entries, or node is a peer in a
+// group that is being scaled or moved.
 func (g *group) catchingUp(node string) bool {
 	p := g.peer(node)
 	return p != nil && (p.Lag > 0 || g.Desired != nil)
 }
 
-// diverged reports whether no delay explains the difference between two replicas. Healthy replicas
-// pass through the same states.
-func (v streamView) diverged(a, b track) bool {
+// diverged reports whether two replicas differ in a way that no delay can explain.
+func (v streamView) diverged(a, b replicaView) bool {
 	switch {
 	case a.now.equals(b.now) || a.was.equals(b.was):
 		return false
-	case a.still() && b.still():
+	case a.unchanged() && b.unchanged():
 		return !v.Group.catchingUp(a.node) && !v.Group.catchingUp(b.node)
 	case a.now.Last < b.was.Last || b.now.Last < a.was.Last:
-		return false // one is behind
+		return false // one replica is lagging, which replicaBehind reports
 	}
-	return v.holesDiffer(a, b) || v.keeps(a, b) || v.keeps(b, a) || v.offset(a, b) || v.lacksKeys(a, b) ||
+	return v.holesDiffer(a, b) || v.keepsRemovedMessages(a, b) || v.keepsRemovedMessages(b, a) || v.constantDifference(a, b) || v.lacksKeys(a, b) ||
 		v.lacksKeys(b, a)
 }
 
-// holesDiffer decides for streams that only append and trim, at any rate.
-func (v streamView) holesDiffer(a, b track) bool {
-	steady := func(t track) bool { return t.now.holes() == t.was.holes() }
-	// A client that deletes the messages it has read leaves a few holes near a moving start.
+// holesDiffer reports whether two replicas have constant but different numbers of holes. It applies
+// to streams that only append and trim, whatever their write rate.
+func (v streamView) holesDiffer(a, b replicaView) bool {
+	steady := func(r replicaView) bool { return r.now.holes() == r.was.holes() }
+	// If the first sequence moves although there are no limits, a client may be deleting the messages
+	// that it has read. That leaves a few short-lived holes, so the rule does not apply.
 	trimmed := v.Config.MaxAge > 0 || v.Config.MaxMsgs > 0 || v.Config.MaxBytes > 0 || a.now.First == a.was.First
 	return !v.Config.makesHoles() && trimmed && steady(a) && steady(b) && a.now.holes() != b.now.holes()
 }
 
-// keeps reports whether a has passed the earlier state of b, and still has what b lacked then.
-func (v streamView) keeps(a, b track) bool {
+// keepsRemovedMessages reports whether a has advanced beyond b's previous state, but still has
+// messages that b had already removed in that state.
+func (v streamView) keepsRemovedMessages(a, b replicaView) bool {
 	if a.now.Last <= b.was.Last {
 		return false
 	}
-	if !v.Config.removesLocally() {
-		return a.now.removed() < b.was.removed() || a.now.oldest() < b.was.oldest()
+	if !v.Config.removesIndependently() {
+		return a.now.removed() < b.was.removed() || a.now.firstSeq() < b.was.firstSeq()
 	}
-	// While a's oldest message stays, neither its timer nor its consumers are merely late.
+	// Here a may simply be removing messages later than b. That is ruled out if a's oldest message has
+	// stayed in place between the snapshots and is not just about to expire.
 	expiring := v.Config.MaxAge > 0 && (v.now().since(a.now.FirstTime)-v.Config.MaxAge).Abs() < expiryGrace
-	return !expiring && a.now.oldest() == a.was.oldest() &&
-		(a.now.oldest() < b.was.oldest() || a.now.removed() < b.was.removed())
+	return !expiring && a.now.firstSeq() == a.was.firstSeq() &&
+		(a.now.firstSeq() < b.was.firstSeq() || a.now.removed() < b.was.removed())
 }
 
-// offset reports whether two replicas were at the same sequence twice, with the same difference.
-func (v streamView) offset(a, b track) bool {
-	if a.now.holds(b.now) && a.was.holds(b.was) && !v.Config.consumed() {
+// constantDifference reports whether two replicas were at the same last sequence in both snapshots,
+// so that lag is ruled out, and differed both times: in content, or by the same number of messages.
+// The caller has established that their states were unequal in both snapshots.
+func (v streamView) constantDifference(a, b replicaView) bool {
+	if a.now.sameRange(b.now) && a.was.sameRange(b.was) && !v.Config.removesOnAck() {
 		return true
 	}
 	deleting := !v.Config.makesHoles() && a.now.removed() != a.was.removed()
-	return !v.Config.removesLocally() && !deleting && a.now.Last > a.was.Last && a.now.Last == b.now.Last &&
+	return !v.Config.removesIndependently() && !deleting && a.now.Last > a.was.Last && a.now.Last == b.now.Last &&
 		a.was.Last == b.was.Last && a.now.Msgs-b.now.Msgs == a.was.Msgs-b.was.Msgs
 }
 
-// lacksKeys decides for buckets at any rate: an update or a delete marker never removes a key.
-func (v streamView) lacksKeys(a, b track) bool {
+// lacksKeys reports whether a has advanced beyond b's previous state, but has fewer subjects than b
+// had then. It applies to key-value buckets, whatever their write rate, because neither an update
+// nor a delete marker removes a subject. It does not apply if either replica's subject count fell
+// between the snapshots.
+func (v streamView) lacksKeys(a, b replicaView) bool {
 	c := &v.Config
-	full := c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
-	return c.MaxMsgsPer > 0 && !c.removesLocally() && !full && a.now.Last > b.was.Last &&
+	evicts := c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
+	return c.MaxMsgsPer > 0 && !c.removesIndependently() && !evicts && a.now.Last > b.was.Last &&
 		a.was.Subjects <= a.now.Subjects && a.now.Subjects < b.was.Subjects && b.was.Subjects <= b.now.Subjects
 }
 
-// agree reports whether two replicas were seen to have the same messages.
-func (v streamView) agree(a, b track) bool {
+// agree reports whether the counters give reason to believe that two replicas have the same
+// messages. It is not the negation of diverged: for a busy stream, both can be false.
+func (v streamView) agree(a, b replicaView) bool {
 	if a.now.equals(b.now) || a.was.equals(b.was) {
 		return true
 	}
@@ -183,107 +213,118 @@ func (v streamView) agree(a, b track) bool {
 		return true
 	}
 	sameHoles := a.now.holes() == b.now.holes() && (a.now.holes() == 0 || !v.Config.makesHoles())
-	return sameHoles && a.now.oldest() >= b.was.oldest() && b.now.oldest() >= a.was.oldest()
+	return sameHoles && a.now.firstSeq() >= b.was.firstSeq() && b.now.firstSeq() >= a.was.firstSeq()
 }
 
+// replicasDiffer compares every pair of the stream's replicas. Any inequality requests a second
+// snapshot, even without a violation, because the rules for busy streams need two states.
 func replicasDiffer(v streamView) []violation {
-	all := v.tracks()
+	replicas := v.replicaViews()
 	conflicts, undecided := map[string]int{}, false
-	for i, a := range all {
-		for _, b := range all[:i] {
+	for i, a := range replicas {
+		for _, b := range replicas[:i] {
 			if v.diverged(a, b) {
 				conflicts[a.node]++
 				conflicts[b.node]++
 			}
 			undecided = undecided || !v.agree(a, b)
-			v.s.again = v.s.again || !a.now.equals(b.now)
+			v.snap.again = v.snap.again || !a.now.equals(b.now)
 		}
 	}
 	if len(conflicts) > 0 {
-		return doubtful(v.stalling(all) || slices.ContainsFunc(all, v.raced), v.repair(all, conflicts))
+		return warnOnlyIf(v.mayStillBeStoring(replicas) || slices.ContainsFunc(replicas, v.racedConsumerCreation), v.divergenceViolation(replicas, conflicts))
 	}
 	if undecided {
-		v.s.skip("small differences between the replicas of "+v.s.label(v.stream), "a moment with fewer writes")
+		v.snap.skip("small differences between the replicas of "+v.snap.label(v.stream), "a moment with fewer writes")
 	}
 	return nil
 }
 
-// stalling reports whether the replicas differ only by messages that a slow disk may still store.
-func (v streamView) stalling(all []track) bool {
+// mayStillBeStoring reports whether the replicas differ only by recent messages that a slow disk
+// may still store.
+func (v streamView) mayStillBeStoring(replicas []replicaView) bool {
 	return v.now().since(v.State.LastTime) < maxStall &&
-		slices.ContainsFunc(all, func(t track) bool { return t.now.Last != v.State.Last }) &&
-		!slices.ContainsFunc(all, func(t track) bool { return !t.still() || t.now.holes() != v.State.holes() })
+		slices.ContainsFunc(replicas, func(r replicaView) bool { return r.now.Last != v.State.Last }) &&
+		!slices.ContainsFunc(replicas, func(r replicaView) bool { return !r.unchanged() || r.now.holes() != v.State.holes() })
 }
 
-// raced reports whether a replica's oldest message arrived while a consumer was created, which has
-// passed it. Each replica of an interest stream decides by itself whether to keep such a message.
-func (v streamView) raced(t track) bool {
+// racedConsumerCreation reports whether the oldest message in a replica of an interest stream
+// arrived while a consumer was being created, and that consumer's ack floor has since passed it.
+// Each replica decides for itself whether there was interest in such a message, so they can
+// disagree.
+func (v streamView) racedConsumerCreation(r replicaView) bool {
 	return v.Config.Retention == "interest" && slices.ContainsFunc(v.Consumers, func(c consumerInfo) bool {
-		return t.now.FirstTime.since(c.Created).Abs() < time.Second && c.AckFloor.Stream >= t.now.First
+		return r.now.FirstTime.since(c.Created).Abs() < time.Second && c.AckFloor.Stream >= r.now.First
 	})
 }
 
 const (
-	fixReplica = "while the other servers are healthy, stop SERVER, move the stream's directory and that of its Raft " +
-		"group out of the store (`nats stream info STREAM` names the group), and start it: it copies the stream again"
-	fixUnclear = "copy the stream's directory on each server, and find out which replica is right; SERVER has the " +
-		"most messages, and leads after `nats stream cluster step-down STREAM --preferred SERVER`"
+	fixResyncReplica = "while the other servers are healthy, stop SERVER, move the stream's directory and that of " +
+		"its Raft group out of the store (`nats stream info STREAM` names the group), and start it: " +
+		"it copies the stream again"
+	fixCompareReplicas = "copy the stream's directory on each server, and find out which replica is right; " +
+		"SERVER has the most messages, and leads after `nats stream cluster step-down STREAM --preferred SERVER`"
 )
 
-// repair advises replacing a replica only if all others agree, and it has no more than they have.
-func (v streamView) repair(all []track, conflicts map[string]int) []violation {
-	odd := slices.MaxFunc(all, func(a, b track) int { return cmp.Compare(conflicts[a.node], conflicts[b.node]) })
-	fullest := slices.MaxFunc(all, func(a, b track) int { return cmp.Compare(a.now.Msgs, b.now.Msgs) })
-	alone := len(all) > 2 && !slices.ContainsFunc(all, func(t track) bool { return t != odd && conflicts[t.node] != 1 })
+// divergenceViolation describes diverged replicas. conflicts maps each server to the number of
+// replicas from which it has diverged. Resyncing a replica discards its data, so that is advised
+// only if all other replicas agree with each other and one of them has more messages.
+func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[string]int) []violation {
+	outlier := slices.MaxFunc(replicas, func(a, b replicaView) int { return cmp.Compare(conflicts[a.node], conflicts[b.node]) })
+	fullest := slices.MaxFunc(replicas, func(a, b replicaView) int { return cmp.Compare(a.now.Msgs, b.now.Msgs) })
+	othersAgree := len(replicas) > 2 && !slices.ContainsFunc(replicas, func(r replicaView) bool { return r != outlier && conflicts[r.node] != 1 })
 	var states []string
-	for _, t := range all {
-		text := fmt.Sprintf("%s has %d (%d to %d)", t.node, t.now.Msgs, t.now.First, t.now.Last)
-		if !slices.ContainsFunc(all, func(o track) bool { return !o.now.holds(t.now) }) {
-			text += fmt.Sprintf(" with %d bytes on %d subjects until %v", t.now.Bytes, t.now.Subjects, t.now.LastTime)
+	for _, r := range replicas {
+		text := fmt.Sprintf("%s has %d (%d to %d)", r.node, r.now.Msgs, r.now.First, r.now.Last)
+		if !slices.ContainsFunc(replicas, func(other replicaView) bool { return !other.now.sameRange(r.now) }) {
+			text += fmt.Sprintf(" with %d bytes on %d subjects until %v", r.now.Bytes, r.now.Subjects, r.now.LastTime)
 		}
 		states = append(states, text)
 	}
-	if alone && odd.now.Msgs < fullest.now.Msgs {
-		return onServer(odd.node, violated(fixReplica, "%s", strings.Join(states, ", ")))
+	if othersAgree && outlier.now.Msgs < fullest.now.Msgs {
+		return onServer(outlier.node, violated(fixResyncReplica, "%s", strings.Join(states, ", ")))
 	}
-	return onServer(fullest.node, violated(fixUnclear, "%s", strings.Join(states, ", ")))
+	return onServer(fullest.node, violated(fixCompareReplicas, "%s", strings.Join(states, ", ")))
 }
 
-// consumerReplicasDiffer counts deliveries, since each replica passes over holes and other subjects
-// at its own pace. Only the leader drops a delivery that has ended without an ack.
+// consumerReplicasDiffer compares each follower of a consumer with the consumer leader. It mainly
+// compares delivery counts, not stream sequences, because each replica skips holes and filtered
+// subjects at its own pace. Pending acks can differ harmlessly too: only the leader drops a
+// delivery that ends without an ack, because its message was removed or reached max_deliver.
 func consumerReplicasDiffer(c consumerView) (out []violation) {
 	const fix = "if it stays so, restart SERVER while the others are healthy; failing that, note the ack floor " +
 		"(`nats consumer info STREAM CONSUMER`) and create the consumer again from there"
-	for _, r := range c.of.Copies {
-		now, was := r.consumer(c.Name), c.of.was.copyOn(r.Node).consumer(c.Name)
+	for _, r := range c.stream.Copies {
+		now, was := r.consumer(c.Name), c.stream.was.replicaOn(r.Node).consumer(c.Name)
 		if now == nil || was == nil || c.Group.peer(r.Node) == nil || c.Delivered.Consumer < c.was.Delivered.Consumer {
 			continue // not a follower, or the consumer was reset
 		}
-		stuck := now.at(was) && now.Delivered.Consumer < c.was.Delivered.Consumer
+		stuck := now.sameProgress(was) && now.Delivered.Consumer < c.was.Delivered.Consumer
 		ahead := min(was.Delivered.Consumer, now.Delivered.Consumer) > c.Delivered.Consumer
-		still := now.at(was) && c.at(c.was)
-		whole := c.of.State.removed() == 0 && c.Config.MaxDeliver <= 0
-		acks := still && now.AckPending != c.AckPending && c.Config.MaxDeliver <= 0
-		place := still && whole && len(c.Config.filters()) == 0 && c.Delivered.Consumer > 0 &&
+		idle := now.sameProgress(was) && c.sameProgress(c.was)
+		nothingDropped := c.stream.State.removed() == 0 && c.Config.MaxDeliver <= 0
+		acksDiffer := idle && now.AckPending != c.AckPending && c.Config.MaxDeliver <= 0
+		positionDiffers := idle && nothingDropped && len(c.Config.filters()) == 0 && c.Delivered.Consumer > 0 &&
 			now.Delivered.Stream != c.Delivered.Stream
-		if stuck || ahead || acks || place {
-			stuckBriefly := stuck && c.age(now.lastUsed()) < maxStall
-			leaderMayHaveDropped := !stuck && !ahead && !whole
-			doubt := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
-			out = append(out, doubtful(doubt, onServer(r.Node, violated(fix, "%s has %s, the leader %s has %s",
-				r.Node, now.progress(), c.Group.Leader, c.progress())))...)
+		if stuck || ahead || acksDiffer || positionDiffers {
+			stuckBriefly := stuck && c.age(now.lastActive()) < maxStall
+			leaderMayHaveDropped := !stuck && !ahead && !nothingDropped
+			mayBeHarmless := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
+			out = append(out, warnOnlyIf(mayBeHarmless, onServer(r.Node, violated(fix, "%s has %s, the leader %s has %s",
+				r.Node, now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
 		}
 	}
 	return out
 }
 
-// at reports whether the consumer has neither delivered nor taken an ack since it was old.
-func (c *consumerInfo) at(old *consumerInfo) bool {
+// sameProgress reports whether the consumer has neither delivered a message nor received an ack
+// since the state old.
+func (c *consumerInfo) sameProgress(old *consumerInfo) bool {
 	return c.Delivered.Consumer == old.Delivered.Consumer && c.AckFloor.Consumer == old.AckFloor.Consumer &&
 		c.AckPending == old.AckPending
 }
 
-func (c *consumerInfo) progress() string {
+func (c *consumerInfo) describeProgress() string {
 	return fmt.Sprintf("%d deliveries up to sequence %d (%d unacknowledged)", c.Delivered.Consumer, c.Delivered.Stream,
 		c.AckPending)
 }

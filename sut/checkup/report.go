@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Severity orders findings.
+// Severity says how serious a finding is.
 type Severity string
 
-// Severities, the worst first.
+// Severities, from most to least serious.
 const (
 	Critical Severity = "critical" // data or service is lost now, or at the next restart
 	Warning  Severity = "warning"  // one more failure loses data or service
@@ -18,12 +18,12 @@ const (
 
 var severities = []Severity{Critical, Warning, Note}
 
-// AtLeast reports whether s is as bad as limit, or worse.
+// AtLeast reports whether s is at least as serious as limit.
 func (s Severity) AtLeast(limit Severity) bool {
 	return slices.Index(severities, s) <= slices.Index(severities, limit)
 }
 
-// ParseSeverity reads the name of a severity.
+// ParseSeverity parses "critical", "warning" or "note".
 func ParseSeverity(name string) (Severity, error) {
 	if !slices.Contains(severities, Severity(name)) {
 		return "", fmt.Errorf("%q is no severity: use critical, warning or note", name)
@@ -31,16 +31,16 @@ func ParseSeverity(name string) (Severity, error) {
 	return Severity(name), nil
 }
 
-// Finding is one thing that will hurt.
+// Finding is a problem that a check has found, with evidence and advice.
 type Finding struct {
-	ID       string   `json:"id"` // of the check; it never changes
+	ID       string   `json:"id"` // the check's ID, which is stable across releases
 	Severity Severity `json:"severity"`
 	Problem  string   `json:"problem"`            // one sentence
 	Evidence []string `json:"evidence,omitempty"` // names and figures from the cluster
 	Fix      string   `json:"fix"`                // a command, in backquotes, or a setting
 
-	Assets []Asset `json:"assets,omitempty"` // the streams and consumers that it is about
-	Proof  string  `json:"proof,omitempty"`  // a command that shows the problem on a copy
+	Assets []Asset `json:"assets,omitempty"` // the affected streams and consumers
+	Proof  string  `json:"proof,omitempty"`  // a command that shows the problem on a new cluster
 }
 
 // Asset names a stream, or one of its consumers.
@@ -59,13 +59,14 @@ type Coverage struct {
 	Consumers Count `json:"consumers"`
 }
 
-// Count compares how many were examined with how many are known to exist.
+// Count compares the number of items that were examined with the number known to exist.
 type Count struct {
 	Examined int `json:"examined"`
 	Expected int `json:"expected"`
 }
 
-// Skipped is a group of checks that the given access does not allow.
+// Skipped is a group of checks that could not be made. Needs says what they require, such as more
+// access.
 type Skipped struct {
 	Checks []string `json:"checks"`
 	Needs  string   `json:"needs"`
@@ -76,29 +77,29 @@ type Report struct {
 	Cluster  string    `json:"cluster"`
 	Servers  []Server  `json:"servers"`
 	Streams  int       `json:"streams"`
-	Findings []Finding `json:"findings"` // the worst first
+	Findings []Finding `json:"findings"` // most serious first
 	Skipped  []Skipped `json:"skipped,omitempty"`
 
 	Coverage Coverage `json:"coverage"`
-	// Missing names what the access allows and the cluster did not tell. If it has entries, the
-	// report is incomplete.
+	// Missing lists what the cluster should have reported with the given access, but did not. If it is
+	// not empty, the report is incomplete.
 	Missing []string `json:"missing,omitempty"`
 
 	Gathered time.Time `json:"gathered,omitzero"` // when the archive was made, if one was read
 }
 
-// Server names a server that answered.
+// Server identifies a server that responded.
 type Server struct {
 	Name    string `json:"name"`
 	Version string `json:"version"`
 }
 
-// Worst reports whether the report has a finding that is as bad as limit, or worse.
+// Worst reports whether the report has a finding that is at least as serious as limit.
 func (r *Report) Worst(limit Severity) bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity.AtLeast(limit) })
 }
 
-// Count returns the number of findings that have the severity.
+// Count returns the number of findings with exactly the given severity.
 func (r *Report) Count(severity Severity) (n int) {
 	for _, f := range r.Findings {
 		if f.Severity == severity {

@@ -6,27 +6,33 @@ import (
 	"time"
 )
 
-// expiryGrace allows for late timers, and for clocks that differ.
+// This file checks that streams keep and remove the messages that their limits and retention policy
+// say they should. Work queue and interest streams remove a message once it is acked, so their
+// contents can be reconciled with their consumers' counters: a surplus means stranded messages, and
+// a deficit means messages that were dropped without a delivery.
+
+// expiryGrace is how long a message may outlive its expiry, to allow for late timers and clock
+// skew.
 const expiryGrace = 10 * time.Second
 
 var retentionChecks = []check{
 	{
-		id: "stream-full", about: "full streams", needs: accountAccess, passes: true, judge: ofStreams(streamFull),
+		id: "stream-full", about: "full streams", needs: accountAccess, passes: true, judge: forEachStream(streamFull),
 		severity: Warning, problem: "Streams are at their limit and refuse new messages",
 	},
 	{
 		id: "over-limit", about: "the limits of streams", needs: accountAccess, passes: true,
-		judge:    ofStreams(ofStores(overLimit)),
+		judge:    forEachStream(forEachReplicaState(overLimit)),
 		severity: Warning, problem: "Streams keep messages that their limits should have removed",
 	},
 	{
 		id: "stream-miscounts", about: "the counters of streams", needs: accountAccess, passes: true,
-		judge:    ofStreams(ofStores(impossibleState)),
+		judge:    forEachStream(forEachReplicaState(impossibleState)),
 		severity: Warning, problem: "The counters of streams contradict each other",
 	},
 	{
 		id: "messages-stranded", about: "work queues and interest streams", needs: accountAccess, passes: true,
-		judge:    ofStreams(stranded),
+		judge:    forEachStream(stranded),
 		severity: Warning, problem: "Work queues or interest streams keep messages that no consumer will deliver",
 	},
 	{
@@ -36,50 +42,55 @@ var retentionChecks = []check{
 	},
 }
 
-// beyond reports whether n exceeds a limit. A limit of 0 or less is none.
-func beyond(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }
+// exceeds reports whether n exceeds limit. A limit of 0 or less means unlimited.
+func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit) }
 
+// streamFull finds a stream that was rejecting new messages in both snapshots.
 func streamFull(v streamView) []violation {
-	if limit := v.Config.refusesAt(v.State); limit != "" && v.Config.refusesAt(v.was.State) != "" {
+	if limit := v.Config.rejectingLimit(v.State); limit != "" && v.Config.rejectingLimit(v.was.State) != "" {
 		return violated("consume messages, or raise the limit: `nats stream edit STREAM`",
 			"%d messages of %s, with %s and discard new", v.State.Msgs, size(v.State.Bytes), limit)
 	}
 	return nil
 }
 
-// refusesAt names the limit that leaves no room for a message of average size.
-func (c *streamConfig) refusesAt(st state) string {
+// rejectingLimit describes the limit that makes a "discard new" stream in state st reject a message
+// of average size. It returns "" if there is none.
+func (c *streamConfig) rejectingLimit(st streamState) string {
 	switch {
 	case c.Discard != "new" || c.Sealed || st.Msgs == 0:
-	case beyond(st.Msgs+1, c.MaxMsgs):
+	case exceeds(st.Msgs+1, c.MaxMsgs):
 		return fmt.Sprint("max_msgs ", c.MaxMsgs)
-	case beyond(st.Bytes+st.Bytes/st.Msgs, c.MaxBytes):
+	case exceeds(st.Bytes+st.Bytes/st.Msgs, c.MaxBytes):
 		return fmt.Sprint("max_bytes ", c.MaxBytes)
 	}
 	return ""
 }
 
-// ofStores applies an invariant of a single state to each replica, or else to the leader's word.
-func ofStores(wrong func(streamView, state) string) func(streamView) []violation {
+// forEachReplicaState returns a stream invariant that applies problem to the state of each replica,
+// and finally to the state that the leader reported, which is all that an account user sees.
+// problem returns a description, or "" for a valid state. It must fail in both snapshots to count.
+func forEachReplicaState(problem func(streamView, streamState) string) func(streamView) []violation {
 	const fix = "save the stream (`nats stream backup STREAM DIR`), then restart its servers one at a time"
 	return func(v streamView) []violation {
-		for _, t := range append(v.tracks(), track{"the leader", v.was.State, v.State}) {
-			if why := wrong(v, t.now); why != "" && wrong(v, t.was) != "" {
-				return violated(fix, "%s has %s", t.node, why)
+		for _, r := range append(v.replicaViews(), replicaView{"the leader", v.was.State, v.State}) {
+			if why := problem(v, r.now); why != "" && problem(v, r.was) != "" {
+				return violated(fix, "%s has %s", r.node, why)
 			}
 		}
 		return nil
 	}
 }
 
-func overLimit(v streamView, st state) string {
+// overLimit describes the first stream limit that st exceeds, or returns "".
+func overLimit(v streamView, st streamState) string {
 	switch c, age := &v.Config, v.now().since(st.FirstTime); {
 	case st.Msgs == 0:
-	case beyond(st.Msgs, c.MaxMsgs):
+	case exceeds(st.Msgs, c.MaxMsgs):
 		return fmt.Sprintf("%d messages, and max_msgs is %d", st.Msgs, c.MaxMsgs)
-	case beyond(st.Bytes, c.MaxBytes):
+	case exceeds(st.Bytes, c.MaxBytes):
 		return fmt.Sprintf("%d bytes, and max_bytes is %d", st.Bytes, c.MaxBytes)
-	case st.Subjects > 0 && beyond((st.Msgs-1)/st.Subjects+1, c.MaxMsgsPer):
+	case st.Subjects > 0 && exceeds((st.Msgs-1)/st.Subjects+1, c.MaxMsgsPer):
 		return fmt.Sprintf("%d messages on %d subjects, and max_msgs_per_subject is %d", st.Msgs, st.Subjects, c.MaxMsgsPer)
 	case c.MaxAge > 0 && !c.AllowTTL && st.FirstTime > 0 && age-expiryGrace > c.MaxAge: // a TTL can be "never"
 		return fmt.Sprintf("a message from %s, and max_age is %s", ago(age), short(c.MaxAge))
@@ -87,9 +98,10 @@ func overLimit(v streamView, st state) string {
 	return ""
 }
 
-func impossibleState(_ streamView, st state) string {
+// impossibleState describes how the counters in st contradict each other, or returns "".
+func impossibleState(_ streamView, st streamState) string {
 	switch {
-	case st.Msgs > excess(st.Last+1, st.First) || st.First > st.Last+1:
+	case st.Msgs > subOrZero(st.Last+1, st.First) || st.First > st.Last+1:
 		return fmt.Sprintf("%d messages from sequence %d to %d", st.Msgs, st.First, st.Last)
 	case st.Subjects > st.Msgs:
 		return fmt.Sprintf("%d messages on %d subjects", st.Msgs, st.Subjects)
@@ -99,85 +111,94 @@ func impossibleState(_ streamView, st state) string {
 	return ""
 }
 
-// allConsumers reports false if the stream has consumers that were not seen at both looks.
+// allConsumers returns the stream's consumers, and reports whether they are complete: the stream
+// and every one of its consumers had a leader in both snapshots.
 func (v streamView) allConsumers() ([]consumerView, bool) {
-	all := v.consumers()
-	return all, v.reliable() && len(all) >= max(len(v.Consumers), len(v.was.Consumers), v.State.Consumers)
+	consumers := v.consumers()
+	return consumers, v.hadLeader() && len(consumers) >= max(len(v.Consumers), len(v.was.Consumers), v.State.Consumers)
 }
 
-func (c *consumerInfo) owed() uint64 { return c.Pending + uint64(max(c.AckPending, 0)) }
+// outstanding returns the number of messages that are undelivered or awaiting an ack.
+func (c *consumerInfo) outstanding() uint64 { return c.Pending + uint64(max(c.AckPending, 0)) }
 
-// stranded finds an oldest message that all consumers are done with, or more messages than they
-// owe. Schedules stay in a stream until they fire, and a work queue waits for its first consumer.
+// stranded finds messages in a work queue or interest stream that no consumer will deliver. Either
+// every consumer is done with the oldest message, or the stream is idle and has more messages than
+// its consumers have outstanding. Streams with schedules are exempt, because a schedule stays until
+// it fires, and so is a work queue that is waiting for its first consumer.
 func stranded(v streamView) []violation {
-	if !v.Config.consumed() || v.Config.AllowSchedules || v.was.State.Msgs == 0 ||
-		v.State.oldest() != v.was.State.First {
+	if !v.Config.removesOnAck() || v.Config.AllowSchedules || v.was.State.Msgs == 0 ||
+		v.State.firstSeq() != v.was.State.First {
 		return nil
 	}
-	all, ok := v.allConsumers()
-	if !ok || len(all) == 0 && v.Config.Retention == "workqueue" {
+	consumers, ok := v.allConsumers()
+	if !ok || len(consumers) == 0 && v.Config.Retention == "workqueue" {
 		return nil
 	}
-	passed, still, owed := true, v.unchanged(), uint64(0)
-	for _, c := range all {
-		passed = passed && (c.was.AckFloor.Stream >= v.State.First || c.owed()+c.was.owed() == 0)
-		still, owed = still && c.at(c.was), owed+c.owed()
+	allPastOldest, idle, outstanding := true, v.unchanged(), uint64(0)
+	for _, c := range consumers {
+		allPastOldest = allPastOldest && (c.was.AckFloor.Stream >= v.State.First || c.outstanding()+c.was.outstanding() == 0)
+		idle, outstanding = idle && c.sameProgress(c.was), outstanding+c.outstanding()
 	}
-	if !passed && (!still || v.State.Msgs <= owed) {
+	if !allPastOldest && (!idle || v.State.Msgs <= outstanding) {
 		return nil
 	}
 	return violated("look at them (`nats stream get STREAM SEQUENCE`), then publish them again or remove them",
-		"%d messages from sequence %d, of which consumers expect %d; the others %s", v.State.Msgs, v.State.First, owed,
-		v.whyStranded(all))
+		"%d messages from sequence %d, of which consumers expect %d; the others %s", v.State.Msgs, v.State.First, outstanding,
+		v.whyStranded(consumers))
 }
 
-func (v streamView) whyStranded(all []consumerView) string {
+// whyStranded returns the likely cause of stranded messages, as the end of a sentence.
+func (v streamView) whyStranded(consumers []consumerView) string {
 	var filters []string
 	unfiltered := false
-	for _, c := range all {
+	for _, c := range consumers {
 		if c.Config.MaxDeliver > 0 && (c.Redelivered > 0 || c.Config.MaxDeliver == 1) {
 			return "may have reached the max_deliver of " + c.Name
 		}
 		filters, unfiltered = append(filters, c.Config.filters()...), unfiltered || len(c.Config.filters()) == 0
 	}
-	if unfiltered || len(all) > 0 && v.Config.selectedBy(filters) {
+	if unfiltered || len(consumers) > 0 && v.Config.coveredBy(filters) {
 		return "were acknowledged or skipped"
 	}
 	return "were acknowledged or skipped, or match no filter"
 }
 
-// messagesDropped spares origins, whose mirrors and sources may read through unlisted consumers.
+// messagesDropped finds work queue and interest streams that removed messages without delivering
+// them. It skips the origins of mirrors and sources, which may be read through consumers that are
+// not listed, unless such a consumer is visible.
 func messagesDropped(s *snapshot) []Finding {
-	copied := map[string]bool{}
+	isOrigin := map[string]bool{}
 	for i := range s.Streams {
 		for _, o := range s.Streams[i].origins() {
-			copied[o.Name] = true
+			isOrigin[o.Name] = true
 		}
 	}
-	listed := func(c consumerInfo) bool { return c.Config.AckPolicy == "flow_control" }
-	return ofStreams(func(v streamView) []violation {
-		if copied[v.Config.Name] && !slices.ContainsFunc(v.Consumers, listed) {
+	servesMirrorOrSource := func(c consumerInfo) bool { return c.Config.AckPolicy == "flow_control" }
+	return forEachStream(func(v streamView) []violation {
+		if isOrigin[v.Config.Name] && !slices.ContainsFunc(v.Consumers, servesMirrorOrSource) {
 			return nil
 		}
-		return append(droppedUnread(v), droppedWork(v)...)
+		return append(droppedFromInterestStream(v), droppedFromWorkQueue(v)...)
 	})(s)
 }
 
-// droppedWork balances a work queue whose consumers are as old as itself.
-func droppedWork(v streamView) []violation {
+// droppedFromWorkQueue finds a work queue that has removed more messages than its consumers have
+// delivered. It applies only if all consumers were created within a minute of the stream, since a
+// later consumer may have replaced one whose deliveries are no longer counted.
+func droppedFromWorkQueue(v streamView) []violation {
 	if v.Config.Retention != "workqueue" || v.Config.MaxMsgsPer > 0 || v.Mirror != nil {
 		return nil
 	}
-	all, ok := v.allConsumers()
+	consumers, ok := v.allConsumers()
 	var deliveries uint64
-	for _, c := range all {
+	for _, c := range consumers {
 		deliveries, ok = deliveries+c.Delivered.Consumer, ok && c.Created.since(v.Created) < time.Minute
 	}
-	removed, explained := excess(v.was.State.removed(), excess(v.Config.FirstSeq, 1)), deliveries
+	removed, explained := subOrZero(v.was.State.removed(), subOrZero(v.Config.FirstSeq, 1)), deliveries
 	if v.Config.AllowSchedules {
-		explained *= 2 // a schedule leaves when it fires
+		explained *= 2 // a schedule is removed when it fires, in addition to the message that it produces
 	}
-	if !ok || len(all) == 0 || removed <= explained {
+	if !ok || len(consumers) == 0 || removed <= explained {
 		return nil
 	}
 	return []violation{{
@@ -186,22 +207,23 @@ func droppedWork(v streamView) []violation {
 	}}
 }
 
-// droppedUnread finds an empty interest stream whose newest message came after every delivery.
-func droppedUnread(v streamView) []violation {
+// droppedFromInterestStream finds an empty interest stream whose last message no consumer can have
+// delivered, although all of the consumers existed when it arrived.
+func droppedFromInterestStream(v streamView) []violation {
 	was := v.was.State
 	if v.Config.Retention != "interest" || was.Msgs > 0 || was.Last < max(v.Config.FirstSeq, 1) {
 		return nil
 	}
-	all, ok := v.allConsumers()
-	for _, c := range all {
+	consumers, ok := v.allConsumers()
+	for _, c := range consumers {
 		delivered := c.Delivered.Stream >= was.Last && was.LastTime.since(c.Delivered.Active) < secondLook
-		forgotten := c.Delivered.Stream >= was.Last && c.Delivered.Active == 0 && c.Delivered.Consumer > 0
-		ok = ok && !delivered && !forgotten && c.Created < was.LastTime
+		deliveryTimeUnknown := c.Delivered.Stream >= was.Last && c.Delivered.Active == 0 && c.Delivered.Consumer > 0
+		ok = ok && !delivered && !deliveryTimeUnknown && c.Created < was.LastTime
 	}
 	if !ok {
 		return nil
 	}
 	return violated("unless it was purged, see that a consumer selects each subject: `nats consumer report STREAM`; "+
 		"if one does, restart the stream's servers one at a time",
-		"sequence %d is gone, and reached none of its %s", was.Last, count(len(all), "consumer", "consumers"))
+		"sequence %d is gone, and reached none of its %s", was.Last, count(len(consumers), "consumer", "consumers"))
 }

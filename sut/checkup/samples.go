@@ -9,27 +9,30 @@ import (
 	"time"
 )
 
-// What one sampler may cost at one look.
+// Limits on the load that one sampler causes in one snapshot.
 const (
-	maxSampled     = 200 // streams
-	maxSampleTime  = time.Second
-	maxSampleBytes = 256 << 20
-	samplesEach    = 8       // messages of a stream
-	blockSize      = 8 << 20 // a server loads up to this much to read one message
+	maxSampledStreams = 200 // number of streams
+	maxSampleTime     = time.Second
+	maxSampleBytes    = 256 << 20
+	samplesPerStream  = 8       // number of positions read in one stream
+	blockSize         = 8 << 20 // a server loads up to this many bytes to read one message
 )
 
 var errPartlyRead = errors.New("the stream needs more reads than a sample has")
 
-// sampler is an invariant that reads messages, which only a user of the stream's account may do.
-// The second look reads again only where the first found a violation.
+// sampler is a check that reads stored messages, which requires a user in the stream's account.
+//
+// Reading is expensive for the server, so the first snapshot samples only as many streams as the
+// limits above allow. The second snapshot rereads only the streams that had a violation, and keeps
+// the violations that recur.
 type sampler struct {
 	check
-	applies func(streamView) bool
-	direct  bool // it needs allow_direct
-	read    func(context.Context, streamView) ([]violation, error)
+	applies        func(streamView) bool // selects the streams to read
+	needsDirectGet bool                  // the stream must have allow_direct
+	read           func(context.Context, streamView) ([]violation, error)
 }
 
-// sample is what a sampler found in one stream.
+// sample is a sampler's result for one stream.
 type sample struct {
 	violations []violation
 	err        error
@@ -37,38 +40,39 @@ type sample struct {
 
 func (p sampler) asCheck() check {
 	c := p.check
-	c.needs, c.passes, c.probe, c.judge = accountAccess, true, p.take, p.findings
+	c.needs, c.passes, c.probe, c.judge = accountAccess, true, p.probe, p.findings
 	return c
 }
 
-// take begins with another stream each time, so that repeated checkups cover a large account.
-func (p sampler) take(ctx context.Context, s *snapshot) {
-	var due []streamView
+// probe reads the samples and stores the results in the streams. It starts at a pseudo-random
+// stream, so that repeated checkups eventually cover an account that is too large for one.
+func (p sampler) probe(ctx context.Context, s *snapshot) {
+	var toRead []streamView
 	for i := range s.Streams {
-		v, ok := s.view(&s.Streams[i])
-		if !ok || v.api == nil || !v.reliable() || !p.applies(v) {
+		v, ok := s.streamView(&s.Streams[i])
+		if !ok || v.api == nil || !v.hadLeader() || !p.applies(v) {
 			continue
 		}
-		if p.direct && !v.Config.AllowDirect {
+		if p.needsDirectGet && !v.Config.AllowDirect {
 			continue
 		}
-		if first, ok := v.was.samples[p.id]; s.before == nil || len(first.violations) > 0 {
-			due = append(due, v)
+		if previous, ok := v.was.samples[p.id]; s.before == nil || len(previous.violations) > 0 {
+			toRead = append(toRead, v)
 		} else if ok {
-			v.keep(p.id, first)
+			v.storeSample(p.id, previous)
 		}
 	}
-	start := s.At.Nanosecond() / int(time.Microsecond) % max(len(due), 1)
-	due = slices.Concat(due[start:], due[:start])[:min(len(due), maxSampled)]
-	var cost atomic.Uint64
+	start := s.At.Nanosecond() / int(time.Microsecond) % max(len(toRead), 1)
+	toRead = slices.Concat(toRead[start:], toRead[:start])[:min(len(toRead), maxSampledStreams)]
+	var bytesSpent atomic.Uint64
 	began := time.Now()
-	each(ctx, due, func(v *streamView) {
-		bytes := min(v.State.Bytes, samplesEach*blockSize)
-		if s.before == nil { // only the first look has a budget
+	inParallel(ctx, toRead, func(v *streamView) {
+		bytes := min(v.State.Bytes, samplesPerStream*blockSize)
+		if s.before == nil { // only the first snapshot has a budget; the second must confirm every violation
 			if time.Since(began) > maxSampleTime {
 				return
 			}
-			if spent := cost.Add(bytes); spent > maxSampleBytes {
+			if spent := bytesSpent.Add(bytes); spent > maxSampleBytes {
 				return
 			}
 		}
@@ -76,25 +80,27 @@ func (p sampler) take(ctx context.Context, s *snapshot) {
 		if s.before != nil {
 			found = lasting(v.was.samples[p.id].violations, found)
 		}
-		v.keep(p.id, sample{found, err})
+		v.storeSample(p.id, sample{found, err})
 	})
 }
 
-func (st *stream) keep(id string, result sample) {
+func (st *stream) storeSample(checkID string, result sample) {
 	if st.samples == nil {
 		st.samples = map[string]sample{}
 	}
-	st.samples[id] = result
+	st.samples[checkID] = result
 }
 
+// findings turns the stored samples into findings, and records as skipped the streams that should
+// have been sampled but were not.
 func (p sampler) findings(s *snapshot) []Finding {
-	unread := map[string][]string{} // streams, by what they need
-	all := ofStreams(func(v streamView) []violation {
+	unread := map[string][]string{} // stream labels, by what is needed to sample them
+	findings := forEachStream(func(v streamView) []violation {
 		var needs string
 		switch result, ok := v.samples[p.id]; {
-		case ok && result.err == nil || !v.reliable() || !p.applies(v):
+		case ok && result.err == nil || !v.hadLeader() || !p.applies(v):
 			return result.violations
-		case p.direct && !v.Config.AllowDirect:
+		case p.needsDirectGet && !v.Config.AllowDirect:
 			needs = "allow_direct, so that every replica answers reads"
 		case v.api == nil:
 			needs = "a user of the stream's account"
@@ -103,7 +109,7 @@ func (p sampler) findings(s *snapshot) []Finding {
 		case errors.Is(result.err, errDenied):
 			needs = "the permission to get messages"
 		case errors.Is(result.err, errPartlyRead):
-			needs = fmt.Sprintf("more than the %d reads that a stream gets", samplesEach)
+			needs = fmt.Sprintf("more than the %d reads that a stream gets", samplesPerStream)
 		default:
 			needs = "an answer to requests for messages"
 		}
@@ -116,5 +122,5 @@ func (p sampler) findings(s *snapshot) []Finding {
 		}
 		s.skip(p.about+" of "+list(streams), needs)
 	}
-	return all
+	return findings
 }

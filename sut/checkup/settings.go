@@ -49,7 +49,7 @@ var settingChecks = []check{
 			"writes become slower",
 	},
 	{
-		id: "certificate-ends", about: "certificates", needs: serversAccess, judge: certificateEnds,
+		id: "certificate-ends", about: "certificates", needs: serversAccess, judge: expiringCertificates,
 		problem: "Certificates end soon: after that, new connections fail",
 		fix:     "replace them, then: `nats-server --signal reload`",
 	},
@@ -60,7 +60,7 @@ var settingChecks = []check{
 	},
 	{
 		id: "no-authentication", about: "authentication", needs: greetingAccess, judge: noAuthentication,
-		probe:    tryAnonymous,
+		probe:    probeAnonymousLogins,
 		severity: Warning, problem: "Everybody who reaches these ports gets in without a login",
 		fix: "remove no_auth_user, and add users outside the system account: " +
 			"https://docs.nats.io/running-a-nats-service/configuration/securing_nats/auth_intro",

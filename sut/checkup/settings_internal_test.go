@@ -13,7 +13,7 @@ func settingCases() []checkCase {
 		{name: "a full disk", change: func(s *snapshot) { s.node("n2").JS.Storage = 990 << 20 },
 			finds: []string{"storage-full"}, says: "n2 uses 97% of its disk limit (990 MB of 1 GB)"},
 		{name: "an old certificate", change: func(s *snapshot) {
-			s.node("n1").Cluster.CertUntil = s.node("n1").Now.Add(-time.Hour)
+			s.node("n1").Cluster.CertExpiry = s.node("n1").Now.Add(-time.Hour)
 		}, finds: []string{"certificate-ends"}, says: "the certificate for routes of n1"},
 		{name: "many connections", change: func(s *snapshot) { s.node("n3").Connections = 60000 },
 			finds: []string{"connections-full"}},
@@ -23,7 +23,7 @@ func settingCases() []checkCase {
 		{name: "certificates of other ports", change: func(s *snapshot) {
 			n := s.node("n1")
 			end := n.Now.Add(time.Hour)
-			n.Leaf.CertUntil, n.Gateway.CertUntil, n.Websocket.CertUntil = end, end, end
+			n.Leaf.CertExpiry, n.Gateway.CertExpiry, n.Websocket.CertExpiry = end, end, end
 		}, finds: []string{"certificate-ends"}, says: "the certificate for websockets of n1"},
 		{name: "an open websocket", change: func(s *snapshot) {
 			ws := &s.node("n1").Websocket
@@ -86,8 +86,8 @@ func TestAnonymousLogin(t *testing.T) {
 			s, err := look(t.Context(), []Source{source})
 			noError(t, err)
 			s.node("n1").Host = "0.0.0.0" // loopback is no finding
-			tryAnonymous(t.Context(), s)
-			if f := noAuthentication(s); (len(f) > 0) != open || !s.node("n1").anonymous.tried {
+			probeAnonymousLogins(t.Context(), s)
+			if f := noAuthentication(s); (len(f) > 0) != open || !s.node("n1").anonymous.conclusive {
 				t.Errorf("%T finds %v, and skips %v, with %s", source, f, s.skips, config)
 			}
 		}
@@ -110,7 +110,7 @@ func TestPortsBesideThatOfClients(t *testing.T) {
 	} {
 		s := recorded(t, healthy)
 		noError(t, json.Unmarshal([]byte("{"+c.varz+"}"), &s.node("n1").varz))
-		text := fmt.Sprint(noTLS(s), noAuthentication(s), certificateEnds(s), s.addSkips(nil))
+		text := fmt.Sprint(noTLS(s), noAuthentication(s), expiringCertificates(s), s.appendSkipped(nil))
 		if !strings.Contains(text, c.says) || strings.Contains(text, c.omits) {
 			t.Errorf("%s: want %q without %q: %s", c.varz, c.says, c.omits, text)
 		}

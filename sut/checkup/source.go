@@ -27,7 +27,7 @@ func look(ctx context.Context, sources []Source) (*snapshot, error) {
 // take fills an empty snapshot.
 func (s *snapshot) take(ctx context.Context, sources []Source) error {
 	s.At = time.Now()
-	progress(ctx, "finding the servers")
+	reportProgress(ctx, "finding the servers")
 	errs := []error{ErrNoAnswer}
 	for _, src := range sources {
 		errs = append(errs, src.look(ctx, s))
@@ -49,7 +49,7 @@ func (s *snapshot) settle(ctx context.Context) {
 		s.readLimits(ctx)
 	}
 	for _, v := range s.views {
-		s.addView(ctx, v)
+		s.addAccountView(ctx, v)
 	}
 	slices.SortFunc(s.Streams, func(a, b stream) int {
 		return cmp.Or(cmp.Compare(a.Realm, b.Realm), cmp.Compare(a.Account, b.Account),
@@ -72,13 +72,13 @@ func (s *snapshot) add(n node) {
 //
 //nolint:contextcheck // the answers are in memory
 func (s *snapshot) addRecorded(endpoints map[string]json.RawMessage) error {
-	replay := func(_ context.Context, q question, _ cost, read func(*json.Decoder) error) error {
+	replay := func(_ context.Context, q monitorRequest, _ requestCost, read func(*json.Decoder) error) error {
 		if len(endpoints[q.endpoint]) == 0 {
 			return errors.New("not recorded")
 		}
 		return read(json.NewDecoder(bytes.NewReader(endpoints[q.endpoint])))
 	}
-	n, err := meet(context.Background(), replay)
+	n, err := readNode(context.Background(), replay)
 	if err != nil {
 		return err
 	}

@@ -5,35 +5,37 @@ import (
 	"time"
 )
 
-// These types are parts of nats-server's answers, which are the same in jsz and in the JetStream API.
-// Policies are strings: the server's own types refuse the values that a newer release adds.
+// The types in this file decode stream and consumer info, which has the same form in jsz and in the
+// JetStream API. Policies are plain strings, because nats-server's enum types fail to decode the
+// values that newer releases add.
 
+// group describes the Raft group of a stream or consumer, as one server sees it.
 type group struct {
-	Name    string     `json:"name"` // of the cluster
+	Name    string     `json:"name"` // the cluster's name
 	Raft    string     `json:"raft_group"`
 	Leader  string     `json:"leader"`
-	Peers   []peer     `json:"replicas"`
-	Desired *migration `json:"desired"`
+	Peers   []peer     `json:"replicas"` // the members other than the reporting server
+	Desired *migration `json:"desired"`  // set while the group is being scaled or moved
 }
 
-// migration is the scaling or move of a group.
+// migration describes a scaling or move that is in progress.
 type migration struct {
-	Began instant `json:"created"`
+	Began timestamp `json:"created"`
 }
 
 type streamInfo struct {
-	Name      string         `json:"name"` // in jsz
-	Created   instant        `json:"created"`
-	Now       instant        `json:"ts"` // by the server's clock; not in jsz
+	Name      string         `json:"name"` // set only in jsz
+	Created   timestamp      `json:"created"`
+	Now       timestamp      `json:"ts"` // by the server's clock; for jsz, set by mergeReplicas
 	Config    streamConfig   `json:"config"`
-	State     state          `json:"state"`
+	State     streamState    `json:"state"`
 	Group     *group         `json:"cluster"` // nil on a server without a cluster
 	Consumers []consumerInfo `json:"consumer_detail"`
 	Mirror    *origin        `json:"mirror"`
 	Sources   []origin       `json:"sources"`
 
-	raw     json.RawMessage
-	samples map[string]sample // by check
+	raw     json.RawMessage   // the server's JSON, if snapshot.verbatim is set
+	samples map[string]sample // by check ID
 }
 
 type streamConfig struct {
@@ -84,33 +86,33 @@ type transform struct {
 	To   string `json:"dest"`
 }
 
-type state struct {
-	Msgs      uint64  `json:"messages"`
-	Bytes     uint64  `json:"bytes"`
-	First     uint64  `json:"first_seq"`
-	Last      uint64  `json:"last_seq"`
-	FirstTime instant `json:"first_ts"`
-	LastTime  instant `json:"last_ts"`
-	Subjects  uint64  `json:"num_subjects"`
-	Consumers int     `json:"consumer_count"`
+type streamState struct {
+	Msgs      uint64    `json:"messages"`
+	Bytes     uint64    `json:"bytes"`
+	First     uint64    `json:"first_seq"`
+	Last      uint64    `json:"last_seq"`
+	FirstTime timestamp `json:"first_ts"`
+	LastTime  timestamp `json:"last_ts"`
+	Subjects  uint64    `json:"num_subjects"`
+	Consumers int       `json:"consumer_count"`
 }
 
 type consumerInfo struct {
 	Name        string         `json:"name"`
-	Created     instant        `json:"created"`
-	Now         instant        `json:"ts"` // by the server's clock
+	Created     timestamp      `json:"created"`
+	Now         timestamp      `json:"ts"` // by the server's clock
 	Config      consumerConfig `json:"config"`
 	Group       *group         `json:"cluster"`
 	Delivered   position       `json:"delivered"`
 	AckFloor    position       `json:"ack_floor"`
 	AckPending  int            `json:"num_ack_pending"`
 	Redelivered int            `json:"num_redelivered"`
-	Waiting     int            `json:"num_waiting"` // pull requests
-	Pending     uint64         `json:"num_pending"` // messages not yet delivered; only the leader counts
+	Waiting     int            `json:"num_waiting"` // number of waiting pull requests
+	Pending     uint64         `json:"num_pending"` // undelivered messages; valid only on the leader
 	PushBound   bool           `json:"push_bound"`
 	Paused      bool           `json:"paused"`
 
-	raw json.RawMessage
+	raw json.RawMessage // the server's JSON, if snapshot.verbatim is set
 }
 
 type consumerConfig struct {
@@ -127,61 +129,62 @@ type consumerConfig struct {
 	Filters           []string        `json:"filter_subjects"`
 	ReplayPolicy      string          `json:"replay_policy"`
 	RateLimit         uint64          `json:"rate_limit_bps"`
-	DeliverSubject    string          `json:"deliver_subject"` // of a push consumer
+	DeliverSubject    string          `json:"deliver_subject"` // set for push consumers
 	PriorityPolicy    string          `json:"priority_policy"`
 	InactiveThreshold time.Duration   `json:"inactive_threshold"`
-	PauseUntil        instant         `json:"pause_until"`
+	PauseUntil        timestamp       `json:"pause_until"`
 	FlowControl       bool            `json:"flow_control"`
 	Memory            bool            `json:"mem_storage"`
 }
 
-// position is how far a consumer has delivered, or was acknowledged.
+// position is a consumer's last delivered message or its ack floor.
 type position struct {
-	Consumer uint64  `json:"consumer_seq"`
-	Stream   uint64  `json:"stream_seq"`
-	Active   instant `json:"last_active"` // the last delivery or ack under this leader
+	Consumer uint64    `json:"consumer_seq"`
+	Stream   uint64    `json:"stream_seq"`
+	Active   timestamp `json:"last_active"` // time of the last delivery or ack under the current leader
 }
 
-// originConfig says what a mirror or source copies.
+// originConfig is the configuration of a mirror or source. Name is the origin, the stream that is
+// copied.
 type originConfig struct {
 	Name       string      `json:"name"`
 	StartSeq   uint64      `json:"opt_start_seq"`
-	StartTime  instant     `json:"opt_start_time"`
+	StartTime  timestamp   `json:"opt_start_time"`
 	Filter     string      `json:"filter_subject"`
 	Transforms []transform `json:"subject_transforms"`
 	External   *external   `json:"external"`
 }
 
-// external is the way to an origin in another account or domain.
+// external holds the API prefix of an origin in another account or domain.
 type external struct {
 	API string `json:"api"`
 }
 
-// origin is a stream that another one copies.
+// origin is the status of a mirror or source, as reported by the copying stream.
 type origin struct {
 	originConfig
 	Lag    uint64        `json:"lag"`
-	Seq    uint64        `json:"seq"`    // the last one copied; older releases do not tell
-	Active time.Duration `json:"active"` // since it was last heard of; negative for never
+	Seq    uint64        `json:"seq"`    // last origin sequence copied; 0 in older releases
+	Active time.Duration `json:"active"` // time since the last contact; negative for never
 	Error  *struct {
 		Description string `json:"description"`
 	} `json:"error"`
 }
 
-// instant is a time in nanoseconds since 1970, or 0 for none. Unlike a time.Time it can be compared
-// with ==, and it takes a third of the memory.
-type instant int64
+// timestamp is a time in nanoseconds since the Unix epoch, or 0 if unset. Unlike a time.Time, it
+// can be compared with ==, and it takes a third of the memory.
+type timestamp int64
 
-// UnmarshalText reads RFC 3339. Times beyond the year 2262 become that year.
-func (i *instant) UnmarshalText(b []byte) error {
+// UnmarshalText parses an RFC 3339 time. Times outside the years 1970 to 2262 are clamped.
+func (ts *timestamp) UnmarshalText(b []byte) error {
 	var t time.Time
 	err := t.UnmarshalText(b)
-	*i = instantOf(t)
+	*ts = timestampOf(t)
 	return err
 }
 
-func instantOf(t time.Time) instant { return instant(max(t.Sub(time.Unix(0, 0)), 0)) }
+func timestampOf(t time.Time) timestamp { return timestamp(max(t.Sub(time.Unix(0, 0)), 0)) }
 
-func (i instant) since(earlier instant) time.Duration { return time.Duration(i - earlier) }
+func (ts timestamp) since(earlier timestamp) time.Duration { return time.Duration(ts - earlier) }
 
-func (i instant) String() string { return time.Unix(0, int64(i)).UTC().Format(time.RFC3339) }
+func (ts timestamp) String() string { return time.Unix(0, int64(ts)).UTC().Format(time.RFC3339) }

@@ -103,7 +103,7 @@ type holder struct {
 func ofGroups(invariants ...func(membership) []violation) func(*snapshot) []Finding {
 	at := func(s *snapshot, st *stream) (out []violation) {
 		for _, m := range s.memberships(st) {
-			if m.group == nil || m.group.Desired.young(st.Now) || !s.led(m.group) {
+			if m.group == nil || m.group.Desired.young(st.Now) || !s.reportedByLeader(m.group) {
 				continue
 			}
 			for _, bad := range firstViolated(m, invariants) {
@@ -113,17 +113,17 @@ func ofGroups(invariants ...func(membership) []violation) func(*snapshot) []Find
 		}
 		return out
 	}
-	return ofStreams(func(v streamView) []violation {
-		now := at(v.s, v.stream)
+	return forEachStream(func(v streamView) []violation {
+		now := at(v.snap, v.stream)
 		if len(now) == 0 {
 			return nil
 		}
-		return lasting(at(cmp.Or(v.s.before, v.s), v.was), now)
+		return lasting(at(cmp.Or(v.snap.before, v.snap), v.was), now)
 	})
 }
 
 // young reports whether the members may still be setting up their replicas. m may be nil.
-func (m *migration) young(now instant) bool {
+func (m *migration) young(now timestamp) bool {
 	return m != nil && (m.Began == 0 || now.since(m.Began) < time.Minute)
 }
 
@@ -139,7 +139,7 @@ func lasting(earlier, later []violation) []violation {
 func (s *snapshot) memberships(st *stream) []membership {
 	own := membership{group: st.Group, replicas: st.Config.Replicas}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.JS != nil && n.Untold["jsz"] == nil && n.Realm == st.Realm && len(st.Copies) > 0 {
+		if n := &s.Nodes[i]; n.JS != nil && n.Failed["jsz"] == nil && n.Realm == st.Realm && len(st.Copies) > 0 {
 			own.told = append(own.told, n.Name)
 		}
 	}
@@ -175,7 +175,7 @@ func (g *group) members(more ...string) []string {
 	for _, p := range g.Peers {
 		more = append(more, p.Name)
 	}
-	return sortedOnce(append(more, g.Leader))
+	return sortedUnique(append(more, g.Leader))
 }
 
 const fixRestart = "copy the store of SERVER, then restart that server while all others are healthy: " +
@@ -184,7 +184,7 @@ const fixRestart = "copy the store of SERVER, then restart that server while all
 func twoLeaders(m membership) []violation {
 	for _, h := range m.holders {
 		// a replica that has no Raft node calls itself the leader too
-		if h.node != m.group.Leader && leads(h.group, h.node) {
+		if h.node != m.group.Leader && isLeader(h.group, h.node) {
 			odd := h.node
 			if len(h.group.Peers) > len(m.group.Peers) {
 				odd = m.group.Leader
@@ -198,7 +198,7 @@ func twoLeaders(m membership) []violation {
 func orphanedReplica(m membership) []violation {
 	for _, h := range m.holders {
 		if h.node != m.group.Leader && m.group.peer(h.node) == nil {
-			return doubtful(true, onServer(h.node, violated(fixRestart, "%s has a replica, but the members are %s",
+			return warnOnlyIf(true, onServer(h.node, violated(fixRestart, "%s has a replica, but the members are %s",
 				h.node, list(m.group.members()))))
 		}
 		if h.group != nil && h.group.Raft != m.group.Raft && h.group.Raft != "" && m.group.Raft != "" {
@@ -224,7 +224,7 @@ func absentReplica(m membership) []violation {
 func membersDiffer(m membership) []violation {
 	for _, h := range m.holders {
 		if h.group != nil && h.group.Leader == m.group.Leader && len(h.group.Peers) != len(m.group.Peers) {
-			return doubtful(true, onServer(h.node, violated(fixRestart, "the members are %s for %s, and %s for the leader",
+			return warnOnlyIf(true, onServer(h.node, violated(fixRestart, "the members are %s for %s, and %s for the leader",
 				list(h.group.members(h.node)), h.node, list(m.group.members()))))
 		}
 	}

@@ -35,7 +35,7 @@ func onCopy(f func(*stream)) edit { return func(s *snapshot) { f(s.stream("COPY"
 // onBilling changes all replicas of the consumer, and moves the clock by a minute.
 func onBilling(f func(*consumerInfo)) edit {
 	return onOrders(func(st *stream) {
-		st.Now = st.Created + instant(time.Minute)
+		st.Now = st.Created + timestamp(time.Minute)
 		for _, c := range []*consumerInfo{&st.Consumers[0], billingOn(st, "n1"), billingOn(st, "n2"), billingOn(st, "n3")} {
 			c.Now = st.Now
 			f(c)
@@ -43,13 +43,13 @@ func onBilling(f func(*consumerInfo)) edit {
 	})
 }
 
-func billingOn(st *stream, node string) *consumerInfo { return st.copyOn(node).consumer("billing") }
+func billingOn(st *stream, node string) *consumerInfo { return st.replicaOn(node).consumer("billing") }
 
 func delivered(n uint64, unacked int) edit {
 	return onBilling(func(c *consumerInfo) {
 		floor := n - uint64(unacked)
 		c.Delivered, c.AckFloor = position{Consumer: n, Stream: n}, position{Consumer: floor, Stream: floor}
-		c.AckPending, c.Pending, c.Config.DeliverPolicy = unacked, excess(20, n), "all"
+		c.AckPending, c.Pending, c.Config.DeliverPolicy = unacked, subOrZero(20, n), "all"
 	})
 }
 
@@ -77,7 +77,7 @@ func holding(name string, first, last, msgs uint64, nodes ...string) edit {
 				}
 			}
 		}
-		st.State = st.copyOn("n2").State
+		st.State = st.replicaOn("n2").State
 	}
 }
 
@@ -130,7 +130,7 @@ var groupCases = []twoLooks{
 	{"a stream that is being scaled", onCopy(func(st *stream) {
 		st.Group.Peers, st.Group.Desired = st.Group.Peers[:1], &migration{st.Now}
 	}), nil, "", ""},
-	{"a move that does not end", onCopy(func(st *stream) { st.Group.Desired = &migration{st.Now - instant(time.Hour)} }),
+	{"a move that does not end", onCopy(func(st *stream) { st.Group.Desired = &migration{st.Now - timestamp(time.Hour)} }),
 		nil, "group-size", "scaled or moved since"},
 	{"a replica has missed an edit", onOrders(func(st *stream) { billingOn(st, "n3").Config.Filter = "a.>" }), nil,
 		"config-differs", `filter_subject is "a.>" on n3 and unset on n1`},
@@ -229,16 +229,16 @@ var retentionCases = []twoLooks{
 		edits(asQueue, delivered(20, 0), orders(31, 30, 0)), nil, "messages-dropped", "30 messages are gone"},
 	{"unacknowledged messages stay", edits(asQueue, delivered(15, 15)), nil, "", ""},
 	{"messages without interest", edits(asInterest, delivered(20, 0), orders(31, 30, 0),
-		onBilling(func(c *consumerInfo) { c.Created -= instant(time.Second) })), nil, "messages-dropped", "sequence 30"},
+		onBilling(func(c *consumerInfo) { c.Created -= timestamp(time.Second) })), nil, "messages-dropped", "sequence 30"},
 	{"an interest stream that was read", edits(asInterest, delivered(20, 0), orders(21, 20, 0),
-		onBilling(func(c *consumerInfo) { c.Created -= instant(time.Second) })), nil, "", ""},
+		onBilling(func(c *consumerInfo) { c.Created -= timestamp(time.Second) })), nil, "", ""},
 	{"two streams take a subject", edits(configured(func(c *streamConfig) { c.Subjects = []string{"a.*"} }),
 		onCopy(func(st *stream) { st.Config.Subjects, st.Copies = []string{"*.b"}, nil })), nil,
 		"subjects-overlap", "ORDERS: a.* also goes to COPY"},
 }
 
 var recreated = onOrders(func(st *stream) {
-	st.Created += instant(time.Second)
+	st.Created += timestamp(time.Second)
 	st.State.FirstTime = st.Created
 })
 
@@ -259,7 +259,7 @@ var originCases = []twoLooks{
 		edits(asSource, holding("COPY", 1, 12, 12)), nil, "source-incomplete", "at least 8"},
 	{"a source of an origin that began again", edits(asSource, recreated), nil, "source-incomplete", "created again"},
 	{"a source of a restored origin",
-		edits(asSource, onOrders(func(st *stream) { st.Created += instant(time.Second) })), nil,
+		edits(asSource, onOrders(func(st *stream) { st.Created += timestamp(time.Second) })), nil,
 		"", ""},
 }
 
@@ -274,8 +274,10 @@ func TestSubjects(t *testing.T) {
 		var a, b subjectTree
 		a.add("A", []string{c.a})
 		b.add("B", []string{c.b})
-		if (a.overlap(c.b) != "") != c.overlap || (b.overlap(c.a) != "") != c.overlap || includes(c.a, c.b) != c.includes {
-			t.Errorf("%+v: overlaps with %q and %q, includes: %v", c, a.overlap(c.b), b.overlap(c.a), includes(c.a, c.b))
+		if (a.overlappingOwner(c.b) != "") != c.overlap || (b.overlappingOwner(c.a) != "") != c.overlap ||
+			filterCovers(c.a, c.b) != c.includes {
+			t.Errorf("%+v: overlaps with %q and %q, includes: %v", c,
+				a.overlappingOwner(c.b), b.overlappingOwner(c.a), filterCovers(c.a, c.b))
 		}
 	}
 }

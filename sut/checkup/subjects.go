@@ -11,75 +11,80 @@ var subjectChecks = []check{
 		severity: Warning, problem: "Subjects overlap that must not: a message is stored or processed twice",
 	},
 	{
-		id: "filter-unmatched", about: "filters", needs: accountAccess, judge: ofConsumers(filterUnmatched),
+		id: "filter-unmatched", about: "filters", needs: accountAccess, judge: forEachConsumer(filterUnmatched),
 		severity: Warning, problem: "Consumers filter for subjects that their stream does not take",
 	},
 }
 
-// subjectTree finds overlapping subjects without comparing every pair.
+// subjectTree is a trie of subject tokens. It finds overlapping subjects without comparing every
+// pair. Each subject has an owner, which is the name of a stream or consumer.
 type subjectTree struct {
-	next  map[string]*subjectTree
-	owner string // of the subject that ends here
+	children map[string]*subjectTree
+	owner    string // set if a subject ends at this node
 }
 
 func (t *subjectTree) add(owner string, subjects []string) {
 	for _, subject := range subjects {
 		at := t
 		for token := range strings.SplitSeq(subject, ".") {
-			if at.next == nil {
-				at.next = map[string]*subjectTree{}
+			if at.children == nil {
+				at.children = map[string]*subjectTree{}
 			}
-			if at.next[token] == nil {
-				at.next[token] = &subjectTree{}
+			if at.children[token] == nil {
+				at.children[token] = &subjectTree{}
 			}
-			at = at.next[token]
+			at = at.children[token]
 		}
 		at.owner = owner
 	}
 }
 
-// overlap returns the least owner whose subject shares a message with this one, or "".
-func (t *subjectTree) overlap(subject string) (owner string) {
+// overlappingOwner returns the owner of a subject in the tree that overlaps subject, or "" if there
+// is none. Both subjects may contain wildcards. Of several owners, it returns the one that sorts
+// first, so that the result does not depend on map order.
+func (t *subjectTree) overlappingOwner(subject string) (owner string) {
 	if t == nil {
 		return ""
 	}
 	if subject == "" {
 		return t.owner
 	}
-	take := func(o string) {
+	consider := func(o string) {
 		if o != "" && (owner == "" || o < owner) {
 			owner = o
 		}
 	}
-	take(t.next[">"].overlap(""))
+	consider(t.children[">"].overlappingOwner(""))
 	token, rest, _ := strings.Cut(subject, ".")
 	if token != "*" && token != ">" {
-		take(t.next[token].overlap(rest))
-		take(t.next["*"].overlap(rest))
+		consider(t.children[token].overlappingOwner(rest))
+		consider(t.children["*"].overlappingOwner(rest))
 		return owner
 	}
-	for _, child := range t.next {
-		take(child.overlap(rest))
+	for _, child := range t.children {
+		consider(child.overlappingOwner(rest))
 		if token == ">" {
-			take(child.overlap(">"))
+			consider(child.overlappingOwner(">"))
 		}
 	}
 	return owner
 }
 
-// claim adds subjects, and returns one of them that overlaps with those of an earlier owner.
+// claim adds subjects to the tree. If one of them overlaps a subject that was added earlier, claim
+// returns it together with the earlier owner.
 func (t *subjectTree) claim(owner string, subjects []string) (subject, other string) {
 	defer t.add(owner, subjects)
 	for _, subject := range subjects {
-		if other := t.overlap(subject); other != "" {
+		if other := t.overlappingOwner(subject); other != "" {
 			return subject, other
 		}
 	}
 	return "", ""
 }
 
-// includes reports whether filter selects all that subject does.
-func includes(filter, subject string) bool {
+// filterCovers reports whether filter matches every subject that subject matches. Both may contain
+// wildcards.
+func filterCovers(filter, subject string) bool {
 	if filter == "" || subject == "" {
 		return filter == subject
 	}
@@ -89,45 +94,49 @@ func includes(filter, subject string) bool {
 		return true
 	}
 	tokenIncluded := f == s || f == "*" && s != ">"
-	return tokenIncluded && includes(filter, subject)
+	return tokenIncluded && filterCovers(filter, subject)
 }
 
-// stored lists the subjects that new messages of the stream can have.
-func (c *streamConfig) stored() []string {
+// storedSubjects returns the subjects that new messages in the stream can have. It returns ">" if
+// the configuration does not determine them.
+func (c *streamConfig) storedSubjects() []string {
 	if c.Mirror != nil || len(c.Sources) > 0 || c.Transform != nil || len(c.Subjects) == 0 {
 		return []string{">"}
 	}
 	return c.Subjects
 }
 
-// selectedBy reports whether the filters select every message of the stream. No filter does.
-func (c *streamConfig) selectedBy(filters []string) bool {
-	return len(filters) == 0 || !slices.ContainsFunc(c.stored(), func(subject string) bool {
-		return !slices.ContainsFunc(filters, func(f string) bool { return includes(f, subject) })
+// coveredBy reports whether filters match every new message in the stream. An empty list matches
+// everything.
+func (c *streamConfig) coveredBy(filters []string) bool {
+	return len(filters) == 0 || !slices.ContainsFunc(c.storedSubjects(), func(subject string) bool {
+		return !slices.ContainsFunc(filters, func(f string) bool { return filterCovers(f, subject) })
 	})
 }
 
-// unmatched returns the filters that select no new message of the stream.
-func (c *streamConfig) unmatched(filters []string) []string {
+// unmatchedFilters returns the filters that cannot match any new message in the stream.
+func (c *streamConfig) unmatchedFilters(filters []string) []string {
 	if len(filters) == 0 {
 		return nil
 	}
 	var t subjectTree
-	t.add(c.Name, c.stored())
-	return slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return t.overlap(f) != "" })
+	t.add(c.Name, c.storedSubjects())
+	return slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return t.overlappingOwner(f) != "" })
 }
 
 func filterUnmatched(c consumerView) []violation {
-	if filters := c.of.Config.unmatched(c.Config.filters()); len(filters) > 0 {
+	if filters := c.stream.Config.unmatchedFilters(c.Config.filters()); len(filters) > 0 {
 		return violated("correct the filter (`nats consumer edit STREAM CONSUMER`) or the stream's subjects",
-			"it selects %s, and the stream takes %s", list(filters), list(c.of.Config.Subjects))
+			"it selects %s, and the stream takes %s", list(filters), list(c.stream.Config.Subjects))
 	}
 	return nil
 }
 
+// subjectsOverlap finds streams in one account whose subjects overlap, and work queues whose
+// consumers overlap.
 func subjectsOverlap(s *snapshot) []Finding {
 	accounts := map[streamKey]*subjectTree{}
-	return ofStreams(func(v streamView) []violation {
+	return forEachStream(func(v streamView) []violation {
 		k := v.key()
 		if k.name = ""; accounts[k] == nil {
 			accounts[k] = &subjectTree{}
@@ -136,10 +145,11 @@ func subjectsOverlap(s *snapshot) []Finding {
 			return violated("leave the subject to one stream: `nats stream edit STREAM`", "%s also goes to %s", subject, other)
 		}
 		return nil
-	}, queueShared)(s)
+	}, workQueueFiltersOverlap)(s)
 }
 
-func queueShared(v streamView) []violation {
+// workQueueFiltersOverlap finds two consumers of a work queue that select the same messages.
+func workQueueFiltersOverlap(v streamView) []violation {
 	if v.Config.Retention != "workqueue" {
 		return nil
 	}
@@ -147,7 +157,7 @@ func queueShared(v streamView) []violation {
 	for _, c := range v.consumers() {
 		filters := c.Config.filters()
 		if c.Config.AckPolicy != "explicit" {
-			continue // of a mirror or source
+			continue // an internal consumer of a mirror or source
 		} else if len(filters) == 0 {
 			filters = []string{">"}
 		}

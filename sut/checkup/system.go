@@ -20,36 +20,42 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
+// This file queries the monitoring endpoints through the system account. A request to
+// $SYS.REQ.SERVER.<id>.<ENDPOINT> reaches one server, and a request with PING in place of the ID
+// reaches all of them. Each response is wrapped in an envelope that identifies its sender.
+
 const (
-	serverSubject = "$SYS.REQ.SERVER."
+	serverSubjectPrefix = "$SYS.REQ.SERVER."
 
-	// quiet is how long a silence ends a round of answers.
-	quiet = 50 * time.Millisecond
+	// batchGap is the pause that ends a batch of responses during discovery.
+	batchGap = 50 * time.Millisecond
 
-	// An answer takes about this many bytes for a stream or a consumer.
-	assetSize, assetSizeGzip = 1200, 120
-	defaultMaxPending        = 64 << 20
+	// The approximate size of one stream or consumer in a jsz response, without and with compression.
+	bytesPerAsset, bytesPerAssetGzip = 1200, 120
+	defaultMaxPending                = 64 << 20
 )
 
-// meetAll finds the servers through the system account. Each names its neighbours, so it waits for
-// those, however far they are, and for no others.
-func (c Connection) meetAll(ctx context.Context) (nodes []node, err error) {
-	call, err := c.broadcast(ctx, question{endpoint: "varz"}.message("PING"))
+// discoverServers finds the servers through the system account. The number of responses to a
+// broadcast is not known in advance, but each server names its neighbours. Discovery therefore
+// continues until every named server has responded or the request times out, so a distant server is
+// waited for and a healthy cluster incurs no timeout.
+func (c Connection) discoverServers(ctx context.Context) (nodes []node, err error) {
+	ping, err := c.broadcast(ctx, monitorRequest{endpoint: "varz"}.message("PING"))
 	if err != nil {
 		return nil, err
 	}
-	defer call.close()
-	sys := &system{conn: c, maxPending: defaultMaxPending}
+	defer ping.close()
+	sys := &systemClient{conn: c, maxPending: defaultMaxPending}
 	var mu sync.Mutex
-	var failed error
-	for err == nil && (moreToCome(nodes) || call.pending()) {
+	var firstErr error
+	for err == nil && (expectMoreServers(nodes) || ping.hasQueued()) {
 		var servers []DeployedNode
-		servers, err = call.round(ctx, quiet)
-		each(ctx, servers, func(server *DeployedNode) {
-			n, err := meet(ctx, sys.asker(*server))
+		servers, err = ping.nextBatch(ctx, batchGap)
+		inParallel(ctx, servers, func(server *DeployedNode) {
+			n, err := readNode(ctx, sys.sendTo(*server))
 			mu.Lock()
 			defer mu.Unlock()
-			if failed = cmp.Or(failed, err); err == nil { // else its neighbours name it
+			if firstErr = cmp.Or(firstErr, err); err == nil { // otherwise its neighbours reveal it as silent
 				nodes = append(nodes, n)
 			}
 		})
@@ -59,62 +65,67 @@ func (c Connection) meetAll(ctx context.Context) (nodes []node, err error) {
 			sys.maxPending = min(sys.maxPending, nodes[i].MaxPending)
 		}
 	}
-	sys.room = semaphore.NewWeighted(sys.maxPending)
-	return nodes, cmp.Or(failed, err)
+	sys.pendingBytes = semaphore.NewWeighted(sys.maxPending)
+	return nodes, cmp.Or(firstErr, err)
 }
 
-// moreToCome reports whether the nodes name another server, or may have failed to.
-func moreToCome(nodes []node) bool {
+// expectMoreServers reports whether discovery should continue: no server has responded, a neighbour
+// is still silent, or a failed request may have hidden a neighbour.
+func expectMoreServers(nodes []node) bool {
 	return len(nodes) == 0 || len(silentNeighbours(nodes, true)) > 0 ||
-		slices.ContainsFunc(nodes, func(n node) bool { return len(n.Untold) > 0 })
+		slices.ContainsFunc(nodes, func(n node) bool { return len(n.Failed) > 0 })
 }
 
-// message puts a question to the server with an ID, or to all with "PING".
-func (q question) message(to string) *nats.Msg {
-	return &nats.Msg{Subject: serverSubject + to + "." + strings.ToUpper(q.endpoint), Data: []byte(q.body)}
+// message returns the system API request for the server whose ID is to, or for all servers if to is
+// "PING".
+func (q monitorRequest) message(to string) *nats.Msg {
+	return &nats.Msg{Subject: serverSubjectPrefix + to + "." + strings.ToUpper(q.endpoint), Data: []byte(q.body)}
 }
 
-// system asks servers through the system account. A server drops a client or a route that has more
-// than max_pending waiting for it, so all large answers that are under way must fit into that.
-type system struct {
-	conn       Connection
-	maxPending int64
-	room       *semaphore.Weighted
+// systemClient sends monitoring requests through the system account. A server disconnects a client
+// or route that has more than max_pending bytes queued, so the large responses that are in flight
+// must fit within that limit together.
+type systemClient struct {
+	conn         Connection
+	maxPending   int64               // the lowest max_pending of all servers, at most the default
+	pendingBytes *semaphore.Weighted // of size maxPending; set when discovery ends
 }
 
-func (sys *system) asker(server DeployedNode) asker {
+// sendTo returns the sendFunc for one server.
+func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 	compresses := sys.conn.Conn.HeadersSupported() && release.AtLeast(server.Version, "v2.9.25")
-	return func(ctx context.Context, q question, c cost, read func(*json.Decoder) error) error {
+	return func(ctx context.Context, q monitorRequest, c requestCost, read func(*json.Decoder) error) error {
 		m := q.message(server.ID)
-		if c.listed {
-			need := int64(c.assets) * assetSize
+		if c.inResponse {
+			responseSize := int64(c.assets) * bytesPerAsset
 			if compresses {
-				need, m.Header = int64(c.assets)*assetSizeGzip, nats.Header{"Accept-Encoding": {"gzip"}}
+				responseSize, m.Header = int64(c.assets)*bytesPerAssetGzip, nats.Header{"Accept-Encoding": {"gzip"}}
 			}
-			if need > sys.maxPending {
-				return fmt.Errorf("not asked, since about %s would exceed max_pending; use --monitor", size(uint64(need)))
+			if responseSize > sys.maxPending {
+				return fmt.Errorf("not asked, since about %s would exceed max_pending; use --monitor", size(uint64(responseSize)))
 			}
-			if err := sys.room.Acquire(ctx, need); err != nil {
+			if err := sys.pendingBytes.Acquire(ctx, responseSize); err != nil {
 				return err
 			}
-			defer sys.room.Release(need)
+			defer sys.pendingBytes.Release(responseSize)
 		}
-		answer, err := sys.conn.request(ctx, m, c.patience())
+		answer, err := sys.conn.request(ctx, m, c.extraTimeout())
 		if outOfReach(err) {
 			m.Subject = q.message("PING").Subject
-			answer, err = sys.askByName(ctx, server, m, c.patience())
+			answer, err = sys.requestByName(ctx, server, m, c.extraTimeout())
 		}
 		if err == nil {
-			_, err = openEnvelope(answer, read)
+			_, err = decodeEnvelope(answer, read)
 		}
 		return err
 	}
 }
 
-// askByName serves users who may only ask all servers. The filter also matches longer names in older
-// releases.
-func (sys *system) askByName(
-	ctx context.Context, server DeployedNode, m *nats.Msg, patience time.Duration,
+// requestByName broadcasts m with a filter on the server's name, for users who may publish only to
+// the PING subjects. In older releases the filter also matches longer names, so responses from
+// other servers are discarded.
+func (sys *systemClient) requestByName(
+	ctx context.Context, server DeployedNode, m *nats.Msg, extraTimeout time.Duration,
 ) (answer *nats.Msg, err error) {
 	options := map[string]any{"server_name": server.Name, "exact_match": true}
 	if err = json.Unmarshal([]byte(cmp.Or(string(m.Data), "{}")), &options); err != nil {
@@ -129,14 +140,15 @@ func (sys *system) askByName(
 	}
 	defer call.close()
 	for {
-		if answer, err = call.next(ctx, patience); err != nil || sender(answer).ID == server.ID {
+		if answer, err = call.next(ctx, extraTimeout); err != nil || sender(answer).ID == server.ID {
 			return answer, err
 		}
 	}
 }
 
-// openEnvelope hands the data of an answer to read.
-func openEnvelope(m *nats.Msg, read func(*json.Decoder) error) (from DeployedNode, err error) {
+// decodeEnvelope decompresses a system API response if necessary, passes its data to read, and
+// returns its sender. An error in the envelope takes precedence over other errors.
+func decodeEnvelope(m *nats.Msg, read func(*json.Decoder) error) (from DeployedNode, err error) {
 	var r io.Reader = bytes.NewReader(m.Data)
 	if m.Header.Get("Content-Encoding") == "gzip" {
 		if r, err = gzip.NewReader(r); err != nil {
@@ -147,34 +159,36 @@ func openEnvelope(m *nats.Msg, read func(*json.Decoder) error) (from DeployedNod
 		Server DeployedNode `json:"server"`
 		Error  *apiError    `json:"error"`
 	}
-	d, empty := json.NewDecoder(r), errors.New("the answer is empty")
+	d, errEmpty := json.NewDecoder(r), errors.New("the answer is empty")
 	err = readObject(d, &envelope, "data", func() error {
-		empty = nil
+		errEmpty = nil
 		return read(d)
 	})
 	if envelope.Error != nil {
 		err = envelope.Error
 	}
-	return envelope.Server, cmp.Or(err, empty)
+	return envelope.Server, cmp.Or(err, errEmpty)
 }
 
-// sender has no ID if the answer is not that of a server.
+// sender returns the server that sent m. Its ID is empty if m is not a system API response.
 func sender(m *nats.Msg) DeployedNode {
-	from, _ := openEnvelope(m, into(&struct{}{})) // a refusal is signed too
+	from, _ := decodeEnvelope(m, decodeInto(&struct{}{})) // an error response also names its sender
 	return from
 }
 
-// broadcast is a request that many servers answer.
+// broadcast is a pending request that any number of servers may respond to.
 type broadcast struct {
 	conn    Connection
 	subject string
 	answers *nats.Subscription
 }
 
+// broadcast publishes m and subscribes to the responses. Unless it fails, the caller must close the
+// result.
 func (c Connection) broadcast(ctx context.Context, m *nats.Msg) (b broadcast, err error) {
 	ctx, done := c.await(ctx, m.Subject, 0)
 	defer done()
-	if ctx.Err() != nil { // the server logs each denial, and one is enough
+	if ctx.Err() != nil { // do not repeat a denied request, because the server logs every denial
 		return b, context.Cause(ctx)
 	}
 	b.conn, b.subject, m.Reply = c, m.Subject, c.Conn.NewInbox()+".all"
@@ -187,15 +201,15 @@ func (c Connection) broadcast(ctx context.Context, m *nats.Msg) (b broadcast, er
 	return b, err
 }
 
-func (b broadcast) close() { _ = b.answers.Unsubscribe() } // the connection may be gone
+func (b broadcast) close() { _ = b.answers.Unsubscribe() } // the connection may be closed
 
-func (b broadcast) pending() bool {
+func (b broadcast) hasQueued() bool {
 	n, _, err := b.answers.Pending()
 	return err == nil && n > 0
 }
 
-func (b broadcast) next(ctx context.Context, patience time.Duration) (*nats.Msg, error) {
-	ctx, done := b.conn.await(ctx, b.subject, patience)
+func (b broadcast) next(ctx context.Context, extraTimeout time.Duration) (*nats.Msg, error) {
+	ctx, done := b.conn.await(ctx, b.subject, extraTimeout)
 	defer done()
 	m, err := b.answers.NextMsgWithContext(ctx)
 	if err != nil {
@@ -204,8 +218,9 @@ func (b broadcast) next(ctx context.Context, patience time.Duration) (*nats.Msg,
 	return m, nil
 }
 
-// round waits for an answer, and takes those that follow it without a longer pause.
-func (b broadcast) round(ctx context.Context, pause time.Duration) (servers []DeployedNode, err error) {
+// nextBatch waits for a response, then collects further responses until none arrives for pause. It
+// returns their senders.
+func (b broadcast) nextBatch(ctx context.Context, pause time.Duration) (servers []DeployedNode, err error) {
 	m, err := b.next(ctx, 0)
 	if err != nil {
 		return nil, err

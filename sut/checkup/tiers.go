@@ -7,54 +7,57 @@ import (
 	"net/url"
 )
 
-// claimedLimits are the limits of a tier in an account's JWT.
-type claimedLimits struct {
+// jwtLimits holds the JetStream limits in an account JWT, for the whole account or for one tier.
+type jwtLimits struct {
 	Memory    int64 `json:"mem_storage"`
 	Storage   int64 `json:"disk_storage"`
 	Streams   int   `json:"streams"`
 	Consumers int   `json:"consumer"`
 }
 
-// readLimits completes the tiers of the accounts that have streams. jsz tells only bytes, and nothing
-// of tiers. Under an operator, the rest is in the account's JWT.
+// readLimits completes the limits and usage of the accounts that have streams. jsz reports only
+// byte counts and byte limits, and does not break them down by tier. In operator mode, the other
+// limits are read from the account JWT. The other usage figures are computed from the streams.
 func (s *snapshot) readLimits(ctx context.Context) {
-	owned := map[accountKey][]*stream{}
+	streamsByAccount := map[accountKey][]*stream{}
 	for i := range s.Streams {
 		k := s.Streams[i].owner()
-		owned[k] = append(owned[k], &s.Streams[i])
+		streamsByAccount[k] = append(streamsByAccount[k], &s.Streams[i])
 	}
-	each(ctx, s.Accounts, func(a *account) {
-		if len(owned[a.key()]) > 0 && len(a.knownTo.Operators) > 0 && !s.recorded {
-			if err := a.readClaims(ctx); err != nil {
-				s.fail("the limits of "+a.title(), err)
+	inParallel(ctx, s.Accounts, func(a *account) {
+		if len(streamsByAccount[a.key()]) > 0 && len(a.knownTo.Operators) > 0 && !s.recorded {
+			if err := a.readJWTLimits(ctx); err != nil {
+				s.addFailure("the limits of "+a.title(), err)
 			}
 		}
-		for _, st := range owned[a.key()] {
-			a.charge(st)
+		for _, st := range streamsByAccount[a.key()] {
+			a.addStreamUsage(st)
 		}
 	})
 }
 
-func (a *account) readClaims(ctx context.Context) error {
+// readJWTLimits copies the limits in the account JWT into a.Tiers. Tiered limits replace the single
+// unnamed tier that was built from jsz.
+func (a *account) readJWTLimits(ctx context.Context) error {
 	var answer struct {
 		Detail struct {
 			JWT struct {
 				NATS struct {
 					Limits struct {
-						claimedLimits
-						Tiers map[string]claimedLimits `json:"tiered_limits"`
+						jwtLimits
+						Tiers map[string]jwtLimits `json:"tiered_limits"`
 					} `json:"limits"`
 				} `json:"nats"`
 			} `json:"decoded_jwt"`
 		} `json:"account_detail"`
 	}
-	q := question{"accountz", "acc=" + url.QueryEscape(a.ID), fmt.Sprintf(`{"account":%q}`, a.ID)}
-	if err := a.knownTo.ask(ctx, q, &answer); err != nil {
+	q := monitorRequest{"accountz", "acc=" + url.QueryEscape(a.ID), fmt.Sprintf(`{"account":%q}`, a.ID)}
+	if err := a.knownTo.query(ctx, q, &answer); err != nil {
 		return err
 	}
 	claimed := answer.Detail.JWT.NATS.Limits
 	if len(claimed.Tiers) == 0 {
-		claimed.Tiers = map[string]claimedLimits{"": claimed.claimedLimits}
+		claimed.Tiers = map[string]jwtLimits{"": claimed.jwtLimits}
 	} else {
 		clear(a.Tiers)
 	}
@@ -66,9 +69,10 @@ func (a *account) readClaims(ctx context.Context) error {
 	return nil
 }
 
-// charge counts a stream in its tier, as the server does.
-func (a *account) charge(st *stream) {
-	name, bytes := "", uint64(0) // without tiers, the server has told the bytes
+// addStreamUsage adds a stream to the usage of its tier. As in the server, every replica's bytes
+// count.
+func (a *account) addStreamUsage(st *stream) {
+	name, bytes := "", uint64(0) // without tiers, jsz has already reported the bytes
 	if _, ok := a.Tiers[""]; !ok {
 		replicas := cmp.Or(st.Config.Replicas, 1)
 		name, bytes = fmt.Sprint("R", replicas), st.State.Bytes*uint64(replicas)

@@ -10,7 +10,8 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// topologyChecks are about what holds clusters, superclusters and leaf nodes together.
+// topologyChecks cover what connects the servers: the meta group, gateways and leaf node
+// connections.
 var topologyChecks = []check{
 	{
 		id: "jetstream-unavailable", about: "the JetStream API", passes: true,
@@ -19,31 +20,32 @@ var topologyChecks = []check{
 		fix: "start the servers that are missing",
 	},
 	{
-		id: "meta-split", about: "split meta groups", needs: serversAccess, passes: true, judge: atBothLooks(metaSplit),
+		id: "meta-split", about: "split meta groups", needs: serversAccess, passes: true, judge: inBothSnapshots(metaSplit),
 		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers drift apart",
 		fix: "back up the streams of each side before you join them: the side that loses drops what the other lacks",
 	},
 	{
 		id: "meta-behind", about: "followers of the meta leader", needs: serversAccess, passes: true,
-		judge: atBothLooks(metaBehind), severity: Warning,
+		judge: inBothSnapshots(metaBehind), severity: Warning,
 		problem: "Servers do not follow the meta leader: they miss new streams and consumers",
 		fix:     "read the log of these servers, and restart them one by one",
 	},
 	{
 		id: "missing-gateways", about: "gateways", needs: serversAccess, passes: true,
-		judge:    atBothLooks(missingGateways),
+		judge:    inBothSnapshots(missingGateways),
 		severity: Critical, problem: "Gateways are missing: messages do not reach the other cluster",
 		fix: "check that the other cluster runs, and that its gateway port can be reached",
 	},
 	{
-		id: "leaf-down", about: "remotes of leaf nodes", needs: serversAccess, passes: true, judge: atBothLooks(leafDown),
+		id: "leaf-down", about: "remotes of leaf nodes", needs: serversAccess, passes: true, judge: inBothSnapshots(leafDown),
 		severity: Warning, problem: "Leaf nodes are not connected: their accounts are cut off from the hub",
 		fix: "read the log of these servers; check the URLs and credentials of their remotes",
 	},
 }
 
-// atBothLooks makes a judge that keeps the evidence that both looks have.
-func atBothLooks(evidence func(*snapshot) []string) func(*snapshot) []Finding {
+// inBothSnapshots returns a check function that reports only the lines of evidence that the current
+// and the previous snapshot have in common. The lines must therefore not contain changing values.
+func inBothSnapshots(evidence func(*snapshot) []string) func(*snapshot) []Finding {
 	return func(s *snapshot) []Finding {
 		lines := evidence(s)
 		if s.before != nil {
@@ -54,6 +56,7 @@ func atBothLooks(evidence func(*snapshot) []string) func(*snapshot) []Finding {
 	}
 }
 
+// metaSplit finds realms in which several servers claim to be the meta leader.
 func metaSplit(s *snapshot) (lines []string) {
 	for _, members := range s.metaGroups() {
 		leaders := slices.DeleteFunc(members, func(n node) bool { return n.JS.Meta.Leader != n.Name })
@@ -64,9 +67,9 @@ func metaSplit(s *snapshot) (lines []string) {
 	return lines
 }
 
-// metaBehind finds servers that answer, and still take no part in a meta group that has a leader.
+// metaBehind finds servers that respond to us but do not keep up with their meta leader.
 func metaBehind(s *snapshot) (lines []string) {
-	const inFlight = 100 // entries that a healthy follower of a busy leader may lack
+	const maxHealthyLag = 100 // Raft entries that a follower of a busy leader may lack
 	for _, members := range s.metaGroups() {
 		leader, ok := leaderOf(members)
 		if !ok {
@@ -77,22 +80,23 @@ func metaBehind(s *snapshot) (lines []string) {
 			case at < 0:
 			case members[at].JS.Meta.Leader == "":
 				lines = append(lines, p.Name+" knows no meta leader, although "+leader.Name+" leads")
-			case p.Active > maxSilent:
+			case p.Active > maxSilence:
 				lines = append(lines, "the meta leader "+leader.Name+" does not hear of "+p.Name)
-			case !p.Current && p.Lag > inFlight:
-				lines = append(lines, fmt.Sprintf("%s is more than %d entries behind %s", p.Name, inFlight, leader.Name))
+			case !p.Current && p.Lag > maxHealthyLag:
+				lines = append(lines, fmt.Sprintf("%s is more than %d entries behind %s", p.Name, maxHealthyLag, leader.Name))
 			}
 		}
 	}
 	return lines
 }
 
-// missingGateways relies on each server of a supercluster dialling each other cluster.
+// missingGateways finds servers without an outbound gateway to a cluster that they know of. In a
+// supercluster, every server connects to every other cluster.
 func missingGateways(s *snapshot) (lines []string) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		for _, cluster := range n.otherClusters() {
-			if _, ok := n.Gateways.Out[cluster]; !ok && n.Untold["gatewayz"] == nil {
+		for _, cluster := range n.gatewayClusters() {
+			if _, ok := n.Gateways.Out[cluster]; !ok && n.Failed["gatewayz"] == nil {
 				lines = append(lines, shortName(n.Name)+" has no gateway to "+cluster)
 			}
 		}
@@ -100,13 +104,13 @@ func missingGateways(s *snapshot) (lines []string) {
 	return lines
 }
 
-// leafDown compares the remotes of each account with its connections.
+// leafDown finds leaf nodes that have fewer connections than configured remotes in some account.
 func leafDown(s *snapshot) (lines []string) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		have, want, urls := map[string]int{}, map[string]int{}, map[string][]string{}
 		for _, l := range n.Leaves {
-			if l.Spoke || !release.AtLeast(n.Version, "v2.10.0") { // older releases do not tell
+			if l.Spoke || !release.AtLeast(n.Version, "v2.10.0") { // older releases do not report is_spoke
 				have[l.Account]++
 			}
 		}
@@ -116,17 +120,18 @@ func leafDown(s *snapshot) (lines []string) {
 			urls[account] = append(urls[account], r.URLs...)
 		}
 		for _, account := range slices.Sorted(maps.Keys(want)) {
-			if have[account] < want[account] && n.Untold["leafz"] == nil {
+			if have[account] < want[account] && n.Failed["leafz"] == nil {
 				lines = append(lines, fmt.Sprintf("%s has %d of %d remotes of the account %s (%s)", shortName(n.Name),
-					have[account], want[account], account, redact(strings.Join(sortedOnce(urls[account]), ","))))
+					have[account], want[account], account, redact(strings.Join(sortedUnique(urls[account]), ","))))
 			}
 		}
 	}
 	return lines
 }
 
-// unhealthy finds what servers complain of at both looks. It is critical if a server cannot write or
-// start a replica, or if it lacks a stream that no other has.
+// unhealthy reports the errors from healthz. An error about a stream or consumer counts only if it
+// is in both snapshots. The finding is critical if a server cannot write or start a replica, or
+// lacks a stream that no other server has.
 func unhealthy(s *snapshot) []Finding {
 	earlier := map[[2]string]bool{}
 	for _, n := range cmp.Or(s.before, s).Nodes {
@@ -151,7 +156,7 @@ func unhealthy(s *snapshot) []Finding {
 			}
 			broken := strings.Contains(c.Error, "write error") || strings.Contains(c.Error, "could not be recovered") ||
 				strings.Contains(c.Error, "assignment error")
-			if broken || c.Stream != "" && st == nil && n.Untold["jsz"] == nil {
+			if broken || c.Stream != "" && st == nil && n.Failed["jsz"] == nil {
 				f.Severity = Critical
 			}
 		}

@@ -2,7 +2,8 @@ package checkup
 
 import "time"
 
-// varz is a part of a server's answer, which is the same over HTTP and over the system account.
+// varz holds the fields of a varz response that the checks use. The response is the same over HTTP
+// and through the system account.
 type varz struct {
 	ID          string    `json:"server_id"`
 	Name        string    `json:"server_name"`
@@ -28,7 +29,7 @@ type varz struct {
 		Pool int      `json:"pool_size"`
 		URLs []string `json:"urls"`
 
-		CertUntil time.Time `json:"tls_cert_not_after"`
+		CertExpiry time.Time `json:"tls_cert_not_after"`
 	} `json:"cluster"`
 	Gateway struct {
 		listener
@@ -61,12 +62,12 @@ type varz struct {
 	anonymous anonymousLogin
 }
 
-// listener is a port of a server. Port is 0 if the server has no such listener.
+// listener describes a port on which a server listens. Port is 0 if the listener is not configured.
 type listener struct {
 	Host       string    `json:"host"`
 	Port       int       `json:"port"`
-	TLS        bool      `json:"tls_required"`       // not told of websockets and MQTT
-	Verify     bool      `json:"tls_verify"`         // likewise
-	NoAuthUser string    `json:"no_auth_user"`       // told only of websockets and MQTT
-	CertUntil  time.Time `json:"tls_cert_not_after"` // since 2.12.4
+	TLS        bool      `json:"tls_required"`       // not reported for WebSocket and MQTT
+	Verify     bool      `json:"tls_verify"`         // not reported for WebSocket and MQTT
+	NoAuthUser string    `json:"no_auth_user"`       // reported only for WebSocket and MQTT
+	CertExpiry time.Time `json:"tls_cert_not_after"` // reported since 2.12.4
 }

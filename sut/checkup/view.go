@@ -13,40 +13,47 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// view is what a user sees of its own account. Its lists come from the meta leader, so they also
-// name what no running server holds.
-type view struct {
+// This file reads an account through the JetStream API, as one of its users, and merges the result
+// into the snapshot. The servers may already have reported the same streams through jsz. Their
+// reports are kept, since they include every replica. The user's lists add the assets that no
+// responding server holds, and the user's connection makes it possible to sample messages.
+
+// accountView is what a user sees of its own account. In a cluster, the lists come from the meta
+// leader, so they also name the streams and consumers that no running server holds.
+type accountView struct {
 	account
-	api      *accountAPI
-	greeting node
-	streams  *listing
-	err      error // why streams is not complete
-	noLimits error
+	api             *accountAPI
+	connectedServer node // only the fields from the server's INFO message are set
+	streams         *listing
+	listErr         error // why streams is incomplete
+	limitsErr       error // why the account's limits could not be read
 }
 
-func (a *accountAPI) view(ctx context.Context) *view {
-	progress(ctx, "listing the streams of an account")
-	v := &view{api: a, greeting: a.conn.greeting()}
+// readAccount reads the account's identity, limits and stream list in parallel.
+func (a *accountAPI) readAccount(ctx context.Context) *accountView {
+	reportProgress(ctx, "listing the streams of an account")
+	v := &accountView{api: a, connectedServer: a.conn.greeting()}
 	var info struct {
 		tier
 		Domain string          `json:"domain"`
 		Tiers  map[string]tier `json:"tiers"`
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { v.streams, v.err = a.list(ctx, "STREAM", "") })
-	wg.Go(func() { v.ID, v.Name = a.whose(ctx) })
-	v.noLimits = a.call(ctx, "INFO", "", &info)
+	wg.Go(func() { v.streams, v.listErr = a.list(ctx, "STREAM", "") })
+	wg.Go(func() { v.ID, v.Name = a.identifyAccount(ctx) })
+	v.limitsErr = a.call(ctx, "INFO", "", &info)
 	wg.Wait()
-	if v.Tiers = info.Tiers; len(v.Tiers) == 0 && v.noLimits == nil {
+	if v.Tiers = info.Tiers; len(v.Tiers) == 0 && v.limitsErr == nil {
 		v.Tiers = map[string]tier{"": info.tier}
 	}
-	v.Domain, v.Realm = info.Domain, cmp.Or(info.Domain, v.greeting.Cluster.Name, shortName(v.greeting.Name))
+	v.Domain, v.Realm = info.Domain, cmp.Or(info.Domain, v.connectedServer.Cluster.Name, shortName(v.connectedServer.Name))
 	return v
 }
 
-// whose tells the account, or nothing: before 2.10, if the user may not ask, and if the API is
-// imported from another account.
-func (a *accountAPI) whose(ctx context.Context) (id, name string) {
+// identifyAccount returns the ID and name of the user's account. Both are empty if the server is
+// older than 2.10, if the user may not ask, or if the JetStream API is imported from another
+// account.
+func (a *accountAPI) identifyAccount(ctx context.Context) (id, name string) {
 	if a.conn.api != "" && !strings.HasPrefix(a.conn.api, "$JS.") {
 		return "", ""
 	}
@@ -55,45 +62,47 @@ func (a *accountAPI) whose(ctx context.Context) (id, name string) {
 		Name string `json:"account_name"`
 	}
 	if m, err := a.conn.request(ctx, nats.NewMsg("$SYS.REQ.USER.INFO"), 0); err == nil {
-		_, _ = openEnvelope(m, into(&user)) // then its streams tell which account it is
+		_, _ = decodeEnvelope(m, decodeInto(&user)) // on failure, findOrAddAccount matches by streams
 	}
 	return user.ID, cmp.Or(user.Name, user.ID)
 }
 
-// addView adds to what the servers have told of an account, if anything.
-func (s *snapshot) addView(ctx context.Context, v *view) {
+// addAccountView merges v into the snapshot, and lists the consumers that are not yet known.
+func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
 	if s.Access < serversAccess {
-		s.add(v.greeting)
+		s.add(v.connectedServer)
 	}
-	if v.err != nil && len(v.streams.items) == 0 {
-		s.addBlindView(v)
+	if v.listErr != nil && len(v.streams.items) == 0 {
+		s.recordListFailure(v)
 		return
 	}
 	s.Access = max(s.Access, accountAccess)
 	infos := s.decodeStreams(v)
-	a := s.accountOf(v, infos)
+	a := s.findOrAddAccount(v, infos)
 	if a.listed {
-		return // by another of its users
+		return // another user has already listed this account
 	}
-	if a.listed = v.err == nil; !a.listed {
-		s.fail("some streams of "+a.title(), v.err)
+	if a.listed = v.listErr == nil; !a.listed {
+		s.addFailure("some streams of "+a.title(), v.listErr)
 	}
-	if v.noLimits == nil {
+	if v.limitsErr == nil {
 		a.Tiers = v.Tiers
 	} else if a.Tiers == nil {
-		s.fail("the limits of "+a.title(), v.noLimits)
+		s.addFailure("the limits of "+a.title(), v.limitsErr)
 	}
 	s.addStreams(v, a, infos)
 	s.addConsumers(ctx, v.api, a, infos)
 }
 
-// addStreams compares the list of an account with what the servers have told.
-func (s *snapshot) addStreams(v *view, a *account, infos []streamInfo) {
+// addStreams merges the account's stream list into the snapshot. It records offline streams, marks
+// the streams that servers run but a complete list lacks, and adds those that no server has
+// reported.
+func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 	s.unread.streams += max(0, v.streams.total-len(v.streams.items))
 	for name, why := range v.streams.offline {
 		s.Offline = append(s.Offline, offlineAsset{a.asset(name, ""), why})
 	}
-	s.Streams = slices.DeleteFunc(s.Streams, func(st stream) bool { // a single server may show them
+	s.Streams = slices.DeleteFunc(s.Streams, func(st stream) bool { // a standalone server may report them
 		return st.owner() == a.key() && v.streams.offline[st.Config.Name] != ""
 	})
 	for i := range s.Streams {
@@ -102,7 +111,7 @@ func (s *snapshot) addStreams(v *view, a *account, infos []streamInfo) {
 			st.unlisted = !listed
 		}
 	}
-	s.index = streamIndex{}
+	s.index = streamIndex{} // s.Streams has changed
 	var added []stream
 	for _, info := range infos {
 		if st := a.stream(info); s.find(st.key()) == nil {
@@ -112,20 +121,21 @@ func (s *snapshot) addStreams(v *view, a *account, infos []streamInfo) {
 	s.Streams = append(s.Streams, added...)
 }
 
-// addBlindView notes why a user has seen no streams.
-func (s *snapshot) addBlindView(v *view) {
-	s.noStreams = v.err.Error()
+// recordListFailure records why a user could not list any streams. A failure makes the report
+// incomplete. A mere lack of access, such as an account without JetStream, only skips checks.
+func (s *snapshot) recordListFailure(v *accountView) {
+	s.noStreams = v.listErr.Error()
 	what := "the streams of " + v.title()
-	if refusedWith(v.err, codeUnavailable) {
-		s.Unavailable = append(s.Unavailable, shortName(v.greeting.Name)+": "+v.err.Error())
+	if hasErrorCode(v.listErr, codeUnavailable) {
+		s.Unavailable = append(s.Unavailable, shortName(v.connectedServer.Name)+": "+v.listErr.Error())
 	}
 	switch {
-	case v.api.conn.api != "" && errors.Is(v.err, nats.ErrNoResponders):
+	case v.api.conn.api != "" && errors.Is(v.listErr, nats.ErrNoResponders):
 		s.miss(what, "no server answers at "+v.api.conn.api+": is the domain or prefix right, and connected?")
-	case !outOfReach(v.err), errors.Is(v.err, errDenied) && s.Access < serversAccess:
-		s.miss(what, v.err.Error())
+	case !outOfReach(v.listErr), errors.Is(v.listErr, errDenied) && s.Access < serversAccess:
+		s.miss(what, v.listErr.Error())
 	default:
-		if len(s.views) > 1 || s.Access == serversAccess { // else the skipped checks say so
+		if len(s.views) > 1 || s.Access == serversAccess { // otherwise the list of skipped checks already says so
 			s.skip(what, s.needs(accountAccess))
 		}
 		return
@@ -138,7 +148,9 @@ func (s *snapshot) addBlindView(v *view) {
 	}
 }
 
-func (s *snapshot) decodeStreams(v *view) []streamInfo {
+// decodeStreams decodes the listed streams, except those that are offline. A stream that is known
+// only by name gets an empty group; see [nameOnly].
+func (s *snapshot) decodeStreams(v *accountView) []streamInfo {
 	infos := make([]streamInfo, 0, len(v.streams.items))
 	for _, name := range v.streams.names() {
 		if v.streams.offline[name] != "" {
@@ -158,31 +170,34 @@ func (s *snapshot) decodeStreams(v *view) []streamInfo {
 	return infos
 }
 
-// accountOf finds the account of a view, or adds it. The ID does not suffice: it may be unknown, and
-// is the same in several realms, or another one across a leaf node connection. The time at which a
-// stream was created tells.
-func (s *snapshot) accountOf(v *view, infos []streamInfo) *account {
-	created, votes := map[string]instant{}, map[accountKey]int{}
+// findOrAddAccount returns the snapshot's account that v shows, and adds it if there is none.
+//
+// The account ID is not enough to match them. It may be unknown, several realms may use the same
+// ID, and an account may have another ID across a leaf node connection. Each stream with the same
+// name and creation time therefore scores 2 for its account, a matching realm and ID scores 1, and
+// the highest score wins.
+func (s *snapshot) findOrAddAccount(v *accountView, infos []streamInfo) *account {
+	created, scores := map[string]timestamp{}, map[accountKey]int{}
 	for i := range infos {
 		created[infos[i].Config.Name] = infos[i].Created
 	}
 	for i := range s.Streams {
 		if st := &s.Streams[i]; st.Created != 0 && st.Created == created[st.Config.Name] {
-			votes[st.owner()] += 2
+			scores[st.owner()] += 2
 		}
 	}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.ID == v.greeting.ID && n.domain() == v.Domain && v.api.conn.api == "" {
+		if n := &s.Nodes[i]; n.ID == v.connectedServer.ID && n.domain() == v.Domain && v.api.conn.api == "" {
 			v.Realm = cmp.Or(n.Realm, v.Realm)
 		}
 	}
 	v.ID = cmp.Or(v.ID, fmt.Sprint("#", slices.Index(s.views, v)))
-	votes[v.key()]++
+	scores[v.key()]++
 	var best *account
-	most := 0
+	bestScore := 0
 	for i := range s.Accounts {
-		if n := votes[s.Accounts[i].key()]; n > most {
-			best, most = &s.Accounts[i], n
+		if n := scores[s.Accounts[i].key()]; n > bestScore {
+			best, bestScore = &s.Accounts[i], n
 		}
 	}
 	if best == nil {
@@ -192,27 +207,28 @@ func (s *snapshot) accountOf(v *view, infos []streamInfo) *account {
 	return best
 }
 
-// addConsumers lists the consumers of those streams that have more than are known.
+// addConsumers lists the consumers of each stream that has more consumers than the servers have
+// reported. It also sets the api field of each responsive stream, which enables sampling.
 func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account, infos []streamInfo) {
-	progress(ctx, "listing the consumers of "+count(len(infos), "stream", "streams"))
+	reportProgress(ctx, "listing the consumers of "+count(len(infos), "stream", "streams"))
 	var mu sync.Mutex
-	each(ctx, infos, func(info *streamInfo) {
+	inParallel(ctx, infos, func(info *streamInfo) {
 		st := s.find(streamKey{a.Realm, a.ID, info.Config.Name})
 		var l *listing
 		var err error
-		if onlyNamed(st.Group) { // a list would wait for each of them in vain
-			l, err = api.pages(ctx, "CONSUMER.NAMES."+st.Config.Name)
+		if nameOnly(st.Group) { // CONSUMER.LIST would wait in vain for the consumers
+			l, err = api.readPages(ctx, "CONSUMER.NAMES."+st.Config.Name)
 		} else if st.api = api; info.State.Consumers > len(st.Consumers) {
 			l, err = api.list(ctx, "CONSUMER", "."+st.Config.Name)
 		}
-		if l == nil || refusedWith(err, codeNoStream) {
+		if l == nil || hasErrorCode(err, codeNoStream) {
 			return
 		}
-		err = errors.Join(err, st.addListed(l, s.verbatim))
+		err = errors.Join(err, st.addListedConsumers(l, s.verbatim))
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
-			s.fail("the consumers of "+s.label(st), err)
+			s.addFailure("the consumers of "+s.label(st), err)
 			s.unread.consumers += max(0, info.State.Consumers-len(st.Consumers))
 		}
 		for name, why := range l.offline {
@@ -221,8 +237,9 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 	})
 }
 
-// addListed adds the consumers that no server has told of.
-func (st *stream) addListed(l *listing, verbatim bool) (failed error) {
+// addListedConsumers adds the consumers in l that are neither known already nor offline. It removes
+// the known consumers from l.
+func (st *stream) addListedConsumers(l *listing, verbatim bool) (failed error) {
 	for i := range st.Consumers {
 		delete(l.items, st.Consumers[i].Name)
 	}
@@ -241,6 +258,6 @@ func (st *stream) addListed(l *listing, verbatim bool) (failed error) {
 		}
 		st.Consumers = append(st.Consumers, c)
 	}
-	slices.SortFunc(st.Consumers, consumerOrder)
+	slices.SortFunc(st.Consumers, compareConsumers)
 	return failed
 }

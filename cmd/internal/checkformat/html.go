@@ -15,21 +15,23 @@ import (
 //go:embed page.html.tmpl
 var pageTemplate string
 
-// unfolded is how many lines of a list show before a click.
-const unfolded = 8
+// visibleLines is the number of lines of a list that are shown before the reader expands it.
+const visibleLines = 8
 
-// Classes of the stylesheet.
+// CSS classes from [reports.Stylesheet].
 var (
 	statusClasses   = map[Status]string{OK: "pass", Warning: "open", Critical: "fail", Unknown: "open"}
 	severityClasses = map[checkup.Severity]string{checkup.Critical: "fail", checkup.Warning: "open", checkup.Note: "skip"}
 )
 
-// HTML writes one page with all evidence. It has no script, and loads nothing.
+// HTML writes the report as a self-contained page with all evidence. The page has no scripts and
+// loads no resources. now is shown as the time of the check, unless the report comes from an
+// archive.
 func HTML(w io.Writer, r *checkup.Report, now time.Time) error {
 	page, err := template.New("").Funcs(template.FuncMap{
-		"style": reports.Stylesheet, "line": reports.OneLine, "number": text.Thousands, "parts": parts,
+		"style": reports.Stylesheet, "line": reports.OneLine, "number": text.Thousands, "parts": coverageRows,
 		"class":    func(s checkup.Severity) string { return severityClasses[s] },
-		"unfolded": func(lines []string) int { return min(len(lines), unfolded) },
+		"unfolded": func(lines []string) int { return min(len(lines), visibleLines) },
 		"command":  func(s string) string { return text.WrapCommand("", reports.OneLine(s), 100) },
 		"split":    strings.Split,
 		"odd":      func(i int) bool { return i%2 == 1 },
@@ -41,5 +43,5 @@ func HTML(w io.Writer, r *checkup.Report, now time.Time) error {
 		*checkup.Report
 		Name, Class string
 		Now         time.Time
-	}{r, item(r), statusClasses[StatusOf(r, checkup.Warning)], now.UTC()})
+	}{r, itemName(r), statusClasses[StatusOf(r, checkup.Warning)], now.UTC()})
 }

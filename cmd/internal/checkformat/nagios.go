@@ -10,46 +10,48 @@ import (
 	"github.com/unibus/unibus/sut/checkup"
 )
 
-// Nagios reads 4 KB of a plugin's output. These lengths leave room for the performance data.
+// Nagios reads only 4 KB of a plugin's output. These length limits leave room for the performance
+// data.
 const (
-	maxExample = 200
-	maxMessage = 3500
+	maxExampleLen = 200
+	maxMessageLen = 3500
 )
 
 var nagiosLabels = map[checkup.Severity]string{checkup.Critical: "Crit", checkup.Warning: "Warn", checkup.Note: "Note"}
 
-// Nagios writes the one line of a plugin: status, findings and performance data.
+// Nagios writes the report as one line of Nagios plugin output: the status, the findings and the
+// performance data. See [StatusOf] for failOn.
 func Nagios(w io.Writer, r *checkup.Report, failOn checkup.Severity) error {
 	status := StatusOf(r, failOn)
-	words := []string{item(r)}
+	segments := []string{itemName(r)}
 	if status == OK {
-		words = append(words, "OK:"+r.Coverage.String())
+		segments = append(segments, "OK:"+r.Coverage.String())
 	}
 	for _, f := range r.Findings {
-		words = append(words, nagiosLabels[f.Severity]+":"+f.Problem+" ["+f.ID+"]"+example(f.Evidence))
+		segments = append(segments, nagiosLabels[f.Severity]+":"+f.Problem+" ["+f.ID+"]"+summarize(f.Evidence))
 	}
 	if len(r.Missing) > 0 {
-		words = append(words, "Unknown:The check is incomplete"+example(r.Missing))
+		segments = append(segments, "Unknown:The check is incomplete"+summarize(r.Missing))
 	}
-	message := strings.ReplaceAll(reports.OneLine(strings.Join(words, " ")), "|", "¦") // a bar ends the text
-	if len(message) > maxMessage {
-		message = strings.ToValidUTF8(message[:maxMessage], "") + "…"
+	message := strings.ReplaceAll(reports.OneLine(strings.Join(segments, " ")), "|", "¦") // "|" starts perfData
+	if len(message) > maxMessageLen {
+		message = strings.ToValidUTF8(message[:maxMessageLen], "") + "…"
 	}
-	var data []string
-	for _, f := range figures(r) {
-		data = append(data, fmt.Sprint(f.name, "=", f.value))
+	var perfData []string
+	for _, f := range metrics(r) {
+		perfData = append(perfData, fmt.Sprint(f.name, "=", f.value))
 	}
-	_, err := fmt.Fprintln(w, status, message, "|", strings.Join(data, " "))
+	_, err := fmt.Fprintln(w, status, message, "|", strings.Join(perfData, " "))
 	return err
 }
 
-// example returns the first line in parentheses, and counts the others.
-func example(lines []string) string {
+// summarize returns the first of lines in parentheses, with a count of the remaining lines.
+func summarize(lines []string) string {
 	switch len(lines) {
 	case 0:
 		return ""
 	case 1:
-		return " (" + text.Ellipsis(lines[0], maxExample) + ")"
+		return " (" + text.Ellipsis(lines[0], maxExampleLen) + ")"
 	}
-	return fmt.Sprintf(" (%s, and %d more)", text.Ellipsis(lines[0], maxExample), len(lines)-1)
+	return fmt.Sprintf(" (%s, and %d more)", text.Ellipsis(lines[0], maxExampleLen), len(lines)-1)
 }

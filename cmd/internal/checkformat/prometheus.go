@@ -13,20 +13,21 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Prometheus writes gauges whose names begin with namespace, which must be valid. No stream has a
-// series of its own, so their number does not grow with the cluster.
+// Prometheus writes the report as gauges in the Prometheus text format. namespace is the prefix of
+// the metric names, and must be valid as such. There are no per-stream series, so the number of
+// series does not grow with the cluster.
 func Prometheus(w io.Writer, r *checkup.Report, failOn checkup.Severity, namespace string) error {
 	registry := prometheus.NewRegistry()
 	gauge := func(name, help string, labels ...string) *prometheus.GaugeVec {
 		g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: namespace, Subsystem: "check", Name: name,
-			Help: help, ConstLabels: prometheus.Labels{"item": item(r)}}, labels)
+			Help: help, ConstLabels: prometheus.Labels{"item": itemName(r)}}, labels)
 		registry.MustRegister(g)
 		return g
 	}
 	status := StatusOf(r, failOn)
 	gauge("status_code", "0 ok, 1 warning, 2 critical, 3 incomplete", "status").
 		WithLabelValues(status.String()).Set(float64(status))
-	for _, f := range figures(r) {
+	for _, f := range metrics(r) {
 		gauge(f.name, f.help).WithLabelValues().Set(float64(f.value))
 	}
 	findings := gauge("findings", "Findings of one check", "check", "severity")
@@ -45,13 +46,14 @@ func Prometheus(w io.Writer, r *checkup.Report, failOn checkup.Severity, namespa
 	return nil
 }
 
-// ItemIn returns the label item of the metrics in a file, or "". A cluster that does not answer must
-// keep its series.
+// ItemIn returns the value of the "item" label in a file that [Prometheus] wrote earlier, or "" if
+// there is none. When a cluster does not respond, its name is unknown; reusing the earlier label
+// keeps its metrics in the same series.
 func ItemIn(file, namespace string) (item string) {
 	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
 		return ""
 	}
-	text, _ := spelling.ReadFile(file, 1<<20) // nothing if it fails
+	text, _ := spelling.ReadFile(file, 1<<20) // an unreadable file has no label
 	_, labels, _ := strings.Cut(string(text), namespace+"_check_status_code{")
 	_, _ = fmt.Sscanf(labels, "item=%q", &item)
 	return item

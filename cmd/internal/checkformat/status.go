@@ -1,5 +1,6 @@
-// Package checkformat writes the report of 'chaos check' for Nagios, Prometheus and browsers. The
-// first two follow the formats of 'nats server check'.
+// Package checkformat renders a [checkup.Report], the result of 'chaos check', as Nagios plugin
+// output, Prometheus metrics or an HTML page. The Nagios and Prometheus formats follow those of
+// 'nats server check'. Both carry the same overall [Status] and the same counts.
 package checkformat
 
 import (
@@ -9,10 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/checkup"
 )
 
-// Status is the exit code of a plugin of Nagios.
+// Status is the exit code of a Nagios plugin.
 type Status int
 
-// The statuses of Nagios.
+// The statuses that Nagios defines.
 const (
 	OK Status = iota
 	Warning
@@ -22,7 +23,8 @@ const (
 
 func (s Status) String() string { return [...]string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[s] }
 
-// StatusOf sums up a report. Findings that are less bad than failOn do not count.
+// StatusOf returns the overall status of a report. Findings that are less serious than failOn are
+// ignored. An incomplete report is Unknown unless a finding makes it Warning or Critical.
 func StatusOf(r *checkup.Report, failOn checkup.Severity) Status {
 	switch {
 	case r.Worst(checkup.Critical):
@@ -35,40 +37,42 @@ func StatusOf(r *checkup.Report, failOn checkup.Severity) Status {
 	return OK
 }
 
-// item names what was checked.
-func item(r *checkup.Report) string { return reports.OneLine(cmp.Or(r.Cluster, "NATS")) }
+// itemName returns the name under which the checked cluster is reported.
+func itemName(r *checkup.Report) string { return reports.OneLine(cmp.Or(r.Cluster, "NATS")) }
 
-// part is one kind of the things that a cluster has.
-type part struct {
+// coverageRow is the coverage of one kind of object: servers, accounts, streams or consumers.
+type coverageRow struct {
 	Name string
 	checkup.Count
 }
 
-func parts(c checkup.Coverage) []part {
-	return []part{{"servers", c.Servers}, {"accounts", c.Accounts}, {"streams", c.Streams}, {"consumers", c.Consumers}}
+func coverageRows(c checkup.Coverage) []coverageRow {
+	return []coverageRow{
+		{"servers", c.Servers}, {"accounts", c.Accounts}, {"streams", c.Streams}, {"consumers", c.Consumers},
+	}
 }
 
-// figure is performance data for Nagios, and a gauge for Prometheus.
-type figure struct {
+// metric is a number that is exported as Nagios performance data and as a Prometheus gauge.
+type metric struct {
 	name, help string
 	value      int
 }
 
-func figures(r *checkup.Report) []figure {
+func metrics(r *checkup.Report) []metric {
 	skipped := 0
 	for _, s := range r.Skipped {
 		skipped += len(s.Checks)
 	}
-	all := []figure{
+	all := []metric{
 		{"criticals", "Critical findings", r.Count(checkup.Critical)},
 		{"warnings", "Findings that are warnings", r.Count(checkup.Warning)},
 		{"notes", "Findings that are notes", r.Count(checkup.Note)},
 		{"missing", "Parts of the cluster that could not be examined", len(r.Missing)},
 		{"skipped", "Checks that the access does not allow", skipped},
 	}
-	for _, p := range parts(r.Coverage) {
-		all = append(all, figure{p.Name, "The " + p.Name + " that were examined", p.Examined},
-			figure{p.Name + "_expected", "The " + p.Name + " that are known to exist", p.Expected})
+	for _, p := range coverageRows(r.Coverage) {
+		all = append(all, metric{p.Name, "The " + p.Name + " that were examined", p.Examined},
+			metric{p.Name + "_expected", "The " + p.Name + " that are known to exist", p.Expected})
 	}
 	return all
 }
