@@ -2,7 +2,7 @@ package descriptors
 
 import "net"
 
-// Listener closes each new connection of l for which the use has no descriptor.
+// Listener wraps l so that new connections are closed immediately while the use is over its threshold.
 func (u Use) Listener(l net.Listener) net.Listener { return listener{l, u} }
 
 type listener struct {

@@ -9,5 +9,5 @@ import (
 
 func lowestFree() int { return 0 }
 
-// Guard knows no limit here.
+// Guard does nothing on this platform.
 func (Use) Guard(context.Context, *net.TCPListener) error { return nil }

@@ -14,7 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/proc"
 )
 
-// lowestFree returns the number of the next descriptor, or 0 if it is unknown.
+// lowestFree returns the lowest free descriptor number, which it finds by duplicating standard error. It returns
+// math.MaxInt if no descriptor is free, and 0 if the number cannot be determined.
 func lowestFree() int {
 	fd, err := unix.FcntlInt(uintptr(unix.Stderr), unix.F_DUPFD_CLOEXEC, 0)
 	if errors.Is(err, unix.EMFILE) {
@@ -26,11 +27,12 @@ func lowestFree() int {
 	return fd
 }
 
-// Guard is like Listener for a port whose accept loop belongs to nats-server. It runs until ctx ends, and keeps the
-// port open so long.
+// Guard is like Listener, for a port whose accept loop belongs to nats-server and cannot be wrapped. It runs until ctx
+// ends. Until then it holds a duplicate of the socket, which keeps the port open.
 //
-// Guard wakes for each new connection. If that does not fit, a deadline makes the server's loop pause, and Guard
-// closes what arrives. The loop may be faster and take all that waits, so Guard shortens the kernel's queue.
+// Guard wakes up for each incoming connection. While the use is over its threshold, Guard sets an expired deadline on
+// l, which makes the server's accept loop pause, and accepts and closes the connections itself. The server's loop can
+// win the race and accept every queued connection, so Guard also shortens the listen backlog.
 func (u Use) Guard(ctx context.Context, l *net.TCPListener) error {
 	socket, err := l.File()
 	if err != nil {
@@ -42,8 +44,9 @@ func (u Use) Guard(ctx context.Context, l *net.TCPListener) error {
 	if err != nil {
 		return err
 	}
-	queue := min(proc.FileLimit()/64, math.MaxInt16)
-	_ = raw.Control(func(fd uintptr) { _ = unix.Listen(int(fd), queue) }) // a failure leaves the longer queue
+	backlog := min(proc.FileLimit()/64, math.MaxInt16)
+	_ = raw.Control(func(fd uintptr) { _ = unix.Listen(int(fd), backlog) }) // on failure, the old backlog remains
+	// The callback always returns false, so Read calls it again whenever the socket becomes readable.
 	err = raw.Read(func(fd uintptr) bool {
 		for ctx.Err() == nil && !u.Fits() {
 			_ = l.SetDeadline(time.Unix(1, 0)) // fails once the server has closed l
@@ -57,7 +60,7 @@ func (u Use) Guard(ctx context.Context, l *net.TCPListener) error {
 		return false
 	})
 	if ctx.Err() != nil {
-		return nil //nolint:nilerr // that has closed the socket
+		return nil //nolint:nilerr // the error comes from closing the socket on cancellation
 	}
 	return err
 }

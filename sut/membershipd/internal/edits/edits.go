@@ -1,17 +1,27 @@
-// Package edits puts the edit of a stream at one place among its writes, the same on all replicas.
+// Package edits makes all replicas of a stream apply a configuration update (an "edit") at the same point in the
+// stream's sequence of writes.
 //
-// nats-server keeps settings in the log of the meta group, and messages in that of the stream. Each replica
-// applies the two in an order of its own, and in yet another one after a crash. So the meta leader takes
-// three steps around an edit:
+// nats-server keeps stream configurations in the meta group's Raft log, and messages in the stream's Raft log. Each
+// replica interleaves the two logs in its own order, and in yet another order when it replays them after a crash. For
+// example, if max_msgs is raised during a burst of publishes, a replica that applies the update late evicts messages
+// that its peers keep. On an interest stream, creating or deleting a consumer has a similar effect, so those requests
+// count as edits too.
 //
-//	hold:       the stream's leader stops proposing, and tells the last index of its log
-//	checkpoint: each replica applies up to that index, and makes the result durable
-//	            (the edit is proposed)
-//	confirm:    each replica has the new settings; the leader then goes on
+// The meta leader therefore intercepts these API calls and runs them inside a barrier. One pass through the barrier is
+// a round, with these steps:
 //
-// Every step has a time limit. The edit is refused if the stream's leader misses one of the first two, or if a
-// checkpoint fails. A follower that misses a step is like one that is down: it may come to differ, and is then healed.
-// Until then it is on probation, see [Config.Missed].
+//	hold:       the stream leader stops proposing writes, and reports its commit index
+//	checkpoint: each replica applies its log up to that index, and makes the result durable
+//	            (the meta leader now proposes the edit)
+//	confirm:    each replica waits until it has applied the edit
+//	release:    the stream leader resumes writes
+//
+// Every step has a timeout. An edit that could lose messages is refused if the stream leader misses the hold or the
+// checkpoint, or if any checkpoint fails. A follower that misses a step is treated like a follower that is down: it
+// may diverge, and is then resynced. Until then it is on probation; see [Config.Missed].
+//
+// round.go has the meta leader's side of the protocol, and replica.go the replicas' side. rules.go decides which calls
+// need the barrier.
 package edits
 
 import (
@@ -31,25 +41,26 @@ import (
 )
 
 const (
-	stepLimit = time.Second
-	holdLimit = 3 * stepLimit // if the meta leader is lost meanwhile
-	poll      = time.Millisecond
+	stepTimeout  = time.Second
+	holdTimeout  = 3 * stepTimeout // ends a hold that is never released, for example because the meta leader failed
+	pollInterval = time.Millisecond
 )
 
-// Config is what the barrier needs of its node.
+// Config holds the barrier's dependencies.
 type Config struct {
 	Server     *server.Server
-	System     *nats.Conn
+	System     *nats.Conn // a connection in the system account
 	Log        *slog.Logger
-	Peers      func() map[string]bool // the other nodes, and whether each is up
-	Checkpoint func(seam.Machine) error
-	// Pause has a replica without a Raft log sync each write, until resume is called. It may be nil.
+	Peers      func() map[string]bool   // the other nodes, and whether each is up
+	Checkpoint func(seam.Machine) error // makes the replica's applied state durable
+	// Pause makes a replica without a Raft log sync every write, until resume is called. It may be nil.
 	Pause func(seam.Machine) (resume func())
-	// Missed gets a replica whose limits change although it has taken no checkpoint for that. It may evict other
-	// messages than its peers.
+	// Missed is called for a replica whose limits change without a checkpoint having been taken for the change. Such a
+	// replica may evict different messages than its peers.
 	Missed func(account string, m seam.Machine)
 }
 
+// A barrier is one node's state, both as the meta leader and as a host of replicas.
 type barrier struct {
 	Config
 
@@ -57,27 +68,29 @@ type barrier struct {
 	held sync.Map // target -> *hold
 
 	mu      sync.Mutex
-	waiting map[target][]edit // has a key while a goroutine works on that stream
+	waiting map[target][]edit // has an entry for a stream exactly while processQueue runs for it
 }
 
+// A target identifies a stream.
 type target struct {
 	Account string `json:"account"`
 	Stream  string `json:"stream"`
 }
 
-// edit is a call that waits for the barrier.
+// An edit is an intercepted API call that is queued at the barrier.
 type edit struct {
 	*seam.Call
 
-	matters rule // whether it needs the barrier
-	risky   rule // whether it could lose messages without it
+	needsBarrier rule // whether the call should run inside a round
+	risky        rule // whether the call could lose messages without a round, and so is refused if the round fails
 }
 
-// Run orders edits until ctx ends. With the workaround off, it only takes the steps that another meta leader asks for.
+// Run runs the barrier until ctx ends. If the workaround is off, this node intercepts no calls, but still takes part
+// in the rounds of another meta leader.
 func Run(ctx context.Context, cfg Config) error {
 	js := seam.OpenAssigner(cfg.Server)
 	if js == nil {
-		return nil // the server stops
+		return nil // the server is stopping
 	}
 	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}}
 	if err := b.interceptAll(ctx); err != nil {
@@ -99,7 +112,7 @@ func (b *barrier) interceptAll(ctx context.Context) error {
 	if meta := seam.MetaNode(b.Server); meta != nil {
 		b.js.OnEdits(meta, b.beforeEdit)
 	}
-	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
+	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesWriteSemantics, changesWriteSemantics),
 		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
 	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
 		err = errors.Join(err, b.intercept(ctx, api, b.declaresInterest, b.declaresInterest))
@@ -107,18 +120,21 @@ func (b *barrier) interceptAll(ctx context.Context) error {
 	return err
 }
 
-// assignment has no Config if the stream does not exist.
+// assignment returns the stream's assignment in the meta group. Its Config is nil if the stream does not exist.
 func (b *barrier) assignment(t target) (stream seam.Assignment) {
 	b.js.With(t.Account, t.Stream, func(a seam.Assignment) { stream = a })
 	return stream
 }
 
+// applies reports whether the stream exists and the rule is true for the call.
 func (b *barrier) applies(r rule, t target, c *seam.Call) bool {
 	stream := b.assignment(t)
 	return stream.Config != nil && r(stream, c.Body)
 }
 
-func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule) error {
+// intercept routes the calls of one JetStream API through the barrier while this node is the meta leader. The first
+// wildcard in the API's subject is the stream name.
+func (b *barrier) intercept(ctx context.Context, api string, needsBarrier, risky rule) error {
 	streamToken := slices.Index(strings.Split(api, "."), "*")
 	return seam.Intercept(b.Server, api, func(c *seam.Call) {
 		t := target{c.Account.Name, strings.Split(c.Subject, ".")[streamToken]}
@@ -126,15 +142,16 @@ func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule
 			c.Proceed()
 			return
 		}
-		if !b.enqueue(ctx, t, edit{c, matters, risky}) {
+		if !b.enqueue(ctx, t, edit{c, needsBarrier, risky}) {
 			c.Proceed()
 		}
 	})
 }
 
-// enqueue also takes a call that needs no barrier while earlier ones wait, so that it does not overtake them.
+// enqueue queues a call, and returns false if the caller should run it directly instead. A call that needs no barrier
+// is still queued behind earlier calls for the same stream, so that it does not overtake them.
 func (b *barrier) enqueue(ctx context.Context, t target, c edit) bool {
-	needed := b.applies(c.matters, t, c.Call)
+	needed := b.applies(c.needsBarrier, t, c.Call)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls, busy := b.waiting[t]
@@ -143,17 +160,18 @@ func (b *barrier) enqueue(ctx context.Context, t target, c edit) bool {
 	}
 	b.waiting[t] = append(calls, c)
 	if !busy {
-		go b.work(ctx, t)
+		go b.processQueue(ctx, t)
 	}
 	return true
 }
 
-// work makes the waiting calls of a stream in their order.
-func (b *barrier) work(ctx context.Context, t target) {
-	for calls := b.take(t); len(calls) > 0; calls = b.take(t) {
+// processQueue runs a stream's queued calls in order, until the queue is empty. The first call of a batch that needs
+// the barrier starts a round, which the rest of the batch shares.
+func (b *barrier) processQueue(ctx context.Context, t target) {
+	for calls := b.takeQueued(t); len(calls) > 0; calls = b.takeQueued(t) {
 		for i, c := range calls {
-			if b.applies(c.matters, t, c.Call) {
-				b.order(ctx, t, calls[i:])
+			if b.applies(c.needsBarrier, t, c.Call) {
+				b.runRound(ctx, t, calls[i:])
 				break
 			}
 			c.Proceed()
@@ -161,7 +179,9 @@ func (b *barrier) work(ctx context.Context, t target) {
 	}
 }
 
-func (b *barrier) take(t target) []edit {
+// takeQueued removes and returns a stream's queued calls. If there are none it deletes the queue, so that the next
+// enqueue starts a new goroutine.
+func (b *barrier) takeQueued(t target) []edit {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls := b.waiting[t]

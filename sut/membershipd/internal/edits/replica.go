@@ -12,15 +12,18 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file is a replica's side of the barrier. It executes the steps that the meta leader requests (see the package
+// comment), and detects limit changes that reach the replica without a checkpoint.
+
 func subject(node string) string { return "unibus.internal.edit." + node }
 
 type step string
 
 const (
 	stepHold       step = "hold"
-	stepCheckpoint step = "checkpoint" // at an index of the stream's log
-	stepConfirm    step = "confirm"    // an index of the meta group's log
-	stepRelease    step = "release"    // it has no answer
+	stepCheckpoint step = "checkpoint" // request.Index is an index in the stream's log
+	stepConfirm    step = "confirm"    // request.Index is an index in the meta group's log
+	stepRelease    step = "release"    // has no response
 )
 
 type request struct {
@@ -31,39 +34,40 @@ type request struct {
 }
 
 type response struct {
-	Replica bool   `json:"replica"`
-	Index   uint64 `json:"index,omitempty"` // committed in the stream's log
+	Replica bool   `json:"replica"`         // the node has a replica of the stream
+	Index   uint64 `json:"index,omitempty"` // for stepHold, the commit index of the stream's log
 
-	// Earlier releases send neither.
-	Unheld bool `json:"unheld,omitempty"` // the replica does not lead, or has not applied all writes
-	Failed bool `json:"failed,omitempty"` // its checkpoint
+	// Earlier releases do not send these two fields.
+	Unheld bool `json:"unheld,omitempty"` // the replica is not the leader, or has not applied all its proposals
+	Failed bool `json:"failed,omitempty"` // the checkpoint failed
 }
 
-// A hold is a replica's part in a round. It ends with the release, or after holdLimit.
+// A hold is a replica's state during a round. It ends with stepRelease, with the next stepHold, or after holdTimeout.
 type hold struct {
 	release context.CancelFunc
 	ready   atomic.Bool // the replica has applied all writes before the edit
 }
 
-// holdOn returns nil outside a round.
-func (b *barrier) holdOn(t target) *hold {
+// currentHold returns the stream's hold, or nil outside a round.
+func (b *barrier) currentHold(t target) *hold {
 	found, _ := b.held.Load(t)
 	h, _ := found.(*hold)
 	return h
 }
 
-// receive begins and ends holds in the order of the requests, and waits for nothing.
+// receive handles a request from the meta leader. It starts and ends holds synchronously, so that a release cannot
+// overtake its hold, and leaves everything that can block to a goroutine.
 func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 	var r request
 	if json.Unmarshal(msg.Data, &r) != nil {
 		return
 	}
-	if h := b.holdOn(r.target); h != nil && (r.Step == stepHold || r.Step == stepRelease) {
+	if h := b.currentHold(r.target); h != nil && (r.Step == stepHold || r.Step == stepRelease) {
 		h.release()
 	}
 	switch r.Step {
 	case stepHold:
-		held, release := context.WithTimeout(ctx, holdLimit)
+		held, release := context.WithTimeout(ctx, holdTimeout)
 		h := &hold{release: release}
 		b.held.Store(r.target, h)
 		context.AfterFunc(held, func() { b.held.CompareAndDelete(r.target, h) })
@@ -74,8 +78,9 @@ func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 	}
 }
 
+// answer executes a step and responds. For stepHold, ctx ends when the hold does.
 func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
-	limited, cancel := context.WithTimeout(ctx, stepLimit/2) // the rest is for the disk and the network
+	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout/2) // leave half for the disk and the network
 	defer cancel()
 	m, ok := seam.MachineOf(b.Server, r.Account, r.Stream)
 	resp := response{Replica: ok}
@@ -84,16 +89,16 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	case r.Step == stepHold:
 		if node := m.Node(); node != nil {
 			held := holdWrites(ctx, m, node)
-			index, drained := drain(limited, node)
+			index, drained := drain(stepCtx, node)
 			resp.Index, resp.Unheld = index, !held || !drained
 		} else if b.Pause != nil {
 			context.AfterFunc(ctx, b.Pause(m))
 		}
 	case r.Step == stepConfirm:
-		reach(limited, seam.MetaNode(b.Server), r.Index)
-	default:
-		node, h := m.Node(), b.holdOn(r.target)
-		reached := reach(limited, node, r.Index)
+		waitApplied(stepCtx, seam.MetaNode(b.Server), r.Index)
+	default: // stepCheckpoint
+		node, h := m.Node(), b.currentHold(r.target)
+		reached := waitApplied(stepCtx, node, r.Index)
 		if err := b.Checkpoint(m); err != nil {
 			b.Log.Warn("cannot make a stream durable before its edit", "stream", r.Stream, "error", err)
 			resp.Failed = true
@@ -104,16 +109,22 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 		resp.Unheld = node != nil && !node.Leader()
 	}
 	body, _ := json.Marshal(resp) // cannot fail
-	_ = msg.Respond(body)         // the step has a time limit
+	_ = msg.Respond(body)         // if the response is lost, the step times out
 }
 
-// beforeEdit may take no lock of the server.
+// beforeEdit is called just before the local server applies a configuration update. It calls Missed if the update
+// changes the stream's limits and the replica has not reached the round's checkpoint. old is nil if the current
+// configuration could not be read without blocking.
+//
+// It runs under the lock of the meta group's Raft node, and must not take any server lock.
 func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
-	h := b.holdOn(target{account, next.Name})
+	h := b.currentHold(target{account, next.Name})
 	if h != nil && h.ready.Load() || old != nil && limitsOf(old) == limitsOf(next) {
 		return
 	}
-	go func() { // the server writes the new settings to the disk before it evicts anything
+	// Looking up the replica takes locks. The goroutine has some time, because the server writes the new configuration
+	// to disk before it evicts anything.
+	go func() {
 		m, ok := seam.MachineOf(b.Server, account, next.Name)
 		if ok && (old != nil || limitsOf(new(m.Config())) != limitsOf(next)) {
 			b.Missed(account, m)
@@ -121,11 +132,12 @@ func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
 	}()
 }
 
+// limitsOf returns the limits that evict messages, in a comparable form. Both 0 and -1 mean unlimited.
 func limitsOf(c *server.StreamConfig) [4]int64 {
 	return [4]int64{max(c.MaxMsgs, 0), max(c.MaxBytes, 0), max(c.MaxMsgsPer, 0), int64(c.MaxAge)}
 }
 
-// holdWrites keeps a leader from proposing until ctx ends. It returns false for a follower.
+// holdWrites blocks a leader's proposals until ctx ends. On a follower it does nothing and returns false.
 func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool {
 	if !node.Leader() {
 		return false
@@ -136,15 +148,16 @@ func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool 
 	return true
 }
 
-// drain waits until a leader has applied all its proposals. It returns the last committed index.
+// drain waits until a leader has applied all its proposals, or ctx ends. It returns the commit index in either case.
 func drain(ctx context.Context, node server.RaftNode) (committed uint64, drained bool) {
-	drained = await.Until(ctx, poll, func() bool { return seam.Drained(node) })
+	drained = await.Until(ctx, pollInterval, func() bool { return seam.Drained(node) })
 	_, committed, _ = node.Progress()
 	return committed, drained
 }
 
-func reach(ctx context.Context, node server.RaftNode, index uint64) bool {
-	return node == nil || await.Until(ctx, poll, func() bool {
+// waitApplied reports whether node applies index before ctx ends. It returns true for a nil node, which has no log.
+func waitApplied(ctx context.Context, node server.RaftNode, index uint64) bool {
+	return node == nil || await.Until(ctx, pollInterval, func() bool {
 		_, _, applied := node.Progress()
 		return applied >= index
 	})

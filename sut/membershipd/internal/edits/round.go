@@ -18,24 +18,29 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// An edit waits for an election or a backlog, but not until its client gives up.
+// This file is the meta leader's side of the barrier. A round holds a stream's writes, has its replicas checkpoint,
+// runs the queued API calls, waits for the replicas to apply them, and releases the writes. See the package comment.
+
+// A round is retried so that it can outlast an election or a write backlog, but only briefly, so that the client gets
+// a response before its request times out.
 const (
 	retryFor   = 2 * time.Second
 	retryPause = 100 * time.Millisecond
 )
 
-var errUnheld = errors.New("the stream has no leader that finishes its writes in time")
+var errNotHeld = errors.New("the stream has no leader that finishes its writes in time")
 
-// round is the meta leader's side of the steps around some edits of a stream.
+// A round is one pass through the barrier, for one or more edits of a stream.
 type round struct {
 	*barrier
 	target
 
-	asked    []string // to hold, in any attempt
-	replicas []string // that have answered both steps of the last attempt
-	unaware  bool     // a node of the stream is up, and runs a release without the barrier
+	asked         []string // nodes that were sent stepHold in any attempt, and must be released
+	replicas      []string // nodes whose replica answered both the hold and the checkpoint in the last attempt
+	hasOldRelease bool     // one of the stream's nodes is up, but runs a release without the barrier
 }
 
+// An answer is the outcome of a request to one node.
 type answer struct {
 	response
 
@@ -43,8 +48,9 @@ type answer struct {
 	err  error
 }
 
-// order makes calls between two writes of a stream, or refuses them.
-func (b *barrier) order(ctx context.Context, t target, calls []edit) {
+// runRound runs the calls while the stream's writes are held. If the hold or the checkpoint fails, it refuses the
+// risky calls and runs the others anyway.
+func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 	workaround.FromContext(ctx).Count(workaround.EditBarrier)
 	r := &round{barrier: b, target: t}
 	defer r.release()
@@ -59,42 +65,47 @@ func (b *barrier) order(ctx context.Context, t target, calls []edit) {
 			continue
 		}
 		b.Log.Warn("an edit is refused", "account", t.Account, "stream", t.Stream, "error", err)
-		why := *server.NewJSClusterNotAvailError()
-		why.Description = fmt.Sprintf("cannot make this change safely: %v; nothing has changed, try again", err)
-		c.Refuse(&why)
+		apiErr := *server.NewJSClusterNotAvailError()
+		apiErr.Description = fmt.Sprintf("cannot make this change safely: %v; nothing has changed, try again", err)
+		c.Refuse(&apiErr)
 	}
 	if meta := seam.MetaNode(b.Server); meta != nil {
-		limited, cancel := context.WithTimeout(ctx, stepLimit)
+		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		index, _ := drain(limited, meta)
-		r.ask(limited, r.replicas, stepConfirm, index)
+		index, _ := drain(stepCtx, meta)
+		r.ask(stepCtx, r.replicas, stepConfirm, index)
 	}
 }
 
-// retry releases no hold between its attempts, so that a backlog shrinks.
+// retry repeats prepare until it succeeds or retryFor has passed. It sends no release between attempts, so that a
+// write backlog can shrink.
+//
+// A stream leader that runs a release without the barrier can never be held. If the stream has such a node, the edit
+// proceeds without the hold.
 func (r *round) retry(ctx context.Context) error {
 	began, err := time.Now(), r.prepare(ctx, true)
 	for err != nil && time.Since(began) < retryFor && await.Sleep(ctx, retryPause) {
 		err = r.prepare(ctx, true)
 	}
-	if errors.Is(err, errUnheld) && r.unaware {
+	if errors.Is(err, errNotHeld) && r.hasOldRelease {
 		r.Log.Warn("an edit goes on unordered: a node of the stream runs an earlier release", "stream", r.Stream)
 		return nil
 	}
 	return err
 }
 
-// prepare takes the steps before an edit. Only with all does it wait for nodes that seem to be down.
-func (r *round) prepare(ctx context.Context, all bool) error {
-	ctx, cancel := context.WithTimeout(ctx, holdLimit-stepLimit)
+// prepare runs the hold and checkpoint steps. It fails if a checkpoint fails, or if the stream may still be accepting
+// writes. Nodes that appear to be down are asked only if includeDown is set.
+func (r *round) prepare(ctx context.Context, includeDown bool) error {
+	ctx, cancel := context.WithTimeout(ctx, holdTimeout-stepTimeout)
 	defer cancel()
-	held, writable := r.hold(ctx, all)
+	held, writable := r.hold(ctx, includeDown)
 	var nodes []string
 	var index uint64
 	for _, a := range held {
 		nodes, index = append(nodes, a.node), max(index, a.Index)
 	}
-	var failed error
+	var checkpointErr error
 	r.replicas = nil
 	for i, a := range r.ask(ctx, nodes, stepCheckpoint, index) {
 		if !a.Replica {
@@ -102,38 +113,42 @@ func (r *round) prepare(ctx context.Context, all bool) error {
 		}
 		r.replicas = append(r.replicas, a.node)
 		if a.Failed {
-			failed = fmt.Errorf("%s cannot make the stream durable", a.node) // its log says why
+			checkpointErr = fmt.Errorf("%s cannot make the stream durable", a.node) // its log says why
 		}
+		// Writes have stopped only if the same replica was the leader in both steps.
 		if !held[i].Unheld && !a.Unheld {
 			writable = false
 		}
 	}
-	if failed == nil && writable {
-		return errUnheld
+	if checkpointErr == nil && writable {
+		return errNotHeld
 	}
-	return failed
+	return checkpointErr
 }
 
-// hold returns the replicas that answer, and whether a majority may be running. Without one, the stream takes no
-// writes, and may need the edit to start again.
-func (r *round) hold(ctx context.Context, all bool) (replicas []answer, writable bool) {
-	ctx, cancel := context.WithTimeout(ctx, stepLimit)
+// hold sends stepHold to the stream's nodes, and returns the answers of the nodes that have a replica. writable
+// reports whether a majority of the replicas may be running. Without a majority the stream accepts no writes, so no
+// hold is needed, and the edit may be just what the stream needs in order to start again.
+func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, writable bool) {
+	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	peers, up := r.assignment(r.target).Peers, r.Peers()
 	var nodes []string
 	for _, id := range peers {
-		if node := r.js.NodeName(id); all || up[node] || node == r.Server.Name() {
+		if node := r.js.NodeName(id); includeDown || up[node] || node == r.Server.Name() {
 			nodes = append(nodes, node)
 		}
 	}
-	r.asked, r.unaware = append(r.asked, nodes...), false
+	r.asked, r.hasOldRelease = append(r.asked, nodes...), false
+	// A replica counts as running unless its node is known not to have it, or has no subscriber. A timeout proves
+	// nothing.
 	running := len(peers)
 	for _, a := range r.ask(ctx, nodes, stepHold, 0) {
-		gone := errors.Is(a.err, nats.ErrNoResponders)
-		r.unaware = r.unaware || gone && up[a.node]
+		noResponders := errors.Is(a.err, nats.ErrNoResponders)
+		r.hasOldRelease = r.hasOldRelease || noResponders && up[a.node]
 		if a.Replica {
 			replicas = append(replicas, a)
-		} else if a.err == nil || gone {
+		} else if a.err == nil || noResponders {
 			running--
 		}
 	}
@@ -144,23 +159,24 @@ func (r *round) release() {
 	body, _ := json.Marshal(request{r.target, stepRelease, 0}) // cannot fail
 	slices.Sort(r.asked)
 	for _, node := range slices.Compact(r.asked) {
-		_ = r.System.Publish(subject(node), body) // a hold also ends by itself
+		_ = r.System.Publish(subject(node), body) // if this is lost, the hold times out
 	}
 }
 
-// ask returns the answers in the order of the nodes.
+// ask sends a step to the nodes in parallel, and returns their answers in the order of nodes.
 func (r *round) ask(ctx context.Context, nodes []string, s step, index uint64) []answer {
 	answers := make([]answer, len(nodes))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, node := range nodes {
-		all.Go(func() {
+		wg.Go(func() {
 			resp, err := sysreq.JSON[response](ctx, r.System, subject(node), request{r.target, s, index})
-			if err != nil && !errors.Is(err, nats.ErrNoResponders) { // it has stopped, or runs an earlier release
+			// Having no responders is expected of a node that has stopped or runs an earlier release.
+			if err != nil && !errors.Is(err, nats.ErrNoResponders) {
 				r.Log.Warn("a node misses a step of an edit", "stream", r.Stream, "peer", node, "step", s, "error", err)
 			}
 			answers[i] = answer{resp, node, err}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return answers
 }

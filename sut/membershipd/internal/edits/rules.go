@@ -11,14 +11,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// A rule judges a request for a stream.
+// A rule is a predicate on a JetStream API request, given the current assignment of the stream that it addresses.
 type rule func(stream seam.Assignment, request []byte) bool
 
 func never(seam.Assignment, []byte) bool { return false }
 
-// changesRules reports whether an update changes what an entry of the stream's log does.
-func changesRules(old seam.Assignment, request []byte) bool {
-	rules := func(c server.StreamConfig) server.StreamConfig {
+// changesWriteSemantics reports whether a stream update changes the effect of applying an entry of the stream's log,
+// for example which messages a publish evicts.
+func changesWriteSemantics(old seam.Assignment, request []byte) bool {
+	relevant := func(c server.StreamConfig) server.StreamConfig {
 		return server.StreamConfig{
 			Retention: c.Retention, SubjectTransform: c.SubjectTransform, Sealed: c.Sealed, DenyPurge: c.DenyPurge,
 			AllowRollup: c.AllowRollup, AllowMsgTTL: c.AllowMsgTTL, SubjectDeleteMarkerTTL: c.SubjectDeleteMarkerTTL,
@@ -29,12 +30,13 @@ func changesRules(old seam.Assignment, request []byte) bool {
 	if json.Unmarshal(request, &next) != nil {
 		return false // the server refuses it
 	}
-	addImplied(&next)
-	return limitsOf(old.Config) != limitsOf(&next) || !reflect.DeepEqual(rules(*old.Config), rules(next))
+	addImpliedSettings(&next)
+	return limitsOf(old.Config) != limitsOf(&next) || !reflect.DeepEqual(relevant(*old.Config), relevant(next))
 }
 
-// addImplied completes a request as the server does before it stores the settings.
-func addImplied(c *server.StreamConfig) {
+// addImpliedSettings adds the settings that the server derives before it stores a configuration. Without them, an
+// unchanged request would appear to differ from the stored configuration.
+func addImpliedSettings(c *server.StreamConfig) {
 	markers := c.SubjectDeleteMarkerTTL > 0
 	c.AllowMsgTTL = c.AllowMsgTTL || markers
 	if needsRollup := markers || c.AllowMsgSchedules; needsRollup && !c.AllowRollup {
@@ -45,14 +47,15 @@ func addImplied(c *server.StreamConfig) {
 	}
 }
 
-// changesInterest reports whether the stream's consumers decide which messages several replicas store. A stream
-// that moves or shrinks has more of those than its settings say.
+// changesInterest reports whether the stream has interest retention and more than one replica, so that a change to its
+// consumers affects which messages each replica stores. A stream that is moving or scaling down has more peers than
+// its configured replica count.
 func changesInterest(stream seam.Assignment, _ []byte) bool {
 	return stream.Config.Retention == server.InterestPolicy && max(stream.Config.Replicas, len(stream.Peers)) > 1
 }
 
-// declaresInterest is changesInterest for a request that creates or updates a consumer. Many applications declare
-// theirs again at each start.
+// declaresInterest is changesInterest for a request that creates or updates a consumer. It is false if the consumer
+// already exists with the same interest, because many applications redeclare their consumers at every start.
 func (b *barrier) declaresInterest(stream seam.Assignment, request []byte) bool {
 	if !changesInterest(stream, request) {
 		return false
@@ -65,7 +68,7 @@ func (b *barrier) declaresInterest(stream seam.Assignment, request []byte) bool 
 	return !exists || !sameInterest(old, next.Config)
 }
 
-// sameInterest reports whether two consumers keep the same messages on the same number of nodes.
+// sameInterest reports whether two consumer configurations have the same filters and replica count.
 func sameInterest(a, b server.ConsumerConfig) bool {
 	filters := func(c server.ConsumerConfig) []string { return slices.Sorted(slices.Values(seam.FiltersOf(&c))) }
 	return a.Replicas == b.Replicas && slices.Equal(filters(a), filters(b))

@@ -7,22 +7,22 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// routeGrace is for messages of clients to leave over the routes.
+// routeGrace is the time allowed for clients' last messages to be forwarded over the routes.
 const routeGrace = 500 * time.Millisecond
 
-// Clients are the client connections of a server.
-type Clients struct{ of *Server }
+// Clients gives access to a server's client connections.
+type Clients struct{ owner *Server }
 
 // Clients returns the server's client connections.
 func (s *Server) Clients() Clients { return Clients{s} }
 
 // Open implements users.Connections.
-func (c Clients) Open(cid uint64) bool { return c.of.NATS.GetClient(cid) != nil }
+func (c Clients) Open(cid uint64) bool { return c.owner.NATS.GetClient(cid) != nil }
 
-// Close implements users.Connections. An error means that the connection is gone.
-func (c Clients) Close(cid uint64) { _ = c.of.NATS.DisconnectClientByID(cid) }
+// Close implements users.Connections. It does nothing if the connection is already gone.
+func (c Clients) Close(cid uint64) { _ = c.owner.NATS.DisconnectClientByID(cid) }
 
-// CloseKey closes all connections of a key.
+// CloseKey closes all connections that logged in with the given public key.
 func (c Clients) CloseKey(key string) { c.closeEach(server.ConnzOptions{Username: true, User: key}) }
 
 // CloseAll disconnects clients while the routes are still open. A server that shuts down closes
@@ -33,10 +33,10 @@ func (c Clients) CloseAll() {
 	}
 }
 
-// closeEach returns false if the server is too far into its shutdown.
+// closeEach closes the connections that match filter. It returns false if the server cannot list its connections.
 func (c Clients) closeEach(filter server.ConnzOptions) bool {
 	filter.Limit = math.MaxInt32
-	all, err := c.of.NATS.Connz(&filter)
+	all, err := c.owner.NATS.Connz(&filter)
 	if err != nil {
 		return false
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-const internalReconnect = 50 * time.Millisecond
+const internalReconnectWait = 50 * time.Millisecond
 
 // An Identity is the nkey with which a node logs in to its own server.
 type Identity struct {
@@ -18,7 +18,7 @@ type Identity struct {
 	Sign      nats.SignatureHandler
 }
 
-// NewIdentity takes the key pair of a user.
+// NewIdentity returns the Identity for a user key pair.
 func NewIdentity(key nkeys.KeyPair) (Identity, error) {
 	public, err := key.PublicKey()
 	if err != nil {
@@ -27,10 +27,10 @@ func NewIdentity(key nkeys.KeyPair) (Identity, error) {
 	return Identity{public, key.Sign}, nil
 }
 
-// Conns are a node's own connections, one in each account.
+// Conns holds the daemon's connections to its embedded server, one for each account.
 type Conns struct{ Control, System, Bus *nats.Conn }
 
-// Connect opens all three connections, or none.
+// Connect opens all three connections. If one fails, it closes the others.
 func (s *Server) Connect(id Identity) (c Conns, err error) {
 	c.Control, err = id.connect(s.NATS, users.InternalName)
 	if err == nil {
@@ -45,21 +45,21 @@ func (s *Server) Connect(id Identity) (c Conns, err error) {
 	return c, err
 }
 
-// Close closes those that are open.
+// Close closes the connections. Nil connections are ignored.
 func (c Conns) Close() {
 	c.Control.Close()
 	c.System.Close()
 	c.Bus.Close()
 }
 
-// connect connects in process. The name selects the account.
+// connect opens an in-process connection. The connection name determines which account it logs in to.
 func (id Identity) connect(srv nats.InProcessConnProvider, name string) (nc *nats.Conn, err error) {
 	const attempts = 5 // a handshake times out if the process is paused meanwhile
 	for range attempts {
 		nc, err = nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.Nkey(id.PublicKey, id.Sign),
-			nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnect), nats.ReconnectBufSize(-1),
+			nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnectWait), nats.ReconnectBufSize(-1),
 			nats.IgnoreAuthErrorAbort(),
-			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor notices what matters
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor detects real failures
 		if err == nil {
 			return nc, nil
 		}

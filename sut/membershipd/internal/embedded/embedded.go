@@ -1,6 +1,11 @@
-// Package embedded builds, starts and stops the nats-server of a node:
+// Package embedded builds, starts and stops a node's embedded nats-server.
 //
-//	Open -> Start -> Connect -> StartGuards -> LameDuck, or Stop
+// A plain nats-server can lose messages when it opens a store, and has further bugs while it runs. This package wires
+// up the guards: the components, mostly in sibling packages, that work around those bugs. Some guards must change
+// files before the server reads them, some must install hooks before it starts, and some need a connection to the
+// running server. The calls therefore have a fixed order:
+//
+//	Open -> Start -> Connect -> StartGuards -> LameDuck or Stop
 package embedded
 
 import (
@@ -22,7 +27,7 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Config is what differs between the users of a node's store: the daemon and its command "recover".
+// Config holds what differs between the two callers of Open: the daemon and the "recover" command.
 type Config struct {
 	DataDir   string
 	Keys      store.Keys
@@ -30,22 +35,23 @@ type Config struct {
 	Alone     bool // the cluster has no other node
 	Campaigns bool // see probation.Config
 	Log       *slog.Logger
-	Events    *seam.Events // from NewEvents; Open adds the hooks that concern the store
-	Guard     *repair.Guard
-	Peers     streams.Connector // reaches the nodes that help with a repair
-	Fail      func(error)       // gets nil, or an error after which the server must stop
+	Events    *seam.Events      // from NewEvents; Open adds the hooks that concern the store
+	Guard     *repair.Guard     // verifies and repairs the store's files
+	Peers     streams.Connector // connects to the nodes that help with a repair
+	Fail      func(error)       // reports an error after which the server must stop; must ignore nil
 
-	// Resync may fetch streams again after the repair. It reports whether the server may start. nil for none.
+	// Resync, if not nil, runs after the repair and may fetch streams from other nodes. It reports whether the server
+	// may start.
 	Resync func(context.Context) (bool, error)
-	// Convert brings the repaired store to Keys.
+	// Convert converts the repaired store to the encryption that Keys specifies.
 	Convert func(context.Context) error
-	// Admit sets up who may connect to the new server.
+	// Admit sets up authentication on the new server, before it starts.
 	Admit func(*Server) error
 	// Released is called when replicas that were on probation begin to serve.
 	Released func()
 }
 
-// A Server is a nats-server on a node's store, with the guards against its bugs.
+// A Server is a nats-server that runs on a node's store, together with the guards that work around its bugs.
 type Server struct {
 	NATS       *server.Server
 	Leadership *leadership.Owner
@@ -59,10 +65,10 @@ type Server struct {
 	groups *groupcommit.Streams
 }
 
-// MetaGroup returns nil while JetStream does not run.
+// MetaGroup returns the meta group's Raft node, or nil if JetStream is not running.
 func (s *Server) MetaGroup() server.RaftNode { return seam.RaftNode(s.NATS, streams.MetaGroup) }
 
-// Stores counts the streams and Raft logs. It returns 0 when the server stops.
+// Stores returns the number of streams and Raft logs on this node, or 0 if the server cannot report it.
 func (s *Server) Stores() int {
 	js, err := s.NATS.Jsz(nil)
 	if err != nil {
@@ -75,7 +81,7 @@ func (s *Server) Stores() int {
 func (s *Server) Led() (led []server.StreamDetail) {
 	all, err := s.NATS.Jsz(&server.JSzOptions{Account: streams.AccountBus, Streams: true, StreamLeaderOnly: true})
 	if err != nil {
-		return nil // JetStream does not run
+		return nil // JetStream is not running
 	}
 	for _, account := range all.AccountDetails {
 		led = append(led, account.Streams...)
@@ -83,7 +89,7 @@ func (s *Server) Led() (led []server.StreamDetail) {
 	return led
 }
 
-// LimitUsersStore sets how many bytes the users' streams may have on all nodes together.
+// LimitUsersStore sets the cluster-wide storage limit of the account that holds the users' streams.
 func (s *Server) LimitUsersStore(bytes int64) {
 	bus, err := s.NATS.LookupAccount(streams.AccountBus)
 	if err != nil {

@@ -9,11 +9,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// ErrFailed is wrapped by errors that the embedded server calls fatal.
+// ErrFailed is wrapped by the errors that report a fatal failure of the embedded server.
 var ErrFailed = errors.New("the embedded server failed")
 
-// NewEvents returns the logger of a server. It calls fail for errors after which the process must stop: the server
-// would run on without its listener, without JetStream, or without one Raft group.
+// NewEvents returns the logger for an embedded server. It calls fail when the server logs an error after which the
+// process must stop. Left alone, the server would keep running without its listener, without JetStream, or without one
+// of its Raft groups.
 func NewEvents(log *slog.Logger, set *workaround.Set, fail func(error)) *seam.Events {
 	events := seam.NewEvents(log)
 	stop := func(e seam.Event) { fail(fmt.Errorf("%w: %s", ErrFailed, e.Line)) }
@@ -24,8 +25,8 @@ func NewEvents(log *slog.Logger, set *workaround.Set, fail func(error)) *seam.Ev
 		}
 	})
 	events.On(seam.DiskFull, func(e seam.Event) {
-		// The stream's goroutine would go on to the next entry, find a gap, and delete the Raft log. The server's
-		// shutdown comes too late to prevent that.
+		// Abort the stream's goroutine. It would otherwise continue with the next entry, find a gap, and delete the
+		// Raft log. Shutting the server down is too slow to prevent that.
 		if set.Use(workaround.LogDeleted) {
 			stop(e)
 			e.Abort()

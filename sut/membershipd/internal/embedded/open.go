@@ -27,22 +27,24 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Open is the only way to open a node's store: a bare nats-server drops messages when it does so. It prepares
-// the files, and builds a guarded server. The caller starts that, and then calls StartGuards.
+// Open repairs and prepares a node's store, and returns a server with its hooks installed. It is the only safe way to
+// open the store, because a plain nats-server drops messages while doing so. The caller must start the server and then
+// call StartGuards.
 //
-// It returns nil if ctx ends during a repair. life must last as long as the server.
-func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
-	_, errStop := os.Stat(filepath.Join(cfg.DataDir, mark.CleanStopFile)) // the repair removes it
-	crashed := errStop != nil
+// ctx covers the preparation: if it ends during a repair, Open returns a nil Server, possibly with a nil error.
+// serverCtx must last as long as the server.
+func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
+	_, statErr := os.Stat(filepath.Join(cfg.DataDir, mark.CleanStopFile)) // check now: the repair removes the file
+	crashed := statErr != nil
 	if ready, err := cfg.prepareFiles(ctx); !ready {
 		return nil, err
 	}
 	s = &Server{cfg: cfg}
-	set := workaround.FromContext(life)
+	set := workaround.FromContext(serverCtx)
 	if set.Use(workaround.MirrorReads) {
 		seam.ShortenSourceWait()
 	}
-	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
+	// Without this flag, a replica that catches up from a snapshot does not learn its position in each source.
 	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: set.On(workaround.SourceForgotten)}
 	if s.NATS, err = server.NewServer(cfg.Options); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
@@ -54,7 +56,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		seam.AllowAlone(s.NATS)
 	}
 	cfg.Guard.Use(s.NATS)
-	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.keepBadRecord(set, bad) })
+	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(set, bad) })
 	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
 	s.Leadership = leadership.New(s.NATS, cfg.Log)
 	s.Calls = calls.New(s.NATS, set, s.Leadership, s.Diverged, cfg.Log, cfg.Fail)
@@ -62,10 +64,10 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
 		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
 	s.Probation.Attach(cfg.Events)
-	if err := s.guardOpening(life, crashed); err != nil {
+	if err := s.installOpenHooks(serverCtx, crashed); err != nil {
 		return nil, err
 	}
-	// Group commit must hear of a new consumer before Calls saves its start.
+	// The order matters: group commit must see a new consumer before Calls saves the consumer's start position.
 	s.groups = groupcommit.New(s.NATS, cfg.Events, set, func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
 	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
 	s.InFlight = inflight.New(s.NATS, cfg.Events)
@@ -75,9 +77,9 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	return s, nil
 }
 
-// keepBadRecord stops the server from cutting a damaged block off, which would hide the damage. The process then
-// ends, and its next start repairs the block.
-func (cfg Config) keepBadRecord(set *workaround.Set, bad seam.Event) {
+// preserveDamagedBlock keeps the server from truncating a block with a bad record, which would hide the damage. The
+// process then exits, and the next start repairs the block.
+func (cfg Config) preserveDamagedBlock(set *workaround.Set, bad seam.Event) {
 	if !set.On(workaround.BadRecord) {
 		return
 	}
@@ -87,16 +89,16 @@ func (cfg Config) keepBadRecord(set *workaround.Set, bad seam.Event) {
 	}
 }
 
-// prepareFiles reports whether the server may start.
+// prepareFiles cleans up, repairs and converts the store's files. It reports whether the server may start.
 func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
 	if err := calls.DropUnfinished(cfg.DataDir, streams.AccountBus, cfg.Log); err != nil {
 		return false, fmt.Errorf("drop an unfinished restore: %w", err)
 	}
-	if whole, err := cfg.Guard.Repair(ctx, cfg.Peers); !whole {
+	if repaired, err := cfg.Guard.Repair(ctx, cfg.Peers); !repaired {
 		return false, err
 	}
 	if cfg.Resync != nil {
-		if there, err := cfg.Resync(ctx); !there {
+		if resynced, err := cfg.Resync(ctx); !resynced {
 			return false, err
 		}
 	}
@@ -107,8 +109,9 @@ func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
 	return err == nil, err
 }
 
-// guardOpening makes the last changes to the files, and sets the hooks for each stream that the server opens.
-func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
+// installOpenHooks makes the last changes to the store's files before the server starts, and installs the hooks that
+// run for each stream that the server opens.
+func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 	keys := s.cfg.Keys
 	logs, err := keys.RaftGroups(s.cfg.DataDir)
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
@@ -120,7 +123,8 @@ func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
 		Crashed: crashed, Workarounds: set, Tend: func(m seam.Machine) { s.groups.Tend(m) }})
 	s.cfg.Events.On(seam.StreamOpens, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
-		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream)) // limits come back when no removed message counts
+		// This must precede Finish, which restores the limits: removed messages must not count towards them.
+		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream))
 		s.cfg.Guard.Recovered(e.Account, e.Stream)
 		s.cfg.Fail(opened.Finish(s.NATS, e.Account, e.Stream))
 		s.Keeper.RewriteEmptiedBlocks(e.Account, e.Stream)
@@ -128,8 +132,8 @@ func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
 	return err
 }
 
-// StartGuards starts the guards of the running server. ctx is that of tasks, and sys is in the system account.
-// healthy tells of this node, and peersUp of the others.
+// StartGuards starts the guards' background tasks once the server is running. ctx must be the context of tasks, and
+// sys a connection in the system account. healthy reports this node's health, and peersUp which other nodes are up.
 func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *nats.Conn, healthy func() bool,
 	peersUp func() map[string]bool) error {
 	if err := s.groups.Start(ctx, tasks.WaitGroup("group commit")); err != nil {

@@ -9,11 +9,11 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Start starts the server, which recovers the store. The channel is closed when it has done so.
+// Start starts the server in the background. The returned channel is closed when the server has recovered its store.
 func (s *Server) Start(ctx context.Context) (up <-chan struct{}) {
 	done := make(chan struct{})
 	go func() {
-		stop := s.showRecovery(ctx)
+		stop := s.reportRecoveryProgress(ctx)
 		s.NATS.Start()
 		stop()
 		close(done)
@@ -21,9 +21,9 @@ func (s *Server) Start(ctx context.Context) (up <-chan struct{}) {
 	return done
 }
 
-// showRecovery shows how much the starting server has read, until stop is called. After a crash it may
-// read the whole store, and does not tell how far it is.
-func (s *Server) showRecovery(ctx context.Context) (stop func()) {
+// reportRecoveryProgress puts the number of bytes read so far into the node's status, until stop is called. After a
+// crash the server may read the whole store, and reports no progress itself.
+func (s *Server) reportRecoveryProgress(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	before, done := bytesRead(), make(chan struct{})
 	go func() {
@@ -40,7 +40,7 @@ func (s *Server) showRecovery(ctx context.Context) (stop func()) {
 	}
 }
 
-// bytesRead is how much this process has read, or 0 where the system does not tell.
+// bytesRead returns the number of bytes that this process has read, or 0 if the platform does not report it.
 func bytesRead() (n int64) {
 	b, _ := os.ReadFile("/proc/self/io")
 	_, _ = fmt.Sscanf(string(b), "rchar: %d", &n)

@@ -16,19 +16,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// StopGrace is how long the server has to stop without a lame duck.
+// StopGrace is how long Stop waits for the server to shut down.
 const StopGrace = 3 * time.Second
 
-// duckGrace is how long a stop may stall after the lame duck. Closing a stream is slow on a slow disk.
-const duckGrace = 10 * time.Second
+// shutdownStallTimeout is how long the shutdown may go without progress once the lame duck period is over. Closing a
+// single stream can take seconds on a slow disk.
+const shutdownStallTimeout = 10 * time.Second
 
-// StopAndWait shuts the server down, however long that takes.
+// StopAndWait shuts the server down, and waits without a timeout.
 func (s *Server) StopAndWait() {
 	s.NATS.Shutdown()
 	s.NATS.WaitForShutdown()
 }
 
-// shutDown is StopAndWait for a node whose groups go on without it.
+// shutDown is StopAndWait for a node whose Raft groups continue without it: it first announces the shutdown to
+// Leadership.
 func (s *Server) shutDown() {
 	s.Leadership.Stopping(leadership.Shutdown)
 	s.StopAndWait()
@@ -41,20 +43,20 @@ func (s *Server) Stop() {
 	}
 }
 
-// Resign hands this node's groups to the others, and waits a moment for their elections. A leader that shuts down
-// would drop the publishes that still reach it.
+// Resign gives up the leadership of this node's Raft groups, and waits briefly for new leaders to be elected. A leader
+// that simply shut down would drop the publishes that still reach it.
 func (s *Server) Resign(ctx context.Context) {
-	const within, poll = 250 * time.Millisecond, 10 * time.Millisecond
-	ctx, cancel := context.WithTimeout(ctx, within)
+	const timeout, pollInterval = 250 * time.Millisecond, 10 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	await.AtMost(within, func() {
+	await.AtMost(timeout, func() {
 		groups := s.Leadership.Resign(leadership.StepOut)
-		await.Until(ctx, poll, func() bool { return !slices.ContainsFunc(groups, server.RaftNode.Leaderless) })
+		await.Until(ctx, pollInterval, func() bool { return !slices.ContainsFunc(groups, server.RaftNode.Leaderless) })
 	})
 }
 
-// LameDuck moves leaders and clients to the other nodes, then stops the server. It gives up if that
-// stalls, and reports whether the server has stopped in order.
+// LameDuck moves leaders and clients to the other nodes over the given duration, and then stops the server. It gives
+// up if the shutdown stalls or needs a damaged block. It reports whether the server stopped cleanly.
 func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 	if mutant.Planted == mutant.LameDuckDrops {
 		if bus, err := s.NATS.LookupAccount(streams.AccountBus); err == nil {
@@ -62,9 +64,9 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		}
 	}
 	var inTime bool
-	duckEnds := time.Now().Add(duration)
-	ended := s.cfg.Guard.Await(func() {
-		left := s.partsLeft()
+	lameDuckEnd := time.Now().Add(duration)
+	completed := s.cfg.Guard.Await(func() {
+		countOpen := s.openPartsCounter()
 		done, _ := await.AtMost(duration, func() {
 			if duration > 0 {
 				s.Leadership.Stopping(leadership.LameDuck)
@@ -72,10 +74,10 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 			}
 			s.shutDown()
 		})
-		inTime = stall.Await(done, duckGrace, left)
+		inTime = stall.Await(done, shutdownStallTimeout, countOpen)
 	})
 	switch {
-	case !ended:
+	case !completed:
 		s.cfg.Log.Warn("the lame duck ends early: the embedded server waits for a damaged block")
 		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
 	case !inTime:
@@ -83,23 +85,29 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
 		s.Stop()
 	default:
-		s.noteCleanStop(max(time.Since(duckEnds), 0))
+		s.noteCleanStop(max(time.Since(lameDuckEnd), 0))
 		return true
 	}
 	return false
 }
 
-// partsLeft must precede the stop. A stream that hangs on its disk blocks the count, but must not delay the handover.
-func (s *Server) partsLeft() func() int {
-	const listWithin = 100 * time.Millisecond
+// openPartsCounter returns a function that counts the Raft groups, streams and consumers that are still open, as a
+// measure of the shutdown's progress. It must be called before the shutdown begins.
+//
+// Listing the parts blocks if a stream hangs on its disk. That must not delay the leadership handover, so after a
+// short wait the listing continues in the background.
+func (s *Server) openPartsCounter() func() int {
+	const listTimeout = 100 * time.Millisecond
 	parts := sync.OnceValue(func() seam.Parts { return seam.PartsOf(s.NATS, streams.AccountBus) })
-	await.AtMost(listWithin, func() { parts() })
+	await.AtMost(listTimeout, func() { parts() })
 	return func() int { return parts().Left() }
 }
 
-// noteCleanStop does not wait for a disk that hangs. It syncs each stream, which may take as long as closing them did.
-func (s *Server) noteCleanStop(closing time.Duration) {
-	await.AtMost(StopGrace+closing, func() {
+// noteCleanStop records the clean stop, so that the next start need not read the whole store. It has a timeout in case
+// the disk hangs. Recording syncs every stream, which can take as long as closing them did, so closingTime is added to
+// the timeout.
+func (s *Server) noteCleanStop(closingTime time.Duration) {
+	await.AtMost(StopGrace+closingTime, func() {
 		if err := s.cfg.Guard.NoteCleanStop(); err != nil {
 			s.cfg.Log.Warn("cannot note the clean stop: the next start reads the whole store", "error", err)
 		}

@@ -53,8 +53,8 @@ func slowServer(t *testing.T, each time.Duration) *Server {
 
 func TestAStopLastsWhileStreamsClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s, began := slowServer(t, duckGrace/2), time.Now()
-		if stopped := s.LameDuck(0); !stopped || time.Since(began) < 2*duckGrace {
+		s, began := slowServer(t, shutdownStallTimeout/2), time.Now()
+		if stopped := s.LameDuck(0); !stopped || time.Since(began) < 2*shutdownStallTimeout {
 			t.Errorf("stopped in order: %t, after %v", stopped, time.Since(began))
 		}
 	})
@@ -63,7 +63,7 @@ func TestAStopLastsWhileStreamsClose(t *testing.T) {
 func TestAStopGivesUpOnAStreamThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := slowServer(t, time.Hour), time.Now()
-		if stopped := s.LameDuck(0); stopped || time.Since(began) > duckGrace+StopGrace+time.Second {
+		if stopped := s.LameDuck(0); stopped || time.Since(began) > shutdownStallTimeout+StopGrace+time.Second {
 			t.Errorf("stopped in order: %t, after %v", stopped, time.Since(began))
 		}
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
-// GuardPorts holds the server's own listeners to the budget of descriptors, until ctx ends.
+// GuardPorts applies the file descriptor budget to the ports that nats-server listens on itself, until ctx ends.
 func (s *Server) GuardPorts(ctx context.Context) {
-	for !s.NATS.ReadyForConnections(time.Second) { // it listens for routes in the background
+	for !s.NATS.ReadyForConnections(time.Second) { // the server opens its route listener asynchronously
 		if ctx.Err() != nil {
 			return
 		}

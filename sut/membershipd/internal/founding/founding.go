@@ -1,4 +1,13 @@
-// Package founding gives a new cluster the right members, also if only a majority is there for the first start.
+// Package founding gives a new cluster's meta group the right members and size, even if only a majority of the nodes
+// is present for the first start.
+//
+// A vote from a node with an empty Raft log does not count towards a majority in nats-server, since the node may have
+// lost its data. A new cluster thus normally needs all its nodes for the first election. With --new-cluster, a
+// majority of nodes that have verified each other to be empty, the founders, may elect a leader; see [Founder.Run].
+//
+// nats-server also resets the group's size to its number of members whenever it adds one, which shrinks the quorum of
+// a cluster that is not yet complete. [Founder] avoids that by registering the members before the first election, and
+// [Vacancies] restores the size when a node joins later.
 package founding
 
 import (
@@ -26,26 +35,26 @@ import (
 )
 
 const (
-	foundInterval = time.Second     // between two surveys; a campaign begins within 0.8 s
-	foundPatience = 2 * time.Second // for a connection or an answer; allows for one lost packet
+	surveyInterval = time.Second     // between surveys; long enough for a campaign, which begins within 0.8 s
+	surveyTimeout  = 2 * time.Second // for a connection or a response; allows for one lost packet
 	// expectInterval is well below the 100 ms after which a new meta group campaigns at the earliest.
 	expectInterval = 20 * time.Millisecond
 )
 
-// A Founder is one node's part in the first election.
+// A Founder manages one node's part in the cluster's first election.
 type Founder struct {
 	Name       string
-	Routes     []string // of all nodes, including this one
+	Routes     []string // the route addresses of all nodes, including this one
 	Advertise  string   // this node's entry in Routes, if it listens on another address
-	NewCluster bool
+	NewCluster bool     // --new-cluster is set
 	Log        *slog.Logger
 
 	state atomic.Value // a string, see State
 }
 
-// Run returns when the cluster exists, or ctx ends. sys is in the system account.
+// Run returns when the cluster exists or ctx ends. sys must be a connection in the system account.
 //
-// With --new-cluster, each node decides only whether its own vote counts:
+// With --new-cluster, each node repeatedly surveys the others, and decides only whether its own vote counts:
 //
 //	this or another node has data --------------------------> ignore the flag from now on
 //	a route address is open, but its node does not answer --> wait: it may have data
@@ -72,32 +81,33 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, owner *leadership
 			}
 			return nil
 		}
-		now, obstacle := s.founders(len(f.Routes))
-		if founders == nil && now != nil {
+		current, obstacle := s.founders(len(f.Routes))
+		if founders == nil && current != nil {
 			f.Log.Warn("voting for a new cluster; remove --new-cluster before the next start", "empty_nodes", s.empty)
 		}
-		founders = now
+		founders = current
 		f.state.Store(obstacle)
 		seam.SetFounders(meta, founders)
 		if founders != nil && meta.Leaderless() {
 			_ = owner.Campaign(meta, leadership.Founding) // fails only if this node has just won
 		}
-		if !await.Sleep(ctx, foundInterval) {
+		if !await.Sleep(ctx, surveyInterval) {
 			return nil
 		}
 	}
 }
 
-// expectMembers names all members of the meta group before its first election. The first leader would otherwise
-// begin as the only one, and the size of the group would follow. If it failed then, it could later lead alone.
+// expectMembers registers all nodes as peers of the meta group before its first election, as soon as this node has a
+// route to each of them. Otherwise the first leader would start as the only member, and the group's size would shrink
+// to match. If that leader failed at this point, it could later lead without a real quorum.
 func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode) error {
 	var expected []string
 	for {
-		switch last, _, _ := meta.Progress(); {
-		case last > 0 && expected != nil:
+		switch lastIndex, _, _ := meta.Progress(); {
+		case lastIndex > 0 && expected != nil:
 			seam.SaveMembers(meta)
 			return nil
-		case last > 0:
+		case lastIndex > 0:
 			return nil
 		}
 		var others []string
@@ -119,7 +129,7 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 	}
 }
 
-// State returns [health.Facts.NewCluster].
+// State describes what --new-cluster is waiting for, or why it is ignored. It returns "" without the flag.
 func (f *Founder) State(clusterSize int) string {
 	if state, _ := f.state.Load().(string); state != "" || !f.NewCluster {
 		return state
@@ -127,15 +137,15 @@ func (f *Founder) State(clusterSize int) string {
 	return fmt.Sprintf("the first start needs %d nodes with --new-cluster", clusterSize/2+1)
 }
 
-// storeSurvey is what a node finds out about all stores, including its own.
+// A storeSurvey is what a node has found out about the stores of all nodes, including its own.
 type storeSurvey struct {
 	open     []string // route addresses that accept connections
 	empty    []string // nodes without streams and without entries in the meta group's log
-	withData string   // a node that has either; "" for none
+	withData string   // a node that has streams or log entries, or "" if none was found
 }
 
-// founders returns the Raft IDs of the nodes that may form a cluster of that size, or nil. The
-// obstacle is "" if only nodes are missing.
+// founders returns the Raft peer IDs of the nodes that may found a cluster of the given size. If the cluster cannot be
+// founded yet, ids is nil and obstacle says why. obstacle is "" if there are merely too few nodes.
 func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
 	if len(s.open) != len(s.empty) {
 		return nil, fmt.Sprintf("--new-cluster waits until each open route address (%s) has a node that is known to "+
@@ -150,7 +160,8 @@ func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
 	return ids, ""
 }
 
-// survey uses nats-server's own monitoring requests, so that nodes of older releases answer too.
+// survey finds out which nodes have data. It uses nats-server's monitoring requests, which nodes of older releases
+// answer too.
 func (f *Founder) survey(ctx context.Context, srv *server.Server, meta server.RaftNode, sys *nats.Conn) storeSurvey {
 	if last, _, _ := meta.Progress(); last > 0 {
 		return storeSurvey{withData: f.Name}
@@ -174,7 +185,7 @@ func (f *Founder) survey(ctx context.Context, srv *server.Server, meta server.Ra
 }
 
 func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, foundPatience)
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	groups, err := sysreq.Raftz(ctx, sys, serverID, streams.AccountSystem)
 	if err != nil {
@@ -188,7 +199,8 @@ func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error)
 	return meta.PIndex > 0 || err == nil && js.Streams > 0, err
 }
 
-// openRoutes also finds nodes that are frozen, or that refuse this node's password or certificate.
+// openRoutes returns the route addresses that accept TCP connections. Unlike the server's list of routes, this
+// includes nodes that are frozen, or that reject this node's password or certificate.
 func (f *Founder) openRoutes(ctx context.Context) []string {
 	open := slices.Clone(f.Routes)
 	var dials sync.WaitGroup
@@ -197,7 +209,7 @@ func (f *Founder) openRoutes(ctx context.Context) []string {
 			continue
 		}
 		dials.Go(func() {
-			conn, err := (&net.Dialer{Timeout: foundPatience}).DialContext(ctx, "tcp", route)
+			conn, err := (&net.Dialer{Timeout: surveyTimeout}).DialContext(ctx, "tcp", route)
 			if err != nil {
 				open[i] = ""
 				return

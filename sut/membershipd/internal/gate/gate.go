@@ -1,8 +1,12 @@
-// Package gate holds back whoever reads an open file from its start, until a check has passed. It acts on
-// one os.File, so other programs do not notice it. Nor do WriteAt, ReadAt, Sync and Close.
+// Package gate blocks a goroutine that reads an open file from the start, until a check of the file has passed. The
+// daemon uses it to verify a message block that nats-server already has open, before the server loads it.
 //
-// A gate is the file's read lock, taken through syscall.RawConn. It leaves the file's offset at 1. An
-// offset of 0 then tells that a reader has rewound the file, and waits.
+// A gate is the read lock of one os.File, held through syscall.RawConn. It blocks Read on that os.File only: WriteAt,
+// ReadAt, Sync, Close and other processes are unaffected.
+//
+// A lock does not reveal that somebody is waiting for it, so shutting a gate also moves the file offset to 1. A reader
+// seeks to 0 before it reads. When [Set.Poll] finds an offset of 0, it knows that a reader is waiting, and starts the
+// check.
 package gate
 
 import (
@@ -12,26 +16,26 @@ import (
 	"sync"
 )
 
-// A Keeper decides about one gate.
+// A Keeper holds the callbacks of one gate.
 type Keeper struct {
-	Busy   func() bool // false rules out a reader, and saves Poll a system call
-	Check  func() bool // false keeps the reader waiting for ever
-	Opened func()      // after a check that has passed, the file's Close, or the end of the context
+	Busy   func() bool // whether there may be a reader; false saves Poll a system call
+	Check  func() bool // whether the reader may proceed; false blocks it forever
+	Opened func()      // called after the check passes, the file is closed, or the context ends
 }
 
-// A Set has the gates that are shut. The zero value is empty.
+// A Set holds the gates that are shut. The zero value is an empty set.
 type Set struct {
 	mu   sync.Mutex
 	shut map[*gate]struct{}
 }
 
 type gate struct {
-	file   *os.File
-	busy   func() bool
-	wanted chan struct{}
+	file          *os.File
+	busy          func() bool
+	readerWaiting chan struct{} // closed by Poll when a reader is waiting
 }
 
-// Shut puts a gate on a file that has none. The caller keeps readers away until it returns.
+// Shut puts a gate on a file, which must not already have one. The caller must keep readers away until Shut returns.
 func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -41,14 +45,16 @@ func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 		return err
 	}
 	g := &gate{f, k.Busy, make(chan struct{})}
+	// The first goroutine holds the read lock for as long as its callback runs. The first value on locked is nil once
+	// it has the lock, or the error if it cannot get it. The buffer has room for the second value, which is unused.
 	locked, closed := make(chan error, 2), make(chan struct{})
 	go func() {
 		locked <- conn.Read(func(uintptr) bool {
 			locked <- nil
 			select {
-			case <-g.wanted:
+			case <-g.readerWaiting:
 				if !k.Check() {
-					select {}
+					select {} // never let the reader see a file that failed the check
 				}
 			case <-closed:
 			case <-ctx.Done():
@@ -59,17 +65,19 @@ func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 	if err := <-locked; err != nil {
 		return err
 	}
-	s.list(g, true)
+	s.setShut(g, true)
 	go func() {
-		_ = conn.Read(func(uintptr) bool { return true }) // waits for the lock, or fails at the file's Close
+		// This second read queues behind the gate. It returns when the gate opens, or fails when the file is closed.
+		// In the latter case, closing the channel makes the first goroutine release the lock.
+		_ = conn.Read(func(uintptr) bool { return true })
 		close(closed)
-		s.list(g, false)
+		s.setShut(g, false)
 		k.Opened()
 	}()
 	return nil
 }
 
-func (s *Set) list(g *gate, shut bool) {
+func (s *Set) setShut(g *gate, shut bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.shut == nil {
@@ -82,7 +90,7 @@ func (s *Set) list(g *gate, shut bool) {
 	}
 }
 
-// Poll starts the check of each gate at which a reader waits, and reports whether there was one.
+// Poll starts the check of every gate at which a reader is waiting, and reports whether there was such a gate.
 func (s *Set) Poll() (found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,7 +101,7 @@ func (s *Set) Poll() (found bool) {
 		if offset, err := g.file.Seek(0, io.SeekCurrent); err == nil && offset == 0 {
 			found = true
 			delete(s.shut, g)
-			close(g.wanted)
+			close(g.readerWaiting)
 		}
 	}
 	return found

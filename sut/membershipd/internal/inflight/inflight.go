@@ -1,7 +1,11 @@
-// Package inflight ends the pulls that a consumer's leader still had when it was deposed.
+// Package inflight ends the pull requests that a consumer leader still held when it was deposed.
 //
-// A new leader tells the clients of the pulls in its log to pull again. A pull that waited for a frozen leader is in
-// no log, and nats.go misses it only after 30 s. So the former leader answers it, once it knows its successor.
+// A new consumer leader tells the clients whose pull requests are in its Raft log to pull again. A request that was
+// sent to a frozen leader is in no log, and nats.go takes 30 s to notice that it is lost.
+//
+// Each consumer leader therefore remembers the reply subjects of its recent pull requests. Once it has become a
+// follower, it asks the new leader which of those reply subjects it has seen, and answers the rest with 409 Leadership
+// Change.
 package inflight
 
 import (
@@ -22,21 +26,23 @@ import (
 
 const interval = 250 * time.Millisecond
 
-// Tracker follows the pulls of the replicated consumers on one server.
+// A Tracker tracks the pull requests of the replicated consumers on one server.
 type Tracker struct {
 	srv *server.Server
 
 	mu        sync.Mutex
-	consumers map[string]*pulls // by Raft group
+	consumers map[string]*pullLog // by Raft group
 }
 
-// New takes a server that has not started, and its events before they are attached.
+// New returns a Tracker. It must be called before the server starts and before events is attached to it.
 func New(srv *server.Server, events *seam.Events) *Tracker {
-	t := &Tracker{srv: srv, consumers: map[string]*pulls{}}
+	t := &Tracker{srv: srv, consumers: map[string]*pullLog{}}
 	events.On(seam.ConsumerLeads, t.track)
 	return t
 }
 
+// track starts recording the pull requests of a consumer whose local replica has become the leader. If the replica has
+// led before, the requests of the earlier term are discarded.
 func (t *Tracker) track(e seam.Event) {
 	replica, ok := seam.MachineOf(t.srv, e.Account, e.Stream)
 	if !ok {
@@ -53,17 +59,18 @@ func (t *Tracker) track(e seam.Event) {
 		p.clear()
 		return
 	}
-	t.consumers[group] = &pulls{PullConsumer: consumer}
-	consumer.OnPulls(t.consumers[group].arrive)
+	t.consumers[group] = &pullLog{PullConsumer: consumer}
+	consumer.OnPulls(t.consumers[group].record)
 }
 
-func (t *Tracker) pullsOf(group string) *pulls {
+func (t *Tracker) pullLogOf(group string) *pullLog {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.consumers[group]
 }
 
-// Run answers clients and other nodes, until ctx ends. sys is in the system account.
+// Run ends orphaned pull requests and answers former leaders on other nodes, until ctx ends. sys must be a connection
+// in the system account.
 func (t *Tracker) Run(ctx context.Context, sys *nats.Conn) error {
 	if _, err := sys.Subscribe(subjectPulls+t.srv.NodeName(), sysreq.Handler(t.answer)); err != nil {
 		return fmt.Errorf("listen for former leaders: %w", err)
@@ -72,34 +79,37 @@ func (t *Tracker) Run(ctx context.Context, sys *nats.Conn) error {
 	defer tasks.Wait()
 	for tick.Wait(ctx, interval) {
 		for _, p := range t.orphaned() {
-			goAlone(&tasks, &p.settling, func() { p.settle(ctx, sys) })
+			goUnlessBusy(&tasks, &p.ending, func() { p.endOrphaned(ctx, sys) })
 		}
 	}
 	return nil
 }
 
-// orphaned returns what former leaders have left. It forgets the replicas that have ended.
-func (t *Tracker) orphaned() (left []*pulls) {
+// orphaned returns the consumers that this node no longer leads but still has pull requests for. It also forgets
+// replicas that have been closed.
+func (t *Tracker) orphaned() (orphaned []*pullLog) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	maps.DeleteFunc(t.consumers, func(_ string, p *pulls) bool { return p.Node.State() == server.Closed })
+	maps.DeleteFunc(t.consumers, func(_ string, p *pullLog) bool { return p.Node.State() == server.Closed })
 	for _, p := range t.consumers {
 		if p.orphaned() {
-			left = append(left, p)
+			orphaned = append(orphaned, p)
 		}
 	}
-	return left
+	return orphaned
 }
 
+// answer tells a former leader which pull requests have reached this node.
 func (t *Tracker) answer(req pullsRequest) pullsResponse {
-	if p := t.pullsOf(req.Group); p != nil && p.Serves() {
+	if p := t.pullLogOf(req.Group); p != nil && p.Serves() {
 		return pullsResponse{true, p.replies()}
 	}
 	return pullsResponse{}
 }
 
-// goAlone starts f, unless an earlier one is still busy. A group that waits for its disk holds up no other.
-func goAlone(tasks *sync.WaitGroup, busy *atomic.Bool, f func()) {
+// goUnlessBusy runs f in a goroutine, unless an earlier call with the same busy flag is still running. With a
+// goroutine per consumer, a Raft group that waits for its disk does not delay the others.
+func goUnlessBusy(tasks *sync.WaitGroup, busy *atomic.Bool, f func()) {
 	if !busy.Swap(true) {
 		tasks.Go(func() {
 			defer busy.Store(false)

@@ -17,12 +17,12 @@ import (
 const (
 	subjectPulls = "unibus.internal.pulls." // followed by a node id
 
-	maxPulls  = 512              // as many as may wait at a consumer by default
-	pullsLast = 10 * time.Second // longer than a route outlasts a pause
-	askLimit  = 3 * time.Second
+	maxPulls       = 512              // nats-server's default for a consumer's max_waiting
+	pullRetention  = 10 * time.Second // longer than any pause that a route survives
+	requestTimeout = 3 * time.Second
 )
 
-// Nodes of different releases exchange these: only add fields.
+// Nodes of different releases exchange these messages, so fields may only be added.
 type (
 	pullsRequest struct {
 		Group string `json:"group"`
@@ -33,11 +33,11 @@ type (
 	}
 )
 
-// pulls are the latest requests for messages that reached a consumer's leader.
-type pulls struct {
+// A pullLog holds the most recent pull requests that reached a consumer replica while it was the leader.
+type pullLog struct {
 	seam.PullConsumer
 
-	settling atomic.Bool
+	ending atomic.Bool // endOrphaned is running
 
 	mu     sync.Mutex
 	latest []pull
@@ -48,45 +48,47 @@ type pull struct {
 	at    time.Time
 }
 
-func (p *pulls) arrive(reply string) {
+// record adds a pull request, dropping the oldest if the log is full.
+func (p *pullLog) record(reply string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.latest = append(p.latest[max(len(p.latest)+1-maxPulls, 0):], pull{reply, time.Now()})
 }
 
-func (p *pulls) clear() {
+func (p *pullLog) clear() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.latest = nil
 }
 
-// replies returns each recent reply subject once.
-func (p *pulls) replies() (all []string) {
+// replies discards expired requests, and returns the distinct reply subjects of the rest.
+func (p *pullLog) replies() (subjects []string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.latest = slices.DeleteFunc(p.latest, func(x pull) bool { return time.Since(x.at) > pullsLast })
+	p.latest = slices.DeleteFunc(p.latest, func(x pull) bool { return time.Since(x.at) > pullRetention })
 	for _, x := range p.latest {
-		all = append(all, x.reply)
+		subjects = append(subjects, x.reply)
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(subjects)
+	return slices.Compact(subjects)
 }
 
-func (p *pulls) orphaned() bool {
+func (p *pullLog) orphaned() bool {
 	if p.Node.State() != server.Follower {
 		return false
 	}
 	return len(p.replies()) > 0
 }
 
-// settle tells the clients of a former leader to pull again, unless they have reached its successor. A needless
-// pull would double what waits for a worker.
-func (p *pulls) settle(ctx context.Context, sys *nats.Conn) {
+// endOrphaned tells the clients of a former leader to pull again. It skips reply subjects that the new leader has
+// seen, because a needless pull would double the messages that are outstanding for that client. If the new leader is
+// unknown or not ready, the requests are kept for the next attempt.
+func (p *pullLog) endOrphaned(ctx context.Context, sys *nats.Conn) {
 	leader := p.Node.GroupLeader()
 	if leader == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	successor, err := sysreq.JSON[pullsResponse](ctx, sys, subjectPulls+leader, pullsRequest{p.Node.Group()})
 	if err != nil || !successor.Leads {

@@ -1,7 +1,9 @@
-// Package lease makes the kernel hold back whoever opens a file, until a check has passed. That
-// includes the threads of this process. It uses the write leases of Linux, see fcntl(2).
+// Package lease makes the kernel block any attempt to open a file until a check of the file has passed. That includes
+// attempts by this process, so the daemon can verify a message block just before nats-server first reads it.
 //
-// The kernel waits no longer than /proc/sys/fs/lease-break-time, 45 s by default.
+// It uses Linux write leases; see fcntl(2). Opening a leased file "breaks" the lease: the kernel sends SIGIO to the
+// holder, and blocks the opener until the lease is released. It blocks for no longer than
+// /proc/sys/fs/lease-break-time, 45 s by default, so the caller must act on a failed check within that time.
 package lease
 
 import (
@@ -18,36 +20,39 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 )
 
-// sweepInterval is how long a removed file may keep its space. Removing does not break a lease.
+// sweepInterval is how often the set looks for deleted files. Deleting a file does not break its lease, and the open
+// descriptor keeps its disk space allocated.
 const sweepInterval = 5 * time.Second
 
 var errTooMany = errors.New("the limit of open files leaves no more for blocks")
 
-// A Set holds files. The zero value is empty, and an empty set runs no goroutine.
+// A Set holds leases on files. The zero value is an empty set. Its goroutine runs only while it holds files.
 type Set struct {
 	mu       sync.Mutex
-	files    map[string]*held
+	files    map[string]*heldFile
 	bytes    atomic.Int64
-	watching bool
+	watching bool // the watch goroutine is running
 }
 
-type held struct {
-	file    *os.File
-	size    int64
-	check   func() bool
-	checked bool // the check has begun; only watch uses it
+type heldFile struct {
+	file         *os.File
+	size         int64
+	check        func() bool
+	checkStarted bool // used only by watch
 }
 
-// Hold calls check when somebody first opens the file. If check returns true, the file is released.
-// Otherwise the opener goes on waiting. Hold fails if the file is open, or the system has no leases.
-// A file that is held already keeps its check.
+// Hold takes a lease on a file, and calls check when the file is next opened. If check returns true, the lease is
+// released. Otherwise the opener stays blocked.
+//
+// Hold fails if the file is already open, if descriptors are scarce, or if the platform has no leases. If the file is
+// already held, Hold does nothing and the earlier check remains.
 func (s *Set) Hold(path string, check func() bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.files[path] != nil {
 		return nil
 	}
-	if err := roomBeside(len(s.files)); err != nil {
+	if err := checkDescriptorBudget(len(s.files)); err != nil {
 		return err
 	}
 	f, err := os.Open(path)
@@ -55,35 +60,37 @@ func (s *Set) Hold(path string, check func() bool) error {
 		return err
 	}
 	if !s.watching {
-		wanted := make(chan os.Signal, 1)
-		notify(wanted)
-		s.files, s.watching = map[string]*held{}, true
-		go s.watch(wanted)
+		breaking := make(chan os.Signal, 1)
+		notifyOnBreak(breaking)
+		s.files, s.watching = map[string]*heldFile{}, true
+		go s.watch(breaking)
 	}
 	info, err := f.Stat()
-	if err := errors.Join(err, take(f)); err != nil {
+	if err := errors.Join(err, acquireLease(f)); err != nil {
 		return errors.Join(err, f.Close())
 	}
-	s.files[path] = &held{file: f, size: info.Size(), check: check}
+	s.files[path] = &heldFile{file: f, size: info.Size(), check: check}
 	s.bytes.Add(info.Size())
 	return nil
 }
 
-// Room fails if the held files and so many others use up the file descriptors for blocks.
+// Room returns an error if the held files, plus the given number of other open blocks, exhaust the descriptor budget
+// for blocks. It always fails on a platform without leases.
 func (s *Set) Room(others int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return roomBeside(len(s.files) + others)
+	return checkDescriptorBudget(len(s.files) + others)
 }
 
-func roomBeside(open int) error {
+func checkDescriptorBudget(open int) error {
 	if !supported || open >= descriptors.MaxBlocks() || !descriptors.Blocks.Fits() {
 		return errTooMany
 	}
 	return nil
 }
 
-// Open opens any file for ReadAt. It does not wait for a held one, and does not start its check.
+// Open opens a file, held or not, without blocking and without triggering its check. Use only ReadAt on the result,
+// because for a held file it is a duplicate that shares the file offset.
 func (s *Set) Open(path string) (*os.File, error) {
 	s.mu.Lock()
 	if h := s.files[path]; h != nil && !removed(h.file) {
@@ -94,19 +101,19 @@ func (s *Set) Open(path string) (*os.File, error) {
 	return os.Open(path)
 }
 
-// Release lets everybody open a file, without its check.
+// Release releases the lease on a file without running its check.
 func (s *Set) Release(path string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if h := s.files[path]; h != nil {
 		delete(s.files, path)
 		s.bytes.Add(-h.size)
-		drop(h.file)
+		releaseLease(h.file)
 		_ = h.file.Close() // opened for reading
 	}
 }
 
-// ReleaseAll empties the set.
+// ReleaseAll releases all leases.
 func (s *Set) ReleaseAll() {
 	for _, h := range s.all() {
 		s.Release(h.file.Name())
@@ -120,33 +127,34 @@ func (s *Set) Holds(path string) bool {
 	return s.files[path] != nil
 }
 
-// Bytes is the size of all held files.
+// Bytes returns the total size of the held files.
 func (s *Set) Bytes() int64 { return s.bytes.Load() }
 
-func (s *Set) all() []*held {
+func (s *Set) all() []*heldFile {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Collect(maps.Values(s.files))
 }
 
-// watch runs the checks until the set is empty. The signal does not tell which file is wanted.
-func (s *Set) watch(wanted chan os.Signal) {
-	defer signal.Stop(wanted)
+// watch starts the checks, and returns when the set is empty. SIGIO does not say which lease is being broken, so watch
+// queries every file.
+func (s *Set) watch(breaking chan os.Signal) {
+	defer signal.Stop(breaking)
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
 	for s.keepWatching() {
 		sweeping := false
 		select {
-		case <-wanted:
+		case <-breaking:
 		case <-sweep.C:
 			sweeping = true
 		}
 		for _, h := range s.all() {
 			switch {
-			case h.checked:
-			case isWanted(h.file):
-				h.checked = true
+			case h.checkStarted:
+			case isBreaking(h.file):
+				h.checkStarted = true
 				go s.runCheck(h, slots)
 			case sweeping && removed(h.file):
 				s.Release(h.file.Name())
@@ -155,6 +163,7 @@ func (s *Set) watch(wanted chan os.Signal) {
 	}
 }
 
+// keepWatching reports whether any file is held. If not, it records that watch is exiting.
 func (s *Set) keepWatching() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -162,7 +171,7 @@ func (s *Set) keepWatching() bool {
 	return s.watching
 }
 
-func (s *Set) runCheck(h *held, slots chan struct{}) {
+func (s *Set) runCheck(h *heldFile, slots chan struct{}) {
 	slots <- struct{}{}
 	defer func() { <-slots }()
 	if h.check() {
@@ -170,9 +179,9 @@ func (s *Set) runCheck(h *held, slots chan struct{}) {
 	}
 }
 
-// removed reports whether the name of a file leads to another one now, or to none.
+// removed reports whether f has been deleted or replaced since it was opened.
 func removed(f *os.File) bool {
-	own, errOwn := f.Stat()
+	opened, errOpened := f.Stat()
 	named, err := os.Stat(f.Name())
-	return errOwn == nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(own, named))
+	return errOpened == nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(opened, named))
 }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// fcntl fails on a file that was closed meanwhile.
+// fcntl calls fcntl(2) on f. It fails if f has been closed.
 func fcntl(f *os.File, command, argument int) (result uintptr, err error) {
 	conn, err := f.SyscallConn()
 	if err != nil {
@@ -23,16 +23,19 @@ func fcntl(f *os.File, command, argument int) (result uintptr, err error) {
 	return result, err
 }
 
-func take(f *os.File) error {
-	_, errOwner := fcntl(f, syscall.F_SETOWN, os.Getpid()) // the signal is for the process, not for this thread
+func acquireLease(f *os.File) error {
+	_, errOwner := fcntl(f, syscall.F_SETOWN, os.Getpid()) // signal the process, not this thread
 	_, err := fcntl(f, syscall.F_SETLEASE, syscall.F_WRLCK)
 	return errors.Join(errOwner, err)
 }
 
-// drop ends a lease although a duplicate may be open. It fails only if the kernel has ended it.
-func drop(f *os.File) { _, _ = fcntl(f, syscall.F_SETLEASE, syscall.F_UNLCK) }
+// releaseLease releases the lease explicitly, because closing f would not while a duplicate is open. It can fail only
+// if the kernel has already ended the lease.
+func releaseLease(f *os.File) { _, _ = fcntl(f, syscall.F_SETLEASE, syscall.F_UNLCK) }
 
-func isWanted(f *os.File) bool {
+// isBreaking reports whether somebody has tried to open f. During a lease break, F_GETLEASE returns the type that the
+// lease must be downgraded to.
+func isBreaking(f *os.File) bool {
 	kind, err := fcntl(f, syscall.F_GETLEASE, 0)
 	return err == nil && kind != syscall.F_WRLCK
 }
@@ -45,6 +48,6 @@ func duplicate(f *os.File) (*os.File, error) {
 	return os.NewFile(fd, f.Name()), nil
 }
 
-func notify(wanted chan<- os.Signal) { signal.Notify(wanted, syscall.SIGIO) }
+func notifyOnBreak(breaking chan<- os.Signal) { signal.Notify(breaking, syscall.SIGIO) }
 
 const supported = true

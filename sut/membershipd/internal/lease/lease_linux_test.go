@@ -18,21 +18,21 @@ func must(t *testing.T, err error) {
 
 func TestOpenWaitsForTheCheck(t *testing.T) {
 	var set lease.Set
-	var checked atomic.Bool
+	var checkStarted atomic.Bool
 	path := filepath.Join(t.TempDir(), "1.blk")
 	must(t, os.WriteFile(path, []byte("abc"), 0o600))
-	must(t, set.Hold(path, func() bool { return !checked.Swap(true) }))
+	must(t, set.Hold(path, func() bool { return !checkStarted.Swap(true) }))
 
 	own, err := set.Open(path)
 	must(t, err)
 	must(t, own.Close())
-	if checked.Load() || set.Bytes() != 3 {
+	if checkStarted.Load() || set.Bytes() != 3 {
 		t.Fatal("the set's own Open has ended the lease")
 	}
 
 	other, err := os.Open(path)
 	must(t, err)
-	if !checked.Load() || set.Holds(path) {
+	if !checkStarted.Load() || set.Holds(path) {
 		t.Error("the file was opened before its check had passed")
 	}
 	if set.Hold(path, nil) == nil {

@@ -7,10 +7,10 @@ import (
 	"os"
 )
 
-func take(*os.File) error                  { return errors.ErrUnsupported }
-func drop(*os.File)                        {}
-func isWanted(*os.File) bool               { return false }
+func acquireLease(*os.File) error          { return errors.ErrUnsupported }
+func releaseLease(*os.File)                {}
+func isBreaking(*os.File) bool             { return false }
 func duplicate(*os.File) (*os.File, error) { return nil, errors.ErrUnsupported }
-func notify(chan<- os.Signal)              {}
+func notifyOnBreak(chan<- os.Signal)       {}
 
 const supported = false

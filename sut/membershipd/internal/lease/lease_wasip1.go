@@ -9,8 +9,8 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
-// In the simulation this file plays the kernel's part. Leases go by the name of a file, never time out,
-// and do not notice that a file is open already. A process has one Set.
+// This file emulates kernel leases for the simulation. Unlike real leases, they are keyed by path, never time out,
+// and can be taken on a file that is already open. Only one Set per process is supported.
 
 // beforeOpen is called by the simulation's standard library for each file that the process opens.
 //
@@ -18,9 +18,9 @@ import (
 var beforeOpen func(path string)
 
 type lease struct {
-	file   *os.File
-	wanted atomic.Bool
-	ended  chan struct{}
+	file     *os.File
+	breaking atomic.Bool
+	ended    chan struct{}
 }
 
 var (
@@ -34,40 +34,40 @@ func leaseOn(path string) *lease {
 	return leases[path]
 }
 
-func take(f *os.File) error {
+func acquireLease(f *os.File) error {
 	leasesMu.Lock()
 	defer leasesMu.Unlock()
 	leases[f.Name()] = &lease{file: f, ended: make(chan struct{})}
 	return nil
 }
 
-func drop(f *os.File) {
+func releaseLease(f *os.File) {
 	leasesMu.Lock()
 	defer leasesMu.Unlock()
 	close(leases[f.Name()].ended)
 	delete(leases, f.Name())
 }
 
-func isWanted(f *os.File) bool {
+func isBreaking(f *os.File) bool {
 	l := leaseOn(f.Name())
-	return l != nil && l.wanted.Load()
+	return l != nil && l.breaking.Load()
 }
 
-// duplicate gets past the lease with another spelling of the name.
+// duplicate bypasses the simulated lease by spelling the path differently.
 func duplicate(f *os.File) (*os.File, error) {
 	dir, name := filepath.Split(f.Name())
 	return os.Open(dir + "./" + name)
 }
 
-func notify(wanted chan<- os.Signal) {
+func notifyOnBreak(breaking chan<- os.Signal) {
 	beforeOpen = func(path string) {
 		l := leaseOn(path)
 		if l == nil || removed(l.file) {
 			return
 		}
-		l.wanted.Store(true)
+		l.breaking.Store(true)
 		select {
-		case wanted <- syscall.SIGPOLL:
+		case breaking <- syscall.SIGPOLL:
 		default:
 		}
 		<-l.ended

@@ -13,17 +13,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server/sysmem"
 )
 
-const assumed = 4 << 30 // where the system does not tell
+const assumedMemory = 4 << 30 // bytes; used if the platform does not report its memory
 
-// Available returns the least of the machine's memory, the limits of this process's control groups, and GOMEMLIMIT.
+// Available returns the bytes of memory that this process may use: the minimum of the machine's memory, the process's
+// cgroup limits, and GOMEMLIMIT.
 func Available() int64 {
-	return slices.Min(append(groupLimits(os.DirFS("/")), cmp.Or(sysmem.Memory(), assumed), debug.SetMemoryLimit(-1)))
+	return slices.Min(append(cgroupLimits(os.DirFS("/")), cmp.Or(sysmem.Memory(), assumedMemory),
+		debug.SetMemoryLimit(-1)))
 }
 
-// groupLimits reads cgroups v1 and v2.
-func groupLimits(root fs.FS) (limits []int64) {
-	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // without it there are none
+// cgroupLimits returns all memory limits that apply to this process under cgroups v1 and v2.
+func cgroupLimits(root fs.FS) (limits []int64) {
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup") // no file means no cgroups
 	for line := range strings.Lines(string(groups)) {
+		// A line has the form ID:CONTROLLER:PATH.
 		_, line, _ = strings.Cut(strings.TrimSpace(line), ":")
 		switch controller, group, _ := strings.Cut(line, ":"); controller {
 		case "": // v2
@@ -36,7 +39,8 @@ func groupLimits(root fs.FS) (limits []int64) {
 	return limits
 }
 
-// limitsUpFrom reads a file in a group, and in each group above it. A missing file and the word "max" set no limit.
+// limitsUpFrom returns the limits that a file sets in a cgroup and in each of its ancestors. A missing file or the
+// value "max" sets no limit.
 func limitsUpFrom(root fs.FS, mount, group, file string) (limits []int64) {
 	text, _ := fs.ReadFile(root, path.Join(mount, group, file))
 	if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil {

@@ -1,7 +1,10 @@
-// Package memory bounds what client connections and stream queues hold of a node's memory.
+// Package memory limits how much of a node's memory client connections and stream queues can use.
 //
-// nats-server limits each connection by itself. A limit that fits a worker with a backlog lets a few hundred
-// connections end the node. So a Budget limits their sum, and closes those that hold the most for the longest.
+// nats-server limits the pending outbound data of each connection separately. With a limit that is large enough for a
+// worker with a backlog, a few hundred connections can exhaust the node's memory. A [Budget] therefore limits their
+// sum. It samples all connections periodically, and enforces two limits: one on each user's stuck connections (those
+// that have stopped reading), and one on all connections together. When a limit is exceeded, it closes the connections
+// that have held the most memory for the longest.
 package memory
 
 import (
@@ -20,19 +23,21 @@ import (
 
 const (
 	interval = 125 * time.Millisecond
-	// A connection is stuck after so many looks without progress. A pause of the node itself counts as one.
-	stuckLooks = 8
-	// The stuck connections of one user may hold as much as so many full ones.
+	// A connection is stuck after this many consecutive samples without progress. Counting samples instead of time
+	// means that a pause of the node itself counts only once.
+	stuckSamples = 8
+	// One user's stuck connections may together hold this many times the pending limit of a single connection.
 	stuckBacklogs = 8
-	// All connections may hold one part in so many. The garbage collector doubles it.
-	nodeShare        = 4
+	// All connections together may hold 1/budgetDivisor of the available memory. Garbage collection overhead doubles
+	// the actual usage.
+	budgetDivisor    = 4
 	subscriptionSize = 1 << 10 // an estimate, in bytes
 )
 
 // Socket is the network side of a connection.
 type Socket interface {
-	Writes() uint64 // stands still while the client does not read
-	Drop()
+	Writes() uint64 // a counter that stops increasing while the client does not read
+	Drop()          // closes the connection
 }
 
 type connection struct {
@@ -40,38 +45,41 @@ type connection struct {
 	socket Socket
 	read   func() seam.ClientLoad
 
-	seam.ClientLoad // at the last look
+	seam.ClientLoad // as of the last sample
 	writes          uint64
-	waited          int64 // looks since it last took a pending byte
+	stalledSamples  int64 // consecutive samples with pending data but no write
 }
 
-func (c *connection) look() {
+func (c *connection) sample() {
 	c.ClientLoad = c.read()
-	c.waited++
+	c.stalledSamples++
 	if writes := c.socket.Writes(); writes != c.writes || c.Pending == 0 {
-		c.writes, c.waited = writes, 0
+		c.writes, c.stalledSamples = writes, 0
 	}
 }
 
-func (c *connection) size() int64  { return c.Pending + int64(c.Subscriptions)*subscriptionSize }
-func (c *connection) blame() int64 { return c.size() + c.Pending*c.waited }
+// size estimates the bytes that the connection holds.
+func (c *connection) size() int64 { return c.Pending + int64(c.Subscriptions)*subscriptionSize }
 
-// Budget is that of one node.
+// score is the connection's size, with pending data weighted by how long it has been stalled.
+func (c *connection) score() int64 { return c.size() + c.Pending*c.stalledSamples }
+
+// A Budget limits the total memory of one node's client connections.
 type Budget struct {
 	limit int64
 	log   *slog.Logger
 	all   []*connection // only Run uses it
 
 	mu    sync.Mutex
-	added []*connection
+	added []*connection // not yet moved to all
 }
 
-// NewBudget takes the bytes that the node has in all: see [Available].
+// NewBudget returns a Budget for a node with the given bytes of memory; see [Available].
 func NewBudget(available int64, log *slog.Logger) *Budget {
-	return &Budget{limit: available / nodeShare, log: log}
+	return &Budget{limit: available / budgetDivisor, log: log}
 }
 
-// Add counts a connection until it is closed.
+// Add includes a connection in the budget until the connection is closed.
 func (b *Budget) Add(user string, socket Socket, load func() seam.ClientLoad) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -90,7 +98,7 @@ func (b *Budget) enforce() {
 	b.all, b.added = append(b.all, b.added...), nil
 	b.mu.Unlock()
 	for _, c := range b.all {
-		c.look()
+		c.sample()
 	}
 	b.limitStuck()
 	b.shed(b.all, b.limit, "all connections of this node")
@@ -100,27 +108,28 @@ func (b *Budget) enforce() {
 func (b *Budget) limitStuck() {
 	stuck := map[string][]*connection{}
 	for _, c := range b.all {
-		if c.waited >= stuckLooks {
+		if c.stalledSamples >= stuckSamples {
 			stuck[c.user] = append(stuck[c.user], c)
 		}
 	}
-	for _, own := range stuck {
-		limit := stuckBacklogs * max(own[0].MaxPending, server.MAX_PENDING_SIZE)
-		b.shed(own, limit, "the user's connections that do not read")
+	for _, conns := range stuck {
+		limit := stuckBacklogs * max(conns[0].MaxPending, server.MAX_PENDING_SIZE)
+		b.shed(conns, limit, "the user's connections that do not read")
 	}
 }
 
-// shed closes connections until the rest fits the limit. It begins with the worst one of the worst user.
-func (b *Budget) shed(among []*connection, limit int64, of string) {
+// shed closes connections, in the order of worstFirst, until the rest fit within limit. scope describes conns for the
+// log.
+func (b *Budget) shed(conns []*connection, limit int64, scope string) {
 	excess := -limit
-	for _, c := range among {
+	for _, c := range conns {
 		excess += c.size()
 	}
 	if excess <= 0 {
 		return
 	}
 	closed := map[string]int{}
-	for _, c := range worstFirst(among) {
+	for _, c := range worstFirst(conns) {
 		if excess <= 0 {
 			break
 		}
@@ -130,18 +139,24 @@ func (b *Budget) shed(among []*connection, limit int64, of string) {
 		closed[c.user]++
 	}
 	for user, n := range closed {
-		b.log.Warn("close connections that hold too much memory", "user", user, "closed", n, "limit", limit, "of", of)
+		b.log.Warn("close connections that hold too much memory", "user", user, "closed", n, "limit", limit, "of", scope)
 	}
 }
 
-// worstFirst ranks each connection by the blame that its user has left once the user's worse ones are closed.
-func worstFirst(all []*connection) []*connection {
-	all = slices.SortedFunc(slices.Values(all), func(a, b *connection) int { return cmp.Compare(a.blame(), b.blame()) })
-	ofUser, rank := map[string]int64{}, map[*connection]int64{}
-	for _, c := range all {
-		ofUser[c.user] += c.blame()
-		rank[c] = ofUser[c.user]
+// worstFirst returns the connections in the order in which to close them: always the highest-scoring connection of the
+// user with the highest remaining total. That way a user cannot escape by spreading data over many connections.
+//
+// A connection's rank is its score plus the scores of its user's smaller connections. For example, if user A has the
+// scores 3, 3 and 3, and user B has 5, the ranks are 9, 6 and 3 for A, and 5 for B. The order is A, A, B, A.
+func worstFirst(conns []*connection) []*connection {
+	conns = slices.SortedFunc(slices.Values(conns), func(a, b *connection) int {
+		return cmp.Compare(a.score(), b.score())
+	})
+	userTotal, rank := map[string]int64{}, map[*connection]int64{}
+	for _, c := range conns {
+		userTotal[c.user] += c.score()
+		rank[c] = userTotal[c.user]
 	}
-	slices.SortFunc(all, func(a, b *connection) int { return cmp.Compare(rank[b], rank[a]) })
-	return all
+	slices.SortFunc(conns, func(a, b *connection) int { return cmp.Compare(rank[b], rank[a]) })
+	return conns
 }

@@ -50,7 +50,7 @@ func TestTheWorstOffenderGoes(t *testing.T) {
 			for range crowds[i].count {
 				b.Add(crowds[i].user, &crowds[i], crowds[i].load)
 			}
-			for range stuckLooks {
+			for range stuckSamples {
 				b.enforce()
 			}
 		}
@@ -63,7 +63,7 @@ func TestTheWorstOffenderGoes(t *testing.T) {
 }
 
 func TestGroupLimits(t *testing.T) {
-	got := groupLimits(fstest.MapFS{
+	got := cgroupLimits(fstest.MapFS{
 		"proc/self/cgroup":                           {Data: []byte("5:cpu:/a\n4:memory:/docker/1\n0::/a/b\n")},
 		"sys/fs/cgroup/memory/memory.limit_in_bytes": {Data: []byte("100\n")},
 		"sys/fs/cgroup/a/b/memory.max":               {Data: []byte("max\n")},

@@ -26,8 +26,8 @@ var dataDescs = []*prometheus.Desc{descServes, descExamined, descStreams, descCo
 
 // collectData reports on all streams and consumers, and on the space for them.
 func collectData(s health.Status, set func(d *prometheus.Desc, v float64, labels ...string)) {
-	set(descServes, one(s.Serves))
-	set(descExamined, one(s.Data.Examined))
+	set(descServes, boolValue(s.Serves))
+	set(descExamined, boolValue(s.Data.Examined))
 	set(descStreams, float64(s.Data.Streams))
 	set(descConsumers, float64(s.Data.Consumers))
 	set(descUnreplicated, float64(s.Data.Unreplicated.Count))
@@ -37,7 +37,7 @@ func collectData(s health.Status, set func(d *prometheus.Desc, v float64, labels
 	for _, l := range s.Limits {
 		set(descLimitBytes, float64(l.Bytes), l.Name)
 		set(descLimitMax, float64(l.MaxBytes), l.Name)
-		set(descLimitState, one(l.State != health.LimitOK)+one(l.State == health.LimitFull), l.Name)
+		set(descLimitState, boolValue(l.State != health.LimitOK)+boolValue(l.State == health.LimitFull), l.Name)
 	}
 }
 

@@ -1,4 +1,6 @@
-// Package metrics shows a node to Prometheus. MONITORING.md explains the metrics.
+// Package metrics exports a node's Prometheus metrics. MONITORING.md describes them.
+//
+// [Counters] are updated as events happen. All other metrics are computed from [Sources] at each scrape.
 package metrics
 
 import (
@@ -45,7 +47,7 @@ func New() *Counters {
 	}
 }
 
-// Sources are read at each scrape.
+// Sources supplies the values that are read at each scrape.
 type Sources struct {
 	Status func() health.Status
 	Store  func() health.Store
@@ -59,7 +61,7 @@ type Sources struct {
 
 // Handler serves the counters and the sources. It has its own registry, so that several nodes can run in one process.
 func (m *Counters) Handler(from Sources) http.Handler {
-	// includes the live heap, which shows what users and streams take
+	// Also export the live heap size, which shows how much memory users and streams take.
 	runtimeMetrics := collectors.WithGoCollectorRuntimeMetrics(
 		collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
 	failoverAfter := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
@@ -74,13 +76,13 @@ func (m *Counters) Handler(from Sources) http.Handler {
 	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
 }
 
-// Request counts an answer of the control API.
+// Request records a control API request and its latency.
 func (m *Counters) Request(endpoint, code string, took time.Duration) {
 	m.requests.WithLabelValues(endpoint, code).Inc()
 	m.latency.WithLabelValues(endpoint).Observe(took.Seconds())
 }
 
-// Login counts a client that has proved its key.
+// Login records the outcome of a login by a client that presented a valid signature.
 func (m *Counters) Login(ok bool) {
 	outcome := "refused"
 	if ok {

@@ -11,7 +11,7 @@ var (
 	descMirrorSeen = gauge("mirror_seen_seconds", "Time since a mirror last heard of its stream; -1 for never.", "stream")
 )
 
-// mirrorCollector reads at each scrape how the mirrors are that this node leads.
+// mirrorCollector reports the lag and the last activity of each mirror that this node leads.
 type mirrorCollector struct{ led func() []server.StreamDetail }
 
 // Describe implements prometheus.Collector.

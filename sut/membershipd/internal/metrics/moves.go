@@ -15,7 +15,7 @@ var (
 		"Raft groups that this node stopped leading, because it had lost a quorum or a link.", nil, nil)
 )
 
-// movesCollector reads the counts of package leadership at each scrape.
+// movesCollector reports the step-downs and campaigns that package leadership has counted.
 type movesCollector func() map[leadership.Reason]uint64
 
 func (c movesCollector) Describe(ch chan<- *prometheus.Desc) { prometheus.DescribeByCollect(c, ch) }

@@ -92,7 +92,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	s, counts := c.status(), c.counts()
 	set(descInfo, 1, s.Node, s.Version)
-	set(descReady, one(s.Ready))
+	set(descReady, boolValue(s.Ready))
 	collectData(s, set)
 	collectWorkarounds(s.Server.Workarounds, ch)
 	collectReplicas(s.Replicas, ch)
@@ -102,11 +102,11 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	if s.MetaLeader != "" {
 		set(descLeader, 1, s.MetaLeader)
 	}
-	set(descIsLeader, one(s.MetaLeader == s.Node))
+	set(descIsLeader, boolValue(s.MetaLeader == s.Node))
 	set(descWant, float64(s.Posture.Replicas))
 	set(descProbe, s.ProbeSeconds)
 	set(descAge, s.AgeSeconds)
-	set(descDegraded, one(s.Posture.State != health.PostureOK))
+	set(descDegraded, boolValue(s.Posture.State != health.PostureOK))
 	for _, p := range s.Peers {
 		set(descPeer, p.SeenSeconds, p.Name)
 		if p.ClockAheadSeconds != nil {
@@ -119,7 +119,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, b := range streams {
 		set(descReplicas, float64(b.Replicas), b.Name)
-		set(descCurrent, one(b.Current), b.Name)
+		set(descCurrent, boolValue(b.Current), b.Name)
 		set(descLag, float64(b.Lag), b.Name)
 		if b.MaxBytes > 0 {
 			set(descBytes, float64(b.Bytes), b.Name)
@@ -129,12 +129,12 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descUsers, float64(s.Access.Users))
 	set(descQuarantined, float64(s.Access.Quarantines))
 	set(descUsersAge, s.Access.AgeSeconds)
-	set(descUsersLoaded, one(s.Access.Loaded))
+	set(descUsersLoaded, boolValue(s.Access.Loaded))
 	set(descSessions, float64(s.Access.Sessions))
-	set(descEnforce, one(s.Posture.Enforce))
+	set(descEnforce, boolValue(s.Posture.Enforce))
 	set(descAuditBytes, float64(s.Store.AuditedBytes))
 	set(descAuditTook, s.Store.AuditSeconds)
-	set(descDamaged, one(len(s.Store.Damaged) > 0))
+	set(descDamaged, boolValue(len(s.Store.Damaged) > 0))
 	set(descRepaired, float64(len(s.Store.Repaired)))
 	set(descRebuilt, float64(len(s.Store.Repaired)))
 	set(descLost, float64(len(s.Store.Lost)))

@@ -14,7 +14,7 @@ var (
 	descScrubBytes    = prometheus.NewDesc("unibus_scrub_bytes_total", "Bytes that the scrub has read.", nil, nil)
 )
 
-// scrubCollector reports on the scrub.
+// scrubCollector reports the progress of the scrub, the background verification of the store.
 type scrubCollector struct{ status func() health.Store }
 
 // Describe implements prometheus.Collector.

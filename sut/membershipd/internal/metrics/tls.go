@@ -38,7 +38,7 @@ func (c tlsCollector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, name := range names {
 		s := c.tls.Of(name).Status(time.Now())
-		ch <- prometheus.MustNewConstMetric(descTLS, prometheus.GaugeValue, one(s.Enabled), name)
+		ch <- prometheus.MustNewConstMetric(descTLS, prometheus.GaugeValue, boolValue(s.Enabled), name)
 		if !s.Enabled {
 			continue
 		}
@@ -48,7 +48,7 @@ func (c tlsCollector) Collect(ch chan<- prometheus.Metric) {
 			ch <- prometheus.MustNewConstMetric(descTLSNotAfter, prometheus.GaugeValue,
 				float64(s.AuthorityNotAfter.Unix()), name, "authority")
 		}
-		ch <- prometheus.MustNewConstMetric(descTLSStale, prometheus.GaugeValue, one(s.ReloadError != ""), name)
+		ch <- prometheus.MustNewConstMetric(descTLSStale, prometheus.GaugeValue, boolValue(s.ReloadError != ""), name)
 		ch <- prometheus.MustNewConstMetric(descTLSReloads, prometheus.CounterValue, float64(s.Reloads), name)
 		ch <- prometheus.MustNewConstMetric(descTLSRefusals, prometheus.CounterValue, float64(s.ReloadFailures), name)
 	}

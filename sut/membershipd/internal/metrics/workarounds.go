@@ -13,13 +13,14 @@ var (
 		[]string{"name"}, nil)
 )
 
-// collectWorkarounds omits those that are not needed, so that an alert on 0 finds only disabled ones.
+// collectWorkarounds reports each workaround's state and action count. It omits workarounds that the server does not
+// need, so that an alert on the value 0 matches only those that an operator has disabled.
 func collectWorkarounds(all []health.Workaround, ch chan<- prometheus.Metric) {
 	for _, w := range all {
 		if w.State == health.WorkaroundNotNeeded {
 			continue
 		}
-		ch <- prometheus.MustNewConstMetric(descWorkaround, prometheus.GaugeValue, one(w.State == health.WorkaroundOn),
+		ch <- prometheus.MustNewConstMetric(descWorkaround, prometheus.GaugeValue, boolValue(w.State == health.WorkaroundOn),
 			w.Name)
 		ch <- prometheus.MustNewConstMetric(descActions, prometheus.CounterValue, float64(w.Actions), w.Name)
 	}

@@ -2,5 +2,5 @@
 
 package mutant
 
-// Planted: a stream with one replica sends the acks and deliveries of a group before its sync.
+// Planted selects the bug in which a single-replica stream sends a group commit's acks and deliveries before the sync.
 const Planted = AcksBeforeSync

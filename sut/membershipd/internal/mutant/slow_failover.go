@@ -2,6 +2,6 @@
 
 package mutant
 
-// Planted: fast failover does not run. Groups that lose their leader wait 4 to 9 s for nats-server's
-// election timer.
+// Planted selects the bug in which fast failover does not run. Raft groups that lose their leader wait 4 to 9 s for
+// nats-server's election timer.
 const Planted = SlowFailover

@@ -1,7 +1,12 @@
-// Package opening makes the embedded server open each stream with the messages that it had.
+// Package opening makes the embedded server open each stream with the same messages that it had before the restart.
 //
-// nats-server applies limits by other rules when it opens a store than while it runs. So it opens the
-// streams at risk without these limits, and gets them back before any consumer or client sees the stream.
+// nats-server applies a stream's limits differently when it opens the store than while it runs. For example, it
+// expires messages that have "Nats-TTL: never". The affected streams are therefore opened with their limits lifted,
+// and get them back before any consumer or client sees the stream:
+//
+//	Prepare  before the server starts         removes the limits from the metadata on disk
+//	Begin    after it has read the metadata   restores the metadata on disk
+//	Finish   after it has read the messages   corrects the open store, and applies the limits to it
 package opening
 
 import (
@@ -20,17 +25,18 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Streams are those of one start, by ACCOUNT/NAME.
+// Streams holds the streams that were on disk when the server started, keyed by ACCOUNT/NAME.
 type Streams map[string]stream
 
 type stream struct {
 	store.Stream
 
 	set    *workaround.Set
-	lifted bool
+	lifted bool // the server opens the stream without its limits
 }
 
-// Prepare must be the last to use the store before the server starts.
+// Prepare lists the streams in dataDir, and lifts the limits of the affected ones. Nothing else may use the store
+// between Prepare and the server's start.
 func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, error) {
 	found, err := keys.Streams(dataDir)
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
@@ -52,7 +58,7 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 	return all, nil
 }
 
-// Begin must be called when the server has read the metadata of a stream.
+// Begin restores a stream's limits on disk. Call it when the server has read the stream's metadata.
 func (all Streams) Begin(account, name string) error {
 	if s := all[account+"/"+name]; s.lifted {
 		return s.RestoreLimits()
@@ -60,7 +66,7 @@ func (all Streams) Begin(account, name string) error {
 	return nil
 }
 
-// Limits adds the lifted limits to the settings with which the server has opened a stream.
+// Limits returns c, the configuration with which the server opened a stream, with any lifted limits put back.
 func (all Streams) Limits(account string, c server.StreamConfig) server.StreamConfig {
 	if s := all[account+"/"+c.Name]; s.lifted {
 		c.MaxMsgs, c.MaxBytes, c.MaxAge = s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge
@@ -68,8 +74,8 @@ func (all Streams) Limits(account string, c server.StreamConfig) server.StreamCo
 	return c
 }
 
-// Finish must be called when the server has read the messages of a stream. It also completes a roll-up that
-// a crash has interrupted, where no Raft log does.
+// Finish corrects the server's view of a stream's blocks, completes a roll-up that a crash interrupted, and applies
+// the lifted limits. Call it when the server has read the stream's messages.
 func (all Streams) Finish(srv *server.Server, account, name string) error {
 	s, known := all[account+"/"+name]
 	if !known {
@@ -103,6 +109,8 @@ func (s stream) adoptBlocks(opened seam.Opened) (bool, error) {
 	return opened.AdoptBlocks(numbers)
 }
 
+// finishRollup completes an interrupted roll-up in a single-replica stream, which has no Raft log to replay it from.
+// The metadata file's modification time serves as the time of the last configuration update.
 func (s stream) finishRollup(opened seam.Opened) (bool, error) {
 	if meta, err := os.Stat(filepath.Join(s.Dir, server.JetStreamMetaFile)); err == nil && s.Config.Replicas == 1 {
 		return opened.FinishRollup(meta.ModTime())
@@ -110,18 +118,18 @@ func (s stream) finishRollup(opened seam.Opened) (bool, error) {
 	return false, nil
 }
 
-// Rewrite is [durable.Rewrite] for the directory of JetStream. The metadata of streams keep their times, which
-// tell [Streams.Finish] of the last edit.
+// Rewrite is [durable.Rewrite] for the JetStream directory. It preserves the modification times of the streams'
+// metadata files, which [Streams.Finish] uses as the time of the last configuration update.
 func Rewrite(dir string, since time.Time) error {
-	files, edited := os.DirFS(dir), map[string]time.Time{}
+	files, modTimes := os.DirFS(dir), map[string]time.Time{}
 	names, _ := fs.Glob(files, "*/streams/*/"+server.JetStreamMetaFile) // the pattern is valid
 	for _, name := range names {
 		if info, err := fs.Stat(files, name); err == nil {
-			edited[name] = info.ModTime()
+			modTimes[name] = info.ModTime()
 		}
 	}
 	err := durable.Rewrite(dir, since)
-	for name, at := range edited {
+	for name, at := range modTimes {
 		err = errors.Join(err, os.Chtimes(filepath.Join(dir, name), at, at))
 	}
 	return err

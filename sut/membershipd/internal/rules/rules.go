@@ -1,5 +1,6 @@
-// Package rules decides whether a change of users, roles, rooms or members fits the others. A node
-// asks before it writes, and a client asks about all steps of an access file before the first.
+// Package rules checks that a change to users, roles, rooms or room members is consistent with the existing records.
+// Nodes and clients share these checks: a node runs them before each write, and a client runs them for every step of
+// an access file before it applies the first.
 package rules
 
 import (
@@ -10,22 +11,22 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
-// FullAt is the percentage of its size from which on a bucket takes no new records.
+// FullAt is the usage, in percent of its size limit, at which a bucket stops accepting new records.
 const FullAt = 90
 
-// Codes of the control API.
+// Error codes of the control API.
 const (
 	invalid  = "invalid"
 	notFound = "not_found"
 	conflict = "conflict"
 )
 
-// Rules judges changes to what an index has.
+// Rules checks changes against the records in Index. Its methods change nothing.
 type Rules struct {
 	Index *access.Index
-	// Reserved reports whether a key logs in without a user's record.
+	// Reserved reports whether a key can log in without a user record: a node's key or a static key.
 	Reserved func(key string) bool
-	// Refusal makes an error of the control API, whose package imports this one.
+	// Refusal builds a control API error. It is injected because the control package imports this one.
 	Refusal func(code, message string) error
 }
 
@@ -33,7 +34,7 @@ func (r Rules) refuse(code, format string, args ...any) error {
 	return r.Refusal(code, fmt.Sprintf(format, args...))
 }
 
-// Encode returns a record as it is stored.
+// Encode returns the stored form of a record. It refuses a record that is too large.
 func (r Rules) Encode(record any) ([]byte, error) {
 	body, err := json.Marshal(record)
 	if err != nil {
@@ -45,7 +46,7 @@ func (r Rules) Encode(record any) ([]byte, error) {
 	return body, nil
 }
 
-// User returns a user who must exist, without its rooms.
+// User returns a user's record, without the user's rooms. It fails if the user does not exist.
 func (r Rules) User(name string) (access.StoredUser, error) {
 	u, ok := r.Index.UserRecord(name)
 	if !ok {
@@ -54,7 +55,7 @@ func (r Rules) User(name string) (access.StoredUser, error) {
 	return u, nil
 }
 
-// AddUser judges a user whose name nobody has.
+// AddUser checks a new user. The caller must have established that the name is not taken.
 func (r Rules) AddUser(u access.User) error {
 	if _, ok := r.Index.QuarantinedUser(u.Name); ok {
 		return r.refuse(conflict, "the record of the user %q is quarantined; \"user show\" says why", u.Name)
@@ -65,7 +66,8 @@ func (r Rules) AddUser(u access.User) error {
 	return r.ChangeUser(access.User{}, u)
 }
 
-// ChangeUser judges only what changes, so that a user with a flaw can still be disabled.
+// ChangeUser checks an update to a user. It checks only the fields that change, so that a user whose record is already
+// inconsistent can still be disabled.
 func (r Rules) ChangeUser(old, next access.User) error {
 	if next.Key != old.Key {
 		if holder, ok := r.Index.Holder(next.Key); ok {
@@ -78,27 +80,27 @@ func (r Rules) ChangeUser(old, next access.User) error {
 	if _, ok := r.Index.Role(next.Role); !ok && next.Role != old.Role {
 		return r.refuse(notFound, "there is no role %q", next.Role)
 	}
-	return r.keepsAdmin(old, next)
+	return r.checkAdminRemains(old, next)
 }
 
-// DeleteUser refuses the owner of a room, and the last administrator.
+// DeleteUser refuses to delete a user who owns a room or is the last administrator.
 func (r Rules) DeleteUser(name string) error {
 	if rooms := r.Index.Owned(name); len(rooms) > 0 {
 		return r.refuse(conflict, "%q owns rooms: give them to another user first: %s", name, strings.Join(rooms, ", "))
 	}
 	u, _ := r.Index.UserRecord(name)
-	return r.keepsAdmin(u.User, access.User{})
+	return r.checkAdminRemains(u.User, access.User{})
 }
 
-func (r Rules) keepsAdmin(old, next access.User) error {
+func (r Rules) checkAdminRemains(old, next access.User) error {
 	if old.Administers() && !next.Administers() && r.Index.EnabledAdmins() <= 1 {
 		return r.refuse(conflict, "%q is the last user who may administer the cluster", old.Name)
 	}
 	return nil
 }
 
-// PutRole refuses the name of a built-in role that is in use. Its users would get the new rights,
-// and their leaf nodes would be refused.
+// PutRole refuses to redefine a built-in role that is in use. The role's users would get the new permissions, and
+// their leaf nodes would be refused.
 func (r Rules) PutRole(name string) error {
 	if old, _ := r.Index.Role(name); old.Builtin && old.Users > 0 {
 		return r.refuse(conflict, "%d users have the built-in role %q: choose another name", old.Users, name)
@@ -106,7 +108,7 @@ func (r Rules) PutRole(name string) error {
 	return nil
 }
 
-// DeleteRole refuses a role that is built in or in use.
+// DeleteRole refuses to delete a role that is built in or in use.
 func (r Rules) DeleteRole(name string) error {
 	switch role, _ := r.Index.Role(name); {
 	case role.Builtin:
@@ -117,7 +119,8 @@ func (r Rules) DeleteRole(name string) error {
 	return nil
 }
 
-// Member returns the record that gives a user a level in a room, or none.
+// Member returns the membership record that sets a user's level in a room. The room and the user must exist, and the
+// room's owner cannot be given another level.
 func (r Rules) Member(room, user, level string) (access.Member, error) {
 	stored, ok := r.Index.RoomRecord(room)
 	if !ok {

@@ -1,4 +1,5 @@
-// Package seqset has sets of sequences that consist of few long runs.
+// Package seqset implements sets of stream sequence numbers, stored as sorted ranges. It is compact for sets that
+// consist of a few long runs, such as the messages in a stream.
 package seqset
 
 import (
@@ -9,25 +10,26 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Span is the sequences from First to Last.
+// A Span is the range of sequences from First to Last, inclusive.
 type Span struct {
 	First uint64 `json:"f"`
 	Last  uint64 `json:"l"`
 }
 
-// Endless is beyond all sequences, and does not overflow.
+// Endless is an upper bound for open-ended ranges. It exceeds every real sequence, and adding 1 does not overflow.
 const Endless = 1 << 63
 
-// Set is a set of sequences. Its parts are in order, and do not touch.
+// A Set is a set of sequences. Its spans are sorted, and neither overlap nor adjoin.
 type Set []Span
 
-// Range is empty if first is beyond last.
+// Range returns the sequences from first to last, inclusive. The set is empty if first > last.
 func Range(first, last uint64) (s Set) {
 	s.Add(first, last)
 	return s
 }
 
-// Add takes a span that begins no earlier than the last one.
+// Add appends the sequences from first to last. first must not precede the start of the set's last span; use Insert
+// otherwise. Add does nothing if first > last.
 func (s *Set) Add(first, last uint64) {
 	switch n := len(*s); {
 	case first > last:
@@ -38,7 +40,7 @@ func (s *Set) Add(first, last uint64) {
 	}
 }
 
-// Insert takes a span at any place.
+// Insert adds a span at any position, merging it with the spans that it overlaps or adjoins.
 func (s *Set) Insert(x Span) {
 	from := s.search(max(x.First, 1) - 1)
 	to := from
@@ -48,14 +50,14 @@ func (s *Set) Insert(x Span) {
 	*s = slices.Replace(*s, from, to, x)
 }
 
-// Remove takes a sequence out, in place.
+// Remove removes a sequence, in place.
 func (s *Set) Remove(seq uint64) {
 	if i := s.search(seq); i < len(*s) && (*s)[i].First <= seq {
 		*s = slices.Replace(*s, i, i+1, (*s)[i:i+1].Without(Set{{seq, seq}})...)
 	}
 }
 
-// search returns the first span that reaches a sequence.
+// search returns the index of the first span that ends at or after seq, or len(s) if there is none.
 func (s Set) search(seq uint64) int {
 	return sort.Search(len(s), func(i int) bool { return s[i].Last >= seq })
 }
@@ -66,7 +68,7 @@ func (s Set) Has(seq uint64) bool {
 	return i < len(s) && s[i].First <= seq
 }
 
-// Len counts the sequences.
+// Len returns the number of sequences in the set.
 func (s Set) Len() (n uint64) {
 	for _, x := range s {
 		n += x.Last - x.First + 1
@@ -74,19 +76,19 @@ func (s Set) Len() (n uint64) {
 	return n
 }
 
-// From returns the spans that reach a sequence or lie beyond it. It copies nothing.
+// From returns the spans that end at or after seq, as a subslice of s. The first of them may start before seq.
 func (s Set) From(seq uint64) Set {
 	if len(s) == 0 || s[0].Last >= seq {
 		return s
 	}
-	end := 2 // most searches end nearby
+	end := 2 // exponential search, because the result is usually near the start
 	for end < len(s) && s[end-1].Last < seq {
 		end *= 2
 	}
 	return s[s[:min(end, len(s))].search(seq):]
 }
 
-// Union also takes spans in any order.
+// Union returns the union of the sets. Their spans may be unsorted and may overlap.
 func Union(sets ...Set) Set {
 	all := slices.Concat(sets...)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.First, b.First) })
@@ -97,8 +99,9 @@ func Union(sets ...Set) Set {
 	return out
 }
 
-// build calls spans twice, so that it allocates once. A bucket has a span for every other key, and a slice that grows
-// allocates five times its size.
+// build returns the set of the spans that the callback adds in order. It runs the callback twice, first to count the
+// spans, so that it allocates only once. That matters for a key-value bucket, which can have a span for every other
+// key: growing a slice by appending allocates about five times its final size.
 func build(spans func(add func(first, last uint64))) Set {
 	n := 0
 	spans(func(first, last uint64) {
@@ -111,7 +114,7 @@ func build(spans func(add func(first, last uint64))) Set {
 	return out
 }
 
-// Without returns the difference.
+// Without returns the sequences that are in s but not in other.
 func (s Set) Without(other Set) Set {
 	return build(func(add func(first, last uint64)) {
 		rest := other
@@ -128,7 +131,7 @@ func (s Set) Without(other Set) Set {
 	})
 }
 
-// Within returns the intersection.
+// Within returns the sequences that are in both s and other.
 func (s Set) Within(other Set) Set {
 	return build(func(add func(first, last uint64)) {
 		rest := other
@@ -152,7 +155,7 @@ func (s Set) All(yield func(uint64) bool) {
 	}
 }
 
-// Pop removes the first sequence.
+// Pop removes and returns the lowest sequence. The set must not be empty.
 func (s *Set) Pop() uint64 {
 	seq := (*s)[0].First
 	(*s)[0].First++
@@ -162,32 +165,34 @@ func (s *Set) Pop() uint64 {
 	return seq
 }
 
-// Sample returns both ends of the last spans. Old messages may be about to expire.
+// Sample returns a subset of bounded size: the sequences at both ends of each of the last spans. It prefers the last
+// spans because older messages may be about to expire.
 func (s Set) Sample() (out Set) {
-	const parts, ends = 256, 16
-	for _, x := range s[max(len(s)-parts, 0):] {
-		n := min(ends-1, x.Last-x.First)
+	const maxSpans, perEnd = 256, 16
+	for _, x := range s[max(len(s)-maxSpans, 0):] {
+		n := min(perEnd-1, x.Last-x.First)
 		out.Add(x.First, x.First+n)
 		out.Add(x.Last-n, x.Last)
 	}
 	return out
 }
 
-// Held returns the sequences of the messages in a stream.
+// Held returns the sequences of the messages that exist according to a stream state: FirstSeq to LastSeq, minus the
+// deleted sequences.
 func Held(s *server.StreamReplicatedState) Set {
-	var late Set // deletions that come out of order
+	var unordered Set // deleted ranges that are listed out of order
 	held := build(func(add func(first, last uint64)) {
 		next := max(s.FirstSeq, 1)
 		skip := func(first, last uint64) {
 			if first < next {
-				late = append(late, Span{first, last})
+				unordered = append(unordered, Span{first, last})
 			} else {
 				add(next, min(first-1, s.LastSeq))
 			}
 			next = max(next, last+1)
 		}
 		for _, block := range s.Deleted {
-			if first, last, n := block.State(); n == last-first+1 {
+			if first, last, n := block.State(); n == last-first+1 { // one contiguous range
 				skip(first, last)
 			} else {
 				block.Range(func(seq uint64) bool { skip(seq, seq); return true })
@@ -195,13 +200,13 @@ func Held(s *server.StreamReplicatedState) Set {
 		}
 		add(next, s.LastSeq)
 	})
-	if len(late) > 0 {
-		return held.Without(Union(late))
+	if len(unordered) > 0 {
+		return held.Without(Union(unordered))
 	}
 	return held
 }
 
-// InStore returns the sequences of the messages that a store has now.
+// InStore returns the sequences of the messages that are currently in a store.
 func InStore(store server.StreamStore) (Set, error) {
 	encoded, err := store.EncodedStreamState(0, false)
 	if err != nil {

@@ -7,12 +7,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Dial is [nats.Connect] with [Patience].
+// Dial is [nats.Connect] with a timeout of [Patience].
 func Dial(url string, options ...nats.Option) (*nats.Conn, error) {
 	return nats.Connect(url, append([]nats.Option{nats.Timeout(Patience)}, options...)...)
 }
 
-// Connect opens a connection within this process until the test ends. It does not reconnect.
+// Connect opens an in-process connection that is closed when the test ends. It does not reconnect.
 func Connect(t testing.TB, srv nats.InProcessConnProvider, options ...nats.Option) *nats.Conn {
 	t.Helper()
 	nc, err := Dial("", append([]nats.Option{nats.InProcessServer(srv), nats.NoReconnect()}, options...)...)
@@ -21,7 +21,7 @@ func Connect(t testing.TB, srv nats.InProcessConnProvider, options ...nats.Optio
 	return nc
 }
 
-// JetStream returns a client whose calls wait with [Patience], unless their context has a deadline.
+// JetStream returns a client whose calls time out after [Patience], unless their context has a deadline.
 func JetStream(t testing.TB, nc *nats.Conn) jetstream.JetStream {
 	t.Helper()
 	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(Patience))
@@ -29,10 +29,11 @@ func JetStream(t testing.TB, nc *nats.Conn) jetstream.JetStream {
 	return js
 }
 
-// Flush is [nats.Conn.Flush] with [Patience].
+// Flush is [nats.Conn.Flush] with a timeout of [Patience].
 func Flush(nc *nats.Conn) error { return nc.FlushTimeout(Patience) }
 
-// Next is [jetstream.Consumer.Next] with [Patience]. By default, that gives up after ten seconds without a heartbeat.
+// Next is [jetstream.Consumer.Next] with a timeout of [Patience]. It also lengthens the heartbeat interval, because by
+// default the call fails after ten seconds without a heartbeat.
 func Next(c jetstream.Consumer) (jetstream.Msg, error) {
 	return c.Next(jetstream.FetchMaxWait(Patience), jetstream.FetchHeartbeat(Patience/2))
 }

@@ -1,7 +1,7 @@
-// Package servertest starts plain nats-servers for the daemon's tests, connects to them, and waits.
+// Package servertest helps the daemon's tests start plain nats-servers, connect to them, and wait for conditions.
 //
-// A wait for something that must happen has the limit [Patience], so a slow machine does not fail it. A wait for
-// something that must not happen is short, and has a named constant in its test.
+// A wait for something that must happen uses the generous timeout [Patience], so that a slow machine does not fail the
+// test. A wait for something that must not happen should be short, and use a named constant in its test.
 package servertest
 
 import (
@@ -16,13 +16,13 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 )
 
-// Standalone returns the options of a server with JetStream and without a port.
+// Standalone returns options for a single JetStream server that accepts only in-process connections.
 func Standalone(storeDir string) *server.Options {
 	return &server.Options{DontListen: true, JetStream: true, StoreDir: storeDir}
 }
 
-// Cluster returns the options of the servers n0, n1 and so on, with JetStream and the text of a configuration file.
-// Route i of each leads to server i.
+// Cluster returns options for a JetStream cluster of servers named n0, n1 and so on. config is configuration file text
+// that applies to every server. In each server's options, Routes[i] is the address of server i.
 func Cluster(t testing.TB, size int, config string) (all []*server.Options) {
 	t.Helper()
 	ports, err := loopback.ReserveAll(size)
@@ -41,7 +41,7 @@ func Cluster(t testing.TB, size int, config string) (all []*server.Options) {
 	return all
 }
 
-// New returns a server that the caller starts and stops. By default it listens on a free port of loopback.
+// New returns a server that the caller must start and stop. By default it listens on a free loopback port.
 func New(t testing.TB, options *server.Options) *server.Server {
 	t.Helper()
 	o := options.Clone()
@@ -52,7 +52,7 @@ func New(t testing.TB, options *server.Options) *server.Server {
 	return srv
 }
 
-// Start runs a [New] server until the test ends.
+// Start creates a server with [New], calls the beforeStart hooks, and runs the server until the test ends.
 func Start(t testing.TB, options *server.Options, beforeStart ...func(*server.Server) error) *server.Server {
 	t.Helper()
 	srv := New(t, options)

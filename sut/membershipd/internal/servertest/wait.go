@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// Patience limits each wait for something that must happen. Only a test that fails waits so long.
+// Patience is the timeout for anything that a test expects to happen. Only a failing test waits this long.
 const Patience = 2 * time.Minute
 
 const (
-	firstPause, longestPause     = time.Millisecond, 25 * time.Millisecond // between two polls
-	firstAttempt, longestAttempt = time.Second, Patience / 4               // for a request that may get lost
+	firstPause, longestPause     = time.Millisecond, 25 * time.Millisecond // between polls
+	firstAttempt, longestAttempt = time.Second, Patience / 4               // timeouts of one attempt in Ask
 )
 
-// Context ends after [Patience], or with the test.
+// Context returns a context that ends after [Patience], or when the test ends.
 func Context(t testing.TB) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), Patience)
 	t.Cleanup(cancel)
@@ -33,7 +33,7 @@ func Eventually(done func() bool) bool {
 	return true
 }
 
-// Until polls done, and ends the test unless it comes true.
+// Until polls done, and fails the test unless it returns true within [Patience].
 func Until(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	if !Eventually(done) {
@@ -41,17 +41,18 @@ func Until(t testing.TB, what string, done func() bool) {
 	}
 }
 
-// Ask is [Until] for requests that are safe to repeat. JetStream never answers one that arrives between two leaders,
-// so the first attempt is short. Each timeout doubles the limit, so a slow answer arrives too.
+// Ask is [Until] for requests that are safe to retry. JetStream never answers a request that arrives during a leader
+// change, so the first attempt has a short timeout. The timeout doubles each time it expires, so that a slow response
+// eventually gets through too.
 func Ask(t testing.TB, what string, done func(context.Context) bool) {
 	t.Helper()
-	limit := firstAttempt
+	timeout := firstAttempt
 	Until(t, what, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		ok := done(ctx)
 		if ctx.Err() != nil {
-			limit = min(2*limit, longestAttempt)
+			timeout = min(2*timeout, longestAttempt)
 		}
 		return ok
 	})

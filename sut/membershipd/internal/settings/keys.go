@@ -6,35 +6,44 @@ import (
 	"time"
 )
 
-// Reasons that several keys have.
+// This file has a rule for every key of nats-server's configuration file. The main kinds of rule are:
+//
+//	passed    the embedded server gets the setting unchanged
+//	own       the daemon reads the setting from File.Options, and decides what to do with it
+//	refused   the setting is an error, unless its value is one that is listed after the reason
+//
+// In a table key, spaces separate settings that share a rule, and "|" separates the aliases of one setting.
+// TestEveryKeyOfTheServerHasARule compares the tables with nats-server's source.
+
+// Reasons that several rules share, and the keys of a listen address.
 const (
-	ownUsers = `the daemon keeps users and their rights itself: put them into an access file for "membershipd apply"`
-	ownLog   = "the daemon logs to its standard error, with the time: see --log-format"
-	ownTLS   = "the daemon speaks TLS 1.3 with Go's ciphers and curves, and one certificate from a file"
-	noOCSP   = "the daemon asks no OCSP responder: disable the user, or replace the authority"
-	needed   = "the control plane needs that"
-	tooShort = "healthy clients would lose their connections"
-	address  = "listen port host|net "
+	whyUsers        = `the daemon keeps users and their rights itself: put them into an access file for "membershipd apply"`
+	whyLog          = "the daemon logs to its standard error, with the time: see --log-format"
+	whyTLS          = "the daemon speaks TLS 1.3 with Go's ciphers and curves, and one certificate from a file"
+	whyOCSP         = "the daemon asks no OCSP responder: disable the user, or replace the authority"
+	whyControlPlane = "the control plane needs that"
+	whyTooShort     = "healthy clients would lose their connections"
+	addressKeys     = "listen port host|net "
 )
 
 var (
-	timeout = own.lasts(100*time.Millisecond, tooShort)
+	timeout = own.minDuration(100*time.Millisecond, whyTooShort)
 	count   = passed.between(0, math.MaxInt32, "want a number from 0 on")
 	enabled = refused("the control plane is stored in JetStream", true, "enabled", "enable")
 )
 
 var topLevel = keys{
-	address + "client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": own,
+	addressKeys + "client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": own,
 
 	"max_payload":                own.between(64<<10, 64<<20, "want 64KB to 64MB"),
 	"max_control_line":           own.between(1<<10, 32<<10, "want 1KB to 32KB"),
-	"max_connections|max_conn":   own.between(16, math.MaxInt32, "want at least 16: "+needed),
-	"max_subscriptions|max_subs": own.limit(16, needed),
+	"max_connections|max_conn":   own.between(16, math.MaxInt32, "want at least 16: "+whyControlPlane),
+	"max_subscriptions|max_subs": own.minLimit(16, whyControlPlane),
 	"max_pending":                passed.between(8<<20, math.MaxInt64, "want at least 8MB; a role can have less"),
 
-	"max_sub_tokens|max_subscription_tokens": passed.limit(16, needed),
+	"max_sub_tokens|max_subscription_tokens": passed.minLimit(16, whyControlPlane),
 
-	"ping_interval write_deadline": passed.lasts(100*time.Millisecond, tooShort),
+	"ping_interval write_deadline": passed.minDuration(100*time.Millisecond, whyTooShort),
 
 	"ping_max max_closed_clients connect_error_reports reconnect_error_reports prof_block_rate": count,
 
@@ -48,12 +57,12 @@ var topLevel = keys{
 	"authorization": block(keys{
 		"timeout": timeout,
 		"user|username pass|password token users default_permission|default_permissions|permissions " +
-			"auth_callout|auth_hook proxy_required": refused(ownUsers),
+			"auth_callout|auth_hook proxy_required": refused(whyUsers),
 	}),
 
 	"accounts default_sentinel operator|operators|root|roots|root_operator|root_operators trusted|trusted_keys " +
 		"resolver|account_resolver|accounts_resolver resolver_tls resolver_preload " +
-		"resolver_pinned_accounts": refused(ownUsers),
+		"resolver_pinned_accounts": refused(whyUsers),
 	"system_account|system no_system_account|no_system|no_sys_acc": refused(
 		`the system account is SYS: list a key with "system" in --static-keys-file`, "sys", false),
 	"no_auth_user": refused("every client must log in"),
@@ -69,7 +78,7 @@ var topLevel = keys{
 	"proxy_protocol proxies": refused(
 		"a client could claim any address, and the firewall limits connections by address", false),
 	"allow_non_tls":    refused("with a certificate, every client must use TLS", false),
-	"ocsp ocsp_cache":  refused(noOCSP, false),
+	"ocsp ocsp_cache":  refused(whyOCSP, false),
 	"write_timeout":    refused("the firewall cannot go on with a write that has timed out", "close", "default"),
 	"https https_port": refused("the monitoring port has neither TLS nor a login: keep it on loopback, behind a proxy"),
 	"prof_port":        refused("the port has no login: ask the system account for profiles", int64(0)),
@@ -81,8 +90,8 @@ var topLevel = keys{
 	"trace trace_verbose trace_headers max_traced_msg_len": refused("users' messages would be in the log", false),
 
 	"log_file|logfile logfile_size_limit|log_size_limit logfile_max_num|log_max_num syslog remote_syslog": refused(
-		ownLog, false),
-	"logtime":     refused(ownLog, true),
+		whyLog, false),
+	"logtime":     refused(whyLog, true),
 	"logtime_utc": refused("set the variable TZ=UTC", false),
 }
 
@@ -93,16 +102,16 @@ var jetStream = keys{
 
 	"strict unique_tag max_outstanding_catchup max_buffered_size":        passed,
 	"meta_compact meta_compact_size meta_compact_sync max_concurrent_io": passed,
-	"max_buffered_msgs request_queue_limit info_queue_limit":             passed.limit(1000, needed),
+	"max_buffered_msgs request_queue_limit info_queue_limit":             passed.minLimit(1000, whyControlPlane),
 	"limits": block(keys{
 		"max_ack_pending max_request_batch":   passed,
-		"max_ha_assets default_max_consumers": passed.limit(32, needed),
-		"duplicate_window":                    passed.lasts(2*time.Minute, needed),
+		"max_ha_assets default_max_consumers": passed.minLimit(32, whyControlPlane),
+		"duplicate_window":                    passed.minDuration(2*time.Minute, whyControlPlane),
 		"batch": block(keys{
 			"max_inflight_per_stream max_inflight_total": count,
 
-			"max_msgs": passed.limit(1000, "an import of users is a batch"),
-			"timeout":  passed.lasts(time.Second, "an import of users is a batch"),
+			"max_msgs": passed.minLimit(1000, "an import of users is a batch"),
+			"timeout":  passed.minDuration(time.Second, "an import of users is a batch"),
 		}),
 	}),
 
@@ -113,8 +122,8 @@ var jetStream = keys{
 }
 
 var cluster = keys{
-	address + "name advertise|cluster_advertise": own,
-	"no_advertise connect_retries compression":   passed,
+	addressKeys + "name advertise|cluster_advertise": own,
+	"no_advertise connect_retries compression":       passed,
 
 	"routes": rule{}.with(func(v any) bool {
 		all, ok := texts(v)
@@ -130,7 +139,7 @@ var cluster = keys{
 }
 
 var websocket = keys{
-	address + "advertise no_tls same_origin compression|compress headers":      own,
+	addressKeys + "advertise no_tls same_origin compression|compress headers":  own,
 	"allowed_origins|allowed_origin|allow_origins|allow_origin|origins|origin": own,
 
 	"handshake_timeout": timeout,
@@ -143,16 +152,16 @@ var websocket = keys{
 		"websocket clients log in like all others, with an nkey or a token in CONNECT"),
 }
 
-// tls adds the keys that are alike for all listeners.
+// tls returns the rule for a tls block: k plus the keys that all listeners have in common.
 func tls(k keys) rule {
 	k["cert_file key_file"] = text
-	k["min_version"] = refused(ownTLS, "1.3")
+	k["min_version"] = refused(whyTLS, "1.3")
 	k["cipher_suites allow_insecure_cipher_suites curve_preferences certs|certificates cert_store cert_match "+
-		"cert_match_by cert_match_skip_invalid ca_certs_match"] = refused(ownTLS, false)
+		"cert_match_by cert_match_skip_invalid ca_certs_match"] = refused(whyTLS, false)
 	k["insecure pinned_certs verify_cert_and_check_known_urls"] = refused(
 		"the daemon verifies certificates by their authority", false)
 	k["verify_and_map"] = refused("a certificate names no user: clients log in with an nkey or a token", false)
-	k["ocsp_peer"] = refused(noOCSP, false)
+	k["ocsp_peer"] = refused(whyOCSP, false)
 	k["handshake_first|first|immediate"] = refused("the daemon's commands and nodes expect INFO first", false)
 	k["connection_rate_limit"] = refused("the firewall limits the connections of each address instead", int64(0))
 	return block(k)

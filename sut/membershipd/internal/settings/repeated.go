@@ -6,37 +6,43 @@ import (
 	"strings"
 )
 
-const renamed = "~" // ends a key
+const renameSuffix = "~"
 
-// findRepeated reports keys that a block has twice. The parser silently keeps the last one, so a second
-// block "jetstream" would turn off the encryption of the first. With the kept keys renamed, it shows
-// the others.
+// findRepeated reports keys that occur twice in a block. The parser silently keeps only the last occurrence, so a
+// second "jetstream" block would turn off the encryption that the first one configures.
+//
+// To find the dropped occurrences, it appends renameSuffix to every key that the parser kept, and parses the text
+// again. If a block then has both "jetstream~" and "jetstream", the key was repeated.
 func (f *File) findRepeated() {
+	// Rename from the end of the file backwards, so that the remaining positions stay valid.
 	keys := slices.SortedFunc(slices.Values(f.visited), func(a, b setting) int {
 		return cmp.Or(b.Line()-a.Line(), b.Position()-a.Position())
 	})
-	other := source{lines: slices.Clone(f.source.lines)}
+	marked := source{lines: slices.Clone(f.source.lines)}
 	for _, s := range keys {
-		l := &other.lines[s.Line()-1]
+		l := &marked.lines[s.Line()-1]
 		from := min(max(s.Position()-1, 0), len(l.text))
-		if !s.IsUsedVariable() && !strings.Contains(l.text[from:min(from+len(s.key)+2, len(l.text))], renamed) {
-			l.text = l.text[:from] + strings.Replace(l.text[from:], s.key, s.key+renamed, 1)
+		// Skip a key that is used as a variable, whose references would break, and a key that is already renamed.
+		if !s.IsUsedVariable() && !strings.Contains(l.text[from:min(from+len(s.key)+2, len(l.text))], renameSuffix) {
+			l.text = l.text[:from] + strings.Replace(l.text[from:], s.key, s.key+renameSuffix, 1)
 		}
 	}
-	if block, err := other.parse(); err == nil {
+	if block, err := marked.parse(); err == nil {
 		f.reportRepeated(block)
 	}
 }
 
+// reportRepeated walks the result of findRepeated's second parse. A repeated block is an error, and a repeated value
+// is a warning.
 func (f *File) reportRepeated(block map[string]any) {
 	for key, value := range block {
-		name, wasKept := strings.CutSuffix(key, renamed)
+		name, wasKept := strings.CutSuffix(key, renameSuffix)
 		kept, ok := value.(token)
 		if !wasKept || !ok {
 			continue
 		}
 		if lost, ok := block[name].(token); ok {
-			s, later := setting{token: lost, written: name}, f.source.line(kept.Line()).place()
+			s, later := setting{token: lost, writtenPath: name}, f.source.line(kept.Line()).position()
 			if _, isBlock := lost.Value().(map[string]any); isBlock {
 				f.refuse(s, later+" replaces this whole block: join the two")
 			} else {

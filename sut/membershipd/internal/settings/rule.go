@@ -9,32 +9,33 @@ import (
 	"time"
 )
 
-// use says who gives a setting its effect.
+// A use says which component acts on a setting, and how it gets the value.
 type use int
 
 const (
-	byValue   use = iota // the daemon, with Value; nats-server would open files for some of these
-	forDaemon            // the daemon, with File.Options
-	forServer            // the embedded server, with File.Apply
+	byValue   use = iota // the daemon, through Value; bypasses nats-server, which would open files for some keys
+	forDaemon            // the daemon, through File.Options
+	forServer            // the embedded server, through File.Apply
 )
 
-// rule says what becomes of a key.
+// A rule says how a key is validated and used.
 type rule struct {
 	use    use
-	check  func(value any) error // nil takes all that nats-server takes
-	block  keys                  // for a value that is a block
+	check  func(value any) error // nil accepts whatever nats-server accepts
+	block  keys                  // the nested keys, if the value is a block
 	secret bool
-	since  string // the release of nats-server that brought the key; "" if all that the daemon takes have it
+	since  string // the nats-server release that added the key; "" if all supported releases have it
 }
 
-// keys has the rules of a block. Spaces separate keys, and "|" the spellings of one.
+// keys holds the rules of a block. In a map key, spaces separate settings and "|" separates the aliases of one
+// setting.
 type keys map[string]rule
 
-// find returns the first spelling of a key, or "" for an unknown one.
+// find returns a key's canonical name, which is its first alias, and its rule. The name is "" for an unknown key.
 func (k keys) find(key string) (string, rule) {
-	for all, r := range k {
-		for one := range strings.FieldsSeq(all) {
-			if spellings := strings.Split(one, "|"); slices.Contains(spellings, strings.ToLower(key)) {
+	for group, r := range k {
+		for aliases := range strings.FieldsSeq(group) {
+			if spellings := strings.Split(aliases, "|"); slices.Contains(spellings, strings.ToLower(key)) {
 				return spellings[0], r
 			}
 		}
@@ -42,6 +43,7 @@ func (k keys) find(key string) (string, rule) {
 	return "", rule{}
 }
 
+// spellings returns all aliases of all keys, sorted.
 func (k keys) spellings() (spellings []string) {
 	for all := range k {
 		spellings = append(spellings, strings.Fields(strings.ReplaceAll(all, "|", " "))...)
@@ -65,16 +67,18 @@ func (r rule) newIn(release string) rule {
 
 func block(k keys) rule { return rule{block: k} }
 
-// refused takes only the values that say what the daemon does anyway.
-func refused(why string, but ...any) rule {
+// refused returns a rule that rejects a key with the given reason. The allowed values are exceptions that only state
+// what the daemon does anyway. Allowed strings must be in lower case.
+func refused(why string, allowed ...any) rule {
 	return rule{}.with(func(v any) bool {
 		if s, ok := v.(string); ok {
 			v = strings.ToLower(s)
 		}
-		return slices.Contains(but, v)
+		return slices.Contains(allowed, v)
 	}, why)
 }
 
+// with returns r with a check that fails with the given reason unless ok accepts the value.
 func (r rule) with(ok func(value any) bool, why string) rule {
 	r.check = func(v any) error {
 		if ok(v) {
@@ -89,14 +93,14 @@ func (r rule) between(least, most int64, why string) rule {
 	return r.with(func(v any) bool { n, _ := v.(int64); return least <= n && n <= most }, why)
 }
 
-// limit takes a number from least on. 0 and -1 mean the default or no limit.
-func (r rule) limit(least int64, why string) rule {
+// minLimit accepts a number that is not below least. It also accepts 0 and -1, which mean the default or no limit.
+func (r rule) minLimit(least int64, why string) rule {
 	return r.with(func(v any) bool { n, _ := v.(int64); return n == 0 || n == -1 || least <= n && n <= math.MaxInt32 },
 		fmt.Sprintf("want at least %d: %s", least, why))
 }
 
-// lasts takes a duration, or a number of seconds, from least on.
-func (r rule) lasts(least time.Duration, why string) rule {
+// minDuration accepts a duration, or a number of seconds, that is not below least.
+func (r rule) minDuration(least time.Duration, why string) rule {
 	return r.with(func(v any) bool {
 		if _, ok := v.(string); !ok {
 			v = fmt.Sprint(v, "s")
@@ -106,14 +110,15 @@ func (r rule) lasts(least time.Duration, why string) rule {
 	}, fmt.Sprintf("want at least %s: %s", least, why))
 }
 
-// Texts returns the texts of a setting that is a list.
+// Texts returns the strings of a list setting, or nil if the setting is absent.
 func (f *File) Texts(name string) (all []string) {
 	if f.Has(name) {
-		all, _ = texts(f.taken[name].Value())
+		all, _ = texts(f.accepted[name].Value())
 	}
 	return all
 }
 
+// texts converts a parsed list to strings. ok is false if value is not a list of strings.
 func texts(value any) (all []string, ok bool) {
 	list, ok := value.([]any)
 	for _, v := range list {

@@ -1,11 +1,14 @@
-// Package settings reads a file in nats-server's syntax for the daemon. nats-server's own code parses
-// it and reads each value. The table in keys.go says what becomes of each key:
+// Package settings reads the daemon's configuration file, which has nats-server's syntax.
+//
+// Many nats-server settings would undermine the daemon's guarantees, so the file cannot simply be passed on.
+// nats-server's own code parses the file and interprets each value, but the tables in keys.go decide what happens to
+// each key:
 //
 //	file, includes -> parser -> keys.go --> for the server: Apply
 //	                                    --> for the daemon: Options, Value
 //	                                    --> refused:        Err, with file, line and reason
 //
-// No message has the value of a secret.
+// Errors and warnings never contain the value of a secret.
 package settings
 
 import (
@@ -25,24 +28,27 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// File holds the settings of a file. A name such as "jetstream.key" consists of the first spellings
-// in keys.go. The zero value is an empty file.
+// A File holds the settings of a configuration file and its includes. The zero value is an empty file.
+//
+// Methods identify a setting by its canonical name, such as "jetstream.key", in which each part is the first alias
+// listed in keys.go.
 type File struct {
-	Options  server.Options // what nats-server makes of the settings that are taken
+	Options  server.Options // the accepted settings, as nats-server interprets them
 	Warnings []string
 
 	source   source
-	visited  []setting          // all known keys, also those of blocks
-	taken    map[string]setting // by name
+	visited  []setting          // every known key in the file, including blocks and refused keys
+	accepted map[string]setting // by canonical name
 	refusals []refusal
 }
 
+// A setting is one key in the file, with its value and its rule.
 type setting struct {
 	token
 	rule
-	key     string // as the user spells it
-	written string // the same with the keys of its blocks
-	name    string
+	key         string // as written in the file, such as "ek"
+	writtenPath string // key with its enclosing blocks, such as "jetstream.ek"
+	name        string // the canonical name, such as "jetstream.key"
 }
 
 type refusal struct {
@@ -50,9 +56,10 @@ type refusal struct {
 	text string
 }
 
-// Read fails if it cannot parse the file. [File.Err] tells of the settings in it.
+// Read reads a configuration file. It fails if the file cannot be read or parsed. Refused settings are not an error
+// here; check [File.Err] for those.
 func Read(path string) (*File, error) {
-	f := &File{taken: map[string]setting{}}
+	f := &File{accepted: map[string]setting{}}
 	if err := f.source.add(path, nil); err != nil {
 		return nil, err
 	}
@@ -66,18 +73,18 @@ func Read(path string) (*File, error) {
 	return f, f.set(&f.Options, forServer, forDaemon)
 }
 
-// visit takes or refuses each key of a block.
+// visit accepts or refuses each key of a block, recursively. outer is the setting whose value is the block.
 func (f *File) visit(block map[string]any, outer setting) {
 	for _, key := range slices.Sorted(maps.Keys(block)) {
 		t, ok := block[key].(token)
-		if !ok { // the block is the value of a variable in the environment
-			t = valued{outer.token, block[key]}
+		if !ok { // the block comes from an environment variable, so its values have no position
+			t = tokenWithValue{outer.token, block[key]}
 		}
 		name, r := outer.block.find(key)
-		s := setting{t, r, key, join(outer.written, key), join(outer.name, name)}
+		s := setting{t, r, key, join(outer.writtenPath, key), join(outer.name, name)}
 		inner, isBlock := t.Value().(map[string]any)
 		switch {
-		case t.IsUsedVariable() && name == "":
+		case t.IsUsedVariable() && name == "": // defines a variable, not a setting
 			continue
 		case name == "":
 			f.refuseUnknown(s, outer.block)
@@ -85,7 +92,7 @@ func (f *File) visit(block map[string]any, outer setting) {
 		case r.block != nil && isBlock:
 			f.visit(inner, s)
 		default:
-			if err := f.take(s); err != nil {
+			if err := f.accept(s); err != nil {
 				f.refuse(s, err.Error())
 			}
 		}
@@ -103,7 +110,8 @@ func (f *File) refuseUnknown(s setting, in keys) {
 	f.refuse(s, why)
 }
 
-func (f *File) take(s setting) error {
+// accept validates a setting and adds it to the accepted settings.
+func (f *File) accept(s setting) error {
 	if s.block != nil && s.check == nil {
 		return errors.New("want a block in braces")
 	}
@@ -117,20 +125,22 @@ func (f *File) take(s setting) error {
 			return err
 		}
 	}
-	if other, twice := f.taken[s.name]; twice {
-		return fmt.Errorf("%s at %s is the same setting: keep one", other.written, f.source.line(other.Line()).place())
+	if other, twice := f.accepted[s.name]; twice {
+		return fmt.Errorf("%s at %s is the same setting: keep one",
+			other.writtenPath, f.source.line(other.Line()).position())
 	}
-	f.taken[s.name] = s
+	f.accepted[s.name] = s
 	if s.secret {
-		f.warnOfSecret(s)
+		f.warnAboutSecret(s)
 	}
 	return nil
 }
 
-func (f *File) warnOfSecret(s setting) {
+// warnAboutSecret warns if a secret that is written in the file looks like a quoted variable, or is world-readable.
+func (f *File) warnAboutSecret(s setting) {
 	l, value := f.source.line(s.Line()), fmt.Sprint(s.Value())
 	if !strings.Contains(l.text, value) {
-		return // it comes from a variable
+		return // the value comes from a variable
 	}
 	if strings.HasPrefix(value, "$") {
 		f.warn(s, "the key is this very text: a variable must not be in quotes")
@@ -141,18 +151,19 @@ func (f *File) warnOfSecret(s setting) {
 }
 
 var (
-	serverPlace = regexp.MustCompile(`(?m)^(:\d+:\d+: )+`)
-	wrongType   = regexp.MustCompile(`interface conversion: .*, not (\w+)`)
-	types       = map[string]string{"int64": "a whole number such as 100 or 8MB, without quotes",
+	serverPosition = regexp.MustCompile(`(?m)^(:\d+:\d+: )+`)
+	wrongType      = regexp.MustCompile(`interface conversion: .*, not (\w+)`)
+	types          = map[string]string{"int64": "a whole number such as 100 or 8MB, without quotes",
 		"string": "text in quotes", "bool": "true or false"}
 )
 
-// validate asks nats-server about one setting, so that every error has a place.
+// validate has nats-server validate one setting in isolation, so that any error can be attributed to its line.
 func validate(s setting) error {
 	o := &server.Options{}
-	err := (&File{taken: map[string]setting{s.name: s}}).set(o, s.use)
+	err := (&File{accepted: map[string]setting{s.name: s}}).set(o, s.use)
 	if err == nil {
-		o.MaxPending, o.Websocket.Port, o.Websocket.NoTLS = math.MaxInt64, 1, true // not what is asked
+		// Set the options that nats-server cross-checks, so that only the setting itself can cause an error.
+		o.MaxPending, o.Websocket.Port, o.Websocket.NoTLS = math.MaxInt64, 1, true
 		if err = seam.ValidateOptions(o); err == nil {
 			return nil
 		}
@@ -160,23 +171,24 @@ func validate(s setting) error {
 	if m := wrongType.FindStringSubmatch(err.Error()); m != nil {
 		return errors.New("want " + cmp.Or(types[m[1]], m[1]))
 	}
-	return errors.New(serverPlace.ReplaceAllString(err.Error(), ""))
+	return errors.New(serverPosition.ReplaceAllString(err.Error(), ""))
 }
 
-// Apply sets the options that the daemon leaves to the embedded server.
+// Apply writes to o the settings that are passed to the embedded server unchanged.
 func (f *File) Apply(o *server.Options) error { return f.set(o, forServer) }
 
-// set gives nats-server the settings of some uses.
+// set applies the accepted settings that have one of the given uses to o. It rebuilds their nested blocks from the
+// canonical names, and passes them to nats-server's option parser.
 func (f *File) set(o *server.Options, uses ...use) (err error) {
 	top := map[string]any{}
-	for name, s := range f.taken {
+	for name, s := range f.accepted {
 		if !slices.Contains(uses, s.use) {
 			continue
 		}
 		block, path := top, strings.Split(name, ".")
 		for _, key := range path[:len(path)-1] {
 			if block[key] == nil {
-				block[key] = valued{s, map[string]any{}}
+				block[key] = tokenWithValue{s, map[string]any{}}
 			}
 			block = block[key].(token).Value().(map[string]any)
 		}
@@ -188,13 +200,13 @@ func (f *File) set(o *server.Options, uses ...use) (err error) {
 	return err
 }
 
-// Names lists the settings that are taken.
-func (f *File) Names() []string { return slices.Sorted(maps.Keys(f.taken)) }
+// Names returns the canonical names of the accepted settings, sorted.
+func (f *File) Names() []string { return slices.Sorted(maps.Keys(f.accepted)) }
 
-// Has reports whether a setting is taken.
-func (f *File) Has(name string) bool { return f.taken[name].token != nil }
+// Has reports whether the file has a setting and it was accepted.
+func (f *File) Has(name string) bool { return f.accepted[name].token != nil }
 
-// Mentions reports whether the file has a setting or a block, whether it is taken or not.
+// Mentions reports whether the file has a setting or a block, whether accepted or refused.
 func (f *File) Mentions(name string) bool {
 	return slices.ContainsFunc(f.visited, func(s setting) bool { return s.name == name })
 }
@@ -202,45 +214,45 @@ func (f *File) Mentions(name string) bool {
 // Value returns the value of a setting, or the zero value.
 func Value[T string | bool](f *File, name string) (value T) {
 	if f.Has(name) {
-		value, _ = f.taken[name].Value().(T)
+		value, _ = f.accepted[name].Value().(T)
 	}
 	return value
 }
 
-// Changed reports whether the file or one of its includes has another text by now.
+// Changed reports whether the file or one of its includes has changed, or become unreadable, since Read.
 func (f *File) Changed() bool {
-	var now source
-	then := f.source.lines
-	if len(then) == 0 {
+	var current source
+	original := f.source.lines
+	if len(original) == 0 {
 		return false
 	}
-	err := now.add(then[0].file, nil)
-	return err != nil || !slices.Equal(now.lines, then)
+	err := current.add(original[0].file, nil)
+	return err != nil || !slices.Equal(current.lines, original)
 }
 
-// Refuse adds to [File.Err], if the file mentions that setting or block.
+// Refuse adds an error about a setting or block to [File.Err]. It does nothing if the file does not mention the name.
 func (f *File) Refuse(name, format string, args ...any) {
 	if i := slices.IndexFunc(f.visited, func(s setting) bool { return s.name == name }); i >= 0 {
 		f.refuse(f.visited[i], fmt.Sprintf(format, args...))
 	}
 }
 
-// Warn adds to the warnings about a setting that is taken.
+// Warn adds a warning about a setting, which must have been accepted.
 func (f *File) Warn(name, format string, args ...any) {
-	f.warn(f.taken[name], fmt.Sprintf(format, args...))
+	f.warn(f.accepted[name], fmt.Sprintf(format, args...))
 }
 
 func (f *File) refuse(s setting, why string) {
-	f.refusals = append(f.refusals, refusal{s.Line(), f.about(s, why)})
+	f.refusals = append(f.refusals, refusal{s.Line(), f.formatMessage(s, why)})
 }
 
-func (f *File) warn(s setting, why string) { f.Warnings = append(f.Warnings, f.about(s, why)) }
+func (f *File) warn(s setting, why string) { f.Warnings = append(f.Warnings, f.formatMessage(s, why)) }
 
-func (f *File) about(s setting, text string) string {
-	return fmt.Sprintf("%s: %s: %s", f.source.line(s.Line()).place(), s.written, text)
+func (f *File) formatMessage(s setting, text string) string {
+	return fmt.Sprintf("%s: %s: %s", f.source.line(s.Line()).position(), s.writtenPath, text)
 }
 
-// Err lists all refused settings in the order of the file. It is nil if there is none.
+// Err returns an error that lists all refused settings in file order, or nil if there are none.
 func (f *File) Err() error {
 	if len(f.refusals) == 0 {
 		return nil
@@ -253,6 +265,7 @@ func (f *File) Err() error {
 	return lines
 }
 
+// A listError is a multi-line error: a heading, followed by one line per item.
 type listError []string
 
 func (l listError) Error() string { return strings.Join(l, "\n  ") }

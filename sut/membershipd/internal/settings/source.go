@@ -12,39 +12,40 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Limits of a file with all its includes.
+// Limits on a file together with all its includes.
 const (
 	maxBytes = 4 << 20
 	maxFiles = 1000
 )
 
-// source is a file with its includes in their places. It stays in memory, because it may hold the key
-// of the store.
+// A source is the text of a file with its includes expanded. It is never written to disk, because it may contain the
+// store's encryption key.
 type source struct {
 	lines        []line
 	files, bytes int
 }
 
+// A line is a line of the expanded text, with its original file and line number.
 type line struct {
 	text, file string
 	number     int
 }
 
-func (l line) place() string { return fmt.Sprintf("%s:%d", l.file, l.number) }
+func (l line) position() string { return fmt.Sprintf("%s:%d", l.file, l.number) }
 
-// line takes a number by which the parser counts.
+// line returns the line with the given 1-based number in the expanded text. The number is clamped to the valid range.
 func (s *source) line(number int) line { return s.lines[min(max(number, 1), len(s.lines))-1] }
 
 var (
-	// braces enclose a file in the form of JSON.
+	// braces matches the outer braces of a JSON-style file, which must be removed before files are concatenated.
 	braces = regexp.MustCompile(`^((?:\s|#.*\n|//.*\n)*)\{((?s).*?)\}(?:\s|(?:#|//)[^"\n]*)*$`)
-	// badUnit follows a number that the parser drops without a word, as in "8MBi".
+	// badUnit matches a number with a malformed unit, such as "8MBi", which the parser would silently drop.
 	badUnit = regexp.MustCompile(`(?i)^(?:[^#/"']|"[^"]*")*[\s:=]\d+[kmgtpe](?:bb|bi|ii|ib[bi])[bi]*(?:[\s,;}]|$)`)
-	// separator may follow an include.
+	// separator matches the comma or semicolon that may follow an include directive.
 	separator = regexp.MustCompile(`^[ \t]*[,;]`)
 )
 
-// add reads a file that the files in chain include.
+// add appends a file, expanding its includes recursively. chain lists the files that include it, to detect cycles.
 func (s *source) add(path string, chain []string) error {
 	if err := include.CheckCycle(path, chain); err != nil {
 		return err
@@ -56,15 +57,15 @@ func (s *source) add(path string, chain []string) error {
 	if s.files, s.bytes = s.files+1, s.bytes+len(content); s.files > maxFiles || s.bytes > maxBytes {
 		return fmt.Errorf("with its includes a file may have %d MiB and %d files", maxBytes>>20, maxFiles)
 	}
-	text, done, number := braces.ReplaceAllString(string(content), "$1$2"), 0, 1
+	text, offset, number := braces.ReplaceAllString(string(content), "$1$2"), 0, 1
 	for _, d := range include.Find(path, text) {
-		s.addLines(text[done:d.From], path, number)
+		s.addLines(text[offset:d.From], path, number)
 		if err := s.add(d.Path, append(chain, path)); err != nil {
 			return fmt.Errorf("%s:%d: %w", path, d.Line, err)
 		}
-		done, number = d.To+len(separator.FindString(text[d.To:])), d.Line
+		offset, number = d.To+len(separator.FindString(text[d.To:])), d.Line
 	}
-	s.addLines(text[done:], path, number)
+	s.addLines(text[offset:], path, number)
 	return nil
 }
 
@@ -74,25 +75,25 @@ func (s *source) addLines(text, file string, first int) {
 	}
 }
 
-// sentinel is a last key. The parser loses it in a string or a block that does not end, and may report
-// no error.
+// sentinel is a key that parse appends to the text. The parser does not always report an unterminated string or block,
+// but the sentinel is then missing from its result.
 const sentinel = "end of the file"
 
 func (s *source) parse() (map[string]any, error) {
 	var text strings.Builder
 	for _, l := range s.lines {
 		if badUnit.MatchString(l.text) {
-			return nil, fmt.Errorf("%s: a number has an unknown unit: want one such as KB, MB or GiB", l.place())
+			return nil, fmt.Errorf("%s: a number has an unknown unit: want one such as KB, MB or GiB", l.position())
 		}
 		text.WriteString(l.text + "\n")
 	}
 	fmt.Fprintf(&text, "%q: true\n", sentinel)
 	block, err := conf.ParseWithChecks(text.String())
 	if err != nil {
-		return nil, s.explain(err.Error())
+		return nil, s.rewriteParseError(err.Error())
 	}
 	if block[sentinel] == nil {
-		return nil, fmt.Errorf("%s: the file ends within a setting", s.line(len(s.lines)).place())
+		return nil, fmt.Errorf("%s: the file ends within a setting", s.line(len(s.lines)).position())
 	}
 	delete(block, sentinel)
 	return block, nil
@@ -104,12 +105,13 @@ var (
 	variable   = regexp.MustCompile(`^'[A-Z_][A-Z0-9_]*'$`)
 )
 
-// explain puts the user's file and line into an error of the parser, and takes values out of it.
-func (s *source) explain(message string) error {
-	place := s.lines[0].file
+// rewriteParseError replaces the position in a parser error with the original file and line. It also redacts quoted
+// text, which may be a secret, unless the text looks like the name of an environment variable.
+func (s *source) rewriteParseError(message string) error {
+	position := s.lines[0].file
 	if m := lineNumber.FindStringSubmatch(message); m != nil {
 		n, _ := strconv.Atoi(m[1] + m[2]) // digits
-		if place = s.line(n).place(); n > len(s.lines) {
+		if position = s.line(n).position(); n > len(s.lines) {
 			message = "the file ends within a setting"
 		}
 	}
@@ -119,10 +121,10 @@ func (s *source) explain(message string) error {
 		}
 		return "'...'"
 	})
-	return fmt.Errorf("%s: %s", place, message)
+	return fmt.Errorf("%s: %s", position, message)
 }
 
-// token is a value as the parser returns it. Line and position are those of its key.
+// A token is a value as the parser returns it. Line and Position refer to the value's key.
 type token interface {
 	Value() any
 	Line() int
@@ -131,10 +133,10 @@ type token interface {
 	IsUsedVariable() bool
 }
 
-// valued is another value in the place of a token.
-type valued struct {
+// A tokenWithValue has the position of an existing token, but a different value.
+type tokenWithValue struct {
 	token
 	value any
 }
 
-func (v valued) Value() any { return v.value }
+func (v tokenWithValue) Value() any { return v.value }

@@ -11,20 +11,20 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/sso"
 )
 
-// GroupRoles maps groups of the OpenID Connect issuer to roles, in the form GROUP:ROLE. The first one
-// counts that a person has.
+// GroupRoles maps the OpenID Connect issuer's groups to roles. Each element has the form GROUP:ROLE, and the first
+// element whose group a person belongs to determines the role.
 //
-//	token of alice@example.com, groups: traders
-//	  -> the user alice-example-com, with the role of traders
+// For example, with "traders:member", a token for alice@example.com in the group traders logs in as the user
+// alice-example-com with the role member.
 type GroupRoles []string
 
-// splitGroupRole cuts at the last colon, because a group may have some, as in org:team.
+// splitGroupRole splits at the last colon, because a group name may contain colons, as in org:team.
 func splitGroupRole(pair string) (group, role string) {
 	at := strings.LastIndex(pair, ":")
 	return pair[:max(at, 0)], pair[at+1:]
 }
 
-// Check refuses a pair of another form.
+// Check returns an error if an element is not a valid GROUP:ROLE pair.
 func (g GroupRoles) Check() error {
 	for _, pair := range g {
 		group, role := splitGroupRole(pair)
@@ -38,9 +38,9 @@ func (g GroupRoles) Check() error {
 	return nil
 }
 
-// of returns the role of a person; "" for none. Keycloak sends the path of a group, so staff also
-// stands for /staff, but not for /guests/staff.
-func (g GroupRoles) of(p sso.Person) string {
+// roleOf returns a person's role, or "" if no group matches. Keycloak sends group paths, so staff also matches /staff,
+// but not /guests/staff.
+func (g GroupRoles) roleOf(p sso.Person) string {
 	for _, pair := range g {
 		group, role := splitGroupRole(pair)
 		if slices.Contains(p.Groups, group) || slices.Contains(p.Groups, "/"+group) {
@@ -50,7 +50,7 @@ func (g GroupRoles) of(p sso.Person) string {
 	return ""
 }
 
-// describeGroups tells the operator what a token has in its claim for groups.
+// describeGroups describes the contents of a token's groups claim, for an error message.
 func describeGroups(p sso.Person, claim string) string {
 	const shown = 20
 	switch n := len(p.Groups); {
@@ -64,20 +64,20 @@ func describeGroups(p sso.Person, claim string) string {
 	return fmt.Sprintf("the token has the groups %q", p.Groups)
 }
 
-// userName is the name of a user that an email address or another name at the issuer becomes:
-// alice-example-com. If that is no valid name, as for a long address, it ends with a hash.
-func userName(at string) string {
+// userName derives a user name from a person's name at the issuer: alice@example.com becomes alice-example-com. If the
+// result is not a valid name, for example because it is too long, it is shortened and gets a hash suffix.
+func userName(issuerName string) string {
 	name := strings.Trim(strings.Map(func(r rune) rune {
 		letter, digit := r >= 'a' && r <= 'z', r >= '0' && r <= '9'
 		if letter || digit || r == '_' {
 			return r
 		}
 		return '-'
-	}, strings.ToLower(at)), "-_")
+	}, strings.ToLower(issuerName)), "-_")
 	if access.CheckName("user", name) == nil {
 		return name
 	}
-	sum := sha256.Sum256([]byte(strings.ToLower(at)))
+	sum := sha256.Sum256([]byte(strings.ToLower(issuerName)))
 	suffix := fmt.Sprintf("-%x", sum[:6])
 	words := strings.FieldsFunc(name[:min(len(name), access.MaxName-len(suffix))], func(r rune) bool {
 		return r == '-' || r == '_'

@@ -17,7 +17,7 @@ func TestRoleOfGroups(t *testing.T) {
 		"staff": "member", "/staff": "member", "/ops/night": "monitor", "acme:bots": "service",
 		"/guests/staff": "", "/staff/former": "", "night": "", "acme": "", "former staff": "",
 	} {
-		if got := roles.of(sso.Person{Groups: []string{group}}); got != want {
+		if got := roles.roleOf(sso.Person{Groups: []string{group}}); got != want {
 			t.Errorf("%s has the role %q, want %q", group, got, want)
 		}
 	}

@@ -1,4 +1,9 @@
-// Package signon turns the token of an OpenID Connect issuer into a user of the cluster.
+// Package signon maps an OpenID Connect token to a user of the cluster. With --oidc-roles it also creates the user at
+// the first login, and keeps the user's role in line with the person's groups.
+//
+// A token selects its user by a name, such as an email address, which the issuer may later give to somebody else. At
+// the first login the user is therefore bound to the person's account: the token's issuer and subject. Tokens of any
+// other account are refused from then on.
 package signon
 
 import (
@@ -18,13 +23,12 @@ import (
 )
 
 const (
-	// signOnTime is for the changes that one login makes. It must be shorter than the time that a
-	// client has to log in.
-	signOnTime = 3 * time.Second
-	bindRetry  = 100 * time.Millisecond // while the users have no leader
+	// signOnTimeout limits the control API calls of one login. It must be shorter than the client's login timeout.
+	signOnTimeout  = 3 * time.Second
+	bindRetryDelay = 100 * time.Millisecond // for example while the users bucket has no leader
 )
 
-// A Service logs people in at one node.
+// A Service handles single sign-on logins on one node.
 type Service struct {
 	Issuer      *sso.Issuer
 	Users       *users.Cache
@@ -35,7 +39,7 @@ type Service struct {
 	Log         *slog.Logger
 }
 
-// Login returns the key of the user whom a token names, and when the token expires.
+// Login verifies a token, and returns the key of its user and the token's expiry time.
 func (s Service) Login(ctx context.Context, token string) (key string, expires time.Time, err error) {
 	p, err := s.Issuer.Login(ctx, token)
 	if err == nil {
@@ -44,14 +48,14 @@ func (s Service) Login(ctx context.Context, token string) (key string, expires t
 	return p.Key, p.Expires, err
 }
 
-// signOn checks that the person's account is the one that its user is bound to. Only then may the
-// person's groups change the user's role.
+// signOn creates the person's user if necessary, checks the binding, and updates the role. The role comes last, so
+// that a token of the wrong account cannot change it.
 func (s Service) signOn(ctx context.Context, p sso.Person) error {
 	account := access.Binding{Issuer: p.Issuer, Subject: p.Subject}
 	if err := account.Check(); err != nil {
 		return fmt.Errorf("the token of %s names no account: %w", p.Name, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, signOnTime)
+	ctx, cancel := context.WithTimeout(ctx, signOnTimeout)
 	defer cancel()
 	role, err := s.groupRole(p)
 	if err != nil {
@@ -68,15 +72,17 @@ func (s Service) signOn(ctx context.Context, p sso.Person) error {
 	return s.FollowGroups(ctx, p)
 }
 
-// bind refuses another account than the user's, and binds a user who has none. The cluster decides
-// between first logins. Without a quorum the node lets in the first account that it sees, and stores
-// that one at the user's next login.
+// bind checks that the person's user is bound to account, and binds the user first if it is unbound. Concurrent first
+// logins are decided by whichever binding the cluster stores.
+//
+// Without a quorum nothing can be stored. The node then admits the first account that it sees and remembers it in
+// memory. It stores that binding at the user's next login with a quorum.
 func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding) error {
-	x := s.Users.Index()
-	var failure error
+	index := s.Users.Index()
+	var lastErr error
 	for {
-		name, _ := x.Holder(p.Key)
-		u, ok := x.User(name)
+		name, _ := index.Holder(p.Key)
+		u, ok := index.User(name)
 		bound := u.SSO.Binding
 		switch q := s.Quorum(); {
 		case !ok:
@@ -85,15 +91,16 @@ func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding)
 			return fmt.Errorf("the binding of the user %s is quarantined, or %w", name, users.ErrNotLoaded)
 		case !u.MayLogIn():
 			return fmt.Errorf("the user %s is disabled or has expired", name)
-		case !bound.IsZero():
+		case !bound.IsZero(): // already bound; compared below
 		case q.Have < q.Need:
 			bound = s.Users.Hold(u, account)
 		case ctx.Err() != nil:
-			return fmt.Errorf("bind the user %s at its first login: %w", name, errors.Join(failure, ctx.Err()))
+			return fmt.Errorf("bind the user %s at its first login: %w", name, errors.Join(lastErr, ctx.Err()))
 		default:
-			// The index tells who has won, also after a conflict or a lost answer.
-			if failure = s.storeBinding(ctx, u, cmp.Or(s.Users.Binding(u), account)); failure != nil {
-				await.Sleep(ctx, bindRetry)
+			// Whatever the result, read the index again. It shows which binding won, even after a conflict or a lost
+			// response.
+			if lastErr = s.storeBinding(ctx, u, cmp.Or(s.Users.Binding(u), account)); lastErr != nil {
+				await.Sleep(ctx, bindRetryDelay)
 			}
 			continue
 		}
@@ -105,7 +112,7 @@ func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding)
 	}
 }
 
-// storeBinding returns nil once this node's index has the binding.
+// storeBinding binds a user through the control API, and waits until this node's index has the binding.
 func (s Service) storeBinding(ctx context.Context, u access.StoredUser, to access.Binding) error {
 	c, err := s.Client()
 	if err != nil {
@@ -121,20 +128,20 @@ func (s Service) storeBinding(ctx context.Context, u access.StoredUser, to acces
 	return s.Users.WaitApplied(ctx, access.Users, ch.Revision)
 }
 
-// groupRole returns the role that the person's groups give. It is "" without --oidc-roles, and for a
-// user that an administrator has added under another name.
+// groupRole returns the role that the person's groups map to, or an error if they map to none. It returns "" if groups
+// do not determine the role: without --oidc-roles, or if an administrator added the user under another name.
 func (s Service) groupRole(p sso.Person) (string, error) {
 	if holder, known := s.Users.Index().Holder(p.Key); len(s.Roles) == 0 || known && holder != userName(p.Name) {
 		return "", nil
 	}
-	role := s.Roles.of(p)
+	role := s.Roles.roleOf(p)
 	if role == "" {
 		return "", fmt.Errorf("%s is in no group of --oidc-roles: %s", p.Name, describeGroups(p, s.GroupsClaim))
 	}
 	return role, nil
 }
 
-// addUser gives a person a user, unless it has one. A deleted user does not come back.
+// addUser creates the person's user unless it exists. It does not recreate a user that was deleted.
 func (s Service) addUser(ctx context.Context, p sso.Person, role string) error {
 	if _, known := s.Users.Index().Holder(p.Key); known {
 		return nil
@@ -151,7 +158,7 @@ func (s Service) addUser(ctx context.Context, p sso.Person, role string) error {
 	return nil
 }
 
-// FollowGroups gives a person's user the role of its groups.
+// FollowGroups sets the role of a person's user according to the person's groups, creating the user if necessary.
 func (s Service) FollowGroups(ctx context.Context, p sso.Person) error {
 	role, err := s.groupRole(p)
 	if role == "" {

@@ -1,14 +1,22 @@
-// Package space keeps the disks of a cluster from filling up. A write that finds no space ends its node, and a follower
-// cannot refuse one. So each node tells the others how much it has left. A node that runs short steps out if the others
-// can do without it. Otherwise the leaders refuse the writes that would reach it.
+// Package space keeps the disks of a cluster from filling up.
 //
-//	free space, in reserves
-//	5/4   ample: the node counts towards a quorum with room, and returns if it was out
-//	1     short: it is unhealthy, and takes new data only beside a quorum with room
-//	2/3   if it is needed, it takes no new data at all
-//	1/2   it steps out; if it is needed, it takes only the writes that cannot be refused
+// A write that fails for lack of space stops its node, and a Raft follower cannot refuse a write. Writes must
+// therefore be refused earlier, by the leader that accepts them. Every node broadcasts a report with its free space
+// and the writes that it has accepted, and every node's [Budget] estimates from those reports what is left on each
+// disk. The estimate is based on the file system's free space, so it covers all streams, Raft logs and other programs'
+// files.
 //
-// The budget goes by the file system. It therefore counts all streams, Raft logs and files of other programs.
+// A node that runs short "steps out" if the cluster can do without it: it stops its server, so that its full disk does
+// not block writes, and waits until it has room to catch up (see [Absence]). If the node is needed, it keeps running,
+// and the leaders refuse the writes that would reach it.
+//
+// Each disk has a reserve for writes that cannot be refused (see [Volume.Reserve]). The thresholds are multiples of
+// it:
+//
+//	at least 5/4   ample: the node counts towards a quorum with room, and may return after stepping out
+//	below 1        short: the node is unhealthy, and takes new data only if a quorum has ample space
+//	below 2/3      a node that is needed takes no new data at all
+//	below 1/2      exhausted: the node steps out; if it is needed, it takes only writes that cannot be refused
 package space
 
 import (
@@ -24,85 +32,89 @@ import (
 // Config describes this node.
 type Config struct {
 	Node        string
-	Store       string // the folder of JetStream
+	Store       string // the JetStream directory
 	Volume      func() Volume
 	ClusterSize func() int
 }
 
-// Server is what a Budget asks the running node.
+// Server holds the callbacks through which a Budget queries the running node.
 type Server struct {
-	NoFiles  func() bool     // it has no descriptors for another replica
-	FewFiles func() bool     // NoFiles may be true; it takes no lock of the server
-	Current  func() bool     // it knows all streams, and none of its replicas is behind
-	Streams  func() []Stream // of all nodes
+	NoFiles  func() bool     // the node has no file descriptors for another replica
+	FewFiles func() bool     // NoFiles may be true; unlike NoFiles, this takes no server lock
+	Current  func() bool     // the node knows all streams, and none of its replicas is behind
+	Streams  func() []Stream // all streams in the cluster
 }
 
-// Budget decides on one node.
+// A Budget decides, on one node, which writes fit on the cluster's disks.
 type Budget struct {
 	cfg       Config
 	server    Server
-	kicks     tick.Signal
+	kicks     tick.Signal // wakes Run for an early report
 	complaint atomic.Pointer[string]
-	noFiles   atomic.Bool // in the last report
+	noFiles   atomic.Bool // NoFiles in this node's last report
 
 	mu         sync.Mutex
-	disks      []*disk // of the running nodes, and of this one
-	accepted   takings // by this node, for any disk
-	unreported int64
+	disks      []*disk       // one for each node that has reported recently, including this node
+	accepted   pendingWrites // recent writes that this node accepted, for any disk
+	unreported int64         // bytes that this node accepted since its last report, for any disk
 }
 
-// New returns a budget that refuses nothing until it runs.
+// New returns a Budget. It refuses nothing until Run is called.
 func New(cfg Config, server Server) *Budget {
 	return &Budget{cfg: cfg, server: server, kicks: tick.NewSignal()}
 }
 
-// Nodes names those with a replica of a stream. Where they are not known, nil stands for all.
+// Nodes lists the nodes that have a replica of a stream. nil means that they are unknown, and matches every node.
 type Nodes []string
 
 func (n Nodes) has(node string) bool { return n == nil || slices.Contains(n, node) }
 
-// Take counts a write that needs so many bytes on each of its nodes, or says why it is refused. It does not block.
-func (b *Budget) Take(p Purpose, bytes int64, on Nodes) error {
+// Take accounts for a write that needs the given bytes on each of the given nodes, or returns an error if the write
+// must be refused. It does not wait for the disk or the network.
+func (b *Budget) Take(p Purpose, bytes int64, nodes Nodes) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, d := range b.disks {
-		if !on.has(d.Node) || d.keeps(d.floor(p), bytes) {
+		if !nodes.has(d.Node) || d.leavesFree(d.floor(p), bytes) {
 			continue
 		}
-		yields := d.Spare || d.keeps(d.overdraft(), bytes)
-		if !yields || !b.quorumHasRoom(bytes, on) {
+		// The write takes this disk below its floor. That is tolerable if the node can step out or is still above the
+		// overdraft level, provided that a quorum has ample space.
+		mayOverdraw := d.Spare || d.leavesFree(d.overdraftLevel(), bytes)
+		if !mayOverdraw || !b.quorumHasRoom(bytes, nodes) {
 			return fmt.Errorf("the disk of %s is too full for this write: %d MiB are free, %d MiB are reserved, and other "+
 				"writes may be under way; delete data, or enlarge the disk", d.Node, d.Free>>20, d.Reserve()>>20)
 		}
 	}
 	b.unreported += bytes
 	for _, d := range b.disks {
-		if !on.has(d.Node) {
+		if !nodes.has(d.Node) {
 			continue
 		}
 		d.unreported += bytes
-		if d.feels(d.unreported) {
+		if d.worthReporting(d.unreported) {
 			b.Kick()
 		}
 	}
 	return nil
 }
 
-// quorumHasRoom needs the lock.
-func (b *Budget) quorumHasRoom(bytes int64, on Nodes) bool {
-	replicas, roomy := len(on), 0
-	if on == nil {
+// quorumHasRoom reports whether a majority of the nodes would still have ample space after a write. The caller must
+// hold b.mu.
+func (b *Budget) quorumHasRoom(bytes int64, nodes Nodes) bool {
+	replicas, withAmpleSpace := len(nodes), 0
+	if nodes == nil {
 		replicas = b.cfg.ClusterSize()
 	}
 	for _, d := range b.disks {
-		if on.has(d.Node) && d.keeps(d.ample(), bytes) {
-			roomy++
+		if nodes.has(d.Node) && d.leavesFree(d.ampleLevel(), bytes) {
+			withAmpleSpace++
 		}
 	}
-	return roomy > replicas/2
+	return withAmpleSpace > replicas/2
 }
 
-// TakeReplica is Take for a new stream or consumer, which also needs descriptors.
+// TakeReplica is Take for a new stream or consumer, which also needs file descriptors on each node.
 func (b *Budget) TakeReplica(p Purpose, bytes int64, on Nodes) error {
 	for _, r := range b.reports() {
 		if r.NoFiles && on.has(r.Node) {
@@ -112,8 +124,8 @@ func (b *Budget) TakeReplica(p Purpose, bytes int64, on Nodes) error {
 	return b.Take(p, bytes, on)
 }
 
-// TakeRecord is Take for a record of the control plane. A node has it in the bucket, the audit trail, their Raft logs,
-// and up to twice in its copy of the users.
+// TakeRecord is Take for a control plane record. Each node stores a record up to six times: in the bucket, in the
+// audit trail, in the Raft logs of both, and up to twice in its local copy of the users.
 func (b *Budget) TakeRecord(bytes int, isNew bool) error {
 	const copies = 6
 	if isNew {
@@ -122,23 +134,24 @@ func (b *Budget) TakeRecord(bytes int, isNew bool) error {
 	return b.Take(Maintain, copies*int64(bytes), nil)
 }
 
-// A Log estimates how the Raft log of one stream grows. The zero value is ready, for one goroutine at a time.
+// A Log estimates the recent growth of one stream's Raft log. The zero value is ready to use. A Log is not safe for
+// concurrent use.
 type Log struct {
 	since time.Time
 	grown int64
 }
 
-// TakeMessage is Take for a message, which goes into a Raft log and then into a block. The log does not keep a whole
-// burst, so only the first part of one counts twice.
+// TakeMessage is Take for a message, which is written to the Raft log and then to a message block. The server compacts
+// the log as it grows, so only the first few MiB of a burst are counted twice.
 func (b *Budget) TakeMessage(p Purpose, bytes int64, on Nodes, log *Log) error {
-	const compactedAt = 8 << 20 // by nats-server
-	if time.Since(log.since) > inFlight {
+	const compactedAt = 8 << 20 // the log size at which nats-server compacts
+	if time.Since(log.since) > inFlightWindow {
 		*log = Log{since: time.Now()}
 	}
-	grows := min(bytes, compactedAt-log.grown)
-	if err := b.Take(p, bytes+grows, on); err != nil {
+	logGrowth := min(bytes, compactedAt-log.grown)
+	if err := b.Take(p, bytes+logGrowth, on); err != nil {
 		return err
 	}
-	log.grown += grows
+	log.grown += logGrowth
 	return nil
 }

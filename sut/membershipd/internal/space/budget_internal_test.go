@@ -42,7 +42,7 @@ func TestShortNodeStopsOnlyWritesThatNeedIt(t *testing.T) {
 		for i, free := range c.free {
 			r := node(fmt.Sprint("n", i+1), free)
 			r.Spare = c.spare
-			b.note(r, now)
+			b.recordReport(r, now)
 		}
 		if err := b.Take(c.purpose, mib, c.on); (err == nil) != c.fits {
 			t.Errorf("%s: %v", name, err)
@@ -59,9 +59,9 @@ func TestWritesInFlight(t *testing.T) {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	b.note(node("n2", 64+12), now)
-	b.note(report{Node: "n3", Accepted: map[string]int64{"n2": 4 * mib, "n3": 1 << 40}}, now)
-	b.note(report{Node: "of 0.5.0", InFlight: 4 * mib}, now)
+	b.recordReport(node("n2", 64+12), now)
+	b.recordReport(report{Node: "n3", Accepted: map[string]int64{"n2": 4 * mib, "n3": 1 << 40}}, now)
+	b.recordReport(report{Node: "of 0.5.0", InFlight: 4 * mib}, now)
 	take("a third of the room", 4*mib, true)
 	take("other nodes have taken the rest", 1, false)
 	own := report{Node: "n1"}
@@ -70,9 +70,9 @@ func TestWritesInFlight(t *testing.T) {
 		t.Errorf("the other nodes do not hear of a large write: %+v", own)
 	}
 	take("the disk does not show it yet", 1, false)
-	b.account(&own, now.Add(inFlight+1))
+	b.account(&own, now.Add(inFlightWindow+1))
 	take("the writes have not stayed on the disk", 8*mib, true)
-	b.account(&own, now.Add(forgetAfter+1))
+	b.account(&own, now.Add(reportTTL+1))
 	take("n2 is down", 1<<40, true)
 }
 

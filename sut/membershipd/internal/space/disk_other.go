@@ -2,5 +2,5 @@
 
 package space
 
-// Measure knows no sizes here.
+// Measure returns an unknown Volume on this platform.
 func Measure(string) Volume { return Volume{} }

@@ -5,57 +5,62 @@ import (
 	"slices"
 )
 
-// A Stream says where one is stored.
+// A Stream describes a stream's placement and size.
 type Stream struct {
 	Account string `json:"account"`
 	Name    string `json:"name"`
 	Nodes   Nodes  `json:"nodes"`
-	Bytes   int64  `json:"bytes,omitempty"` // on the disk of the node that tells
-	Vital   bool   `json:"vital,omitempty"` // it must not stop with its node, however few replicas it has
+	Bytes   int64  `json:"bytes,omitempty"` // size on the reporting node
+	Vital   bool   `json:"vital,omitempty"` // must stay available, however few replicas it has
 }
 
-// Fragile reports whether a stream stops with any of its nodes.
+// Fragile reports whether the stream loses its quorum when any one of its nodes stops.
 func (s Stream) Fragile() bool { return len(s.Nodes) < 3 }
 
+// mayStop reports whether a node may step out even though that makes the stream unavailable.
 func (s Stream) mayStop() bool { return s.Fragile() && !s.Vital }
 
-// withRoom names the nodes that can take the writes of one that steps out.
-func withRoom(reports []report) (nodes []string) {
+// nodesWithRoom returns the nodes that are caught up and have ample space, and so can carry on when a node steps out.
+func nodesWithRoom(reports []report) (nodes []string) {
 	for _, r := range reports {
-		if r.Current && r.Free >= r.ample() {
+		if r.Current && r.Free >= r.ampleLevel() {
 			nodes = append(nodes, r.Node)
 		}
 	}
 	return nodes
 }
 
-// needed says why these nodes cannot do without this one, or returns "".
+// whyNeeded returns the reason why this node cannot step out, or "" if it can. v is this node's volume, and available
+// lists the nodes that can be relied on. Those nodes must form a quorum of the cluster, and of each stream on this
+// node.
 //
-// A fragile stream takes no writes on a short node anyway, so it does not hold up the others. But it cannot be purged
-// while its node is out. So the node stays if such streams are what fills its volume.
-func (c Config) needed(v Volume, streams []Stream, able []string) string {
-	others := func(of Nodes) (n int) {
-		for _, node := range able {
-			if node != c.Node && of.has(node) {
+// Fragile streams are exempt unless they are vital. They accept no writes while one of their nodes is short of space
+// anyway, so they should not block the other streams. But they cannot be purged while their node is out, so the node
+// stays if they account for more than half of its used space.
+func (c Config) whyNeeded(v Volume, streams []Stream, available []string) string {
+	countOthers := func(among Nodes) (n int) {
+		for _, node := range available {
+			if node != c.Node && among.has(node) {
 				n++
 			}
 		}
 		return n
 	}
-	if others(nil) <= c.ClusterSize()/2 {
+	if countOthers(nil) <= c.ClusterSize()/2 {
 		return "too few other nodes are up, current and have room"
 	}
-	var fragile int64
+	var fragileBytes int64
 	for _, s := range streams {
 		switch {
-		case !slices.Contains(s.Nodes, c.Node), others(s.Nodes) > len(s.Nodes)/2:
+		case !slices.Contains(s.Nodes, c.Node), countOthers(s.Nodes) > len(s.Nodes)/2:
+			// The stream does not depend on this node.
 		case s.mayStop():
-			fragile += s.Bytes
+			fragileBytes += s.Bytes
 		default:
 			return fmt.Sprintf("the stream %q needs it", s.Account+"/"+s.Name)
 		}
 	}
-	if fragile > (v.Size-v.Free)/2 {
+	if fragileBytes > (v.Size-v.Free)/2 {
 		return "streams with one or two replicas fill it"
 	}
 	return ""

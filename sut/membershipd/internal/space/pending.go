@@ -2,36 +2,42 @@ package space
 
 import "time"
 
+// This file estimates a disk's free space between its reports. Several leaders accept writes for the same disk at
+// once, and a report does not show the writes that are still on their way. So each accepted write is subtracted from
+// the reported free space until the disk shows it. For example, if a disk reports 100 MiB free and leaders accept 30
+// MiB, the estimate is 70 MiB. If the next report says 80 MiB, 20 MiB have arrived and 10 MiB remain in flight.
+
 const (
-	// An accepted write counts as used until the disk shows it, but no longer than this: it may have replaced another.
-	inFlight = 2 * time.Second
-	// Writes of one part in so many of a disk's room are worth a report.
-	reportShare = 16
+	// inFlightWindow is the longest time that an accepted write counts as in flight. A write may never show up as used
+	// space, for example because it replaced another message.
+	inFlightWindow = 2 * time.Second
+	// Writes that add up to 1/reportDivisor of a disk's remaining room trigger an early report.
+	reportDivisor = 16
 )
 
-type taking struct {
+type pendingWrite struct {
 	at    time.Time
 	bytes int64
 }
 
-// takings are writes in flight, the oldest first.
-type takings struct {
-	list []taking
+// pendingWrites is a queue of writes in flight, oldest first.
+type pendingWrites struct {
+	list []pendingWrite
 	sum  int64
 }
 
-// add also forgets the writes that are too old.
-func (t *takings) add(bytes int64, now time.Time) {
-	for len(t.list) > 0 && now.Sub(t.list[0].at) > inFlight {
+// add drops the writes that are older than inFlightWindow, and appends a new write.
+func (t *pendingWrites) add(bytes int64, now time.Time) {
+	for len(t.list) > 0 && now.Sub(t.list[0].at) > inFlightWindow {
 		t.settle(t.list[0].bytes)
 	}
 	if bytes > 0 {
-		t.list, t.sum = append(t.list, taking{now, bytes}), t.sum+bytes
+		t.list, t.sum = append(t.list, pendingWrite{now, bytes}), t.sum+bytes
 	}
 }
 
-// settle forgets the oldest bytes.
-func (t *takings) settle(bytes int64) {
+// settle removes the given number of bytes, starting with the oldest write.
+func (t *pendingWrites) settle(bytes int64) {
 	for bytes > 0 && len(t.list) > 0 {
 		oldest := &t.list[0]
 		part := min(bytes, oldest.bytes)
@@ -42,36 +48,39 @@ func (t *takings) settle(bytes int64) {
 	}
 }
 
-// A disk is the last report of a node, and the writes that are on their way to it.
+// A disk is a node's last report, together with the writes that are on their way to that node.
 type disk struct {
 	report
 
-	heard      time.Time
-	pending    takings
-	unreported int64 // accepted here since this node's last report
-	unmeasured int64 // reported by others since the disk's own last report
-	unaimed    int64 // in flight from nodes that do not say for which disks
+	heardAt      time.Time     // when the report arrived
+	pending      pendingWrites // reported as accepted by any node, but not yet visible in Free
+	unreported   int64         // bytes accepted by this node since this node's last report
+	unmeasured   int64         // bytes reported as accepted since the disk's own last report
+	unattributed int64         // bytes in flight from nodes whose reports do not say for which disks
 
-	// Only a new low of the free space shows a write. A Raft log takes the same space again and again.
+	// low is the lowest recent value of Free. Only a new low counts as the arrival of pending writes, because a Raft
+	// log repeatedly takes and frees the same space.
 	low   int64
 	lowAt time.Time
 }
 
-func (d *disk) measured(r report, now time.Time) {
-	if r.Free < d.low || now.Sub(d.lowAt) > inFlight {
+// update stores a new report from the disk's node, and settles the pending writes that the report shows.
+func (d *disk) update(r report, now time.Time) {
+	if r.Free < d.low || now.Sub(d.lowAt) > inFlightWindow {
 		d.pending.settle(max(d.low-r.Free, 0))
 		d.low, d.lowAt = r.Free, now
 	}
-	d.report, d.heard, d.unmeasured = r, now, 0
+	d.report, d.heardAt, d.unmeasured = r, now, 0
 }
 
-// left is the free space after the writes in flight.
-func (d *disk) left() int64 { return d.Free - d.pending.sum - d.unreported - d.unaimed }
+// left returns the estimated free space once all writes in flight have arrived.
+func (d *disk) left() int64 { return d.Free - d.pending.sum - d.unreported - d.unattributed }
 
-// keeps reports whether so much stays free after a write. An unknown volume takes any.
-func (d *disk) keeps(free, bytes int64) bool { return d.Size == 0 || d.left()-bytes >= free }
+// leavesFree reports whether at least free bytes remain after a write of the given bytes. It is always true for a
+// volume of unknown size.
+func (d *disk) leavesFree(free, bytes int64) bool { return d.Size == 0 || d.left()-bytes >= free }
 
-// feels reports whether so many bytes are worth a report.
-func (d *disk) feels(bytes int64) bool {
-	return d.Size > 0 && bytes > max(d.left()-d.Reserve(), d.Reserve()/4)/reportShare
+// worthReporting reports whether bytes is large enough, relative to the disk's remaining room, for an early report.
+func (d *disk) worthReporting(bytes int64) bool {
+	return d.Size > 0 && bytes > max(d.left()-d.Reserve(), d.Reserve()/4)/reportDivisor
 }

@@ -13,12 +13,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// questionSubject is where a node asks the running ones for a fresh report. 0.5.0 does not answer.
+// questionSubject is the subject on which a node asks the running nodes for fresh reports. Release 0.5.0 does not
+// answer.
 const questionSubject = subject + ".ask"
 
 type question struct {
-	Node    string `json:"node"`              // that asks
-	Streams bool   `json:"streams,omitempty"` // it also asks which streams it must have
+	Node    string `json:"node"`              // the asking node
+	Streams bool   `json:"streams,omitempty"` // also list the streams that are assigned to the asking node
 }
 
 type answer struct {
@@ -29,20 +30,21 @@ type answer struct {
 
 type answers []answer
 
-func (said answers) reports() (all []report) {
-	for _, a := range said {
+func (replies answers) reports() (all []report) {
+	for _, a := range replies {
 		all = append(all, a.report)
 	}
 	return all
 }
 
-func (said answers) nodes() (all []string) {
-	for _, a := range said {
+func (replies answers) nodes() (all []string) {
+	for _, a := range replies {
 		all = append(all, a.Node)
 	}
 	return all
 }
 
+// answer responds to another node's question with a fresh measurement.
 func (b *Budget) answer(m *nats.Msg) {
 	var q question
 	if json.Unmarshal(m.Data, &q) != nil || q.Node == b.cfg.Node {
@@ -52,36 +54,40 @@ func (b *Budget) answer(m *nats.Msg) {
 	if q.Streams {
 		for _, s := range b.server.Streams() {
 			if slices.Contains(s.Nodes, q.Node) {
-				s.Bytes = sizeOf(b.cfg.folder(s))
+				s.Bytes = dirSize(b.cfg.streamDir(s))
 				a.Streams = append(a.Streams, s)
 			}
 		}
 	}
 	body, _ := json.Marshal(a) // cannot fail
-	_ = m.Respond(body)        // the node asks again
+	_ = m.Respond(body)        // if this is lost, the node asks again
 }
 
-// ask gathers answers until all nodes have given one, they are enough, or the time is over.
-func (c Config) ask(ctx context.Context, nc *nats.Conn, q question, within time.Duration,
-	enough func(answers) bool) (said answers) {
+// ask broadcasts a question and collects answers until all other nodes have answered, enough returns true, or the
+// timeout expires.
+func (c Config) ask(ctx context.Context, nc *nats.Conn, q question, timeout time.Duration,
+	enough func(answers) bool) (replies answers) {
 	q.Node = c.Node
 	body, _ := json.Marshal(q) // cannot fail
-	streams.Ask(ctx, nc, questionSubject, body, within, func(m *nats.Msg) bool {
+	streams.Ask(ctx, nc, questionSubject, body, timeout, func(m *nats.Msg) bool {
 		var a answer
 		if json.Unmarshal(m.Data, &a) != nil {
 			return false
 		}
-		said = append(said, a)
-		return len(said) >= c.ClusterSize()-1 || enough(said)
+		replies = append(replies, a)
+		return len(replies) >= c.ClusterSize()-1 || enough(replies)
 	})
-	return said
+	return replies
 }
 
-// folder is that of all the account's streams if the stream has no name.
-func (c Config) folder(s Stream) string { return filepath.Join(c.Store, s.Account, "streams", s.Name) }
+// streamDir returns a stream's directory. If s.Name is empty, it returns the directory of all the account's streams.
+func (c Config) streamDir(s Stream) string {
+	return filepath.Join(c.Store, s.Account, "streams", s.Name)
+}
 
-// sizeOf goes by the files, because a stream may be compressed, or have gaps. It skips those that vanish meanwhile.
-func sizeOf(dir string) (bytes int64) {
+// dirSize returns the total size of the files below dir, skipping files that vanish meanwhile. A stream's own byte
+// count would not do, because its blocks may be compressed or have gaps.
+func dirSize(dir string) (bytes int64) {
 	_ = filepath.WalkDir(dir, func(_ string, entry fs.DirEntry, _ error) error {
 		if entry == nil || entry.IsDir() {
 			return nil

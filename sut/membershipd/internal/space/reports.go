@@ -15,42 +15,47 @@ import (
 const (
 	subject  = "unibus.internal.space" // in account CONTROL, which users cannot reach
 	interval = time.Second
-	// Near its reserve a node measures more often: catch-ups, mirrors and other programs announce no writes.
-	hurried = 100 * time.Millisecond
-	// A node that is silent for so long holds up no writes.
-	forgetAfter = 5 * time.Second
+	// A node that is near its reserve and can step out measures more often, because catch-ups, mirrors and other
+	// programs write without going through the budget.
+	fastInterval = 100 * time.Millisecond
+	// A node that has not reported for this long is assumed to be down, and its disk no longer blocks writes.
+	reportTTL = 5 * time.Second
 )
 
-// A report is what a node says of itself. Nodes of different releases exchange it: only add fields.
+// A report is a node's periodic broadcast about its disk. Nodes of different releases exchange reports, so fields may
+// only be added.
 type report struct {
 	Volume
 	Node    string `json:"node"`
-	NoFiles bool   `json:"no_files,omitempty"`
-	Current bool   `json:"current,omitempty"`
-	Spare   bool   `json:"spare,omitempty"` // it will step out before its disk is full
-	// Accepted has the bytes for each node since the last report. 0.5.0 knows only InFlight, the recent ones for any.
+	NoFiles bool   `json:"no_files,omitempty"` // see Server.NoFiles
+	Current bool   `json:"current,omitempty"`  // see Server.Current
+	Spare   bool   `json:"spare,omitempty"`    // the node is not needed, and will step out before its disk is full
+	// Accepted holds the bytes that the node has accepted since its last report, by destination node. Release 0.5.0
+	// sends and reads only InFlight, the total of the recently accepted bytes for all destinations.
 	Accepted map[string]int64 `json:"accepted"`
 	InFlight int64            `json:"in_flight"`
 }
 
-// Kick has this node measure and report now.
+// Kick makes this node measure and report immediately. It does not block.
 func (b *Budget) Kick() { b.kicks.Send() }
 
-// CheckFiles has this node report now if it is short of descriptors, or was at its last report. It does not block.
+// CheckFiles triggers a report if this node is short of file descriptors, or was at its last report. It does not
+// block.
 func (b *Budget) CheckFiles() {
 	if b.noFiles.Load() || b.server.FewFiles() {
 		b.Kick()
 	}
 }
 
-// Run exchanges reports until ctx ends. It returns ErrStepsOut when the node must stop, and wait for room.
+// Run exchanges reports with the other nodes until ctx ends. It returns an error that wraps ErrStepsOut when the node
+// must stop and wait for space.
 func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 	reports, err := nc.Subscribe(subject, func(m *nats.Msg) {
 		var r report
 		if json.Unmarshal(m.Data, &r) == nil && r.Node != b.cfg.Node {
 			b.mu.Lock()
 			defer b.mu.Unlock()
-			b.note(r, time.Now())
+			b.recordReport(r, time.Now())
 		}
 	})
 	if err != nil {
@@ -62,10 +67,10 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		return fmt.Errorf("listen for questions about space: %w", err)
 	}
 	defer questions.Unsubscribe() //nolint:errcheck // the connection is about to close
-	w := &watch{Budget: b, began: time.Now(), freeAtStart: b.cfg.Volume().Free}
+	w := &stepOutWatch{Budget: b, began: time.Now(), freeAtStart: b.cfg.Volume().Free}
 	for {
 		r := b.measure()
-		w.judge(&r)
+		w.assess(&r)
 		left := b.account(&r, time.Now())
 		if r.Size > 0 || r.NoFiles {
 			body, _ := json.Marshal(r)    // cannot fail
@@ -76,7 +81,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		}
 		pause := interval
 		if r.Spare && left < 2*r.Reserve() {
-			pause = hurried
+			pause = fastInterval
 		}
 		select {
 		case <-ctx.Done():
@@ -91,7 +96,8 @@ func (b *Budget) measure() report {
 	return report{Volume: b.cfg.Volume(), Node: b.cfg.Node, NoFiles: b.server.NoFiles(), Current: b.server.Current()}
 }
 
-// account adds the accepted writes to this node's report. It returns what those in flight leave of this node's disk.
+// account fills in the accepted writes of this node's report, and records the report locally. It returns the free
+// space on this node's disk after the writes in flight.
 func (b *Budget) account(r *report, now time.Time) (left int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -101,12 +107,13 @@ func (b *Budget) account(r *report, now time.Time) (left int64) {
 	for _, d := range b.disks {
 		r.Accepted[d.Node], d.unreported = d.unreported, 0
 	}
-	return b.note(*r, now).left()
+	return b.recordReport(*r, now).left()
 }
 
-// note returns the disk of the report's node. The caller holds the lock.
-func (b *Budget) note(r report, now time.Time) *disk {
-	b.disks = slices.DeleteFunc(b.disks, func(d *disk) bool { return now.Sub(d.heard) > forgetAfter })
+// recordReport updates the estimates from a report by any node, including this one, and returns that node's disk. The
+// caller must hold b.mu.
+func (b *Budget) recordReport(r report, now time.Time) *disk {
+	b.disks = slices.DeleteFunc(b.disks, func(d *disk) bool { return now.Sub(d.heardAt) > reportTTL })
 	for _, d := range b.disks {
 		d.pending.add(r.Accepted[d.Node], now)
 		d.unmeasured += r.Accepted[d.Node]
@@ -115,16 +122,16 @@ func (b *Budget) note(r report, now time.Time) *disk {
 	if i < 0 {
 		i, b.disks = len(b.disks), append(b.disks, &disk{})
 	}
-	b.disks[i].measured(r, now)
-	var unaimed int64
+	b.disks[i].update(r, now)
+	var unattributed int64
 	for _, d := range b.disks {
-		if d.Accepted == nil {
-			unaimed += d.InFlight
+		if d.Accepted == nil { // the node runs 0.5.0, so its writes count against every disk
+			unattributed += d.InFlight
 		}
 	}
 	for _, d := range b.disks {
-		d.unaimed = unaimed
-		if d.Node == b.cfg.Node && d.feels(d.unmeasured) {
+		d.unattributed = unattributed
+		if d.Node == b.cfg.Node && d.worthReporting(d.unmeasured) {
 			b.Kick()
 		}
 	}

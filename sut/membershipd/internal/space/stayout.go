@@ -10,107 +10,125 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file decides when a node that has stepped out starts its server again. It returns for one of two reasons: it
+// has room to catch up and still have ample space, or the other nodes need it and the catch-up fits on its disk. To
+// estimate the catch-up, it compares the size of its streams with their size on the other nodes. A purge on the others
+// thus lets the node return, even though its own disk is as full as before.
+
 const (
-	// A reason to return must last so long. That also gives the routes time to come up.
-	steady = 2 * time.Second
-	// If the node steps out again within relapse, its room must last twice as long as before, up to maxSteady.
-	relapse, maxSteady = 10 * time.Minute, 2 * time.Minute
-	// The others list their files for an answer.
-	listWithin = 3 * time.Second
+	// A reason to return must hold for at least this long. That also gives the routes time to connect.
+	minStableTime = 2 * time.Second
+	// If the node steps out again within relapseWindow of returning, the time for which it must have room doubles, up
+	// to maxStableTime.
+	relapseWindow, maxStableTime = 10 * time.Minute, 2 * time.Minute
+	// listTimeout is the timeout for a question about streams, for which the other nodes must walk their directories.
+	listTimeout = 3 * time.Second
 )
 
-// An Absence keeps a node without room from starting its server. It outlasts the restarts in one process.
+// An Absence keeps a node that lacks disk space from starting its server. It is kept across server restarts within one
+// process. The zero value is a node that has not stepped out.
 type Absence struct {
-	out      bool
-	patience time.Duration // for which the room must last
-	returned time.Time
-	growth   int64 // of this node's store when it catches up; negative after a purge
+	out        bool          // the node has stepped out, or has found at its start that it can
+	stableTime time.Duration // how long the node must have room before it returns
+	returnedAt time.Time
+	growth     int64 // bytes by which catching up will grow this node's store; negative after a purge
 }
 
-// Begin notes that the node has stepped out.
+// Begin records that the node has stepped out.
 func (a *Absence) Begin() {
-	if time.Since(a.returned) > relapse {
-		a.patience = 0
+	if time.Since(a.returnedAt) > relapseWindow {
+		a.stableTime = 0
 	}
-	a.out, a.patience, a.growth = true, min(max(2*a.patience, steady), maxSteady), 0
+	a.out, a.stableTime, a.growth = true, min(max(2*a.stableTime, minStableTime), maxStableTime), 0
 }
 
-// Wait returns when the node has room to catch up, or the others need it. because gets the reason for the wait.
-func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector, because func(string)) error {
+// Wait blocks until the node has room to catch up, or the other nodes need it. It returns immediately if the node has
+// not stepped out, unless the disk is exhausted and the cluster has at least three nodes. setReason receives the
+// reason for the wait, and "" when the wait ends.
+func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector, setReason func(string)) error {
 	v := c.Volume()
 	wouldStay := !v.Exhausted() || c.ClusterSize() < 3
 	if !a.out && wouldStay {
 		return nil
 	}
-	because(v.shortage())
-	defer because("")
+	setReason(v.shortageMessage())
+	defer setReason("")
 	nc, stop, err := connect()
 	if err != nil {
 		return err
 	}
 	defer stop()
-	for lacked, spared := time.Now(), time.Now(); ; {
-		began := time.Now()
-		said := c.ask(ctx, nc, question{Streams: true}, listWithin, func(answers) bool { return false })
+	for lastWithoutRoom, lastNotNeeded := time.Now(), time.Now(); ; {
+		askedAt := time.Now()
+		replies := c.ask(ctx, nc, question{Streams: true}, listTimeout, func(answers) bool { return false })
 		v = c.Volume()
-		hasRoom, needed := a.judge(c, v, said)
+		hasRoom, needed := a.reasonsToReturn(c, v, replies)
 		if !hasRoom {
-			lacked = time.Now()
+			lastWithoutRoom = time.Now()
 		}
 		if !needed {
-			spared = time.Now()
+			lastNotNeeded = time.Now()
 		}
-		if began.Sub(lacked) >= max(a.patience, steady) || began.Sub(spared) >= steady {
-			a.out, a.returned = false, time.Now()
+		// Measure up to the start of the question, so that one slow question cannot fill the whole period.
+		if askedAt.Sub(lastWithoutRoom) >= max(a.stableTime, minStableTime) ||
+			askedAt.Sub(lastNotNeeded) >= minStableTime {
+			a.out, a.returnedAt = false, time.Now()
 			return ctx.Err()
 		}
-		because(fmt.Sprintf("this node stays out until its disk has space: %d MiB are free, and it needs %d MiB to "+
-			"catch up; purge or delete streams, remove other files, or enlarge the disk", v.Free>>20, a.wants(v)>>20))
+		setReason(fmt.Sprintf("this node stays out until its disk has space: %d MiB are free, and it needs %d MiB to "+
+			"catch up; purge or delete streams, remove other files, or enlarge the disk", v.Free>>20, a.spaceToReturn(v)>>20))
 		if !await.Sleep(ctx, interval) {
 			return ctx.Err()
 		}
 	}
 }
 
-// wants is the free space with which the node returns. Even a purge needs some.
-func (a *Absence) wants(v Volume) int64 { return max(v.ample()+a.growth, v.Reserve()/64) }
+// spaceToReturn returns the free space that the node needs in order to return. It is never zero, because even applying
+// a purge needs some space.
+func (a *Absence) spaceToReturn(v Volume) int64 { return max(v.ampleLevel()+a.growth, v.Reserve()/64) }
 
-// judge finds the two reasons to return. A node that would fill its disk while it catches up is of no use to a quorum.
-func (a *Absence) judge(c Config, v Volume, said answers) (hasRoom, needed bool) {
-	own, growth := c.compare(said)
-	informed := slices.ContainsFunc(said, func(s answer) bool { return s.Current })
-	if informed || growth > max(a.growth, 0) { // a node that is behind may not know all streams
+// reasonsToReturn evaluates the two reasons to return, and updates the growth estimate. needed is false if catching up
+// would fill the disk, because the node would then be of no use to a quorum.
+func (a *Absence) reasonsToReturn(c Config, v Volume, replies answers) (hasRoom, needed bool) {
+	assigned, growth := c.estimateGrowth(replies)
+	anyCurrent := slices.ContainsFunc(replies, func(s answer) bool { return s.Current })
+	// A node that is behind may not know all streams, so its answer can raise the estimate but not lower it.
+	if anyCurrent || growth > max(a.growth, 0) {
 		a.growth = growth
 	}
-	able := withRoom(said.reports())
-	if a.out { // only a lost quorum calls it back, or it would come and go
-		able, own = said.nodes(), slices.DeleteFunc(own, Stream.mayStop)
+	available := nodesWithRoom(replies.reports())
+	// Once the node is out, only a lost quorum calls it back, not another node's shortage. Otherwise it would keep
+	// stepping out and returning.
+	if a.out {
+		available, assigned = replies.nodes(), slices.DeleteFunc(assigned, Stream.mayStop)
 	}
-	spared := c.needed(v, own, able) == ""
+	spared := c.whyNeeded(v, assigned, available) == ""
 	a.out = a.out || spared
-	return v.Free >= a.wants(v), !spared && a.growth < v.Free
+	return v.Free >= a.spaceToReturn(v), !spared && a.growth < v.Free
 }
 
-// compare returns the streams that this node must have, and how much larger they are on the others.
-func (c Config) compare(said answers) (own []Stream, growth int64) {
+// estimateGrowth returns the streams that are assigned to this node, with their local sizes, and the bytes by which
+// its store will grow when it catches up. It assumes that each stream reaches the largest size that any node reported.
+func (c Config) estimateGrowth(replies answers) (assigned []Stream, growth int64) {
 	largest := map[string]Stream{}
-	for _, a := range said {
+	for _, a := range replies {
 		for _, s := range a.Streams {
-			if s.Bytes >= largest[c.folder(s)].Bytes {
-				largest[c.folder(s)] = s
+			if s.Bytes >= largest[c.streamDir(s)].Bytes {
+				largest[c.streamDir(s)] = s
 			}
 		}
 	}
-	for folder, s := range largest {
-		theirs := s.Bytes
-		s.Bytes = sizeOf(folder)
-		if theirs == 0 { // no other replica has answered
-			theirs = s.Bytes
+	for streamDir, s := range largest {
+		expectedSize := s.Bytes
+		s.Bytes = dirSize(streamDir)
+		if expectedSize == 0 { // no other replica has answered
+			expectedSize = s.Bytes
 		}
-		own, growth = append(own, s), growth+theirs
+		assigned, growth = append(assigned, s), growth+expectedSize
 	}
-	for _, account := range []string{streams.AccountBus, streams.AccountControl} { // with the deleted streams
-		growth -= sizeOf(c.folder(Stream{Account: account}))
+	// Subtract whole accounts, so that streams that were deleted in the meantime count as space to be freed.
+	for _, account := range []string{streams.AccountBus, streams.AccountControl} {
+		growth -= dirSize(c.streamDir(Stream{Account: account}))
 	}
-	return own, growth
+	return assigned, growth
 }

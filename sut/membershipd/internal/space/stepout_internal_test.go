@@ -28,7 +28,7 @@ func TestNeededNodeStays(t *testing.T) {
 		"a fragile stream fills it":  {3, both, Stream{Nodes: Nodes{"n1", "n2"}, Bytes: 900 * mib}, true},
 		"the only copy is in memory": {3, both, Stream{Nodes: Nodes{"n1"}, Vital: true}, true},
 	} {
-		why := configOf(c.size).needed(node("n1", 10).Volume, []Stream{c.stream}, withRoom(c.others))
+		why := configOf(c.size).whyNeeded(node("n1", 10).Volume, []Stream{c.stream}, nodesWithRoom(c.others))
 		if (why != "") != c.stays {
 			t.Errorf("%s: %q", name, why)
 		}
@@ -39,22 +39,22 @@ func TestNodeReturnsIfItCanCatchUp(t *testing.T) {
 	t.Parallel()
 	cfg, stream := configOf(3), Stream{Account: "BUS", Name: "S", Nodes: Nodes{"n1", "n2", "n3"}}
 	cfg.Store = t.TempDir()
-	block := filepath.Join(cfg.folder(stream), "1.blk")
-	err := errors.Join(os.MkdirAll(cfg.folder(stream), 0o700), os.WriteFile(block, nil, 0o600),
+	block := filepath.Join(cfg.streamDir(stream), "1.blk")
+	err := errors.Join(os.MkdirAll(cfg.streamDir(stream), 0o700), os.WriteFile(block, nil, 0o600),
 		os.Truncate(block, 100*mib))
 	if err != nil {
 		t.Fatal(err)
 	}
-	has := func(sizeMiB int64, nodes ...string) (said answers) {
+	has := func(sizeMiB int64, nodes ...string) (replies answers) {
 		stream.Bytes = sizeMiB * mib
 		for _, name := range nodes {
-			said = append(said, answer{node(name, 500), []Stream{stream}})
+			replies = append(replies, answer{node(name, 500), []Stream{stream}})
 		}
-		return said
+		return replies
 	}
 	for name, c := range map[string]struct {
 		free    int64
-		said    answers
+		replies answers
 		returns bool
 	}{
 		"just above the reserve":        {70, has(100, "n2", "n3"), false},
@@ -69,7 +69,7 @@ func TestNodeReturnsIfItCanCatchUp(t *testing.T) {
 	} {
 		var a Absence
 		a.Begin()
-		if hasRoom, needed := a.judge(cfg, node("n1", c.free).Volume, c.said); (hasRoom || needed) != c.returns {
+		if hasRoom, needed := a.reasonsToReturn(cfg, node("n1", c.free).Volume, c.replies); (hasRoom || needed) != c.returns {
 			t.Errorf("%s: has room %t, is needed %t", name, hasRoom, needed)
 		}
 	}

@@ -1,7 +1,8 @@
-// Package stall times out work that grows with the store, such as closing all streams. No fixed limit suits both
-// three streams and three thousand, so the time counts from the last progress.
+// Package stall provides timeouts for work whose duration grows with the store, such as closing all streams. No fixed
+// timeout suits both three streams and three thousand, so the timeout counts from the last progress.
 //
-// Progress is a new low in the number of parts that are left. Parts that come and go make none, and so every wait ends.
+// The caller reports how many parts of the work are left, and only a new minimum counts as progress. A count that goes
+// up and down therefore cannot extend a wait forever.
 package stall
 
 import (
@@ -11,31 +12,31 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-const lookEvery = 100 * time.Millisecond
+const pollInterval = 100 * time.Millisecond
 
-// A Clock follows one wait. The zero value starts at its first use.
+// A Clock measures the time since the last progress. The zero value starts at the first call of Stalled.
 type Clock struct {
-	least int
-	since time.Time
+	minLeft      int
+	lastProgress time.Time
 }
 
-// Stalled takes how many parts are left. It returns the time since the last progress.
+// Stalled records how many parts are left, and returns the time since the last progress.
 func (c *Clock) Stalled(left int) time.Duration {
-	if c.since.IsZero() || left < c.least {
-		c.least, c.since = left, time.Now()
+	if c.lastProgress.IsZero() || left < c.minLeft {
+		c.minLeft, c.lastProgress = left, time.Now()
 	}
-	return time.Since(c.since)
+	return time.Since(c.lastProgress)
 }
 
-// WithTimeout returns a context that ends when the work has stalled for limit. left runs in a goroutine of its own, so
-// it may hang with the work.
+// WithTimeout returns a context that is canceled when the work has made no progress for limit. left returns the number
+// of parts left. It is polled in a separate goroutine, so the timeout fires even if left blocks.
 func WithTimeout(ctx context.Context, limit time.Duration, left func() int) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	timer := time.AfterFunc(limit, cancel)
 	go func() {
 		defer timer.Stop()
 		var clock Clock
-		for again := true; again; again = await.Sleep(ctx, lookEvery) {
+		for again := true; again; again = await.Sleep(ctx, pollInterval) {
 			timer.Reset(limit - clock.Stalled(left()))
 		}
 	}()

@@ -1,4 +1,8 @@
-// Package supervisor runs the tasks of a node under their names. It restarts none: the first error stops the node.
+// Package supervisor runs a node's background tasks. It never restarts a task: the first error stops the node.
+//
+// Tasks belong to groups that stop together. A task can hang on a failing disk, so stopping a group has a timeout.
+// Tasks are named so that the log can say which ones hang, and [Supervisor.Finally] delays cleanup until they have
+// ended.
 package supervisor
 
 import (
@@ -11,11 +15,13 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// grace is how long the tasks of a group have to end.
-const grace = 5 * time.Second
+// stopTimeout is how long Group.Stop waits for the group's tasks.
+const stopTimeout = 5 * time.Second
 
-// A Supervisor keeps the first fatal error, and knows what has not ended. Any goroutine may call Fail and Failed.
-// The other methods, also those of its groups, belong to the goroutine that starts and stops the node.
+// A Supervisor records the first fatal error, and the tasks that did not end when they were stopped.
+//
+// Any goroutine may call Fail and Failed. All other methods, including the methods of its groups, must be called from
+// the goroutine that starts and stops the node.
 type Supervisor struct {
 	log     *slog.Logger
 	failed  chan error
@@ -56,10 +62,10 @@ func (s *Supervisor) Fail(err error) {
 	}
 }
 
-// Failed delivers the first error of Fail, to one receiver.
+// Failed returns a channel that delivers the first error passed to Fail. Only one receiver gets it.
 func (s *Supervisor) Failed() <-chan error { return s.failed }
 
-// Poll takes the error of Failed without waiting. It returns nil if there is none.
+// Poll receives from Failed without blocking. It returns nil if no error is waiting.
 func (s *Supervisor) Poll() error {
 	select {
 	case err := <-s.failed:
@@ -69,7 +75,7 @@ func (s *Supervisor) Poll() error {
 	}
 }
 
-// Abandon notes something that ends only with the process.
+// Abandon records a task that will not end before the process exits. Finally then never calls its function.
 func (s *Supervisor) Abandon(name string) {
 	s.hanging = append(s.hanging, task{name, make(chan struct{})})
 }
@@ -90,16 +96,17 @@ func (s *Supervisor) Finally(release func()) {
 	}(s.hanging)
 }
 
-// A Group is tasks that stop together.
+// A Group is a set of tasks that stop together.
 type Group struct {
 	supervisor *Supervisor
 	ctx        context.Context
 	cancel     context.CancelFunc
 	tasks      []task
-	parts      []*part
+	waitGroups []*namedWaitGroup
 }
 
-type part struct {
+// A namedWaitGroup tracks the goroutines of a component that starts them itself.
+type namedWaitGroup struct {
 	sync.WaitGroup
 	name string
 }
@@ -125,19 +132,19 @@ func (g *Group) GoOrFail(name string, run func(context.Context) error) {
 	g.Go(name, func(ctx context.Context) { g.supervisor.Fail(run(ctx)) })
 }
 
-// WaitGroup is for a part that starts its own goroutines. Together they count as one task. Add the first of them
-// before the group stops.
+// WaitGroup returns a WaitGroup for a component that starts its own goroutines. Together they count as one task with
+// the given name. The first goroutine must be added before the group is stopped.
 func (g *Group) WaitGroup(name string) *sync.WaitGroup {
-	p := &part{name: name}
-	g.parts = append(g.parts, p)
+	p := &namedWaitGroup{name: name}
+	g.waitGroups = append(g.waitGroups, p)
 	return &p.WaitGroup
 }
 
-// Stop ends the tasks. It waits only a few seconds, because a task may wait for a disk that hangs. Then it logs the
-// names of those that are left.
+// Stop cancels the tasks and waits for them, but only for a few seconds, because a task may be blocked on a hung disk.
+// It logs the names of the tasks that are still running.
 func (g *Group) Stop() {
-	g.end()
-	_, _ = await.AtMost(grace, func() { waitFor(g.tasks) })
+	g.beginStop()
+	_, _ = await.AtMost(stopTimeout, func() { waitFor(g.tasks) })
 	var names []string
 	for _, t := range g.tasks {
 		if !t.ended() {
@@ -150,15 +157,17 @@ func (g *Group) Stop() {
 	}
 }
 
-// StopAndWait ends the tasks, and waits for them without a limit.
+// StopAndWait cancels the tasks, and waits for them without a timeout.
 func (g *Group) StopAndWait() {
-	g.end()
+	g.beginStop()
 	waitFor(g.tasks)
 }
 
-func (g *Group) end() {
+// beginStop cancels the group's context, and turns each WaitGroup into a task. That cannot happen earlier, because
+// Wait returns immediately on a WaitGroup that is still empty.
+func (g *Group) beginStop() {
 	g.cancel()
-	for _, p := range g.parts {
+	for _, p := range g.waitGroups {
 		g.Go(p.name, func(context.Context) { p.Wait() })
 	}
 }

@@ -1,5 +1,5 @@
-// Package sysreq asks other nodes through the system account. nats-server itself answers the
-// monitoring requests, so they reach nodes of every release.
+// Package sysreq sends JSON requests to other nodes through the system account. The monitoring requests (Raftz, Routez
+// and Jsz) are answered by nats-server itself, so they work with nodes of every release.
 package sysreq
 
 import (
@@ -22,7 +22,7 @@ func Routez(ctx context.Context, sys *nats.Conn, serverID string) (server.Routez
 	return monitor[server.Routez](ctx, sys, serverID, "ROUTEZ", server.RoutezOptions{})
 }
 
-// Jsz returns the totals of a server's JetStream.
+// Jsz returns a server's JetStream totals.
 func Jsz(ctx context.Context, sys *nats.Conn, serverID string) (server.JSInfo, error) {
 	return monitor[server.JSInfo](ctx, sys, serverID, "JSZ", server.JSzOptions{})
 }
@@ -42,7 +42,7 @@ func monitor[Page, Options any](ctx context.Context, sys *nats.Conn, serverID, p
 	return resp.Data, err
 }
 
-// JSON makes one request.
+// JSON sends req as JSON and decodes the response. It does not retry.
 func JSON[Response, Request any](ctx context.Context, sys *nats.Conn, subject string, req Request) (Response, error) {
 	var resp Response
 	body, err := json.Marshal(req)
@@ -57,7 +57,8 @@ func JSON[Response, Request any](ctx context.Context, sys *nats.Conn, subject st
 	return resp, err
 }
 
-// Handler answers the requests of [JSON]. A node that gets no answer asks again, or does without.
+// Handler returns a message handler that serves requests sent with [JSON]. It ignores malformed requests and failures
+// to respond, so the requester must cope with a timeout.
 func Handler[Request, Response any](answer func(Request) Response) nats.MsgHandler {
 	return func(m *nats.Msg) {
 		var req Request

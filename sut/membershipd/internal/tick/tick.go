@@ -1,9 +1,9 @@
-// Package tick makes the periodic tasks of a node run at the same instants.
+// Package tick aligns a node's periodic tasks so that they run at the same instants.
 //
-// Waking an idle process costs more than most of these tasks do. So ticks fall on multiples of their
-// interval by the wall clock, and tasks whose intervals divide each other share a wake-up. Nodes with
-// synchronized clocks also share theirs, and Raft commits their probes together. A clock that is wrong
-// or jumps only shifts the ticks: no wait is longer than its interval.
+// Waking an idle process costs more than most of these tasks do. Ticks therefore fall on wall clock multiples of their
+// interval, so that tasks with intervals of 250 ms and 1 s, for example, share a wake-up. Nodes with synchronized
+// clocks also tick together, which lets Raft commit their health probes in one batch. A clock that is wrong or jumps
+// only shifts the ticks: no wait is longer than its interval.
 package tick
 
 import (
@@ -14,9 +14,9 @@ import (
 )
 
 // Next returns the time until the next tick.
-func Next(interval time.Duration) time.Duration { return after(time.Now(), interval) }
+func Next(interval time.Duration) time.Duration { return untilNextTick(time.Now(), interval) }
 
-func after(t time.Time, interval time.Duration) time.Duration {
+func untilNextTick(t time.Time, interval time.Duration) time.Duration {
 	return interval - t.Sub(t.Truncate(interval))
 }
 
@@ -25,10 +25,10 @@ func Wait(ctx context.Context, interval time.Duration) bool { return await.Sleep
 
 // WaitBetween waits for the next instant halfway between two ticks.
 func WaitBetween(ctx context.Context, interval time.Duration) bool {
-	return await.Sleep(ctx, after(time.Now().Add(interval/2), interval))
+	return await.Sleep(ctx, untilNextTick(time.Now().Add(interval/2), interval))
 }
 
-// Every ticks until ctx ends. Like [time.Ticker] it keeps one tick for a receiver that is busy.
+// Every returns a channel that ticks until ctx ends. Like [time.Ticker], it keeps one tick for a busy receiver.
 func Every(ctx context.Context, interval time.Duration) <-chan struct{} {
 	ticks := NewSignal()
 	go func() {

@@ -4,13 +4,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Newest is the first version of nats-server that lacks none of the fixes below.
+// Newest is the first nats-server version that has all the fixes listed in unguarded.
 const Newest = "2.15.4"
 
-// unguarded are fixes of nats-server for which an older server has no workaround.
+// unguarded lists nats-server bugs that have no workaround, grouped by the version that fixes them.
 var unguarded = []struct {
-	in   string
-	bugs []string
+	fixedIn string
+	bugs    []string
 }{{Newest, []string{
 	"New block files and directories are not synced, even with `--sync always`.",
 	"The snapshot for a scale-up can lack entries that are still in the Raft log.",
@@ -33,7 +33,7 @@ func Lacks() []string { return lacks(server.VERSION) }
 
 func lacks(version string) (bugs []string) {
 	for _, fixed := range unguarded {
-		if before(version, fixed.in) {
+		if versionBefore(version, fixed.fixedIn) {
 			bugs = append(bugs, fixed.bugs...)
 		}
 	}

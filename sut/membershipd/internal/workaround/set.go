@@ -36,13 +36,15 @@ func statesFor(version string) (all states) {
 	return all
 }
 
-// A Set has the switches and counters of one node. A nil Set has all needed workarounds on, and counts nothing.
+// A Set holds one node's switch and action counter for each workaround. A nil *Set is valid: it has all needed
+// workarounds on, and counts nothing.
 type Set struct {
 	states  states
 	actions [len(table)]atomic.Uint64
 }
 
-// New takes the names of the workarounds to turn off. It refuses an unknown one, and one that another needs.
+// New returns a Set with the named workarounds turned off. It fails if a name is unknown, if the workaround cannot be
+// disabled, or if an enabled workaround depends on it.
 func New(disable []string) (*Set, error) {
 	s := &Set{states: defaults}
 	for _, name := range disable {
@@ -75,9 +77,9 @@ func (s *Set) On(id ID) bool {
 	return s.states[id] == Enabled
 }
 
-// Count notes that a workaround has stepped in. A look that finds nothing to do does not count.
+// Count records that a workaround has acted. Do not call it for a check that found nothing to do.
 func (s *Set) Count(id ID) {
-	noteInTrial(id)
+	recordActionInTrial(id)
 	if s != nil {
 		s.actions[id].Add(1)
 	}
@@ -90,13 +92,13 @@ func (s *Set) CountIf(acted bool, id ID) {
 	}
 }
 
-// Use is On and Count in one, for a caller that has found something to do.
+// Use reports whether a workaround is on, and if so counts an action. Call it once there is something to do.
 func (s *Set) Use(id ID) bool {
 	s.CountIf(s.On(id), id)
 	return s.On(id)
 }
 
-// Status is a workaround on one node.
+// A Status is a workaround with its state and action count on one node.
 type Status struct {
 	Workaround
 
@@ -121,12 +123,13 @@ func Defaults() []Status { return (*Set)(nil).List() }
 
 type contextKey struct{}
 
-// NewContext carries a node's Set into the daemon's public packages, whose signatures cannot name it.
+// NewContext returns a context that carries s. This is how a Set reaches the daemon's public packages, whose
+// signatures cannot mention an internal type.
 func NewContext(ctx context.Context, s *Set) context.Context {
 	return context.WithValue(ctx, contextKey{}, s)
 }
 
-// FromContext returns nil outside of a node.
+// FromContext returns the Set in ctx. Outside a node it returns nil, which is a valid Set.
 func FromContext(ctx context.Context) *Set {
 	s, _ := ctx.Value(contextKey{}).(*Set)
 	return s

@@ -1,6 +1,6 @@
 package workaround
 
-// An ID is a row of the table.
+// An ID identifies a workaround. It is an index into table.
 type ID int
 
 // The workarounds. Search for an ID to find its code, and for its name to find its tests.
@@ -73,7 +73,8 @@ const (
 	ClockRedelivery
 )
 
-// table has the most harmful bugs first. Operators use the names, so none may change. Harm is model-labelled.
+// table describes all workarounds, with the most harmful bugs first. Operators use the names, so they must not change.
+// The Harm values are model-labelled.
 var table = [...]Workaround{
 	ReplayApplied: {
 		Name: "replay-applied", Harm: Loss, Needs: []ID{LimitForgotten},

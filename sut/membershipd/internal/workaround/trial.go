@@ -9,20 +9,22 @@ import (
 	"sync"
 )
 
-// 'make seam' builds tests with the tag "trial". Its variables reach every node, also those in other processes.
+// 'make seam' builds tests with the tag "trial", and controls the workarounds through environment variables, which
+// also reach nodes that run in child processes.
 
-// offInTrial is true for the workaround that WORKAROUND_OFF names, and for those that need it.
+// offInTrial reports whether WORKAROUND_OFF names this workaround or one that it depends on.
 func offInTrial(id ID) bool {
 	return id.String() == os.Getenv("WORKAROUND_OFF") || slices.ContainsFunc(table[id].Needs, offInTrial)
 }
 
-var noted [len(table)]sync.Once
+var recorded [len(table)]sync.Once
 
-// noteInTrial leaves a file with the workaround's name in the folder WORKAROUND_ACTIONS.
-func noteInTrial(id ID) {
-	noted[id].Do(func() {
+// recordActionInTrial creates a file with the workaround's name in the directory WORKAROUND_ACTIONS, which tells the
+// trial command that the workaround has acted.
+func recordActionInTrial(id ID) {
+	recorded[id].Do(func() {
 		if dir := os.Getenv("WORKAROUND_ACTIONS"); dir != "" {
-			_ = os.WriteFile(filepath.Join(dir, id.String()), nil, 0o600) // the trial fails without it
+			_ = os.WriteFile(filepath.Join(dir, id.String()), nil, 0o600) // a missing file fails the trial
 		}
 	})
 }

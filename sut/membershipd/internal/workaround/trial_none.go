@@ -4,4 +4,4 @@ package workaround
 
 func offInTrial(ID) bool { return false }
 
-func noteInTrial(ID) {}
+func recordActionInTrial(ID) {}

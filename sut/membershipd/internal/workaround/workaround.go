@@ -1,7 +1,9 @@
-// Package workaround lists what the daemon does against bugs of nats-server, with a switch and a counter for each.
+// Package workaround is the registry of the daemon's workarounds for nats-server bugs. Each has a name, a switch with
+// which an operator can disable it, and a counter of how often it has acted.
 //
-// The code of a workaround lives with the part that it concerns, and asks the node's [Set] before it acts. Its tests
-// have the directive "//workaround:test NAME" in their doc comment. 'make seam' runs them with and without it.
+// A workaround's code lives in the package that it concerns, and consults the node's [Set] before it acts. Its tests
+// have the directive "//workaround:test NAME" in their doc comment. 'make seam' runs those tests with and without the
+// workaround, to find out whether a given nats-server version still needs it; see the trial command.
 package workaround
 
 import (
@@ -11,7 +13,7 @@ import (
 	"golang.org/x/mod/semver"
 )
 
-// Harm is the worst that a bug does.
+// Harm is the worst consequence of a bug.
 type Harm string
 
 // The kinds of harm.
@@ -23,30 +25,32 @@ const (
 	Minor  Harm = "minor" // a new bug of this kind gets no workaround
 )
 
-// A Workaround is what can be switched or retired alone.
+// A Workaround describes a unit that can be disabled or retired on its own.
 type Workaround struct {
 	Name    string   `json:"name"`
 	Harm    Harm     `json:"harm"`
 	Bug     string   `json:"bug"`                // what plain nats-server does
-	BugIDs  []string `json:"bug_ids,omitempty"`  // in the list of known bugs, which has the first versions
+	BugIDs  []string `json:"bug_ids,omitempty"`  // entries in the list of known bugs, which has the first affected versions
 	FixedIn string   `json:"fixed_in,omitempty"` // the first version of nats-server without the bug
-	Kept    string   `json:"kept,omitempty"`     // why it stays on where the bug is fixed
+	Kept    string   `json:"kept,omitempty"`     // why it stays on even if the server has the fix
 	Always  string   `json:"always,omitempty"`   // why an operator cannot turn it off
-	Needs   []ID     `json:"-"`                  // must be on while this one is
+	Needs   []ID     `json:"-"`                  // workarounds that must be on while this one is
 }
 
-// Fixed takes a version of nats-server, such as "2.15.3".
-func (w Workaround) Fixed(version string) bool { return w.FixedIn != "" && !before(version, w.FixedIn) }
+// Fixed reports whether the bug is fixed in the given nats-server version, such as "2.15.3".
+func (w Workaround) Fixed(version string) bool {
+	return w.FixedIn != "" && !versionBefore(version, w.FixedIn)
+}
 
-// NeededWith reports whether the workaround is on by default with that version.
+// NeededWith reports whether the workaround is on by default with the given nats-server version.
 func (w Workaround) NeededWith(version string) bool { return !w.Fixed(version) || w.Kept != "" }
 
-func before(version, other string) bool { return semver.Compare("v"+version, "v"+other) < 0 }
+func versionBefore(version, other string) bool { return semver.Compare("v"+version, "v"+other) < 0 }
 
 // String returns the name.
 func (id ID) String() string { return table[id].Name }
 
-// Named returns the row with a name.
+// Named returns the ID of the workaround with the given name.
 func Named(name string) (ID, error) {
 	i := slices.IndexFunc(table[:], func(w Workaround) bool { return w.Name == name })
 	if i < 0 {

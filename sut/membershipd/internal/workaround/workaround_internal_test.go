@@ -109,7 +109,7 @@ func generated() string {
 	}
 	b.WriteString("\n## What an older server lacks\n")
 	for _, fixed := range unguarded {
-		fmt.Fprintf(&b, "\nnats-server %s fixes these bugs, for which the daemon has no workaround.\n\n- %s\n", fixed.in,
+		fmt.Fprintf(&b, "\nnats-server %s fixes these bugs, for which the daemon has no workaround.\n\n- %s\n", fixed.fixedIn,
 			strings.Join(fixed.bugs, "\n- "))
 	}
 	return b.String()

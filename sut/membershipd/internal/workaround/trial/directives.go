@@ -12,16 +12,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// A test belongs to a workaround by a line of its doc comment:
+// A test is a test function or subtest that a directive in its doc comment assigns to a workaround:
 //
-//	//workaround:test NAME [SUBTEST]   without the workaround, the server shows the bug
-//	//workaround:unit NAME [SUBTEST]   it tests the mechanism, and would also fail without it on a fixed server
+//	//workaround:test NAME [SUBTEST]   reproduces the server's bug when the workaround is off
+//	//workaround:unit NAME [SUBTEST]   tests the workaround's mechanism, so it fails without it even on a fixed server
 type test struct {
 	dir, name string
 	unit      bool
 }
 
-// findTests returns them by the name of their workaround.
+// findTests returns the tests below sut that have a directive, keyed by workaround name.
 func findTests(repository fs.FS) (map[string][]test, error) {
 	all := map[string][]test{}
 	return all, fs.WalkDir(repository, "sut", func(name string, _ fs.DirEntry, err error) error {

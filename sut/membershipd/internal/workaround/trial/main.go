@@ -1,5 +1,9 @@
-// Command trial is 'make seam'. It checks what the daemon assumes of the nats-server that the go command selects, and
-// runs the tests of each workaround with and without it. Run it in the root of the repository.
+// Command trial implements 'make seam', which checks whether the daemon is compatible with the nats-server version
+// that the go command selects. Run it in the repository root.
+//
+// It first checks the seam: the daemon's assumptions about nats-server's internals (see package seam). It then runs
+// each workaround's tests with the workaround on and off, and compares the resulting verdict with what the table in
+// package workaround expects.
 package main
 
 import (
@@ -73,7 +77,7 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
-	rows, err := o.rows()
+	workarounds, err := o.selectedWorkarounds()
 	if err != nil {
 		return err
 	}
@@ -90,7 +94,7 @@ func run(ctx context.Context, o options) error {
 	if err := r.checkSeam(ctx, tests, out); err != nil {
 		return err
 	}
-	if r.Workarounds, err = tryAll(ctx, tests, rows, o.parallel, out); err != nil {
+	if r.Workarounds, err = tryAll(ctx, tests, workarounds, o.parallel, out); err != nil {
 		return err
 	}
 	if o.json {
@@ -107,8 +111,8 @@ func run(ctx context.Context, o options) error {
 	return nil
 }
 
-// rows returns the workarounds to try.
-func (o options) rows() ([]workaround.Status, error) {
+// selectedWorkarounds returns the workarounds named on the command line, or all of them if none is named.
+func (o options) selectedWorkarounds() ([]workaround.Status, error) {
 	all := workaround.Defaults()
 	if len(o.names) == 0 {
 		return all, nil
@@ -124,7 +128,7 @@ func (o options) rows() ([]workaround.Status, error) {
 	return slices.DeleteFunc(all, func(w workaround.Status) bool { return !slices.Contains(o.names, w.Name) }), nil
 }
 
-// summarize reports whether the daemon fits the server.
+// summarize prints the totals, and reports whether the seam is intact and every verdict is as expected.
 func (r *report) summarize(out *log.Logger) bool {
 	count := map[verdict]int{}
 	for _, w := range r.Workarounds {

@@ -17,7 +17,7 @@ import (
 // A runner builds and runs test binaries with the tags "trial" and "long".
 type runner struct {
 	scratch, logs string
-	binaries      map[string]string // by folder
+	binaries      map[string]string // test binary paths, by package directory
 }
 
 func newRunner(logs string) (*runner, error) {
@@ -30,7 +30,8 @@ func newRunner(logs string) (*runner, error) {
 
 func (r *runner) close() { _ = os.RemoveAll(r.scratch) }
 
-// command passes the tags on to the programs that a test builds. The end of ctx also ends those that it has started.
+// command returns a command that passes the build tags on through GOFLAGS, so that programs built by a test get them
+// too. It runs in its own process group, so that canceling ctx also kills its children.
 func (r *runner) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "TMPDIR="+r.scratch,
@@ -41,14 +42,14 @@ func (r *runner) command(ctx context.Context, program string, args ...string) *e
 	return cmd
 }
 
-// build must not be called while tests run.
+// build compiles a package's test binary, unless it is already built. It must not be called while tests are running.
 func (r *runner) build(ctx context.Context, dir string) error {
 	if r.binaries[dir] != "" {
 		return nil
 	}
 	binary := filepath.Join(r.scratch, fmt.Sprint(len(r.binaries), ".test"))
-	if said, err := r.command(ctx, "go", "test", "-c", "-vet=off", "-o", binary, "./"+dir).CombinedOutput(); err != nil {
-		return fmt.Errorf("build the tests of %s: %w\n%s", dir, err, said)
+	if output, err := r.command(ctx, "go", "test", "-c", "-vet=off", "-o", binary, "./"+dir).CombinedOutput(); err != nil {
+		return fmt.Errorf("build the tests of %s: %w\n%s", dir, err, output)
 	}
 	r.binaries[dir] = binary
 	return nil
@@ -65,7 +66,7 @@ type attempt struct {
 	workaround string
 	test       test
 	off        bool
-	limit      time.Duration
+	timeout    time.Duration
 }
 
 type outcome struct {
@@ -74,6 +75,7 @@ type outcome struct {
 	took   time.Duration
 }
 
+// run runs one test and saves its output in the log directory. A failing test is an outcome, not an error.
 func (r *runner) run(ctx context.Context, a attempt) (outcome, error) {
 	actions, err := os.MkdirTemp(r.scratch, "")
 	if err != nil {
@@ -83,17 +85,17 @@ func (r *runner) run(ctx context.Context, a attempt) (outcome, error) {
 	if a.off {
 		state, env[1] = "off", env[1]+a.workaround
 	}
-	limited, cancel := context.WithTimeout(ctx, a.limit)
+	runCtx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	began := time.Now()
-	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(a.test.name), "/", "$/^") + "$"
-	said, failure := r.exec(limited, a.test.dir, env, "-test.v", "-test.run", only)
-	if limited.Err() != nil {
-		said = fmt.Appendf(said, "\nthe test was ended after %s\n", a.limit)
+	pattern := "^" + strings.ReplaceAll(regexp.QuoteMeta(a.test.name), "/", "$/^") + "$"
+	output, failure := r.exec(runCtx, a.test.dir, env, "-test.v", "-test.run", pattern)
+	if runCtx.Err() != nil {
+		output = fmt.Appendf(output, "\nthe test was ended after %s\n", a.timeout)
 	}
-	_, idle := os.Stat(filepath.Join(actions, a.workaround))
-	passed := failure == nil && bytes.Contains(said, []byte("--- PASS: "+a.test.name+" "))
+	_, statErr := os.Stat(filepath.Join(actions, a.workaround))
+	passed := failure == nil && bytes.Contains(output, []byte("--- PASS: "+a.test.name+" "))
 	log := strings.ReplaceAll(a.workaround+"."+state+"."+a.test.name+".txt", "/", "-")
-	return outcome{passed: passed, acted: idle == nil, took: time.Since(began)},
-		errors.Join(ctx.Err(), os.WriteFile(filepath.Join(r.logs, log), said, 0o600))
+	return outcome{passed: passed, acted: statErr == nil, took: time.Since(began)},
+		errors.Join(ctx.Err(), os.WriteFile(filepath.Join(r.logs, log), output, 0o600))
 }

@@ -15,48 +15,49 @@ import (
 )
 
 const (
-	testLimit = 5 * time.Minute
-	// Many bugs show as an endless wait. Without its workaround, a test has failed once it takes slowdown times as
-	// long as with it, and grace more.
+	testTimeout = 5 * time.Minute
+	// Many bugs show up as a hang. With the workaround off, a test counts as failed once it has run for slowdown times
+	// its duration with the workaround on, plus grace.
 	slowdown, grace = 2, 20 * time.Second
-	// Some bugs are races. A workaround is not needed only if its tests pass so often without it.
+	// Some bugs are races, so a workaround counts as not needed only if its tests pass this many times without it.
 	rounds = 3
 )
 
 type verdict string
 
 const (
-	needed    verdict = "needed"
-	assumed   verdict = "assumed" // it works, but no test provokes its bug in the server
-	notNeeded verdict = "not needed"
-	broken    verdict = "broken"
+	needed    verdict = "needed"     // a test fails without the workaround
+	assumed   verdict = "assumed"    // its unit tests pass, but no test reproduces the bug in the server
+	notNeeded verdict = "not needed" // its tests pass without it
+	broken    verdict = "broken"     // it lacks tests, fails them, ignores its switch or counts no action
 )
 
 type result struct {
 	Name     string  `json:"name"`
 	Verdict  verdict `json:"verdict"`
-	Expected bool    `json:"expected"` // by the table
+	Expected bool    `json:"expected"` // the verdict agrees with the table
 	Why      string  `json:"why"`
 }
 
-// tryAll prints each result as soon as it has it.
-func tryAll(ctx context.Context, r *runner, rows []workaround.Status, parallel int, out *log.Logger) ([]result, error) {
+// tryAll tries the workarounds in parallel, and prints each result as soon as it is known.
+func tryAll(ctx context.Context, r *runner, workarounds []workaround.Status, parallel int,
+	out *log.Logger) ([]result, error) {
 	tests, err := findTests(os.DirFS("."))
 	if err != nil {
 		return nil, err
 	}
-	out.Printf("building and running the tests of %d workarounds\n", len(rows))
-	for _, w := range rows {
+	out.Printf("building and running the tests of %d workarounds\n", len(workarounds))
+	for _, w := range workarounds {
 		for _, t := range tests[w.Name] {
 			if err := r.build(ctx, t.dir); err != nil {
 				return nil, err
 			}
 		}
 	}
-	results := make([]result, len(rows))
+	results := make([]result, len(workarounds))
 	trials, ctx := errgroup.WithContext(ctx)
 	trials.SetLimit(max(parallel, 1))
-	for i, w := range rows {
+	for i, w := range workarounds {
 		trials.Go(func() (err error) {
 			results[i], err = try(w, tests[w.Name], func(a attempt) (outcome, error) { return r.run(ctx, a) })
 			if err == nil {
@@ -68,7 +69,9 @@ func tryAll(ctx context.Context, r *runner, rows []workaround.Status, parallel i
 	return results, trials.Wait()
 }
 
-// try first runs the tests with the workaround as the table has it for this server.
+// try determines the verdict for one workaround. It first runs the tests in the workaround's default state for this
+// server: off if the table says that it is not needed, and otherwise on. In the latter case it continues with
+// tryWithout. Unit tests are used only for an enabled workaround that has no other tests.
 func try(w workaround.Status, tests []test, run func(attempt) (outcome, error)) (result, error) {
 	retired := w.State == workaround.NotNeeded
 	if retired || slices.ContainsFunc(tests, func(t test) bool { return !t.unit }) {
@@ -80,7 +83,7 @@ func try(w workaround.Status, tests []test, run func(attempt) (outcome, error)) 
 	var acted bool
 	var without []attempt
 	for _, t := range tests {
-		o, err := run(attempt{w.Name, t, retired, testLimit})
+		o, err := run(attempt{w.Name, t, retired, testTimeout})
 		switch {
 		case !o.passed && retired:
 			return result{w.Name, needed, false, t.name + " fails, but the table has the bug fixed in " + w.FixedIn}, err
@@ -96,8 +99,11 @@ func try(w workaround.Status, tests []test, run func(attempt) (outcome, error)) 
 	return tryWithout(w, without, acted, run)
 }
 
-func tryWithout(w workaround.Status, all []attempt, acted bool, run func(attempt) (outcome, error)) (result, error) {
-	for _, a := range slices.Repeat(all, rounds) {
+// tryWithout runs the attempts, which have the workaround off, until one fails. acted says whether the
+// workaround counted an action in the earlier runs.
+func tryWithout(w workaround.Status, attempts []attempt, acted bool,
+	run func(attempt) (outcome, error)) (result, error) {
+	for _, a := range slices.Repeat(attempts, rounds) {
 		o, err := run(a)
 		switch {
 		case err != nil:
