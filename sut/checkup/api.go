@@ -37,6 +37,7 @@ const listGatherTimeout = 4 * time.Second
 const (
 	codeUnavailable          = 10008
 	codeNoConsumer           = 10014
+	codeNoMessage            = 10037
 	codeNotEnabledForAccount = 10039
 	codeNoStream             = 10059
 	codeNotEnabled           = 10076

@@ -2,7 +2,6 @@ package checkup
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -82,8 +81,11 @@ func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
 func (a *archive) snapshot(ctx context.Context) (*snapshot, error) {
 	first := &archiveSource{archive: a}
 	before, err := look(ctx, []Source{first})
-	if err != nil || first.singlePass {
-		return before, cmp.Or(err, ctx.Err())
+	if err != nil {
+		return nil, err
+	}
+	if first.singlePass {
+		return before, ctx.Err()
 	}
 	s, err := look(ctx, []Source{&archiveSource{archive: a, secondPass: true}})
 	if err != nil {
@@ -221,13 +223,15 @@ func (r *serverRecording) hasGatewayOutside(clusters map[string]bool) bool {
 func (r *serverRecording) responses(second bool) jsonObject {
 	if r.jsz == nil {
 		// The archive has no jsz response for a server without JetStream. That is not missing data.
-		if jsonMember[jsonObject](jsonMember[jsonObject](r.endpoints, "varz"), "jetstream")["config"] == nil {
+		varz := jsonMember[jsonObject](r.endpoints, "varz")
+		if jsonMember[jsonObject](varz, "jetstream")["config"] == nil {
 			r.endpoints["jsz"] = []byte(`{"disabled":true}`)
 		}
 		return r.endpoints
 	}
 	if len(r.accounts) == 0 { // gathered with --no-details, so only the second pass has streams
-		r.accounts, second = r.secondAccounts, true
+		r.accounts = r.secondAccounts
+		second = true
 	}
 	if second && len(r.secondStreams) > 0 {
 		r.jsz["now"] = toJSON(r.secondAt)

@@ -85,7 +85,8 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 			if a == nil || s.idle[k] || s.find(k) != nil {
 				return
 			}
-			s.idle[k], s.again = true, true
+			s.idle[k] = true
+			s.again = true
 			if s.before != nil && s.before.idle[k] { // if seen only once, it may just have been created
 				s.Offline = append(s.Offline, offlineAsset{a.asset(k.name, ""), "it is assigned, and no server runs it"})
 			}
@@ -126,7 +127,8 @@ func orphanedStreams(s *snapshot) []Finding {
 	var f Finding
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if was := cmp.Or(s.before, s).find(st.key()); st.unlisted && was != nil && was.unlisted && was.Created == st.Created {
+		was := cmp.Or(s.before, s).find(st.key())
+		if st.unlisted && was != nil && was.unlisted && was.Created == st.Created {
 			var servers []string
 			for _, r := range st.Copies {
 				servers = append(servers, shortName(r.Node))

@@ -67,10 +67,12 @@ func accountFull(s *snapshot) []Finding {
 // tierName is "R1", "R3" and so on, or "" for an account without tiers. streams holds all of the
 // account's streams.
 func (s *snapshot) addTierUsage(f *Finding, a account, tierName string, streams []*stream) {
-	t, who := a.Tiers[tierName], strings.TrimSpace("the account "+a.Name)
+	t := a.Tiers[tierName]
+	who := a.title()
 	replicas := int64(1) // a tier's usage counts all replicas, but its byte limits are per replica
 	if r, err := strconv.Atoi(strings.TrimPrefix(tierName, "R")); err == nil {
-		who, replicas = "tier "+tierName+" of "+who, int64(r)
+		who = "tier " + tierName + " of " + who
+		replicas = int64(r)
 		streams = slices.DeleteFunc(slices.Clone(streams), func(st *stream) bool { return st.Config.Replicas != r })
 	}
 	if f.addUsage(who, "disk", t.Storage, t.Limits.Storage*replicas) {

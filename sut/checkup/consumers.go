@@ -107,7 +107,8 @@ func consumerAhead(c consumerView) []violation {
 	if c.Group != nil && c.stream.replicaOn(c.Group.Leader) != nil {
 		last = max(last, c.stream.replicaOn(c.Group.Leader).State.Last)
 	}
-	if reached <= last || reached < c.Config.StartSeq && c.Delivered.Consumer == 0 {
+	awaitingStart := reached < c.Config.StartSeq && c.Delivered.Consumer == 0
+	if reached <= last || awaitingStart {
 		return nil
 	}
 	return violated("the stream has lost its end or began again; save its messages (`nats stream backup STREAM DIR`), "+
@@ -133,7 +134,8 @@ func notDelivering(c consumerView) []violation {
 	}
 	// If the stream's state does not confirm that messages are waiting, as with a filter, the only
 	// fault may be the server's pending count.
-	return warnOnlyIf(c.stream.State.Msgs == 0 || c.minUndelivered() == 0 && c.stream.State.removed() > 0,
+	countMayBeWrong := c.stream.State.Msgs == 0 || c.minUndelivered() == 0 && c.stream.State.removed() > 0
+	return warnOnlyIf(countMayBeWrong,
 		violated(c.reloadAdvice(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
 }
 
@@ -153,8 +155,9 @@ func notRedelivering(c consumerView) []violation {
 // consumer at the limit, so the consumer is reported only if neither its ack floor nor its
 // delivered sequence has moved.
 func ackWindowFull(c consumerView) []violation {
-	if !c.atMaxAckPending() || !c.was.atMaxAckPending() || c.Pending == 0 || c.Paused || c.AckFloor != c.was.AckFloor ||
-		c.Delivered.Stream != c.was.Delivered.Stream {
+	stayedFull := c.atMaxAckPending() && c.was.atMaxAckPending()
+	moved := c.AckFloor != c.was.AckFloor || c.Delivered.Stream != c.was.Delivered.Stream
+	if !stayedFull || moved || c.Pending == 0 || c.Paused {
 		return nil
 	}
 	idle, wait := c.age(c.AckFloor.Active), c.Config.maxAckWait()

@@ -67,7 +67,8 @@ func (s *snapshot) computeCoverage() Coverage {
 		s.countConsumers(st, &c.Consumers)
 	}
 	for _, o := range s.Offline {
-		if s.miss("the "+o.String(), "it is offline"); o.Consumer == "" {
+		s.miss("the "+o.String(), "it is offline")
+		if o.Consumer == "" {
 			c.Streams.Expected++
 		} else {
 			c.Consumers.Expected++
@@ -139,7 +140,8 @@ func (s *snapshot) countServers() Count {
 			c.Examined--
 		}
 		for endpoint, err := range n.Failed {
-			if what := "the " + endpointTopics[endpoint] + " of " + shortName(n.Name); endpoint == "jsz" {
+			what := "the " + endpointTopics[endpoint] + " of " + shortName(n.Name)
+			if endpoint == "jsz" {
 				s.miss(what, err.Error()) // even if denied: almost every check needs the streams
 			} else {
 				s.addFailure(what, err)
@@ -200,7 +202,8 @@ func (s *snapshot) countAbsentServers() int {
 	// server could appear twice, by name and by ID.
 	absent = sortedUnique(absent)
 	if len(s.Silent) > len(absent) {
-		members, absent = max(members, len(s.Silent)), append(absent, bareIDs...)
+		members = max(members, len(s.Silent))
+		absent = append(absent, bareIDs...)
 	} else {
 		members = max(members, len(absent))
 	}
@@ -225,7 +228,8 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 		if !hasLeader {
 			reporter = members[0]
 		}
-		present, absentBefore := nameAndIDSet(members), len(absent) // per group: realms may share names
+		present := nameAndIDSet(members) // per group, because another realm may use the same names
+		absentBefore := len(absent)
 		absentBySize := reporter.JS.Meta.Size - len(members)
 		for _, name := range sortedUnique(reporter.metaMembers()) {
 			if present[name] {
@@ -234,7 +238,10 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 			at := slices.IndexFunc(s.Nodes, func(n node) bool { return n.Name == name && n.JS == nil })
 			if at < 0 {
 				absent = append(absent, name)
-			} else if absentBySize--; s.Nodes[at].Failed["jsz"] == nil {
+				continue
+			}
+			absentBySize-- // the server responded, but without JetStream data
+			if s.Nodes[at].Failed["jsz"] == nil {
 				s.miss("the streams of "+name, "it is a member of the meta group, and its JetStream is off")
 			}
 		}

@@ -132,7 +132,8 @@ func (s *snapshot) streamPeers(cluster string) (names []string) {
 }
 
 func (n *DeployedNode) copySettings(from node) {
-	n.Leaf, n.MaxPayload = len(from.Leaf.Remotes) > 0, from.MaxPayload
+	n.Leaf = len(from.Leaf.Remotes) > 0
+	n.MaxPayload = from.MaxPayload
 	switch {
 	case from.JS == nil:
 	case from.JS.Config.SyncAlways:
@@ -169,7 +170,10 @@ func (s *verbatimStream) UnmarshalJSON(b []byte) error {
 	var detail struct {
 		Consumers []json.RawMessage `json:"consumer_detail"`
 	}
-	if err := cmp.Or(json.Unmarshal(b, (*streamInfo)(s)), json.Unmarshal(b, &detail)); err != nil {
+	if err := json.Unmarshal(b, (*streamInfo)(s)); err != nil {
+		return err
+	}
+	if err := json.Unmarshal(b, &detail); err != nil {
 		return err
 	}
 	s.raw = slices.Clone(b)

@@ -30,14 +30,15 @@ type port struct {
 func (n *node) ports() []port {
 	routes := listener{Host: n.Cluster.Host, TLS: n.Cluster.TLS, CertExpiry: n.Cluster.CertExpiry}
 	websocket, mqtt := n.Websocket.listener, n.MQTT.listener
-	websocket.TLS, mqtt.TLS = !n.Websocket.NoTLS, !mqtt.CertExpiry.IsZero() || n.mqttTLSUnknown()
+	websocket.TLS = !n.Websocket.NoTLS
+	mqtt.TLS = !mqtt.CertExpiry.IsZero() || n.mqttTLSUnknown()
 	return []port{
-		{n.listener, "clients", true, false},
-		{routes, "routes", len(n.Routes) > 0, false},
-		{n.Gateway.listener, "gateways", n.Gateway.Port != 0, false},
-		{n.Leaf.listener, "leaf nodes", n.Leaf.Port != 0, true},
-		{websocket, "websockets", websocket.Port != 0, true},
-		{mqtt, "MQTT", mqtt.Port != 0, true},
+		{listener: n.listener, serves: "clients", enabled: true},
+		{listener: routes, serves: "routes", enabled: len(n.Routes) > 0},
+		{listener: n.Gateway.listener, serves: "gateways", enabled: n.Gateway.Port != 0},
+		{listener: n.Leaf.listener, serves: "leaf nodes", enabled: n.Leaf.Port != 0, sharesUsers: true},
+		{listener: websocket, serves: "websockets", enabled: websocket.Port != 0, sharesUsers: true},
+		{listener: mqtt, serves: "MQTT", enabled: mqtt.Port != 0, sharesUsers: true},
 	}
 }
 
@@ -71,7 +72,9 @@ func (v *varz) prepareAnonymousLogin(monitorURL string, tlsConfig *tls.Config, t
 	}
 	o := nats.GetDefaultOptions()
 	o.Url = net.JoinHostPort(u.Hostname(), strconv.Itoa(v.Port))
-	o.Name, o.Timeout, o.AllowReconnect = "chaos check", timeout, false
+	o.Name = "chaos check"
+	o.Timeout = timeout
+	o.AllowReconnect = false
 	if tlsConfig != nil && v.TLS {
 		o.Secure, o.TLSConfig = true, &tls.Config{RootCAs: tlsConfig.RootCAs, MinVersion: tls.VersionTLS12}
 	}

@@ -114,13 +114,15 @@ func (s *snapshot) fleet(version string) *fleet {
 	inFleet := map[string]bool{}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Version == version {
-			f.nodes, inFleet[n.Name] = append(f.nodes, n), true
+			f.nodes = append(f.nodes, n)
+			inFleet[n.Name] = true
 		}
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return inFleet[r.Node] }) {
-			f.streams, f.settings[st] = append(f.streams, st), st.bugSettings()
+			f.streams = append(f.streams, st)
+			f.settings[st] = st.bugSettings()
 		}
 	}
 	return f
@@ -142,7 +144,8 @@ func (f *fleet) exposureTo(needs []string) exposure {
 	if !ok {
 		servers := f.serverExposure(needs)
 		e = f.streamExposure(needs)
-		e.possible, e.unseen = e.possible && servers.possible, append(e.unseen, servers.unseen...)
+		e.possible = e.possible && servers.possible
+		e.unseen = append(e.unseen, servers.unseen...)
 		f.cache[key] = e
 	}
 	return e
@@ -169,10 +172,12 @@ func (f *fleet) serverExposure(needs []string) (e exposure) {
 // the bug is ruled out only if all of the fleet's streams are known.
 func (f *fleet) streamExposure(needs []string) exposure {
 	var unseen []string
-	streams, needed := slices.Clone(f.streams), false
+	streams := slices.Clone(f.streams)
+	needed := false // whether needs has any stream feature
 	for _, keyword := range needs {
 		if ft := features[keyword]; ft.stream != nil {
-			streams, needed = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.settings[st]) }), true
+			needed = true
+			streams = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.settings[st]) })
 			if !ft.common || len(f.streams) > 0 {
 				unseen = append(unseen, ft.name)
 			}

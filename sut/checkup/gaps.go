@@ -38,7 +38,8 @@ func (g *gaps) appendSkipped(groups []Skipped) []Skipped {
 	for _, needs := range slices.Sorted(maps.Keys(g.skips)) {
 		at := slices.IndexFunc(groups, func(s Skipped) bool { return s.Needs == needs })
 		if at < 0 {
-			at, groups = len(groups), append(groups, Skipped{Needs: needs})
+			at = len(groups)
+			groups = append(groups, Skipped{Needs: needs})
 		}
 		groups[at].Checks = append(groups[at].Checks, several(sortedUnique(g.skips[needs]))...)
 	}

@@ -42,14 +42,17 @@ func probeSubscriptions(ctx context.Context, s *snapshot) {
 		node    *node
 		account string
 	}
-	nodes, streamsLed := map[[2]string]*node{}, map[serverAccount][]*stream{}
+	type nodeKey struct{ realm, name string }
+	nodes := map[nodeKey]*node{}
 	for i, n := range s.Nodes {
-		nodes[[2]string{n.Realm, n.Name}] = &s.Nodes[i]
+		nodes[nodeKey{n.Realm, n.Name}] = &s.Nodes[i]
 	}
+	streamsLed := map[serverAccount][]*stream{}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if at := (serverAccount{nodes[[2]string{st.Realm, st.subscribingServer()}], st.key().account}); at.node != nil &&
-			len(st.Config.Subjects) > 0 {
+		leader := nodes[nodeKey{st.Realm, st.subscribingServer()}]
+		if leader != nil && len(st.Config.Subjects) > 0 {
+			at := serverAccount{leader, st.key().account}
 			streamsLed[at] = append(streamsLed[at], st)
 		}
 	}
@@ -96,15 +99,15 @@ func (n *node) subscriptions(ctx context.Context, account string) (subjects []st
 // configuration update.
 func notSubscribed(v streamView) []violation {
 	if v.snap.recorded {
-		v.snap.skip("the subscriptions of streams", "a connection to the cluster")
+		v.snap.skip("the subscriptions of streams", needsLive)
 	}
-	if len(v.unheard) == 0 || v.subscribingServer() != v.was.subscribingServer() || !slices.Equal(v.unheard, v.was.unheard) {
+	leader := v.subscribingServer()
+	if len(v.unheard) == 0 || leader != v.was.subscribingServer() || !slices.Equal(v.unheard, v.was.unheard) {
 		return nil
 	}
 	fix := "restart SERVER"
 	if v.Config.Replicas > 1 {
 		fix = "`nats stream cluster step-down STREAM`, then restart SERVER"
 	}
-	return onServer(v.subscribingServer(),
-		violated(fix, "%s has no subscription for %s", v.subscribingServer(), strings.Join(several(v.unheard), ", ")))
+	return onServer(leader, violated(fix, "%s has no subscription for %s", leader, strings.Join(several(v.unheard), ", ")))
 }

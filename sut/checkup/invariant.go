@@ -53,8 +53,8 @@ func violated(fix, format string, args ...any) []violation {
 
 // warnOnlyIf lowers the violations to warnings if mayBeHarmless is set, and returns them.
 func warnOnlyIf(mayBeHarmless bool, violations []violation) []violation {
-	for i := range violations {
-		if mayBeHarmless {
+	if mayBeHarmless {
+		for i := range violations {
 			violations[i].severity = Warning
 		}
 	}
@@ -94,7 +94,8 @@ func forEachStream(invariants ...func(streamView) []violation) func(*snapshot) [
 			for _, found := range firstViolated(v, invariants) {
 				kind := violation{severity: found.severity, fix: found.fix}
 				if !slices.Contains(kinds, kind) {
-					kinds, out = append(kinds, kind), append(out, Finding{Severity: found.severity})
+					kinds = append(kinds, kind)
+					out = append(out, Finding{Severity: found.severity})
 				}
 				v.addToFinding(&out[slices.Index(kinds, kind)], found)
 			}
@@ -133,7 +134,8 @@ func firstViolated[V any](v V, invariants []func(V) []violation) []violation {
 // violation that is added.
 func (v streamView) addToFinding(f *Finding, found violation) {
 	label, asset := v.snap.label(v.stream), v.asset()
-	if asset.Consumer = found.consumer; found.consumer != "" {
+	asset.Consumer = found.consumer
+	if found.consumer != "" {
 		label = "consumer " + found.consumer + " of " + label
 	}
 	if len(f.Assets) == 0 {
@@ -158,7 +160,9 @@ func (v streamView) consumers() (out []consumerView) {
 	}
 	for i := range v.Consumers {
 		c := &v.Consumers[i]
-		if old := was[c.Name]; old != nil && old.Created == c.Created && v.snap.reportedByLeader(c.Group) && v.snap.reportedByLeader(old.Group) {
+		old := was[c.Name]
+		sameConsumer := old != nil && old.Created == c.Created
+		if sameConsumer && v.snap.reportedByLeader(c.Group) && v.snap.reportedByLeader(old.Group) {
 			out = append(out, consumerView{c, old, v})
 		}
 	}

@@ -77,7 +77,8 @@ func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 		return errors.New("another server has answered: was it restarted, or is this a load balancer?")
 	}
 	accounts := min(n.JS.Accounts, js.Accounts) // an account may have been added or removed meanwhile
-	if n.JS = &js; len(js.details) < accounts {
+	n.JS = &js
+	if len(js.details) < accounts {
 		return fmt.Errorf("the answer has %d of %d accounts", len(js.details), accounts)
 	}
 	return nil
@@ -121,11 +122,13 @@ func (s *snapshot) mergeReplicas() {
 		for _, detail := range n.JS.details {
 			a := detail.account(n)
 			if !accounts[a.key()] {
-				s.Accounts, accounts[a.key()] = append(s.Accounts, a), true
+				s.Accounts = append(s.Accounts, a)
+				accounts[a.key()] = true
 			}
 			for j, info := range detail.streams {
 				// In older releases, the name is missing from the configuration.
-				info.Config.Name, info.Now = cmp.Or(info.Config.Name, info.Name), timestampOf(n.JS.Now)
+				info.Config.Name = cmp.Or(info.Config.Name, info.Name)
+				info.Now = timestampOf(n.JS.Now)
 				k := streamKey{a.Realm, a.ID, info.Config.Name}
 				if streams[k] == nil {
 					streams[k] = new(a.stream(*info))

@@ -59,7 +59,8 @@ func (w *watchdog) requestContext(
 	timer = time.AfterFunc(idleTimeout, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if left := time.Until(w.lastReadAt.Add(idleTimeout)); left > 0 && time.Since(start) < maxResponseTime && ctx.Err() == nil {
+		left := time.Until(w.lastReadAt.Add(idleTimeout))
+		if left > 0 && time.Since(start) < maxResponseTime && ctx.Err() == nil {
 			timer.Reset(left)
 			return
 		}
@@ -136,6 +137,7 @@ func (w *watchdog) attach(o *nats.Options) error {
 	if o.CustomDialer == nil {
 		o.CustomDialer = &net.Dialer{Timeout: o.Timeout}
 	}
-	o.CustomDialer, o.AsyncErrorCB = watchedDialer{o.CustomDialer, w}, w.onError
+	o.CustomDialer = watchedDialer{o.CustomDialer, w}
+	o.AsyncErrorCB = w.onError
 	return nil
 }

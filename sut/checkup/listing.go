@@ -90,7 +90,8 @@ func (l *listing) add(p listPage) error {
 		}
 		var err error
 		if raw[0] == '"' {
-			raw, err = nil, json.Unmarshal(raw, &item.Name)
+			err = json.Unmarshal(raw, &item.Name)
+			raw = nil
 		} else {
 			err = json.Unmarshal(raw, &item)
 		}

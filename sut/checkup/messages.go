@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,12 +63,11 @@ func (r getRequest) String() string {
 // getMessage reads a message from the stream leader. If no message matches, it returns a zero
 // message and no error.
 func (st *stream) getMessage(ctx context.Context, r getRequest) (storedMessage, error) {
-	const noMessage = 10037
 	var answer struct {
 		Message storedMessage `json:"message"`
 	}
 	err := st.api.call(ctx, "STREAM.MSG.GET."+st.Config.Name, r.String(), &answer)
-	if refusal, ok := errors.AsType[*apiError](err); ok && refusal.Code == noMessage {
+	if hasErrorCode(err, codeNoMessage) {
 		err = nil
 	}
 	return answer.Message, err
@@ -85,7 +83,8 @@ func hasReplicatedMessages(v streamView) bool {
 // replicas 2% of the time. The second snapshot reads three times as often, because it has to see
 // the same difference again to confirm it.
 func contentDiffers(ctx context.Context, v streamView) (out []violation, err error) {
-	reads, st := 10, v.was.State
+	st := v.was.State
+	reads := 10
 	if !v.snap.provisional() {
 		reads *= 3
 	}
@@ -268,13 +267,17 @@ func newestNotCopied(ctx context.Context, v streamView) (out []violation, err er
 			return out, errPartlyRead
 		}
 		subject := append(c.filters(), c.from.Config.storedSubjects()...)[0]
-		newest, err1 := c.from.getMessage(ctx, getRequest{Last: subject})
-		copied, err2 := v.getMessage(ctx, getRequest{Last: subject})
-		if err := cmp.Or(err1, err2); err != nil {
+		newest, err := c.from.getMessage(ctx, getRequest{Last: subject})
+		if err != nil {
 			return nil, err
 		}
-		mustBeCopied := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime && (copied.Seq > 0 || v.State.removed() == 0)
-		if mustBeCopied && newest.Time.since(copied.Time) > clockSkewGrace {
+		copied, err := v.getMessage(ctx, getRequest{Last: subject})
+		if err != nil {
+			return nil, err
+		}
+		afterStart := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime
+		copyMayBeRemoved := copied.Seq == 0 && v.State.removed() > 0
+		if afterStart && !copyMayBeRemoved && newest.Time.since(copied.Time) > clockSkewGrace {
 			out = append(out, violated(c.stallAdvice(), "%s has newer messages on %s than its own last one (sequence %d)",
 				c.Name, subject, copied.Seq)...)
 		}

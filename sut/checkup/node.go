@@ -72,7 +72,8 @@ func readNode(ctx context.Context, send sendFunc) (node, error) {
 	if n.ID == "" && n.Version == "" {
 		return n, errors.New("this is not a nats-server")
 	}
-	n.Name, n.clockMin, n.clockMax = cmp.Or(n.Name, n.ID), time.Until(n.Now), n.Now.Sub(sent)
+	n.Name = cmp.Or(n.Name, n.ID)
+	n.clockMin, n.clockMax = time.Until(n.Now), n.Now.Sub(sent)
 	read := func(endpoint string, answer any) bool {
 		return n.recordResult(endpoint, n.query(ctx, monitorRequest{endpoint: endpoint}, answer))
 	}
@@ -138,7 +139,8 @@ func (n *node) readHealth(ctx context.Context) {
 	}
 	n.recordResult("healthz", n.send(ctx, q, requestCost{assets: n.assetCount()}, decodeInto(&health)))
 	slices.SortFunc(health.Errors, func(a, b healthError) int { return cmp.Compare(a.Error, b.Error) })
-	if n.Health = health.Errors; len(n.Health) == 0 && health.Status != "ok" && health.Status != "" {
+	n.Health = health.Errors
+	if len(n.Health) == 0 && health.Status != "ok" && health.Status != "" {
 		n.Health = []healthError{{Error: cmp.Or(health.Error, health.Status)}}
 	}
 }

@@ -91,8 +91,9 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 				} else if c.apiPrefix() != "" {
 					s.skip(s.label(v.stream)+" against its origin "+name, "access to the account or domain of the origin")
 				}
-				originGuessed := c.apiPrefix() != "" && !strings.HasPrefix(c.apiPrefix(), "$JS.") && c.Lag == 0 && c.Error == nil
-				for _, found := range warnOnlyIf(originGuessed, firstViolated(c, invariants)) {
+				originGuessed := c.apiPrefix() != "" && !strings.HasPrefix(c.apiPrefix(), "$JS.")
+				reportsHealthy := c.Lag == 0 && c.Error == nil
+				for _, found := range warnOnlyIf(originGuessed && reportsHealthy, firstViolated(c, invariants)) {
 					found.evidence = "from " + name + ": " + found.evidence
 					out = append(out, found)
 				}
@@ -106,7 +107,7 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 // originViews returns a view of each mirror or source that the stream had in both snapshots.
 // externals comes from indexExternalOrigins; if it is nil, only local origins are resolved.
 func (v streamView) originViews(externals map[streamKey][]*stream) (out []originView) {
-	if len(v.origins()) == 0 || !v.snap.reportedByLeader(v.Group) || !v.snap.reportedByLeader(v.was.Group) {
+	if len(v.origins()) == 0 || !v.hadLeader() {
 		return nil // only the stream leader runs mirrors and sources
 	}
 	was, configs := map[string]origin{}, map[string]originConfig{}
@@ -127,7 +128,7 @@ func (v streamView) originViews(externals map[streamKey][]*stream) (out []origin
 			o.originConfig = *v.Config.Mirror
 		}
 		from, ok := v.snap.streamView(v.findOrigin(o, externals))
-		out = append(out, originView{o, old, v, from, ok && from.hadLeader() && v.hadLeader()})
+		out = append(out, originView{origin: o, was: old, to: v, from: from, originKnown: ok && from.hadLeader()})
 	}
 	return out
 }
@@ -154,7 +155,8 @@ func (s *snapshot) indexExternalOrigins() map[streamKey][]*stream {
 // that name.
 func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *stream {
 	k := v.key()
-	if k.name = o.Name; o.apiPrefix() == "" {
+	k.name = o.Name
+	if o.apiPrefix() == "" {
 		return v.snap.find(k)
 	}
 	candidates := externals[streamKey{name: o.Name}]
@@ -286,7 +288,10 @@ func originRecreated(c originView) []violation {
 // should. A mirror must have no more holes than its origin. A stream with sources must have stored
 // at least as many messages, ever, as the origin holds.
 func fewerThanOrigin(c originView) []violation {
-	if !c.copiesEverything() || c.Lag+c.was.Lag > 0 || c.Active < 0 || c.Active > secondLook || c.StartSeq > 1 || c.StartTime > 0 {
+	lagging := c.Lag+c.was.Lag > 0
+	inContact := c.Active >= 0 && c.Active <= secondLook
+	startsLate := c.StartSeq > 1 || c.StartTime > 0
+	if !c.copiesEverything() || lagging || !inContact || startsLate {
 		return nil
 	}
 	from, to := c.from.State, c.to.State

@@ -39,7 +39,8 @@ func oneReplica(s *snapshot) []Finding {
 // scaleUpAdvice returns advice on how to give the stream three replicas.
 func (st *stream) scaleUpAdvice() string {
 	edit := "`nats stream edit " + quoted(st.Config.Name) + " --replicas 3`"
-	if st.Group == nil || st.Group.Name == "" || st.Group.Name == st.Group.Leader { // a lone leaf node's cluster has its name
+	// A standalone leaf node reports a cluster that is named after itself.
+	if st.Group == nil || st.Group.Name == "" || st.Group.Name == st.Group.Leader {
 		return "run three servers as a cluster, then: " + edit
 	}
 	return edit

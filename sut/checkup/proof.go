@@ -50,7 +50,8 @@ var proofExperiments = map[string]func(*stream, node) proofExperiment{
 		return proofExperiment{fault: outage + "leader and a follower of STREAM"}
 	},
 	"sync-interval": func(_ *stream, n node) proofExperiment {
-		if n.JS == nil || n.JS.Config.Sync <= 0 || n.JS.Config.Sync == 2*time.Minute { // the default
+		const defaultSyncInterval = 2 * time.Minute
+		if n.JS == nil || n.JS.Config.Sync <= 0 || n.JS.Config.Sync == defaultSyncInterval {
 			return proofExperiment{fault: powerFailure}
 		}
 		return proofExperiment{jetstream: fmt.Sprintf("sync_interval: %q", n.JS.Config.Sync), fault: powerFailure}
@@ -79,12 +80,14 @@ func (s *snapshot) proof(f Finding) string {
 	if !semver.IsValid("v"+n.Version) || !release.AtLeast(n.Version, oldestRunnable) {
 		return ""
 	}
-	t, nodes := build(st, n), max(st.Config.Replicas, 3)
+	t := build(st, n)
+	nodes := max(st.Config.Replicas, 3)
 	if n.Cluster.Name == "" {
 		nodes = 1
 	}
 	var commands []string
-	file, cluster := "proof-"+f.ID, fmt.Sprintf("server: v%s, size: %d", n.Version, nodes)
+	file := "proof-" + f.ID
+	cluster := fmt.Sprintf("server: v%s, size: %d", n.Version, nodes)
 	if t.jetstream != "" {
 		commands = append(commands, fmt.Sprintf("echo 'jetstream {%s}' > %s.conf", t.jetstream, file))
 		cluster += ", config: " + file + ".conf"

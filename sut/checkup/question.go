@@ -1,7 +1,6 @@
 package checkup
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -57,7 +56,10 @@ func readObject(d *json.Decoder, v any, key string, read func() error) error {
 		return err
 	}
 	b, err := json.Marshal(rest)
-	return cmp.Or(err, json.Unmarshal(b, v))
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(b, v)
 }
 
 // readEach consumes a JSON array or object, as selected by open, and calls read to consume each

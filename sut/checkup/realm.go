@@ -31,7 +31,9 @@ func (s *snapshot) assignRealms() {
 			sites.join(siteOf(n), site{n.domain(), cluster})
 		}
 		for _, name := range n.metaMembers() {
-			if others := nodesByName[name]; len(others) == 1 && len(nodesByName[n.Name]) == 1 && others[0].domain() == n.domain() {
+			others := nodesByName[name]
+			namesUnique := len(others) == 1 && len(nodesByName[n.Name]) == 1
+			if namesUnique && others[0].domain() == n.domain() {
 				sites.join(siteOf(n), siteOf(others[0]))
 			}
 		}
@@ -44,7 +46,8 @@ func (s *snapshot) assignRealms() {
 	}
 	for i := range s.Nodes {
 		root := sites.root(siteOf(&s.Nodes[i]))
-		if s.Nodes[i].Realm = cmp.Or(root.domain, root.name); root.domain != "" && shared[root.domain] {
+		s.Nodes[i].Realm = cmp.Or(root.domain, root.name)
+		if root.domain != "" && shared[root.domain] {
 			s.Nodes[i].Realm += "/" + root.name
 		}
 	}

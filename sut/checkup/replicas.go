@@ -105,7 +105,8 @@ func (r replicaView) unchanged() bool { return r.now.sameRange(r.was) }
 // leader no longer lists as members.
 func (v streamView) replicaViews() (out []replicaView) {
 	for _, r := range v.Copies {
-		member := v.Group == nil || !v.snap.reportedByLeader(v.Group) || isLeader(v.Group, r.Node) || v.Group.peer(r.Node) != nil
+		membersKnown := v.Group != nil && v.snap.reportedByLeader(v.Group)
+		member := !membersKnown || isLeader(v.Group, r.Node) || v.Group.peer(r.Node) != nil
 		if old := v.was.replicaOn(r.Node); old != nil && member {
 			out = append(out, replicaView{r.Node, old.State, r.State})
 		}
@@ -149,8 +150,10 @@ func (v streamView) diverged(a, b replicaView) bool {
 	case a.now.Last < b.was.Last || b.now.Last < a.was.Last:
 		return false // one replica is lagging, which replicaBehind reports
 	}
-	return v.holesDiffer(a, b) || v.keepsRemovedMessages(a, b) || v.keepsRemovedMessages(b, a) || v.constantDifference(a, b) || v.lacksKeys(a, b) ||
-		v.lacksKeys(b, a)
+	return v.holesDiffer(a, b) ||
+		v.keepsRemovedMessages(a, b) || v.keepsRemovedMessages(b, a) ||
+		v.constantDifference(a, b) ||
+		v.lacksKeys(a, b) || v.lacksKeys(b, a)
 }
 
 // holesDiffer reports whether two replicas have constant but different numbers of holes. It applies
@@ -187,8 +190,9 @@ func (v streamView) constantDifference(a, b replicaView) bool {
 		return true
 	}
 	deleting := !v.Config.makesHoles() && a.now.removed() != a.was.removed()
-	return !v.Config.removesIndependently() && !deleting && a.now.Last > a.was.Last && a.now.Last == b.now.Last &&
-		a.was.Last == b.was.Last && a.now.Msgs-b.now.Msgs == a.was.Msgs-b.was.Msgs
+	advancedTogether := a.now.Last > a.was.Last && a.now.Last == b.now.Last && a.was.Last == b.was.Last
+	sameDifference := a.now.Msgs-b.now.Msgs == a.was.Msgs-b.was.Msgs
+	return !v.Config.removesIndependently() && !deleting && advancedTogether && sameDifference
 }
 
 // lacksKeys reports whether a has advanced beyond b's previous state, but has fewer subjects than b
@@ -198,8 +202,9 @@ func (v streamView) constantDifference(a, b replicaView) bool {
 func (v streamView) lacksKeys(a, b replicaView) bool {
 	c := &v.Config
 	evicts := c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
-	return c.MaxMsgsPer > 0 && !c.removesIndependently() && !evicts && a.now.Last > b.was.Last &&
-		a.was.Subjects <= a.now.Subjects && a.now.Subjects < b.was.Subjects && b.was.Subjects <= b.now.Subjects
+	keepsKeys := c.MaxMsgsPer > 0 && !c.removesIndependently() && !evicts
+	neitherShrank := a.was.Subjects <= a.now.Subjects && b.was.Subjects <= b.now.Subjects
+	return keepsKeys && neitherShrank && a.now.Last > b.was.Last && a.now.Subjects < b.was.Subjects
 }
 
 // agree reports whether the counters give reason to believe that two replicas have the same
@@ -220,7 +225,8 @@ func (v streamView) agree(a, b replicaView) bool {
 // snapshot, even without a violation, because the rules for busy streams need two states.
 func replicasDiffer(v streamView) []violation {
 	replicas := v.replicaViews()
-	conflicts, undecided := map[string]int{}, false
+	conflicts := map[string]int{}
+	undecided := false
 	for i, a := range replicas {
 		for _, b := range replicas[:i] {
 			if v.diverged(a, b) {
@@ -232,7 +238,8 @@ func replicasDiffer(v streamView) []violation {
 		}
 	}
 	if len(conflicts) > 0 {
-		return warnOnlyIf(v.mayStillBeStoring(replicas) || slices.ContainsFunc(replicas, v.racedConsumerCreation), v.divergenceViolation(replicas, conflicts))
+		mayBeHarmless := v.mayStillBeStoring(replicas) || slices.ContainsFunc(replicas, v.racedConsumerCreation)
+		return warnOnlyIf(mayBeHarmless, v.divergenceViolation(replicas, conflicts))
 	}
 	if undecided {
 		v.snap.skip("small differences between the replicas of "+v.snap.label(v.stream), "a moment with fewer writes")
@@ -270,9 +277,13 @@ const (
 // replicas from which it has diverged. Resyncing a replica discards its data, so that is advised
 // only if all other replicas agree with each other and one of them has more messages.
 func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[string]int) []violation {
-	outlier := slices.MaxFunc(replicas, func(a, b replicaView) int { return cmp.Compare(conflicts[a.node], conflicts[b.node]) })
+	outlier := slices.MaxFunc(replicas, func(a, b replicaView) int {
+		return cmp.Compare(conflicts[a.node], conflicts[b.node])
+	})
 	fullest := slices.MaxFunc(replicas, func(a, b replicaView) int { return cmp.Compare(a.now.Msgs, b.now.Msgs) })
-	othersAgree := len(replicas) > 2 && !slices.ContainsFunc(replicas, func(r replicaView) bool { return r != outlier && conflicts[r.node] != 1 })
+	othersAgree := len(replicas) > 2 && !slices.ContainsFunc(replicas, func(r replicaView) bool {
+		return r != outlier && conflicts[r.node] != 1
+	})
 	var states []string
 	for _, r := range replicas {
 		text := fmt.Sprintf("%s has %d (%d to %d)", r.node, r.now.Msgs, r.now.First, r.now.Last)

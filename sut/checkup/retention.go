@@ -134,10 +134,13 @@ func stranded(v streamView) []violation {
 	if !ok || len(consumers) == 0 && v.Config.Retention == "workqueue" {
 		return nil
 	}
-	allPastOldest, idle, outstanding := true, v.unchanged(), uint64(0)
+	allPastOldest := true
+	idle := v.unchanged()
+	var outstanding uint64
 	for _, c := range consumers {
 		allPastOldest = allPastOldest && (c.was.AckFloor.Stream >= v.State.First || c.outstanding()+c.was.outstanding() == 0)
-		idle, outstanding = idle && c.sameProgress(c.was), outstanding+c.outstanding()
+		idle = idle && c.sameProgress(c.was)
+		outstanding += c.outstanding()
 	}
 	if !allPastOldest && (!idle || v.State.Msgs <= outstanding) {
 		return nil
@@ -155,7 +158,8 @@ func (v streamView) whyStranded(consumers []consumerView) string {
 		if c.Config.MaxDeliver > 0 && (c.Redelivered > 0 || c.Config.MaxDeliver == 1) {
 			return "may have reached the max_deliver of " + c.Name
 		}
-		filters, unfiltered = append(filters, c.Config.filters()...), unfiltered || len(c.Config.filters()) == 0
+		filters = append(filters, c.Config.filters()...)
+		unfiltered = unfiltered || len(c.Config.filters()) == 0
 	}
 	if unfiltered || len(consumers) > 0 && v.Config.coveredBy(filters) {
 		return "were acknowledged or skipped"
@@ -192,9 +196,12 @@ func droppedFromWorkQueue(v streamView) []violation {
 	consumers, ok := v.allConsumers()
 	var deliveries uint64
 	for _, c := range consumers {
-		deliveries, ok = deliveries+c.Delivered.Consumer, ok && c.Created.since(v.Created) < time.Minute
+		deliveries += c.Delivered.Consumer
+		ok = ok && c.Created.since(v.Created) < time.Minute
 	}
-	removed, explained := subOrZero(v.was.State.removed(), subOrZero(v.Config.FirstSeq, 1)), deliveries
+	// Sequences below a configured first_seq never had a message.
+	removed := subOrZero(v.was.State.removed(), subOrZero(v.Config.FirstSeq, 1))
+	explained := deliveries
 	if v.Config.AllowSchedules {
 		explained *= 2 // a schedule is removed when it fires, in addition to the message that it produces
 	}

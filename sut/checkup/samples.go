@@ -40,7 +40,10 @@ type sample struct {
 
 func (p sampler) asCheck() check {
 	c := p.check
-	c.needs, c.passes, c.probe, c.judge = accountAccess, true, p.probe, p.findings
+	c.needs = accountAccess
+	c.passes = true
+	c.probe = p.probe
+	c.judge = p.findings
 	return c
 }
 

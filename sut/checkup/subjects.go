@@ -138,7 +138,8 @@ func subjectsOverlap(s *snapshot) []Finding {
 	accounts := map[streamKey]*subjectTree{}
 	return forEachStream(func(v streamView) []violation {
 		k := v.key()
-		if k.name = ""; accounts[k] == nil {
+		k.name = "" // leaves the realm and the account
+		if accounts[k] == nil {
 			accounts[k] = &subjectTree{}
 		}
 		if subject, other := accounts[k].claim(v.Config.Name, v.Config.Subjects); other != "" {

@@ -55,7 +55,8 @@ func (c Connection) discoverServers(ctx context.Context) (nodes []node, err erro
 			n, err := readNode(ctx, sys.sendTo(*server))
 			mu.Lock()
 			defer mu.Unlock()
-			if firstErr = cmp.Or(firstErr, err); err == nil { // otherwise its neighbours reveal it as silent
+			firstErr = cmp.Or(firstErr, err)
+			if err == nil { // otherwise its neighbours reveal it as silent
 				nodes = append(nodes, n)
 			}
 		})
@@ -99,7 +100,8 @@ func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 		if c.inResponse {
 			responseSize := int64(c.assets) * bytesPerAsset
 			if compresses {
-				responseSize, m.Header = int64(c.assets)*bytesPerAssetGzip, nats.Header{"Accept-Encoding": {"gzip"}}
+				responseSize = int64(c.assets) * bytesPerAssetGzip
+				m.Header = nats.Header{"Accept-Encoding": {"gzip"}}
 			}
 			if responseSize > sys.maxPending {
 				return fmt.Errorf("not asked, since about %s would exceed max_pending; use --monitor", size(uint64(responseSize)))
@@ -159,7 +161,8 @@ func decodeEnvelope(m *nats.Msg, read func(*json.Decoder) error) (from DeployedN
 		Server DeployedNode `json:"server"`
 		Error  *apiError    `json:"error"`
 	}
-	d, errEmpty := json.NewDecoder(r), errors.New("the answer is empty")
+	d := json.NewDecoder(r)
+	errEmpty := errors.New("the answer is empty")
 	err = readObject(d, &envelope, "data", func() error {
 		errEmpty = nil
 		return read(d)
@@ -191,7 +194,8 @@ func (c Connection) broadcast(ctx context.Context, m *nats.Msg) (b broadcast, er
 	if ctx.Err() != nil { // do not repeat a denied request, because the server logs every denial
 		return b, context.Cause(ctx)
 	}
-	b.conn, b.subject, m.Reply = c, m.Subject, c.Conn.NewInbox()+".all"
+	b = broadcast{conn: c, subject: m.Subject}
+	m.Reply = c.Conn.NewInbox() + ".all"
 	if b.answers, err = c.Conn.SubscribeSync(m.Reply); err != nil {
 		return b, err
 	}

@@ -63,7 +63,8 @@ func (a *account) readJWTLimits(ctx context.Context) error {
 	}
 	for name, l := range claimed.Tiers {
 		t := a.Tiers[name]
-		t.Limits.Memory, t.Limits.Storage, t.Limits.Streams, t.Limits.Consumers = l.Memory, l.Storage, l.Streams, l.Consumers
+		t.Limits.Memory, t.Limits.Storage = l.Memory, l.Storage
+		t.Limits.Streams, t.Limits.Consumers = l.Streams, l.Consumers
 		a.Tiers[name] = t
 	}
 	return nil
@@ -78,7 +79,8 @@ func (a *account) addStreamUsage(st *stream) {
 		name, bytes = fmt.Sprint("R", replicas), st.State.Bytes*uint64(replicas)
 	}
 	t := a.Tiers[name]
-	t.Streams, t.Consumers = t.Streams+1, t.Consumers+len(st.Consumers)
+	t.Streams++
+	t.Consumers += len(st.Consumers)
 	if st.Config.Storage == "memory" {
 		t.Memory += bytes
 	} else {

@@ -147,16 +147,19 @@ func unhealthy(s *snapshot) []Finding {
 				continue
 			}
 			f.Evidence = append(f.Evidence, shortName(n.Name)+": "+c.Error)
-			asset, st := Asset{n.domain(), c.Account, c.Stream, c.Consumer}, s.find(streamKey{n.Realm, c.Account, c.Stream})
+			asset := Asset{n.domain(), c.Account, c.Stream, c.Consumer}
+			st := s.find(streamKey{n.Realm, c.Account, c.Stream})
 			if st != nil {
 				asset.Account = st.Account
 			}
 			if c.Stream != "" && !named[asset] {
-				f.Assets, named[asset] = append(f.Assets, asset), true
+				f.Assets = append(f.Assets, asset)
+				named[asset] = true
 			}
 			broken := strings.Contains(c.Error, "write error") || strings.Contains(c.Error, "could not be recovered") ||
 				strings.Contains(c.Error, "assignment error")
-			if broken || c.Stream != "" && st == nil && n.Failed["jsz"] == nil {
+			onNoServer := c.Stream != "" && st == nil && n.Failed["jsz"] == nil
+			if broken || onNoServer {
 				f.Severity = Critical
 			}
 		}

@@ -43,10 +43,12 @@ func (a *accountAPI) readAccount(ctx context.Context) *accountView {
 	wg.Go(func() { v.ID, v.Name = a.identifyAccount(ctx) })
 	v.limitsErr = a.call(ctx, "INFO", "", &info)
 	wg.Wait()
-	if v.Tiers = info.Tiers; len(v.Tiers) == 0 && v.limitsErr == nil {
+	v.Tiers = info.Tiers
+	if len(v.Tiers) == 0 && v.limitsErr == nil {
 		v.Tiers = map[string]tier{"": info.tier}
 	}
-	v.Domain, v.Realm = info.Domain, cmp.Or(info.Domain, v.connectedServer.Cluster.Name, shortName(v.connectedServer.Name))
+	v.Domain = info.Domain
+	v.Realm = cmp.Or(info.Domain, v.connectedServer.Cluster.Name, shortName(v.connectedServer.Name))
 	return v
 }
 
@@ -82,7 +84,8 @@ func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
 	if a.listed {
 		return // another user has already listed this account
 	}
-	if a.listed = v.listErr == nil; !a.listed {
+	a.listed = v.listErr == nil
+	if !a.listed {
 		s.addFailure("some streams of "+a.title(), v.listErr)
 	}
 	if v.limitsErr == nil {
@@ -143,7 +146,8 @@ func (s *snapshot) recordListFailure(v *accountView) {
 	if s.Access < serversAccess {
 		s.unread.accounts++
 		for _, t := range v.Tiers {
-			s.unread.streams, s.unread.consumers = s.unread.streams+t.Streams, s.unread.consumers+t.Consumers
+			s.unread.streams += t.Streams
+			s.unread.consumers += t.Consumers
 		}
 	}
 }
@@ -218,8 +222,11 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 		var err error
 		if nameOnly(st.Group) { // CONSUMER.LIST would wait in vain for the consumers
 			l, err = api.readPages(ctx, "CONSUMER.NAMES."+st.Config.Name)
-		} else if st.api = api; info.State.Consumers > len(st.Consumers) {
-			l, err = api.list(ctx, "CONSUMER", "."+st.Config.Name)
+		} else {
+			st.api = api
+			if info.State.Consumers > len(st.Consumers) {
+				l, err = api.list(ctx, "CONSUMER", "."+st.Config.Name)
+			}
 		}
 		if l == nil || hasErrorCode(err, codeNoStream) {
 			return
