@@ -126,7 +126,8 @@ func (l *archiveSource) look(ctx context.Context, s *snapshot) error {
 		}
 	}
 	if len(s.Nodes) == 0 {
-		return errors.New("gather it again as a user of the system account, with --server-endpoints")
+		return errors.New("the archive has no usable server data; " +
+			"gather it again as a user of the system account, with --server-endpoints")
 	}
 	return nil
 }

@@ -26,7 +26,7 @@ func (s Severity) AtLeast(limit Severity) bool {
 // ParseSeverity parses "critical", "warning" or "note".
 func ParseSeverity(name string) (Severity, error) {
 	if !slices.Contains(severities, Severity(name)) {
-		return "", fmt.Errorf("%q is no severity: use critical, warning or note", name)
+		return "", fmt.Errorf("unknown severity %q: use critical, warning or note", name)
 	}
 	return Severity(name), nil
 }
