@@ -34,7 +34,11 @@ func Scarce() bool { return !manyReplicas.Fits() }
 // delete some. A node with few stores uses a threshold above that for clients, so that client connections alone cannot
 // prevent new replicas.
 func ReplicaFits(stores func() int) bool {
-	return !Scarce() || replicas.Fits() && stores() < proc.FileLimit()/4
+	if !Scarce() {
+		return true
+	}
+	fewStores := proc.FileLimit() / 4
+	return replicas.Fits() && stores() < fewStores
 }
 
 // MaxClients returns the upper limit on a node's client connections.

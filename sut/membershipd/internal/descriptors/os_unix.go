@@ -44,7 +44,8 @@ func (u Use) Guard(ctx context.Context, l *net.TCPListener) error {
 	if err != nil {
 		return err
 	}
-	backlog := min(proc.FileLimit()/64, math.MaxInt16)
+	const backlogDivisor = 64 // a full backlog then takes only a quarter of the gap between two thresholds
+	backlog := min(proc.FileLimit()/backlogDivisor, math.MaxInt16)
 	_ = raw.Control(func(fd uintptr) { _ = unix.Listen(int(fd), backlog) }) // on failure, the old backlog remains
 	// The callback always returns false, so Read calls it again whenever the socket becomes readable.
 	err = raw.Read(func(fd uintptr) bool {

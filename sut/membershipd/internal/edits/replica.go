@@ -90,14 +90,16 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 		if node := m.Node(); node != nil {
 			held := holdWrites(ctx, m, node)
 			index, drained := drain(stepCtx, node)
-			resp.Index, resp.Unheld = index, !held || !drained
+			resp.Index = index
+			resp.Unheld = !held || !drained
 		} else if b.Pause != nil {
 			context.AfterFunc(ctx, b.Pause(m))
 		}
 	case r.Step == stepConfirm:
 		waitApplied(stepCtx, seam.MetaNode(b.Server), r.Index)
 	default: // stepCheckpoint
-		node, h := m.Node(), b.currentHold(r.target)
+		node := m.Node()
+		h := b.currentHold(r.target)
 		reached := waitApplied(stepCtx, node, r.Index)
 		if err := b.Checkpoint(m); err != nil {
 			b.Log.Warn("cannot make a stream durable before its edit", "stream", r.Stream, "error", err)
@@ -119,7 +121,9 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 // It runs under the lock of the meta group's Raft node, and must not take any server lock.
 func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
 	h := b.currentHold(target{account, next.Name})
-	if h != nil && h.ready.Load() || old != nil && limitsOf(old) == limitsOf(next) {
+	checkpointed := h != nil && h.ready.Load()
+	sameLimits := old != nil && limitsOf(old) == limitsOf(next)
+	if checkpointed || sameLimits {
 		return
 	}
 	// Looking up the replica takes locks. The goroutine has some time, because the server writes the new configuration

@@ -83,7 +83,8 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 // A stream leader that runs a release without the barrier can never be held. If the stream has such a node, the edit
 // proceeds without the hold.
 func (r *round) retry(ctx context.Context) error {
-	began, err := time.Now(), r.prepare(ctx, true)
+	began := time.Now()
+	err := r.prepare(ctx, true)
 	for err != nil && time.Since(began) < retryFor && await.Sleep(ctx, retryPause) {
 		err = r.prepare(ctx, true)
 	}
@@ -103,7 +104,8 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 	var nodes []string
 	var index uint64
 	for _, a := range held {
-		nodes, index = append(nodes, a.node), max(index, a.Index)
+		nodes = append(nodes, a.node)
+		index = max(index, a.Index)
 	}
 	var checkpointErr error
 	r.replicas = nil
@@ -132,14 +134,16 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, writable bool) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
-	peers, up := r.assignment(r.target).Peers, r.Peers()
+	peers := r.assignment(r.target).Peers
+	up := r.Peers()
 	var nodes []string
 	for _, id := range peers {
 		if node := r.js.NodeName(id); includeDown || up[node] || node == r.Server.Name() {
 			nodes = append(nodes, node)
 		}
 	}
-	r.asked, r.hasOldRelease = append(r.asked, nodes...), false
+	r.asked = append(r.asked, nodes...)
+	r.hasOldRelease = false
 	// A replica counts as running unless its node is known not to have it, or has no subscriber. A timeout proves
 	// nothing.
 	running := len(peers)

@@ -25,7 +25,8 @@ func (s *Server) Start(ctx context.Context) (up <-chan struct{}) {
 // crash the server may read the whole store, and reports no progress itself.
 func (s *Server) reportRecoveryProgress(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	before, done := bytesRead(), make(chan struct{})
+	before := bytesRead()
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		defer s.cfg.Guard.SetReason("")

@@ -196,7 +196,8 @@ func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error)
 		return false, errors.New("its meta group does not run")
 	}
 	js, err := sysreq.Jsz(ctx, sys, serverID)
-	return meta.PIndex > 0 || err == nil && js.Streams > 0, err
+	hasStreams := err == nil && js.Streams > 0
+	return meta.PIndex > 0 || hasStreams, err
 }
 
 // openRoutes returns the route addresses that accept TCP connections. Unlike the server's list of routes, this

@@ -47,7 +47,8 @@ func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 	g := &gate{f, k.Busy, make(chan struct{})}
 	// The first goroutine holds the read lock for as long as its callback runs. The first value on locked is nil once
 	// it has the lock, or the error if it cannot get it. The buffer has room for the second value, which is unused.
-	locked, closed := make(chan error, 2), make(chan struct{})
+	locked := make(chan error, 2)
+	closed := make(chan struct{})
 	go func() {
 		locked <- conn.Read(func(uintptr) bool {
 			locked <- nil

@@ -52,7 +52,8 @@ type pull struct {
 func (p *pullLog) record(reply string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.latest = append(p.latest[max(len(p.latest)+1-maxPulls, 0):], pull{reply, time.Now()})
+	excess := max(len(p.latest)+1-maxPulls, 0)
+	p.latest = append(p.latest[excess:], pull{reply, time.Now()})
 }
 
 func (p *pullLog) clear() {

@@ -62,7 +62,8 @@ func (s *Set) Hold(path string, check func() bool) error {
 	if !s.watching {
 		breaking := make(chan os.Signal, 1)
 		notifyOnBreak(breaking)
-		s.files, s.watching = map[string]*heldFile{}, true
+		s.files = map[string]*heldFile{}
+		s.watching = true
 		go s.watch(breaking)
 	}
 	info, err := f.Stat()
@@ -183,5 +184,11 @@ func (s *Set) runCheck(h *heldFile, slots chan struct{}) {
 func removed(f *os.File) bool {
 	opened, errOpened := f.Stat()
 	named, err := os.Stat(f.Name())
-	return errOpened == nil && (errors.Is(err, os.ErrNotExist) || err == nil && !os.SameFile(opened, named))
+	if errOpened != nil {
+		return false
+	}
+	if err != nil {
+		return errors.Is(err, os.ErrNotExist)
+	}
+	return !os.SameFile(opened, named)
 }

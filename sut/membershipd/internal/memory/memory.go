@@ -95,7 +95,8 @@ func (b *Budget) Run(ctx context.Context) {
 
 func (b *Budget) enforce() {
 	b.mu.Lock()
-	b.all, b.added = append(b.all, b.added...), nil
+	b.all = append(b.all, b.added...)
+	b.added = nil
 	b.mu.Unlock()
 	for _, c := range b.all {
 		c.sample()

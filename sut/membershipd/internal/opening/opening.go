@@ -121,7 +121,8 @@ func (s stream) finishRollup(opened seam.Opened) (bool, error) {
 // Rewrite is [durable.Rewrite] for the JetStream directory. It preserves the modification times of the streams'
 // metadata files, which [Streams.Finish] uses as the time of the last configuration update.
 func Rewrite(dir string, since time.Time) error {
-	files, modTimes := os.DirFS(dir), map[string]time.Time{}
+	files := os.DirFS(dir)
+	modTimes := map[string]time.Time{}
 	names, _ := fs.Glob(files, "*/streams/*/"+server.JetStreamMetaFile) // the pattern is valid
 	for _, name := range names {
 		if info, err := fs.Stat(files, name); err == nil {

@@ -17,33 +17,33 @@ import (
 
 // Reasons that several rules share, and the keys of a listen address.
 const (
-	whyUsers        = `the daemon keeps users and their rights itself: put them into an access file for "membershipd apply"`
-	whyLog          = "the daemon logs to its standard error, with the time: see --log-format"
-	whyTLS          = "the daemon speaks TLS 1.3 with Go's ciphers and curves, and one certificate from a file"
-	whyOCSP         = "the daemon asks no OCSP responder: disable the user, or replace the authority"
-	whyControlPlane = "the control plane needs that"
-	whyTooShort     = "healthy clients would lose their connections"
-	addressKeys     = "listen port host|net "
+	usersMsg  = `the daemon keeps users and their rights itself: put them into an access file for "membershipd apply"`
+	logMsg    = "the daemon logs to its standard error, with the time: see --log-format"
+	tlsMsg    = "the daemon speaks TLS 1.3 with Go's ciphers and curves, and one certificate from a file"
+	ocspMsg   = "the daemon asks no OCSP responder: disable the user, or replace the authority"
+	neededMsg = "the control plane needs that"
+	shortMsg  = "healthy clients would lose their connections"
+	addrKeys  = "listen port host|net "
 )
 
 var (
-	timeout = own.minDuration(100*time.Millisecond, whyTooShort)
+	timeout = own.minDuration(100*time.Millisecond, shortMsg)
 	count   = passed.between(0, math.MaxInt32, "want a number from 0 on")
 	enabled = refused("the control plane is stored in JetStream", true, "enabled", "enable")
 )
 
 var topLevel = keys{
-	addressKeys + "client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": own,
+	addrKeys + "client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": own,
 
 	"max_payload":                own.between(64<<10, 64<<20, "want 64KB to 64MB"),
 	"max_control_line":           own.between(1<<10, 32<<10, "want 1KB to 32KB"),
-	"max_connections|max_conn":   own.between(16, math.MaxInt32, "want at least 16: "+whyControlPlane),
-	"max_subscriptions|max_subs": own.minLimit(16, whyControlPlane),
+	"max_connections|max_conn":   own.between(16, math.MaxInt32, "want at least 16: "+neededMsg),
+	"max_subscriptions|max_subs": own.minLimit(16, neededMsg),
 	"max_pending":                passed.between(8<<20, math.MaxInt64, "want at least 8MB; a role can have less"),
 
-	"max_sub_tokens|max_subscription_tokens": passed.minLimit(16, whyControlPlane),
+	"max_sub_tokens|max_subscription_tokens": passed.minLimit(16, neededMsg),
 
-	"ping_interval write_deadline": passed.minDuration(100*time.Millisecond, whyTooShort),
+	"ping_interval write_deadline": passed.minDuration(100*time.Millisecond, shortMsg),
 
 	"ping_max max_closed_clients connect_error_reports reconnect_error_reports prof_block_rate": count,
 
@@ -57,12 +57,12 @@ var topLevel = keys{
 	"authorization": block(keys{
 		"timeout": timeout,
 		"user|username pass|password token users default_permission|default_permissions|permissions " +
-			"auth_callout|auth_hook proxy_required": refused(whyUsers),
+			"auth_callout|auth_hook proxy_required": refused(usersMsg),
 	}),
 
 	"accounts default_sentinel operator|operators|root|roots|root_operator|root_operators trusted|trusted_keys " +
 		"resolver|account_resolver|accounts_resolver resolver_tls resolver_preload " +
-		"resolver_pinned_accounts": refused(whyUsers),
+		"resolver_pinned_accounts": refused(usersMsg),
 	"system_account|system no_system_account|no_system|no_sys_acc": refused(
 		`the system account is SYS: list a key with "system" in --static-keys-file`, "sys", false),
 	"no_auth_user": refused("every client must log in"),
@@ -78,7 +78,7 @@ var topLevel = keys{
 	"proxy_protocol proxies": refused(
 		"a client could claim any address, and the firewall limits connections by address", false),
 	"allow_non_tls":    refused("with a certificate, every client must use TLS", false),
-	"ocsp ocsp_cache":  refused(whyOCSP, false),
+	"ocsp ocsp_cache":  refused(ocspMsg, false),
 	"write_timeout":    refused("the firewall cannot go on with a write that has timed out", "close", "default"),
 	"https https_port": refused("the monitoring port has neither TLS nor a login: keep it on loopback, behind a proxy"),
 	"prof_port":        refused("the port has no login: ask the system account for profiles", int64(0)),
@@ -90,8 +90,8 @@ var topLevel = keys{
 	"trace trace_verbose trace_headers max_traced_msg_len": refused("users' messages would be in the log", false),
 
 	"log_file|logfile logfile_size_limit|log_size_limit logfile_max_num|log_max_num syslog remote_syslog": refused(
-		whyLog, false),
-	"logtime":     refused(whyLog, true),
+		logMsg, false),
+	"logtime":     refused(logMsg, true),
 	"logtime_utc": refused("set the variable TZ=UTC", false),
 }
 
@@ -102,11 +102,11 @@ var jetStream = keys{
 
 	"strict unique_tag max_outstanding_catchup max_buffered_size":        passed,
 	"meta_compact meta_compact_size meta_compact_sync max_concurrent_io": passed,
-	"max_buffered_msgs request_queue_limit info_queue_limit":             passed.minLimit(1000, whyControlPlane),
+	"max_buffered_msgs request_queue_limit info_queue_limit":             passed.minLimit(1000, neededMsg),
 	"limits": block(keys{
 		"max_ack_pending max_request_batch":   passed,
-		"max_ha_assets default_max_consumers": passed.minLimit(32, whyControlPlane),
-		"duplicate_window":                    passed.minDuration(2*time.Minute, whyControlPlane),
+		"max_ha_assets default_max_consumers": passed.minLimit(32, neededMsg),
+		"duplicate_window":                    passed.minDuration(2*time.Minute, neededMsg),
 		"batch": block(keys{
 			"max_inflight_per_stream max_inflight_total": count,
 
@@ -122,8 +122,8 @@ var jetStream = keys{
 }
 
 var cluster = keys{
-	addressKeys + "name advertise|cluster_advertise": own,
-	"no_advertise connect_retries compression":       passed,
+	addrKeys + "name advertise|cluster_advertise": own,
+	"no_advertise connect_retries compression":    passed,
 
 	"routes": rule{}.with(func(v any) bool {
 		all, ok := texts(v)
@@ -139,7 +139,7 @@ var cluster = keys{
 }
 
 var websocket = keys{
-	addressKeys + "advertise no_tls same_origin compression|compress headers":  own,
+	addrKeys + "advertise no_tls same_origin compression|compress headers":     own,
 	"allowed_origins|allowed_origin|allow_origins|allow_origin|origins|origin": own,
 
 	"handshake_timeout": timeout,
@@ -155,13 +155,13 @@ var websocket = keys{
 // tls returns the rule for a tls block: k plus the keys that all listeners have in common.
 func tls(k keys) rule {
 	k["cert_file key_file"] = text
-	k["min_version"] = refused(whyTLS, "1.3")
+	k["min_version"] = refused(tlsMsg, "1.3")
 	k["cipher_suites allow_insecure_cipher_suites curve_preferences certs|certificates cert_store cert_match "+
-		"cert_match_by cert_match_skip_invalid ca_certs_match"] = refused(whyTLS, false)
+		"cert_match_by cert_match_skip_invalid ca_certs_match"] = refused(tlsMsg, false)
 	k["insecure pinned_certs verify_cert_and_check_known_urls"] = refused(
 		"the daemon verifies certificates by their authority", false)
 	k["verify_and_map"] = refused("a certificate names no user: clients log in with an nkey or a token", false)
-	k["ocsp_peer"] = refused(whyOCSP, false)
+	k["ocsp_peer"] = refused(ocspMsg, false)
 	k["handshake_first|first|immediate"] = refused("the daemon's commands and nodes expect INFO first", false)
 	k["connection_rate_limit"] = refused("the firewall limits the connections of each address instead", int64(0))
 	return block(k)

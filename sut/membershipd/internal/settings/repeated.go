@@ -23,7 +23,8 @@ func (f *File) findRepeated() {
 		l := &marked.lines[s.Line()-1]
 		from := min(max(s.Position()-1, 0), len(l.text))
 		// Skip a key that is used as a variable, whose references would break, and a key that is already renamed.
-		if !s.IsUsedVariable() && !strings.Contains(l.text[from:min(from+len(s.key)+2, len(l.text))], renameSuffix) {
+		isRenamed := strings.Contains(l.text[from:min(from+len(s.key)+2, len(l.text))], renameSuffix)
+		if !s.IsUsedVariable() && !isRenamed {
 			l.text = l.text[:from] + strings.Replace(l.text[from:], s.key, s.key+renameSuffix, 1)
 		}
 	}
@@ -42,7 +43,8 @@ func (f *File) reportRepeated(block map[string]any) {
 			continue
 		}
 		if lost, ok := block[name].(token); ok {
-			s, later := setting{token: lost, writtenPath: name}, f.source.line(kept.Line()).position()
+			s := setting{token: lost, writtenPath: name}
+			later := f.source.line(kept.Line()).position()
 			if _, isBlock := lost.Value().(map[string]any); isBlock {
 				f.refuse(s, later+" replaces this whole block: join the two")
 			} else {

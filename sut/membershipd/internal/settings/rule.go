@@ -95,8 +95,11 @@ func (r rule) between(least, most int64, why string) rule {
 
 // minLimit accepts a number that is not below least. It also accepts 0 and -1, which mean the default or no limit.
 func (r rule) minLimit(least int64, why string) rule {
-	return r.with(func(v any) bool { n, _ := v.(int64); return n == 0 || n == -1 || least <= n && n <= math.MaxInt32 },
-		fmt.Sprintf("want at least %d: %s", least, why))
+	return r.with(func(v any) bool {
+		n, _ := v.(int64)
+		isDefault := n == 0 || n == -1
+		return isDefault || least <= n && n <= math.MaxInt32
+	}, fmt.Sprintf("want at least %d: %s", least, why))
 }
 
 // minDuration accepts a duration, or a number of seconds, that is not below least.
@@ -126,7 +129,8 @@ func texts(value any) (all []string, ok bool) {
 			v = t.Value()
 		}
 		s, isText := v.(string)
-		all, ok = append(all, s), ok && isText
+		all = append(all, s)
+		ok = ok && isText
 	}
 	return all, ok
 }

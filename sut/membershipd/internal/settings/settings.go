@@ -138,14 +138,16 @@ func (f *File) accept(s setting) error {
 
 // warnAboutSecret warns if a secret that is written in the file looks like a quoted variable, or is world-readable.
 func (f *File) warnAboutSecret(s setting) {
-	l, value := f.source.line(s.Line()), fmt.Sprint(s.Value())
+	l := f.source.line(s.Line())
+	value := fmt.Sprint(s.Value())
 	if !strings.Contains(l.text, value) {
 		return // the value comes from a variable
 	}
 	if strings.HasPrefix(value, "$") {
 		f.warn(s, "the key is this very text: a variable must not be in quotes")
 	}
-	if info, err := os.Stat(l.file); err == nil && info.Mode().Perm()&0o004 != 0 {
+	const worldReadable = 0o004
+	if info, err := os.Stat(l.file); err == nil && info.Mode().Perm()&worldReadable != 0 {
 		f.warn(s, "every user of this host can read this key: give the file the mode 0600")
 	}
 }
@@ -185,7 +187,8 @@ func (f *File) set(o *server.Options, uses ...use) (err error) {
 		if !slices.Contains(uses, s.use) {
 			continue
 		}
-		block, path := top, strings.Split(name, ".")
+		block := top
+		path := strings.Split(name, ".")
 		for _, key := range path[:len(path)-1] {
 			if block[key] == nil {
 				block[key] = tokenWithValue{s, map[string]any{}}

@@ -54,16 +54,20 @@ func (s *source) add(path string, chain []string) error {
 	if err != nil {
 		return err
 	}
-	if s.files, s.bytes = s.files+1, s.bytes+len(content); s.files > maxFiles || s.bytes > maxBytes {
+	s.files++
+	s.bytes += len(content)
+	if s.files > maxFiles || s.bytes > maxBytes {
 		return fmt.Errorf("with its includes a file may have %d MiB and %d files", maxBytes>>20, maxFiles)
 	}
-	text, offset, number := braces.ReplaceAllString(string(content), "$1$2"), 0, 1
+	text := braces.ReplaceAllString(string(content), "$1$2")
+	offset, number := 0, 1 // the byte offset and line number of the text that is still to be added
 	for _, d := range include.Find(path, text) {
 		s.addLines(text[offset:d.From], path, number)
 		if err := s.add(d.Path, append(chain, path)); err != nil {
 			return fmt.Errorf("%s:%d: %w", path, d.Line, err)
 		}
-		offset, number = d.To+len(separator.FindString(text[d.To:])), d.Line
+		offset = d.To + len(separator.FindString(text[d.To:]))
+		number = d.Line
 	}
 	s.addLines(text[offset:], path, number)
 	return nil

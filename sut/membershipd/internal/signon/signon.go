@@ -131,7 +131,9 @@ func (s Service) storeBinding(ctx context.Context, u access.StoredUser, to acces
 // groupRole returns the role that the person's groups map to, or an error if they map to none. It returns "" if groups
 // do not determine the role: without --oidc-roles, or if an administrator added the user under another name.
 func (s Service) groupRole(p sso.Person) (string, error) {
-	if holder, known := s.Users.Index().Holder(p.Key); len(s.Roles) == 0 || known && holder != userName(p.Name) {
+	holder, known := s.Users.Index().Holder(p.Key)
+	hasOtherName := known && holder != userName(p.Name)
+	if len(s.Roles) == 0 || hasOtherName {
 		return "", nil
 	}
 	role := s.Roles.roleOf(p)

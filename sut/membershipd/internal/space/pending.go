@@ -32,7 +32,8 @@ func (t *pendingWrites) add(bytes int64, now time.Time) {
 		t.settle(t.list[0].bytes)
 	}
 	if bytes > 0 {
-		t.list, t.sum = append(t.list, pendingWrite{now, bytes}), t.sum+bytes
+		t.list = append(t.list, pendingWrite{now, bytes})
+		t.sum += bytes
 	}
 }
 
@@ -41,7 +42,9 @@ func (t *pendingWrites) settle(bytes int64) {
 	for bytes > 0 && len(t.list) > 0 {
 		oldest := &t.list[0]
 		part := min(bytes, oldest.bytes)
-		oldest.bytes, t.sum, bytes = oldest.bytes-part, t.sum-part, bytes-part
+		oldest.bytes -= part
+		t.sum -= part
+		bytes -= part
 		if oldest.bytes == 0 {
 			t.list = t.list[1:]
 		}
@@ -70,7 +73,9 @@ func (d *disk) update(r report, now time.Time) {
 		d.pending.settle(max(d.low-r.Free, 0))
 		d.low, d.lowAt = r.Free, now
 	}
-	d.report, d.heardAt, d.unmeasured = r, now, 0
+	d.report = r
+	d.heardAt = now
+	d.unmeasured = 0
 }
 
 // left returns the estimated free space once all writes in flight have arrived.
@@ -82,5 +87,6 @@ func (d *disk) leavesFree(free, bytes int64) bool { return d.Size == 0 || d.left
 
 // worthReporting reports whether bytes is large enough, relative to the disk's remaining room, for an early report.
 func (d *disk) worthReporting(bytes int64) bool {
-	return d.Size > 0 && bytes > max(d.left()-d.Reserve(), d.Reserve()/4)/reportDivisor
+	room := max(d.left()-d.Reserve(), d.Reserve()/4)
+	return d.Size > 0 && bytes > room/reportDivisor
 }

@@ -103,9 +103,12 @@ func (b *Budget) account(r *report, now time.Time) (left int64) {
 	defer b.mu.Unlock()
 	b.noFiles.Store(r.NoFiles)
 	b.accepted.add(b.unreported, now)
-	r.InFlight, r.Accepted, b.unreported = b.accepted.sum, map[string]int64{}, 0
+	b.unreported = 0
+	r.InFlight = b.accepted.sum
+	r.Accepted = map[string]int64{}
 	for _, d := range b.disks {
-		r.Accepted[d.Node], d.unreported = d.unreported, 0
+		r.Accepted[d.Node] = d.unreported
+		d.unreported = 0
 	}
 	return b.recordReport(*r, now).left()
 }
@@ -120,7 +123,8 @@ func (b *Budget) recordReport(r report, now time.Time) *disk {
 	}
 	i := slices.IndexFunc(b.disks, func(d *disk) bool { return d.Node == r.Node })
 	if i < 0 {
-		i, b.disks = len(b.disks), append(b.disks, &disk{})
+		i = len(b.disks)
+		b.disks = append(b.disks, &disk{})
 	}
 	b.disks[i].update(r, now)
 	var unattributed int64

@@ -39,7 +39,9 @@ func (a *Absence) Begin() {
 	if time.Since(a.returnedAt) > relapseWindow {
 		a.stableTime = 0
 	}
-	a.out, a.stableTime, a.growth = true, min(max(2*a.stableTime, minStableTime), maxStableTime), 0
+	a.out = true
+	a.stableTime = min(max(2*a.stableTime, minStableTime), maxStableTime)
+	a.growth = 0
 }
 
 // Wait blocks until the node has room to catch up, or the other nodes need it. It returns immediately if the node has
@@ -70,9 +72,11 @@ func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector,
 			lastNotNeeded = time.Now()
 		}
 		// Measure up to the start of the question, so that one slow question cannot fill the whole period.
-		if askedAt.Sub(lastWithoutRoom) >= max(a.stableTime, minStableTime) ||
-			askedAt.Sub(lastNotNeeded) >= minStableTime {
-			a.out, a.returnedAt = false, time.Now()
+		roomIsStable := askedAt.Sub(lastWithoutRoom) >= max(a.stableTime, minStableTime)
+		needIsStable := askedAt.Sub(lastNotNeeded) >= minStableTime
+		if roomIsStable || needIsStable {
+			a.out = false
+			a.returnedAt = time.Now()
 			return ctx.Err()
 		}
 		setReason(fmt.Sprintf("this node stays out until its disk has space: %d MiB are free, and it needs %d MiB to "+
@@ -100,7 +104,8 @@ func (a *Absence) reasonsToReturn(c Config, v Volume, replies answers) (hasRoom,
 	// Once the node is out, only a lost quorum calls it back, not another node's shortage. Otherwise it would keep
 	// stepping out and returning.
 	if a.out {
-		available, assigned = replies.nodes(), slices.DeleteFunc(assigned, Stream.mayStop)
+		available = replies.nodes()
+		assigned = slices.DeleteFunc(assigned, Stream.mayStop)
 	}
 	spared := c.whyNeeded(v, assigned, available) == ""
 	a.out = a.out || spared
@@ -124,7 +129,8 @@ func (c Config) estimateGrowth(replies answers) (assigned []Stream, growth int64
 		if expectedSize == 0 { // no other replica has answered
 			expectedSize = s.Bytes
 		}
-		assigned, growth = append(assigned, s), growth+expectedSize
+		assigned = append(assigned, s)
+		growth += expectedSize
 	}
 	// Subtract whole accounts, so that streams that were deleted in the meantime count as space to be freed.
 	for _, account := range []string{streams.AccountBus, streams.AccountControl} {

@@ -44,7 +44,8 @@ func (w *stepOutWatch) assess(r *report) {
 	why := w.cfg.whyNeeded(r.Volume, w.streams, nodesWithRoom(reports))
 	// A node that has just returned must not block writes merely because the others' reports have not arrived yet.
 	awaitingReports := time.Since(w.began) < reportTTL && len(reports) < w.cfg.ClusterSize()
-	r.Spare, w.caughtUp = why == "" || awaitingReports, w.caughtUp || r.Current
+	r.Spare = why == "" || awaitingReports
+	w.caughtUp = w.caughtUp || r.Current
 
 	// Once raised, the complaint stays until space is ample again, so that the node's health does not flap.
 	var complaint string

@@ -30,7 +30,7 @@ type Workaround struct {
 	Name    string   `json:"name"`
 	Harm    Harm     `json:"harm"`
 	Bug     string   `json:"bug"`                // what plain nats-server does
-	BugIDs  []string `json:"bug_ids,omitempty"`  // entries in the list of known bugs, which has the first affected versions
+	BugIDs  []string `json:"bug_ids,omitempty"`  // in the list of known bugs, which has the first affected versions
 	FixedIn string   `json:"fixed_in,omitempty"` // the first version of nats-server without the bug
 	Kept    string   `json:"kept,omitempty"`     // why it stays on even if the server has the fix
 	Always  string   `json:"always,omitempty"`   // why an operator cannot turn it off

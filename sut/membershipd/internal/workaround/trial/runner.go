@@ -57,7 +57,8 @@ func (r *runner) build(ctx context.Context, dir string) error {
 
 func (r *runner) exec(ctx context.Context, dir string, env []string, args ...string) ([]byte, error) {
 	cmd := r.command(ctx, r.binaries[dir], args...)
-	cmd.Dir, cmd.Env = dir, append(cmd.Env, env...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Env, env...)
 	return cmd.CombinedOutput()
 }
 
@@ -81,10 +82,11 @@ func (r *runner) run(ctx context.Context, a attempt) (outcome, error) {
 	if err != nil {
 		return outcome{}, err
 	}
-	state, env := "on", []string{"WORKAROUND_ACTIONS=" + actions, "WORKAROUND_OFF="}
+	state, disabled := "on", ""
 	if a.off {
-		state, env[1] = "off", env[1]+a.workaround
+		state, disabled = "off", a.workaround
 	}
+	env := []string{"WORKAROUND_ACTIONS=" + actions, "WORKAROUND_OFF=" + disabled}
 	runCtx, cancel := context.WithTimeout(ctx, a.timeout)
 	defer cancel()
 	began := time.Now()
