@@ -102,7 +102,7 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 		h := b.currentHold(r.target)
 		reached := waitApplied(stepCtx, node, r.Index)
 		if err := b.Checkpoint(m); err != nil {
-			b.Log.Warn("cannot make a stream durable before its edit", "stream", r.Stream, "error", err)
+			b.Log.Warn("cannot checkpoint a stream before a configuration update", "stream", r.Stream, "error", err)
 			resp.Failed = true
 		}
 		if h != nil {

@@ -89,7 +89,8 @@ func (r *round) retry(ctx context.Context) error {
 		err = r.prepare(ctx, true)
 	}
 	if errors.Is(err, errNotHeld) && r.hasOldRelease {
-		r.Log.Warn("an edit goes on unordered: a node of the stream runs an earlier release", "stream", r.Stream)
+		r.Log.Warn("applying an update without the edit barrier: one of the stream's nodes runs an earlier release",
+			"stream", r.Stream)
 		return nil
 	}
 	return err

@@ -78,7 +78,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 	})
 	switch {
 	case !completed:
-		s.cfg.Log.Warn("the lame duck ends early: the embedded server waits for a damaged block")
+		s.cfg.Log.Warn("ending lame duck mode early: the embedded server is blocked on a damaged block")
 		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
 	case !inTime:
 		s.cfg.Log.Warn("the lame duck took too long")
@@ -109,7 +109,7 @@ func (s *Server) openPartsCounter() func() int {
 func (s *Server) noteCleanStop(closingTime time.Duration) {
 	await.AtMost(StopGrace+closingTime, func() {
 		if err := s.cfg.Guard.NoteCleanStop(); err != nil {
-			s.cfg.Log.Warn("cannot note the clean stop: the next start reads the whole store", "error", err)
+			s.cfg.Log.Warn("cannot record the clean stop: the next start will read the whole store", "error", err)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func (t *Tracker) pullLogOf(group string) *pullLog {
 // in the system account.
 func (t *Tracker) Run(ctx context.Context, sys *nats.Conn) error {
 	if _, err := sys.Subscribe(subjectPulls+t.srv.NodeName(), sysreq.Handler(t.answer)); err != nil {
-		return fmt.Errorf("listen for former leaders: %w", err)
+		return fmt.Errorf("subscribe to requests from former consumer leaders: %w", err)
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()

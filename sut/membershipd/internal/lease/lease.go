@@ -24,7 +24,7 @@ import (
 // descriptor keeps its disk space allocated.
 const sweepInterval = 5 * time.Second
 
-var errTooMany = errors.New("the limit of open files leaves no more for blocks")
+var errTooMany = errors.New("too close to the open file limit to hold another block open")
 
 // A Set holds leases on files. The zero value is an empty set. Its goroutine runs only while it holds files.
 type Set struct {

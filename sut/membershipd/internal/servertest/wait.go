@@ -37,7 +37,7 @@ func Eventually(done func() bool) bool {
 func Until(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	if !Eventually(done) {
-		t.Fatalf("waited %v in vain until %s", Patience, what)
+		t.Fatalf("timed out after %v waiting until %s", Patience, what)
 	}
 }
 

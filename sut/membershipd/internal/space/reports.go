@@ -59,12 +59,12 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		}
 	})
 	if err != nil {
-		return fmt.Errorf("listen for the space of other nodes: %w", err)
+		return fmt.Errorf("subscribe to disk space reports: %w", err)
 	}
 	defer reports.Unsubscribe() //nolint:errcheck // the connection is about to close
 	questions, err := nc.Subscribe(questionSubject, b.answer)
 	if err != nil {
-		return fmt.Errorf("listen for questions about space: %w", err)
+		return fmt.Errorf("subscribe to disk space queries: %w", err)
 	}
 	defer questions.Unsubscribe() //nolint:errcheck // the connection is about to close
 	w := &stepOutWatch{Budget: b, began: time.Now(), freeAtStart: b.cfg.Volume().Free}
