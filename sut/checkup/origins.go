@@ -14,7 +14,7 @@ import (
 // invariants compare the states of the two streams instead.
 //
 // A typical cause is an origin that was deleted and created again. Its sequences restart at 1,
-// while a mirror that had reached 500 waits for 501 and misses the first 500 new messages.
+// while a mirror that had reached 500 may wait for 501 and miss the first 500 new messages.
 
 const (
 	maxLag         = 1000        // messages or Raft entries that a healthy follower may lag by

@@ -42,14 +42,14 @@ func (p sampler) asCheck() check {
 	c := p.check
 	c.needs = accountAccess
 	c.passes = true
-	c.probe = p.probe
+	c.probe = p.readSamples
 	c.judge = p.findings
 	return c
 }
 
-// probe reads the samples and stores the results in the streams. It starts at a pseudo-random
+// readSamples reads the samples and stores the results in the streams. It starts at a pseudo-random
 // stream, so that repeated checkups eventually cover an account that is too large for one.
-func (p sampler) probe(ctx context.Context, s *snapshot) {
+func (p sampler) readSamples(ctx context.Context, s *snapshot) {
 	var toRead []streamView
 	for i := range s.Streams {
 		v, ok := s.streamView(&s.Streams[i])
