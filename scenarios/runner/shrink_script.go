@@ -16,10 +16,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// This file shrinks a script by removing entries. An entry is the steps from one line of the experiment file.
+// This file shrinks a script by removing entries. An entry is the steps from one item of the experiment file.
 //
 // The shorter script must still show the failure that its author cares about. If a want fails, that is the first
-// failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps.
+// failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps. The
+// want must also fail with the same symptom, for example with too low a value in the same field and not with an error.
 //
 // A want can also fail for a trivial reason. Without its publishes, a script that wants ten messages fails on any
 // server. So a shorter script counts only if its wants still hold under a control, which is a change that makes the
@@ -56,8 +57,8 @@ func withSteps(p plan.Plan, steps []script.Step) plan.Plan {
 // A scriptResult is the outcome of one run of a script.
 type scriptResult struct {
 	failedClaims []string
-	failedWants  []int // indexes of steps, in ascending order
-	wantsHold    bool  // every want was checked, and held
+	failedWants  []plan.FailedWant
+	wantsHold    bool // every want was checked, and held
 }
 
 // script writes and prints the smallest script that fails like the script of p.
@@ -125,8 +126,9 @@ type scriptReducer struct {
 
 	// The failure to keep, as chosen by chooseFailure.
 	claims    []string
-	wantEntry int // the entry with the failing want, or noWant
-	wantStep  int // the index of the failing step within that entry
+	wantEntry int    // the entry with the failing want, or noWant
+	wantStep  int    // the index of the failing step within that entry
+	symptom   string // of the failing want
 }
 
 // chooseFailure runs the whole script until it fails, at most tries times, and notes the failure to keep. As long as
@@ -140,7 +142,8 @@ func (r *scriptReducer) chooseFailure() (fails bool, _ error) {
 		}
 		if len(result.failedWants) > 0 {
 			r.claims = slices.DeleteFunc(result.failedClaims, func(id string) bool { return !plan.IsWant(id) })
-			r.wantEntry, r.wantStep = r.locate(result.failedWants[0])
+			r.wantEntry, r.wantStep = r.locate(result.failedWants[0].Step)
+			r.symptom = result.failedWants[0].Symptom
 			return true, nil
 		}
 		if len(r.claims) == 0 {
@@ -271,7 +274,16 @@ func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 
 func (r *scriptReducer) isChosenFailure(result scriptResult, want int) bool {
 	if r.wantEntry != noWant {
-		return slices.Contains(result.failedWants, want)
+		i := slices.IndexFunc(result.failedWants, func(w plan.FailedWant) bool { return w.Step == want })
+		if i < 0 {
+			return false
+		}
+		symptom := result.failedWants[i].Symptom
+		if symptom != r.symptom {
+			_, _ = fmt.Fprintln(r.out, reports.Printable(fmt.Sprintf("       this is another failure: %s, instead of: %s",
+				symptom, r.symptom)))
+		}
+		return symptom == r.symptom
 	}
 	// The wants held in the whole script. If one fails now, a step that it needs was removed.
 	return len(result.failedWants) == 0 &&

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -41,7 +42,8 @@ func (f fakeServer) run(_ string, p plan.Plan) (result scriptResult, _ error) {
 	failing, modelFails := f(func(line int) bool { return lines[line] }, p.Server != program.LatestServer)
 	for i, step := range p.Script.Steps {
 		if step.Wants() && slices.Contains(failing, step.Line) {
-			result.failedWants, result.failedClaims = append(result.failedWants, i), []string{"as-wanted"}
+			result.failedWants = append(result.failedWants, plan.FailedWant{Step: i})
+			result.failedClaims = []string{"as-wanted"}
 		}
 	}
 	if modelFails {
@@ -102,13 +104,35 @@ func TestShrinkKeepsTheMeaningOfAScript(t *testing.T) {
 	}
 }
 
+func TestShrinkKeepsTheSymptomOfAWant(t *testing.T) {
+	p := planWithScript(t, "wait: 1s", "wait: 30s", "{publish: s, want: {seq: 2}}")
+	run := func(_ string, p plan.Plan) (scriptResult, error) {
+		if p.Server == program.LatestServer {
+			return scriptResult{wantsHold: true}, nil
+		}
+		failed := plan.FailedWant{Step: len(p.Script.Steps) - 1, Symptom: "error 503 (no responders)"}
+		if slices.ContainsFunc(p.Script.Steps, func(s script.Step) bool { return s.Line == 4 }) {
+			failed.Symptom = "seq is too low"
+		}
+		return scriptResult{failedClaims: []string{"as-wanted"}, failedWants: []plan.FailedWant{failed}}, nil
+	}
+	r := &scriptReducer{whole: p, entries: p.Script.Entries(), tries: 1, out: io.Discard, run: run}
+	if fails, err := r.chooseFailure(); !fails {
+		t.Fatalf("the whole script does not fail: %v", err)
+	}
+	if left, err := r.reduce(); err != nil || !slices.Equal(left, []int{0, 2, 3}) {
+		t.Errorf("the entries %v are left (%v), want the stream, the long wait and the publish", left, err)
+	}
+}
+
 func TestFailedWantsAreReadFromTheHistory(t *testing.T) {
 	p := planWithScript(t, "{info: S, want: {messages: 0}}", "{info: S, want: {messages: 1}}")
 	h := &history.History{Events: []history.Event{
 		{Kind: check.KindMeasured, Name: "the step in line 3", Data: map[string]any{check.FigureFailed: 0.0}},
-		{Kind: check.KindMeasured, Name: "the step in line 4", Data: map[string]any{check.FigureFailed: 1.0}},
+		{Kind: check.KindMeasured, Name: "the step in line 4", Data: map[string]any{check.FigureFailed: 1.0,
+			"symptom": "too late"}},
 	}}
-	if got := plan.FailedWants(*p.Script, h); !slices.Equal(got, []int{2}) {
+	if got := plan.FailedWants(*p.Script, h); !slices.Equal(got, []plan.FailedWant{{Step: 2, Symptom: "too late"}}) {
 		t.Errorf("the steps %v have failed, want only step 2", got)
 	}
 }

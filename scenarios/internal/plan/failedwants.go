@@ -6,18 +6,30 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// FailedWants returns the indexes of the steps that did not get their wanted answer in a recorded run of the script,
-// in ascending order.
-func FailedWants(sc script.Script, h *history.History) (indexes []int) {
+// figureSymptom holds [script.Expectation.Symptom] in the measurement of a want that failed.
+const figureSymptom = "symptom"
+
+// A FailedWant is a step that did not get its wanted answer.
+type FailedWant struct {
+	Step    int    // the index in the script
+	Symptom string // see [script.Expectation.Symptom]
+}
+
+// FailedWants returns the wants that failed in a recorded run of the script, in the order of its steps.
+func FailedWants(sc script.Script, h *history.History) (failed []FailedWant) {
 	type want struct{ measurement, gist string } // gist is empty for [script.Step.Expect]
-	failed := map[want]bool{}
+	symptoms := map[want]string{}
 	for _, e := range h.Events {
 		if e.Kind != check.KindMeasured {
 			continue
 		}
 		gist, _ := e.Data[wanted].(string)
-		if e.Data[check.FigureFailed] == 1.0 || gist != "" && e.Data[answered] != gist {
-			failed[want{e.Name, gist}] = true
+		got, _ := e.Data[answered].(string)
+		switch {
+		case e.Data[check.FigureFailed] == 1.0:
+			symptoms[want{e.Name, gist}], _ = e.Data[figureSymptom].(string)
+		case gist != "" && got != gist:
+			symptoms[want{e.Name, gist}] = script.SymptomOfGist(got)
 		}
 	}
 	for i, s := range sc.Steps {
@@ -32,9 +44,9 @@ func FailedWants(sc script.Script, h *history.History) (indexes []int) {
 		default:
 			continue
 		}
-		if failed[w] {
-			indexes = append(indexes, i)
+		if symptom, ok := symptoms[w]; ok {
+			failed = append(failed, FailedWant{Step: i, Symptom: symptom})
 		}
 	}
-	return indexes
+	return failed
 }

@@ -103,6 +103,9 @@ func (p *performance) judgeFields(n int, began int64, r script.Reply) {
 		difference += ", but that may follow from a step that did not happen as written"
 	}
 	figures := map[string]any{check.FigureFailed: difference != "" && !unfounded, judged: !unfounded}
+	if difference != "" {
+		figures[figureSymptom] = s.Expect.Symptom(r)
+	}
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
 		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
 	}

@@ -1,0 +1,68 @@
+package script
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"strings"
+)
+
+// This file classifies how a want fails, so that shrinking does not replace one failure by another.
+//
+// For example, a publish after a restart wants {seq: 2} and gets seq 1, because a message was lost. Without the wait
+// before it, the publish gets "no responders". The want still fails, but no longer shows the loss.
+//
+// A symptom leaves out the wrong values themselves, because they change with the number of steps: losing one message
+// is the same failure as losing five.
+
+var digits = regexp.MustCompile(`\d+`)
+
+// Symptom says in which way a reply fails the expectation: with which error, with which wrong fields, or by being late.
+func (e Expectation) Symptom(r Reply) string {
+	if r.Error != "" {
+		// One code can have several descriptions, and a description can contain a sequence or a node's name.
+		return fmt.Sprintf("error %d (%s)", r.Code, digits.ReplaceAllString(r.Error, "N"))
+	}
+	if e.Error != "" {
+		return "no error"
+	}
+	var wrong []string
+	for _, f := range e.Fields {
+		if values, err := f.valuesIn(r); err == nil && !f.holds(values) {
+			wrong = append(wrong, f.Path+" "+f.deviation(values))
+		}
+	}
+	return cmp.Or(strings.Join(wrong, ", "), "too late")
+}
+
+// deviation says in which direction values miss the field's test. It tells a loss from a duplicate.
+func (f Field) deviation(values Values) string {
+	want := f.Want.orAbsent()
+	switch {
+	case values.orAbsent()[0].Type == TypeAbsent:
+		return "is absent"
+	case f.Test == AtLeast:
+		return "is too low"
+	case f.Test == AtMost:
+		return "is too high"
+	case f.Test == Not:
+		return "has an excluded value"
+	case len(values) < len(f.Want):
+		return "has too few items"
+	case len(values) > len(f.Want):
+		return "has too many items"
+	case len(want) > 1 || want[0].Rat() == nil || values[0].Rat() == nil:
+		return "differs"
+	case values[0].Rat().Cmp(want[0].Rat()) < 0:
+		return "is too low"
+	}
+	return "is too high"
+}
+
+// SymptomOfGist is [Expectation.Symptom] for a step that wants a [Gist], and got another.
+func SymptomOfGist(got string) string {
+	if got == NoAnswer || strings.HasPrefix(got, refusal) || strings.HasPrefix(got, onlyStatus) {
+		return got
+	}
+	return "another answer"
+}
