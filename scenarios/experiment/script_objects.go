@@ -85,15 +85,14 @@ func (c *compiler) create(o workload.Object, args object) error {
 	if metadata := args["metadata"]; metadata != nil {
 		settings["metadata"] = metadata
 	}
+	c.trackConfiguration(target, &configuration{settings: settings})
 	c.configure(script.CreateStream, target, settings)
 	return nil
 }
 
 // configure sends all settings. A consumer has one call for its creation and its edits.
 func (c *compiler) configure(ofStream, target string, settings object) {
-	if c.settings[target] == nil || !wantsError(c.entry.want) {
-		c.settings[target] = settings
-	}
+	c.settings[target] = settings
 	s := api(ofStream, target, settings)
 	if stream, _, isConsumer := strings.Cut(target, "/"); isConsumer {
 		s = api(script.CreateConsumer, target, object{"stream_name": stream, "config": settings})
@@ -106,7 +105,9 @@ func (c *compiler) configure(ofStream, target string, settings object) {
 func (c *compiler) noteRequest(call history.APICall) {
 	if slices.Contains([]string{script.CreateStream, script.UpdateStream, script.CreateConsumer, script.CreateDurable},
 		call.API) {
-		c.settings[strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")] = nil
+		target := strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")
+		c.settings[target] = nil
+		c.trackConfiguration(target, &configuration{})
 	}
 }
 
@@ -227,7 +228,7 @@ func (p *pauseConsumer) compile(c *compiler) error {
 	return c.askConsumer(script.PauseConsumer, p.Target, object{"pause_until": fmt.Sprintf("{now+%v}", p.Pause)})
 }
 
-// An edit changes the settings that the script has last given to an object.
+// An edit changes some settings of a stream or consumer. See script_settings.go for the other settings.
 type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
 	aimed
 	Set Settings `yaml:"set" need:"true" doc:"the settings that change, with the keys of the JetStream API"`
@@ -237,14 +238,14 @@ type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
 func (*edit[Settings]) variants() (string, []variant) { return "", []variant{{}} }
 
 func (e *edit[Settings]) apply(c *compiler, target string) error {
-	settings := maps.Clone(c.settings[target])
-	if settings == nil {
-		return cmp.Or(c.known(target), fmt.Errorf("a 'request' has configured %s: edit it with another", target))
-	}
 	changes, _ := e.own["set"].(object)
-	maps.Copy(settings, changes)
-	maps.DeleteFunc(settings, func(key string, _ any) bool { return settings[key] == nil })
-	external(settings)
+	settings, err := c.settingsForEdit(target, changes)
+	if err != nil {
+		return err
+	}
+	if stream, consumer := c.locate(target); c.tracked.streams[stream][consumer] != nil {
+		c.trackConfiguration(target, &configuration{settings: settings})
+	}
 	c.configure(script.UpdateStream, target, settings)
 	return nil
 }
