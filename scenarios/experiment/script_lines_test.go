@@ -2,10 +2,13 @@ package experiment_test
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
@@ -34,5 +37,24 @@ func TestStepsAreNamedByTheirLine(t *testing.T) {
 	mistake := &script.StepError{Number: 53, Line: 5, Err: errors.New("wrong")}
 	if got := mistake.Error(); got != "line 5 of the script: wrong" {
 		t.Errorf("a mistake reads %q", got)
+	}
+}
+
+func TestEntriesInOneLineStayApart(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "chaos.json")
+	const text = `{"streams": [{"name": "S"}], "script": [{"publish": {"subject": "S", "count": 3}}, {"info": "S"}]}`
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	f, err := experiment.Read(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var places []string
+	for _, entry := range f.Plan().Script.Entries() {
+		places = append(places, entry[0].Place(1))
+	}
+	if want := []string{"line 1", "line 1, entry 2", "line 1, entry 3"}; !slices.Equal(places, want) {
+		t.Errorf("the entries are %q, want %q", places, want)
 	}
 }

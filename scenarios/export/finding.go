@@ -229,7 +229,7 @@ func (w *testWriter) step(s steps.Step) {
 		}
 	case steps.Converge:
 		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
-		if s.Written() && len(w.heals) > 0 && w.earlier[len(w.earlier)-1].Line != s.Line {
+		if s.Written() && len(w.heals) > 0 && !s.SameEntry(w.earlier[len(w.earlier)-1]) {
 			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
 				"fault first", s.Line))
 		}

@@ -156,7 +156,7 @@ func (p *performance) take(ctx context.Context, n int, s script.Step) error {
 		await.Sleep(ctx, time.Duration(s.For))
 	case script.Converge:
 		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
-		if ownLine := n > 1 && p.Steps[n-2].Line != s.Line; ownLine && s.Written() && len(p.inForce) > 0 {
+		if ownEntry := n > 1 && !s.SameEntry(p.Steps[n-2]); ownEntry && s.Written() && len(p.inForce) > 0 {
 			p.miss(n, errors.New("the cluster cannot converge while a fault is active; heal the fault first"))
 		}
 		return p.converge(ctx)

@@ -5,10 +5,16 @@ import (
 	"slices"
 )
 
-// Entries groups the steps that come from one line of an experiment. Any other step is alone.
+// SameEntry reports whether two steps come from one entry of an experiment: an item of its script, or a stream, bucket
+// or consumer above the script.
+func (s Step) SameEntry(other Step) bool {
+	return s.Written() && s.Line == other.Line && s.Entry == other.Entry
+}
+
+// Entries groups the steps that come from one entry of an experiment. Any other step is alone.
 func (s Script) Entries() (all [][]Step) {
 	for i, step := range s.Steps {
-		if i == 0 || step.Line == 0 || step.Line != s.Steps[i-1].Line {
+		if i == 0 || !step.SameEntry(s.Steps[i-1]) {
 			all = append(all, nil)
 		}
 		all[len(all)-1] = append(all[len(all)-1], step)

@@ -60,6 +60,8 @@ type Step struct {
 	Fault engine.StepSpec `json:"fault,omitzero"`  // a Heal has only its label
 	Async bool            `json:"async,omitempty"` // the next step does not wait for this one
 	Line  int             `json:"line,omitempty"`  // in the experiment that it comes from
+	// Entry counts the earlier entries that begin in the same Line, as in an experiment that is one line of JSON.
+	Entry int `json:"entry,omitempty"`
 
 	Client
 	// Subject is $JS.ACK.STREAM.CONSUMER for an ack of the latest delivery of Seq.
@@ -147,6 +149,9 @@ func (s Step) Spreads() time.Duration {
 
 // Place tells a reader where the n-th step stands.
 func (s Step) Place(n int) string {
+	if s.Entry > 0 {
+		return fmt.Sprintf("line %d, entry %d", s.Line, s.Entry+1)
+	}
 	if s.Line > 0 {
 		return fmt.Sprint("line ", s.Line)
 	}
