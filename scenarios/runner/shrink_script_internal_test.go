@@ -82,6 +82,10 @@ func TestShrinkKeepsTheMeaningOfAScript(t *testing.T) {
 			[]string{"{publish: s, async: true, want: {seq: 2}}", publish},
 			func(func(int) bool, bool) ([]int, bool) { return []int{3}, false },
 			[]int{1, 3, 4}},
+		"an edit needs the earlier edits whose settings it sends": {
+			[]string{"edit-stream: {target: S, set: {max_msgs: 1}}", "edit-stream: {target: S, set: {max_age: 1h}}", info},
+			func(has func(int) bool, old bool) ([]int, bool) { return lineIf(old && has(4), 5), false },
+			[]int{1, 3, 4, 5}},
 		"a want that held must not start to fail": {[]string{publish, publish, info},
 			func(has func(int) bool, _ bool) ([]int, bool) { return lineIf(!has(3), 5), has(5) },
 			[]int{1, 3, 5}},

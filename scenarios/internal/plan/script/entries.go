@@ -30,7 +30,8 @@ func (s Script) Sum(entry []Step) string {
 	return fmt.Sprintf("%d requests, the last: %s", len(entry), s.Describe(entry[len(entry)-1]))
 }
 
-// Lacks reports whether a part of a script names a stream or a consumer that only the whole creates.
+// Lacks reports whether a part of a script names a stream or a consumer that only the whole creates, or keeps
+// an edit without the earlier edits that it depends on.
 func (s Script) Lacks(whole Script) bool {
 	created := func(in Script, stream, consumer string) bool {
 		return slices.ContainsFunc(in.Steps, func(o Step) bool {
@@ -40,8 +41,28 @@ func (s Script) Lacks(whole Script) bool {
 	lacks := func(stream, consumer string) bool {
 		return stream != "" && created(whole, stream, consumer) && !created(s, stream, consumer)
 	}
-	return slices.ContainsFunc(s.Steps, func(step Step) bool {
+	return s.lacksEdit(whole) || slices.ContainsFunc(s.Steps, func(step Step) bool {
 		call, t := step.Call(), step.Fault.Target
 		return lacks(call.Stream, "") || lacks(call.Stream, call.Consumer) || lacks(t.Stream, t.Consumer)
 	})
+}
+
+// lacksEdit reports whether a part of a script has an edit, but not an earlier edit of the same stream or consumer. A
+// written edit also sends the settings of the earlier edits. Removing one of them would therefore only seem to work:
+// the plan would still fail, but not the experiment file without that line.
+func (s Script) lacksEdit(whole Script) bool {
+	removed := map[string]bool{} // by the subject of the edit
+	for _, step := range whole.Steps {
+		edits := step.Call().API == UpdateStream || step.Call().API == CreateConsumer
+		switch {
+		case !edits || !step.Written():
+		case !slices.ContainsFunc(s.Steps, step.SameEntry):
+			if step.Expect == nil || step.Expect.Error == "" {
+				removed[step.Subject] = true
+			}
+		case removed[step.Subject]:
+			return true
+		}
+	}
+	return false
 }
