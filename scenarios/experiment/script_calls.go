@@ -57,10 +57,13 @@ func api(name, target string, body object) script.Step {
 	return s
 }
 
+// isZero reports whether a key is given as 0. Such a key must not silently get the meaning of an absent key.
+func isZero[T int | time.Duration](value *T) bool { return value != nil && *value == 0 }
+
 // messages has the keys that publishes and puts share.
 type messages struct {
 	Count   *int              `yaml:"count" doc:"so many, one after the other; ${N} is the number of each, from 1"`
-	Size    int               `yaml:"size" doc:"bytes of each; dots come before the data"`
+	Size    *int              `yaml:"size" doc:"bytes of each; dots come before the data"`
 	TTL     string            `yaml:"ttl" doc:"the header Nats-TTL"`
 	Headers map[string]string `yaml:"headers" doc:"further headers"`
 }
@@ -73,15 +76,26 @@ func (m messages) send(c *compiler, do script.Kind, subject string, data *payloa
 	}
 	own["Nats-TTL"] = m.TTL
 	maps.DeleteFunc(own, func(_, value string) bool { return value == "" })
+	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
+		if value, set := own[name]; set && value != m.Headers[name] {
+			return fmt.Errorf("this step sets the header %s to %q already: remove that header from 'headers'", name, value)
+		}
+	}
 	maps.Copy(own, m.Headers)
 	for n := range count {
 		number := strings.NewReplacer("${N}", strconv.Itoa(n+1)).Replace
 		s := script.Step{Do: do, Subject: number(subject), Header: map[string][]string{},
 			Data: number(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
 		for name, value := range own {
-			s.Header[name] = []string{number(value)}
+			s.Header[number(name)] = []string{number(value)}
 		}
-		s.Padding = max(0, m.Size-len(s.Data))
+		if m.Size != nil {
+			s.Padding = *m.Size - len(s.Data)
+		}
+		if s.Padding < 0 {
+			return fmt.Errorf("size is %d, but the payload %.40q has %d bytes: raise 'size', or give a shorter payload",
+				*m.Size, s.Data, len(s.Data))
+		}
 		c.send(s)
 	}
 	return nil
@@ -147,7 +161,7 @@ type get struct {
 	Key     string `yaml:"key,scalar" doc:"its last value"`
 	Bucket  string `yaml:"bucket" doc:"default: the only one"`
 	Stream  string `yaml:"stream" doc:"in the place of a bucket"`
-	Seq     int    `yaml:"seq" doc:"the message with this sequence"`
+	Seq     *int   `yaml:"seq" doc:"the message with this sequence"`
 	Subject string `yaml:"subject" doc:"the last message on it; with seq, the first from there on"`
 	Direct  bool   `yaml:"direct" doc:"any replica may answer"`
 }
@@ -155,20 +169,22 @@ type get struct {
 func (g *get) compile(c *compiler) error {
 	stream, subject, name := g.Stream, g.Subject, script.Get
 	switch {
+	case isZero(g.Seq):
+		return errors.New("seq cannot be 0: sequences begin at 1; for the last message, leave 'seq' out")
 	case g.Key != "" && g.Stream+g.Subject == "":
 		bucket, err := c.bucketNamed(g.Bucket)
 		if err != nil {
 			return err
 		}
 		stream, subject = bucketPrefix+bucket, keySubject(bucket, g.Key)
-	case g.Key+g.Bucket != "", g.Stream == "", g.Seq == 0 && g.Subject == "":
+	case g.Key+g.Bucket != "", g.Stream == "", g.Seq == nil && g.Subject == "":
 		return errors.New("get takes a 'key', or a 'stream' with 'seq' or 'subject'")
 	}
 	if g.Direct {
 		name = script.DirectGet
 	}
-	if g.Seq > 0 {
-		return c.ask(name, stream, object{"seq": g.Seq, "next_by_subj": subject})
+	if g.Seq != nil {
+		return c.ask(name, stream, object{"seq": *g.Seq, "next_by_subj": subject})
 	}
 	return c.ask(name, stream, object{"last_by_subj": subject})
 }
@@ -177,23 +193,32 @@ func (g *get) compile(c *compiler) error {
 var acks = map[string]string{"false": "", "true": "+ACK", "nak": "-NAK", "term": "+TERM", "progress": "+WPI"}
 
 type fetch struct {
-	Consumer string        `yaml:"consumer,scalar" need:"true" doc:"its name, or STREAM/name"`
-	Batch    int           `yaml:"batch" doc:"the most messages; default: 1"`
-	MaxBytes int           `yaml:"max_bytes" doc:"the most bytes"`
-	Expires  time.Duration `yaml:"expires" doc:"how long it waits for them; default: 2s"`
-	NoWait   bool          `yaml:"no_wait" doc:"take only those that are there"`
-	Group    string        `yaml:"group" doc:"a priority group"`
-	Ack      string        `yaml:"ack" words:"ack" doc:"the answer to each; default: false"`
+	Consumer string         `yaml:"consumer,scalar" need:"true" doc:"its name, or STREAM/name"`
+	Batch    *int           `yaml:"batch" doc:"the most messages; default: 1"`
+	MaxBytes int            `yaml:"max_bytes" doc:"the most bytes"`
+	Expires  *time.Duration `yaml:"expires" doc:"how long it waits for them; default: 2s"`
+	NoWait   bool           `yaml:"no_wait" doc:"take only those that are there"`
+	Group    string         `yaml:"group" doc:"a priority group"`
+	Ack      string         `yaml:"ack" words:"ack" doc:"the answer to each; default: false"`
 }
 
 func (f *fetch) compile(c *compiler) error {
+	switch {
+	case isZero(f.Batch):
+		return errors.New("batch cannot be 0: a fetch asks for at least 1 message")
+	case isZero(f.Expires) && !f.NoWait:
+		return errors.New("expires cannot be 0s, because the fetch might never end: give a longer time, or write " +
+			"'no_wait: true' to take only the messages that are there")
+	}
 	target, err := c.consumerNamed(f.Consumer)
-	expires := f.Expires
-	if expires == 0 && !f.NoWait {
+	var expires time.Duration
+	if f.Expires != nil {
+		expires = *f.Expires
+	} else if !f.NoWait {
 		expires = 2 * time.Second
 	}
-	s := api(script.Pull, target, object{"batch": max(1, f.Batch), "max_bytes": f.MaxBytes, "expires": expires,
-		"no_wait": f.NoWait, "group": f.Group})
+	s := api(script.Pull, target, object{"batch": *cmp.Or(f.Batch, new(1)), "max_bytes": f.MaxBytes,
+		"expires": expires, "no_wait": f.NoWait, "group": f.Group})
 	s.Ack = acks[f.Ack]
 	c.send(s)
 	return err

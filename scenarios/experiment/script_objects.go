@@ -202,10 +202,13 @@ type purge struct {
 	aimed
 	Subject string `yaml:"subject" doc:"purge only this subject, which may have wildcards"`
 	Keep    int    `yaml:"keep" doc:"keep so many of the newest messages"`
-	Seq     int    `yaml:"seq" doc:"purge up to this sequence, and keep that message"`
+	Seq     *int   `yaml:"seq" doc:"purge up to this sequence, and keep that message"`
 }
 
 func (p *purge) compile(c *compiler) error {
+	if isZero(p.Seq) {
+		return errors.New("seq cannot be 0: sequences begin at 1; to purge all messages, leave 'seq' out")
+	}
 	return c.ask(script.Purge, p.Target, object{"filter": p.Subject, "keep": p.Keep, "seq": p.Seq})
 }
 

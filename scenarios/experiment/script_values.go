@@ -65,6 +65,20 @@ func (p *Problems) decodeBinary(n *yaml.Node, name string) string {
 	return string(data)
 }
 
+// refuseCounter reports each "${N}" in a part of a step where it would not be replaced. n may be nil.
+func (p *Problems) refuseCounter(n *yaml.Node) {
+	if n == nil {
+		return
+	}
+	if strings.Contains(n.Value, "${N}") {
+		p.add(n, "${N} is replaced only in the messages of publish, put and delete: in %.40q, write the number", n.Value)
+	}
+	p.refuseCounter(n.Alias)
+	for _, child := range n.Content {
+		p.refuseCounter(child)
+	}
+}
+
 var placeholder = regexp.MustCompile(`\$\{N\}|\{now[+-]`)
 
 // decodeBinaryPayload returns the bytes that a step sends.
