@@ -39,6 +39,7 @@ const (
 	tTraffic  = "traffic"
 
 	tInventory = "inventory"
+	tOpPart    = "op-part"
 )
 
 // maxLine bounds the memory that reading a damaged record takes.
@@ -228,7 +229,7 @@ func (r *Recorder) write(t string, v any, keep func(*History)) {
 	r.put(t, b, err, keep)
 }
 
-// put writes one line; the lock is held.
+// put writes one record; the lock is held.
 func (r *Recorder) put(t string, b []byte, err error, keep func(*History)) {
 	if r.closed {
 		return // a late write after Close
@@ -237,26 +238,40 @@ func (r *Recorder) put(t string, b []byte, err error, keep func(*History)) {
 		r.fail(err)
 		return
 	}
-	r.buf.Reset()
-	r.buf.WriteString(`["` + t + `",`)
-	r.buf.Write(b)
-	r.buf.WriteString("]\n")
-	if r.buf.Len() > maxLine {
-		r.fail(fmt.Errorf("a record of type %s has %d bytes, at most %d can be read back", t, r.buf.Len(), maxLine))
-		return
+	var written bool
+	if t == tOp && len(b)+len(`["op",]`+"\n") > maxLine {
+		written = r.putParts(b)
+	} else {
+		written = r.putLine(t, b)
 	}
-	if r.records++; r.records > MaxRecords {
-		r.fail(fmt.Errorf("it has more than %d records, which cannot be read back", MaxRecords))
-		return
-	}
-	if _, err := r.w.Write(r.buf.Bytes()); err != nil {
-		r.fail(err)
+	if !written {
 		return
 	}
 	if t == tOp {
 		r.done++
 	}
 	keep(&r.mem)
+}
+
+// putLine writes one line, and reports whether that worked. The lock is held.
+func (r *Recorder) putLine(t string, b []byte) bool {
+	r.buf.Reset()
+	r.buf.WriteString(`["` + t + `",`)
+	r.buf.Write(b)
+	r.buf.WriteString("]\n")
+	if r.buf.Len() > maxLine {
+		r.fail(fmt.Errorf("a record of type %s has %d bytes, at most %d can be read back", t, r.buf.Len(), maxLine))
+		return false
+	}
+	if r.records++; r.records > MaxRecords {
+		r.fail(fmt.Errorf("it has more than %d records, which cannot be read back", MaxRecords))
+		return false
+	}
+	if _, err := r.w.Write(r.buf.Bytes()); err != nil {
+		r.fail(err)
+		return false
+	}
+	return true
 }
 
 func (r *Recorder) fail(err error) {
@@ -294,6 +309,9 @@ func read(rd io.Reader, most int) (*History, error) {
 		if errors.Is(err, io.EOF) && len(line) == 0 {
 			if n == 1 {
 				return nil, fmt.Errorf("%w: empty", ErrCorrupt)
+			}
+			if d.longOp != nil {
+				return nil, fmt.Errorf("%w: %w", ErrCorrupt, errUnfinishedOp)
 			}
 			if first {
 				h.upgrade()
@@ -336,13 +354,14 @@ func (h *History) decode(d *decoder, line []byte, reasons map[string]string) err
 	if !ok {
 		return errors.New("not a record")
 	}
+	if d.longOp != nil && string(t) != tOpPart {
+		return errUnfinishedOp
+	}
 	switch string(t) {
 	case tOp:
-		if err := push(d, &h.Ops, body); err != nil {
-			return err
-		}
-		restoreBinary(&h.Ops[len(h.Ops)-1])
-		return nil
+		return h.decodeOp(d, body)
+	case tOpPart:
+		return h.decodePart(d, body)
 	case tItem:
 		return push(d, &h.Items, body)
 	case tDrain:
@@ -378,6 +397,14 @@ func (h *History) decode(d *decoder, line []byte, reasons map[string]string) err
 	return fmt.Errorf("unknown record type %q", t)
 }
 
+func (h *History) decodeOp(d *decoder, body []byte) error {
+	if err := push(d, &h.Ops, body); err != nil {
+		return err
+	}
+	restoreBinary(&h.Ops[len(h.Ops)-1])
+	return nil
+}
+
 func push[T any](d *decoder, s *[]T, body []byte) error {
 	if len(body) == 0 || body[0] != '{' { // null would decode, to a record of zeros
 		return errors.New("not a record")
@@ -398,6 +425,8 @@ func DecodeJSON(b []byte, into any) error { return newDecoder().decode(b, into) 
 type decoder struct {
 	input bytes.Reader
 	json  *json.Decoder
+
+	longOp []byte // the parts so far of an operation that spans several lines
 }
 
 func newDecoder() *decoder {
