@@ -68,6 +68,10 @@ type messages struct {
 	Headers map[string]string `yaml:"headers" doc:"further headers"`
 }
 
+// maxPayloadBytes limits the payloads of a script, without their padding. The history has a payload once for each time
+// that it is sent or read, and no proof can be written if the history exceeds 512 MiB.
+const maxPayloadBytes = 64 << 20
+
 // send gives each message a payload of its own, unless there is data.
 func (m messages) send(c *compiler, do script.Kind, subject string, data *payload, own map[string]string) error {
 	count := *cmp.Or(m.Count, new(1))
@@ -88,6 +92,10 @@ func (m messages) send(c *compiler, do script.Kind, subject string, data *payloa
 			Data: number(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
 		for name, value := range own {
 			s.Header[number(name)] = []string{number(value)}
+		}
+		if c.payloadBytes += len(s.Data); c.payloadBytes > maxPayloadBytes {
+			return fmt.Errorf("the payloads of a script have up to %d MiB in all, because the proof records them: make "+
+				"large messages with 'size', whose padding is not recorded", maxPayloadBytes>>20)
 		}
 		if m.Size != nil {
 			s.Padding = *m.Size - len(s.Data)

@@ -144,3 +144,10 @@ func TestATimeWithASpaceInABodyAndInAPlan(t *testing.T) {
 		t.Error(body, start)
 	}
 }
+
+func TestPayloadsThatNoProofCouldHoldAreRefused(t *testing.T) {
+	_, err := readScript(t, "publish: {subject: s, count: 100, data: "+strings.Repeat("x", 1<<20)+"}")
+	if !strings.Contains(fmt.Sprint(err), "up to 64 MiB") {
+		t.Error(err)
+	}
+}
