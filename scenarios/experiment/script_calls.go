@@ -82,7 +82,8 @@ func (m messages) send(c *compiler, do script.Kind, subject string, data *payloa
 	maps.DeleteFunc(own, func(_, value string) bool { return value == "" })
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
 		if value, set := own[name]; set && value != m.Headers[name] {
-			return fmt.Errorf("this step sets the header %s to %q already: remove that header from 'headers'", name, value)
+			return fmt.Errorf("this step sets the header %s to %q already: remove that header from 'headers'",
+				name, value)
 		}
 	}
 	maps.Copy(own, m.Headers)

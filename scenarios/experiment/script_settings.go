@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
@@ -66,7 +67,8 @@ func (c *configuration) edited(target string, changes object) (object, error) {
 	}
 	if len(unnamed) > 0 {
 		return nil, fmt.Errorf("an edit sends all settings of %s, but an earlier step may or may not have changed %s: "+
-			"add each of these settings to 'set', with the value that it shall have", target, strings.Join(unnamed, ", "))
+			"add each of these settings to 'set', with the value that it shall have",
+			target, strings.Join(unnamed, ", "))
 	}
 	settings := maps.Clone(c.settings)
 	maps.Copy(settings, changes)
@@ -111,11 +113,25 @@ func (c *compiler) effect() effect {
 	case script.NoAnswer, script.ClusterUnavailable: // a request that times out can still take effect
 		return perhapsApplied
 	case script.AnyError:
-		if c.faultIsActive() { // a lasting timeout meets this want too
+		if c.duringFault() { // a lasting timeout meets this want too
 			return perhapsApplied
 		}
 	}
 	return refused
+}
+
+// duringFault reports whether the steps so far have injected a fault that a later step heals.
+func (c *compiler) duringFault() bool {
+	active := map[string]bool{}
+	for _, s := range c.out {
+		switch d, _ := faults.Lookup(s.Fault.Verb); {
+		case s.Do == script.Heal:
+			delete(active, s.Fault.Label)
+		case s.Do == script.Fault && !d.Has(faults.Instant):
+			active[s.Fault.Label] = true
+		}
+	}
+	return len(active) > 0
 }
 
 // stateAfter returns the state after the current entry, whose request replaces before by after if it takes effect.

@@ -280,8 +280,8 @@ func (r *scriptReducer) isChosenFailure(result scriptResult, want int) bool {
 		}
 		symptom := result.failedWants[i].Symptom
 		if symptom != r.symptom {
-			_, _ = fmt.Fprintln(r.out, reports.Printable(fmt.Sprintf("       this is another failure: %s, instead of: %s",
-				symptom, r.symptom)))
+			_, _ = fmt.Fprintf(r.out, "       this is another failure: %s, instead of: %s\n",
+				reports.Printable(symptom), reports.Printable(r.symptom))
 		}
 		return symptom == r.symptom
 	}

@@ -83,7 +83,8 @@ func TestShrinkKeepsTheMeaningOfAScript(t *testing.T) {
 			func(func(int) bool, bool) ([]int, bool) { return []int{3}, false },
 			[]int{1, 3, 4}},
 		"an edit needs the earlier edits whose settings it sends": {
-			[]string{"edit-stream: {target: S, set: {max_msgs: 1}}", "edit-stream: {target: S, set: {max_age: 1h}}", info},
+			[]string{"edit-stream: {target: S, set: {max_msgs: 1}}", "edit-stream: {target: S, set: {max_age: 1h}}",
+				info},
 			func(has func(int) bool, old bool) ([]int, bool) { return lineIf(old && has(4), 5), false },
 			[]int{1, 3, 4, 5}},
 		"a want that held must not start to fail": {[]string{publish, publish, info},
@@ -109,14 +110,14 @@ func TestShrinkKeepsTheMeaningOfAScript(t *testing.T) {
 }
 
 func TestShrinkKeepsTheSymptomOfAWant(t *testing.T) {
-	p := planWithScript(t, "wait: 1s", "wait: 30s", "{publish: s, want: {seq: 2}}")
+	p := planWithScript(t, "wait: 1s", "wait: 30s", "{info: S, want: {messages: 2}}")
 	run := func(_ string, p plan.Plan) (scriptResult, error) {
 		if p.Server == program.LatestServer {
 			return scriptResult{wantsHold: true}, nil
 		}
 		failed := plan.FailedWant{Step: len(p.Script.Steps) - 1, Symptom: "error 503 (no responders)"}
 		if slices.ContainsFunc(p.Script.Steps, func(s script.Step) bool { return s.Line == 4 }) {
-			failed.Symptom = "seq is too low"
+			failed.Symptom = "state.messages is too low"
 		}
 		return scriptResult{failedClaims: []string{"as-wanted"}, failedWants: []plan.FailedWant{failed}}, nil
 	}
@@ -125,7 +126,7 @@ func TestShrinkKeepsTheSymptomOfAWant(t *testing.T) {
 		t.Fatalf("the whole script does not fail: %v", err)
 	}
 	if left, err := r.reduce(); err != nil || !slices.Equal(left, []int{0, 2, 3}) {
-		t.Errorf("the entries %v are left (%v), want the stream, the long wait and the publish", left, err)
+		t.Errorf("the entries %v are left (%v), want the stream, the long wait and the info", left, err)
 	}
 }
 
