@@ -16,28 +16,28 @@ const deleteRetry = int64(time.Minute)
 
 // Consumer is one consumer of a [Stream].
 type Consumer struct {
-	Stream  *Stream
-	name    string
-	Read    bool // by test clients alone
-	Configs timeline[consumerConfig]
-	created int64                  // when an operator action last created it; 0 for never
-	Renewed int64                  // when its reader last created it again; 0 for never
-	born    int64                  // it was not created before this time
-	rival   int64                  // until then an earlier consumer of its name may have delivered
-	State   *history.ConsumerState // at the end; nil if it did not exist
-	End     int64                  // when the clients gave up waiting for messages
+	Stream           *Stream
+	name             string
+	Read             bool // by test clients alone
+	Configs          timeline[consumerConfig]
+	created          int64                  // when an operator action last created it; 0 for never
+	Renewed          int64                  // when its reader last created it again; 0 for never
+	createdAfter     int64                  // it was not created before this time
+	predecessorUntil int64                  // until then an earlier consumer of its name may have delivered
+	State            *history.ConsumerState // at the end; nil if it did not exist
+	End              int64                  // when the clients gave up waiting for messages
 
 	Deliveries []Delivered // in order of arrival
 	ByEntry    map[*Entry][]*history.Delivery
 	ByValue    map[string]bool
 	passed     map[*Entry]Span // for one that did not arrive: when the consumer went past it
 
-	asked           bool              // the application has made a request about it
-	refused         int64             // when a test client last left a message to come again
-	answers         map[*Entry]answer // nil stands for the messages that the record does not name
+	usedByApp       bool                // the application has made a request about it
+	lastUnsettledAt int64               // when a test client last left a message to come again
+	responses       map[*Entry]response // nil stands for the messages that the record does not name
 	arrivals        []int64
 	lowest, highest uint64 // the sequences that arrived
-	settledTo       uint64 // the highest sequence that was settled
+	highestSettled  uint64 // the highest sequence that was settled
 
 	backlog semantics.Backlog // for the policies last and last_per_subject
 }
@@ -61,7 +61,7 @@ func (s *Stream) consumer(name string) *Consumer {
 		return c
 	}
 	c := &Consumer{Stream: s, name: name, Read: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
-		End: s.Last.At, answers: map[*Entry]answer{}}
+		End: s.Last.At, responses: map[*Entry]response{}}
 	s.Consumers[name] = c
 	start := s.First
 	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
@@ -71,14 +71,14 @@ func (s *Stream) consumer(name string) *Consumer {
 	}
 	first := cmp.Or(stateOf(start, name), &history.ConsumerState{})
 	c.Configs.replace(Span{}, parseConsumer(first.Config))
-	for _, change := range inOrder(s.changes, s.withoutRedeclarations(s.ofConsumers[name])) {
-		switch effect := s.effect(change); {
+	for _, change := range mergeChanges(s.changes, s.withoutRedeclarations(s.consumerChanges[name])) {
+		switch effect := s.effectSpan(change); {
 		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
 			if change.Kind == history.ChangeCreated {
-				if s.App && s.prompt(change) { // the application may rely on it at once
+				if s.App && s.tookEffectPromptly(change) { // the application may rely on it at once
 					effect.To = change.To
 				}
-				c.created, c.born, c.rival = effect.To, effect.From, min(c.Configs.lastExisted(), effect.To)
+				c.created, c.createdAfter, c.predecessorUntil = effect.To, effect.From, min(c.Configs.lastExisted(), effect.To)
 			}
 			c.Configs.replace(effect, parseConsumer(change.After))
 		case change.Consumer == "" && change.Kind == history.ChangeRestored:
@@ -100,10 +100,10 @@ func (s *Stream) consumer(name string) *Consumer {
 // for a consumer that was only declared again before a restart. A client's deletion is a change of its own.
 func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history.Change) {
 	for i, c := range changes {
-		if c.Kind == history.ChangeDeleted && s.answered[c] && 0 < i && i+1 < len(changes) {
+		if c.Kind == history.ChangeDeleted && s.confirmedToApp[c] && 0 < i && i+1 < len(changes) {
 			next := changes[i+1]
 			inferred := next.Kind == history.ChangeEdited && next.From == c.From && next.To == c.To
-			if inferred && s.mustLast(parseConsumer(changes[i-1].After), c.To) {
+			if inferred && s.cannotVanish(parseConsumer(changes[i-1].After), c.To) {
 				continue
 			}
 		}
@@ -112,8 +112,8 @@ func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history
 	return kept
 }
 
-// mustLast reports whether only a client can have removed a consumer by a time.
-func (s *Stream) mustLast(cfg *consumerConfig, until int64) bool {
+// cannotVanish reports whether only a client can have removed a consumer by a time.
+func (s *Stream) cannotVanish(cfg *consumerConfig, until int64) bool {
 	if cfg == nil || cfg.Memory || s.Configs.Latest().Storage == "memory" {
 		return false
 	}
@@ -147,7 +147,7 @@ func (c *Consumer) restore(backup int64, effect Span) {
 			effect.To = forever
 		}
 	}
-	c.created, c.born = 0, 0
+	c.created, c.createdAfter = 0, 0
 }
 
 // Load finds the deliveries. The stream must have its entries.
@@ -186,7 +186,7 @@ func (c *Consumer) findPassed() {
 		switch ds := c.ByEntry[e]; {
 		case len(ds) == 0:
 			waiting = append(waiting, e)
-		case ds[0].Count <= 1 && c.Stream.ordered(e):
+		case ds[0].Count <= 1 && c.Stream.hasKnownPosition(e):
 			pass(ds[0].At)
 		}
 	}
@@ -208,7 +208,7 @@ func (c *Consumer) Wants(e *Entry, until int64) bool {
 		from = created + 1 // a new consumer begins with what the stream has
 	}
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
-		return cfg.Selects(e.Subject) && max(e.Seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
+		return cfg.Selects(e.Subject) && max(e.Seq, e.minSeq) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
 	})
 }
 
@@ -267,7 +267,7 @@ func (c *Consumer) leftBehind(e *Entry) bool {
 func (s *Stream) LeftBehind(e *Entry) bool {
 	for _, c := range s.Consumers {
 		c.Load()
-		if e.Sure && c.watched() && c.answers[e].arrived == 0 && !c.ByValue[e.Value] && c.leftBehind(e) {
+		if e.Sure && c.fullyObserved() && c.responses[e].arrived == 0 && !c.ByValue[e.Value] && c.leftBehind(e) {
 			return true
 		}
 	}
@@ -281,7 +281,7 @@ func (c *Consumer) Repeats(e *Entry) bool {
 }
 
 func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
-	if cfg.AckPolicy != semantics.AckExplicit || !c.remembers(cfg, e) {
+	if cfg.AckPolicy != semantics.AckExplicit || !c.survivesCrashes(cfg, e) {
 		return false
 	}
 	wait, _ := cfg.Waits()
@@ -294,8 +294,8 @@ func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
 	return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > lost
 }
 
-// remembers reports whether no crash can make the consumer begin anew behind an entry.
-func (c *Consumer) remembers(cfg *consumerConfig, e *Entry) bool {
+// survivesCrashes reports whether no crash can make the consumer begin anew behind an entry.
+func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
 	if c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From)) {
 		return true
 	}
@@ -330,8 +330,8 @@ func (c *Consumer) Unfinished() string {
 	return ""
 }
 
-// done returns when the consumer certainly was done with an entry; forever for never.
-func (c *Consumer) done(e *Entry) int64 {
+// doneAt returns when the consumer certainly was done with an entry; forever for never.
+func (c *Consumer) doneAt(e *Entry) int64 {
 	c.Load()
 	cfg := c.Configs.Latest()
 	for _, d := range slices.Backward(c.ByEntry[e]) {
@@ -365,7 +365,7 @@ func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool
 }
 
 // refusedSince reports whether a reader has left a message to come again, from a time on.
-func (c *Consumer) refusedSince(t int64) bool { return c.refused > 0 && c.refused >= t }
+func (c *Consumer) refusedSince(t int64) bool { return c.lastUnsettledAt > 0 && c.lastUnsettledAt >= t }
 
 // MayHaveExpired reports whether the consumer may have been without a reader for its
 // inactive_threshold. A reader counts while it holds a message within its ack_wait.
@@ -397,7 +397,7 @@ func (c *Consumer) MayHaveExpired() bool {
 	if c.Renewed > 0 && c.State != nil || c.deletedLate(c.End, threshold) {
 		return true
 	}
-	return later(max(c.born, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
+	return later(max(c.createdAfter, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
 }
 
 // deletedLate reports whether an ephemeral consumer may have expired during a fault that put its deletion

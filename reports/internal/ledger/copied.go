@@ -16,12 +16,12 @@ import (
 // nats-server backs off that long.
 const copyRetry = int64(2 * time.Minute)
 
-// findOwed marks the entries that the stream had to store. Those of each link must be in their origin's order.
-func (s *Stream) findOwed() {
+// findRequiredCopies marks the entries that the stream had to store. Those of each link must be in their origin's order.
+func (s *Stream) findRequiredCopies() {
 	if len(s.Links) == 0 {
 		return
 	}
-	seen := s.sightings()
+	seen := s.confirmedCopyTimes()
 	if len(s.resets()) > 0 { // they may be of the stream that was deleted
 		clear(seen)
 	}
@@ -33,23 +33,23 @@ func (s *Stream) findOwed() {
 			by = min(cmp.Or(passed[e.Link], by), cmp.Or(seen[e], by))
 			passed[e.Link] = by
 		}
-		e.owed = seen[e] > 0 || e.selected && (e.Origin.Kept > by || e.Origin.Present)
+		e.mustBeCopied = seen[e] > 0 || e.selected && (e.Origin.Kept > by || e.Origin.Present)
 	}
 	// It must also copy promptly, unless a fault came after the last sign that it was connected.
 	connected := map[*Link]int64{}
 	for _, e := range s.Entries {
 		if o := e.Origin; e.selected && o.Kept-o.To > semantics.CopyLag {
-			e.owed = e.owed || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+semantics.CopyLag))
+			e.mustBeCopied = e.mustBeCopied || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+semantics.CopyLag))
 		}
 		if at := seen[e]; at > 0 && at-e.From < semantics.CopyLag {
 			connected[e.Link] = e.From
 		}
-		e.Sure = e.Sure || e.owed
+		e.Sure = e.Sure || e.mustBeCopied
 	}
 }
 
-// sightings returns when the record first shows that the copy has got an entry.
-func (s *Stream) sightings() map[*Entry]int64 {
+// confirmedCopyTimes returns when the record first shows that the copy has got an entry.
+func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
 	seen, ends := map[*Entry]int64{}, []copyEnd{}
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
@@ -61,7 +61,7 @@ func (s *Stream) sightings() map[*Entry]int64 {
 		}
 	}
 	if len(s.Links) == 1 && len(s.Inventories) > 0 {
-		s.sightBetween(ends, seen)
+		s.confirmBetweenReads(ends, seen)
 	}
 	return seen
 }
@@ -72,8 +72,8 @@ type copyEnd struct {
 	read *history.Op
 }
 
-// sightBetween adds the entries that a copy with one link got between two reads of its end.
-func (s *Stream) sightBetween(ends []copyEnd, seen map[*Entry]int64) {
+// confirmBetweenReads adds the entries that a copy with one link got between two reads of its end.
+func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
 	next := 1
 	for _, e := range s.inOriginOrder()[s.Links[0]] {
 		for next < len(ends) && ends[next].Rank <= e.Rank {
@@ -83,14 +83,14 @@ func (s *Stream) sightBetween(ends []copyEnd, seen map[*Entry]int64) {
 			return
 		}
 		if e.selected && seen[e] == 0 {
-			seen[e] = s.gotBetween(e, ends[next-1], ends[next])
+			seen[e] = s.copiedBy(e, ends[next-1], ends[next])
 		}
 	}
 }
 
-// gotBetween returns a time by which the copy had got an entry that lies between two of its ends; 0 if the record
+// copiedBy returns a time by which the copy had got an entry that lies between two of its ends; 0 if the record
 // does not show that.
-func (s *Stream) gotBetween(e *Entry, a, b copyEnd) int64 {
+func (s *Stream) copiedBy(e *Entry, a, b copyEnd) int64 {
 	if a.Rank < 0 || a.Rank > e.Rank || a.Origin.Epoch != b.Origin.Epoch {
 		return 0
 	}
@@ -103,7 +103,7 @@ func (s *Stream) gotBetween(e *Entry, a, b copyEnd) int64 {
 	}
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
-	atMost := b.Origin.Seq - a.Origin.Seq - (b.leftOut - a.leftOut)
+	atMost := b.Origin.Seq - a.Origin.Seq - (b.filteredOut - a.filteredOut)
 	if onlyCopies && b.read.Seq-a.read.Seq == atMost { // it has skipped none
 		return b.read.Complete
 	}
@@ -142,10 +142,10 @@ func (s *Stream) findMissedCopies() {
 		for op := range s.Lookups {
 			first, end := s.passedOver(op, open)
 			mayCome := without(open[first:end], func(e *Entry) bool {
-				if op.Seq != 0 || cmp.Or(e.Origin.missed, forever) < op.Invoke-semantics.CopyLag {
-					e.missed = min(op.Complete, s.Drain.At)
+				if op.Seq != 0 || cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag {
+					e.missedAt = min(op.Complete, s.Drain.At)
 				}
-				return e.missed > 0
+				return e.missedAt > 0
 			})
 			open = slices.Replace(open, first, end, mayCome...)
 		}

@@ -21,7 +21,7 @@ func (c *Consumer) BeforeStart(d Delivered) bool {
 	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && c.created == 0 {
 		return true
 	}
-	if e == nil || e.To >= c.born || c.sentAfter(d) < c.rival {
+	if e == nil || e.To >= c.createdAfter || c.sentAfter(d) < c.predecessorUntil {
 		return false
 	}
 	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)

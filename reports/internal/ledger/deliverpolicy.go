@@ -7,7 +7,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says which of a stream's earlier messages a new consumer begins with.
+// This file decides which of a stream's existing messages a new consumer must deliver. The server
+// applies the deliver policy at an unknown moment. With the policies last and last_per_subject, a
+// message is therefore required only if no newer message can have superseded it by then.
 
 // beginsWith reports whether the deliver policy includes an entry, whenever the consumer chose its start.
 // The caller compares the filters, opt_start_seq and opt_start_time.
@@ -22,13 +24,14 @@ func (c *Consumer) beginsWith(e *Entry) bool {
 		edited := c.Configs.Ever(since(later(c.created, 1)), func(other *consumerConfig) bool {
 			return !slices.Equal(other.Subjects(), cfg.Subjects())
 		})
-		placed := e.Subject != "" && e.unseen == 0 && s.ordered(e) && e.Epoch == len(s.resets())
+		placed := e.Subject != "" && e.unseenAfter == 0 && s.hasKnownPosition(e) && e.Epoch == len(s.resets())
 		return placed && !edited && !c.backlog.Supersedes(e.Seq, e.Subject)
 	}
 	return false
 }
 
-// findBacklog collects all that the last stream of its name may have had when the consumer chose its start.
+// findBacklog collects the messages of the last incarnation that may have existed when the consumer
+// chose its start sequence.
 func (c *Consumer) findBacklog() {
 	cfg := c.Configs.Latest()
 	if cfg.DeliverPolicy != semantics.DeliverLast && cfg.DeliverPolicy != semantics.DeliverLastPerSubject {
@@ -43,7 +46,9 @@ func (c *Consumer) findBacklog() {
 	}
 }
 
-// choseStartBy returns when a consumer has certainly chosen its start. After a fault it may choose again.
+// choseStartBy returns the time by which the consumer had certainly chosen its start sequence. The
+// result is forever if the creation time is unknown, or if a later fault may have made the consumer
+// choose again.
 func (c *Consumer) choseStartBy() int64 {
 	s, created := c.Stream, max(c.created, c.Renewed)
 	laterFault := slices.ContainsFunc(s.faults, func(f history.FaultRun) bool { return f.Until() > created })

@@ -10,44 +10,48 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file builds a stream's entries from publishes, from the entries of its origins, and from
+// what clients read. An entry starts with the widest bounds that its publish allows. It gets a
+// sequence and narrower bounds when a publish ack, a delivery or the read-back shows the message.
+
 // Entry is one message that a stream stored, or may have stored.
 type Entry struct {
-	Span // in which it was stored
+	Span // when the message was stored
 
 	Value   string
 	Subject string      // "" if it is unknown
-	Seq     uint64      // 0 if no client saw it in this stream
-	floor   uint64      // seq, or the least that it can be
-	Epoch   int         // how often the stream had been deleted before
-	ttl     int64       // of its own; 0 for none
-	bytes   int         // at most, with subject and headers; 0 if they are unknown
-	Op      *history.Op // that published it, here or to an origin; nil for none
-	rollup  string      // as it was read back
-	Once    bool        // no other attempt can have stored it again
+	Seq     uint64      // 0 if no client saw the message in this stream
+	minSeq  uint64      // Seq, or a lower bound if Seq is unknown
+	Epoch   int         // the incarnation: the number of resets before the message was stored
+	ttl     int64       // per-message TTL; 0 for none, forever for "never"
+	bytes   int         // upper bound on the size, with subject and headers; 0 if unknown
+	Op      *history.Op // the publish, to this stream or an origin; nil if unknown
+	rollup  string      // the Nats-Rollup header in the read-back
+	Once    bool        // no retry can have stored the message a second time
 
-	Sure    bool // the stream stored it; of a copy: the stream had to store it
-	Unasked bool // neither a publish nor an origin explains it
-	Present bool // it was read back
+	Sure    bool // the stream certainly stored the message or, as a copy, had to
+	Unasked bool // a client saw the message, but no publish or origin explains it
+	Present bool // the message is in the read-back
 
-	Kept       int64  // until then nothing but its consumers can have removed it
-	removedBy  Reason // what can from then on
-	missed     int64  // when a client first missed it; 0 for no earlier than the last read-back
-	Trimmed    int64  // as Kept, if the stream's first max_msgs_per_subject did not count either
-	Limited    int64  // as Trimmed, without roll-ups
-	gone       int64  // by then it has certainly been removed
-	unseen     int64  // how many later sequences no client saw
-	unseenFrom int64  // the earliest time at which one of those was stored
-	replaced   int64  // by then max_msgs_per_subject newer messages were stored; 0 for never
-	rolledBack bool   // see [Rollback.Took]
-	outlasted  bool   // an older message was read back
-	successor  *Entry // that got the same sequence later
+	Kept          int64  // before this time, only consumers can have removed the message
+	removedBy     Reason // what may remove the message from Kept on
+	missedAt      int64  // when it was first seen to be missing; 0 if not before the read-back
+	Trimmed       int64  // like Kept, but ignoring the stream's initial max_msgs_per_subject
+	Limited       int64  // like Trimmed, but also ignoring rollups
+	goneBy        int64  // when the message had certainly been removed; forever if unknown
+	unseenAfter   int64  // the number of later sequences that no client saw
+	unseenFrom    int64  // the earliest time at which one of those sequences was stored
+	replacedBy    int64  // when max_msgs_per_subject newer messages had been stored; 0 for never
+	rolledBack    bool   // see [Rollback.Took]
+	olderSurvived bool   // an older message of the same incarnation is in the read-back
+	successor     *Entry // the entry that later got the same sequence, or nil
 
-	Link     *Link  // over which it was copied; nil for none
-	Origin   *Entry // that it is a copy of
-	Rank     int    // of origin in its stream; -1 if the record leaves that open
-	leftOut  uint64 // as of its link, but only the sequences before origin
-	selected bool   // its link had to copy it, if the origin kept it long enough
-	owed     bool   // the origin did
+	Link         *Link  // the link that the message was copied over; nil if it is not a copy
+	Origin       *Entry // the corresponding entry of the origin
+	Rank         int    // the index of Origin in its stream's entries; -1 if the order is unknown
+	filteredOut  uint64 // the number of sequences before Origin that the link certainly skips
+	selected     bool   // the link had to copy the message if the origin kept it long enough
+	mustBeCopied bool   // selected and kept long enough, or known to have been copied
 }
 
 // placement identifies an entry that a client saw.
@@ -59,10 +63,12 @@ type placement struct {
 // Foreign reports whether a value stands for a message that no test client sent.
 func Foreign(value string) bool { return strings.HasPrefix(value, history.Foreign) }
 
-// Reader returns what was read back of a stream, or why that is no evidence.
+// Reader returns a stream's read-back, or an error if the read-back cannot be used as evidence.
 type Reader func(*Stream) (history.Drain, []history.Item, error)
 
-// Load finds the entries. Those of a stream that copies itself in a circle lack the second round.
+// Load builds the entries of the stream and of its origins, and derives their bounds. Later calls
+// return the first result. If streams copy each other in a cycle, messages are followed around the
+// cycle only once.
 func (s *Stream) Load(read Reader) error {
 	if s.loaded {
 		return s.err
@@ -72,7 +78,7 @@ func (s *Stream) Load(read Reader) error {
 	if s.err != nil {
 		return s.err
 	}
-	n := len(s.Items) // of most streams, about all entries
+	n := len(s.Items) // a capacity hint: most entries are usually read back
 	s.ByValue, s.bySeq = make(map[string][]*Entry, n), make(map[placement]*Entry, n)
 	s.Entries = make([]*Entry, 0, n)
 	s.findWrites()
@@ -83,10 +89,10 @@ func (s *Stream) Load(read Reader) error {
 	}
 	s.addSeen()
 	if s.App && len(s.resets()) == 0 {
-		s.dateTestMessages()
+		s.setTestMessageTimes()
 	}
 	s.sortEntries()
-	s.findAnswers()
+	s.findResponses()
 	for _, c := range s.Consumers {
 		c.findBacklog()
 	}
@@ -104,8 +110,9 @@ func (s *Stream) add(e *Entry) *Entry {
 	return e
 }
 
-// addPublished adds an entry for each sequence that was acked, and one for each message of which
-// only unknown outcomes are known.
+// addPublished adds an entry for each acked sequence, and one for each message that has no acked
+// sequence but may have been stored. An attempt without a message ID cannot be deduplicated, so it
+// gets its own entry if its outcome is unknown.
 func (s *Stream) addPublished() {
 	attempts, ids := make(map[string][]*history.Op, len(s.Items)), make([]string, 0, len(s.Items))
 	for _, op := range s.Writes {
@@ -120,7 +127,7 @@ func (s *Stream) addPublished() {
 		first := slices.MinFunc(attempts[id], func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
 		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: ttlOf(first), Op: first, Once: len(attempts[id]) == 1,
 			Subject: s.Stores(first.Key, since(first.Invoke))}
-		unknown.bytes = s.grown(first.Bytes, false)
+		unknown.bytes = s.maxStoredSize(first.Bytes, false)
 		for _, op := range attempts[id] {
 			if op.NoID && op.Outcome == history.Unknown {
 				e := unknown
@@ -155,17 +162,19 @@ func ttlOf(op *history.Op) int64 {
 	return op.TTL
 }
 
-// knowsTTL reports whether the record has the entry's own TTL, or shows that it has none.
+// knowsTTL reports whether the history shows the entry's per-message TTL, or that it has none.
 func (e *Entry) knowsTTL() bool {
 	if e.Op == nil {
 		return false
 	}
-	ackedAsDuplicate := e.Op.Invoke == 0                  // to the application
-	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // it may go at once, or stay
+	ackedAsDuplicate := e.Op.Invoke == 0                  // see appWrite
+	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // may be removed at once, or stay
 	return !ackedAsDuplicate && !isSchedule
 }
 
-// Stores returns the subject of a message that arrived within a span; "" if that is unknown.
+// Stores returns the subject, after any subject transform, under which the stream stored a message
+// that arrived within a span. It returns "" if the possible configurations disagree or the subject
+// is unknown.
 func (s *Stream) Stores(published string, within Span) string {
 	var stored []string
 	for _, v := range s.Configs {
@@ -195,7 +204,8 @@ func (s *Stream) addSeen() {
 	}
 }
 
-// place returns the entry of a message that a client saw at a time.
+// place records that a client saw a message at seq at the given time, and returns the message's
+// entry. It adds an Unasked entry if no existing entry can be that message.
 func (s *Stream) place(value, subject string, seq uint64, at int64) *Entry {
 	e, same := s.bySeq[placement{value, seq}], s.ByValue[value]
 	if e == nil {
@@ -211,7 +221,8 @@ func (s *Stream) place(value, subject string, seq uint64, at int64) *Entry {
 	return e
 }
 
-// unplaced returns the first entry without a sequence, one of that subject if there is one.
+// unplaced returns the first entry that has no sequence and may have the subject. Failing that, it
+// returns the first test message without a sequence, or nil.
 func unplaced(entries []*Entry, subject string) (other *Entry) {
 	for _, e := range entries {
 		if e.Seq == 0 && (e.Subject == subject || e.Subject == "" || subject == "") {
@@ -224,25 +235,26 @@ func unplaced(entries []*Entry, subject string) (other *Entry) {
 	return other
 }
 
-// sortEntries puts an entry without a sequence behind the one that came before it over its link.
-// One that was stored while the stream was deleted counts as a message of the new stream.
+// sortEntries sorts the entries by incarnation and sequence, and sets Epoch, minSeq and successor.
+// A copied entry without a sequence follows the previous entry of its link. An entry that may have
+// been stored during a reset is assigned to the new incarnation.
 func (s *Stream) sortEntries() {
 	resets, before := s.resets(), map[*Link]Entry{}
 	for _, e := range s.Entries {
-		e.floor = e.Seq
+		e.minSeq = e.Seq
 		for _, c := range resets {
 			if c.From <= e.To {
 				e.Epoch++
 			}
 		}
 		if prev := before[e.Link]; e.Seq == 0 && e.Link != nil && e.Rank >= 0 && prev.Epoch == e.Epoch {
-			e.floor = prev.Seq
+			e.minSeq = prev.Seq
 		} else if e.Seq != 0 && e.Rank >= 0 {
 			before[e.Link] = *e
 		}
 	}
 	slices.SortStableFunc(s.Entries, func(a, b *Entry) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.floor, b.floor))
+		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.minSeq, b.minSeq))
 	})
 	for i := 1; i < len(s.Entries); i++ {
 		a, b := s.Entries[i-1], s.Entries[i]
@@ -255,9 +267,9 @@ func (s *Stream) sortEntries() {
 	}
 }
 
-// ordered reports whether the record shows the place of an entry among those of all epochs.
-func (s *Stream) ordered(e *Entry) bool {
-	return e.Seq != 0 && !s.mayBeReplaced(e.Span)
+// hasKnownPosition reports whether both the sequence and the incarnation of an entry are certain.
+func (s *Stream) hasKnownPosition(e *Entry) bool {
+	return e.Seq != 0 && !s.mayBeDeleted(e.Span)
 }
 
 // holds reports whether a message was read back, at any sequence.
@@ -269,7 +281,7 @@ func (s *Stream) holds(value string) bool {
 // explains.
 func (s *Stream) MayHold(value string) bool {
 	return !strings.HasPrefix(value, history.Damaged) && (s.HasOtherWriters() || slices.ContainsFunc(s.Links,
-		func(l *Link) bool { return l.Origin == nil || l.circle || l.Origin.MayHold(value) }))
+		func(l *Link) bool { return l.Origin == nil || l.cyclic || l.Origin.MayHold(value) }))
 }
 
 // HasOtherWriters reports whether other clients, or the server itself, may write to the stream.
@@ -277,8 +289,8 @@ func (s *Stream) HasOtherWriters() bool {
 	return s.Shared || s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowSchedule || c.MarkerTTL > 0 })
 }
 
-// MayRepeat reports whether the stream may have stored a message once for each of two attempts: it
-// had no id, or the stream may have forgotten that.
+// MayRepeat reports whether retries may legitimately have stored a message twice: it had no message
+// ID, or the duplicate window may have expired between the attempts.
 func (s *Stream) MayRepeat(it history.Item) bool {
 	attempts, n := span(forever, 0), 0
 	for _, op := range s.Writes {
@@ -297,10 +309,11 @@ func (s *Stream) MayRepeat(it history.Item) bool {
 		!s.Configs.Always(attempts, func(c *streamConfig) bool { return c.Duplicates > attempts.To-attempts.From }))
 }
 
-// grown returns the most bytes that a message has once the stream has stored it; 0 if they are unknown.
-func (s *Stream) grown(bytes int, copied bool) int {
+// maxStoredSize returns an upper bound on a message's size after a source or a subject transform
+// has modified it, or 0 if the size is unknown.
+func (s *Stream) maxStoredSize(bytes int, copied bool) int {
 	if bytes > 0 && (copied || s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.Transform != nil })) {
-		return bytes + sourceBytes
+		return bytes + maxAddedBytes
 	}
 	return bytes
 }

@@ -20,5 +20,5 @@ func span(from, to int64) Span { return semantics.Between(from, to) }
 func since(t int64) Span       { return semantics.Since(t) }
 func later(t, d int64) int64   { return semantics.Later(t, d) }
 
-// without is a copy of s without the elements that fit.
-func without[T any](s []T, fits func(T) bool) []T { return slices.DeleteFunc(slices.Clone(s), fits) }
+// without returns a copy of s without the elements for which drop returns true.
+func without[T any](s []T, drop func(T) bool) []T { return slices.DeleteFunc(slices.Clone(s), drop) }

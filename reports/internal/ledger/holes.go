@@ -8,10 +8,13 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file finds losses by sequences alone, whoever wrote the messages.
+// This file finds losses from sequence numbers alone, so it also covers writers that the history
+// lacks. If a stream can remove only its oldest messages, its sequences must be contiguous: a
+// stream that holds 4, 5 and 7 has lost 6.
 
-// Holes yields the first sequence of each gap between the messages of a stream that removes only its oldest ones,
-// with the time at which it was seen. A mirror also has the gaps of its origin, so only new ones count there.
+// Holes yields the first sequence of each interior gap, with the time at which the gap was seen. It
+// yields nothing if the stream may remove messages other than its oldest. A mirror inherits its
+// origin's gaps, so a gap in a mirror counts only if the mirror held that sequence earlier.
 func (s *Stream) Holes(yield func(seq uint64, at int64) bool) {
 	if !s.removesOnlyOldest() {
 		return
@@ -40,7 +43,8 @@ func (s *Stream) removesOnlyOldest() bool {
 	return len(s.purged)+len(s.resets()) == 0 && !s.Configs.Ever(since(0), leavesHoles)
 }
 
-// holesInInventories returns when each gap appeared whose first sequence the stream had held, and did not get back.
+// holesInInventories maps the first sequence of each gap to the time at which the gap appeared. It
+// includes only sequences that the previous inventory held and no later inventory holds.
 func (s *Stream) holesInInventories() map[uint64]int64 {
 	holes := map[uint64]int64{}
 	var before history.Inventory

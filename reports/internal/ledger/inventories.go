@@ -9,12 +9,15 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says what the inventories of a stream show about its entries.
+// This file uses a stream's inventories to find when entries went missing, or that they stayed too
+// long.
 //
-// During a fault, a deposed leader may answer. It lacks the newest messages, and still has removed ones. But it has
-// stored all sequences up to its last one, so a gap below that counts at any time.
+// In an unstable period, an inventory may come from a deposed leader, which lacks the newest
+// messages and may still have removed ones. That leader has stored every sequence up to its last
+// one, though, so a gap below that sequence is evidence at any time.
 
-// isCurrent reports whether no deposed leader can have given an inventory.
+// isCurrent reports whether an inventory found the stream and cannot have come from a deposed
+// leader.
 func (s *Stream) isCurrent(v history.Inventory) bool {
 	return v.Status == history.StreamFound && !s.Troubled(span(v.Asked, v.At))
 }
@@ -24,27 +27,28 @@ func (s *Stream) findMissedInInventories() {
 	if len(s.Inventories) == 0 {
 		return
 	}
-	open := sortedBySequence(without(s.Entries, func(e *Entry) bool { return e.Link != nil || e.Present }))
+	remaining := sortedBySequence(without(s.Entries, func(e *Entry) bool { return e.Link != nil || e.Present }))
 	for _, v := range s.Inventories {
 		if v.Status != history.StreamFound {
 			continue
 		}
 		// An operator's restore may bring a message back.
-		wasDue := func(e *Entry) bool { return e.To < v.Asked && !s.mayBeReplaced(span(e.From, v.At)) }
-		lacking := open.take(1, v.First, wasDue)
+		wasStored := func(e *Entry) bool { return e.To < v.Asked && !s.mayBeDeleted(span(e.From, v.At)) }
+		lacking := remaining.take(1, v.First, wasStored)
 		for _, gap := range v.Gaps {
-			lacking = append(lacking, open.take(gap[0], gap[1]+1, wasDue)...)
+			lacking = append(lacking, remaining.take(gap[0], gap[1]+1, wasStored)...)
 		}
 		if !s.othersMayHaveReplaced(lacking, v) {
 			for _, e := range lacking {
-				e.miss(v.At)
+				e.markMissing(v.At)
 			}
 		}
 	}
 }
 
-// othersMayHaveReplaced reports whether messages that the record lacks can explain the absences that have no other
-// reason. Each such message replaces those of one subject at most, unless it rolls up the whole stream.
+// othersMayHaveReplaced reports whether messages from unrecorded writers can explain the absences
+// that have no other reason. Through max_msgs_per_subject or a rollup, each such message removes
+// messages of at most one subject, unless it rolls up the whole stream.
 func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bool {
 	rollsUp := s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup })
 	replaces := rollsUp || s.Configs.Ever(since(0), semantics.MaxPerSubject.On)
@@ -76,16 +80,17 @@ func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bo
 	return unexplained == 0
 }
 
-// Outlived returns an inventory that has an entry although it must have expired.
+// Outlived returns the first current inventory taken after an entry must have expired, and reports
+// whether that inventory still holds the entry.
 func (s *Stream) Outlived(e *Entry) (history.Inventory, bool) {
 	if len(s.Inventories) == 0 || e.rolledBack {
 		return history.Inventory{}, false
 	}
-	due := s.expired(e)
+	due := s.expiredBy(e)
 	first := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked >= due })
 	for _, v := range s.Inventories[first:] {
 		if s.isCurrent(v) && s.Overdue(e, v.Asked) {
-			return v, v.Holds(e.Seq) && !s.mayBeReplaced(span(e.From, v.At))
+			return v, v.Holds(e.Seq) && !s.mayBeDeleted(span(e.From, v.At))
 		}
 	}
 	return history.Inventory{}, false
@@ -94,20 +99,20 @@ func (s *Stream) Outlived(e *Entry) (history.Inventory, bool) {
 // bySequence is entries in the order of their sequences.
 type bySequence []*Entry
 
-// sortedBySequence leaves out the entries without a sequence or a publish.
+// sortedBySequence returns the entries that have both a sequence and a publish, sorted by sequence.
 func sortedBySequence(entries []*Entry) bySequence {
 	entries = without(entries, func(e *Entry) bool { return e.Seq == 0 || e.Op == nil })
 	slices.SortStableFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Seq, b.Seq) })
 	return entries
 }
 
-// take removes and returns the entries from one sequence to before another that fit.
-func (all *bySequence) take(from, before uint64, fits func(*Entry) bool) (taken []*Entry) {
+// take removes and returns the entries with a sequence in [from, before) that satisfy match.
+func (all *bySequence) take(from, before uint64, match func(*Entry) bool) (taken []*Entry) {
 	index := func(seq uint64) int { return sort.Search(len(*all), func(i int) bool { return (*all)[i].Seq >= seq }) }
 	first, end := index(from), index(max(from, before))
 	var left []*Entry
 	for _, e := range (*all)[first:end] {
-		if fits(e) {
+		if match(e) {
 			taken = append(taken, e)
 		} else {
 			left = append(left, e)

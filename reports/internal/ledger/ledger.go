@@ -1,15 +1,3 @@
-// Package ledger says what the configurations of a run's streams and consumers promise about each
-// message.
-//
-//	descriptions, operator actions ──> versions of each configuration ─┐
-//	publishes, origins, deliveries, read-back ──> entries ─────────────┼─> kept until, owed to, copied
-//	faults ──> troubled times ─────────────────────────────────────────┘
-//
-// Clients see neither the moment at which a change takes effect, nor every outcome. So the ledger
-// demands only what holds in every execution that fits the record.
-//
-// Package model judges the wire of clients that make every request themselves. This record has neither
-// the wire nor all clients, and its streams may have a million messages.
 package ledger
 
 import (
@@ -21,16 +9,18 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Ledger is the streams of one record.
+// Ledger holds the streams of one history.
 type Ledger struct {
-	History *history.History
-	Streams map[string]*Stream // by target
-	faults  []history.FaultRun
-	trouble semantics.Trouble
-	full    bool  // the record lacks some of the application's traffic
-	appEnd  int64 // when the application stopped; 0 for none
+	History          *history.History
+	Streams          map[string]*Stream // by target
+	faults           []history.FaultRun
+	trouble          semantics.Trouble
+	trafficTruncated bool  // the history reached its size limit and lacks later application traffic
+	appStoppedAt     int64 // 0 if the history has no such event
 
-	answered map[history.Change]bool // of the application, which may rely on a change once it has the answer
+	// confirmedToApp has the changes that the application made. It may rely on them as soon as it
+	// has the response.
+	confirmedToApp map[history.Change]bool // of the application, which may rely on a change once it has the answer
 }
 
 // Stream is one stream of a [Ledger].
@@ -38,36 +28,37 @@ type Stream struct {
 	*Ledger
 	history.Use
 
-	Target      string
-	First, Last Description
-	changes     []history.Change // of the stream, without purges
-	purged      purgeIndex
-	ofConsumers map[string][]history.Change
-	Configs     timeline[streamConfig]
-	Consumers   map[string]*Consumer
-	Inventories []history.Inventory
+	Target          string
+	First, Last     Description      // the first and last descriptions in the history
+	changes         []history.Change // changes to the stream itself, except purges
+	purged          purgeIndex
+	consumerChanges map[string][]history.Change
+	Configs         timeline[streamConfig]
+	Consumers       map[string]*Consumer
+	Inventories     []history.Inventory
 
 	loaded  bool
-	err     error // why there are no entries
-	Drain   history.Drain
-	Items   []history.Item // that were read back
-	Entries []*Entry       // in the order of the stream; those without a sequence are in that of their origin
+	err     error          // the result of Load
+	Drain   history.Drain  // summary of the read-back
+	Items   []history.Item // the messages that were read back, by sequence
+	Entries []*Entry       // in stream order; copied entries without a sequence are in origin order
 	ByValue map[string][]*Entry
 	bySeq   map[placement]*Entry
-	atSeq   map[uint64][]*Entry // see storedAt
-	Writes  []*history.Op       // the attempts to store a message
+	atSeq   map[uint64][]*Entry // built on first use by storedAt
+	Writes  []*history.Op       // every attempt to store a message, including retries
 	Links   []*Link
 
 	Rollbacks []Rollback
 }
 
-// Description is that of a stream at one time.
+// Description is a stream's metadata as recorded at time At.
 type Description struct {
 	history.Metadata
 	At int64
 }
 
-// New finds the streams that the record describes with their use. They have no entries yet.
+// New returns a ledger of the streams whose [history.Use] the history records. The streams have no
+// entries until [Stream.Load] is called.
 func New(h *history.History) *Ledger {
 	l := &Ledger{History: h, Streams: map[string]*Stream{}, faults: history.Faults(h), trouble: semantics.TroubleOf(h)}
 	for i := range h.Events {
@@ -86,26 +77,28 @@ func New(h *history.History) *Ledger {
 			s.Inventories = append(s.Inventories, v)
 		}
 	}
-	l.answered = map[history.Change]bool{}
+	l.confirmedToApp = map[history.Change]bool{}
 	var byApp []history.Change
 	for _, x := range h.Traffic {
 		switch {
 		case x.Kind == history.AppFull:
-			l.full = true
+			l.trafficTruncated = true
 		case x.Kind == history.AppEnd:
-			l.appEnd = x.At
+			l.appStoppedAt = x.At
 		case x.Change != nil:
-			byApp, l.answered[*x.Change] = append(byApp, *x.Change), true
+			byApp = append(byApp, *x.Change)
+			l.confirmedToApp[*x.Change] = true
 		}
 	}
-	changes := inOrder(history.Changes(h), byApp)
+	changes := mergeChanges(history.Changes(h), byApp)
 	for _, s := range l.Streams {
-		s.follow(without(changes, func(c history.Change) bool { return !s.IsTargetOf(c) }))
+		s.buildTimelines(without(changes, func(c history.Change) bool { return !s.IsTargetOf(c) }))
 	}
 	return l
 }
 
-// IsTargetOf reports whether a change is of this stream, or of one of its consumers.
+// IsTargetOf reports whether a change applies to this stream or one of its consumers. If streams in
+// several domains have the same name, a stream in the change's domain takes precedence.
 func (s *Stream) IsTargetOf(c history.Change) bool {
 	for _, o := range s.Streams {
 		if o != s && o.App == s.App && o.IsNamed(c.Stream, c.Account) && o.IsIn(c.Domain) {
@@ -115,20 +108,21 @@ func (s *Stream) IsTargetOf(c history.Change) bool {
 	return s.IsNamed(c.Stream, c.Account)
 }
 
-// inOrder merges changes by the time at which they ended.
-func inOrder(a, b []history.Change) []history.Change {
+// mergeChanges merges changes by the time at which they ended.
+func mergeChanges(a, b []history.Change) []history.Change {
 	all := slices.Concat(a, b)
 	slices.SortStableFunc(all, func(a, b history.Change) int { return cmp.Compare(max(a.From, a.To), max(b.From, b.To)) })
 	return all
 }
 
-// follow makes the timelines of the stream and of its consumers.
-func (s *Stream) follow(changes []history.Change) {
-	s.purged, s.ofConsumers, s.Consumers = purgeIndex{}, map[string][]history.Change{}, map[string]*Consumer{}
+// buildTimelines indexes the stream's changes, and builds the configuration timelines of the stream
+// and its consumers.
+func (s *Stream) buildTimelines(changes []history.Change) {
+	s.purged, s.consumerChanges, s.Consumers = purgeIndex{}, map[string][]history.Change{}, map[string]*Consumer{}
 	for _, c := range changes {
 		switch {
 		case c.Consumer != "":
-			s.ofConsumers[c.Consumer] = append(s.ofConsumers[c.Consumer], c)
+			s.consumerChanges[c.Consumer] = append(s.consumerChanges[c.Consumer], c)
 		case c.Kind == history.ChangePurged:
 			s.purged.add(c)
 		default:
@@ -136,13 +130,13 @@ func (s *Stream) follow(changes []history.Change) {
 		}
 	}
 	first := s.First.Config
-	if s.App && len(s.changes) > 0 { // it was described only at the end
+	if s.App && len(s.changes) > 0 { // an application's stream is described only at the end
 		first = cmp.Or(s.changes[0].Before, s.changes[0].After, first)
 	}
 	s.Configs.replace(Span{}, parseStream(first))
 	for _, c := range s.changes {
 		if c.After != "" || c.Kind == history.ChangeDeleted {
-			s.Configs.replace(s.effect(c), parseStream(c.After))
+			s.Configs.replace(s.effectSpan(c), parseStream(c.After))
 		}
 	}
 	for _, name := range s.Read {
@@ -153,12 +147,13 @@ func (s *Stream) follow(changes []history.Change) {
 	}
 }
 
-// effect is the time in which a change took effect. A node under a fault learns of it later.
-func (l *Ledger) effect(c history.Change) Span {
+// effectSpan returns the span in which a change took effect on all nodes. A node under a fault may
+// learn of the change only when it recovers. The span has no end if no probe confirmed the change.
+func (l *Ledger) effectSpan(c history.Change) Span {
 	if !c.Seen {
 		return since(c.From)
 	}
-	if l.answered[c] {
+	if l.confirmedToApp[c] {
 		return span(c.From, c.To)
 	}
 	to := c.To + semantics.ChangeSpreads
@@ -170,33 +165,38 @@ func (l *Ledger) effect(c history.Change) Span {
 	return span(c.From, to)
 }
 
-// prompt reports whether a change took effect, and no fault can have held it up.
-func (l *Ledger) prompt(c history.Change) bool { return l.effect(c).To <= c.To+semantics.ChangeSpreads }
+// tookEffectPromptly reports whether a change certainly took effect and no fault can have delayed
+// it.
+func (l *Ledger) tookEffectPromptly(c history.Change) bool {
+	return l.effectSpan(c).To <= c.To+semantics.ChangeSpreads
+}
 
-// Troubled reports whether a fault, an operator action or their aftermath overlaps a span.
+// Troubled reports whether a span overlaps an unstable period.
 func (l *Ledger) Troubled(during Span) bool { return l.trouble.Overlap(during) }
 
-// after reports whether a moment of the record is certainly after a time of day, for the nodes too.
+// after reports whether history time t is certainly after a wall-clock time, on the nodes' clocks
+// too. It returns true if wall is zero.
 func (l *Ledger) after(t int64, wall time.Time) bool {
 	return wall.IsZero() || l.History.Start.Add(time.Duration(t-semantics.StartTimeSlack)).After(wall)
 }
 
-// before reports whether a moment of the record is certainly before a time of day, for the nodes too.
+// before reports whether history time t is certainly before a wall-clock time, on the nodes' clocks
+// too. It returns false if wall is zero or the history has a clock fault.
 func (l *Ledger) before(t int64, wall time.Time) bool {
 	return !wall.IsZero() && l.trouble.Clocks.To == 0 &&
 		l.History.Start.Add(time.Duration(t+semantics.StartTimeSlack)).Before(wall)
 }
 
-// resets are the deletions and the rollbacks of the stream. It gives out sequences again after each.
+// resets returns the stream's deletions and rollbacks, in order. Sequences are reused after each.
 func (s *Stream) resets() []history.Change {
 	all := without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
 	for _, r := range s.Rollbacks {
-		all = inOrder(all, []history.Change{{From: r.To, To: r.To, Seen: true}})
+		all = mergeChanges(all, []history.Change{{From: r.To, To: r.To, Seen: true}})
 	}
 	return all
 }
 
-// restoredAfter returns the first restore of the stream after a time.
+// restoredAfter returns the first restore of the stream that ended at or after t.
 func (s *Stream) restoredAfter(t int64) (history.Change, bool) {
 	i := slices.IndexFunc(s.changes, func(c history.Change) bool { return c.Kind == history.ChangeRestored && c.To >= t })
 	if i < 0 {
@@ -205,7 +205,7 @@ func (s *Stream) restoredAfter(t int64) (history.Change, bool) {
 	return s.changes[i], true
 }
 
-// Exists reports whether the stream was there at the end.
+// Exists reports whether the stream existed at the end of the run.
 func (s *Stream) Exists() bool { return s.Last.Status != history.StreamAbsent }
 
 // vanished reports whether the stream was gone at the end, and no operator action explains that.
@@ -220,8 +220,8 @@ func (s *Stream) Removes() bool {
 	})
 }
 
-// RemovesUnasked reports whether messages could leave the stream without a publish, by a time. A mirror
-// writes the gaps of its origin as it would a removal.
+// RemovesUnasked reports whether messages may have left the stream by the given time without a
+// publish causing it. This includes mirrors, which record gaps in their origin like removals.
 func (s *Stream) RemovesUnasked(by int64) bool {
 	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
 		reachesMaxAge := c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < by

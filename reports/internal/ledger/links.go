@@ -9,19 +9,19 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// copyHeader is more than the bytes that a source adds to a message.
-const copyHeader = 512
+// maxSourceHeaderBytes is more than the bytes that a source adds to a message.
+const maxSourceHeaderBytes = 512
 
 // Link is the mirror, or one source, of a stream.
 type Link struct {
 	semantics.Source
 	Origin *Stream // nil for a stream that the record lacks
-	circle bool    // from copies this stream, too
+	cyclic bool    // from copies this stream, too
 	// Messages that the origin stored from the time lapses on need not be copied, for the reason why.
-	lapses int64
-	Why    string
+	lapsesAt int64
+	Why      string
 
-	leftOut uint64 // sequences of the origin that the filters certainly do not select
+	filteredOut uint64 // sequences of the origin that the filters certainly do not select
 }
 
 func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
@@ -39,7 +39,7 @@ func (s *Stream) addCopied(read Reader) error {
 		}
 		for _, src := range v.config.Origins() {
 			if !slices.ContainsFunc(s.Links, func(l *Link) bool { return l.same(src) }) {
-				s.Links = append(s.Links, &Link{Source: src, Origin: s.Streams[s.Origins[originKey(src)]], lapses: forever})
+				s.Links = append(s.Links, &Link{Source: src, Origin: s.Streams[s.Origins[originKey(src)]], lapsesAt: forever})
 			}
 		}
 	}
@@ -48,7 +48,7 @@ func (s *Stream) addCopied(read Reader) error {
 			l.Why = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
 			continue
 		}
-		l.circle = l.Origin.reaches(s, len(s.Streams))
+		l.cyclic = l.Origin.reaches(s, len(s.Streams))
 		if err := l.Origin.Load(read); err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (s *Stream) addCopied(read Reader) error {
 			}
 		}
 	}
-	s.findOwed()
+	s.findRequiredCopies()
 	return nil
 }
 
@@ -93,7 +93,7 @@ func (l *Link) findLapse(mirror bool) {
 		default:
 			continue
 		}
-		l.lapses, l.Why = c.From, l.Origin.Target+" "+l.Why
+		l.lapsesAt, l.Why = c.From, l.Origin.Target+" "+l.Why
 		return
 	}
 }
@@ -103,23 +103,23 @@ func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 	if o.Subject == "" { // a filter may or may not select it
 		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
 	} else if !copied {
-		if l.Origin.ordered(o) && !l.circle { // the entries of a circle are not in order yet
-			l.leftOut++
+		if l.Origin.hasKnownPosition(o) && !l.cyclic { // the entries of a circle are not in order yet
+			l.filteredOut++
 		}
 		return
 	}
-	if !l.Origin.ordered(o) {
+	if !l.Origin.hasKnownPosition(o) {
 		rank = -1
 	}
 	_, restored := l.Origin.restoredAfter(o.From)
 	s.add(&Entry{Span: since(o.From), Value: o.Value, Subject: s.Stores(subject, since(o.From)), ttl: o.ttl, Op: o.Op,
-		Once: o.Once && !restored && !l.circle, selected: copied && s.mustCopy(l, o), Link: l, Origin: o,
-		Rank: rank, leftOut: l.leftOut, bytes: s.grown(o.bytes, true)})
+		Once: o.Once && !restored && !l.cyclic, selected: copied && s.mustCopy(l, o), Link: l, Origin: o,
+		Rank: rank, filteredOut: l.filteredOut, bytes: s.maxStoredSize(o.bytes, true)})
 }
 
-// owedFrom returns since when a link had to exist to get a message. One that names its start also
+// linkNeededFrom returns since when a link had to exist to get a message. One that names its start also
 // gets what the origin had before an edit added the link.
-func (s *Stream) owedFrom(l *Link, o *Entry) int64 {
+func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
 	from := o.From
 	if l.StartSeq == 0 && l.StartTime == "" || !o.Present {
 		return from
@@ -135,7 +135,7 @@ func (s *Stream) owedFrom(l *Link, o *Entry) int64 {
 // mustCopy reports whether a link had to copy a message that its filters select, given the time.
 func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
-	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapses {
+	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapsesAt {
 		return false
 	}
 	if s.App && !o.Present && !l.Origin.waitsForCopy(o) { // the record does not have since when the copy exists
@@ -144,11 +144,11 @@ func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 	refuses := func(c *streamConfig) bool {
 		return !slices.ContainsFunc(c.Origins(), l.same) || copyMayBeTooLarge(o, c)
 	}
-	if s.Configs.Ever(since(s.owedFrom(l, o)), refuses) || l.circle && o.Origin != nil {
+	if s.Configs.Ever(since(s.linkNeededFrom(l, o)), refuses) || l.cyclic && o.Origin != nil {
 		return false
 	}
-	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effect(c).To >= o.From }) {
-		return o.Present && l.lapses == forever // the new stream begins with what the origin has then
+	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effectSpan(c).To >= o.From }) {
+		return o.Present && l.lapsesAt == forever // the new stream begins with what the origin has then
 	}
 	return true
 }
@@ -159,7 +159,7 @@ func copyMayBeTooLarge(o *Entry, c *streamConfig) bool {
 		return false
 	}
 	sizeUnknown := o.Op == nil || o.Op.Bytes == 0
-	return sizeUnknown || int64(o.Op.Bytes+copyHeader) > c.MaxMsgSize
+	return sizeUnknown || int64(o.Op.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
 }
 
 // CopiedAway reports whether another stream may copy a subject from this one.
@@ -187,7 +187,7 @@ func (s *Stream) Lacks(e *Entry) bool {
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
 	subjectKnown := copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != ""
-	if !subjectKnown || !e.owed || !s.MustHold(e) {
+	if !subjectKnown || !e.mustBeCopied || !s.MustHold(e) {
 		return false
 	}
 	limited := func(c *streamConfig) bool { return c.Consumes() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
@@ -198,9 +198,9 @@ func (s *Stream) ProvablyCopied(e *Entry) bool {
 // waitsForCopy reports whether only a copy can have taken an entry out of a work queue.
 func (s *Stream) waitsForCopy(e *Entry) bool {
 	for _, c := range s.Consumers {
-		if c.watched() && c.mayBeDone(e) {
+		if c.fullyObserved() && c.mayBeDone(e) {
 			return false
 		}
 	}
-	return s.Configs.Latest().Retention == semantics.WorkQueue && e.Kept > s.Drain.At && !s.full
+	return s.Configs.Latest().Retention == semantics.WorkQueue && e.Kept > s.Drain.At && !s.trafficTruncated
 }

@@ -19,35 +19,35 @@ func (s *Stream) findRemovals() {
 	s.findSurvivors()
 	for _, e := range s.Entries {
 		e.Kept, e.Trimmed, e.Limited = forever, forever, forever
-		e.gone = min(s.expired(e), s.released(e))
-		e.trim(s.deletes(e), Deleted)
-		e.trim(s.purges(e), Purged)
-		e.trim(s.expires(e), e.life())
+		e.goneBy = min(s.expiredBy(e), s.consumedBy(e))
+		e.mayRemove(s.earliestDeletion(e), Deleted)
+		e.mayRemove(s.earliestPurge(e), Purged)
+		e.mayRemove(s.earliestExpiry(e), e.expiryReason())
 	}
 	s.rollUp()
-	s.limitSubjects()
-	s.limit(semantics.MaxMsgs, MaxMsgs)
-	s.limit(semantics.MaxBytes, MaxBytes)
+	s.applySubjectLimit()
+	s.applyLimit(semantics.MaxMsgs, MaxMsgs)
+	s.applyLimit(semantics.MaxBytes, MaxBytes)
 }
 
-// trim notes that an entry may be removed from a time on.
-func (e *Entry) trim(t int64, why Reason) {
+// mayRemove notes that an entry may be removed from a time on.
+func (e *Entry) mayRemove(t int64, why Reason) {
 	e.Trimmed = min(e.Trimmed, max(t, e.From))
 	if why != RolledUp {
 		e.Limited = min(e.Limited, max(t, e.From))
 	}
-	e.keepUntil(t, why)
+	e.mayRemoveBySubjectLimit(t, why)
 }
 
-// keepUntil is trim for the removals that [Entry.Trimmed] leaves out.
-func (e *Entry) keepUntil(t int64, why Reason) {
+// mayRemoveBySubjectLimit is trim for the removals that [Entry.Trimmed] leaves out.
+func (e *Entry) mayRemoveBySubjectLimit(t int64, why Reason) {
 	if until := max(t, e.From); until < e.Kept {
 		e.Kept, e.removedBy = until, why
 	}
 }
 
-// life is the setting by which an entry expires.
-func (e *Entry) life() Reason {
+// expiryReason is the setting by which an entry expires.
+func (e *Entry) expiryReason() Reason {
 	if e.ttl > 0 && e.ttl < forever {
 		return TTL
 	}
@@ -59,48 +59,48 @@ func (e *Entry) life() Reason {
 func (s *Stream) findSurvivors() {
 	epoch, older := len(s.resets()), false
 	for _, e := range s.Entries {
-		e.outlasted = older && e.Epoch == epoch
+		e.olderSurvived = older && e.Epoch == epoch
 		stayed := e.Present && e.Seq >= s.Drain.First // the stream may have removed it while later ones were read
 		if stayed && e.Epoch == epoch && e.ttl != forever {
 			older = true
 		}
 	}
-	next, unseen, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
+	next, unseenAfter, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
 	for _, e := range slices.Backward(s.Entries) {
 		if e.Epoch < epoch { // that stream's end was not read
-			epoch, next, unseen, unseenFrom = e.Epoch, 0, unseen+s.strays(), 0
+			epoch, next, unseenAfter, unseenFrom = e.Epoch, 0, unseenAfter+s.maxUnseenMessages(), 0
 		}
 		if e.Seq != 0 {
 			if between(e.Seq, next) > 0 {
 				unseenFrom = e.From
 			}
-			next, unseen, e.unseenFrom = e.Seq, unseen+between(e.Seq, next), unseenFrom
+			next, unseenAfter, e.unseenFrom = e.Seq, unseenAfter+between(e.Seq, next), unseenFrom
 		}
-		e.unseen = unseen + between(e.floor, next)
+		e.unseenAfter = unseenAfter + between(e.minSeq, next)
 	}
 }
 
-// many is more messages than any record has.
-const many = 1 << 32
+// unboundedCount is more messages than any record has.
+const unboundedCount = 1 << 32
 
 // between counts the sequences between two others.
-func between(a, b uint64) int64 { return int64(min(max(b, a+1)-a-1, many)) }
+func between(a, b uint64) int64 { return int64(min(max(b, a+1)-a-1, unboundedCount)) }
 
-// strays returns how many messages the stream may have stored without a client seeing them.
-func (s *Stream) strays() int64 {
+// maxUnseenMessages returns how many messages the stream may have stored without a client seeing them.
+func (s *Stream) maxUnseenMessages() int64 {
 	if s.MayHold(history.Foreign) {
-		return many
+		return unboundedCount
 	}
 	return int64(len(s.Entries) - len(s.bySeq))
 }
 
-// deletes returns the earliest time at which a deletion of the stream may have taken an entry for good.
-func (s *Stream) deletes(e *Entry) int64 {
+// earliestDeletion returns the earliest time at which a deletion of the stream may have taken an entry for good.
+func (s *Stream) earliestDeletion(e *Entry) int64 {
 	for i, c := range s.changes {
-		if c.Kind != history.ChangeDeleted || s.effect(c).To < e.From {
+		if c.Kind != history.ChangeDeleted || s.effectSpan(c).To < e.From {
 			continue
 		}
-		if s.prompt(c) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
+		if s.tookEffectPromptly(c) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
 			return next.After != "" && next.Seen && next.To < e.From
 		}) {
 			continue // it went to the stream that came next
@@ -115,11 +115,11 @@ func (s *Stream) deletes(e *Entry) int64 {
 	return forever
 }
 
-// purges returns the earliest time at which a purge may have removed an entry.
-func (s *Stream) purges(e *Entry) int64 {
+// earliestPurge returns the earliest time at which a purge may have removed an entry.
+func (s *Stream) earliestPurge(e *Entry) int64 {
 	t := int64(forever)
 	for c := range s.purged.of(e) {
-		if c.Removes(cmp.Or(e.Seq, max(e.floor, c.FirstSeq)), e.Subject) && s.effect(c).To >= e.From {
+		if c.Removes(cmp.Or(e.Seq, max(e.minSeq, c.FirstSeq)), e.Subject) && s.effectSpan(c).To >= e.From {
 			t = min(t, c.From)
 		}
 	}
@@ -146,8 +146,8 @@ func (p purgeIndex) of(e *Entry) iter.Seq[history.Change] {
 	return slices.Values(append(slices.Clip(p[""]), p[e.Subject]...))
 }
 
-// expires returns the earliest time at which an entry may expire.
-func (s *Stream) expires(e *Entry) int64 {
+// earliestExpiry returns the earliest time at which an entry may expire.
+func (s *Stream) earliestExpiry(e *Entry) int64 {
 	earliest := int64(forever)
 	for _, v := range s.Configs.since(e.From) {
 		life := v.config.Life(e.ttl).Least
@@ -155,7 +155,7 @@ func (s *Stream) expires(e *Entry) int64 {
 			continue
 		}
 		t := s.trouble.Expires(e.From, life)
-		if e.outlasted && e.ttl == 0 && !v.config.AllowTTL {
+		if e.olderSurvived && e.ttl == 0 && !v.config.AllowTTL {
 			t = max(t, s.Drain.At+1)
 		}
 		if t <= v.To {
@@ -178,9 +178,9 @@ func (s *Stream) rollUp() {
 	}
 	from := s.storedFrom()
 	for i, e := range slices.Backward(s.Entries) {
-		e.trim(newer.first(e.Subject), RolledUp)
-		if e.unseen > 0 {
-			e.trim(unplaced.first(e.Subject), RolledUp)
+		e.mayRemove(newer.first(e.Subject), RolledUp)
+		if e.unseenAfter > 0 {
+			e.mayRemove(unplaced.first(e.Subject), RolledUp)
 		}
 		if e.Seq != 0 {
 			newer.add(e, from[i])
@@ -197,7 +197,7 @@ func (s *Stream) storedFrom() []int64 {
 		if e.Op == nil && e.Present && len(s.Inventories) > 0 {
 			from[i] = max(e.From, latest)
 		}
-		if s.ordered(e) {
+		if s.hasKnownPosition(e) {
 			latest = max(latest, e.From)
 		}
 	}
@@ -232,4 +232,4 @@ func (s *Stream) KeepsAll() bool {
 
 // MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of
 // its subject replaced it or a consumer took it.
-func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.gone, by) }
+func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.goneBy, by) }

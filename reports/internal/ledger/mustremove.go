@@ -14,7 +14,7 @@ import (
 // it back.
 func (s *Stream) Deleted(e *Entry) bool {
 	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		unsure := !s.prompt(c) // a fault may have cost the answer that has LastSeq
+		unsure := !s.tookEffectPromptly(c) // a fault may have cost the answer that has LastSeq
 		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.Seq <= c.LastSeq)
 	})
 	return e.Link == nil && e.Once && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
@@ -49,7 +49,7 @@ func (s *Stream) Consumed(e *Entry) bool {
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
 		if c.Read {
-			doneAt = c.done(e)
+			doneAt = c.doneAt(e)
 		}
 		done := doneAt <= by
 		acked = acked || done && c.Wants(e, doneAt)
@@ -71,8 +71,8 @@ func (s *Stream) Overdue(e *Entry, at int64) bool {
 	})
 }
 
-// expired returns a time by which an entry has certainly expired, or forever.
-func (s *Stream) expired(e *Entry) int64 {
+// expiredBy returns a time by which an entry has certainly expired, or forever.
+func (s *Stream) expiredBy(e *Entry) int64 {
 	due := later(e.To, s.Configs.Latest().Life(e.ttl).Most)
 	if at := s.trouble.FirstGap(later(due, 1), semantics.ExpiryGrace).To; at < forever && s.Overdue(e, at) {
 		return at
@@ -80,9 +80,9 @@ func (s *Stream) expired(e *Entry) int64 {
 	return forever
 }
 
-// released returns a time by which its consumers have certainly removed an entry, or forever. After an
+// consumedBy returns a time by which its consumers have certainly removed an entry, or forever. After an
 // ack in a troubled time that may take minutes.
-func (s *Stream) released(e *Entry) int64 {
+func (s *Stream) consumedBy(e *Entry) int64 {
 	during, done := since(e.From), e.To
 	if !s.Configs.Always(during, (*streamConfig).Consumes) || s.CopiedAway(e.Subject) {
 		return forever
@@ -90,7 +90,7 @@ func (s *Stream) released(e *Entry) int64 {
 	taken := s.Configs.Latest().Retention == semantics.Interest
 	for _, c := range s.Consumers {
 		if c.MayWant(e.Subject, during) {
-			taken, done = true, max(done, cmp.Or(c.answers[e].acked, forever))
+			taken, done = true, max(done, cmp.Or(c.responses[e].acked, forever))
 		}
 	}
 	by := later(done, semantics.RemovalGrace)

@@ -6,12 +6,13 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// Reason is why a message may be missing. Proofs count the reasons under these words.
+// Reason is a legitimate cause for a missing message. The values appear in reports.
 type Reason string
 
 // Reasons.
 const (
-	NoReason Reason = "" // the message is lost
+	// NoReason means that nothing explains the absence: the message is lost.
+	NoReason Reason = ""
 
 	MaxAge     Reason = "max_age"
 	TTL        Reason = "ttl"
@@ -20,25 +21,25 @@ const (
 	PerSubject Reason = "max_msgs_per_subject"
 	RolledUp   Reason = "rollup"
 	Purged     Reason = "purge"
-	Deleted    Reason = "deletion"  // of the stream
-	Consumed   Reason = "retention" // of a work queue or an interest stream
+	Deleted    Reason = "deletion"  // the stream was deleted
+	Consumed   Reason = "retention" // work-queue or interest retention
 	// NotCopied is for a message that may have left its origin before the copy could get it.
 	NotCopied Reason = "origin_removal"
 	// Unflushed is for a message that a node has, and has not written to the stream's files yet.
 	Unflushed Reason = "pending_flush"
 )
 
-// Reasons lists them in the order of reports.
+// Reasons lists every reason except NoReason, in the order in which reports print them.
 var Reasons = []Reason{MaxAge, TTL, MaxMsgs, MaxBytes, PerSubject, RolledUp, Purged, Deleted, Consumed, NotCopied,
 	Unflushed}
 
-// Figure names the count of a reason in a result.
+// Figure returns the key under which a check's result counts the reason.
 func (r Reason) Figure() string { return "excused_" + string(r) }
 
 // Excuses counts missing messages by their reasons.
 type Excuses map[Reason]int
 
-// String is such as "1,204 by max_age, 3 by purge".
+// String formats the counts, for example "1,204 by max_age, 3 by purge".
 func (x Excuses) String() string {
 	var parts []string
 	for _, r := range Reasons {
@@ -49,5 +50,5 @@ func (x Excuses) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// FirstMissed names the figure with the time at which the record first shows a loss.
+// FirstMissed is the key of the figure that holds the time at which the history first shows a loss.
 const FirstMissed = "first_missed_s"

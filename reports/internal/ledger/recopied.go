@@ -20,32 +20,32 @@ type Recopy struct {
 }
 
 // A sight is a message that a client saw in the stream.
-type sight struct {
+type observation struct {
 	placement
 	at int64
 }
 
-// sights has the reads, the deliveries and the read-backs of the whole record, in order.
-func (s *Stream) sights() (all []sight) {
+// observations has the reads, the deliveries and the read-backs of the whole record, in order.
+func (s *Stream) observations() (all []observation) {
 	h := s.History
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		reads := op.Kind == history.Get || op.Kind == history.Lookup
 		if reads && op.Target == s.Target && op.Outcome == history.OK {
-			all = append(all, sight{placement{op.Value, op.Seq}, op.Complete})
+			all = append(all, observation{placement{op.Value, op.Seq}, op.Complete})
 		}
 	}
 	for i := range h.Deliveries {
 		if d := &h.Deliveries[i]; d.Target == s.Target {
-			all = append(all, sight{placement{d.Value, d.Seq}, d.At})
+			all = append(all, observation{placement{d.Value, d.Seq}, d.At})
 		}
 	}
 	for _, it := range h.Items {
 		if it.Target == s.Target {
-			all = append(all, sight{placement{it.Value, it.Seq}, s.Drain.At})
+			all = append(all, observation{placement{it.Value, it.Seq}, s.Drain.At})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b sight) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(all, func(a, b observation) int { return cmp.Compare(a.at, b.at) })
 	return all
 }
 
@@ -53,7 +53,7 @@ func (s *Stream) sights() (all []sight) {
 func (s *Stream) Recopies() (all []Recopy) {
 	first, judged := map[string]uint64{}, map[string]bool{}
 	crashes := s.crashes()
-	for _, x := range s.sights() {
+	for _, x := range s.observations() {
 		seq := cmp.Or(first[x.value], x.seq)
 		if first[x.value] = seq; x.seq <= seq || judged[x.value] {
 			continue

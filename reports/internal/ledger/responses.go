@@ -7,28 +7,30 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says what the readers of consumers did with messages, whoever they are.
+// This file records which messages a consumer's readers received and settled, and derives whether
+// work-queue or interest retention may have removed a message. An ack that may have reached the
+// server allows the removal even if it was never confirmed.
 
-// workers is the consumer of the pulls that the record does not name.
-const workers = "workers"
+// defaultPullConsumer is the consumer of the pull deliveries that name no consumer.
+const defaultPullConsumer = "workers"
 
 // consumerOf returns the durable consumer of a delivery, or "".
 func consumerOf(d *history.Delivery) string {
 	if d.Kind == kindPull {
-		return cmp.Or(d.Consumer, workers)
+		return cmp.Or(d.Consumer, defaultPullConsumer)
 	}
 	return d.Consumer
 }
 
-// answer is what the readers of a consumer did with one message.
-type answer struct {
-	arrived int64 // for the first time; 0 for never
+// response is what the readers of a consumer did with one message.
+type response struct {
+	arrived int64 // the first arrival; 0 for never
 	settled bool  // an ack or a term may have reached the server
-	acked   int64 // when one did; 0 if that is not known
+	acked   int64 // when the latest ack or term did; 0 if unknown
 }
 
-// findAnswers reads the deliveries to test clients, and the traffic of the application.
-func (s *Stream) findAnswers() {
+// findResponses records the deliveries and responses of the test clients and the application.
+func (s *Stream) findResponses() {
 	for i := range s.History.Deliveries {
 		d := &s.History.Deliveries[i]
 		if consumerOf(d) == "" || !s.isReadAs(d.Target) {
@@ -39,7 +41,7 @@ func (s *Stream) findAnswers() {
 		if maySettle(d) {
 			c.settle(e, d.Seq, d.Acked)
 		} else {
-			c.refused = max(c.refused, d.At)
+			c.lastUnsettledAt = max(c.lastUnsettledAt, d.At)
 		}
 	}
 	for _, x := range s.History.Traffic {
@@ -50,7 +52,7 @@ func (s *Stream) findAnswers() {
 		case x.Kind == history.AppAck && semantics.Settles(x.Text):
 			s.consumer(x.Consumer).settle(s.storedAt(x.Seq, x.At), x.Seq, x.At)
 		case x.Instance != "":
-			s.consumer(x.Consumer).asked = true
+			s.consumer(x.Consumer).usedByApp = true
 		}
 	}
 }
@@ -68,7 +70,8 @@ func maySettle(d *history.Delivery) bool {
 	return d.Ack != history.Failed && semantics.Settles(cmp.Or(d.Said, history.SaidAck))
 }
 
-// isReadAs reports whether what is read from a target is read from this stream.
+// isReadAs reports whether target refers to this stream. Test clients refer to an application's
+// stream by its name.
 func (s *Stream) isReadAs(target string) bool { return target == s.Target || s.App && target == s.Name }
 
 // storedAt returns the entry that had a sequence at a time, or nil.
@@ -87,34 +90,38 @@ func (s *Stream) storedAt(seq uint64, at int64) (found *Entry) {
 	return found
 }
 
+// arrive records a delivery. e is nil if the message is unknown.
 func (c *Consumer) arrive(e *Entry, seq uint64, at int64) {
-	a := c.answers[e]
+	a := c.responses[e]
 	a.arrived = min(cmp.Or(a.arrived, at), at)
-	c.answers[e], c.arrivals = a, append(c.arrivals, at)
+	c.responses[e], c.arrivals = a, append(c.arrivals, at)
 	c.lowest, c.highest = min(cmp.Or(c.lowest, seq), seq), max(c.highest, seq)
 }
 
+// settle records an ack or a term that may have reached the server.
 func (c *Consumer) settle(e *Entry, seq uint64, acked int64) {
-	a := c.answers[e]
+	a := c.responses[e]
 	a.settled, a.acked = true, max(a.acked, acked)
-	c.answers[e], c.settledTo = a, max(c.settledTo, seq)
+	c.responses[e], c.highestSettled = a, max(c.highestSettled, seq)
 }
 
-// watched reports whether the record has all that the consumer's readers did.
-func (c *Consumer) watched() bool {
+// fullyObserved reports whether the history has every delivery and response of the consumer's
+// readers.
+func (c *Consumer) fullyObserved() bool {
 	idle := c.State != nil && c.State.Idle
-	used := c.asked || len(c.arrivals) > 0
-	return c.Read || idle || used && !c.Stream.full
+	used := c.usedByApp || len(c.arrivals) > 0
+	return c.Read || idle || used && !c.Stream.trafficTruncated
 }
 
-// mayBeDone reports whether the consumer may be done with an entry.
+// mayBeDone reports whether the consumer may consider an entry acked, by an ack or term for that
+// entry, by its ack policy, or through a reader that the history lacks.
 func (c *Consumer) mayBeDone(e *Entry) bool {
 	during := since(e.From)
-	if c.answers[e].settled || e.Seq == 0 && c.answers[nil].settled && c.MayWant(e.Subject, during) {
+	if c.responses[e].settled || e.Seq == 0 && c.responses[nil].settled && c.MayWant(e.Subject, during) {
 		return true
 	}
 	return c.Configs.Ever(during, func(cfg *consumerConfig) bool {
-		return cfg.MaySelect(e.Subject) && (!c.watched() || cfg.Passes(e.floor, c.settledTo))
+		return cfg.MaySelect(e.Subject) && (!c.fullyObserved() || cfg.Passes(e.minSeq, c.highestSettled))
 	})
 }
 
@@ -128,7 +135,7 @@ func (c *Consumer) holdsBack(e *Entry) bool {
 	}
 	return c.State != nil && !c.mayBeDone(e) && c.Wants(e, c.End) &&
 		c.Configs.Always(since(e.From), func(cfg *consumerConfig) bool {
-			return c.remembers(cfg, e) && (!cfg.GivesUp() || cfg.AckPolicy == semantics.AckExplicit)
+			return c.survivesCrashes(cfg, e) && (!cfg.GivesUp() || cfg.AckPolicy == semantics.AckExplicit)
 		})
 }
 
@@ -138,7 +145,7 @@ func (s *Stream) mayBeConsumed(e *Entry) bool {
 	if !s.Configs.Ever(during, (*streamConfig).Consumes) {
 		return false
 	}
-	taken := s.full || s.Configs.Ever(during, func(c *streamConfig) bool { return c.Retention == semantics.Interest })
+	taken := s.trafficTruncated || s.Configs.Ever(during, func(c *streamConfig) bool { return c.Retention == semantics.Interest })
 	for _, c := range s.Consumers {
 		if c.holdsBack(e) {
 			return false
@@ -148,25 +155,26 @@ func (s *Stream) mayBeConsumed(e *Entry) bool {
 	return taken || s.CopiedAway(e.Subject)
 }
 
-// Skipped reports whether the consumer's ack floor has passed an entry that no reader acknowledged.
+// Skipped reports whether the consumer's ack floor has passed an entry that it had to deliver and
+// that no reader acked.
 func (c *Consumer) Skipped(e *Entry) bool {
-	if c.State == nil || !c.watched() || e.Seq > c.State.AckFloor || e.Kept <= c.End || c.mayBeDone(e) {
+	if c.State == nil || !c.fullyObserved() || e.Seq > c.State.AckFloor || e.Kept <= c.End || c.mayBeDone(e) {
 		return false
 	}
 	if !c.Wants(e, c.End) && !c.startedWith(e) {
 		return false
 	}
-	// The ack floor counts the sequences of the last stream of that name.
-	if !c.Stream.ordered(e) || e.Epoch != len(c.Stream.resets()) {
+	// The ack floor refers to sequences of the last incarnation.
+	if !c.Stream.hasKnownPosition(e) || e.Epoch != len(c.Stream.resets()) {
 		return false
 	}
 	cfg := c.Configs.Latest()
-	mayHaveGivenUp := cfg.GivesUp() && c.answers[e].arrived != 0
+	mayHaveGivenUp := cfg.GivesUp() && c.responses[e].arrived != 0
 	return c.repeats(cfg, e) && !mayHaveGivenUp
 }
 
-// startedWith reports whether the consumer owes an entry even if the stream had it before the consumer
-// existed. That is known only of a consumer that was created once and never edited.
+// startedWith reports whether the consumer must deliver an entry even if the entry is older than
+// the consumer. This is known only for a consumer that was created once and never updated.
 func (c *Consumer) startedWith(e *Entry) bool {
 	cfg := c.Configs.Latest()
 	createdOnce := len(c.Configs) == 2 && c.Configs[0].config == nil

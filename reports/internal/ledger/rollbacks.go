@@ -19,35 +19,35 @@ type Rollback struct {
 }
 
 // A tip says that a sequence was the stream's next one, at some moment of a span.
-type tip struct {
+type nextSeqSample struct {
 	Span
 	next  uint64
 	acked bool // a publish got that sequence
 }
 
-// tips are in the order in which they ended.
-func (s *Stream) tips() []tip {
-	all := make([]tip, 0, len(s.Writes))
+// nextSeqSamples are in the order in which they ended.
+func (s *Stream) nextSeqSamples() []nextSeqSample {
+	all := make([]nextSeqSample, 0, len(s.Writes))
 	for _, op := range s.Writes {
 		if op.Outcome == history.OK && op.Seq != 0 && !op.Dup {
-			all = append(all, tip{span(op.Invoke, op.Complete), op.Seq, true})
+			all = append(all, nextSeqSample{span(op.Invoke, op.Complete), op.Seq, true})
 		}
 	}
 	for _, v := range s.Inventories {
 		if s.isCurrent(v) {
-			all = append(all, tip{span(v.Asked, v.At), v.Last + 1, false})
+			all = append(all, nextSeqSample{span(v.Asked, v.At), v.Last + 1, false})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b tip) int { return cmp.Compare(a.To, b.To) })
+	slices.SortStableFunc(all, func(a, b nextSeqSample) int { return cmp.Compare(a.To, b.To) })
 	return all
 }
 
 func (s *Stream) findRollbacks() {
-	var rising []tip // the acks that have raised the highest sequence
-	for _, t := range s.tips() {
+	var rising []nextSeqSample // the acks that have raised the highest sequence
+	for _, t := range s.nextSeqSamples() {
 		n := sort.Search(len(rising), func(i int) bool { return rising[i].To >= t.From })
 		if n > 0 && t.next <= rising[n-1].next {
-			if before := rising[n-1]; !s.mayBeReplaced(span(before.From, t.To)) {
+			if before := rising[n-1]; !s.mayBeDeleted(span(before.From, t.To)) {
 				s.Rollbacks = append(s.Rollbacks, Rollback{span(before.To, t.To), before.next, t.next})
 			}
 			rising = nil
@@ -58,10 +58,10 @@ func (s *Stream) findRollbacks() {
 	}
 }
 
-// mayBeReplaced reports whether a client may have deleted the stream within a span.
-func (s *Stream) mayBeReplaced(during Span) bool {
+// mayBeDeleted reports whether a client may have deleted the stream within a span.
+func (s *Stream) mayBeDeleted(during Span) bool {
 	return slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		return c.Kind == history.ChangeDeleted && s.effect(c).Overlaps(during)
+		return c.Kind == history.ChangeDeleted && s.effectSpan(c).Overlaps(during)
 	})
 }
 
@@ -69,7 +69,7 @@ func (s *Stream) mayBeReplaced(during Span) bool {
 func (r Rollback) Took(e *Entry) bool { return e.Link == nil && e.Seq >= r.Next && e.To < r.To }
 
 // BeganAgain reports whether the rollback went back to the stream's start. Other writers, or publishes without an
-// answer, may have taken the first sequences. It is false in a record without inventories.
+// response, may have taken the first sequences. It is false in a record without inventories.
 func (s *Stream) BeganAgain(r Rollback) bool {
 	if len(s.Inventories) == 0 {
 		return false
@@ -97,7 +97,7 @@ func (s *Stream) findRolledBack() {
 		}
 		for _, e := range s.Entries {
 			if r.Took(e) {
-				e.miss(at)
+				e.markMissing(at)
 				e.rolledBack = true
 			}
 		}

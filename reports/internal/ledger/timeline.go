@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// parseStream returns nil if text is empty or not a configuration.
 func parseStream(text string) *streamConfig {
 	c := semantics.ParseConfig([]byte(text))
 	if c != nil {
@@ -17,7 +18,7 @@ func parseStream(text string) *streamConfig {
 	return c
 }
 
-// parseConsumer returns nil for "", and for what is no configuration.
+// parseConsumer returns nil if text is empty or not a configuration.
 func parseConsumer(text string) *consumerConfig {
 	c := &consumerConfig{}
 	if json.Unmarshal([]byte(text), c) != nil {
@@ -26,8 +27,9 @@ func parseConsumer(text string) *consumerConfig {
 	return c
 }
 
-// version is a configuration with the time in which it may have been in force. The times of
-// versions overlap, because a change takes effect at an unknown moment.
+// version is a configuration with the span in which it may have applied. The spans of versions
+// overlap, because a change takes effect at an unknown moment: during an update from 5s to 6s,
+// either configuration may apply. Rules use Always to require something and Ever to allow it.
 type version[C any] struct {
 	Span
 	config *C // nil while the stream or consumer does not exist
@@ -37,7 +39,7 @@ type version[C any] struct {
 type timeline[C any] []version[C]
 
 // replace adds a version that takes effect within a span. A span without an end may never take
-// effect.
+// effectSpan.
 func (t *timeline[C]) replace(within Span, config *C) {
 	if config != nil && t.knownToHave(config, within.To) {
 		return
@@ -48,7 +50,8 @@ func (t *timeline[C]) replace(within Span, config *C) {
 	*t = append(*t, version[C]{span(within.From, forever), config})
 }
 
-// knownToHave reports whether the last version has a configuration, and has replaced the others by a time.
+// knownToHave reports whether the last version equals config and had replaced all others by the
+// given time.
 func (t timeline[C]) knownToHave(config *C, by int64) bool {
 	n := len(t)
 	if n == 0 || !reflect.DeepEqual(t[n-1].config, config) {
@@ -92,7 +95,8 @@ func (t timeline[C]) lastExisted() (until int64) {
 	return until
 }
 
-// AnyConfig is true of every configuration.
+// AnyConfig always returns true. With Always or Ever, it tests whether a stream or consumer
+// existed.
 func AnyConfig[C any](*C) bool { return true }
 
 // since yields the versions with a configuration that may have been in force from a time on.
