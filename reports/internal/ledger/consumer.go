@@ -10,39 +10,45 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// deleteRetry is how long a node may wait before it asks again for the deletion of an inactive consumer.
-// It doubles that time with each failure (consumer.go, deleteNotActive).
+// This file tracks a consumer's configurations and decides which messages it had to deliver.
+//
+// A message that never arrived is a violation only if the stream certainly held it and the consumer
+// certainly selected it. A fault may lose a delivery in transit, so a message that the consumer
+// passed in an unstable period is required only if the consumer must redeliver it.
+
+// deleteRetry is how long a node may wait before it retries the deletion of an inactive consumer.
+// The wait doubles with each failure (deleteNotActive in nats-server's consumer.go).
 const deleteRetry = int64(time.Minute)
 
 // Consumer is one consumer of a [Stream].
 type Consumer struct {
 	Stream           *Stream
 	name             string
-	Read             bool // by test clients alone
+	Read             bool // only test clients read from the consumer
 	Configs          timeline[consumerConfig]
-	created          int64                  // when an operator action last created it; 0 for never
-	Renewed          int64                  // when its reader last created it again; 0 for never
-	createdAfter     int64                  // it was not created before this time
-	predecessorUntil int64                  // until then an earlier consumer of its name may have delivered
+	created          int64                  // when the last recorded creation had taken effect; 0 for none
+	Renewed          int64                  // when its reader last recreated the consumer; 0 for never
+	createdAfter     int64                  // the earliest time at which that creation can have taken effect
+	predecessorUntil int64                  // until when an earlier consumer of the same name may have delivered
 	State            *history.ConsumerState // at the end; nil if it did not exist
 	End              int64                  // when the clients gave up waiting for messages
 
 	Deliveries []Delivered // in order of arrival
 	ByEntry    map[*Entry][]*history.Delivery
-	ByValue    map[string]bool
-	passed     map[*Entry]Span // for one that did not arrive: when the consumer went past it
+	ByValue    map[string]bool // whether a message arrived, at any sequence
+	passed     map[*Entry]Span // for each entry that never arrived, when the consumer moved past it
 
-	usedByApp       bool                // the application has made a request about it
-	lastUnsettledAt int64               // when a test client last left a message to come again
-	responses       map[*Entry]response // nil stands for the messages that the record does not name
+	usedByApp       bool                // the application made a request about the consumer
+	lastUnsettledAt int64               // the last delivery that a test client did not settle
+	responses       map[*Entry]response // the nil key stands for all unidentified messages
 	arrivals        []int64
-	lowest, highest uint64 // the sequences that arrived
-	highestSettled  uint64 // the highest sequence that was settled
+	lowest, highest uint64 // the range of sequences that arrived
+	highestSettled  uint64 // the highest sequence that may have been settled
 
 	backlog semantics.Backlog // for the policies last and last_per_subject
 }
 
-// Delivered is a delivery with its message, which is nil if the record does not show which it is.
+// Delivered is a delivery with its entry. Entry is nil if the message cannot be identified.
 type Delivered struct {
 	*history.Delivery
 	Entry *Entry
@@ -55,7 +61,7 @@ func stateOf(o Description, name string) *history.ConsumerState {
 	return nil
 }
 
-// consumer returns the one with a name. It has no configuration if the record has none.
+// consumer returns the named consumer, and builds its timeline on first use.
 func (s *Stream) consumer(name string) *Consumer {
 	if c := s.Consumers[name]; c != nil {
 		return c
@@ -66,7 +72,7 @@ func (s *Stream) consumer(name string) *Consumer {
 	start := s.First
 	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
 		start = twin.First
-	} else if s.App { // it was described only at the end
+	} else if s.App { // an application's stream is described only at the end
 		start = Description{}
 	}
 	first := cmp.Or(stateOf(start, name), &history.ConsumerState{})
@@ -95,9 +101,12 @@ func (s *Stream) consumer(name string) *Consumer {
 	return c
 }
 
-// withoutRedeclarations leaves out the deletions of a consumer that cannot have happened. The application's traffic has
-// one, with an edit of the same times, whenever a server reports another time of creation. But a server also does that
-// for a consumer that was only declared again before a restart. A client's deletion is a change of its own.
+// withoutRedeclarations drops inferred consumer deletions that cannot have happened.
+//
+// Whenever a server reports a new creation time for a consumer, the application's traffic has a
+// deletion and an update with identical times. But a server also reports a new time for a consumer
+// that was merely declared again before a restart. A deletion by a client is recorded as a separate
+// change, and is kept.
 func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history.Change) {
 	for i, c := range changes {
 		if c.Kind == history.ChangeDeleted && s.confirmedToApp[c] && 0 < i && i+1 < len(changes) {
@@ -112,7 +121,8 @@ func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history
 	return kept
 }
 
-// cannotVanish reports whether only a client can have removed a consumer by a time.
+// cannotVanish reports whether only a client's request can have removed a consumer by the given
+// time.
 func (s *Stream) cannotVanish(cfg *consumerConfig, until int64) bool {
 	if cfg == nil || cfg.Memory || s.Configs.Latest().Storage == "memory" {
 		return false
@@ -123,7 +133,8 @@ func (s *Stream) cannotVanish(cfg *consumerConfig, until int64) bool {
 	return cfg.Durable != ""
 }
 
-// findRenewals adds the times in which an ephemeral consumer may have been gone.
+// findRenewals adds to the timeline the spans in which an ephemeral consumer may not have existed,
+// from when its reader last heard from it until the reader recreated it.
 func (c *Consumer) findRenewals() {
 	for _, e := range c.Stream.History.Events {
 		if e.Kind == history.ConsumerRenewed && e.Name == c.Stream.Target+"/"+c.name {
@@ -139,7 +150,8 @@ func (c *Consumer) ephemeral() bool {
 	return c.Read && cfg.Durable == "" && cfg.Inactive > 0
 }
 
-// restore brings back the versions that a backup may have.
+// restore adds each version that a backup taken at the given time may contain. If there are
+// several, all remain possible.
 func (c *Consumer) restore(backup int64, effect Span) {
 	for _, v := range slices.Clone(c.Configs) {
 		if v.Has(backup) {
@@ -150,7 +162,7 @@ func (c *Consumer) restore(backup int64, effect Span) {
 	c.created, c.createdAfter = 0, 0
 }
 
-// Load finds the deliveries. The stream must have its entries.
+// Load collects the consumer's deliveries to test clients. [Stream.Load] must have been called.
 func (c *Consumer) Load() {
 	if c.ByEntry != nil {
 		return
@@ -172,7 +184,8 @@ func (c *Consumer) Load() {
 	c.findPassed()
 }
 
-// findPassed puts each entry that did not arrive between the first deliveries of its neighbours.
+// findPassed fills c.passed. The consumer moved past an entry that never arrived between the first
+// deliveries of the entry's neighbours, allowing for time in transit.
 func (c *Consumer) findPassed() {
 	var waiting []*Entry
 	var from int64
@@ -198,8 +211,8 @@ func (c *Consumer) MayWant(subject string, during Span) bool {
 	return c.Configs.Ever(during, func(cfg *consumerConfig) bool { return cfg.MaySelect(subject) })
 }
 
-// Wants reports whether the consumer certainly selected an entry, from when it was stored until a
-// time.
+// Wants reports whether the consumer certainly existed and selected an entry, from when the entry
+// was stored until the given time.
 func (c *Consumer) Wants(e *Entry, until int64) bool {
 	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
 	createdMeanwhile := e.From <= created && created < until
@@ -212,11 +225,11 @@ func (c *Consumer) Wants(e *Entry, until int64) bool {
 	})
 }
 
-// Owes reports whether the consumer had to deliver an entry that did not arrive. A message that is
-// lost on its way during a fault is owed only if the consumer must deliver it again.
+// Owes reports whether the consumer had to deliver an entry that never arrived. A delivery that a
+// fault may have lost in transit is required only if the consumer must redeliver it.
 func (c *Consumer) Owes(e *Entry) bool {
 	s, passed := c.Stream, c.passed[e]
-	late := e.To > c.End && e.Seq > s.Last.Last // it was stored after the last look at the consumer
+	late := e.To > c.End && e.Seq > s.Last.Last // stored after the consumer's final state was read
 	// A delivery without its payload is recognised only by the read-back.
 	unrecognisable := Foreign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present
 	if !e.Sure || late || unrecognisable {
@@ -231,7 +244,8 @@ func (c *Consumer) Owes(e *Entry) bool {
 	return c.leftBehind(e) || finished && c.offered(e, passed)
 }
 
-// offered reports whether an entry was there for the consumer during a span without trouble.
+// offered reports whether, throughout a span, the cluster was stable, the stream held an entry and
+// the consumer selected it.
 func (c *Consumer) offered(e *Entry, during Span) bool {
 	return e.Kept > during.To && c.Wants(e, during.To) && !c.Stream.Troubled(during)
 }
@@ -246,17 +260,18 @@ func (c *Consumer) leftBehind(e *Entry) bool {
 	if c.offered(e, passed) {
 		return true
 	}
-	// A fault may have cost the delivery. Its repetition comes before new messages.
+	// A fault may have lost the delivery. Redeliveries precede new messages, so look for a first
+	// delivery that was sent after a whole ack wait in a stable period.
 	var wait int64
 	for _, v := range c.Configs.since(e.From) {
 		_, most := v.config.Waits()
 		wait = max(wait, most)
 	}
-	calm := c.Stream.trouble.FirstGap(passed.To, later(wait, semantics.InTransit))
-	i := sort.Search(len(c.Deliveries), func(i int) bool { return c.Deliveries[i].At > calm.To })
+	stable := c.Stream.trouble.FirstGap(passed.To, later(wait, semantics.InTransit))
+	i := sort.Search(len(c.Deliveries), func(i int) bool { return c.Deliveries[i].At > stable.To })
 	for _, d := range c.Deliveries[i:] {
-		if d.Count == 1 && c.sentAfter(d) > calm.To {
-			return c.Repeats(e) && c.offered(e, span(calm.From, d.At+semantics.InTransit))
+		if d.Count == 1 && c.sentAfter(d) > stable.To {
+			return c.Repeats(e) && c.offered(e, span(stable.From, d.At+semantics.InTransit))
 		}
 	}
 	return false
@@ -274,27 +289,31 @@ func (s *Stream) LeftBehind(e *Entry) bool {
 	return false
 }
 
-// Repeats reports whether the consumer delivers an entry more often than faults can have lost it.
+// Repeats reports whether the consumer must redeliver an unacked entry more often than faults can
+// have lost its deliveries.
 func (c *Consumer) Repeats(e *Entry) bool {
 	from := max(e.From, c.created+1, c.Renewed+1)
 	return c.Configs.Always(since(from), func(cfg *consumerConfig) bool { return c.repeats(cfg, e) })
 }
 
+// repeats is [Consumer.Repeats] for one configuration. It assumes that each unstable period loses
+// one delivery, plus one for each ack wait that fits into the period.
 func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
 	if cfg.AckPolicy != semantics.AckExplicit || !c.survivesCrashes(cfg, e) {
 		return false
 	}
 	wait, _ := cfg.Waits()
-	lost := int64(0)
+	mayBeLost := int64(0)
 	for _, t := range c.Stream.trouble.Spans {
 		if t.To >= e.From {
-			lost += 1 + (min(t.To, c.End)-max(t.From, e.From))/wait
+			mayBeLost += 1 + (min(t.To, c.End)-max(t.From, e.From))/wait
 		}
 	}
-	return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > lost
+	return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > mayBeLost
 }
 
-// survivesCrashes reports whether no crash can make the consumer begin anew behind an entry.
+// survivesCrashes reports whether the consumer must still deliver an entry after a crash: either it
+// cannot have lost its state, or its deliver policy would include the entry again.
 func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
 	if c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From)) {
 		return true
@@ -302,11 +321,12 @@ func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
 	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.beginsWith(e)
 }
 
-// durable reports whether the consumer's state outlasts the crash of a node.
+// durable reports whether the consumer's state survives a node crash, which takes replicated file
+// storage. It does not refer to durable_name.
 func (c *Consumer) durable(cfg *consumerConfig) bool {
 	// On a stream with limits an ephemeral consumer has one replica by default.
-	single := cfg.Replicas == 1 || cfg.Replicas == 0 && c.ephemeral() && !c.Stream.Configs.Latest().Consumes()
-	return !cfg.Memory && !single &&
+	singleReplica := cfg.Replicas == 1 || cfg.Replicas == 0 && c.ephemeral() && !c.Stream.Configs.Latest().Consumes()
+	return !cfg.Memory && !singleReplica &&
 		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
 }
 
@@ -330,15 +350,15 @@ func (c *Consumer) Unfinished() string {
 	return ""
 }
 
-// doneAt returns when the consumer certainly was done with an entry; forever for never.
+// doneAt returns the time by which the consumer had certainly finished with an entry, or forever.
 func (c *Consumer) doneAt(e *Entry) int64 {
 	c.Load()
 	cfg := c.Configs.Latest()
 	for _, d := range slices.Backward(c.ByEntry[e]) {
-		_, undone := c.Stream.restoredAfter(d.At)
+		_, restored := c.Stream.restoredAfter(d.At)
 		switch {
-		case undone || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
-			return forever // the consumer may have given it up before the ack
+		case restored || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
+			return forever // a restore undid the ack, or max_deliver may have been reached first
 		case cfg.AckPolicy == semantics.AckNone:
 			return d.At
 		case d.Ack == history.OK && d.Said != history.SaidNak:
@@ -348,13 +368,15 @@ func (c *Consumer) doneAt(e *Entry) int64 {
 	return forever
 }
 
+// shortestWait returns half of the consumer's shortest ack wait.
 func (c *Consumer) shortestWait() int64 {
 	least, _ := c.Configs.Latest().Waits()
 	return least / 2
 }
 
-// FinalConfigs returns the configuration that the consumer has at the end, and the one that it was last
-// given. ok is false unless it can have only that one.
+// FinalConfigs returns the configuration that the server reported at the end, and the configuration
+// that the consumer was last given. ok is false if either is unknown or several versions are
+// possible.
 func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool) {
 	possible := without(c.Configs, func(v version[consumerConfig]) bool { return v.To < c.End })
 	if c.State == nil || len(possible) != 1 {
@@ -364,11 +386,11 @@ func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool
 	return has, given, has != nil && given != nil
 }
 
-// refusedSince reports whether a reader has left a message to come again, from a time on.
+// refusedSince reports whether a test client left a delivery unsettled at or after t.
 func (c *Consumer) refusedSince(t int64) bool { return c.lastUnsettledAt > 0 && c.lastUnsettledAt >= t }
 
-// MayHaveExpired reports whether the consumer may have been without a reader for its
-// inactive_threshold. A reader counts while it holds a message within its ack_wait.
+// MayHaveExpired reports whether the consumer may have had no reader for its inactive_threshold. A
+// reader counts as active while it holds a message whose ack wait has not expired.
 func (c *Consumer) MayHaveExpired() bool {
 	s, threshold := c.Stream, int64(forever)
 	for _, v := range c.Configs.since(0) {
@@ -400,8 +422,8 @@ func (c *Consumer) MayHaveExpired() bool {
 	return later(max(c.createdAfter, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
 }
 
-// deletedLate reports whether an ephemeral consumer may have expired during a fault that put its deletion
-// off until a time. It serves its readers meanwhile.
+// deletedLate reports whether an ephemeral consumer may have expired during a fault, with its
+// deletion delayed until the given time. The consumer keeps serving its readers in the meantime.
 func (c *Consumer) deletedLate(at, threshold int64) bool {
 	return c.ephemeral() && slices.ContainsFunc(c.Stream.trouble.Spans, func(t Span) bool {
 		length := t.To - t.From

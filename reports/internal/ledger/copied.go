@@ -10,19 +10,24 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says which messages a copy had the time to get, and when it was seen without them.
+// This file decides which messages a mirror or source had to copy, and when it was seen to lack
+// them.
+//
+// A message that leaves the origin before the copy fetches it is legitimately missing. A selected
+// message is therefore required only if the history shows that it was copied, if the origin still
+// had it when a later message was copied or the run ended, or if the origin kept it for
+// [semantics.CopyLag] while the link was undisturbed.
 
-// copyRetry is how long a mirror or source may take to connect again after a fault.
-// nats-server backs off that long.
+// copyRetry is how long a mirror or source may back off before it reconnects after a fault.
 const copyRetry = int64(2 * time.Minute)
 
-// findRequiredCopies marks the entries that the stream had to store. Those of each link must be in their origin's order.
+// findRequiredCopies sets mustBeCopied and Sure. Each link's entries must be in origin order.
 func (s *Stream) findRequiredCopies() {
 	if len(s.Links) == 0 {
 		return
 	}
 	seen := s.confirmedCopyTimes()
-	if len(s.resets()) > 0 { // they may be of the stream that was deleted
+	if len(s.resets()) > 0 { // the reads may be from an earlier incarnation
 		clear(seen)
 	}
 	// A link copies in order. So it has copied all that the origin still had when a later message arrived.
@@ -35,7 +40,7 @@ func (s *Stream) findRequiredCopies() {
 		}
 		e.mustBeCopied = seen[e] > 0 || e.selected && (e.Origin.Kept > by || e.Origin.Present)
 	}
-	// It must also copy promptly, unless a fault came after the last sign that it was connected.
+	// A link must also copy promptly, unless a fault came after the last sign that it was connected.
 	connected := map[*Link]int64{}
 	for _, e := range s.Entries {
 		if o := e.Origin; e.selected && o.Kept-o.To > semantics.CopyLag {
@@ -48,7 +53,8 @@ func (s *Stream) findRequiredCopies() {
 	}
 }
 
-// confirmedCopyTimes returns when the record first shows that the copy has got an entry.
+// confirmedCopyTimes returns, for each entry that reads show to have been copied, a time by which
+// it was.
 func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
 	seen, ends := map[*Entry]int64{}, []copyEnd{}
 	for i := range s.History.Ops {
@@ -66,13 +72,14 @@ func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
 	return seen
 }
 
-// copyEnd is an entry that a read found at the end of a copy.
+// copyEnd is an entry that a read returned as the last message of a copy.
 type copyEnd struct {
 	*Entry
 	read *history.Op
 }
 
-// confirmBetweenReads adds the entries that a copy with one link got between two reads of its end.
+// confirmBetweenReads adds to seen the entries that a copy with a single link provably stored
+// between two reads of its last message.
 func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
 	next := 1
 	for _, e := range s.inOriginOrder()[s.Links[0]] {
@@ -88,13 +95,13 @@ func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
 	}
 }
 
-// copiedBy returns a time by which the copy had got an entry that lies between two of its ends; 0 if the record
-// does not show that.
+// copiedBy returns a time by which the copy had stored e, which lies between a and b in origin
+// order. It returns 0 if the history does not prove that e was stored.
 func (s *Stream) copiedBy(e *Entry, a, b copyEnd) int64 {
 	if a.Rank < 0 || a.Rank > e.Rank || a.Origin.Epoch != b.Origin.Epoch {
 		return 0
 	}
-	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) { // it keeps the sequences
+	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) { // same sequences
 		i := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked > b.read.Complete })
 		if i < len(s.Inventories) && e.Origin.Epoch == 0 && s.Inventories[i].Holds(e.Origin.Seq) {
 			return b.read.Complete
@@ -104,13 +111,14 @@ func (s *Stream) copiedBy(e *Entry, a, b copyEnd) int64 {
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
 	atMost := b.Origin.Seq - a.Origin.Seq - (b.filteredOut - a.filteredOut)
-	if onlyCopies && b.read.Seq-a.read.Seq == atMost { // it has skipped none
+	if onlyCopies && b.read.Seq-a.read.Seq == atMost { // the copy grew by every message that the link can have selected
 		return b.read.Complete
 	}
 	return 0
 }
 
-// copyOf returns the entry of a copied message. It is nil for one that can have come in several ways.
+// copyOf returns the entry of a copied message, or nil if the message can have been stored more
+// than once.
 func (s *Stream) copyOf(value string) *Entry {
 	if same := s.ByValue[value]; len(same) == 1 && same[0].Link != nil && same[0].Once {
 		return same[0]
@@ -132,8 +140,8 @@ func (s *Stream) inOriginOrder() map[*Link][]*Entry {
 	return byLink
 }
 
-// findMissedCopies notes when a lookup showed that an entry is not in the copy, and will not come: the copy had gone
-// past it, or it had left the origin too.
+// findMissedCopies sets missedAt where a lookup showed that an entry is not in the copy and will
+// never arrive: the copy already had a later message, or the entry had left the origin too.
 func (s *Stream) findMissedCopies() {
 	if len(s.resets()) > 0 {
 		return
@@ -152,7 +160,8 @@ func (s *Stream) findMissedCopies() {
 	}
 }
 
-// passedOver returns the range of a link's entries that a lookup would have found before its result.
+// passedOver returns the range [first, end) of a link's entries that a lookup would have returned
+// instead of its result, had the copy held them.
 func (s *Stream) passedOver(op *history.Op, entries []*Entry) (first, end int) {
 	index := func(value string, offset, unknown int) int {
 		e := s.copyOf(value)
@@ -170,8 +179,9 @@ func (s *Stream) passedOver(op *history.Op, entries []*Entry) (first, end int) {
 	return first, max(first, index(op.Value, 0, 0))
 }
 
-// roomUntil returns until when a limit certainly left room for each copied entry. No client has seen the sequences
-// of most that a copy has removed, so it goes by the order of their origin. Entries count within their groups.
+// roomUntil returns, for each copied entry, the time until which a limit certainly had room for it.
+// Most messages that a copy has removed were never seen at a sequence, so this uses the origin's
+// order instead. The limit applies separately to each group.
 func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) string) map[*Entry]int64 {
 	if len(s.Links) == 0 || s.MayHold(history.Foreign) {
 		return nil
@@ -180,7 +190,7 @@ func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) st
 	for link, ordered := range s.inOriginOrder() {
 		room := limit
 		for _, e := range s.Entries {
-			if e.Link != link || e.Rank < 0 || e.Subject == "" { // it may be anywhere
+			if e.Link != link || e.Rank < 0 || e.Subject == "" { // its position is unknown, so it always counts
 				room -= s.weight(l, e.bytes)
 			}
 		}

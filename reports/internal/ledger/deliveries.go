@@ -7,15 +7,19 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says which deliveries a consumer must not make.
+// This file finds deliveries that a consumer must not make: before its start, beyond max_deliver,
+// after a confirmed ack, or before the ack wait expired. It also finds abandoned messages.
+//
+// Clients see when a delivery arrived, not when it was sent. A redelivery that arrives after an ack
+// may have been in transit already, so that rule uses the earliest possible send time.
 
 // Kinds of deliveries from durable consumers.
 const kindPull, kindPush = "pull", "push"
 
-// BeforeStart reports whether a delivery is of a message that the stream had when the consumer was
-// created, and that its deliver policy skips. Later messages are not judged: given a start beyond
-// the end of the stream, a server may begin with the next message. An ephemeral consumer that did not
-// must keep to its start.
+// BeforeStart reports whether a delivery is of a message that predates the consumer and that its
+// deliver policy excludes. Later messages are not checked, because a server that is given a start
+// beyond the end of the stream may begin with the next message. The exception is an ephemeral
+// consumer whose first delivery respected opt_start_seq: it must keep respecting it.
 func (c *Consumer) BeforeStart(d Delivered) bool {
 	s, e, cfg := c.Stream, d.Entry, c.Configs.Latest()
 	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && c.created == 0 {
@@ -27,27 +31,29 @@ func (c *Consumer) BeforeStart(d Delivered) bool {
 	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
 }
 
-// sentAfter returns a time before which the server had not sent a delivery.
+// sentAfter returns the earliest time at which the server can have sent a delivery.
 func (c *Consumer) sentAfter(d Delivered) int64 {
 	if d.Kind != kindPush {
 		return d.Asked
 	}
 	t := d.Asked - semantics.InTransit
 	for _, trouble := range slices.Backward(c.Stream.trouble.Spans) {
-		if trouble.Overlaps(span(t, d.At)) { // it may have held the message up
+		if trouble.Overlaps(span(t, d.At)) { // the fault may have delayed the message
 			t = min(t, trouble.From-semantics.InTransit)
 		}
 	}
 	return max(t, 0)
 }
 
-// Allows reports whether max_deliver allows so many deliveries.
+// Allows reports whether max_deliver allows the given number of deliveries.
 func Allows(c *consumerConfig, deliveries uint64) bool {
 	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
 }
 
-// ArrivedTooOften counts the arrivals itself, as long as nothing disturbs the server's count. Each
-// subscriber of a push consumer may get the same delivery.
+// ArrivedTooOften reports whether a message has arrived more often than max_deliver allows,
+// regardless of the delivery count that the server reported. It counts only arrivals since the last
+// unstable period, and counts per subscriber for a push consumer, whose subscribers may all get the
+// same delivery.
 func (c *Consumer) ArrivedTooOften(d Delivered) bool {
 	all := c.ByEntry[d.Entry]
 	if len(all) < 2 {
@@ -73,7 +79,7 @@ func (c *Consumer) AckedBefore(d Delivered) bool {
 	})
 }
 
-// TooEarly reports whether a delivery repeats an unanswered one before ack_wait or the backoff is over.
+// TooEarly reports whether d redelivers a message that got no response before its ack wait expired.
 func (c *Consumer) TooEarly(d Delivered) bool {
 	all := c.ByEntry[d.Entry]
 	return slices.ContainsFunc(all, func(first *history.Delivery) bool {
@@ -85,7 +91,7 @@ func (c *Consumer) TooEarly(d Delivered) bool {
 	})
 }
 
-// Abandoned reports whether the consumer had to deliver an entry once more, and never did.
+// Abandoned reports whether the consumer had to redeliver an entry and never did.
 func (c *Consumer) Abandoned(e *Entry) bool {
 	all := c.ByEntry[e]
 	if len(all) == 0 || c.mayBeDone(e) || c.State == nil || e.Kept <= c.End || c.Unfinished() != "" {
@@ -95,8 +101,9 @@ func (c *Consumer) Abandoned(e *Entry) bool {
 	return !c.mayHaveGivenUp(last.Count, last.At) && c.Wants(e, c.End) && c.Repeats(e)
 }
 
-// mayHaveGivenUp reports whether a message may have reached max_deliver after its last arrival. A delivery that is
-// lost on its way counts too. A pull that just expires loses one.
+// mayHaveGivenUp reports whether a message may have reached max_deliver after its last arrival.
+// Deliveries lost in transit count towards max_deliver. One may be lost to an expiring pull
+// request, and any number in an unstable period.
 func (c *Consumer) mayHaveGivenUp(count uint64, at int64) bool {
 	cfg := c.Configs.Latest()
 	return cfg.GivesUp() && (!Allows(cfg, count+2) || c.Stream.Troubled(since(at)))

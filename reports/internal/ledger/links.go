@@ -9,19 +9,24 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// maxSourceHeaderBytes is more than the bytes that a source adds to a message.
+// This file derives a copy's entries from its origins. Each origin entry that a link may select
+// becomes an entry of the copy, without a sequence. copied.go then decides which of them are
+// required.
+
+// maxSourceHeaderBytes is an upper bound on the bytes that a source adds to a message.
 const maxSourceHeaderBytes = 512
 
-// Link is the mirror, or one source, of a stream.
+// Link is a stream's mirror configuration or one of its sources.
 type Link struct {
 	semantics.Source
-	Origin *Stream // nil for a stream that the record lacks
-	cyclic bool    // from copies this stream, too
-	// Messages that the origin stored from the time lapses on need not be copied, for the reason why.
+	Origin *Stream // nil if the history does not describe the origin
+	cyclic bool    // the origin also copies this stream, directly or indirectly
+	// lapsesAt is the time from which the origin's new messages need not be copied, or forever. Why
+	// explains that, or a nil Origin, for reports.
 	lapsesAt int64
 	Why      string
 
-	filteredOut uint64 // sequences of the origin that the filters certainly do not select
+	filteredOut uint64 // the number of origin sequences that the filters certainly exclude
 }
 
 func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
@@ -68,7 +73,7 @@ func (s *Stream) addCopied(read Reader) error {
 	return nil
 }
 
-// reaches reports whether the stream copies another one, over at most so many links.
+// reaches reports whether s copies the stream to, through at most hops intermediate streams.
 func (s *Stream) reaches(to *Stream, hops int) bool {
 	for _, src := range s.Configs.Latest().Origins() {
 		if from := s.Streams[s.Origins[originKey(src)]]; from == to || from != nil && hops > 0 && from.reaches(to, hops-1) {
@@ -78,7 +83,7 @@ func (s *Stream) reaches(to *Stream, hops int) bool {
 	return false
 }
 
-// findLapse looks for a change of the origin that a copy cannot follow.
+// findLapse sets lapsesAt and Why from the first change to the origin that the link cannot follow.
 func (l *Link) findLapse(mirror bool) {
 	for _, c := range l.Origin.changes {
 		switch {
@@ -98,12 +103,13 @@ func (l *Link) findLapse(mirror bool) {
 	}
 }
 
+// addCopy adds the copy of origin entry o, unless the link's filters certainly exclude it.
 func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 	subject, copied := l.Selects(o.Subject)
 	if o.Subject == "" { // a filter may or may not select it
 		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
 	} else if !copied {
-		if l.Origin.hasKnownPosition(o) && !l.cyclic { // the entries of a circle are not in order yet
+		if l.Origin.hasKnownPosition(o) && !l.cyclic { // the entries of a cycle are not sorted yet
 			l.filteredOut++
 		}
 		return
@@ -117,8 +123,8 @@ func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 		Rank: rank, filteredOut: l.filteredOut, bytes: s.maxStoredSize(o.bytes, true)})
 }
 
-// linkNeededFrom returns since when a link had to exist to get a message. One that names its start also
-// gets what the origin had before an edit added the link.
+// linkNeededFrom returns the time from which a link must have existed for o to be required. A link
+// with an explicit start also copies what the origin held before an update added the link.
 func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
 	from := o.From
 	if l.StartSeq == 0 && l.StartTime == "" || !o.Present {
@@ -132,13 +138,14 @@ func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
 	return from
 }
 
-// mustCopy reports whether a link had to copy a message that its filters select, given the time.
+// mustCopy reports whether a link had to copy a message that its filters select, provided that the
+// origin kept the message long enough.
 func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
 	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapsesAt {
 		return false
 	}
-	if s.App && !o.Present && !l.Origin.waitsForCopy(o) { // the record does not have since when the copy exists
+	if s.App && !o.Present && !l.Origin.waitsForCopy(o) { // the copy's creation time is unknown
 		return false
 	}
 	refuses := func(c *streamConfig) bool {
@@ -182,8 +189,8 @@ func (s *Stream) Lacks(e *Entry) bool {
 	return e.Link != nil && !s.holds(e.Value) && s.Lost(e)
 }
 
-// ProvablyCopied reports whether the ledger would demand an entry and its subject, had no client
-// seen it.
+// ProvablyCopied reports whether the ledger would require a copied entry, and know its subject,
+// even if no client had seen it in the copy.
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
 	subjectKnown := copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != ""

@@ -11,10 +11,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file and limits.go say when a message may be gone.
+// This file and limits.go derive the earliest time at which each message may have been removed.
+//
+// [Entry.Kept] starts at forever, and each cause of removal lowers it: stream deletion, purge,
+// expiry, rollup and limits. A time that is too early can hide a loss. A time that is too late
+// reports a false one, so every doubt is resolved towards the earlier time.
 
-// findRemovals sets how long each entry is certainly kept. What consumers remove is left to
-// [Stream.Excuse].
+// findRemovals sets each entry's removal bounds. Removal by consumers does not lower Kept, and is
+// handled by [Stream.Excuse].
 func (s *Stream) findRemovals() {
 	s.findSurvivors()
 	for _, e := range s.Entries {
@@ -30,7 +34,7 @@ func (s *Stream) findRemovals() {
 	s.applyLimit(semantics.MaxBytes, MaxBytes)
 }
 
-// mayRemove notes that an entry may be removed from a time on.
+// mayRemove records that the entry may be removed from time t on.
 func (e *Entry) mayRemove(t int64, why Reason) {
 	e.Trimmed = min(e.Trimmed, max(t, e.From))
 	if why != RolledUp {
@@ -39,14 +43,15 @@ func (e *Entry) mayRemove(t int64, why Reason) {
 	e.mayRemoveBySubjectLimit(t, why)
 }
 
-// mayRemoveBySubjectLimit is trim for the removals that [Entry.Trimmed] leaves out.
+// mayRemoveBySubjectLimit is like mayRemove, but lowers only Kept. It is called directly for the
+// stream's initial max_msgs_per_subject, which [Entry.Trimmed] ignores.
 func (e *Entry) mayRemoveBySubjectLimit(t int64, why Reason) {
 	if until := max(t, e.From); until < e.Kept {
 		e.Kept, e.removedBy = until, why
 	}
 }
 
-// expiryReason is the setting by which an entry expires.
+// expiryReason returns the setting under which the entry expires.
 func (e *Entry) expiryReason() Reason {
 	if e.ttl > 0 && e.ttl < forever {
 		return TTL
@@ -54,8 +59,9 @@ func (e *Entry) expiryReason() Reason {
 	return MaxAge
 }
 
-// findSurvivors marks the entries that an older message has outlasted. Limits and max_age remove the
-// oldest first, so they explain no such hole in the read-back. It also counts the sequences that no client saw.
+// findSurvivors sets olderSurvived, unseenAfter and unseenFrom. max_msgs, max_bytes and max_age
+// remove the oldest messages first, so they cannot explain a missing message if an older one
+// survived.
 func (s *Stream) findSurvivors() {
 	epoch, older := len(s.resets()), false
 	for _, e := range s.Entries {
@@ -67,7 +73,7 @@ func (s *Stream) findSurvivors() {
 	}
 	next, unseenAfter, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
 	for _, e := range slices.Backward(s.Entries) {
-		if e.Epoch < epoch { // that stream's end was not read
+		if e.Epoch < epoch { // the last sequence of an earlier incarnation is unknown
 			epoch, next, unseenAfter, unseenFrom = e.Epoch, 0, unseenAfter+s.maxUnseenMessages(), 0
 		}
 		if e.Seq != 0 {
@@ -83,7 +89,7 @@ func (s *Stream) findSurvivors() {
 // unboundedCount is more messages than any record has.
 const unboundedCount = 1 << 32
 
-// between counts the sequences between two others.
+// between returns the number of sequences strictly between a and b, at most unboundedCount.
 func between(a, b uint64) int64 { return int64(min(max(b, a+1)-a-1, unboundedCount)) }
 
 // maxUnseenMessages returns how many messages the stream may have stored without a client seeing them.
@@ -94,7 +100,8 @@ func (s *Stream) maxUnseenMessages() int64 {
 	return int64(len(s.Entries) - len(s.bySeq))
 }
 
-// earliestDeletion returns the earliest time at which a deletion of the stream may have taken an entry for good.
+// earliestDeletion returns the earliest time at which a stream deletion may have permanently
+// removed an entry, or forever.
 func (s *Stream) earliestDeletion(e *Entry) int64 {
 	for i, c := range s.changes {
 		if c.Kind != history.ChangeDeleted || s.effectSpan(c).To < e.From {
@@ -103,7 +110,7 @@ func (s *Stream) earliestDeletion(e *Entry) int64 {
 		if s.tookEffectPromptly(c) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
 			return next.After != "" && next.Seen && next.To < e.From
 		}) {
-			continue // it went to the stream that came next
+			continue // the entry was stored in a later incarnation
 		}
 		back, restored := s.restoredAfter(c.To)
 		inBackup := restored && back.Seen && e.To < back.BackupAt && back.BackupAt < c.From
@@ -126,8 +133,8 @@ func (s *Stream) earliestPurge(e *Entry) int64 {
 	return t
 }
 
-// purgeIndex has the purges of a stream by their subject, or by "" for those of several. An object store
-// makes one for each object that it deletes.
+// purgeIndex holds a stream's purges by subject, with "" for wildcard and unfiltered purges. There
+// can be many, because an object store purges once for each object that it deletes.
 type purgeIndex map[string][]history.Change
 
 func (p purgeIndex) add(c history.Change) {
@@ -138,7 +145,7 @@ func (p purgeIndex) add(c history.Change) {
 	p[subject] = append(p[subject], c)
 }
 
-// of yields those that may be about an entry.
+// of yields the purges that may apply to an entry.
 func (p purgeIndex) of(e *Entry) iter.Seq[history.Change] {
 	if e.Subject == "" {
 		return slices.Values(slices.Concat(slices.Collect(maps.Values(p))...))
@@ -165,7 +172,7 @@ func (s *Stream) earliestExpiry(e *Entry) int64 {
 	return earliest
 }
 
-// rollUp lets messages with the header Nats-Rollup replace older ones.
+// rollUp records when a message with a Nats-Rollup header may have removed older entries.
 func (s *Stream) rollUp() {
 	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup }) {
 		return
@@ -188,8 +195,8 @@ func (s *Stream) rollUp() {
 	}
 }
 
-// storedFrom returns the earliest time at which each entry can have been stored. One that no client sent, such as
-// a delete marker, came after those with lower sequences.
+// storedFrom returns the earliest time at which each entry can have been stored. A message that no
+// client sent, such as a delete marker, was stored after the messages with lower sequences.
 func (s *Stream) storedFrom() []int64 {
 	from, latest := make([]int64, len(s.Entries)), int64(0)
 	for i, e := range s.Entries {
@@ -204,7 +211,8 @@ func (s *Stream) storedFrom() []int64 {
 	return from
 }
 
-// rollUps has the earliest of some roll-ups, by their subject, or by "" for those of all.
+// rollUps maps a subject to the earliest time of a rollup. The key "" is for rollups of the whole
+// stream.
 type rollUps map[string]int64
 
 func (r rollUps) add(e *Entry, from int64) {
@@ -217,6 +225,7 @@ func (r rollUps) add(e *Entry, from int64) {
 	}
 }
 
+// first returns the earliest time at which a rollup may have covered subject, or forever.
 func (r rollUps) first(subject string) int64 {
 	if subject == "" && len(r) > 0 {
 		return 0
@@ -224,7 +233,7 @@ func (r rollUps) first(subject string) int64 {
 	return min(cmp.Or(r[subject], forever), cmp.Or(r[""], forever))
 }
 
-// KeepsAll reports whether the stream may have removed nothing.
+// KeepsAll reports whether the stream had to keep every message until the read-back.
 func (s *Stream) KeepsAll() bool {
 	return !s.Configs.Ever(since(0), (*streamConfig).Consumes) && len(s.resets()) == 0 &&
 		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.Kept <= s.Drain.At })

@@ -8,13 +8,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file says when a message must be gone.
+// This file decides when a message must have been removed, so that a stream that still has it is in
+// violation. It is the counterpart of mayremove.go: when in doubt, the message may stay.
 
-// Deleted reports whether an entry was in the stream when that was deleted, and no backup brought
-// it back.
+// Deleted reports whether an entry was certainly in the stream when the stream was deleted, and no
+// restore can have brought it back.
 func (s *Stream) Deleted(e *Entry) bool {
 	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		unsure := !s.tookEffectPromptly(c) // a fault may have cost the answer that has LastSeq
+		unsure := !s.tookEffectPromptly(c) // a fault may have lost the response that has LastSeq
 		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.Seq <= c.LastSeq)
 	})
 	return e.Link == nil && e.Once && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
@@ -22,7 +23,7 @@ func (s *Stream) Deleted(e *Entry) bool {
 	})
 }
 
-// Purged reports whether a purge of the last stream of its name has removed an entry.
+// Purged reports whether a purge of the last incarnation has certainly removed an entry.
 func (s *Stream) Purged(e *Entry) bool {
 	resets := s.resets()
 	if e.Subject == "" || e.Epoch != len(resets) {
@@ -37,8 +38,9 @@ func (s *Stream) Purged(e *Entry) bool {
 	return false
 }
 
-// Consumed reports whether every consumer that may hold an entry was done with it well before the
-// stream was read back.
+// Consumed reports whether retention must have removed an entry before the read-back. In a work
+// queue, a consumer must have finished with it [semantics.RemovalGrace] earlier. In an interest
+// stream, every consumer that may select it must have.
 func (s *Stream) Consumed(e *Entry) bool {
 	during, by := since(e.From), s.Drain.At-semantics.RemovalGrace
 	retention := s.Configs.Latest().Retention
@@ -80,8 +82,9 @@ func (s *Stream) expiredBy(e *Entry) int64 {
 	return forever
 }
 
-// consumedBy returns a time by which its consumers have certainly removed an entry, or forever. After an
-// ack in a troubled time that may take minutes.
+// consumedBy returns a time by which work-queue or interest retention has certainly removed an
+// entry, or forever. After an ack in an unstable period, the removal may take minutes, so the
+// result is forever.
 func (s *Stream) consumedBy(e *Entry) int64 {
 	during, done := since(e.From), e.To
 	if !s.Configs.Always(during, (*streamConfig).Consumes) || s.CopiedAway(e.Subject) {

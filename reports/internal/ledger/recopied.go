@@ -8,24 +8,26 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file finds the messages that a copy has stored twice, although it never held both at the end.
+// This file finds messages that a copy stored twice, even though it did not hold both at the end. A
+// limit or a consumer may have removed the first one, so the read-back alone would not show the
+// duplicate.
 
 // A Recopy is a message that clients saw at two sequences of a copy.
 type Recopy struct {
 	Value        string
 	First, Again uint64
-	At           int64 // when the second one was seen
-	// Crashed says that a node may have lost its position in the origin meanwhile.
+	At           int64 // when the message was seen at Again
+	// Crashed reports whether a node may have lost its position in the origin in the meantime.
 	Crashed bool
 }
 
-// A sight is a message that a client saw in the stream.
+// An observation is a message that a client saw in the stream, with its sequence and the time.
 type observation struct {
 	placement
 	at int64
 }
 
-// observations has the reads, the deliveries and the read-backs of the whole record, in order.
+// observations returns the messages of all reads, deliveries and read-backs, in time order.
 func (s *Stream) observations() (all []observation) {
 	h := s.History
 	for i := range h.Ops {
@@ -49,16 +51,17 @@ func (s *Stream) observations() (all []observation) {
 	return all
 }
 
-// Recopies leaves out what an operator has caused, and what the last read-back shows by itself.
+// Recopies returns the messages that were copied twice. It omits duplicates that a retry or a
+// recreated link may explain, and those that are both in the read-back.
 func (s *Stream) Recopies() (all []Recopy) {
-	first, judged := map[string]uint64{}, map[string]bool{}
+	first, checked := map[string]uint64{}, map[string]bool{}
 	crashes := s.crashes()
 	for _, x := range s.observations() {
 		seq := cmp.Or(first[x.value], x.seq)
-		if first[x.value] = seq; x.seq <= seq || judged[x.value] {
+		if first[x.value] = seq; x.seq <= seq || checked[x.value] {
 			continue
 		}
-		judged[x.value] = true
+		checked[x.value] = true
 		explained := without(s.ByValue[x.value], func(e *Entry) bool { return e.Unasked })
 		holdsBoth := s.item(seq).Value == x.value && s.item(x.seq).Value == x.value
 		if len(explained) != 1 || holdsBoth {
@@ -72,7 +75,8 @@ func (s *Stream) Recopies() (all []Recopy) {
 	return all
 }
 
-// mayStartOver reports whether a link on the way of an entry may have been made anew within a span.
+// mayStartOver reports whether any link that an entry was copied over may have been recreated or
+// given a new start within a span.
 func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 	l := e.Link
 	if l == nil {

@@ -8,24 +8,30 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file finds the moments at which a stream lost its end, or vanished, although nothing deleted it.
+// This file finds the moments at which a stream lost its newest messages, or vanished, although no
+// client deleted it.
+//
+// Sequences only increase. If sequence 10 was acked, and a publish sent after that ack gets
+// sequence 8, the stream has rolled back. Concurrent publishes may be acked in any order, so a
+// sample is compared only with acks that completed before the sample began.
 
-// A Rollback is a moment at which a stream's sequences went back behind one that it had acknowledged.
+// A Rollback is an event in which a stream lost acked sequences and began to assign them again.
 type Rollback struct {
-	Span // from the last ack before it until it showed
+	Span // from the ack of Reached until the rollback was observed
 
-	Reached uint64 // the highest sequence before it
-	Next    uint64 // the first one after it
+	Reached uint64 // the highest acked sequence before the rollback
+	Next    uint64 // the stream's next sequence when the rollback was observed
 }
 
-// A tip says that a sequence was the stream's next one, at some moment of a span.
+// A nextSeqSample is evidence that next was the stream's next sequence at some moment of a span.
 type nextSeqSample struct {
 	Span
 	next  uint64
 	acked bool // a publish got that sequence
 }
 
-// nextSeqSamples are in the order in which they ended.
+// nextSeqSamples returns the samples from publish acks and current inventories, ordered by end
+// time.
 func (s *Stream) nextSeqSamples() []nextSeqSample {
 	all := make([]nextSeqSample, 0, len(s.Writes))
 	for _, op := range s.Writes {
@@ -65,7 +71,7 @@ func (s *Stream) mayBeDeleted(during Span) bool {
 	})
 }
 
-// Took reports whether the rollback has taken the sequence of an entry.
+// Took reports whether the rollback discarded an entry's sequence.
 func (r Rollback) Took(e *Entry) bool { return e.Link == nil && e.Seq >= r.Next && e.To < r.To }
 
 // BeganAgain reports whether the rollback went back to the stream's start. Other writers, or publishes without an
@@ -80,13 +86,15 @@ func (s *Stream) BeganAgain(r Rollback) bool {
 	})
 }
 
-// Harms reports whether the rollback has taken more than jobs that were done.
+// Harms reports whether the rollback discarded a message that consumers cannot have removed
+// already.
 func (s *Stream) Harms(r Rollback) bool {
 	return slices.ContainsFunc(s.Entries, func(e *Entry) bool { return r.Took(e) && !s.mayBeConsumed(e) })
 }
 
-// findRolledBack dates the absence of what rollbacks took. That was before the first message of the new sequences,
-// which therefore replaces none of them.
+// findRolledBack marks the entries that rollbacks discarded as missing. It dates the absence before
+// the first message stored after the rollback, so that displacement by that message cannot explain
+// the loss.
 func (s *Stream) findRolledBack() {
 	for _, r := range s.Rollbacks {
 		at := r.To
@@ -104,8 +112,8 @@ func (s *Stream) findRolledBack() {
 	}
 }
 
-// Vanished returns when the stream was last there, and when it was first missed for good. It returns false if the
-// stream exists at the end, or if a client may have deleted it.
+// Vanished returns the span from when the stream was last seen until it was first found permanently
+// missing. It returns false if the stream exists at the end, or if a client may have deleted it.
 func (s *Stream) Vanished() (Span, bool) {
 	if !s.vanished() {
 		return Span{}, false
