@@ -15,31 +15,43 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file compares the failures of the build under test with a baseline build, so that a search reports
+// regressions and not the bugs that both builds share.
+//
+// Replaying a failing run on the baseline is not enough. A different binary can take a different course from
+// the same seed, and the run was selected for failing on the build under test. So both builds run the same
+// variations (the same faults with new random events), and a sequential test decides whether the build under
+// test fails more often. For example, 8 failures against 0 blame the build under test, 3 against 3 count as a
+// shared bug, and 2 against 0 in 40 variations are undecided.
+
 // The values of [Finding.Baseline].
 const (
-	baselinePasses = "passes"    // so the change is to blame
-	baselineFails  = "fails too" // about as often
+	baselinePasses = "passes"    // the failure is a regression
+	baselineFails  = "fails too" // the baseline fails about as often
 	undecided      = "undecided" // the failure is too rare to tell
 
-	accepted = "undecided, but accepted" // by the reviewed list
+	accepted = "undecided, but accepted" // bugs.Accepted lists the failure
 )
 
 const (
-	// comparedRuns is how many variations each build gets at most.
-	comparedRuns = 40
-	// byChance is how likely equal builds are, at most, to show a difference that counts.
-	byChance = 1. / 128
-	// ownShare is the part of the one-sided failures that a bad build is expected to have.
-	ownShare = .95
-	// sameRate is how many failures of the build under test each one of the baseline excuses.
-	sameRate = 1.5
+	// maxVariations is the maximum number of variations that a comparison runs on each build.
+	maxVariations = 40
+	// falsePositiveRate bounds the probability that a comparison of two equal builds reports a regression.
+	falsePositiveRate = 1. / 128
+	// regressionShare is the test's hypothesis for a regression: of the variations that fail on only one build, this
+	// fraction fails on the build under test. For equal builds the fraction is one half.
+	regressionShare = .95
+	// maxRateRatio is how many times as often as the baseline the build under test may fail for the failure to
+	// count as shared.
+	maxRateRatio = 1.5
 )
 
-// Against returns a Setup whose explorations also try each failure on another build of the same program. Only
-// those that the baseline lacks are then findings, and each [Finding.Loss]. With an experiment, the build
-// replaces its server. log gets what is built, and the progress of each comparison; it may be nil.
+// Against returns a Setup whose explorations also try each failure on a baseline, which is another build of the
+// same program. A failure is then a finding only if the baseline does not share it, or if [Finding.Loss] is
+// set. With an experiment, the baseline replaces the experiment's server. log receives the progress of builds
+// and comparisons; it may be nil.
 //
-// If one daemon has no --failover-after, the other gets the value that equals it.
+// If one of the two daemons has no --failover-after flag, the other runs with the equivalent value.
 func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup, error) {
 	b, err := program.Named(ctx, build, program.Options{GOOS: program.Simulated, Log: log})
 	if err != nil {
@@ -58,7 +70,8 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 	return s, s.runner.Add(ctx, b)
 }
 
-// release is the version whose features and settings clusters may draw: the baseline must have them too.
+// release returns the server version that limits the features and settings of clusters. It is the older of the
+// two builds' versions, because the baseline must be able to repeat every run.
 func (s Setup) release() string {
 	own := s.job.Build.Version
 	if s.baseline != nil && spelling.ReleaseBefore(s.baseline.job.Build.Version, own) {
@@ -67,7 +80,8 @@ func (s Setup) release() string {
 	return own
 }
 
-// A comparison counts the variations of a run that fail on each build, and on both.
+// A comparison counts the variations of a run and their failures. own counts failures on the build under test
+// and baseline counts failures on the baseline. Each includes the variations that failed on both builds.
 type comparison struct {
 	verdict                   string
 	runs, own, baseline, both int
@@ -80,7 +94,7 @@ func (c comparison) String() string {
 	return fmt.Sprintf("%d of %d, and %d on the baseline", c.own, c.runs, c.baseline)
 }
 
-// with adds a variation, given on which builds it has failed.
+// with returns c with one more variation, given whether it failed on each build, and an updated verdict.
 func (c comparison) with(own, baseline bool) comparison {
 	c.runs++
 	switch {
@@ -95,14 +109,16 @@ func (c comparison) with(own, baseline bool) comparison {
 	return c
 }
 
-// decide is a sequential probability ratio test, so it may be asked after each variation. Only those count that
-// fail on one build alone: eight against none are enough.
+// decide returns the verdict for the counts so far. It is a sequential probability ratio test, so its false
+// positive rate holds even though it is evaluated after every variation. Only variations that fail on exactly
+// one build enter the likelihood ratio. Eight against none are enough, since 1.9^8 > 128.
 func (c comparison) decide() string {
-	ratio := math.Pow(2*ownShare, float64(c.own-c.both)) * math.Pow(2*(1-ownShare), float64(c.baseline-c.both))
+	ratio := math.Pow(2*regressionShare, float64(c.own-c.both)) *
+		math.Pow(2*(1-regressionShare), float64(c.baseline-c.both))
 	switch {
-	case ratio*byChance >= 1:
+	case ratio*falsePositiveRate >= 1:
 		return baselinePasses
-	case c.baseline > 0 && float64(c.own) <= sameRate*float64(c.baseline):
+	case c.baseline > 0 && float64(c.own) <= maxRateRatio*float64(c.baseline):
 		return baselineFails
 	}
 	return undecided
@@ -110,39 +126,44 @@ func (c comparison) decide() string {
 
 // settled reports whether more variations are unlikely to change the verdict.
 func (c comparison) settled() bool {
-	noWorse := c.own <= c.baseline && (c.baseline > 2 || c.runs >= comparedRuns/2)
-	return c.verdict == baselinePasses || noWorse || c.runs == comparedRuns
+	noWorse := c.own <= c.baseline && (c.baseline > 2 || c.runs >= maxVariations/2)
+	return c.verdict == baselinePasses || noWorse || c.runs == maxVariations
 }
 
-// rates sums up the comparisons of one cause over a whole search.
+// rates accumulates the comparisons of one cause over a whole exploration.
 type rates struct {
 	sum              comparison
-	shared, oneSided uint // failing runs, by whether their repetition on the baseline failed too
+	shared, oneSided uint // failing runs whose replay on the baseline did and did not fail
 }
 
-// begin counts a failing run. It returns what is known without variations, and whether they are due. If no single
-// run matters, they are due only the first, second, fourth time and so on.
+// begin counts a failing run; shared says whether its replay on the baseline failed too. It returns the
+// comparison to start from, and whether the caller should run variations.
+//
+// Variations are expensive. They always run for a failure that is not shared, not a known bug and not a loss.
+// For other failures they run only on the 1st, 2nd, 4th, 8th... occurrence, and never once the cause has been
+// shown to be a regression.
 func (t *rates) begin(f Finding, shared bool) (_ comparison, vary bool) {
 	switch {
 	case t.sum.verdict == baselinePasses:
 		return t.sum, false
-	case shared: // the baseline's failure excuses this run alone
+	case shared: // the baseline's failure says nothing about other runs with this cause
 		t.shared++
 		return comparison{}.with(true, true), bits.OnesCount(t.shared) == 1
 	}
 	t.oneSided++
 	if f.Known == "" && !f.Loss || bits.OnesCount(t.oneSided) == 1 {
-		return comparison{}, true // this run was chosen for failing, so it is no evidence against the build
+		return comparison{}, true // the run was selected for failing, so counting it would bias the test
 	}
 	t.sum.verdict = t.sum.decide()
 	return t.sum, false
 }
 
-// add returns the comparison that counts for a run. The sum can blame the build. It does not overrule a run's own
-// variations otherwise, because a new bug may share its cause with an old one.
+// add adds one run's comparison to the sum, and returns the comparison that decides the run. That is the sum if
+// the sum shows a regression, and otherwise c. The sum never clears a run, because a new bug may have the same
+// cause as an old bug.
 func (t *rates) add(c comparison) comparison {
 	switch s := t.sum; baselinePasses {
-	case s.verdict:
+	case s.verdict: // the sum already shows a regression
 	case c.verdict:
 		t.sum = c
 	default:
@@ -155,8 +176,8 @@ func (t *rates) add(c comparison) comparison {
 	return t.sum
 }
 
-// compare repeats a failing run on the baseline. One run says little about rates, so variations on both builds
-// decide. A signature can fit a new bug, so known failures are compared too.
+// compare compares each failure of r with the baseline, if there is one, and stores the results in r.compared.
+// Failures that match a known bug are compared too, because a new bug can match an old signature.
 func (e *explorer) compare(ctx context.Context, r *Result) error {
 	if e.baseline == nil || len(r.Failed) == 0 {
 		return nil
@@ -191,7 +212,8 @@ func (e *explorer) compare(ctx context.Context, r *Result) error {
 	return nil
 }
 
-// aside is the [Cause.Baseline] of a verdict.
+// aside returns the value of [Cause.Baseline]: "" if the failure counts as a finding, and otherwise the verdict
+// that sets it aside.
 func aside(verdict string, loss bool) string {
 	if verdict == baselinePasses || loss {
 		return ""
@@ -199,19 +221,20 @@ func aside(verdict string, loss bool) string {
 	return verdict
 }
 
-// pairs are the variations of a run on the build under test and on the baseline. All its failures share them.
+// pairs caches the results of a run's variations, so that all failures of the run can share them.
 type pairs struct {
 	run  Run
-	done [][]Result
+	done [][]Result // by variation: the results of the build under test and of the baseline
 }
 
-// pair returns the n-th, which is the next one at most.
+// pair returns the results of variation n on the build under test and on the baseline, running it if it is not
+// cached. n must not exceed len(p.done).
 func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ error) {
 	if n < len(p.done) {
 		return p.done[n], nil
 	}
 	run := p.run
-	run.Seed += uint64(clusters + n) // a script was chosen for failing on the first ones
+	run.Seed += uint64(clusters + n) // skip the seeds on which a script was selected for failing
 	for _, build := range []Setup{s, *s.baseline} {
 		for res, err := range Variations(ctx, build, run, 1) {
 			if err != nil {
@@ -224,7 +247,8 @@ func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ erro
 	return both, nil
 }
 
-// confirm adds variations to c. It prefers those of the failure's script: those of the run itself draw other requests.
+// confirm adds variations to c until its verdict is settled. If the failure can be reproduced as a script,
+// confirm varies the script, because variations of the original run would send different random requests.
 func (e *explorer) confirm(ctx context.Context, r Result, f Failure, varied *pairs, c comparison) (comparison, error) {
 	e.comparing(f, "this can take minutes")
 	found := &shrinker{player: &player{Setup: e.Setup}, best: e.Finding(r, f), shown: r, report: func(int, Run) {}}
@@ -246,19 +270,21 @@ func (e *explorer) confirm(ctx context.Context, r Result, f Failure, varied *pai
 }
 
 func (e *explorer) comparing(f Failure, progress string) {
-	e.mu.Lock() // Options.Report may write to the same place
+	e.mu.Lock() // Options.Report runs under this lock, and may write to the same writer
 	defer e.mu.Unlock()
 	if e.comparisons != nil {
 		_, _ = fmt.Fprintf(e.comparisons, "comparing %s: %s\n", f.Name(), progress)
 	}
 }
 
-// SetAside reports whether a finding does not count: it is a known bug, or was not shown to be new in this build.
+// SetAside reports whether the finding does not count against the build: it matches a known bug, or it is not a
+// loss and the comparison with the baseline did not show a regression.
 func (f Finding) SetAside() bool {
 	return f.Known != "" || aside(f.Baseline, f.Loss) != ""
 }
 
-// Undecided counts the failures that were too rare for a comparison with the baseline, known bugs too.
+// Undecided returns the number of causes, including known bugs, that were too rare to compare with the
+// baseline.
 func (s Summary) Undecided() (n int) {
 	for _, c := range slices.Concat(s.Aside, s.Known) {
 		if c.Baseline == undecided {

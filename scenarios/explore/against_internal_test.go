@@ -36,7 +36,7 @@ func TestEqualBuildsAreSeldomBlamed(t *testing.T) {
 				blamed++
 			}
 		}
-		if float64(blamed) > trials*byChance {
+		if float64(blamed) > trials*falsePositiveRate {
 			t.Errorf("one in %d runs fails on each build: %d of %d comparisons blame one", oneIn, blamed, trials)
 		}
 	}
@@ -71,7 +71,7 @@ func TestOneFailureOfTheBaselineDoesNotExcuseMany(t *testing.T) {
 func TestRatesAddUpOverASearch(t *testing.T) {
 	r, known := rates{oneSided: 4}, Finding{Known: "limit-change"}
 	for _, want := range []string{undecided, baselinePasses} {
-		added := r.add(comparison{verdict: undecided, runs: comparedRuns, own: 7})
+		added := r.add(comparison{verdict: undecided, runs: maxVariations, own: 7})
 		if next, vary := r.begin(known, false); added.verdict != want || next.verdict != want || vary {
 			t.Errorf("%s, and %s for the next run; want %s", added.verdict, next.verdict, want)
 		}

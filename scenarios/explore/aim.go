@@ -13,68 +13,79 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file injects aimed faults: faults that are triggered by a Raft event (a [raft.Moment]) and not by the
+// clock. A fault at a random time rarely falls into a window as short as the one between a vote and the new
+// leader's first append.
+//
+// An aim describes one such fault, for example "200 µs after a node is elected, kill that node". A tactic is a
+// sequence of aims; aimdraw.go generates tactics. During a run, the Raft monitor passes each event to
+// [tactic.see]. When an event triggers an aim, the player interrupts the simulation and calls [tactic.resolve],
+// which adds an ordinary step with a fixed time and fixed nodes to the run. A finding therefore contains no
+// aims, and is replayed and shrunk like any other.
+
 const (
-	// shortestHold is how long an aimed fault lasts at least.
-	shortestHold = faults.Duration(100 * time.Millisecond)
-	// patience is how long a tactic waits for its kind of group. Then it takes any.
-	patience = Offset(1500 * time.Millisecond)
-	// longestWait is how long a tactic waits for its next moment. Then another one takes its place.
-	longestWait = Offset(election + 2*time.Second)
+	// minAimedFault is the minimum duration of an aimed fault.
+	minAimedFault = faults.Duration(100 * time.Millisecond)
+	// groupTimeout is how long a tactic waits for its first trigger in the preferred kind of Raft group before it
+	// accepts any group.
+	groupTimeout = Offset(1500 * time.Millisecond)
+	// triggerTimeout is how long a tactic waits for its next trigger before it is replaced.
+	triggerTimeout = Offset(election + 2*time.Second)
 )
 
-// An aim is a fault or an operator action that waits for a moment of Raft, and hits a role.
+// An aim is a fault or an operator action that waits for a Raft event, and targets the nodes that have a given
+// role in that event.
 type aim struct {
-	at          []raft.Kind
-	skip        int // so many such moments pass first
-	role        role
-	verb        string
-	delay, hold time.Duration
-	relieves    bool // it spares the last victims, and ends their fault
-	roams       bool // it takes a moment of any group
-	optional    bool // the aim after it does not wait for it
+	at           []raft.Kind // the kinds of event that trigger the aim
+	skip         int         // number of matching events to ignore first
+	role         role
+	verb         string
+	delay, hold  time.Duration // time from the event to the fault, and the fault's duration
+	endsPrevious bool          // ignore events of the previous aim's victims, and end their fault early
+	inAnyGroup   bool          // accept an event from any Raft group
+	optional     bool          // later aims may trigger before this one
 }
 
-// A role is the part that nodes play in a moment.
+// A role selects an aim's victims relative to the triggering event.
 type role uint8
 
 const (
-	actor     role = iota // see [raft.Kind]
-	peer                  // of the actor
-	couple                // both
-	bystander             // some other member
-	minority              // the actor, and as many other members as leave a quorum
-	survivors             // all members but the last victims
+	actor        role = iota // the node that caused the event; see [raft.Kind]
+	peer                     // the actor's counterpart in the event, or else a random other member
+	actorAndPeer             // the actor and its peer
+	bystander                // a random member other than the actor
+	minority                 // the actor and as many other members as still leave a quorum
+	survivors                // all members except the previous aim's victims
 )
 
-// A tactic makes ordinary steps of its aims while a run is played, one after the other. So a
-// finding needs no aims to be replayed or shrunk.
+// A tactic is a sequence of aims, with the state of its execution in one run.
 type tactic struct {
-	aims  []aim
-	from  Offset
-	group string // how the group's name begins; each hit settles the rest, unless it is ""
+	aims  []aim  // not yet triggered
+	from  Offset // earlier events trigger nothing
+	group string // prefix of the Raft group's name, narrowed to one group by the first fault; "" for any
 	space planner.Space
 	rng   *rand.Rand
-	next  func(now Offset) // draws other aims in place of these; nil for none
+	next  func(now Offset) // replaces the aims with new random aims; nil if there are no more
 
-	details []string        // of the run's log lines and file changes, sorted
-	sighted *raft.Moment    // until it is resolved
-	aimed   int             // the aim that it is for
-	last    engine.StepSpec // that an aim has become
+	details []string        // log lines and file changes seen in this run, sorted
+	trigger *raft.Moment    // the event that has triggered an aim and awaits resolve
+	aimed   int             // index in aims of the triggered aim
+	last    engine.StepSpec // the step that the previous aim produced
 }
 
-// due reports whether a moment has come. A run without a tactic has none.
-func (t *tactic) due() bool { return t != nil && t.sighted != nil }
+// due reports whether an aim has triggered and [tactic.resolve] must be called. t may be nil.
+func (t *tactic) due() bool { return t != nil && t.trigger != nil }
 
-// see takes a moment of a run.
+// see checks whether event m triggers the next aim. It also replaces a tactic that has finished or timed out.
 func (t *tactic) see(m raft.Moment, now Offset) {
-	if t.sighted != nil {
+	if t.trigger != nil {
 		return
 	}
 	routine := t.remember(m)
 	if routine || now < t.from {
 		return
 	}
-	if t.next != nil && (len(t.aims) == 0 && now > end(t.last) || now > t.from+longestWait) {
+	if t.next != nil && (len(t.aims) == 0 && now > end(t.last) || now > t.from+triggerTimeout) {
 		t.next(now)
 		return
 	}
@@ -82,17 +93,17 @@ func (t *tactic) see(m raft.Moment, now Offset) {
 		a := &t.aims[i]
 		if t.suits(*a, m, now) {
 			if a.skip--; a.skip < 0 {
-				t.sighted, t.aimed = &m, i
+				t.trigger, t.aimed = &m, i
 			}
 		}
-		if t.sighted != nil || !a.optional {
+		if t.trigger != nil || !a.optional {
 			return
 		}
 	}
 }
 
-// remember notes a log line or a file change, and reports whether the run has had such a one before. So an
-// aim hits a rare kind as often as a frequent one.
+// remember records a log line or a file change, and reports whether the run has seen one like it before. Only
+// first occurrences trigger aims, so that a rare line is as likely a trigger as a frequent line.
 func (t *tactic) remember(m raft.Moment) (routine bool) {
 	if m.Detail == "" {
 		return false
@@ -107,40 +118,42 @@ func (t *tactic) remember(m raft.Moment) (routine bool) {
 	return seen
 }
 
+// suits reports whether event m matches the trigger of a.
 func (t *tactic) suits(a aim, m raft.Moment, now Offset) bool {
 	if !slices.Contains(a.at, m.Kind) {
 		return false
 	}
-	anyGroup := a.roams || t.last.At == nil && now > t.from+patience
+	anyGroup := a.inAnyGroup || t.last.At == nil && now > t.from+groupTimeout
 	if !anyGroup && !strings.HasPrefix(m.Group, t.group) {
 		return false
 	}
-	spared := a.relieves && t.hit(m.Node)
+	spared := a.endsPrevious && t.hit(m.Node)
 	return !spared
 }
 
 func (t *tactic) id(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }
 
-// hit reports whether a node is one of the last victims.
+// hit reports whether node is a victim of the previous aim.
 func (t *tactic) hit(node int) bool { return slices.Contains(t.last.Target.Nodes, t.id(node)) }
 
-// resolve adds the step for the moment that has come to a run and its injector. If the server need
-// not survive that step, the aim waits for its next moment.
+// resolve turns the triggered aim into a step, and adds the step to the run and its injector. If the step is
+// invalid, comes too late, conflicts with another step or is more than the server promises to survive, the aim
+// stays in the list and waits for its next trigger.
 func (t *tactic) resolve(run *Run, in *injector, now Offset, running func(node int) bool) {
-	a, m := t.aims[t.aimed], *t.sighted
-	t.sighted = nil
+	a, m := t.aims[t.aimed], *t.trigger
+	t.trigger = nil
 	at := faults.Duration((time.Duration(now) + a.delay).Truncate(time.Microsecond) + time.Microsecond)
 	left := faults.Duration(run.FaultsFor) - at
 	step, ok := t.step(a, m, running)
 	if step.At = &at; !isAction(a.verb) {
-		step.For = min(left, max(shortestHold, faults.Duration(a.hold)))
+		step.For = min(left, max(minAimedFault, faults.Duration(a.hold)))
 	}
-	if !ok || left < shortestHold || run.checkStep(step, t.space.Topology) != nil ||
+	if !ok || left < minAimedFault || run.checkStep(step, t.space.Topology) != nil ||
 		!t.space.Survives(run.Steps, step) || len(fitting(run.Steps, []engine.StepSpec{step})) == 0 {
 		return
 	}
 	run.Steps = slices.Clone(run.Steps)
-	if a.relieves {
+	if a.endsPrevious {
 		t.relieve(run, in, at)
 	}
 	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return *o.At > at })
@@ -159,7 +172,8 @@ func isAction(verb string) bool {
 	return d.Group == faults.GroupOperator
 }
 
-// step returns what an aim does at a moment, without times. An operator action is about the moment's group.
+// step returns the step for aim a at event m, without its start time and duration. An operator action applies
+// to the stream, consumer or meta group of the event. ok is false if there is nothing to target.
 func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step engine.StepSpec, ok bool) {
 	var nodes []cluster.NodeID
 	for _, n := range t.victims(a, m) {
@@ -173,16 +187,17 @@ func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step e
 	}
 	step, ok = t.space.Action(t.rng, a.verb, planner.Object{Replicas: len(m.Members),
 		Target: faults.Target{Account: m.Asset.Account, Stream: m.Asset.Stream, Consumer: m.Asset.Consumer}})
-	if retires(step) && len(nodes) > 0 {
+	if removesNode(step) && len(nodes) > 0 {
 		step.Target.Nodes = nodes[:1]
 	}
 	return step, ok && (m.Asset.Stream != "" || m.Group == raft.MetaGroup)
 }
 
-// relieve ends the last step early. Its copies share the pointer to its time.
+// relieve ends the previous aim's fault early, at the given time. It finds the step in the run and in the
+// injector by its At pointer, which all copies of a step share.
 func (t *tactic) relieve(run *Run, in *injector, at faults.Duration) {
 	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return o.At == t.last.At })
-	if i < 0 || !isDirect(t.last) || at < *t.last.At+shortestHold || Offset(at) >= end(t.last) {
+	if i < 0 || !isDirect(t.last) || at < *t.last.At+minAimedFault || Offset(at) >= end(t.last) {
 		return
 	}
 	run.Steps[i].For = at - *t.last.At
@@ -193,6 +208,7 @@ func (t *tactic) relieve(run *Run, in *injector, at faults.Duration) {
 	}
 }
 
+// victims returns the indexes of the nodes that a targets at event m. They may include raft.Nobody.
 func (t *tactic) victims(a aim, m raft.Moment) []int {
 	others := slices.DeleteFunc(shuffled(t.rng, m.Members), func(n int) bool { return n == m.Node })
 	switch {
@@ -202,7 +218,7 @@ func (t *tactic) victims(a aim, m raft.Moment) []int {
 		return append([]int{m.Node}, others[:min(1, len(others))]...)
 	case a.role == peer && m.Peer != raft.Nobody:
 		return []int{m.Peer}
-	case a.role == couple:
+	case a.role == actorAndPeer:
 		return []int{m.Node, m.Peer}
 	case a.role == peer, a.role == bystander:
 		return others[:min(1, len(others))]

@@ -15,9 +15,9 @@ func TestAimsBecomeSteps(t *testing.T) {
 	elected := []raft.Kind{raft.Elected}
 	tc := &tactic{group: "S-", rng: rand.New(rand.NewPCG(1, 1)),
 		space: planner.Space{Topology: three, Server: cluster.NATSServer}, aims: []aim{
-			{at: elected, verb: "partition", hold: forGood},
-			{at: elected, verb: "kill", hold: time.Second, delay: 2 * time.Millisecond, relieves: true},
-			{at: []raft.Kind{raft.CatchUp}, skip: 1, role: peer, verb: "pause", hold: forGood},
+			{at: elected, verb: "partition", hold: untilEnd},
+			{at: elected, verb: "kill", hold: time.Second, delay: 2 * time.Millisecond, endsPrevious: true},
+			{at: []raft.Kind{raft.CatchUp}, skip: 1, role: peer, verb: "pause", hold: untilEnd},
 			{at: elected, verb: "wipe", hold: time.Second},
 		}}
 	run, in := tc.play([]raft.Moment{
@@ -82,7 +82,7 @@ func TestWhatATacticWaitsFor(t *testing.T) {
 			want:    []string{" 13.000s  pause on n3, for 100ms"}},
 		"actions on the moment's group": {
 			aims: aims{{at: at(raft.Heartbeat), verb: "step-down"}, {at: at(raft.Heartbeat), verb: "peer-remove"},
-				{at: at(raft.MembershipChange), verb: "partition", role: couple}},
+				{at: at(raft.MembershipChange), verb: "partition", role: actorAndPeer}},
 			moments: moments{orders, orders, beat, {Kind: raft.MembershipChange, Node: 1, Peer: 4}},
 			want: []string{"  0.000s  step-down on ORDERS", "  2.000s  peer-remove on n3",
 				"  3.000s  partition on n2 n5, for 100ms"}},

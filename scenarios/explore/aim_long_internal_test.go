@@ -24,8 +24,8 @@ func TestAnAimedRunIsReplayedWithoutItsAims(t *testing.T) {
 	start := Start{Seed: 1, Workloads: []string{"publish"}, FaultsFor: 25 * second}
 	p := must(newPlayer(ctx, s, start, Output{}))(t)
 	tc := &tactic{group: "S-", rng: rand.New(rand.NewPCG(1, 1)), space: s.space(start, Options{}), aims: []aim{
-		{at: []raft.Kind{raft.Append}, verb: "partition", hold: forGood},
-		{at: []raft.Kind{raft.Elected}, verb: "kill", hold: time.Second, delay: 20 * time.Millisecond, relieves: true},
+		{at: []raft.Kind{raft.Append}, verb: "partition", hold: untilEnd},
+		{at: []raft.Kind{raft.Elected}, verb: "kill", hold: time.Second, delay: 20 * time.Millisecond, endsPrevious: true},
 	}}
 	res := must(p.continueFrom(ctx, p.root, 1, []engine.StepSpec{}, observer{tactic: tc}))(t)
 	if len(res.Run.Steps) != 2 || len(res.Failed) > 0 || !slices.Contains(res.Claims, raftClaim) {

@@ -12,37 +12,42 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file generates random tactics; aim.go defines and executes them. Most tactics first provoke a situation
+// that is hard for Raft, such as an election or a catch-up, and then inject faults into it. The order and
+// number of calls to the random source determine which run a seed produces.
+
 const (
-	aimedPercent = 70 // of the runs have a tactic
-	// election is the longest time that followers wait for a silent leader.
+	aimedPercent = 70 // share of runs that have a tactic
+	// election is nats-server's maximum election timeout.
 	election = 9 * time.Second
-	// forGood holds a fault until the faults end, or the next aim relieves it.
-	forGood = maxFaultsFor
+	// untilEnd is a duration that keeps a fault active until the fault phase ends or a later aim ends it.
+	untilEnd = maxFaultsFor
 )
 
-// Faults for aims. Those that are listed twice are drawn twice as often.
+// Candidate faults for aims. A fault that is listed twice is picked twice as often.
 var (
-	// After these a leader still takes itself for one.
-	silencing = []string{"isolate", "partition", "partition", "pause"}
-	// These end a node's connections, so that it misses what is sent meanwhile.
-	dropping = []string{"kill", "stop", "power-failure", "reset-connections"}
-	striking = slices.Concat(silencing, dropping, []string{"kill", "power-failure", "torn-write", "cut-links", "latency",
-		"slow-fsync", "write-error", "fsync-error", "disk-full", "wipe", "drop-inbound", "drop-outbound", "step-down",
-		"step-down", "move-stream"})
-	deposing = []string{"stop", "step-down"} // the leader hands over at once
+	// silencingFaults cut a leader off while it still believes that it leads.
+	silencingFaults = []string{"isolate", "partition", "partition", "pause"}
+	// disconnectingFaults close a node's connections, so that it misses the messages sent in the meantime.
+	disconnectingFaults = []string{"kill", "stop", "power-failure", "reset-connections"}
+	// followUpFaults are injected into the situation that a tactic has provoked.
+	followUpFaults = slices.Concat(silencingFaults, disconnectingFaults, []string{"kill", "power-failure",
+		"torn-write", "cut-links", "latency", "slow-fsync", "write-error", "fsync-error", "disk-full", "wipe",
+		"drop-inbound", "drop-outbound", "step-down", "step-down", "move-stream"})
+	handoverFaults = []string{"stop", "step-down"} // the leader hands over at once
 )
 
-// Moments for aims.
+// Candidate triggers for aims.
 var (
-	leading    = []raft.Kind{raft.Append, raft.Commit, raft.Heartbeat}
-	electing   = []raft.Kind{raft.Campaign, raft.Vote, raft.Vote, raft.Elected, raft.Elected, raft.Commit}
-	catchingUp = []raft.Kind{raft.CatchUp, raft.CatchUpEntry, raft.CaughtUp, raft.Truncation}
-	installing = []raft.Kind{raft.SnapshotSent, raft.SnapshotWrite, raft.StreamCatchUp}
-	changing   = []raft.Kind{raft.MembershipChange, raft.Assignment, raft.Join, raft.Transfer}
+	leaderEvents     = []raft.Kind{raft.Append, raft.Commit, raft.Heartbeat}
+	electionEvents   = []raft.Kind{raft.Campaign, raft.Vote, raft.Vote, raft.Elected, raft.Elected, raft.Commit}
+	catchUpEvents    = []raft.Kind{raft.CatchUp, raft.CatchUpEntry, raft.CaughtUp, raft.Truncation}
+	snapshotEvents   = []raft.Kind{raft.SnapshotSent, raft.SnapshotWrite, raft.StreamCatchUp}
+	membershipEvents = []raft.Kind{raft.MembershipChange, raft.Assignment, raft.Join, raft.Transfer}
 )
 
-// drawAimed is [draw], with tactics in some runs. A tactic that makes its own moments often goes
-// without other faults, which would spoil them.
+// drawAimed returns random steps like [draw] and, for some runs, a tactic. If the tactic provokes its own
+// events, the random steps are often dropped, because they would disturb it.
 func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tactic) {
 	steps, rng := draw(sp, m, seed), rand.New(rand.NewPCG(seed, 2))
 	d := aimDrawer{rng: rng, verbs: sp.Possible(), nodes: len(sp.Topology.Members())}
@@ -56,6 +61,7 @@ func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tac
 	t.next = func(now Offset) {
 		d.left = max(time.Second, time.Duration(m.run.FaultsFor-now))
 		t.aims, t.last, t.from = d.tactic(), engine.StepSpec{}, now+Offset(d.upTo(d.left/5))
+		// nats-server names the Raft groups of streams "S-..." and those of consumers "C-...".
 		t.group = pick(rng, []string{raft.MetaGroup, raft.MetaGroup, "S-", "S-", "S-", "C-", ""})
 		if len(t.aims) == 0 || now >= m.run.FaultsFor {
 			t.aims, t.next = nil, nil
@@ -67,15 +73,16 @@ func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tac
 	return steps, t
 }
 
-// An aimDrawer draws the aims of tactics. An aim has no verb if none of its faults is allowed.
+// An aimDrawer generates the aims of tactics. If none of an aim's candidate faults is allowed, the aim gets no
+// verb and [aimDrawer.tactic] drops it.
 type aimDrawer struct {
 	rng   *rand.Rand
-	verbs []string
+	verbs []string // the faults and operator actions that are allowed
 	nodes int
-	left  time.Duration // until the faults end
+	left  time.Duration // time until the fault phase ends
 }
 
-// tactic draws the aims of one that has the nodes and the time that it needs.
+// tactic returns the aims of a random tactic that is possible with the cluster's size and the remaining time.
 func (d aimDrawer) tactic() []aim {
 	deck := []func() []aim{d.surprise}
 	if d.nodes >= cluster.DefaultSize {
@@ -94,7 +101,8 @@ func (d aimDrawer) upTo(most time.Duration) time.Duration {
 	return time.Duration(d.rng.Int64N(int64(most)))
 }
 
-// aim draws one whose fault comes 1 µs to 30 ms after its moment. A packet takes about 1 ms.
+// aim returns an aim with one of verbs. Its delay is log-uniform between 1 µs and 30 ms; for comparison, a
+// packet takes about 1 ms.
 func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duration) aim {
 	a := aim{at: at, role: r, hold: hold, delay: time.Duration(math.Pow(30_000, d.rng.Float64())) * time.Microsecond}
 	if verbs = among(verbs, d.verbs); len(verbs) > 0 {
@@ -103,11 +111,13 @@ func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duratio
 	return a
 }
 
-// strikes draws up to three aims, each at one or two of some moments. They hit in any order.
-func (d aimDrawer) strikes(at []raft.Kind) (all []aim) {
+// followUps returns one to three aims that may trigger in any order, each on one or two of the given kinds of
+// event.
+func (d aimDrawer) followUps(at []raft.Kind) (all []aim) {
 	for range 1 + d.rng.IntN(3) {
-		a := d.aim(shuffled(d.rng, at)[:1+d.rng.IntN(2)], pick(d.rng, []role{actor, actor, peer, peer, couple, bystander}),
-			striking, d.upTo(pick(d.rng, []time.Duration{time.Second, election, d.left})))
+		a := d.aim(shuffled(d.rng, at)[:1+d.rng.IntN(2)],
+			pick(d.rng, []role{actor, actor, peer, peer, actorAndPeer, bystander}),
+			followUpFaults, d.upTo(pick(d.rng, []time.Duration{time.Second, election, d.left})))
 		if slices.Contains(a.at, raft.CatchUpEntry) || slices.Contains(a.at, raft.StreamCatchUp) {
 			a.skip = d.rng.IntN(1 + d.rng.IntN(20))
 		}
@@ -117,91 +127,99 @@ func (d aimDrawer) strikes(at []raft.Kind) (all []aim) {
 	return all
 }
 
-// roaming lets aims take any group.
-func roaming(aims ...aim) []aim {
+// forAnyGroup makes the aims accept events from any Raft group.
+func forAnyGroup(aims ...aim) []aim {
 	for i := range aims {
-		aims[i].roams = true
+		aims[i].inAnyGroup = true
 	}
 	return aims
 }
 
 // election deposes a leader, and disturbs the elections that follow.
 func (d aimDrawer) election() []aim {
-	return append([]aim{d.aim(leading, actor, deposing, d.upTo(d.left/2))}, d.strikes(electing)...)
+	return append([]aim{d.aim(leaderEvents, actor, handoverFaults, d.upTo(d.left/2))}, d.followUps(electionEvents)...)
 }
 
-// catchUp lets a follower fall behind, and disturbs its way back.
+// catchUp makes a follower fall behind, and disturbs its catch-up.
 func (d aimDrawer) catchUp() []aim {
-	return append([]aim{d.aim(leading, bystander, dropping, d.upTo(d.left/2))}, d.strikes(catchingUp)...)
+	return append([]aim{d.aim(leaderEvents, bystander, disconnectingFaults, d.upTo(d.left/2))},
+		d.followUps(catchUpEvents)...)
 }
 
-// snapshot restarts the other members before such a follower returns. They compact their logs when they
-// stop. So it learns from snapshots what it has missed, which may be changes to streams and consumers.
+// snapshot makes a follower fall behind, and restarts the other members before it returns. They compact their
+// logs when they stop, so the follower must catch up from snapshots, which may include changes to streams and
+// consumers.
 func (d aimDrawer) snapshot() []aim {
-	restart := d.aim(leading, survivors, []string{"stop"}, time.Second/4)
-	restart.delay, restart.relieves = time.Second/2+d.upTo(d.left/2), true
-	return append([]aim{d.aim(leading, bystander, dropping, forGood), restart},
-		roaming(d.strikes(slices.Concat(installing, installing, catchingUp))...)...)
+	restart := d.aim(leaderEvents, survivors, []string{"stop"}, time.Second/4)
+	restart.delay, restart.endsPrevious = time.Second/2+d.upTo(d.left/2), true
+	return append([]aim{d.aim(leaderEvents, bystander, disconnectingFaults, untilEnd), restart},
+		forAnyGroup(d.followUps(slices.Concat(snapshotEvents, snapshotEvents, catchUpEvents))...)...)
 }
 
-// chain cuts off each new leader with entries that nobody else has, and lets the one before it
-// return. So logs diverge over several terms.
+// chain cuts off each new leader while it may have unreplicated entries, and lets the previous leader return,
+// so that the logs diverge over several terms.
 func (d aimDrawer) chain() []aim {
-	return slices.Concat([]aim{d.aim(leading, minority, silencing, forGood)}, d.links(1+d.rng.IntN(4)),
-		d.strikes(catchingUp))
+	return slices.Concat([]aim{d.aim(leaderEvents, minority, silencingFaults, untilEnd)}, d.links(1+d.rng.IntN(4)),
+		d.followUps(catchUpEvents))
 }
 
-// staleLeader cuts off a leader and restarts it meanwhile. It returns with entries behind its snapshot
-// that were never committed.
+// staleLeader partitions a leader just after an append, and restarts it during the partition. The node returns
+// with uncommitted entries after its snapshot.
 func (d aimDrawer) staleLeader() []aim {
-	restart := d.aim(leading, actor, []string{"stop", "stop", "kill"}, time.Second/4)
+	restart := d.aim(leaderEvents, actor, []string{"stop", "stop", "kill"}, time.Second/4)
 	restart.delay = d.upTo(election / 2)
 	cut := d.aim([]raft.Kind{raft.Append}, actor, []string{"partition"}, election+d.upTo(election/2))
 	cut.delay = time.Microsecond
-	return append([]aim{cut, restart}, d.strikes(catchingUp)...)
+	return append([]aim{cut, restart}, d.followUps(catchUpEvents)...)
 }
 
-// links draws the later aims of a chain.
+// links returns n aims that each disable the current leader and end the previous aim's fault.
 func (d aimDrawer) links(n int) (all []aim) {
 	for range n {
 		a := d.aim(pick(d.rng, [][]raft.Kind{{raft.Elected}, {raft.Append, raft.Heartbeat}, {raft.Commit}}),
-			pick(d.rng, []role{actor, minority}), slices.Concat(silencing, dropping), forGood)
-		a.relieves = true
+			pick(d.rng, []role{actor, minority}), slices.Concat(silencingFaults, disconnectingFaults), untilEnd)
+		a.endsPrevious = true
 		all = append(all, a)
 	}
 	return all
 }
 
-// reconfigure changes the members of a group, at times while a node is away. It cuts off or ends the
-// leader, the node that joins or leaves, or both, before the change has spread.
+// reconfigure changes a group's membership, sometimes while a node is unavailable. Before the change has been
+// replicated, it cuts off or stops the leader, the node that joins or leaves, or both.
 func (d aimDrawer) reconfigure() (all []aim) {
 	if draws(d.rng, 25) {
-		all = append(all, d.aim(leading, bystander, slices.Concat(silencing, dropping), d.upTo(d.left)))
+		all = append(all,
+			d.aim(leaderEvents, bystander, slices.Concat(silencingFaults, disconnectingFaults), d.upTo(d.left)))
 	}
-	change := d.aim(leading, pick(d.rng, []role{actor, bystander}), membership, 0)
-	cut := d.aim([]raft.Kind{raft.MembershipChange}, pick(d.rng, []role{actor, actor, couple, couple, minority, peer}),
-		slices.Concat(silencing, silencing, dropping), pick(d.rng, []time.Duration{d.upTo(election), forGood}))
+	change := d.aim(leaderEvents, pick(d.rng, []role{actor, bystander}), membership, 0)
+	cut := d.aim([]raft.Kind{raft.MembershipChange},
+		pick(d.rng, []role{actor, actor, actorAndPeer, actorAndPeer, minority, peer}),
+		slices.Concat(silencingFaults, silencingFaults, disconnectingFaults),
+		pick(d.rng, []time.Duration{d.upTo(election), untilEnd}))
 	cut.skip = d.rng.IntN(2) // a move adds a node, and then removes one
-	return slices.Concat(all, roaming(change, cut), d.links(d.rng.IntN(3)), d.strikes(slices.Concat(changing, electing)))
+	return slices.Concat(all, forAnyGroup(change, cut), d.links(d.rng.IntN(3)),
+		d.followUps(slices.Concat(membershipEvents, electionEvents)))
 }
 
-// outage takes the leader and a minority away for good, and briefly disturbs the others' election.
-// They must go on alone.
+// outage removes a minority that includes the leader for the rest of the fault phase, and briefly disturbs the
+// following election. The remaining nodes must recover without the minority.
 func (d aimDrawer) outage() []aim {
-	return []aim{d.aim(leading, minority, []string{"kill", "partition"}, forGood),
-		d.aim([]raft.Kind{pick(d.rng, electing)}, pick(d.rng, []role{actor, peer}), dropping, d.upTo(time.Second))}
+	return []aim{d.aim(leaderEvents, minority, []string{"kill", "partition"}, untilEnd),
+		d.aim([]raft.Kind{pick(d.rng, electionEvents)}, pick(d.rng, []role{actor, peer}),
+			disconnectingFaults, d.upTo(time.Second))}
 }
 
-// ambush waits for what clients, operators and the other faults bring about.
+// ambush provokes nothing. It waits for membership changes, assignments and snapshots that clients, operator
+// actions or other faults cause.
 func (d aimDrawer) ambush() []aim {
-	all := roaming(d.strikes(slices.Concat(changing, changing, installing))...)
+	all := forAnyGroup(d.followUps(slices.Concat(membershipEvents, membershipEvents, snapshotEvents))...)
 	all[0].skip = d.rng.IntN(3)
 	return all
 }
 
-// surprise waits until a node writes a log line or changes a file as none has in the run before.
+// surprise waits for a log line or a file change of a kind that is new in this run.
 func (d aimDrawer) surprise() []aim {
-	all := roaming(d.strikes([]raft.Kind{raft.LogLine, raft.FileChange})...)
+	all := forAnyGroup(d.followUps([]raft.Kind{raft.LogLine, raft.FileChange})...)
 	for i := range all {
 		all[i].skip = d.rng.IntN(1 + d.rng.IntN(30))
 	}

@@ -31,7 +31,7 @@ func (s *Setup) buildApps(ctx context.Context, opts program.Options) (err error)
 	return err
 }
 
-// AppChange returns a note if the application is not the one with which a finding was made, or "".
+// AppChange returns a note for the user if the application has changed since f was found, and otherwise "".
 func (s Setup) AppChange(f Finding) string {
 	if f.App == s.appDigest {
 		return ""
@@ -40,7 +40,8 @@ func (s Setup) AppChange(f Finding) string {
 		"inherits, or the Go that compiles it"
 }
 
-// forApps fills in the options of an exploration with applications, and names what that leaves out.
+// forApps restricts the options to the only stage that applications support. The notes tell the user which
+// faults are omitted by default.
 func (o Options) forApps() (_ Options, notes []string, _ error) {
 	if len(without(o.Stages, Running)) > 0 {
 		return o, nil, fmt.Errorf("faults begin when the application is up: its only stage is %s", Running)
@@ -51,8 +52,9 @@ func (o Options) forApps() (_ Options, notes []string, _ error) {
 	return o, notes, nil
 }
 
-// usualVerbs are drawn unless others are named. No application can make up for a server that loses
-// acknowledged messages, or forgets their ids because its clock jumps.
+// usualVerbs returns the faults to use when the options name none. With an application they exclude disk, clock
+// and resource faults: no application can compensate for a server that loses acknowledged messages, or forgets
+// their IDs because its clock jumps.
 func (s Setup) usualVerbs() []string {
 	usual, _ := Verbs()
 	if !s.hasApp() {
@@ -65,7 +67,7 @@ func (s Setup) usualVerbs() []string {
 	return append(usual, AppVerbs()...)
 }
 
-// AppVerbs names the faults that exploration draws on the applications of an experiment.
+// AppVerbs returns the names of the faults that exploration can inject into an experiment's applications.
 func AppVerbs() []string {
 	return slices.DeleteFunc(planner.Drawable(), func(verb string) bool {
 		d, _ := faults.Lookup(verb)
@@ -73,8 +75,8 @@ func AppVerbs() []string {
 	})
 }
 
-// disturbsApp reports whether two faults on one instance would undo each other.
-func disturbsApp(a, b engine.StepSpec) bool {
+// conflictsOnApp reports whether a and b overlap on one application instance and would undo each other.
+func conflictsOnApp(a, b engine.StepSpec) bool {
 	if a.Target.App != b.Target.App || !planner.Overlap(a, b) {
 		return false
 	}
@@ -84,7 +86,7 @@ func disturbsApp(a, b engine.StepSpec) bool {
 
 func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }
 
-// appSymptom is how a claim about an application has failed. The nodes' logs are no part of its cause.
+// appSymptom describes a failed claim about an application. The cause does not include the nodes' logs.
 func appSymptom(c reports.Claim, res check.Result) symptom {
 	s := symptom{detail: detail(res), promise: c.Text, cause: "not true: " + strings.TrimSuffix(c.Text, "."), fix: res.Fix}
 	if c.Spec.Checker == (check.Application{}).Name() {
@@ -93,7 +95,8 @@ func appSymptom(c reports.Claim, res check.Result) symptom {
 	return s
 }
 
-// firstCase begins the part of a note that differs from run to run. The totals keep one.
+// firstCase separates a warning from its example, which differs from run to run. The summary keeps one example
+// of each warning.
 const firstCase = " First: "
 
 func warning(c reports.Claim, w check.Warning) string {
@@ -104,7 +107,7 @@ func warning(c reports.Claim, w check.Warning) string {
 	return text
 }
 
-// withoutCount is what a reason of [check.Application] says before its first number of cases.
+// withoutCount returns a [check.Application] reason up to its first colon, which drops the number of cases.
 func withoutCount(reason string) string {
 	what, _, _ := strings.Cut(reason, ": ")
 	return general(what)

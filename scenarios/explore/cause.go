@@ -199,11 +199,11 @@ var (
 	word      = regexp.MustCompile(`[A-Za-z0-9µ]+`)
 	nodeName  = regexp.MustCompile(`^n\d$`)
 	// A generated name has 8 characters or more. Without a digit only its capitals tell it from a word.
-	generated = regexp.MustCompile(`^(\w{8}|\w{22})$`)
-	capitals  = regexp.MustCompile(`[A-Z]`)
-	digits    = regexp.MustCompile(`\d+`)
-	figures   = regexp.MustCompile(`-?\bN([.,:/-]+N)*\b`)
-	nodeList  = regexp.MustCompile(`NODE((,| and)? ?NODE)+`)
+	usesGenerator = regexp.MustCompile(`^(\w{8}|\w{22})$`)
+	capitals      = regexp.MustCompile(`[A-Z]`)
+	digits        = regexp.MustCompile(`\d+`)
+	figures       = regexp.MustCompile(`-?\bN([.,:/-]+N)*\b`)
+	nodeList      = regexp.MustCompile(`NODE((,| and)? ?NODE)+`)
 )
 
 // general removes the particulars of a run from a text: numbers, times, nodes and generated names.
@@ -225,7 +225,7 @@ func generalWord(w string) string {
 	case inCapitals && len(w) <= longestName:
 		return w
 	case inCapitals, len(w) >= shortestID && digits.MatchString(w),
-		generated.MatchString(w) && len(capitals.FindAllString(w, -1)) >= manyCapitals:
+		usesGenerator.MatchString(w) && len(capitals.FindAllString(w, -1)) >= manyCapitals:
 		return "N"
 	}
 	return digits.ReplaceAllString(w, "N")

@@ -16,23 +16,28 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
+// This file uses exploration to test 'chaos check' itself (see [Target.Checkup]). The claims of a run say
+// whether the cluster ended healthy, so they serve as an oracle: 'chaos check' must report nothing critical
+// after a run that passed, and something critical after a run that ended diverged or stuck. The checks run in a
+// copy of the simulated world, so they cannot affect the run.
+
 // CheckerPackage is the command that runs the checks of 'chaos check' in the simulation.
 const CheckerPackage = "./scenarios/explore/checker"
 
 const (
 	// checkClaim fails if 'chaos check' and the other claims disagree about the end of a run.
-	checkClaim  = "check-agrees"
-	reportFile  = "/checkup.json"
-	checkWithin = 5 * time.Minute
+	checkClaim     = "check-agrees"
+	reportFile     = "/checkup.json"
+	checkerTimeout = 5 * time.Minute
 )
 
-// Checkups counts the runs of [Target.Checkup]. It leaves out those that failed in another way, were
-// inconclusive, or have no report.
+// Checkups counts how often 'chaos check' agreed with the claims; see [Target.Checkup]. It omits runs that were
+// inconclusive, have no report, or failed without ending diverged or stuck.
 type Checkups struct {
 	Well   int `json:"ended_well"`
-	Alarms int `json:"alarms"`       // of these, with a critical finding
+	Alarms int `json:"alarms"`       // runs in Well with a critical finding (false positives)
 	Broken int `json:"ended_broken"` // diverged or stuck
-	Missed int `json:"missed"`       // of these, without a critical finding
+	Missed int `json:"missed"`       // runs in Broken without a critical finding (false negatives)
 }
 
 func (c Checkups) plus(o Checkups) Checkups {
@@ -52,7 +57,7 @@ func loadChecker(ctx context.Context, opts program.Options) (*simulation.Program
 	return simulation.LoadFile(ctx, file)
 }
 
-// lastState keeps the world as it is when the harness reaches guest.CheckPhase.
+// lastState captures a snapshot of the world when the harness reaches guest.CheckPhase.
 type lastState struct {
 	reached  bool
 	snapshot *simulation.Snapshot
@@ -60,14 +65,15 @@ type lastState struct {
 
 func (l *lastState) see(at engine.Progress) { l.reached = l.reached || at.Phase == guest.CheckPhase }
 
-// keep is called between two events. The harness reports its progress during one.
+// keep takes the snapshot once the phase has been reached. see cannot take it: the harness reports its progress
+// during a simulation event, and a snapshot must be taken between events.
 func (l *lastState) keep(w *simulation.World) {
 	if l.reached && l.snapshot == nil {
 		l.snapshot = w.Snapshot()
 	}
 }
 
-// runChecker puts the checker in the place of the harness, in a copy of the world.
+// runChecker replaces the harness with the checker in a copy of the snapshot, and returns the checker's report.
 func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*checkup.Report, error) {
 	w, err := end.Branch(p.job.Seed)
 	if err != nil {
@@ -84,11 +90,11 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 	if err := m.Start(); err != nil {
 		return nil, err
 	}
-	for limit := w.Now() + checkWithin; m.Running() && w.Now() < limit && ctx.Err() == nil; {
+	for limit := w.Now() + checkerTimeout; m.Running() && w.Now() < limit && ctx.Err() == nil; {
 		w.RunUntil(slice, func() bool { return !m.Running() })
 	}
 	if m.Running() {
-		return nil, fmt.Errorf("it has not ended after %v", checkWithin)
+		return nil, fmt.Errorf("it has not ended after %v", checkerTimeout)
 	}
 	b, err := m.Root.Read(reportFile)
 	if err != nil {
@@ -98,8 +104,8 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 	return report, json.Unmarshal(b, report)
 }
 
-// divergedOrStuck reports whether a failure is about the state in which a run has ended. Most others
-// are about its past, which only the clients know.
+// divergedOrStuck reports whether f is visible in the cluster's final state, where 'chaos check' could detect
+// it. Most other failures show only in the clients' history.
 func (f Failure) divergedOrStuck() bool {
 	if f.Claim == raftClaim {
 		return false
@@ -110,7 +116,8 @@ func (f Failure) divergedOrStuck() bool {
 	return strings.HasSuffix(f.Code, "-stalled") || strings.HasSuffix(f.Code, "-diverged")
 }
 
-// judgeCheckup compares a report with the claims, which must have been judged.
+// judgeCheckup adds a failure if the result of runChecker disagrees with the other claims, which must already
+// have been checked.
 func (r *Result) judgeCheckup(report *checkup.Report, err error) {
 	r.Checkup, r.Claims = report, append(r.Claims, checkClaim)
 	broken := slices.IndexFunc(r.Failed, Failure.divergedOrStuck)
@@ -139,7 +146,7 @@ func (r *Result) judgeCheckup(report *checkup.Report, err error) {
 	}
 }
 
-// disagree adds a failure that no known bug of the server explains.
+// disagree adds a failure of checkClaim. Unlike [Result.fail], it does not look for a matching known bug.
 func (r *Result) disagree(code, cause, detail string) {
 	if r.symptoms == nil {
 		r.symptoms = map[Failure]symptom{}

@@ -14,10 +14,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// earlierFormats had no [Start]: all their runs had the same workloads, and faults for the same time.
+// This file keeps old findings and the older exported API working. Up to format 3, a finding listed [Fault]
+// values with their own kind names. Runs now consist of steps from the fault catalogue. Run.Steps is
+// authoritative and Run.Faults is a view of it: [Run.withFaults] fills in the view, and [Run.withSteps] applies
+// a caller's changes to the view back to the steps.
+
+// earlierFormats has the values that formats 1 and 2 implied instead of storing a [Start]: the length of the
+// fault phase, the workloads for any server, and the additional workloads for membershipd.
 var earlierFormats = map[string]struct {
-	faultsFor        time.Duration
-	plain, daemonToo []string
+	faultsFor         time.Duration
+	plain, daemonOnly []string
 }{
 	"unibus-finding/1": {8 * time.Second, []string{"stream", "kv", "work-queue"}, []string{"settings"}},
 	"unibus-finding/2": {5 * time.Second, []string{"stream", "kv", "work-queue", "rescale", "recreate"},
@@ -26,8 +32,8 @@ var earlierFormats = map[string]struct {
 
 var earlierKinds = map[string]string{"power-off": PowerOff, "clock": ClockJump}
 
-// translate gives a finding of an earlier format today's. Its faults stay, and [Run.withSteps] makes
-// steps of them. Its exact run is lost.
+// translate upgrades f to the current format. A finding of format 1 or 2 keeps its faults, which
+// [Run.withSteps] later converts to steps, but no longer replays exactly.
 func (f *Finding) translate() {
 	if f.Format == "unibus-finding/3" || f.Format == scriptFormat {
 		f.Format = FindingFormat
@@ -46,7 +52,7 @@ func (f *Finding) translate() {
 	if f.Experiment == "" {
 		f.Workloads = slices.Clone(old.plain)
 		if !strings.HasPrefix(f.Build, string(cluster.NATSServer)) {
-			f.Workloads = append(f.Workloads, old.daemonToo...)
+			f.Workloads = append(f.Workloads, old.daemonOnly...)
 		}
 	}
 	for i, x := range f.Faults {
@@ -85,10 +91,10 @@ func Kinds() []string {
 		ClockJump, ClockBack, DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
 }
 
-// renamed are the verbs of the kinds that the catalogue has no name for.
+// renamed maps Fault kinds to the catalogue's names, where the two differ.
 var renamed = map[string]string{CutLink: "cut-links", Reset: "reset-connections", SlowLink: "latency"}
 
-// Notes tell a user who names faults which of the names have had another meaning, or have a new one.
+// Notes returns a note for each fault in o.Verbs whose name or meaning has changed since earlier releases.
 func (o Options) Notes() (notes []string) {
 	for _, name := range o.Verbs {
 		switch {
@@ -105,7 +111,8 @@ func (o Options) Notes() (notes []string) {
 	return notes
 }
 
-// withVerbs returns the options with the catalogue's names for all faults that they name.
+// withVerbs merges o.Kinds into o.Verbs, using the catalogue's names. The kind Isolate keeps its original
+// meaning, which is to cut all links, unless o.Verbs also names isolate.
 func (o Options) withVerbs() Options {
 	if slices.Contains(o.Kinds, Isolate) && !slices.Contains(o.Verbs, Isolate) {
 		o.fixed = map[string]planner.Args{Isolate: {Link: planner.AllLinks}}
@@ -121,8 +128,8 @@ func (o Options) withVerbs() Options {
 	return o
 }
 
-// A Fault is a step as findings of format 3 have it. It hits one node for a while. When it ends, the
-// node is started again, or its links and its clock are right again. New code should use Run.Steps.
+// A Fault is a step in the representation of format 3 findings. It affects one node for a limited time, after
+// which the node is restarted or its links and clock are restored. New code should use Run.Steps.
 type Fault struct {
 	Kind  string `json:"kind"`
 	Node  int    `json:"node"` // from 1
@@ -140,7 +147,7 @@ func (f Fault) String() string {
 		time.Duration(f.For).Round(time.Millisecond))
 }
 
-// describe is the kind with its parameters.
+// describe returns the fault's kind and parameters.
 func (f Fault) describe() string {
 	s := f.Kind
 	switch f.Kind {
@@ -161,7 +168,7 @@ func (f Fault) describe() string {
 	return s
 }
 
-// step returns the step that does the same on these nodes.
+// step converts f to the equivalent step in a cluster with the given nodes.
 func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
 	verb, on := cmp.Or(renamed[f.Kind], f.Kind), []cluster.NodeID{ids[f.Node-1]}
 	a := planner.Usual(verb)
@@ -190,7 +197,8 @@ func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
 		For: faults.Duration(f.For)}
 }
 
-// faultOf returns the fault that does the same as a step, if there is one.
+// faultOf is the inverse of [Fault.step]. It finds the kind by converting each candidate back to a step, and
+// returns false if no Fault is equivalent.
 func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 	if step.At == nil || !isDirect(step) || !slices.Contains(ids, step.Target.Nodes[0]) {
 		return Fault{}, false
@@ -219,7 +227,7 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 	return Fault{}, false
 }
 
-// withFaults returns the run with the Faults that its steps are.
+// withFaults returns r with Faults set to the steps that a [Fault] can describe.
 func (r Run) withFaults(t cluster.Topology) Run {
 	r.Faults = nil
 	for _, step := range oneByOne(r.Steps) {
@@ -231,7 +239,8 @@ func (r Run) withFaults(t cluster.Topology) Run {
 	return r
 }
 
-// withSteps returns the run with the steps that a caller has given as Faults.
+// withSteps returns r with any changes to r.Faults applied to its steps. Steps that no [Fault] can describe are
+// kept.
 func (r Run) withSteps(t cluster.Topology) (Run, error) {
 	if slices.Equal(r.Faults, r.shown) {
 		return r, nil

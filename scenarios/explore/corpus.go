@@ -15,31 +15,39 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file implements the corpus, which guides the search by coverage as in a fuzzer and carries over from one
+// exploration to the next.
+//
+// A run's gain measures how much rare code and state it reached (see novelty.go). Gains fall as a search goes
+// on, so runs are ranked by score: the gain divided by the recent mean gain. If the best run of a cluster
+// scores above 1, it is stored as a sample, from which mutate.go derives later clusters.
+
 const (
-	// CorpusFile is the usual name of a corpus, beside the findings.
+	// CorpusFile is the default name of the corpus file in the findings directory.
 	CorpusFile   = "corpus.json"
 	corpusFormat = "unibus-corpus/1"
 
 	maxSamples = 256
-	maxScore   = 8    // so that no lucky run takes over
-	minScore   = 0.25 // a sample loses half its score each time that it is used
-	// usualOver is about how many runs the usual gain is the mean of. It falls as the search goes on.
-	usualOver = 8
+	maxScore   = 8    // caps the score, so that one lucky run cannot dominate the corpus
+	minScore   = 0.25 // samples below this are dropped; each use halves a sample's score
+	// gainWindow is the approximate number of runs over which the mean gain is averaged.
+	gainWindow = 8
 )
 
-// A corpus is what an exploration has learned. The next one goes on from there.
+// A corpus holds the coverage and the best runs of past explorations.
 type corpus struct {
 	Format string `json:"format"`
-	Seeds  uint64 `json:"seeds"` // that were used, from Options.Seed on
-	// The first run of a cluster gains by its start, and the others gain by their faults.
+	Seeds  uint64 `json:"seeds"` // number of seeds used, counted from Options.Seed
+	// First and Later are the mean gains of a cluster's first run and of its later runs. They are separate
+	// because the first run also gets credit for the cluster's start.
 	First   usual    `json:"first"`
 	Later   usual    `json:"later"`
 	Samples []sample `json:"samples"`
-	Themes  []string `json:"themes,omitempty"` // that have not had their turn
+	Themes  []string `json:"themes,omitempty"` // themes not yet used in the current round
 	reached
 }
 
-// A sample is the best run of a cluster. It reached more that is rare than the runs of its time did.
+// A sample is the best-scoring run of a cluster, with the recipe of that cluster.
 type sample struct {
 	recipe
 	Reseeds []Reseed          `json:"reseeds"`
@@ -47,30 +55,30 @@ type sample struct {
 	Score   float64           `json:"score"`
 }
 
-// usual is the mean gain of recent runs.
+// usual is an exponential moving average of the gain of runs.
 type usual float64
 
-// score returns how many times the usual gain a run has, and counts it.
+// score returns gain as a multiple of the average, capped at maxScore, and updates the average.
 func (u *usual) score(gain float64) float64 {
-	const least = 1 // late in a search most runs gain nothing
-	if *u <= 0 {    // to the first run everything is new
+	const least = 1 // lower limit of the divisor: late in a search most runs gain nothing
+	if *u <= 0 {    // everything is new to the first run, so it only initializes the average
 		*u = usual(max(least, gain/4))
 		return 0
 	}
 	mean := max(float64(*u), least)
-	*u += (usual(min(gain, maxScore*mean)) - *u) / usualOver
+	*u += (usual(min(gain, maxScore*mean)) - *u) / gainWindow
 	return min(gain/mean, maxScore)
 }
 
-// add keeps the samples with the highest scores.
+// add adds samples, and keeps the best maxSamples of those that score at least minScore.
 func (c *corpus) add(samples ...sample) {
 	c.Samples = slices.DeleteFunc(append(c.Samples, samples...), func(s sample) bool { return s.Score < minScore })
 	slices.SortStableFunc(c.Samples, func(a, b sample) int { return cmp.Compare(b.Score, a.Score) })
 	c.Samples = c.Samples[:min(len(c.Samples), maxSamples)]
 }
 
-// take draws one of the samples that fit, by their scores. The lower these are together, the more often
-// it returns none.
+// take picks a sample that fits, with a probability proportional to its score, and halves the score. If the
+// scores add up to less than maxScore it may pick none, so that a weak corpus gives way to new recipes.
 func (c *corpus) take(rng *rand.Rand, fits func(sample) bool) (sample, bool) {
 	var fitting []*sample
 	var total float64
@@ -89,10 +97,11 @@ func (c *corpus) take(rng *rand.Rand, fits func(sample) bool) (sample, bool) {
 	return sample{}, false
 }
 
-// errNoCorpus is for a file that an exploration must not replace.
+// errNoCorpus means that a file does not look like a corpus, so an exploration must not overwrite it.
 var errNoCorpus = errors.New("it is no corpus; name another file")
 
-// readCorpus returns an empty corpus if there is no file, and together with any error.
+// readCorpus reads a corpus file. It never returns nil: the corpus is empty if the file does not exist or on
+// error.
 func readCorpus(file string) (*corpus, error) {
 	const maxBytes = 256 << 20
 	b, err := spelling.ReadFile(file, maxBytes)
@@ -104,7 +113,7 @@ func readCorpus(file string) (*corpus, error) {
 		err = json.Unmarshal(b, c)
 	}
 	if err == nil && c.Format == corpusFormat {
-		c.add()
+		c.add() // sort and prune the samples
 		return c, nil
 	}
 	if filepath.Base(file) != CorpusFile && !bytes.Contains(b, []byte(`"unibus-corpus/`)) {
@@ -113,7 +122,7 @@ func readCorpus(file string) (*corpus, error) {
 	return &corpus{}, fmt.Errorf("read %s: %w", file, cmp.Or(err, fmt.Errorf("its format is not %s", corpusFormat)))
 }
 
-// write replaces the file at once, so that an exploration which is killed leaves a whole one.
+// write replaces the file atomically, so that a killed exploration never leaves a partial corpus.
 func (c *corpus) write(file string) error {
 	c.mu.Lock()
 	c.Format = corpusFormat
@@ -132,8 +141,8 @@ func (c *corpus) write(file string) error {
 	return nil
 }
 
-// MergeCorpora joins those in the folders of shards into one in the folder out. Its notes name the
-// files that it cannot read.
+// MergeCorpora merges the corpus files in the shard directories dirs into one in the directory out. It skips
+// files that it cannot read, and names them in notes.
 func MergeCorpora(dirs []string, out string) (notes []string, err error) {
 	whole := &corpus{}
 	for _, dir := range dirs {

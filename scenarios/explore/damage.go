@@ -15,11 +15,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// tearLogs appends zeros to each Raft log. A file system leaves them if the new size of a file reaches
-// the disk, and the data does not.
+// tearLogs simulates a torn write by appending zeros to the last block of each Raft log. A file system leaves
+// such zeros if a file's new size reaches the disk and its data does not.
 func tearLogs(d *simulation.Disk) error {
 	const entrySize = 100
-	last := map[string]int{} // block, by directory
+	last := map[string]int{} // highest block number, by directory
 	for _, file := range d.Files("/") {
 		dir, name := path.Split(file)
 		if n, err := strconv.Atoi(strings.TrimSuffix(name, ".blk")); err == nil && strings.Contains(dir, "/_js_/") {
@@ -57,11 +57,12 @@ func flipBit(d *simulation.Disk, part string, n int) (err error) {
 	return d.Write(f.Path, content[f.Path])
 }
 
-// A run has always meant by the pick of a direct damage what the catalogue calls bit. So its plan says bit.
+// inRun and inPlan are two keys for the same argument of a damage step that the explorer injects directly. A
+// [Run] calls it "pick", but the catalogue, and therefore a plan, calls it "bit".
 const inRun, inPlan = `"pick"`, `"bit"`
 
-// respelled returns steps whose direct damages have the other of these two keys.
-func respelled(steps []engine.StepSpec, from, to string) (all []engine.StepSpec) {
+// renameDamageKey returns steps with the argument key from replaced by to in each directly injected damage step.
+func renameDamageKey(steps []engine.StepSpec, from, to string) (all []engine.StepSpec) {
 	for _, step := range steps {
 		other := step
 		other.Args = bytes.Replace(step.Args, []byte(from), []byte(to), 1)
@@ -73,8 +74,8 @@ func respelled(steps []engine.StepSpec, from, to string) (all []engine.StepSpec)
 	return all
 }
 
-// rot is flipBit without a trace in the times of the files: it writes membershipd's note of its clean
-// stop again.
+// rot simulates bit rot on a stopped node. It flips a bit and then rewrites membershipd's clean-stop marker, so
+// that the modification times do not reveal a change after the stop.
 func rot(d *simulation.Disk, part string, n int) error {
 	if err := flipBit(d, part, n); err != nil {
 		return err

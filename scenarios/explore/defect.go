@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Defect returns the finding as a report for the maintainers of nats-server. It has no path of this
-// machine in its build or its experiment.
+// Defect returns the finding as a bug report for the nats-server maintainers. Local paths of the build and the
+// experiment are reduced to their base names. For membershipd it returns [export.ErrNotServer].
 func (f Finding) Defect() (export.Defect, error) {
 	if f.Mutant != "" || cluster.Kind(cmp.Or(f.Server, f.Build)).Server().HasControlAPI() {
 		return export.Defect{}, export.ErrNotServer
@@ -38,7 +38,7 @@ func (f Finding) Defect() (export.Defect, error) {
 	return d, err
 }
 
-// Test returns a finding that is a script as a test for the same maintainers.
+// Test returns the finding as a test for the nats-server maintainers. The finding must be a script.
 func (f Finding) Test() (t export.ScriptTest, err error) {
 	if f.script == nil {
 		return t, errors.New("only a script can become a test")
@@ -70,7 +70,7 @@ func (f Finding) configuration() []string {
 	return lines
 }
 
-// clientVersion is that of this program, whose clients a replay uses.
+// clientVersion returns the nats.go version that this program was built with, which is what a replay uses.
 func clientVersion() string {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, dep := range info.Deps {

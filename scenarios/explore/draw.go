@@ -13,13 +13,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// threats are the faults for workloads with a claim that few faults can break.
-var threats = map[string][]string{
+// This file generates the random fault timeline of a run. The planner picks the steps from a [planner.Space].
+// The code here builds that space for a cluster, and drops steps that would interfere with each other.
+
+// favouredFaults lists, by workload, the faults that are most likely to break the workload's claims.
+var favouredFaults = map[string][]string{
 	"expiry": {"clock-forward", "isolate"}, "placement": {"reset-connections"}, "settings": {"kill", "pause"},
 	load.WorkQueue: {"clock-forward", "kill"},
 }
 
-// space is what runs from a start can be drawn from.
+// space returns the faults, targets and constraints from which the planner builds runs that begin at start.
 func (s Setup) space(start Start, opts Options) planner.Space {
 	p := s.plan(start)
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
@@ -29,8 +32,9 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	if s.hasApp() {
 		sp.Apps, sp.Threats = p.Instances(), [][]string{AppVerbs()}
 	}
-	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleCopies(), start.Corrupts
-	sp.Unlisted = start.generated() && !sp.Server.Server().HasControlAPI() // that keeps moves to itself
+	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleReplicas(), start.Corrupts
+	// membershipd manages stream moves itself.
+	sp.Unlisted = start.usesGenerator() && !sp.Server.Server().HasControlAPI()
 	for _, d := range start.definitions() {
 		sp.Retires = sp.Retires && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
 		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {
@@ -42,7 +46,7 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 			}
 		}
 		sp.TimelyAging = sp.TimelyAging || d.Name == "expiry"
-		sp.Threats = append(sp.Threats, threats[d.Name])
+		sp.Threats = append(sp.Threats, favouredFaults[d.Name])
 	}
 	for _, o := range p.Objects {
 		if c := o.StreamConfig; c != nil && (c.MaxAge > 0 || c.AllowMsgTTL) {
@@ -52,7 +56,8 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	return sp
 }
 
-// draw makes the steps of a new run that continues from a moment.
+// draw returns random steps for a run that continues from m. With the health workload, half of the runs instead
+// get isolated faults whose effect on the nodes' health can be checked; see [Run.reactions].
 func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	rng, until := rand.New(rand.NewPCG(seed, 0)), time.Duration(m.run.FaultsFor)
 	if known := among(verbsWith(hasReactions), sp.Verbs); len(known) > 0 && m.at == 0 &&
@@ -69,36 +74,39 @@ func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	return nil
 }
 
-// fitting returns those of the next steps that get in the way of no other.
+// fitting returns the steps of next that conflict with no step of before and no earlier kept step of next.
 func fitting(before, next []engine.StepSpec) []engine.StepSpec {
 	all := slices.Clone(before)
 	for _, step := range next {
-		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return disturbs(o, step) || disturbs(step, o) }) {
+		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return conflicts(o, step) || conflicts(step, o) }) {
 			all = append(all, step)
 		}
 	}
 	return all[len(before):]
 }
 
-// retires reports whether a step takes a node out of its cluster.
-func retires(step engine.StepSpec) bool {
+// removesNode reports whether a step takes a node out of its cluster.
+func removesNode(step engine.StepSpec) bool {
 	return step.Verb == "peer-remove" && len(step.Args) == 0 && len(step.Target.Nodes) > 0
 }
 
-// disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
-// another node for their own, and it does not know when the injector keeps a daemon down.
-func disturbs(a, b engine.StepSpec) bool {
+// conflicts reports whether step b conflicts with step a. It is not symmetric, so callers check both orders.
+//
+// Apart from membership changes, it protects the steps that the harness executes inside the simulation. Their
+// probes would mistake the same fault on another node for their own, and the harness does not know when the
+// injector is keeping a daemon down.
+func conflicts(a, b engine.StepSpec) bool {
 	if a.Target.App != "" {
-		return disturbsApp(a, b)
+		return conflictsOnApp(a, b)
 	}
 	if (a.Verb == "add-node" || a.Verb == "peer-remove") && b.Verb == a.Verb {
 		return true // a cluster has one spare node, and two removals can destroy a majority
 	}
 	d, _ := faults.Lookup(b.Verb)
 	if a.Verb == "peer-remove" && d.Has(faults.LosesData) {
-		return true // so can a removal and a lost disk
+		return true // a removal together with a lost disk can also destroy a majority
 	}
-	if retires(a) { // the end of a fault would start the node again
+	if removesNode(a) { // healing b would restart the removed node
 		return b.Verb == "wrong-disk" || d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
 	}
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
@@ -119,7 +127,7 @@ func endsDaemon(step engine.StepSpec) bool {
 	return faults.EndsDaemon(step.Verb) || planner.Usual(step.Verb).Restart
 }
 
-// among returns those of the names that are allowed, in their order.
+// among returns the names that are also in allowed, in their original order.
 func among(names, allowed []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(allowed, name) })
 }

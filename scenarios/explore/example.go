@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// maxExamples is how many runs are kept of one cause.
+// maxExamples is the maximum number of runs saved for one cause.
 const maxExamples = 8
 
-// examples are the runs that were kept of one cause. Different bugs lose a message in the same words, and mostly
-// need different options of its stream.
+// examples tracks the runs saved for one cause. Different bugs can have the same cause, such as a lost message,
+// but usually need different stream options. Saving runs with different options keeps one bug from hiding
+// another.
 type examples struct {
-	clusters []uint64 // by their seeds
-	options  []string
+	clusters []uint64 // seeds of the saved runs' clusters
+	options  []string // stream options that the saved runs cover
 }
 
-// add reports whether a failure is worth keeping: it is of another cluster, and its stream has an option that the
-// others lack.
+// add records f and returns true if it is worth saving: it comes from a new cluster, its stream has an option
+// that no saved run has, and the limit has not been reached.
 func (x *examples) add(r Result, f Failure) bool {
-	drawn, _, _ := strings.Cut(r.options[r.symptoms[f].stream], ";") // the stream's past follows
+	drawn, _, _ := strings.Cut(r.options[r.symptoms[f].stream], ";") // the stream's history follows the semicolon
 	news := without(strings.Split(drawn, ", "), x.options...)
 	if len(news) == 0 || len(x.clusters) == maxExamples || slices.Contains(x.clusters, r.Run.Seed) {
 		return false
@@ -27,8 +28,9 @@ func (x *examples) add(r Result, f Failure) bool {
 	return true
 }
 
-// handOn passes on those failures of a counted run that are the first of their cause, or further examples.
-func (e *explorer) handOn(r Result, first []Failure) error {
+// reportFindings passes the failures in first, which are the first of their cause, to Options.Found. It passes the
+// other failures of r that are worth saving to Options.Example. The caller holds e.mu.
+func (e *explorer) reportFindings(r Result, first []Failure) error {
 	for _, f := range r.Failed {
 		var to func(Finding) error
 		found := e.Finding(r, f)

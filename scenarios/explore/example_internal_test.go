@@ -18,7 +18,7 @@ func TestOtherOptionsGiveAnotherExample(t *testing.T) {
 		f := Failure{"model-allows", "acked-missing", options}
 		r := Result{Run: Run{Start: Start{Seed: uint64(seed)}, Reseeds: []Reseed{{}}}, Failed: []Failure{f},
 			options: map[string]string{"S1": options}, symptoms: map[Failure]symptom{f: {stream: "S1", cause: "lost"}}}
-		if err := e.handOn(r, e.summary.Count(r)); err != nil {
+		if err := e.reportFindings(r, e.summary.Count(r)); err != nil {
 			t.Fatal(err)
 		}
 	}

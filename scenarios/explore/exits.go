@@ -17,9 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/control"
 )
 
-// failExits adds a failure for each way in which servers have exited against the plan.
+// failExits adds one failure for each cause of unplanned server exits.
 func (r *Result) failExits(c check.Exits, h *history.History) {
-	causes, reason := c.Causes(h), check.Judge(c, h).Reason // which begins a part with each cause's sentence
+	// The checker's reason has one part for each cause, which begins with the cause's sentence. Split it there.
+	causes, reason := c.Causes(h), check.Judge(c, h).Reason
 	for i, cause := range causes {
 		said := reason
 		if i+1 < len(causes) {
@@ -31,7 +32,8 @@ func (r *Result) failExits(c check.Exits, h *history.History) {
 	}
 }
 
-// exitsSoFar is a history with the faults and the exits of a run that the harness has not ended.
+// exitsSoFar builds a history of the faults and server exits of a run that was aborted before the harness wrote
+// its history.
 func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.History, error) {
 	h := &history.History{Start: simulation.Epoch, Events: j.events()}
 	for i := range h.Events {
@@ -47,7 +49,8 @@ func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.H
 	return h, nil
 }
 
-// machineNode is as much of a node as [exits.Events] needs.
+// machineNode adapts a simulated machine to cluster.Node. It implements only the methods that [exits.Events]
+// calls.
 type machineNode struct {
 	cluster.Node
 	m *simulation.Machine

@@ -440,7 +440,7 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	s.NotTried = without(s.NotTried, append(varietyOf(r.Run.Variant), "theme "+r.Run.Theme)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.corpus.unreached(functions)
-	if err := e.handOn(r, s.Count(r)); err != nil {
+	if err := e.reportFindings(r, s.Count(r)); err != nil {
 		return err
 	}
 	if e.opts.Report != nil {

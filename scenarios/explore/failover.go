@@ -9,7 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// failoverAfter is the setting that the nodes have, or behave like; 0 for nats-server.
+// failoverAfter returns the nodes' effective --failover-after. For a daemon without that flag it returns the
+// equivalent value, and for nats-server 0.
 func (s Setup) failoverAfter() Offset {
 	if !s.job.Build.TakesFailoverAfter {
 		return Offset(failover.Common(s.job.Build))
@@ -17,7 +18,8 @@ func (s Setup) failoverAfter() Offset {
 	return cmp.Or(s.FailoverAfter, Offset(failover.Default))
 }
 
-// failoverFlag is 0 for the default. A finding names that too, but its replay needs the same command line.
+// failoverFlag returns the value to pass as --failover-after, or 0 to omit the flag. A finding stores the
+// default explicitly, but an exact replay needs the original command line, which had no flag.
 func (t Target) failoverFlag() time.Duration {
 	if t.FailoverAfter == Offset(failover.Default) {
 		return 0
@@ -25,13 +27,15 @@ func (t Target) failoverFlag() time.Duration {
 	return time.Duration(t.FailoverAfter)
 }
 
-// storedFailover returns the setting of a finding that was read. A daemon for which it names none had no such flag.
+// storedFailover returns the --failover-after of a finding read from a file. If the finding stores none, its
+// daemon predates the flag and the equivalent value is used.
 func (t Target) storedFailover(kind cluster.Kind) (Offset, error) {
 	after := cmp.Or(time.Duration(t.FailoverAfter), failover.Common(cluster.Build{Kind: kind}))
 	return Offset(after), failover.Check(after)
 }
 
-// shortFaults grows with the setting. Otherwise few freezes and partitions would outlast a failover.
+// shortFaults returns the length of a short fault phase. It grows with --failover-after, because otherwise few
+// pauses and partitions would last long enough to cause a failover.
 func (s Setup) shortFaults() Offset {
 	return Offset(guest.ShortFaults) + max(0, s.failoverAfter()-Offset(failover.Short))
 }

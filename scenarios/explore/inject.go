@@ -167,7 +167,7 @@ func (in *injector) apply(w *simulation.World, now Offset) (err error) {
 		} else {
 			in.active = append(in.active, f)
 		}
-		in.tellRaft(f)
+		in.updateRaftMonitor(f)
 		if f.direct && (c.end || f.Verb != "crash") {
 			in.journal = append(in.journal, entry{w.Now(), f, c.end})
 		}

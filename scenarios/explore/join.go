@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// SmallFile is where the shrunk form of a finding is kept.
+// SmallFile returns the path of the shrunk version of the given finding file.
 func SmallFile(finding string) string {
 	if ext := filepath.Ext(finding); strings.EqualFold(ext, ".json") {
 		finding = strings.TrimSuffix(finding, ext)
@@ -21,11 +21,11 @@ func (c Cause) path(dir string) string {
 	return FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name))
 }
 
-// JoinScripts makes one cause of those that were shrunk to the same script; see [SmallFile]. The files of the
-// later ones become examples of the first.
+// JoinScripts merges the causes whose findings in dir were shrunk to the same script; see [SmallFile]. The
+// files of each later cause become examples of the first.
 func (s *Summary) JoinScripts(dir string) error {
 	var joined []Cause
-	var scripts []Finding // of joined; zero for a cause that was not shrunk
+	var scripts []Finding // parallel to joined; zero for a cause that was not shrunk
 	for _, c := range s.Causes {
 		small, err := ReadFinding(SmallFile(c.path(dir)))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {

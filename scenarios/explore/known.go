@@ -14,9 +14,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Known returns the name of the known bug that a failure of the run shows, or "". Once a known bug has
-// damaged a stream, it also explains its stalls and wrong counts in the run, but no loss. A failure that the
-// baseline lacks is never known, nor is a [Finding.Loss].
+// Known returns the name of the known bug that explains failure f, or "". A known bug that has damaged a stream
+// also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
+// failure that the baseline was shown to lack, and for a [Finding.Loss].
 func (r Result) Known(f Failure) string {
 	if r.compared[f].verdict == baselinePasses || r.symptoms[f].loss {
 		return ""
@@ -30,17 +30,19 @@ func (r Result) Known(f Failure) string {
 	return s.known
 }
 
-// DescribeBug says what a known bug does, and where it is written down.
+// DescribeBug returns a one-line description of a known bug, with a link to its documentation.
 func DescribeBug(name string) string {
 	for _, b := range bugs.Known() {
 		if b.ID == name {
 			return fmt.Sprintf("%s: %s (%s)", b.ID, b.Facts().What, b.Facts().Link)
 		}
 	}
-	return name // only another release of chaos knows it
+	return name // the name comes from another release of chaos
 }
 
-// recognise looks a symptom up among the known bugs and in the reviewed list.
+// recognise matches a symptom against the known bugs and, on membershipd, the accepted failures. If membershipd
+// has lost or altered data, a matching signature is ignored, unless the failure is accepted or
+// [bugs.SharedLoss] allows that bug.
 func (r Result) recognise(f Failure, s symptom) symptom {
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
 	marks := found.Marks()
@@ -57,7 +59,7 @@ func (r Result) recognise(f Failure, s symptom) symptom {
 	return s
 }
 
-// withHarm gives symptoms the harm of the result that has them.
+// withHarm sets the harm of every symptom, in place.
 func withHarm(harm check.Harm, all []symptom) []symptom {
 	for i := range all {
 		all[i].harm = harm
@@ -65,7 +67,7 @@ func withHarm(harm check.Harm, all []symptom) []symptom {
 	return all
 }
 
-// forgetKnown makes all failures of the run new.
+// forgetKnown clears the known bug of every failure; see Options.AllNew.
 func (r *Result) forgetKnown() {
 	for f, s := range r.symptoms {
 		s.known = ""
@@ -73,19 +75,20 @@ func (r *Result) forgetKnown() {
 	}
 }
 
-// buildOf names a source folder by the version that it states.
+// buildOf returns the build's kind and version, such as "nats-server@v2.15.3", even if it came from a source
+// directory.
 func buildOf(b reports.Build) string {
 	return cluster.Build{Kind: cluster.Kind(b.Kind), Version: b.Version}.String()
 }
 
-// Marks is what the signatures of bugs are compared with.
+// Marks returns the properties of the finding that the signatures of known bugs are matched against.
 func (f Finding) Marks() bugs.Failure {
 	return bugs.Failure{Name: f.Name(), Text: f.Detail, Steps: f.Lines(), Features: f.Circumstances(),
-		Errors: append(slices.Clip(f.Errors), f.Detail)} // the detail of an older finding has its errors
+		Errors: append(slices.Clip(f.Errors), f.Detail)} // older findings have their errors in the detail
 }
 
-// Circumstances names all of a run but its steps: the cluster, its settings, the stage and the
-// clients.
+// Circumstances describes everything about the run except its steps: the cluster, settings, stage, workloads
+// and features.
 func (f Finding) Circumstances() []string {
 	all := []string{fmt.Sprintf("%d nodes", len(variant.LayoutOf(f.Variant, f.Nodes).Members()))}
 	if f.Topology != "" {

@@ -8,11 +8,13 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 )
 
-// mutatedPercent of the clusters are made from a sample, as long as the corpus has good ones.
+// This file derives new clusters and runs from the samples in the corpus (see corpus.go).
+
+// mutatedPercent is the share of clusters that are derived from a sample, if the corpus has good samples.
 const mutatedPercent = 25
 
-// next returns a new recipe, or one that is made from a sample. If that has the sample's very start, it
-// also has its steps.
+// next returns the recipe for the next cluster: a new random recipe, or a mutation of a sample's recipe. It may
+// also return a sample unchanged and with its steps, for the caller to fork; see [forked].
 func (s *swarm) next(c *corpus, seed uint64) sample {
 	rng, deck, themes := rand.New(rand.NewPCG(seed, 2)), s.deck, s.themes
 	fresh := s.draw(seed)
@@ -20,7 +22,7 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 		return sample{recipe: fresh}
 	}
 	old, ok := c.take(rng, func(o sample) bool {
-		if o.generated() != fresh.generated() { // the generator keeps its share of the clusters
+		if o.usesGenerator() != fresh.usesGenerator() { // the generator keeps its share of the clusters
 			return false
 		}
 		return s.admits(o.Start)
@@ -28,6 +30,7 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 	if !ok {
 		return sample{recipe: fresh}
 	}
+	// The fresh recipe is discarded, so its workloads and theme have not had their turn.
 	s.deck, s.themes = deck, themes
 	r := old.recipe
 	switch r.Seed = seed; rng.IntN(4) {
@@ -65,11 +68,11 @@ func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 	}
 }
 
-// admits reports whether the swarm could have drawn a start. The corpus may be from other options, and
-// from another build.
+// admits reports whether the swarm could have generated start. The corpus may come from an exploration with
+// other options or another build.
 func (s *swarm) admits(start Start) bool {
 	o, names := s.opts, varietyOf(start.Variant)
-	if start.Topology == "" && len(s.topologies(o)) == 0 { // the target has its own
+	if start.Topology == "" && len(s.topologies(o)) == 0 { // the target fixes the topology
 		names = names[1:]
 	}
 	if s.drawable == nil {
@@ -95,7 +98,7 @@ func (s *swarm) admits(start Start) bool {
 
 func containsAll(names, wanted []string) bool { return len(without(wanted, names...)) == 0 }
 
-// admitsRun reports whether the swarm could have drawn the steps of a sample.
+// admitsRun reports whether the swarm could have generated the steps of a sample.
 func (s *swarm) admitsRun(old sample) bool {
 	sp := s.spaceOf(old.recipe)
 	if old.run().check(sp.Topology) != nil {
@@ -112,8 +115,8 @@ func (s *swarm) admitsRun(old sample) bool {
 
 func (s sample) run() Run { return Run{Start: s.Start, Reseeds: s.Reseeds, Steps: s.Steps} }
 
-// forked returns a run that is the same as old for a while, and then goes on with other faults and other
-// random events.
+// forked returns a run that equals old up to a random slice boundary, and then continues with new faults and
+// new random events.
 func forked(sp planner.Space, old Run, seed uint64) Run {
 	slicesOfFaults := uint64(old.FaultsFor / Offset(slice))
 	at := Offset(1+rand.New(rand.NewPCG(seed, 3)).Uint64N(slicesOfFaults-1)) * Offset(slice)

@@ -10,11 +10,15 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 )
 
-// neighboursPercent of the clusters play neighbours of the scripts of fixed bugs, if there are other stages too.
+// This file searches near fixed bugs, because a new loss is often an old one with one thing changed. A
+// neighbour is the regression script of a fixed membershipd bug with a few random changes.
+
+// neighboursPercent is the share of clusters that run neighbours when other stages are enabled too.
 const neighboursPercent = 15
 
-// withNeighbours takes the stage of scripts out of the options, and sets its share of the clusters. The scripts are
-// those of membershipd, and have their own cluster, requests and faults.
+// withNeighbours removes the script stage from o.Stages, and sets the share of clusters that run neighbours.
+// The scripts are written for membershipd and bring their own nodes, requests and faults, so options that
+// choose any of these disable neighbours.
 func (s Setup) withNeighbours(o Options) (Options, error) {
 	suits := s.job.Build.Kind.Server().HasControlAPI() && s.Experiment == "" && s.Nodes == 0 && o.FaultsFor == 0 &&
 		len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
@@ -32,7 +36,7 @@ func (s Setup) withNeighbours(o Options) (Options, error) {
 	return o, nil
 }
 
-// exploreNeighbours forms an empty cluster, and plays changed scripts on copies of it.
+// exploreNeighbours forms an empty cluster, and runs neighbours on copies of it.
 func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 	known, err := regressions.Scripts()
 	if err != nil {
@@ -46,12 +50,12 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 	c := &search{player: p, visit: visit{all: &e.corpus.reached}, scripts: known}
 	if !p.loaded {
 		c.scripts, c.best.Start = nil, start
-		return e.search(ctx, c, 1) // the claims say why
+		return e.search(ctx, c, 1) // one run, whose claims report why the cluster did not start
 	}
 	return e.search(ctx, c, maxRuns)
 }
 
-// nextNeighbours plays those of one script.
+// nextNeighbours runs the neighbours of one randomly picked script.
 func (c *search) nextNeighbours(ctx context.Context, seed uint64, obs observer) (Result, error) {
 	rng, start := rand.New(rand.NewPCG(seed, 5)), c.root.run.Start
 	near := pick(rng, c.scripts).Neighbours(rng, c.layout(start).Members())

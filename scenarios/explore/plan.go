@@ -74,7 +74,7 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	case Lagging:
 		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(guest.TrafficFor+guest.CompactedAfter))}
 	}
-	if p.Steps = append(p.Steps, respelled(joined(f.Steps), inRun, inPlan)...); f.OneDown {
+	if p.Steps = append(p.Steps, renameDamageKey(joined(f.Steps), inRun, inPlan)...); f.OneDown {
 		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
 	}
 	if p.App != nil {

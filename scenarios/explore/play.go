@@ -147,7 +147,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		p.watch(w, in, obs.line)
 	}
 	hooks()
-	if err := handOverScript(harness, run.script); err != nil {
+	if err := writeScript(harness, run.script); err != nil {
 		return Result{}, err
 	}
 	now := func() Offset { return Offset(w.Now() - p.begin) }

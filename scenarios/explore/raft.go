@@ -12,10 +12,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// raftClaim fails when a group breaks a rule of Raft, whether or not a client has noticed.
+// raftClaim fails when a group violates a Raft invariant, whether or not a client has noticed.
 const raftClaim = "raft-rules"
 
-// watch sets the hooks of a world. One that continues from a snapshot needs them again.
+// watch installs the hooks that feed network traffic and log lines to the Raft monitor. It must be called again
+// for each world that is branched from a snapshot. line, if not nil, also receives each log line.
 func (p *player) watch(w *simulation.World, in *injector, line func(string)) {
 	in.watch(w)
 	w.OnSend = func(s simulation.Segment) { in.raft.Sent(s.From, s.To, s.Data) }
@@ -39,8 +40,9 @@ func (s Setup) syncs(start Start) bool {
 		!variant.HasGroup(start.Variant, variant.PeriodicSync)
 }
 
-// tellRaft tells the monitor that a fault has begun or ended.
-func (in *injector) tellRaft(f *fault) {
+// updateRaftMonitor updates the Raft monitor's assumptions after f has begun or ended: whether groups must elect
+// leaders under the active faults, and which nodes may have forgotten their persistent state.
+func (in *injector) updateRaftMonitor(f *fault) {
 	in.raft.ExpectLeaders(!slices.ContainsFunc(in.active, func(o *fault) bool {
 		return !in.keepsDown(o) && !treats(o.Verb, expectsLeaders)
 	}))
@@ -51,20 +53,20 @@ func (in *injector) tellRaft(f *fault) {
 		return
 	}
 	for n := range in.ids {
-		if len(f.nodes) == 0 || slices.Contains(f.nodes, n) { // the harness resolves a role
+		if len(f.nodes) == 0 || slices.Contains(f.nodes, n) { // only the harness knows who has a targeted role
 			in.raft.Distrust(n)
 		}
 	}
 }
 
-// inspectRaft shows the nodes' files to the monitor.
+// inspectRaft has the monitor check the Raft files on each node's disk.
 func inspectRaft(w *simulation.World, m *raft.Monitor) {
 	for n, machine := range simulated.NodesOf(w) {
 		m.Inspect(n, machine.Disk)
 	}
 }
 
-// judgeRaft adds the rules that a run has broken.
+// judgeRaft adds a failure for each Raft invariant that the run has violated.
 func (r *Result) judgeRaft(m *raft.Monitor) {
 	r.Claims, r.notExamined = append(r.Claims, raftClaim), append(r.notExamined, m.NotExamined()...)
 	for _, v := range m.Violations() {

@@ -8,9 +8,10 @@ import (
 	"iter"
 )
 
-// Renew returns a finding that fails here as f did where it was found: f itself if it can. Another
-// harness, build or Go release makes another run of the same faults, so Renew then tries up to so
-// many [Variations], and tells log. If none fails so, it returns f and an error that wraps ErrPasses.
+// Renew returns a finding that reproduces the failure of f with the current binaries, which is f itself if its
+// replay still fails in the same way. A different harness, build or Go release turns the same seeds into a
+// different run. In that case Renew tries up to runs [Variations], and reports its progress to log. If none
+// reproduces the failure, it returns f and an error that wraps ErrPasses.
 func Renew(ctx context.Context, s Setup, f Finding, runs int, log io.Writer) (Finding, error) {
 	res, err := Replay(ctx, s, f, Output{})
 	if err != nil && !errors.Is(err, ErrPasses) {

@@ -27,39 +27,40 @@ const (
 	latest   = Offset(24 * time.Hour)
 )
 
-// A Run says exactly what happens in a run. Two runs of the same builds with equal values are equal
-// byte for byte.
+// A Run determines everything that happens in a simulated run. With the same builds, equal Run values produce
+// executions that are identical byte for byte.
 type Run struct {
 	Start
-	// Reseeds are the moments at which the random numbers of the machines and the network begin anew.
-	// The first one is at 0.
+	// Reseeds lists when the random sources of the machines and the network are reseeded. The first reseed is
+	// at offset 0.
 	Reseeds []Reseed `json:"reseeds"`
-	// Steps are the faults and operator actions. Each has its time.
+	// Steps are the faults and operator actions. Each must have a start time.
 	Steps []engine.StepSpec `json:"steps,omitempty"`
-	// Faults are those of the steps that a [Fault] can describe. If a caller sets or changes them, they
-	// replace these steps. New code should use Steps.
+	// Faults lists the steps that a [Fault] can describe. If a caller sets or changes Faults, it replaces those
+	// steps. New code should use Steps.
 	Faults []Fault `json:"faults,omitempty"`
 
-	shown  []Fault        // Faults, as the caller got them
-	script *script.Script // takes the place of workloads and steps; nil for none
+	shown  []Fault        // Faults as returned to the caller, to detect changes
+	script *script.Script // replaces the workloads and steps; nil for none
 }
 
-// A Start is a cluster at the moment when the faults begin.
+// A Start describes a cluster and its workloads at the time when the faults begin.
 type Start struct {
-	Seed      uint64   `json:"seed"` // of all that has happened until then, and of the clients' choices
+	Seed      uint64   `json:"seed"` // determines all earlier events, and the clients' choices
 	Workloads []string `json:"workloads,omitempty"`
 	Stage     string   `json:"stage,omitempty"` // "" means Running
-	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
-	// LockPauses holds up goroutines of the nodes while faults go on. Each reseed chooses other sites.
+	FaultsFor Offset   `json:"faults_for"`      // length of the fault phase, after which the cluster must recover
+	// LockPauses delays the nodes' goroutines at locks during the fault phase. Each reseed picks different call
+	// sites.
 	LockPauses simulation.PauseStrategy `json:"lock_pauses,omitempty"`
 	// Corrupts allows damage to the files of a server that does not promise to repair them. The run then
 	// fails only if a node panics or hangs.
 	Corrupts bool   `json:"corrupts,omitempty"`
-	Theme    string `json:"theme,omitempty"` // the feature around which the others were drawn; "" for none
+	Theme    string `json:"theme,omitempty"` // the feature that the other features were picked to suit; "" for none
 	simulated.Variant
 }
 
-// A Reseed is a moment at which a run continues with other random events.
+// A Reseed is a point in time from which a run continues with a new random seed.
 type Reseed struct {
 	At   Offset `json:"at"`
 	Seed uint64 `json:"seed"`
@@ -84,7 +85,7 @@ func begin(step engine.StepSpec) Offset { return Offset(*step.At) }
 
 func end(step engine.StepSpec) Offset { return Offset(*step.At + step.For) }
 
-// between keeps the steps that begin at from or later, and before until.
+// between returns the steps that begin in [from, until).
 func between(steps []engine.StepSpec, from, until Offset) []engine.StepSpec {
 	return slices.DeleteFunc(slices.Clone(steps), func(s engine.StepSpec) bool {
 		return begin(s) < from || begin(s) >= until
@@ -107,7 +108,7 @@ func (r Run) Lines() (lines []string) {
 	return lines
 }
 
-// describe is the verb with its parameters: "crash (file: meta.sum, write: 1)".
+// describe formats a step's verb and parameters, as in "crash (file: meta.sum, write: 1)".
 func describe(step engine.StepSpec) string {
 	var args map[string]json.RawMessage
 	if json.Unmarshal(step.Args, &args) != nil || len(args) == 0 {
@@ -120,7 +121,7 @@ func describe(step engine.StepSpec) string {
 	return step.Verb + " (" + strings.Join(parts, ", ") + ")"
 }
 
-// check returns what is wrong with a run that a person may have edited.
+// check validates a run, which may come from a finding that a user has edited.
 func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")

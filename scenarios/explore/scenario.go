@@ -1,14 +1,3 @@
-// Package explore searches for unknown bugs. It runs random plans of faults on simulated clusters,
-// continues from moments at which something new happened, and checks what clients saw. Each run is
-// exact: a finding of a few hundred bytes repeats it.
-//
-//	cluster with a few workloads ── snapshot ──┬── run: random faults ── restart of all nodes ── claims
-//	                                           ├── run ── something new ── snapshot ──┬── run
-//	cluster with other workloads ── ...        └── ...                                └── ...
-//
-// The harness runs [Scenario] on a simulated machine. The rest of the package runs outside the
-// simulation. It injects the faults that must be exact or may overlap, and hands all other steps to
-// the harness.
 package explore
 
 import (

@@ -11,15 +11,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// IsScript reports whether the run is a list of requests and faults, and draws none.
+// IsScript reports whether the run is a fixed list of requests and faults, without random workloads.
 func (r Run) IsScript() bool { return r.script != nil }
 
-// SameScript reports whether two findings are one: their scripts differ only in names, numbers and waits.
+// SameScript reports whether f and o are scripts that fail with the same claim and code, and differ only in
+// names, numbers and waits.
 func (f Finding) SameScript(o Finding) bool {
 	return f.script != nil && o.script != nil && f.Name() == o.Name() && f.script.Shape() == o.script.Shape()
 }
 
-// Size counts what a run consists of.
+// Size describes the size of the run, such as "12 steps".
 func (r Run) Size() string {
 	if r.script != nil {
 		return fmt.Sprintf("%d steps", len(r.script.Steps))
@@ -28,8 +29,9 @@ func (r Run) Size() string {
 		len(r.Settings), len(r.Steps))
 }
 
-// handOverScript leaves out the answers of an earlier run: reading them would change this one.
-func handOverScript(harness *simulation.Machine, s *script.Script) error {
+// writeScript writes s, if not nil, to the harness's machine. It omits the answers recorded by an earlier
+// run, because parsing them would change the course of this run.
+func writeScript(harness *simulation.Machine, s *script.Script) error {
 	if s == nil {
 		return nil
 	}
@@ -37,14 +39,15 @@ func handOverScript(harness *simulation.Machine, s *script.Script) error {
 	return cmp.Or(err, harness.Root.Write(guest.ScriptFile, b))
 }
 
-// lifted returns the run of a result as a script. Only the workload jetstream records its requests, and only
-// some claims judge a script.
+// lifted converts the run of r to a script of its recorded requests and faults, and reports whether that is
+// possible. Only the jetstream workload records its requests, and the Raft claim is not checked for scripts.
 func (s Setup) lifted(r Result, f Failure) (Run, bool) {
 	run := r.Run
 	if run.script != nil || r.history == nil || s.Experiment != "" || f.Claim == raftClaim {
 		return run, run.script != nil
 	}
-	lifted := script.Lift(r.history, respelled(joined(run.Steps), inRun, inPlan), int64(r.began.Sub(r.history.Start)))
+	lifted := script.Lift(r.history, renameDamageKey(joined(run.Steps), inRun, inPlan),
+		int64(r.began.Sub(r.history.Start)))
 	run.Workloads, run.Theme, run.Stage, run.FaultsFor = nil, "", guest.Scripted, Offset(maxFaultsFor)
 	run.Variant = simulated.Variant{Topology: run.Topology, Settings: run.Settings}
 	return Run{Start: run.Start, script: &lifted}, lifted.Check(s.layout(run.Start)) == nil

@@ -132,7 +132,9 @@ var simplifications = []func(*Run) bool{
 	func(r *Run) bool { return replace(&r.OneDown, false) },
 	func(r *Run) bool { return r.Stage != "" && replace(&r.Stage, Running) },
 	func(r *Run) bool { return r.Topology != "one" && onFewerNodes(r, "") },
-	func(r *Run) bool { return r.generated() && !r.OneDown && r.Stage != Lagging && onFewerNodes(r, "one") },
+	func(r *Run) bool {
+		return r.usesGenerator() && !r.OneDown && r.Stage != Lagging && onFewerNodes(r, "one")
+	},
 	func(r *Run) bool { return r.Streams > 0 && replace(&r.Streams, 1) },
 	func(r *Run) bool { return r.Clients > 0 && replace(&r.Clients, 2) },
 }

@@ -9,27 +9,36 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
+// This file shrinks a failing run to a short script. [script.Shrink] proposes smaller candidates, and the code
+// here decides whether a candidate still fails.
+//
+// Many failures depend on timing or on which node leads, so one passing run does not prove that a removed step
+// was needed. A candidate therefore gets several attempts with different seeds; their number is the effort. The
+// effort starts at 1 and grows when a pass removes little. Conversely, if the script fails reliably, a
+// candidate must fail twice, so that shrinking does not trade a reliable script for a flaky one.
+
 const (
-	// scriptTries ends the shrinking of a script whose failure is rare.
+	// scriptTries limits the total number of attempts, so that shrinking ends even if the failure is rare.
 	scriptTries = 1200
-	// shortScript is a number of steps that is worth no further effort.
+	// shortScript is the number of steps at or below which the effort is no longer raised.
 	shortScript = 12
 	maxEffort   = 4
 )
 
 var errEnoughTries = errors.New("enough tries")
 
-// A scriptShrinker decides which attempts a script gets.
+// A scriptShrinker is a shrinker whose best run is a script.
 type scriptShrinker struct {
 	*shrinker
 
-	trial    *trial
-	lucky    int  // the number of the best script's attempt
-	effort   int  // attempts for each candidate
-	reliable bool // the best script has failed on all clusters, and a smaller one must fail on two
+	trial       *trial
+	bestAttempt int  // number of the attempt in which the best script failed
+	effort      int  // attempts for each candidate
+	reliable    bool // the best script failed on all clusters, so a candidate must fail on two
 }
 
-// shrinkScript changes nothing if no script of the best run fails.
+// shrinkScript converts the best run to a script and shrinks it. If no such script reproduces the failure, the
+// best run is unchanged.
 func (s *shrinker) shrinkScript(ctx context.Context) error {
 	scripts, err := s.lift(ctx)
 	if scripts != nil && err == nil {
@@ -41,7 +50,8 @@ func (s *shrinker) shrinkScript(ctx context.Context) error {
 	return err
 }
 
-// lift makes a script the best run, or returns nil.
+// lift replaces the best run with a script that reproduces its failure, and returns a shrinker for the script.
+// It returns nil if it finds no such script.
 func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 	run, ok := s.lifted(s.shown, s.best.Failure)
 	if !ok {
@@ -64,7 +74,8 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 	return scripts, nil
 }
 
-// shrink makes passes, with more effort after each that gains little.
+// shrink repeats passes until a short script stops shrinking or the effort is exhausted. It raises the effort
+// after a pass that removes less than a quarter of a long script.
 func (s *scriptShrinker) shrink(ctx context.Context) error {
 	for s.effort <= maxEffort {
 		before := len(s.best.script.Steps)
@@ -83,7 +94,7 @@ func (s *scriptShrinker) shrink(ctx context.Context) error {
 
 func (s *scriptShrinker) pass(ctx context.Context) (err error) {
 	s.reliable = false
-	if s.effort < maxEffort { // a short script that fails at times is better than a long one
+	if s.effort < maxEffort { // at the last level, prefer a short flaky script to a long reliable one
 		if s.reliable, err = s.failsAlways(ctx, s.attempts(s.best.script.Steps, clusters+1)[1:]); err != nil {
 			return err
 		}
@@ -95,7 +106,7 @@ func (s *scriptShrinker) pass(ctx context.Context) (err error) {
 		[]script.Step, error) {
 		var ahead []attempt
 		for _, steps := range next {
-			ahead = append(ahead, attempt{steps, s.lucky})
+			ahead = append(ahead, attempt{steps, s.bestAttempt})
 		}
 		if failed, err := s.keepFirst(ctx, s.attempts(steps, s.effort), ahead); !failed {
 			return nil, err
@@ -132,19 +143,20 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 	return nil
 }
 
-// attempts begins with the lucky one, in which the same nodes are likely to lead. Steps that must fail
-// reliably get no second chance.
+// attempts returns n attempts for steps, or only one if the script must fail reliably. They begin with the
+// attempt in which the best script failed, where the same nodes are likely to lead.
 func (s *scriptShrinker) attempts(steps []script.Step, n int) (all []attempt) {
 	if s.reliable {
 		n = 1
 	}
 	for i := range n {
-		all = append(all, attempt{steps, s.lucky + i})
+		all = append(all, attempt{steps, s.bestAttempt + i})
 	}
 	return all
 }
 
-// keepFirst makes the first attempt that fails the best run. ahead are likely to be asked for next.
+// keepFirst makes the first attempt that reproduces the failure the best run, and reports whether there was
+// one. ahead lists attempts that are likely to be needed next, and may be run speculatively.
 func (s *scriptShrinker) keepFirst(ctx context.Context, attempts, ahead []attempt) (bool, error) {
 	for i, a := range attempts {
 		found, err := s.try(ctx, a, append(attempts[i+1:], ahead...))
@@ -156,7 +168,7 @@ func (s *scriptShrinker) keepFirst(ctx context.Context, attempts, ahead []attemp
 			return false, err
 		}
 		if failed {
-			s.best, s.lucky = *found, a.n
+			s.best, s.bestAttempt = *found, a.n
 			return true, nil
 		}
 	}
@@ -172,7 +184,8 @@ func (s *scriptShrinker) failsAlways(ctx context.Context, attempts []attempt) (b
 	return true, nil
 }
 
-// try returns the outcome of an attempt. Idle processors begin with those ahead meanwhile.
+// try runs attempt a, and returns its finding if it reproduces the failure. Meanwhile, spare CPUs run the first
+// attempts of ahead.
 func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*Finding, error) {
 	if s.tries >= scriptTries {
 		return nil, errEnoughTries
@@ -184,7 +197,7 @@ func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*
 	defer running.Wait()
 	for i := 0; fresh && i < min(len(ahead), script.Ahead, runtime.GOMAXPROCS(0)-1); i++ {
 		early, _ := s.trial.outcome(ctx, ahead[i])
-		running.Go(func() { _, _ = early() }) // it keeps its results
+		running.Go(func() { _, _ = early() }) // the trial caches the result
 	}
 	return own()
 }

@@ -22,26 +22,34 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
+// This file picks the random configuration (the recipe) of each cluster. It follows swarm testing: a cluster
+// gets only a small subset of the workloads, features and faults, because with everything enabled the frequent
+// behaviour would crowd out the rare.
+//
+// The order and number of calls to the random source determine which cluster a seed produces. That includes
+// calls in conditions that short-circuit.
+
 const (
-	// generatedPercent of the clusters get the workload jetstream, if it is one of several. A server with
-	// workloads of its own gets it in a third as many.
+	// generatedPercent is the share of clusters that run the jetstream workload (the "generator" of random
+	// requests) when other workloads are enabled too. On membershipd, which has additional workloads, the share
+	// is a third of this.
 	generatedPercent = 80
 
-	// longPercent of the generator's clusters get guest.LongFaults, and half as many of the others: their
-	// clients do not slow down in a long run.
+	// longPercent is the share of the generator's clusters that get a long fault phase. For other workloads the
+	// share is half of this, because their clients do not slow down in a long run.
 	longPercent = 50
 
-	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
-	fewPercent     = 60 // of the clusters get only a few kinds of faults
-	// calmPercent of the generator's clusters get no fault. The model allows the least there.
+	oneDownPercent = 40 // share of eligible clusters that get [simulated.Variant.OneDown]
+	fewPercent     = 60 // share of clusters that are limited to a few kinds of faults
+	// calmPercent is the share of the generator's clusters that get no faults. The model is strictest there.
 	calmPercent     = 8
-	corruptsPercent = 5 // of the clusters that can have [Start.Corrupts]
+	corruptsPercent = 5 // share of eligible clusters that get [Start.Corrupts]
 
-	lockPausesPercent = 50 // of the clusters
-	themePercent      = 60 // of the generator's clusters
+	lockPausesPercent = 50 // share of clusters that get [Start.LockPauses]
+	themePercent      = 60 // share of the generator's clusters that get a [Start.Theme]
 
-	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
-	// each of them more often.
+	// workloadsAtOnce limits the fixed workloads of a cluster. With few workloads, runs are faster, and a crash
+	// at the n-th write hits each workload more often.
 	workloadsAtOnce = 2
 
 	// NoSettings is the name in Options.Settings that leaves the configuration as it is.
@@ -51,11 +59,11 @@ const (
 // membership are the actions that change the peers of Raft groups.
 var membership = []string{"peer-remove", "add-node", "move-stream"}
 
-// singleCopies are the generator's features with streams or consumers that have one replica.
-var singleCopies = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale", "ephemeral",
-	"churn"}
+// singleReplicaFeatures are the generator's features with streams or consumers that have one replica.
+var singleReplicaFeatures = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale",
+	"ephemeral", "churn"}
 
-// A recipe is a start, and how the faults of its runs are drawn.
+// A recipe is a cluster's [Start], plus the parameters for generating the faults of its runs.
 type recipe struct {
 	Start
 	Verbs []string `json:"verbs,omitempty"` // nil for all
@@ -63,15 +71,14 @@ type recipe struct {
 	Calm  bool     `json:"calm,omitempty"`  // no faults at all
 }
 
-// A swarm draws recipes. Each has only a few of all that there is: what is frequent in every cluster
-// would hide what is rare.
+// A swarm generates recipes.
 type swarm struct {
 	Setup
 	opts   Options
-	deck   []string // workloads that have not had their turn
-	themes []string // the same for the features that lead a theme
+	deck   []string // workloads not yet used in the current round
+	themes []string // themes not yet used in the current round
 
-	drawable []string // see [swarm.admits]
+	drawable []string // cache for [swarm.admits]
 }
 
 func (s *swarm) draw(seed uint64) recipe {
@@ -83,13 +90,14 @@ func (s *swarm) draw(seed uint64) recipe {
 	return r
 }
 
-// parts draw one part of a recipe each. A part may depend on those before it.
+// parts returns the functions that each fill in one part of a recipe. A part may depend on earlier parts.
 func (s *swarm) parts() []func(*rand.Rand, *recipe) {
 	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, drawRate,
 		s.drawFaults, drawLockPauses}
 }
 
-// drawWorkloads deals the hand-written workloads like cards, so that each has its turn soon.
+// drawWorkloads picks either the generator or a few fixed workloads. It takes the fixed workloads from a
+// shuffled deck, so that all are used before any repeats.
 func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
 	written, percent := without(s.opts.Workloads, load.JetStream), generatedPercent
 	if s.job.Build.Kind.Server().HasControlAPI() {
@@ -106,7 +114,8 @@ func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
 	return names
 }
 
-// topologies are those that the target can have, and that the options allow.
+// topologies returns the topologies that the target supports and opts allows, or nil if the target fixes its
+// own.
 func (s Setup) topologies(opts Options) []variant.Shape {
 	if s.Nodes != 0 || s.Experiment != "" {
 		return nil
@@ -122,7 +131,7 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	var deck []string
 	for _, t := range s.topologies(s.opts) {
 		// Only the generator has clients in all clusters, and streams of any size.
-		suits := r.generated() || len(t.Clusters) == 1 && len(t.Members()) > 1
+		suits := r.usesGenerator() || len(t.Clusters) == 1 && len(t.Members()) > 1
 		if r.Topology = t.Name; (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
 			deck = append(deck, slices.Repeat([]string{t.Name}, t.Weight)...)
 		}
@@ -138,7 +147,7 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// settings are those that the target can have, and that the options allow.
+// settings returns the server settings that the target supports and opts allows.
 func (s Setup) settings(opts Options) []variant.Setting {
 	if s.Experiment != "" || s.job.Build.Kind.Server().HasControlAPI() {
 		return nil
@@ -154,7 +163,7 @@ func (s Setup) settings(opts Options) []variant.Setting {
 func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 	r.Settings = nil
 	has := map[variant.Need]bool{variant.Nothing: true, variant.Routes: len(s.layout(r.Start).Members()) > 1,
-		variant.Generator: r.generated()}
+		variant.Generator: r.usesGenerator()}
 	for _, x := range s.settings(s.opts) {
 		wanted := len(s.opts.Settings) > 0 || draws(rng, x.Percent)
 		if before := r.Settings; wanted && has[x.Needs] && !variant.HasGroup(r.Variant, x.Group) {
@@ -165,7 +174,7 @@ func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// features are those that the target has, and that the options allow.
+// features returns the generator features that the target supports and opts allows.
 func (s Setup) features(opts Options) (names []string) {
 	for _, f := range generate.Features() {
 		if f.In(s.release()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
@@ -176,7 +185,7 @@ func (s Setup) features(opts Options) (names []string) {
 }
 
 func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
-	if !r.generated() {
+	if !r.usesGenerator() {
 		return
 	}
 	r.Clients, r.Streams = 2+rng.IntN(5), 1+rng.IntN(3)
@@ -195,19 +204,20 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
 	} else if len(t.Members()) > cluster.DefaultSize && r.Theme == "" && draws(rng, 50) {
-		drawn = without(drawn, singleCopies...) // so that a node can be removed
+		drawn = without(drawn, singleReplicaFeatures...) // so that a node can be removed
 	}
 	if slices.Contains(r.Settings, variant.SecondAccount) {
 		drawn = append(drawn, "imports")
 	}
-	if r.Features = among(all, drawn); len(r.Features) == 0 { // the generator would draw some itself
+	if r.Features = among(all, drawn); len(r.Features) == 0 { // given none, the generator would pick its own
 		r.Features = []string{pick(rng, all)}
 	}
 }
 
-// drawRate gives a long run fewer operations each second: they are what it costs.
+// drawRate picks a total number of operations and spreads it over the run. Operations dominate the cost of a
+// run, so a long run gets a lower rate.
 func drawRate(rng *rand.Rand, r *recipe) {
-	if r.generated() {
+	if r.usesGenerator() {
 		operations := pick(rng, []float64{100, 200, 200, 400})
 		seconds := (time.Duration(r.FaultsFor) + guest.TrafficFor).Seconds()
 		r.Rate = math.Round(operations / float64(max(1, r.Clients)) / seconds / simulated.Density)
@@ -216,17 +226,19 @@ func drawRate(rng *rand.Rand, r *recipe) {
 
 func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	stages := s.opts.Stages
-	// The workloads for membershipd alone expect that all nodes run outside the faults.
-	spares := len(s.layout(r.Start).Clusters[0].Members()) >= cluster.DefaultSize &&
+	// A node can stay down outside the fault phase only if a majority remains. The membershipd-only
+	// workloads expect all nodes to be running then.
+	canSpareNode := len(s.layout(r.Start).Clusters[0].Members()) >= cluster.DefaultSize &&
 		!slices.ContainsFunc(r.definitions(), func(d load.Definition) bool { return !d.RunsOn(cluster.NATSServer) })
-	if others := without(stages, Lagging); !spares && len(others) > 0 {
+	if others := without(stages, Lagging); !canSpareNode && len(others) > 0 {
 		stages = others
 	}
 	r.Stage, r.FaultsFor = pick(rng, stages), s.shortFaults()
-	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, guest.Steady)) > 0 && draws(rng, oneDownPercent)
-	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.generated() || draws(rng, 50)) {
+	r.OneDown = canSpareNode && r.Stage != FirstStart && len(among(r.Workloads, guest.Steady)) > 0 &&
+		draws(rng, oneDownPercent)
+	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.usesGenerator() || draws(rng, 50)) {
 		r.FaultsFor = Offset(guest.LongFaults)
-		if r.generated() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
+		if r.usesGenerator() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
 			r.FaultsFor = Offset(maxFaultsFor)
 		}
 	}
@@ -241,7 +253,7 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 	r.Verbs, r.Gap, r.Calm, r.Corrupts = nil, 0, false, false
-	if r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart {
+	if r.usesGenerator() && !s.opts.namesVerbs && r.Stage != FirstStart {
 		r.Calm = draws(rng, calmPercent)
 	}
 	if r.Calm {
@@ -261,15 +273,15 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 		return
 	}
 	r.Verbs = sp.Some(rng, 2+rng.IntN(4))
-	if len(changes) > 0 { // a spare node and a fifth one are there for that
+	if len(changes) > 0 { // clusters that allow membership changes exist to test them
 		r.Verbs = append(without(r.Verbs, changes...), changes...)
 	}
 	const shortestGap, longestGap = 300 * time.Millisecond, 3 * time.Second
 	r.Gap = Offset((shortestGap + time.Duration(rng.Int64N(int64(longestGap-shortestGap)))).Round(time.Millisecond))
 }
 
-// drawLockPauses lets no time pass at locks under a hand-written workload: some of their claims have
-// deadlines that only a fault extends.
+// drawLockPauses picks the lock pause strategy. Fixed workloads only get Yield, which takes no virtual time,
+// because some of their claims have deadlines that only a fault extends.
 func drawLockPauses(rng *rand.Rand, r *recipe) {
 	switch {
 	case !draws(rng, lockPausesPercent):
@@ -281,7 +293,7 @@ func drawLockPauses(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// hasFaults reports whether some fault of the options can hit a start.
+// hasFaults reports whether at least one of the enabled faults is possible in a cluster with this start.
 func (s *swarm) hasFaults(start Start) bool {
 	sp := s.space(start, s.opts)
 	return slices.ContainsFunc(sp.Verbs, func(verb string) bool {
@@ -290,7 +302,7 @@ func (s *swarm) hasFaults(start Start) bool {
 	})
 }
 
-// spaceOf is what the runs of a recipe are drawn from.
+// spaceOf returns the planner's space for the runs of r.
 func (s *swarm) spaceOf(r recipe) planner.Space {
 	sp := s.space(r.Start, s.opts)
 	if r.Calm && !s.opts.namesVerbs {
@@ -300,22 +312,23 @@ func (s *swarm) spaceOf(r recipe) planner.Space {
 	return sp
 }
 
-// survives reports whether a start is promised to survive a kind of fault. The planner decides about
-// combinations.
+// survives reports whether the server promises to survive one kind of fault in a cluster with this start. The
+// planner decides which combinations of faults are survivable.
 func (s Setup) survives(start Start, verb string) bool {
 	d, _ := faults.Lookup(verb)
 	server := s.job.Build.Kind.Server()
-	// The generator draws single replicas and short lives. A node that lags can outvote nothing.
-	outvoted := !start.generated() && start.Stage != Lagging
+	// A node with lost data or a wrong clock is harmless only if healthy replicas can outvote it. They may not:
+	// the generator creates single replicas and short expiry times, and a lagging node cannot outvote another.
+	canOutvote := !start.usesGenerator() && start.Stage != Lagging
 	switch {
 	case verb == "damage" && start.Corrupts:
 		return true
 	case verb == "wrong-disk":
-		return outvoted && server.Promises(cluster.RefusesForeignStore)
+		return canOutvote && server.Promises(cluster.RefusesForeignStore)
 	case d.Has(faults.LosesData):
-		return outvoted && server.Promises(cluster.RepairsStore) && !start.OneDown
+		return canOutvote && server.Promises(cluster.RepairsStore) && !start.OneDown
 	case d.Has(faults.MovesClock):
-		return outvoted
+		return canOutvote
 	case treats(verb, needsSync), planner.Traits(engine.StepSpec{Verb: verb}).Has(history.FaultLosesUnsynced):
 		return !variant.HasGroup(start.Variant, variant.PeriodicSync)
 	case slices.Contains(membership, verb):
@@ -332,7 +345,8 @@ func (s Setup) corruptible() bool {
 // mayCorrupt reports whether the target and the options allow [Start.Corrupts].
 func (s *swarm) mayCorrupt() bool { return s.corruptible() && slices.Contains(s.opts.Verbs, "damage") }
 
-// keepPanicsAndHangs leaves those failures that count in a run with [Start.Corrupts].
+// keepPanicsAndHangs drops all failures except panics and hangs. In a run with [Start.Corrupts] the server
+// promises nothing else.
 func (r *Result) keepPanicsAndHangs() {
 	r.Failed = slices.DeleteFunc(r.Failed, func(f Failure) bool {
 		return f.Claim != engine.ExitsClaim || f.Code == check.CodeExited
@@ -341,13 +355,13 @@ func (r *Result) keepPanicsAndHangs() {
 	r.notExamined = []string{"After damage to the files of plain nats-server: all but panics and hangs."}
 }
 
-// hasSingleCopies reports whether the generator may keep something on one node alone.
-func (s Start) hasSingleCopies() bool {
-	return s.generated() && (len(s.Features) == 0 || len(among(s.Features, singleCopies)) > 0)
+// hasSingleReplicas reports whether the generator may create a stream or consumer with only one replica.
+func (s Start) hasSingleReplicas() bool {
+	return s.usesGenerator() && (len(s.Features) == 0 || len(among(s.Features, singleReplicaFeatures)) > 0)
 }
 
-// generated reports whether the workload jetstream runs.
-func (s Start) generated() bool { return slices.Contains(s.Workloads, load.JetStream) }
+// usesGenerator reports whether the cluster runs the generator, which is the jetstream workload.
+func (s Start) usesGenerator() bool { return slices.Contains(s.Workloads, load.JetStream) }
 
 func (s Start) definitions() (all []load.Definition) {
 	for _, name := range s.Workloads {
@@ -357,7 +371,8 @@ func (s Start) definitions() (all []load.Definition) {
 	return all
 }
 
-// variety names all that clusters can draw besides faults and workloads, as [Summary.NotTried] does.
+// variety lists the topologies, themes, settings and features that clusters can get, in the format of
+// [Summary.NotTried].
 func (s Setup) variety(opts Options) (names []string) {
 	for _, t := range s.topologies(opts) {
 		names = append(names, "topology "+t.Name)
@@ -375,7 +390,7 @@ func (s Setup) variety(opts Options) (names []string) {
 	return append(names, varietyOf(v)[1:]...)
 }
 
-// varietyOf names the topology of a variant, and then its settings and features.
+// varietyOf lists a variant's topology, settings and features. The topology is always the first element.
 func varietyOf(v simulated.Variant) []string {
 	names := []string{"topology " + cmp.Or(v.Topology, variant.UsualTopology)}
 	for _, name := range v.Settings {
@@ -387,6 +402,7 @@ func varietyOf(v simulated.Variant) []string {
 	return names
 }
 
+// draws returns true in the given percentage of calls.
 func draws(rng *rand.Rand, percent int) bool { return rng.IntN(100) < percent }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }

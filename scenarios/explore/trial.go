@@ -11,16 +11,19 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// clusters is on how many a script is tried, because it may matter which node leads.
+// clusters is the number of differently seeded clusters that a script is tried on, because a failure may depend
+// on which node leads.
 const clusters = 3
 
-// An attempt is the n-th run of some steps. Attempts with the same n go alike until their steps differ.
+// An attempt is one run of a script. n selects the cluster and the seeds, so attempts with the same n take the
+// same course until their steps differ.
 type attempt struct {
 	steps []script.Step
 	n     int
 }
 
-// A trial runs scripts on a few clusters that have one start, and each attempt only once.
+// A trial runs scripts to see whether they reproduce the wanted finding. It forms its clusters on first use,
+// and caches the outcome of each attempt.
 type trial struct {
 	Setup
 
@@ -30,7 +33,8 @@ type trial struct {
 	outcomes map[[sha256.Size]byte]outcome
 }
 
-// An outcome runs an attempt, or waits for it. It returns nil unless that fails as wanted.
+// An outcome runs an attempt on its first call; later calls wait for and return the same result. The finding is
+// nil unless the attempt reproduces the wanted failure.
 type outcome func() (*Finding, error)
 
 func newTrial(ctx context.Context, s Setup, start Start, wanted Finding) *trial {
@@ -43,9 +47,10 @@ func newTrial(ctx context.Context, s Setup, start Start, wanted Finding) *trial 
 	return t
 }
 
-// outcome must not be called concurrently, but its results may.
+// outcome returns the outcome of a, and whether it is new to the cache. The method is not safe for concurrent
+// use, but the returned function is.
 func (t *trial) outcome(ctx context.Context, a attempt) (_ outcome, fresh bool) {
-	text, _ := json.Marshal(script.Script{Steps: a.steps}.Unanswered()) // or the run reports it
+	text, _ := json.Marshal(script.Script{Steps: a.steps}.Unanswered()) // the run itself reports an encoding error
 	key := sha256.Sum256(fmt.Append(text, a.n))
 	if fresh = t.outcomes[key] == nil; fresh {
 		t.outcomes[key] = sync.OnceValues(func() (*Finding, error) { return t.run(ctx, a) })
@@ -71,7 +76,8 @@ func (t *trial) run(ctx context.Context, a attempt) (found *Finding, _ error) {
 	return found, err
 }
 
-// sameBug returns the failure with the known bug of a finding, or with its cause and no known bug.
+// sameBug returns the failure of r that matches the same known bug as f, or that matches no known bug and has a
+// cause like f's. It returns nil if there is none.
 func (r Result) sameBug(f Finding) *Failure {
 	return r.find(f.Failure, func(o Failure) bool {
 		if known := r.Known(o); known != "" {

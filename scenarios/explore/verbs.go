@@ -8,12 +8,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// treatment is what exploration must know about a fault or an operator action beyond its traits.
+// A treatment is a set of flags with what exploration must know about a fault or an operator action, in
+// addition to its traits in the catalogue.
 type treatment uint
 
 const (
-	// byDefault: the servers promise to survive it, and the checkers of all workloads cope with it.
-	// One more such verb gives each seed other runs. Findings store their steps, and keep them.
+	// byDefault marks a verb that is used without being named. The servers must promise to survive it, and the
+	// checkers of all workloads must handle it. Adding such a verb changes the runs that each seed generates,
+	// but not stored findings, which list their steps.
 	byDefault treatment = 1 << iota
 	// hasReactions: its victim must report itself unhealthy, and the others stay ready. See [Run.reactions].
 	hasReactions
@@ -28,7 +30,8 @@ const (
 	whenNamed treatment = 0
 )
 
-// treatments has a row for each of [Verbs]. Seeds draw by position from the rows with hasReactions.
+// treatments has a row for each of [Verbs]. The rows with hasReactions are picked by position, so reordering
+// them changes the runs that each seed generates.
 var treatments = []struct {
 	verb string
 	treatment
@@ -125,8 +128,8 @@ func verbsWith(t treatment) (verbs []string) {
 	return verbs
 }
 
-// Verbs names the faults and operator actions that exploration can draw. It draws the optional ones
-// only when they are named.
+// Verbs returns the names of the faults and operator actions that exploration can inject. The usual verbs are
+// used by default, and the optional verbs only when the options name them.
 func Verbs() (usual, optional []string) {
 	for _, verb := range planner.Drawable() {
 		switch d, _ := faults.Lookup(verb); {
@@ -140,7 +143,7 @@ func Verbs() (usual, optional []string) {
 	return usual, optional
 }
 
-// simulable returns why the simulation cannot play a definition.
+// simulable returns an error if the simulation lacks a capability that d needs.
 func simulable(d faults.Definition) error {
 	for _, c := range d.Needs() {
 		if why := inside.Missing().Missing(c); why != "" {

@@ -1,7 +1,9 @@
 //go:build wasip1
 
-// Command checker is 'chaos check' on a simulated machine. It is no part of the harness, so that a
-// change to a check changes no run. Its arguments are a file with logins, and one for the report.
+// Command checker runs the checks of 'chaos check' on a simulated machine. It is a separate program from the
+// harness, so that changing a check does not change the harness binary and with it every run.
+//
+// Its arguments are a JSON file with the logins to use, and the file to write the report to.
 package main
 
 import (
@@ -20,7 +22,7 @@ const timeout = 10 * time.Second
 
 func main() {
 	if err := run(context.Background(), os.Args[1], os.Args[2]); err != nil {
-		_, _ = fmt.Fprintln(os.Stderr, err) // the explorer counts it
+		_, _ = fmt.Fprintln(os.Stderr, err) // the explorer reports this output
 		os.Exit(1)
 	}
 }
@@ -39,7 +41,8 @@ func run(ctx context.Context, loginsFile, reportFile string) error {
 		}
 		sources = append(sources, checkup.Connection{Conn: nc, Timeout: timeout})
 	}
-	report, err := checkup.Run(ctx, sources, []string{"known-bugs"}) // they say nothing about the state
+	// Skip the known-bugs check, which says nothing about the cluster's state.
+	report, err := checkup.Run(ctx, sources, []string{"known-bugs"})
 	if err != nil {
 		return err
 	}
