@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Values of a consumer's policies.
+// Values of a consumer's ack_policy and deliver_policy.
 const (
 	AckNone     = "none"
 	AckAll      = "all"
@@ -47,7 +47,8 @@ type ConsumerConfig struct {
 	FlowControl    bool      `json:"flow_control"`
 }
 
-// Waits returns the least and the most time between two deliveries of a message without an ack.
+// Waits returns the shortest and longest ack wait of any delivery, from backoff or ack_wait. An
+// unset ack_wait counts as the server's default.
 func (c *ConsumerConfig) Waits() (least, most int64) {
 	if len(c.BackOff) > 0 {
 		return max(1, slices.Min(c.BackOff)), slices.Max(c.BackOff)
@@ -56,7 +57,8 @@ func (c *ConsumerConfig) Waits() (least, most int64) {
 	return wait, wait
 }
 
-// Subjects returns the filters, in whichever field they are.
+// Subjects returns the consumer's filters, from filter_subjects or filter_subject. It returns ">"
+// for an unfiltered consumer.
 func (c *ConsumerConfig) Subjects() []string {
 	if len(c.Filters) > 0 {
 		return c.Filters
@@ -64,14 +66,14 @@ func (c *ConsumerConfig) Subjects() []string {
 	return []string{cmp.Or(c.Filter, ">")}
 }
 
-// Selects reports whether the filters certainly match a subject. "" is an unknown one.
+// Selects reports whether the filters certainly match a subject. An empty subject is unknown.
 func (c *ConsumerConfig) Selects(subject string) bool {
 	return slices.ContainsFunc(c.Subjects(), func(f string) bool {
 		return f == ">" || subject != "" && history.Matches(f, subject)
 	})
 }
 
-// MaySelect reports whether the filters may match a subject. "" is an unknown one.
+// MaySelect reports whether the filters may match a subject. An empty subject is unknown.
 func (c *ConsumerConfig) MaySelect(subject string) bool { return subject == "" || c.Selects(subject) }
 
 // Collides reports whether two consumers select a common subject.
@@ -95,7 +97,7 @@ func FiltersCollide(f, g string) bool {
 	return tokensCollide && FiltersCollide(moreF, moreG)
 }
 
-// AwaitsAcks reports whether only an answer to its ack subject settles a delivery.
+// AwaitsAcks reports whether a delivery stays pending until a client responds on its ack subject.
 func (c *ConsumerConfig) AwaitsAcks() bool {
 	return c.AckPolicy == AckExplicit || c.AckPolicy == AckAll
 }
@@ -103,13 +105,15 @@ func (c *ConsumerConfig) AwaitsAcks() bool {
 // GivesUp reports whether the consumer has a max_deliver.
 func (c *ConsumerConfig) GivesUp() bool { return c.MaxDeliver > 0 }
 
-// Paced reports whether the consumer may hold a message back. Its info counts that one nowhere.
+// Paced reports whether the replay policy may delay a message. Consumer info does not count a
+// message while it is delayed.
 func (c *ConsumerConfig) Paced() bool { return c.ReplayPolicy == "original" }
 
-// Pushes reports whether it is a push consumer.
+// Pushes reports whether the consumer is a push consumer.
 func (c *ConsumerConfig) Pushes() bool { return c.DeliverSubject != "" }
 
-// Wait is how long the consumer waits for the ack of the nth delivery.
+// Wait returns the ack wait of the nth delivery of a message, counting from 1. Unlike
+// [ConsumerConfig.Waits], it returns 0 if neither ack_wait nor backoff is set.
 func (c *ConsumerConfig) Wait(n uint64) int64 {
 	if len(c.BackOff) == 0 {
 		return c.AckWait
@@ -117,29 +121,30 @@ func (c *ConsumerConfig) Wait(n uint64) int64 {
 	return c.BackOff[min(int(n), len(c.BackOff))-1]
 }
 
-// Grants reports whether a server's configuration is the one that was asked for.
-func (c *ConsumerConfig) Grants(asked *ConsumerConfig) bool {
-	return c.Description == asked.Description && slices.Equal(c.Subjects(), asked.Subjects()) &&
-		c.AckPolicy == cmp.Or(asked.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(asked.DeliverPolicy, DeliverAll) &&
-		c.StartSeq == asked.StartSeq && c.HeadersOnly == asked.HeadersOnly && c.DeliverSubject == asked.DeliverSubject &&
-		max(c.MaxDeliver, 0) == max(asked.MaxDeliver, 0) && slices.Equal(c.BackOff, asked.BackOff) &&
-		c.MaxAckPending == cmp.Or(asked.MaxAckPending, c.MaxAckPending)
+// Grants reports whether c, as returned by a server, matches the requested configuration. It
+// compares only some of the fields, and allows for the server's defaults.
+func (c *ConsumerConfig) Grants(requested *ConsumerConfig) bool {
+	return c.Description == requested.Description && slices.Equal(c.Subjects(), requested.Subjects()) &&
+		c.AckPolicy == cmp.Or(requested.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(requested.DeliverPolicy, DeliverAll) &&
+		c.StartSeq == requested.StartSeq && c.HeadersOnly == requested.HeadersOnly && c.DeliverSubject == requested.DeliverSubject &&
+		max(c.MaxDeliver, 0) == max(requested.MaxDeliver, 0) && slices.Equal(c.BackOff, requested.BackOff) &&
+		c.MaxAckPending == cmp.Or(requested.MaxAckPending, c.MaxAckPending)
 }
 
-// String lists the options that are on: "ack_explicit, filter_subject, max_deliver".
+// String lists the enabled options, for example "ack_explicit, filter_subject, max_deliver".
 func (c *ConsumerConfig) String() string {
-	var on []string
-	for option, is := range map[string]bool{
+	var enabled []string
+	for option, isSet := range map[string]bool{
 		fmt.Sprint("R", c.Replicas): c.Replicas > 0, "deliver_" + c.DeliverPolicy: c.DeliverPolicy != DeliverAll,
 		"ephemeral": c.Durable == "", "mem_storage": c.Memory, "push": c.Pushes(), "flow_control": c.FlowControl,
 		"filter_subject": c.Filter != "", "filter_subjects": len(c.Filters) > 0, "max_deliver": c.GivesUp(),
 		"backoff": len(c.BackOff) > 0, "max_ack_pending": c.MaxAckPending > 0, "inactive_threshold": c.Inactive > 0,
 		"replay_original": c.Paced(), c.PriorityPolicy: c.PriorityPolicy != "",
 	} {
-		if is {
-			on = append(on, option)
+		if isSet {
+			enabled = append(enabled, option)
 		}
 	}
-	slices.Sort(on)
-	return strings.Join(append([]string{"ack_" + c.AckPolicy}, on...), ", ")
+	slices.Sort(enabled)
+	return strings.Join(append([]string{"ack_" + c.AckPolicy}, enabled...), ", ")
 }

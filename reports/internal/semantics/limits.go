@@ -6,12 +6,12 @@ import (
 	"slices"
 )
 
-// Limit is one that makes a stream drop its oldest messages.
+// Limit describes a stream limit that removes the oldest messages when it is exceeded.
 type Limit struct {
 	Name    string
-	Of      func(*StreamConfig) int64
-	Refuses func(*StreamConfig) bool // new messages instead
-	Bytes   bool                     // it counts bytes, and not messages
+	Of      func(*StreamConfig) int64 // returns the limit's value
+	Refuses func(*StreamConfig) bool  // reports whether a full stream rejects new messages instead
+	Bytes   bool                      // the limit counts bytes, not messages
 }
 
 // The limits of a stream.
@@ -23,27 +23,33 @@ var (
 		func(c *StreamConfig) bool { return c.NewPerSubject }, false}
 )
 
-// On reports whether a configuration has the limit.
+// On reports whether a configuration sets the limit.
 func (l Limit) On(c *StreamConfig) bool { return l.Of(c) > 0 }
 
 // Held is a message that counts towards a limit.
 type Held struct {
-	Span         // it was not stored before From, and something else has removed it by To
-	Weight int64 // at most
+	Span         // not stored before From, and removed by something else by To
+	Weight int64 // an upper bound on what the message counts towards the limit
 }
 
-// Overflows yields for each message of a log how many of the oldest a limit may have removed once it is
-// stored: those that do not fit beside the newer ones that may be there then. From must not decrease.
+// Overflows replays a log of messages against a limit. For each message, it yields the message's
+// index and the number of oldest messages that the limit may have removed once that message is
+// stored. The From times in log must not decrease.
+//
+// Each message counts from its earliest store time until it is certainly gone, so the result is an
+// upper bound. For example, three messages of weight 1 that stay forever, with a limit of 2, yield
+// (0, 0), (1, 0) and (2, 1).
 func Overflows(log []Held, limit int64) iter.Seq2[int, int] {
 	return func(yield func(int, int) bool) {
-		var leaving []int
+		var leaving []int // indexes of the messages that something else removes, by removal time
 		for i, m := range log {
 			if m.To < Forever {
 				leaving = append(leaving, i)
 			}
 		}
 		slices.SortFunc(leaving, func(a, b int) int { return cmp.Compare(log[a].To, log[b].To) })
-		counted, sum, oldest := make([]int64, len(log)), int64(0), 0
+		counted := make([]int64, len(log)) // each message's share of sum; 0 once dropped
+		sum, oldest := int64(0), 0
 		drop := func(i int) { sum, counted[i] = sum-counted[i], 0 }
 		for i, m := range log {
 			for ; len(leaving) > 0 && log[leaving[0]].To < m.From; leaving = leaving[1:] {

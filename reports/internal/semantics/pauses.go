@@ -2,7 +2,8 @@ package semantics
 
 import "github.com/unibus/unibus/reports/history"
 
-// Pauses returns the times in which the plan had stopped the clients. They are part of no gap.
+// Pauses returns the intervals in which the plan had paused the clients. Measurements of gaps and
+// delays exclude them.
 func Pauses(h *history.History) (all Spans) {
 	for i := range h.Events {
 		if e := &h.Events[i]; e.Kind == history.ClientsResumed {

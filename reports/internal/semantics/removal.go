@@ -12,7 +12,8 @@ type Amount struct{ Least, Most int64 }
 // Has reports whether the number may be n.
 func (a Amount) Has(n int64) bool { return a.Least <= n && n <= a.Most }
 
-// StoredBytes returns what a message counts towards max_bytes, given its subject, headers and payload.
+// StoredBytes returns what a message counts towards max_bytes. bytes is the total size of its
+// subject, headers and payload.
 func StoredBytes(bytes int, headers, memory bool) int64 {
 	const memoryRecord, fileRecord, headerLength = 16, 30, 4
 	switch {
@@ -33,7 +34,8 @@ func ParseTTL(text string) (ttl int64, valid bool) {
 	return ttl, ttl > 0 || text == ""
 }
 
-// Life returns how long a message with a TTL, or with 0, stays in the stream.
+// Life returns bounds on how long a message stays in the stream before it expires. ttl is the
+// per-message TTL: 0 for none, or Forever for "never".
 func (c *StreamConfig) Life(ttl int64) Amount {
 	age := c.MaxAge
 	if age <= 0 || ttl == Forever {
@@ -42,13 +44,14 @@ func (c *StreamConfig) Life(ttl int64) Amount {
 	switch {
 	case ttl == 0:
 		return Amount{age, age}
-	case !c.AllowTTL: // of a copy
+	case !c.AllowTTL: // a copied message, whose TTL may or may not apply
 		return Amount{min(age, ttl), age}
 	}
 	return Amount{min(age, ttl), min(age, max(ttl, c.MarkerTTL))}
 }
 
-// RollUpFilter returns the subject whose older messages a value of Nats-Rollup removes; "" for all.
+// RollUpFilter interprets a message's Nats-Rollup header. It returns the subject whose older
+// messages are removed, or "" for all subjects, and whether the header requests a rollup at all.
 func RollUpFilter(header, subject string) (filter string, rolls bool) {
 	if strings.EqualFold(header, "sub") {
 		return subject, true
@@ -56,12 +59,12 @@ func RollUpFilter(header, subject string) (filter string, rolls bool) {
 	return "", strings.EqualFold(header, "all")
 }
 
-// Settles reports whether a consumer is done with a message after an answer, see [history.Said]. It is
-// not done with one that has only reached max_deliver.
+// Settles reports whether a client's response (see [history.Said]) settles a message. Reaching
+// max_deliver does not settle a message.
 func Settles(said string) bool { return said == history.SaidAck || said == history.SaidTerm }
 
-// Passes reports whether a consumer may be done with a sequence that no reader has settled, given the
-// highest one that they have.
+// Passes reports whether the ack policy may treat seq as acked although no client settled it.
+// settled is the highest sequence that a client did settle.
 func (c *ConsumerConfig) Passes(seq, settled uint64) bool {
 	return !c.AwaitsAcks() || c.AckPolicy == AckAll && seq <= settled
 }

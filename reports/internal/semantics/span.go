@@ -1,10 +1,3 @@
-// Package semantics has the rules of JetStream that all judges share: what a configuration means, when
-// a message may be gone, and in which times a fault disturbs the cluster.
-//
-//	the wire                          ──> package model  ──┐
-//	operations, traffic and read-back ──> package ledger ──┴──> semantics
-//
-// An excuse is about one message, and needs evidence. An option or a fault alone exempts nothing.
 package semantics
 
 import (
@@ -13,29 +6,30 @@ import (
 	"slices"
 )
 
-// Forever is a time after the end of every record.
+// Forever is a time later than the end of every history.
 const Forever = math.MaxInt64
 
-// Span is the time within which something happened, in ns of the record. It cannot have happened
-// before From, and it has certainly happened by To. To is Forever if it may never have.
+// Span bounds the time of an event. The event cannot have happened before From, and has certainly
+// happened by To. To is Forever if it may never have happened. A Span is also used as a closed
+// interval.
 type Span struct{ From, To int64 }
 
-// Between returns the time with these two ends.
+// Between returns the span [from, to].
 func Between(from, to int64) Span { return Span{from, to} }
 
-// Since returns the time from t on.
+// Since returns the span [t, Forever].
 func Since(t int64) Span { return Span{t, Forever} }
 
 // Before reports whether s certainly happened before o can have.
 func (s Span) Before(o Span) bool { return s.To < o.From }
 
-// Overlaps reports whether the two have a moment in common.
+// Overlaps reports whether s and o have a moment in common.
 func (s Span) Overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
 
 // Has reports whether t is in the span.
 func (s Span) Has(t int64) bool { return s.From <= t && t <= s.To }
 
-// Later returns t+d, or Forever if either is.
+// Later returns t+d, saturating at Forever.
 func Later(t, d int64) int64 {
 	if t == Forever || d >= Forever-max(t, 0) {
 		return Forever
@@ -43,10 +37,11 @@ func Later(t, d int64) int64 {
 	return t + d
 }
 
-// Spans must be merged before they are asked.
+// Spans is a set of intervals. Its query methods require the intervals to be sorted and disjoint,
+// as [Spans.Merged] returns them.
 type Spans []Span
 
-// Merged sorts them, and joins those that overlap.
+// Merged returns the spans sorted, with overlapping spans joined. It sorts ss in place.
 func (ss Spans) Merged() (out Spans) {
 	slices.SortFunc(ss, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
 	for _, s := range ss {
@@ -59,22 +54,22 @@ func (ss Spans) Merged() (out Spans) {
 	return out
 }
 
-// From returns those that do not end before t.
+// From returns the spans that end at or after t.
 func (ss Spans) From(t int64) Spans {
 	i, _ := slices.BinarySearchFunc(ss, t, func(s Span, t int64) int { return cmp.Compare(s.To, t) })
 	return ss[i:]
 }
 
-// Overlap reports whether one of them overlaps s.
+// Overlap reports whether any of the spans overlaps s.
 func (ss Spans) Overlap(s Span) bool {
 	later := ss.From(s.From)
 	return len(later) > 0 && later[0].From <= s.To
 }
 
-// Have reports whether t is in one of them.
+// Have reports whether any of the spans contains t.
 func (ss Spans) Have(t int64) bool { return ss.Overlap(Span{t, t}) }
 
-// Outside returns how much of the time between two moments is in none of them.
+// Outside returns how much of the time between from and to is covered by no span.
 func (ss Spans) Outside(from, to int64) int64 {
 	length := to - from
 	for _, s := range ss.From(from) {
@@ -86,7 +81,7 @@ func (ss Spans) Outside(from, to int64) int64 {
 	return length
 }
 
-// LongestGap is the longest part of within that none of them touches.
+// LongestGap returns the length of the longest part of within that no span covers.
 func (ss Spans) LongestGap(within Span) (longest int64) {
 	for _, s := range ss.From(within.From) {
 		if s.From > within.To {
@@ -97,7 +92,8 @@ func (ss Spans) LongestGap(within Span) (longest int64) {
 	return max(longest, within.To-within.From)
 }
 
-// FirstGap returns the first span from t on that has a length, and that none of them touches.
+// FirstGap returns the earliest interval of the given length that starts at or after t and overlaps
+// no span.
 func (ss Spans) FirstGap(t, length int64) Span {
 	for _, s := range ss {
 		if s.Overlaps(Span{t, Later(t, length)}) {

@@ -54,10 +54,10 @@ type StreamConfig struct {
 	Mirror        *Source    `json:"mirror"`
 	Sources       []Source   `json:"sources"`
 
-	Fields map[string]json.RawMessage `json:"-"` // all of them
+	Fields map[string]json.RawMessage `json:"-"` // every field of the JSON, including those not decoded above
 }
 
-// Source is a stream that another one copies.
+// Source is the configuration of a mirror or of one source.
 type Source struct {
 	Name       string      `json:"name"`
 	StartSeq   uint64      `json:"opt_start_seq"`
@@ -68,13 +68,14 @@ type Source struct {
 	External struct{ API string } `json:"external"`
 }
 
-// Republish is where a stream publishes what it stores.
+// Republish is a stream's republish configuration.
 type Republish struct {
 	Transform
 	HeadersOnly bool `json:"headers_only"`
 }
 
-// ParseConfig returns a configuration with the defaults of the server, or nil.
+// ParseConfig decodes a stream configuration and applies the server's defaults and implied options.
+// It returns nil if text cannot be decoded.
 func ParseConfig(text []byte) *StreamConfig {
 	c := &StreamConfig{}
 	if json.Unmarshal(text, c) != nil || json.Unmarshal(text, &c.Fields) != nil {
@@ -96,13 +97,14 @@ func ParseConfig(text []byte) *StreamConfig {
 // Copies reports whether the stream is a mirror or has sources.
 func (c *StreamConfig) Copies() bool { return c.Mirror != nil || len(c.Sources) > 0 }
 
-// Consumes reports whether consumers remove messages.
+// Consumes reports whether the stream has work-queue or interest retention, under which acks remove
+// messages.
 func (c *StreamConfig) Consumes() bool { return c.Retention != Limits }
 
 // DiscardsNew reports whether a full stream refuses messages, and keeps its oldest.
 func (c *StreamConfig) DiscardsNew() bool { return c.Discard == "new" }
 
-// Listens reports whether the stream takes the messages of a subject.
+// Listens reports whether one of the stream's subjects matches subject.
 func (c *StreamConfig) Listens(subject string) bool {
 	return slices.ContainsFunc(c.Subjects, func(filter string) bool { return history.Matches(filter, subject) })
 }
@@ -117,10 +119,12 @@ func (c *StreamConfig) Stores(subject string) string {
 	return subject
 }
 
-// Peers is all that decides which nodes hold the stream.
+// Peers returns a comparable key of the settings that decide which nodes hold the stream: the
+// replica count and the placement.
 func (c *StreamConfig) Peers() string { return fmt.Sprint(c.Replicas, string(c.Fields["placement"])) }
 
-// Options returns the values of those that are on, by their names.
+// Options returns the JSON values of the enabled options by name. It omits basic settings such as
+// the name, subjects and storage.
 func (c *StreamConfig) Options() map[string]string {
 	on := map[string]string{}
 	for name, value := range c.Fields {
@@ -138,7 +142,7 @@ func (c *StreamConfig) Options() map[string]string {
 	return on
 }
 
-// String lists the options that are on: "R3, file, workqueue, max_msgs".
+// String lists the enabled options, for example "R3, file, workqueue, max_msgs".
 func (c *StreamConfig) String() string {
 	head := []string{"R" + strconv.Itoa(c.Replicas), c.Storage}
 	if c.Consumes() {
@@ -155,15 +159,16 @@ func WellFormed(filters ...string) bool {
 	})
 }
 
-// Essence is what the model compares of two configurations, besides the replicas. The server fills in
-// other fields.
+// Essence returns a key by which the model compares two configurations. It omits the replica count,
+// which is compared separately, and the fields that the server fills in.
 func (c *StreamConfig) Essence() string {
 	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
 		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.DiscardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
 		c.Mirror != nil, string(c.Fields["description"]))
 }
 
-// Invalid returns why no server may accept a configuration, or "".
+// Invalid returns why a server must reject the configuration. It returns "" if it finds no reason,
+// which does not prove that the configuration is valid.
 func (c *StreamConfig) Invalid() string {
 	switch {
 	case c.Replicas > 5 || strings.HasPrefix(string(c.Fields["num_replicas"]), "-"):
@@ -180,7 +185,8 @@ func (c *StreamConfig) Invalid() string {
 	return ""
 }
 
-// Fixes reports whether a configuration has a setting that no edit may change to that of another.
+// Fixes reports whether an update from c to next changes an immutable setting, so that a server
+// must reject it.
 func (c *StreamConfig) Fixes(next *StreamConfig) bool {
 	switch {
 	case c.Storage != next.Storage,
@@ -203,7 +209,8 @@ func (c *StreamConfig) Origins() []Source {
 	return c.Sources
 }
 
-// ID is what the header Nats-Stream-Source says of a source: its name, filters and destinations.
+// ID returns the source's name, filters and destinations, as they appear in the Nats-Stream-Source
+// header.
 func (src Source) ID() string {
 	if len(src.Transforms) == 0 {
 		return src.Name + " " + cmp.Or(src.Filter, ">") + " >"
@@ -215,7 +222,8 @@ func (src Source) ID() string {
 	return src.Name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
 }
 
-// Selects returns the subject under which a message is copied, and whether it is.
+// Selects returns the subject under which the source copies a message, and whether it copies the
+// message at all.
 func (src Source) Selects(subject string) (string, bool) {
 	for _, t := range src.Transforms {
 		if to, ok := t.Apply(subject); ok {

@@ -16,8 +16,8 @@ type Transform struct {
 	Dest string `json:"dest"`
 }
 
-// Apply returns what becomes of a subject, and whether the transform selects it. The result is ""
-// for a mapping function that the model does not know.
+// Apply returns the transformed subject, and whether the transform's source matches. The subject is
+// "" if the destination uses a mapping function other than wildcard or partition.
 func (t Transform) Apply(from string) (to string, ok bool) {
 	src := cmp.Or(t.Src, ">")
 	switch {
@@ -26,18 +26,18 @@ func (t Transform) Apply(from string) (to string, ok bool) {
 	case t.Dest == "":
 		return from, true
 	}
-	return transformed(src, t.Dest, from), true
+	return transformSubject(src, t.Dest, from), true
 }
 
-// transformed returns what becomes of a subject that src matches. It knows wildcard and partition.
-// The result is "" for a destination with another mapping function.
-func transformed(src, dest, subject string) string {
-	var stars, rest, out []string
+// transformSubject maps a subject that matches src to dest. It returns "" if dest cannot be
+// evaluated.
+func transformSubject(src, dest, subject string) string {
+	var wildcards, rest, out []string
 	tokens := strings.Split(subject, ".")
 	for i, t := range strings.Split(src, ".") {
 		switch t {
 		case "*":
-			stars = append(stars, tokens[i])
+			wildcards = append(wildcards, tokens[i])
 		case ">":
 			rest = tokens[i:]
 		}
@@ -47,9 +47,9 @@ func transformed(src, dest, subject string) string {
 		case t == ">":
 			t = strings.Join(rest, ".")
 		case strings.HasPrefix(t, "{{") || t == "*":
-			t = mapped(t, stars, subject)
+			t = evalMappingFunction(t, wildcards, subject)
 		case numberedToken.MatchString(t):
-			t = star(stars, t[1:])
+			t = wildcardToken(wildcards, t[1:])
 		}
 		if t == "" {
 			return ""
@@ -64,15 +64,16 @@ var (
 	mappingFunction = regexp.MustCompile(`^{{([wW]ildcard|[pP]artition)\((.*)\)}}$`)
 )
 
-// mapped returns the value of a mapping function, or "".
-func mapped(call string, stars []string, subject string) string {
+// evalMappingFunction evaluates a token such as "{{wildcard(1)}}" or "{{partition(3,1)}}". It
+// returns "" for other functions.
+func evalMappingFunction(call string, wildcards []string, subject string) string {
 	m := mappingFunction.FindStringSubmatch(strings.ReplaceAll(call, " ", ""))
 	if m == nil {
 		return ""
 	}
 	args := strings.Split(m[2], ",")
 	if strings.EqualFold(m[1], "wildcard") {
-		return star(stars, args[0])
+		return wildcardToken(wildcards, args[0])
 	}
 	buckets, err := strconv.ParseUint(args[0], 10, 32)
 	if err != nil || buckets == 0 {
@@ -80,20 +81,21 @@ func mapped(call string, stars []string, subject string) string {
 	}
 	key := ""
 	for _, n := range args[1:] {
-		key += star(stars, n)
+		key += wildcardToken(wildcards, n)
 	}
 	if len(args) == 1 {
 		key = subject
 	}
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(key)) // a hash takes every write
+	_, _ = h.Write([]byte(key)) // never fails
 	return strconv.FormatUint(uint64(h.Sum32())%buckets, 10)
 }
 
-// star returns the token of the n-th "*", or "".
-func star(stars []string, n string) string {
-	if i, err := strconv.Atoi(n); err == nil && i >= 1 && i <= len(stars) {
-		return stars[i-1]
+// wildcardToken returns the subject token that matched the nth "*", counting from 1, or "" if there
+// is none.
+func wildcardToken(wildcards []string, n string) string {
+	if i, err := strconv.Atoi(n); err == nil && i >= 1 && i <= len(wildcards) {
+		return wildcards[i-1]
 	}
 	return ""
 }

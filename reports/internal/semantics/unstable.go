@@ -7,17 +7,23 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Trouble is the times in which deposed leaders and lagging replicas may answer.
+// This file finds a history's unstable periods. A fault's effects outlast the fault, because
+// leaders must be elected and replicas must catch up. A period therefore lasts until the cluster is
+// seen to have converged, plus [Aftermath]. If the cluster never converges, the period never ends.
+
+// Trouble holds the unstable periods of a history: the times in which a deposed leader or a lagging
+// replica may respond.
 type Trouble struct {
-	Spans        // of faults, operator actions and restarts, with their aftermath
-	Clocks Span  // from the first wrong clock to the end of the last; To is 0 for none
-	skew   int64 // by which they may have aged a message, all together
-	// Each has them one by one, for a judge that sees every request. Exits count too, and only a node that
-	// sends its clients away disturbs them long before it has stopped.
+	Spans        // the merged periods of faults, operator actions and restarts
+	Clocks Span  // from the start of the first clock fault to the end of the last; To is 0 for none
+	skew   int64 // the most that all clock faults together can have aged a message
+	// Each has the periods unmerged, for a checker that sees every request. Unlike Spans, it
+	// includes node exits, and starts the period of a kill, an exit or a start only
+	// [AbruptNodeEvent] before the event.
 	Each []Span
 }
 
-// Names of the events of nodes that package engine records.
+// Names of the node events that package engine records.
 const (
 	NodeStarted = "started"
 	NodeStopped = "stopped with SIGTERM"
@@ -25,7 +31,7 @@ const (
 	NodeWiped   = "wiped"
 )
 
-// TroubleOf finds the troubled times of a record.
+// TroubleOf returns the unstable periods of a history.
 func TroubleOf(h *history.History) (t Trouble) {
 	for _, f := range history.Faults(h) {
 		s := Span{f.Decided, Recovered(h, f.Until())}
@@ -49,7 +55,7 @@ func TroubleOf(h *history.History) (t Trouble) {
 	return t
 }
 
-// skewOf is Forever if the record does not say how wrong the clock was.
+// skewOf returns the clock offset of a fault, or Forever if the history does not record it.
 func skewOf(h *history.History, f history.FaultRun) int64 {
 	for i := range h.Events {
 		if seconds, ok := h.Events[i].Data[history.DataSkew].(float64); ok && h.Events[i].Name == f.Name {
@@ -59,19 +65,22 @@ func skewOf(h *history.History, f history.FaultRun) int64 {
 	return Forever
 }
 
-// Expires returns the earliest time at which the life of a message may be over, by any node's clock.
-func (t Trouble) Expires(born, life int64) int64 {
-	due := Later(born-ClockSlack, life)
-	if due == Forever || t.Clocks.To == 0 || born > t.Clocks.To {
+// Expires returns the earliest time at which any node's clock may consider a message expired, given
+// when it was stored and its lifetime. A clock fault can bring that time forward by the total skew,
+// but not to before the first clock fault began.
+func (t Trouble) Expires(storedAt, lifetime int64) int64 {
+	due := Later(storedAt-ClockSlack, lifetime)
+	if due == Forever || t.Clocks.To == 0 || storedAt > t.Clocks.To {
 		return due
 	}
-	return min(due, max(born, t.Clocks.From, due-min(t.skew, life)))
+	return min(due, max(storedAt, t.Clocks.From, due-min(t.skew, lifetime)))
 }
 
 // Recovered returns when a fault that ended at t has certainly stopped disturbing clients.
 func Recovered(h *history.History, t int64) int64 { return Later(Converged(h, t), Aftermath) }
 
-// Converged returns when all replicas were first seen to be current, from t on.
+// Converged returns the first time at or after t at which all replicas were seen to be current, or
+// Forever.
 func Converged(h *history.History, t int64) int64 {
 	for i := range h.Events {
 		if e := &h.Events[i]; e.At >= t {
@@ -83,25 +92,26 @@ func Converged(h *history.History, t int64) int64 {
 	return Forever
 }
 
-// Restarts returns the stops, exits and starts of nodes while clients worked.
+// Restarts returns the node events, such as stops, exits and starts, between the start of the first
+// operation and the end of the last.
 func Restarts(h *history.History) (all []*history.Event) {
-	work := Span{Forever, 0}
+	workload := Span{Forever, 0}
 	for i := range h.Ops {
-		work = Span{min(work.From, h.Ops[i].Invoke), max(work.To, h.Ops[i].Complete)}
+		workload = Span{min(workload.From, h.Ops[i].Invoke), max(workload.To, h.Ops[i].Complete)}
 	}
 	for i := range h.Events {
 		e := &h.Events[i]
-		if e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit && work.Has(e.At) {
+		if e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit && workload.Has(e.At) {
 			all = append(all, e)
 		}
 	}
 	return all
 }
 
-// LosesBuffers are the traits of the faults in which a node may stop without saving its state.
+// LosesBuffers is the set of fault traits under which a node may stop without saving its state.
 const LosesBuffers = history.FaultKills | history.FaultFailsDisk
 
-// FaultsWith returns the times of the faults that have one of some traits, with their aftermath.
+// FaultsWith returns the merged unstable periods of the faults that have any of the given traits.
 func FaultsWith(h *history.History, traits history.FaultTraits) (all Spans) {
 	for _, f := range history.Faults(h) {
 		if f.Traits.Has(traits) {
