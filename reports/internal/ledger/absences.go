@@ -113,9 +113,9 @@ func (e *Entry) markMissing(at int64) { e.missedAt = min(cmp.Or(e.missedAt, at),
 func (s *Stream) findAbsences() {
 	s.findRolledBack()
 	s.findMissedInInventories()
-	if goneBy, ok := s.Vanished(); ok {
+	if vanished, ok := s.Vanished(); ok {
 		for _, e := range s.Entries {
-			e.markMissing(goneBy.To)
+			e.markMissing(vanished.To)
 		}
 	}
 	for e, op := range s.Misses {

@@ -250,8 +250,8 @@ func (c *Consumer) offered(e *Entry, during Span) bool {
 	return e.Kept > during.To && c.Wants(e, during.To) && !c.Stream.Troubled(during)
 }
 
-// leftBehind reports whether the consumer delivered later messages at a time when an entry that did not
-// arrive had to come first. It does not matter that a limit has removed the entry since.
+// leftBehind reports whether the consumer delivered later messages while it had to deliver e first,
+// and never delivered e. It does not matter whether a limit has removed e since.
 func (c *Consumer) leftBehind(e *Entry) bool {
 	passed, missing := c.passed[e]
 	if !missing || passed.To >= c.End {
@@ -277,8 +277,7 @@ func (c *Consumer) leftBehind(e *Entry) bool {
 	return false
 }
 
-// LeftBehind reports whether a consumer never delivered an entry, and went on while the stream had to
-// hold it.
+// LeftBehind reports whether some consumer skipped an entry while the stream had to hold it.
 func (s *Stream) LeftBehind(e *Entry) bool {
 	for _, c := range s.Consumers {
 		c.Load()
@@ -324,7 +323,7 @@ func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
 // durable reports whether the consumer's state survives a node crash, which takes replicated file
 // storage. It does not refer to durable_name.
 func (c *Consumer) durable(cfg *consumerConfig) bool {
-	// On a stream with limits an ephemeral consumer has one replica by default.
+	// On a stream with limits retention, an ephemeral consumer has one replica by default.
 	singleReplica := cfg.Replicas == 1 || cfg.Replicas == 0 && c.ephemeral() && !c.Stream.Configs.Latest().Consumes()
 	return !cfg.Memory && !singleReplica &&
 		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })

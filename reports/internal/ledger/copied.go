@@ -30,7 +30,7 @@ func (s *Stream) findRequiredCopies() {
 	if len(s.resets()) > 0 { // the reads may be from an earlier incarnation
 		clear(seen)
 	}
-	// A link copies in order. So it has copied all that the origin still had when a later message arrived.
+	// A link copies in order, so it has copied every message that the origin still had when a later one arrived.
 	passed := map[*Link]int64{}
 	for _, e := range slices.Backward(s.Entries) {
 		by := s.Last.At // the clients have waited for the copy until then

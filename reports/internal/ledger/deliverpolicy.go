@@ -11,8 +11,8 @@ import (
 // applies the deliver policy at an unknown moment. With the policies last and last_per_subject, a
 // message is therefore required only if no newer message can have superseded it by then.
 
-// beginsWith reports whether the deliver policy includes an entry, whenever the consumer chose its start.
-// The caller compares the filters, opt_start_seq and opt_start_time.
+// beginsWith reports whether the deliver policy includes an entry, regardless of when the consumer
+// chose its start. The caller must check the filters, opt_start_seq and opt_start_time.
 func (c *Consumer) beginsWith(e *Entry) bool {
 	s, cfg := c.Stream, c.Configs.Latest()
 	switch cfg.DeliverPolicy {

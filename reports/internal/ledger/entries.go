@@ -143,7 +143,7 @@ func (s *Stream) addPublished() {
 		}
 		if s.ByValue[id] == nil {
 			e := unknown                               // only this copy goes to the heap
-			if first.Outcome == history.OK && e.Once { // the ack of an object has no sequence
+			if first.Outcome == history.OK && e.Once { // an object store's ack has no sequence
 				e.To = first.Complete
 			}
 			s.add(&e)
@@ -188,7 +188,7 @@ func (s *Stream) Stores(published string, within Span) string {
 	return stored[0]
 }
 
-// addSeen gives sequences to the entries that were delivered or read back.
+// addSeen assigns sequences to the entries that were delivered or read back.
 func (s *Stream) addSeen() {
 	for _, d := range s.History.Deliveries {
 		if d.Target != s.Target || d.Value == "" {

@@ -6,9 +6,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Short names for what nearly every rule uses.
+// Aliases for the semantics types that nearly every rule uses.
 type (
-	// Span is the time within which something happened.
+	// Span bounds the time of an event. See [semantics.Span].
 	Span           = semantics.Span
 	streamConfig   = semantics.StreamConfig
 	consumerConfig = semantics.ConsumerConfig

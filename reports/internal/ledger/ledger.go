@@ -20,7 +20,7 @@ type Ledger struct {
 
 	// confirmedToApp has the changes that the application made. It may rely on them as soon as it
 	// has the response.
-	confirmedToApp map[history.Change]bool // of the application, which may rely on a change once it has the answer
+	confirmedToApp map[history.Change]bool
 }
 
 // Stream is one stream of a [Ledger].

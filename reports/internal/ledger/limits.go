@@ -163,7 +163,7 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 				placed = append(placed, e)
 			}
 		}
-		trafficTruncated := fullAt(placed, c.MaxPerSubject-int64(len(unplaced)+len(unknownSubject)))
+		overflowAt := fullAt(placed, c.MaxPerSubject-int64(len(unplaced)+len(unknownSubject)))
 		// If something else can remove newer messages first, they need not displace an older one.
 		onlyLimitRemoves := len(s.Configs) == 1 && !c.Consumes() && !c.AllowTTL && !c.NewPerSubject && len(s.purged) == 0
 		// Other writers' messages may have been removed already, or have come too late for the
@@ -193,7 +193,7 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 			case e.Seq == 0:
 				t = nthStoredFrom(newer, n-hidden)
 			default:
-				t = max(nthStoredFrom(newer, n-hidden), trafficTruncated[len(placed)-len(newer)-1])
+				t = max(nthStoredFrom(newer, n-hidden), overflowAt[len(placed)-len(newer)-1])
 			}
 			if !yield(e, t) {
 				return
@@ -232,7 +232,7 @@ func nthStoredFrom(entries []*Entry, n int64) int64 {
 func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
 	for i := len(others) - 1; i >= 0 && n < most; i-- { // the last ones most likely follow
 		o := others[i]
-		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link keeps the order
+		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link preserves the origin's order
 			continue
 		}
 		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+semantics.LateArrival <= e.From

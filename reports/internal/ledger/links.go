@@ -141,7 +141,7 @@ func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
 // mustCopy reports whether a link had to copy a message that its filters select, provided that the
 // origin kept the message long enough.
 func (s *Stream) mustCopy(l *Link, o *Entry) bool {
-	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
+	start, _ := time.Parse(time.RFC3339, l.StartTime) // zero if unset
 	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapsesAt {
 		return false
 	}
@@ -169,7 +169,7 @@ func copyMayBeTooLarge(o *Entry, c *streamConfig) bool {
 	return sizeUnknown || int64(o.Op.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
 }
 
-// CopiedAway reports whether another stream may copy a subject from this one.
+// CopiedAway reports whether another stream may mirror or source a subject from s.
 func (s *Stream) CopiedAway(subject string) bool {
 	for _, to := range s.Streams {
 		if to.Configs.Ever(since(0), func(c *streamConfig) bool {

@@ -86,7 +86,7 @@ func (s *Stream) findSurvivors() {
 	}
 }
 
-// unboundedCount is more messages than any record has.
+// unboundedCount stands for an unknown number of messages. It is more than any history has.
 const unboundedCount = 1 << 32
 
 // between returns the number of sequences strictly between a and b, at most unboundedCount.

@@ -55,7 +55,7 @@ func (s *Stream) Consumed(e *Entry) bool {
 		}
 		done := doneAt <= by
 		acked = acked || done && c.Wants(e, doneAt)
-		// The deletion of a consumer releases its messages. An edit of its filters need not.
+		// Deleting a consumer releases its messages. Updating its filters may not.
 		held = held || !done && c.State != nil && c.MayWant(e.Subject, during)
 	}
 	return retention == semantics.WorkQueue && acked || retention == semantics.Interest && !held
@@ -64,7 +64,7 @@ func (s *Stream) Consumed(e *Entry) bool {
 // Overdue reports whether an entry must have expired by a time.
 func (s *Stream) Overdue(e *Entry, at int64) bool {
 	grace, clocks := span(at-semantics.ExpiryGrace, at), s.trouble.Clocks
-	if clocks.To > 0 && at >= clocks.From || s.Troubled(grace) { // a wrong timestamp holds up later messages too
+	if clocks.To > 0 && at >= clocks.From || s.Troubled(grace) { // a wrong timestamp also delays later expiry
 		return false
 	}
 	return s.Configs.Always(grace, func(c *streamConfig) bool {

@@ -9,7 +9,7 @@ import (
 // Reason is a legitimate cause for a missing message. The values appear in reports.
 type Reason string
 
-// Reasons.
+// Possible reasons. Those without a comment are named after the setting or request that removes the message.
 const (
 	// NoReason means that nothing explains the absence: the message is lost.
 	NoReason Reason = ""
@@ -25,7 +25,7 @@ const (
 	Consumed   Reason = "retention" // work-queue or interest retention
 	// NotCopied is for a message that may have left its origin before the copy could get it.
 	NotCopied Reason = "origin_removal"
-	// Unflushed is for a message that a node has, and has not written to the stream's files yet.
+	// Unflushed is for a message that a node has not yet written to the stream's files.
 	Unflushed Reason = "pending_flush"
 )
 

@@ -187,5 +187,5 @@ func (c *Consumer) startedWith(e *Entry) bool {
 	case semantics.DeliverLastPerSubject:
 		return c.beginsWith(e)
 	}
-	return c.lowest > 0 && e.Seq > c.lowest // it has delivered an older one
+	return c.lowest > 0 && e.Seq > c.lowest // the consumer delivered an older message
 }

@@ -74,8 +74,9 @@ func (s *Stream) mayBeDeleted(during Span) bool {
 // Took reports whether the rollback discarded an entry's sequence.
 func (r Rollback) Took(e *Entry) bool { return e.Link == nil && e.Seq >= r.Next && e.To < r.To }
 
-// BeganAgain reports whether the rollback went back to the stream's start. Other writers, or publishes without an
-// response, may have taken the first sequences. It is false in a record without inventories.
+// BeganAgain reports whether a rollback restarted the stream from its first sequence. r.Next alone
+// may not show that, because other writers or unacked publishes may have taken the first sequences.
+// It returns false if the stream has no inventories.
 func (s *Stream) BeganAgain(r Rollback) bool {
 	if len(s.Inventories) == 0 {
 		return false

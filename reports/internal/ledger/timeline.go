@@ -68,7 +68,7 @@ func (t timeline[C]) Always(during Span, f func(*C) bool) bool {
 	})
 }
 
-// Ever reports whether f is true of a configuration that may have been in force during a span.
+// Ever reports whether f is true of a configuration that may have applied during a span.
 func (t timeline[C]) Ever(during Span, f func(*C) bool) bool {
 	return slices.ContainsFunc(t, func(v version[C]) bool {
 		return v.Overlaps(during) && v.config != nil && f(v.config)
@@ -99,7 +99,7 @@ func (t timeline[C]) lastExisted() (until int64) {
 // existed.
 func AnyConfig[C any](*C) bool { return true }
 
-// since yields the versions with a configuration that may have been in force from a time on.
+// since yields the versions with a configuration that may have applied from a time on.
 func (t timeline[C]) since(at int64) iter.Seq2[int, version[C]] {
 	return func(yield func(int, version[C]) bool) {
 		for k, v := range t {

@@ -123,12 +123,12 @@ func (c *ConsumerConfig) Wait(n uint64) int64 {
 
 // Grants reports whether c, as returned by a server, matches the requested configuration. It
 // compares only some of the fields, and allows for the server's defaults.
-func (c *ConsumerConfig) Grants(requested *ConsumerConfig) bool {
-	return c.Description == requested.Description && slices.Equal(c.Subjects(), requested.Subjects()) &&
-		c.AckPolicy == cmp.Or(requested.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(requested.DeliverPolicy, DeliverAll) &&
-		c.StartSeq == requested.StartSeq && c.HeadersOnly == requested.HeadersOnly && c.DeliverSubject == requested.DeliverSubject &&
-		max(c.MaxDeliver, 0) == max(requested.MaxDeliver, 0) && slices.Equal(c.BackOff, requested.BackOff) &&
-		c.MaxAckPending == cmp.Or(requested.MaxAckPending, c.MaxAckPending)
+func (c *ConsumerConfig) Grants(want *ConsumerConfig) bool {
+	return c.Description == want.Description && slices.Equal(c.Subjects(), want.Subjects()) &&
+		c.AckPolicy == cmp.Or(want.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(want.DeliverPolicy, DeliverAll) &&
+		c.StartSeq == want.StartSeq && c.HeadersOnly == want.HeadersOnly && c.DeliverSubject == want.DeliverSubject &&
+		max(c.MaxDeliver, 0) == max(want.MaxDeliver, 0) && slices.Equal(c.BackOff, want.BackOff) &&
+		c.MaxAckPending == cmp.Or(want.MaxAckPending, c.MaxAckPending)
 }
 
 // String lists the enabled options, for example "ack_explicit, filter_subject, max_deliver".

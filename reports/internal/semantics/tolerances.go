@@ -2,21 +2,21 @@ package semantics
 
 import "time"
 
-// This file has the tolerances that the checkers allow the system under test, in nanoseconds. They are grouped by the
-// guarantee that they relax. A guarantee can have several, because the checkers read different histories. Each
-// comment names, in parentheses, the packages that use the tolerance:
+// This file has the tolerances that the checkers allow the system under test, in nanoseconds. They
+// are grouped by the guarantee that they relax. A guarantee can have several, because the checkers
+// read different histories. Each comment names, in parentheses, the packages that use the tolerance:
 //
 //	check    the operations of a fixed workload
 //	ledger   operations and read-backs of any stream, with its configuration
 //	model    every request and response, and an audit after the faults
 //	conduct  an application's traffic; it checks the application
 //
-// A value is a chosen margin, unless its comment derives it. Defaults and retry timers of nats-server, and
-// workload rates, are defined next to the rules that use them.
+// A value is a chosen margin, unless its comment derives it. Workload rates, and nats-server's
+// defaults and retry timers, are defined next to the rules that use them.
 //
-// Each tolerance is tested with one history just inside it and one just outside, in tolerances_test.go of
-// package check or model. A new value changes the verdicts of stored bundles, so it needs
-// a row in reports/revisions.go.
+// Each tolerance is tested with one history just inside it and one just outside, in
+// tolerances_test.go of package check or model. A new value changes the verdicts of stored bundles,
+// so it needs a row in reports/revisions.go.
 
 const (
 	second      = int64(time.Second)

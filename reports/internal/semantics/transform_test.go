@@ -12,7 +12,7 @@ func TestTransform(t *testing.T) {
 		{"*", "p.{{split(1,-)}}", "a-b", ""},
 		{"*", "p.$2", "a", ""},
 	} {
-		if got := transformed(c.src, c.dest, c.subject); got != c.want {
+		if got := transformSubject(c.src, c.dest, c.subject); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}
