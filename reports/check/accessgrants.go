@@ -5,12 +5,17 @@ import (
 	"strings"
 )
 
-// This file has the oracle's rules for the grants of applications.
+// This file is part of the oracle that predicts whether a user's action must be allowed (see
+// accessrules.go). It derives permissions from a role's grants on streams, KV buckets, object
+// stores and services.
 
-func levelOrManage(have, level string) bool { return have == level || have == "manage" }
+// grantsLevel reports whether the granted level, have, is the required level or "manage".
+func grantsLevel(have, level string) bool { return have == level || have == "manage" }
 
-// onStream returns the role's access to a stream. To write objects is to manage their stream.
-func (r RoleRecord) onStream(name string) string {
+// streamAccess returns the role's access level on a stream, or "" if it has none. A grant on a KV
+// bucket or an object store applies to the backing stream. Write access to an object store counts
+// as "manage" on that stream.
+func (r RoleRecord) streamAccess(name string) string {
 	if bucket, ok := strings.CutPrefix(name, "KV_"); ok && r.Buckets[bucket] != "" {
 		return r.Buckets[bucket]
 	}
@@ -24,36 +29,43 @@ func (r RoleRecord) onStream(name string) string {
 	return "read"
 }
 
+// sees reports whether the role may see a stream. The object is "STREAM" for an info request, or
+// "STREAM listed" for the stream's appearance in a listing.
 func (r RoleRecord) sees(object string) bool {
 	stream, listed := strings.CutSuffix(object, " listed")
-	return r.onStream(stream) != "" && (r.ListStreams || !listed)
+	return r.streamAccess(stream) != "" && (r.ListStreams || !listed)
 }
 
+// manages reports whether the role may perform a management action, which is either "pause
+// STREAM/CONSUMER" or "purge STREAM".
 func (r RoleRecord) manages(object string) bool {
 	verb, name, _ := strings.Cut(object, " ")
 	if stream, _, _ := strings.Cut(name, "/"); verb == "pause" {
 		return r.Streams[stream] == "manage" || slices.Contains(r.Consumers, name)
 	}
-	return verb == "purge" && r.onStream(name) == "manage"
+	return verb == "purge" && r.streamAccess(name) == "manage"
 }
 
+// publishes returns the subject filters to which the role may publish.
 func (r RoleRecord) publishes() []string {
-	all := slices.Clip(r.Publish)
+	filters := slices.Clip(r.Publish)
 	for store, level := range r.ObjectStores {
 		if level == "write" {
-			all = append(all, "$O."+store+".>")
+			filters = append(filters, "$O."+store+".>")
 		}
 	}
 	if r.Discover {
-		all = append(all, "$SRV.>")
+		filters = append(filters, "$SRV.>")
 	}
-	return all
+	return filters
 }
 
+// subscribes returns the subject filters to which the role may subscribe, including the discovery
+// subjects of its services.
 func (r RoleRecord) subscribes() []string {
-	all := slices.Clip(r.Subscribe)
+	filters := slices.Clip(r.Subscribe)
 	for _, name := range r.Services {
-		all = append(all, "$SRV.*", "$SRV.*."+name, "$SRV.*."+name+".*")
+		filters = append(filters, "$SRV.*", "$SRV.*."+name, "$SRV.*."+name+".*")
 	}
-	return all
+	return filters
 }

@@ -159,11 +159,11 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 	case ActConsume, ActGet, ActDirect:
 		stream, holds, _ := strings.Cut(a.object, " ")
 		denied := slices.ContainsFunc(role.Deny, func(d string) bool { return Covers(holds, d) || Covers(d, holds) })
-		return admin || levelOrManage(role.Streams[stream], "read"), denied && !admin && wrong != WrongNoDeny
+		return admin || grantsLevel(role.Streams[stream], "read"), denied && !admin && wrong != WrongNoDeny
 	case ActKVGet:
 		return admin || role.Buckets[bucketOf(a.object)] != "", false
 	case ActKVPut, ActRollup:
-		return admin || levelOrManage(role.Buckets[bucketOf(a.object)], "write"), false
+		return admin || grantsLevel(role.Buckets[bucketOf(a.object)], "write"), false
 	}
 	allow, listens := role.publishes(), a.action == ActSubscribe
 	if listens {

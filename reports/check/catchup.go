@@ -12,16 +12,21 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// codeNotCopied warns of messages that NATS does not promise to copy.
+// codeNotCopied is the warning for messages that an origin may have removed before the mirror or
+// source could fetch them. NATS does not promise to copy such messages.
 const codeNotCopied = "not-copied"
 
-// CatchUp judges a mirror, or a stream with sources, by its own configuration. It must have every
-// message that its filters select, under the transformed subject, once and in order. That includes
-// messages that the origin has since removed, if there was time to copy them. [StreamCopy] compares
-// streams of which the record has no configuration.
+// CatchUp checks a mirror, or a stream with sources, against its recorded configuration. The target
+// stream must contain every message that its filters select from an origin (a mirrored or sourced
+// stream), under the transformed subject, exactly once and in the origin's order. This includes
+// messages that the origin has since removed, if there was time to copy them.
+//
+// Order is checked per link, that is per mirror or source entry, and not across links. The result
+// is inconclusive if nothing was copied. Use [StreamCopy] if the history lacks the configuration.
 type CatchUp struct {
-	Target string `json:"target"` // the copy
-	// Partly passes although the copy need not have all messages of some origin.
+	Target string `json:"target"` // the mirror or sourcing stream
+	// Partly allows a pass even if the target is not required to contain all messages of some origin.
+	// Without it, such a run is inconclusive.
 	Partly bool `json:"partly,omitempty"`
 }
 
@@ -56,22 +61,24 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	if reasons := excused.String(); reasons != "" {
 		rest = "each missing one has a reason: " + reasons
 	}
-	outrun := newViolation(codeNotCopied, "", "messages of %s are not in its copy %s. The origin may have removed them "+
-		"before the copy could get them", origins, c.Target)
-	outrun.count = excused[ledger.NotCopied]
+	notCopied := newViolation(codeNotCopied, "", "messages of %s are not in its copy %s. The origin may have "+
+		"removed them before the copy could get them", origins, c.Target)
+	notCopied.count = excused[ledger.NotCopied]
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
 			firstMissed(s)),
-		warned: []*violation{outrun, afterCrash},
-		broken: slices.Concat([]*violation{skipped}, judgeCopies(s, twice), []*violation{behind, holes}),
+		warned: []*violation{notCopied, afterCrash},
+		broken: slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
 		doubt:  doubt,
 		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.",
 			c.Target, origins, copied, rest),
 	}, nil
 }
 
-// judgeMissing tells messages that a link has gone past from those that may still come.
+// judgeMissing reports the messages that s should have copied but lacks. A message is skipped if a
+// later message of the same link arrived. Otherwise the link is behind: it stopped before the
+// message.
 func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind *violation) {
 	skipped = newViolation(CodeSkipped, promiseCopy, "messages of %s are missing from its copy %s, which has later ones",
 		origins, s.Target)
@@ -102,7 +109,8 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 	return skipped, behind
 }
 
-// judgeRecopies judges what came again after the copy had removed it.
+// judgeRecopies reports messages that s copied, removed, and then copied again. After a crash this
+// is only a warning, because a node that lost its state may fetch such messages again.
 func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 	twice = newViolation(CodeDuplicated, promiseCopy, "messages were seen at two sequences of %s", s.Target)
 	afterCrash = newViolation(CodeDuplicated, "", "messages were seen at two sequences of %s. A node that loses its "+
@@ -117,8 +125,9 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 	return twice, afterCrash
 }
 
-// judgeCopies judges what was read back.
-func judgeCopies(s *ledger.Stream, twice *violation) []*violation {
+// judgeCopiedItems checks the origin, subject, sequence and order of each message in the read-back. It
+// adds duplicates to twice, which is among the returned violations.
+func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
 	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than it must give them",
 		s.Target)
@@ -135,7 +144,7 @@ func judgeCopies(s *ledger.Stream, twice *violation) []*violation {
 			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
 		case e.Unasked && first.Link != nil && first.Once && first.Present:
 			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
-		case e.Link == nil:
+		case e.Link == nil: // not copied from an origin
 		case otherKey(e.Subject, it.Key):
 			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
 		case e.Rank < 0:
@@ -168,8 +177,9 @@ func (c CatchUp) corruptions() []Corruption {
 	}
 }
 
-// corrupt gives f what was read back, the index of the last item, and that of a message which the
-// copy must have and which is not the last of its link.
+// corrupt returns a corruption that lets f edit the read-back. f receives the index i of a message
+// that the target must contain, and the index of the last item. The message is neither the first
+// nor the last that was read back for its link.
 func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Item) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := ledgerOf(h, c.Target)
@@ -177,7 +187,7 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 			return ""
 		}
 		of := func(it history.Item) *ledger.Entry { return s.At(it.Value, it.Seq) }
-		ranks := map[*ledger.Link]Span{} // of the first and the last that were read back
+		ranks := map[*ledger.Link]Span{} // From: first rank read back, plus 1; To: last rank
 		for _, it := range s.Items {
 			e := of(it)
 			ranks[e.Link] = Span{cmp.Or(ranks[e.Link].From, int64(e.Rank+1)), max(ranks[e.Link].To, int64(e.Rank))}

@@ -1,9 +1,3 @@
-// Package check judges a recorded history. Checkers are pure functions: the same history and
-// parameters give the same result, so anyone can judge a proof again.
-//
-// A checker is a struct of parameters with three methods, in a file of its own with its codes and
-// promises, and one entry in [checkers]. It tags the minimums that [Spec.Sparser] scales, and may
-// name its [Headline]. Its test has an example history, see coverage_test.go.
 package check
 
 import (

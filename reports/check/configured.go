@@ -7,12 +7,17 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// CodeNotPromised is inconclusive: the configuration promises nothing, or not all, about what
-// happened in the run.
+// This file connects the checkers to package ledger. For each stream, the ledger has one entry per
+// message that was or may have been stored, and knows which limits, consumers and operator actions
+// may have removed it. A checker can therefore tell a lost message from a legitimate removal.
+
+// CodeNotPromised marks an inconclusive result: the configuration does not guarantee the checked
+// property, or guarantees it for only part of the run.
 const CodeNotPromised = "not-promised"
 
-// ledgerOf returns a stream with its entries, or why the record does not have enough about it. The
-// stream is nil only if the record does not describe it.
+// ledgerOf returns the ledger of a stream, with its read-back loaded. The error is an inconclusive
+// verdict that says what the history lacks. The stream is nil only if the history does not describe
+// it at all, so it may be non-nil together with an error.
 func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 	s := ledger.New(h).Streams[target]
 	if s == nil {
@@ -21,7 +26,8 @@ func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 	return s, loadReadBacks(h, s)
 }
 
-// loadReadBacks gives a stream and its origins what was read back from them.
+// loadReadBacks loads the read-backs of s and of the streams that s mirrors or sources. A stream
+// that no longer exists has an empty read-back.
 func loadReadBacks(h *history.History, s *ledger.Stream) error {
 	return s.Load(func(s *ledger.Stream) (history.Drain, []history.Item, error) {
 		switch {
@@ -38,7 +44,8 @@ func loadReadBacks(h *history.History, s *ledger.Stream) error {
 
 func readBackOf(s *ledger.Stream) readback { return readback{s.Drain, s.Items} }
 
-// atEntry is where a witness about an entry is in the record.
+// atEntry locates a witness at the entry's publish or, without one, at the earliest time at which
+// the entry can have been stored.
 func atEntry(e *ledger.Entry) moment {
 	if e.Op != nil {
 		return atOps(e.Op)
@@ -46,7 +53,7 @@ func atEntry(e *ledger.Entry) moment {
 	return atTime(e.From)
 }
 
-// excusedFigures has a count for each reason that occurred.
+// excusedFigures returns, for each reason that occurred, how many missing messages it explains.
 func excusedFigures(excused ledger.Excuses) (figures []Figure) {
 	for _, r := range ledger.Reasons {
 		if excused[r] > 0 {
@@ -56,7 +63,8 @@ func excusedFigures(excused ledger.Excuses) (figures []Figure) {
 	return figures
 }
 
-// firstMissed has the time at which a client first missed a lost message, if there is one.
+// firstMissed returns a figure with the earliest time at which a lost message was seen to be
+// missing, or nil if no message was lost.
 func firstMissed(s *ledger.Stream) []Figure {
 	var times []int64
 	for _, e := range s.Entries {

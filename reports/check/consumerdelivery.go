@@ -23,86 +23,97 @@ const (
 const promiseFilter = "NATS (JetStream documentation, consumers): a consumer delivers the messages that match its " +
 	"filters, as they are stored, and no others. With headers_only it leaves their payloads out."
 
-// ConsumerDelivery judges a consumer by its own configuration, and by what operator actions
-// made of it. Every message of its filters must arrive, unless the stream may have removed it
-// first. During a fault that holds only for a consumer that delivers again what was not
-// acknowledged.
+// ConsumerDelivery checks a consumer against its recorded configuration, including changes made by
+// operator actions. It verifies that:
+//   - every stored message that matches the filters is delivered, unless the stream may have
+//     removed it first;
+//   - deliveries respect the filters, the start position, headers_only and max_deliver;
+//   - redeliveries are neither early nor late, and do not follow a confirmed ack;
+//   - the consumer exists at the end with its latest configuration, unless it was deleted or may
+//     have expired.
+//
+// A fault can drop a delivery in transit, so a message sent during a fault is required only if the
+// consumer must redeliver it. For the application's streams, only the ack floor is checked.
 type ConsumerDelivery struct {
 	Target   string `json:"target"` // the stream
 	Consumer string `json:"consumer"`
-	// Partly passes although the consumer need not have delivered everything by the end.
+	// Partly allows a pass even if the consumer was not required to deliver everything by the end of
+	// the run. Without it, such a run is inconclusive.
 	Partly bool `json:"partly,omitempty"`
 }
 
 // Name implements Checker.
 func (ConsumerDelivery) Name() string { return "consumer-delivery" }
 
+// consumer returns the consumer's ledger, or an inconclusive error if the history lacks the
+// evidence.
 func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error) {
 	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return nil, err
 	}
-	m := s.Consumers[c.Consumer]
+	consumer := s.Consumers[c.Consumer]
 	switch {
-	case m != nil && s.App:
-	case m == nil || !m.Read || !m.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
+	case consumer != nil && s.App:
+	case consumer == nil || !consumer.Read || !consumer.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
 		return nil, inconclusive(CodeNoOps, "No test client read the consumer %s/%s.", c.Target, c.Consumer)
 	case s.Last.At == s.First.At || s.Last.Status == history.StreamSilence:
 		return nil, inconclusive(CodeUnanswered, "No node described %s at the end: %s", c.Target, orDash(s.Last.Err))
 	}
-	m.Load()
-	return m, nil
+	consumer.Load()
+	return consumer, nil
 }
 
 func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
-	m, err := c.consumer(h)
+	consumer, err := c.consumer(h)
 	if err != nil {
 		return judgement{}, err
 	}
 	name := c.Target + "/" + c.Consumer
 	missing := newViolation(CodeNotDelivered, promiseConsumer,
 		"stored messages that match the filters of the consumer %s never reached it", name)
-	if m.Stream.App {
-		return judgeAckFloor(m, name), nil
+	if consumer.Stream.App {
+		return judgeAckFloor(consumer, name), nil
 	}
 	excused, abandoned := 0, notRedelivered(name)
-	for _, e := range m.Stream.Entries {
+	for _, e := range consumer.Stream.Entries {
 		switch {
-		case m.Abandoned(e):
-			abandon(abandoned, m.ByEntry[e][len(m.ByEntry[e])-1], m.End)
-		case e.Seq == 0 || m.ByValue[e.Value]: // what a copy lacks is no fault of its consumers
-		case m.Owes(e):
+		case consumer.Abandoned(e):
+			abandon(abandoned, consumer.ByEntry[e][len(consumer.ByEntry[e])-1], consumer.End)
+		case e.Seq == 0 || consumer.ByValue[e.Value]: // never seen in this stream, or delivered
+		case consumer.Owes(e):
 			missing.add(atEntry(e), "%q (%s) was stored at sequence %d and was never delivered; %s", e.Value, e.Subject,
-				e.Seq, fate(e))
-		case m.Wants(e, e.To):
+				e.Seq, presenceNote(e))
+		case consumer.Wants(e, e.To):
 			excused++
 		}
 	}
-	missing.of = missing.count + excused + len(m.ByEntry)
+	missing.of = missing.count + excused + len(consumer.ByEntry)
 	j := judgement{
-		figures: []Figure{count("messages", len(m.ByEntry)), count("deliveries", len(m.Deliveries)),
+		figures: []Figure{count("messages", len(consumer.ByEntry)), count("deliveries", len(consumer.Deliveries)),
 			count("excused", excused)},
-		broken: slices.Concat([]*violation{existence(m, name), missing, abandoned}, judgeDeliveries(m, name),
-			[]*violation{lateRedelivery(m, name)}),
+		broken: slices.Concat([]*violation{judgeConsumerState(consumer, name), missing, abandoned},
+			judgeDeliveries(consumer, name), []*violation{lateRedelivery(consumer, name)}),
 		pass: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
-			len(m.ByEntry)),
+			len(consumer.ByEntry)),
 	}
 	if excused > 0 {
 		j.pass += fmt.Sprintf(" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.",
 			excused)
 	}
-	if m.Renewed > 0 {
+	if consumer.Renewed > 0 {
 		j.pass += " The server deleted it during the run, and its reader created it again."
 	}
-	if why := m.Unfinished(); why != "" && !c.Partly {
+	if why := consumer.Unfinished(); why != "" && !c.Partly {
 		j.doubt = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
-	} else if len(m.Deliveries) == 0 {
+	} else if len(consumer.Deliveries) == 0 {
 		j.doubt = inconclusive(CodeNotPromised, "The deliveries of the consumer %s: it owed no message in this run.", name)
 	}
 	return j, nil
 }
 
-// lateRedelivery finds a consumer that kept sending new messages while a redelivery was due.
+// lateRedelivery reports a consumer that kept sending new messages for too long while a redelivery
+// was due.
 func lateRedelivery(c *ledger.Consumer, name string) *violation {
 	v := newViolation(CodeLate, promiseBackOff, "")
 	e, wait, length := c.OvertakenRedelivery()
@@ -115,30 +126,34 @@ func lateRedelivery(c *ledger.Consumer, name string) *violation {
 	return v
 }
 
-// judgeAckFloor judges a consumer of the application, which may stop reading at any time.
+// judgeAckFloor checks that the ack floor of an application's consumer has not passed an unacked
+// message. Complete delivery cannot be required, because the application may stop reading at any
+// time.
 func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 	skipped := newViolation(CodeNotDelivered, promiseConsumer,
 		"messages are below the ack floor of the consumer %s, although no reader acknowledged them", name)
 	for _, e := range c.Stream.Entries {
 		if c.Skipped(e) {
-			skipped.add(atEntry(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, fate(e))
+			skipped.add(atEntry(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
 		}
 	}
 	return judgement{broken: []*violation{skipped}, pass: name + " has gone past no message without its ack."}
 }
 
-// fate says what became of a message that was not delivered.
-func fate(e *ledger.Entry) string {
+// presenceNote says, for a witness, whether an undelivered message is still in the stream.
+func presenceNote(e *ledger.Entry) string {
 	if e.Present {
 		return "the stream still has it"
 	}
 	return "the stream no longer has it"
 }
 
-// existence demands the consumer at the end with its last configuration, unless it was deleted.
-func existence(c *ledger.Consumer, name string) *violation {
+// judgeConsumerState checks the consumer's final state. The consumer must exist with its latest
+// configuration unless it was deleted or may have expired, and a deleted consumer must not
+// reappear.
+func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 	v, end := newViolation(CodeConsumerGone, promiseMetadata, ""), semantics.Since(c.End)
-	switch lost := lostSettings(c); {
+	switch lost := changedSettings(c); {
 	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
 		if c.Configs.Latest().Inactive > 0 {
@@ -163,15 +178,17 @@ func existence(c *ledger.Consumer, name string) *violation {
 	return v
 }
 
-// consumerDefaults is [streamDefaults] for consumers.
+// consumerDefaults holds the effective values of consumer settings that are zero or absent.
 var consumerDefaults = settings{"deliver_policy": `"all"`, "ack_policy": `"none"`, "max_deliver": "-1"}
 
-// promisedSettings decide what a consumer delivers. Its replicas follow those of the stream.
-var promisedSettings = strings.Fields(`deliver_policy opt_start_seq opt_start_time ack_policy ack_wait backoff
+// preservedConsumerSettings lists the consumer settings that must survive the run. It omits num_replicas,
+// because a consumer's replicas follow the stream's.
+var preservedConsumerSettings = strings.Fields(`deliver_policy opt_start_seq opt_start_time ack_policy ack_wait backoff
 	max_deliver max_ack_pending filter_subject filter_subjects headers_only inactive_threshold mem_storage`)
 
-// lostSettings describes how a consumer differs in the end from what it was last given.
-func lostSettings(c *ledger.Consumer) []string {
+// changedSettings describes how the consumer's final configuration differs from the last one it was
+// given.
+func changedSettings(c *ledger.Consumer) []string {
 	has, given, ok := c.FinalConfigs()
 	if !ok {
 		return nil
@@ -180,14 +197,17 @@ func lostSettings(c *ledger.Consumer) []string {
 		text, _ := json.Marshal(config) // it was read from JSON
 		return parseSettings(string(text))
 	}
-	return of(has).differences(of(given), consumerDefaults, promisedSettings)
+	return of(has).differences(of(given), consumerDefaults, preservedConsumerSettings)
 }
 
+// judgeDeliveries checks each delivery and reports the first rule that it breaks. The history does
+// not show exactly when the server sent a message, so a delivery is accepted if any configuration
+// between the publish and the arrival allows it.
 func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters, or before its "+
 		"start", name)
 	differs := newViolation(CodeDelivDiffers, promiseFilter, "deliveries of %s differ from what was published", name)
-	often := newViolation(CodeTooOften, promiseLimit, "deliveries of %s were more than its max_deliver", name)
+	tooOften := newViolation(CodeTooOften, promiseLimit, "deliveries of %s were more than its max_deliver", name)
 	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack",
 		name)
 	early := newViolation(CodeTooEarly, promiseBackOff, "messages of %s came again before their time", name)
@@ -206,55 +226,56 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		case d.Bytes > 0 && !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return !cfg.HeadersOnly }):
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
 		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return ledger.Allows(cfg, d.Count) }):
-			often.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
+			tooOften.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
 		case c.ArrivedTooOften(d):
-			often.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
+			tooOften.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
 		case c.AckedBefore(d):
 			again.add(at, "%s got sequence %d, which was sent after its ack was confirmed", d.Client, d.Seq)
 		case c.TooEarly(d):
 			early.add(at, "%s got delivery %d of sequence %d too early", d.Client, d.Count, d.Seq)
 		}
 	}
-	return []*violation{outside, differs, often, again, early}
+	return []*violation{outside, differs, tooOften, again, early}
 }
 
 func (c ConsumerDelivery) corruptions() []Corruption {
 	return []Corruption{
 		{"drop-delivery", Fail, CodeNotDelivered, "a message that the consumer owed", c.dropDelivery},
-		{"deliver-other-subject", Fail, CodeOutsideFilter, "a consumer with a filter", c.changeOne(
+		{"deliver-other-subject", Fail, CodeOutsideFilter, "a consumer with a filter", c.corruptDelivery(
 			func(cfg *semantics.ConsumerConfig) bool { return !cfg.Selects(neverSent) },
 			func(d *history.Delivery) { d.Key = neverSent })},
-		{"deliver-too-often", Fail, CodeTooOften, "a consumer with max_deliver", c.changeOne(
+		{"deliver-too-often", Fail, CodeTooOften, "a consumer with max_deliver", c.corruptDelivery(
 			func(cfg *semantics.ConsumerConfig) bool { return cfg.MaxDeliver > 0 },
 			func(d *history.Delivery) { d.Count = 1 << 40 })},
-		{"deliver-payload", Fail, CodeDelivDiffers, "a consumer with headers_only", c.changeOne(
+		{"deliver-payload", Fail, CodeDelivDiffers, "a consumer with headers_only", c.corruptDelivery(
 			func(cfg *semantics.ConsumerConfig) bool { return cfg.HeadersOnly },
 			func(d *history.Delivery) { d.Bytes++ })},
 	}
 }
 
-// dropDelivery removes every delivery of a message that the consumer owes, whatever faults there
-// were.
+// dropDelivery removes all deliveries of one message that the consumer had to deliver despite any
+// faults.
 func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) string {
-	m, err := c.consumer(h)
-	if err != nil || c.Partly || m.Stream.App {
+	consumer, err := c.consumer(h)
+	if err != nil || c.Partly || consumer.Stream.App {
 		return ""
 	}
-	i := pick(rng, m.Deliveries, func(d *ledger.Delivered) bool {
-		return knownWithoutDelivery(d.Entry) && owedDespiteFaults(m, d.Entry)
+	i := pick(rng, consumer.Deliveries, func(d *ledger.Delivered) bool {
+		return knownWithoutDelivery(d.Entry) && requiredDespiteFaults(consumer, d.Entry)
 	})
 	if i < 0 {
 		return ""
 	}
-	gone := m.Deliveries[i].Entry
+	gone := consumer.Deliveries[i].Entry
 	h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
 		return d.Target == c.Target && d.Consumer == c.Consumer && d.Value == gone.Value
 	})
 	return fmt.Sprintf("removed every delivery of sequence %d", gone.Seq)
 }
 
-// knownWithoutDelivery reports whether the read-back or the publisher's ack has the sequence of a test
-// client's message.
+// knownWithoutDelivery reports whether e is a test client's message whose sequence is known from
+// the read-back or the publish ack. Only then can the checker notice that its deliveries are
+// missing.
 func knownWithoutDelivery(e *ledger.Entry) bool {
 	if e == nil || ledger.Foreign(e.Value) {
 		return false
@@ -263,8 +284,10 @@ func knownWithoutDelivery(e *ledger.Entry) bool {
 	return e.Present || ackedHere
 }
 
-// owedDespiteFaults reports whether nothing would excuse a consumer that did not deliver an entry.
-func owedDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
+// requiredDespiteFaults reports whether the consumer had to deliver e: the stream kept it until the
+// end, the filters select it, and either no fault can have dropped it or it would have been
+// redelivered.
+func requiredDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
 	heldAtEnd := e.Kept > c.End && e.Seq <= c.Stream.Last.Last
 	if !heldAtEnd || !c.Wants(e, c.End) {
 		return false
@@ -272,15 +295,17 @@ func owedDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
 	return c.Repeats(e) || !c.Stream.Troubled(semantics.Since(e.From-2*semantics.InTransit))
 }
 
-// changeOne repeats a delivery with a change, if every configuration of the consumer fits.
-func (c ConsumerDelivery) changeOne(fits func(*semantics.ConsumerConfig) bool, f func(*history.Delivery)) corruptFunc {
+// corruptDelivery returns a corruption that appends a copy of a random delivery, modified by f. It
+// applies only if fits is true for every configuration that the consumer had.
+func (c ConsumerDelivery) corruptDelivery(fits func(*semantics.ConsumerConfig) bool,
+	f func(*history.Delivery)) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
-		m, err := c.consumer(h)
-		if err != nil || m.Stream.App ||
-			m.Configs.Ever(semantics.Since(0), func(cfg *semantics.ConsumerConfig) bool { return !fits(cfg) }) {
+		consumer, err := c.consumer(h)
+		if err != nil || consumer.Stream.App ||
+			consumer.Configs.Ever(semantics.Since(0), func(cfg *semantics.ConsumerConfig) bool { return !fits(cfg) }) {
 			return ""
 		}
-		d := *m.Deliveries[rng.IntN(len(m.Deliveries))].Delivery
+		d := *consumer.Deliveries[rng.IntN(len(consumer.Deliveries))].Delivery
 		f(&d)
 		h.Deliveries = append(slices.Clone(h.Deliveries), d)
 		return fmt.Sprintf("changed a delivery of sequence %d", d.Seq)

@@ -8,11 +8,17 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// A mistake turns a copy of a record into the traffic of one more instance, which has a bug.
-type mistake struct {
+// This file holds the self-tests of [Application]. Most of them add the traffic of a fictitious
+// buggy instance to a passing history, and expect the checker to report the bug. The traffic is
+// placed at the end of the last fault, early enough for the checker's timeout to expire before the
+// history ends.
+
+// A simulatedBug is an application bug that a self-test simulates.
+type simulatedBug struct {
+	// code is the expected failure code, and does completes the sentence "added an instance that".
 	code, does string
-	from       history.TrafficKind
-	make       func(x history.Traffic) []history.Traffic
+	from       history.TrafficKind                       // kind of the recorded traffic that serves as a template
+	make       func(x history.Traffic) []history.Traffic // builds the buggy traffic from the template
 }
 
 func (c Application) corruptions() []Corruption {
@@ -20,14 +26,14 @@ func (c Application) corruptions() []Corruption {
 	case AppWorks:
 		return []Corruption{{"add-finishes-nothing", Fail, "finishes-nothing", "a fault with time after it", c.nakAll}}
 	case AppExits:
-		return []Corruption{{"add-exits", Fail, CodeOutOfBounds, "a bound that a record can exceed", c.exitForGood}}
+		return []Corruption{{"add-exits", Fail, CodeOutOfBounds, "a bound that a record can exceed", c.addFailingInstance}}
 	case AppEffects:
 		if c.Expect == "" {
 			return []Corruption{{"fail-command", Fail, "verify-failed", "a command that ended", c.failCommand}}
 		}
 		return []Corruption{{"remove-effect", Fail, "effect-missing", "two effects", c.removeEffect}}
 	}
-	m := map[Aspect]mistake{
+	m := map[Aspect]simulatedBug{
 		AppDuplicates: {"retry-without-id", "repeats a publish without an id", history.AppPublish, retryWithoutID},
 		AppPublishes:  {"publish-lost", "ignores a failed publish", history.AppPublish, ignoreFailure},
 		AppFollows:    {"acked-without-work", "acknowledges, and does nothing", history.AppDeliver, c.onlyAck},
@@ -41,7 +47,7 @@ func (c Application) corruptions() []Corruption {
 			i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
 				return (*x).Kind == m.from && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
 			})
-			at := c.lastFault(h)
+			at := c.lastFaultEnd(h)
 			if i < 0 || at == 0 {
 				return ""
 			}
@@ -55,8 +61,9 @@ func (c Application) corruptions() []Corruption {
 		}}}
 }
 
-// lastFault returns the time at which it ended, or 0 if the patience does not pass after it.
-func (c Application) lastFault(h *history.History) (at int64) {
+// lastFaultEnd returns the time at which the last fault ended. It returns 0 if there was no fault, or
+// if the recorded traffic does not continue for PatienceSeconds plus a margin after it.
+func (c Application) lastFaultEnd(h *history.History) (at int64) {
 	for _, f := range history.Faults(h) {
 		at = max(at, f.Until())
 	}
@@ -69,20 +76,23 @@ func (c Application) lastFault(h *history.History) (at int64) {
 	return at
 }
 
-// then is a record about the same message, some ns later.
-func then(x history.Traffic, ns int64, kind history.TrafficKind, text string) history.Traffic {
+// followUp returns a copy of x that occurs ns nanoseconds later, with the given kind and text.
+func followUp(x history.Traffic, ns int64, kind history.TrafficKind, text string) history.Traffic {
 	x.At, x.Kind, x.Text = x.At+ns, kind, text
 	return x
 }
 
-func consumerWith(x history.Traffic, ackWait int64) history.Traffic {
+// consumerRecord turns x into the description of a durable consumer that selects all subjects.
+func consumerRecord(x history.Traffic, ackWait int64) history.Traffic {
 	x.Kind, x.State = history.AppConsumer, &history.State{Durable: true, Subjects: []string{">"}, AckWait: ackWait}
 	return x
 }
 
+// retryWithoutID simulates a publish whose ack is dropped, and a retry that is stored as a
+// duplicate.
 func retryWithoutID(x history.Traffic) []history.Traffic {
 	x.Subject, x.Outcome, x.Done = neverSent, history.OK, x.At+1
-	again := then(x, 1, x.Kind, "")
+	again := followUp(x, 1, x.Kind, "")
 	x.Fault, again.Seq = "drop-publish-ack", x.Seq+1
 	return []history.Traffic{x, again}
 }
@@ -92,50 +102,54 @@ func ignoreFailure(x history.Traffic) []history.Traffic {
 	return []history.Traffic{x}
 }
 
+// onlyAck simulates a delivery that is acked without the effect that the rule requires.
 func (c Application) onlyAck(x history.Traffic) []history.Traffic {
 	x.Consumer, x.Keys = neverSent, []history.Key{{By: c.Rule.By, Value: neverSent}}
-	return []history.Traffic{x, then(x, 1, history.AppAck, history.SaidAck)}
+	return []history.Traffic{x, followUp(x, 1, history.AppAck, history.SaidAck)}
 }
 
+// workSlowly simulates a handler that is still running when its message is redelivered.
 func workSlowly(x history.Traffic) []history.Traffic {
 	x.Consumer = neverSent
-	again := then(x, 2, x.Kind, "")
+	again := followUp(x, 2, x.Kind, "")
 	again.Count++
-	return []history.Traffic{consumerWith(x, 1), x, again, then(x, 3, history.AppAck, history.SaidAck),
-		then(again, 3, history.AppAck, history.SaidAck)}
+	return []history.Traffic{consumerRecord(x, 1), x, again, followUp(x, 3, history.AppAck, history.SaidAck),
+		followUp(again, 3, history.AppAck, history.SaidAck)}
 }
 
 func giveUp(x history.Traffic) []history.Traffic {
 	x.By = history.ByServer
-	return []history.Traffic{x, then(x, 1, history.AppDisconnect, "")}
+	return []history.Traffic{x, followUp(x, 1, history.AppDisconnect, "")}
 }
 
+// stopReading simulates a consumer that receives one message and never the next.
 func stopReading(x history.Traffic) []history.Traffic {
 	x.Subject = neverSent
-	unread := then(x, 1, history.AppPublish, "")
+	unread := followUp(x, 1, history.AppPublish, "")
 	x.Consumer, unread.Seq = neverSent, x.Seq+1
-	return []history.Traffic{consumerWith(x, 0), x, unread}
+	return []history.Traffic{consumerRecord(x, 0), x, unread}
 }
 
 func readSlowly(x history.Traffic) []history.Traffic {
-	return []history.Traffic{then(x, 1, history.AppError, "Slow Consumer")}
+	return []history.Traffic{followUp(x, 1, history.AppError, "Slow Consumer")}
 }
 
 func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
 	instance, _, _ := strings.Cut(c.Of, " ")
-	x := history.Traffic{At: c.lastFault(h), Kind: history.AppDeliver, Instance: instance, Stream: neverSent,
+	x := history.Traffic{At: c.lastFaultEnd(h), Kind: history.AppDeliver, Instance: instance, Stream: neverSent,
 		Consumer: neverSent}
 	if x.At == 0 {
 		return ""
 	}
-	h.Traffic = append(slices.Clip(h.Traffic), new(consumerWith(x, 1)))
+	h.Traffic = append(slices.Clip(h.Traffic), new(consumerRecord(x, 1)))
 	for ; x.Seq < 10; x.Seq++ {
-		h.Traffic = append(h.Traffic, new(x), new(then(x, 1, history.AppAck, history.SaidNak)))
+		h.Traffic = append(h.Traffic, new(x), new(followUp(x, 1, history.AppAck, history.SaidNak)))
 	}
 	return "added a consumer that naks every message"
 }
 
-func (c Application) exitForGood(h *history.History, _ *rand.Rand) string {
+// addFailingInstance adds an instance that fails once more often than allowed.
+func (c Application) addFailingInstance(h *history.History, _ *rand.Rand) string {
 	if c.Failures < 0 || c.Failures > len(h.Traffic) {
 		return ""
 	}
@@ -151,6 +165,8 @@ func (c Application) failCommand(h *history.History, _ *rand.Rand) string {
 	return "let " + c.Of + " fail"
 }
 
+// removeEffect removes the effect of one successful request from the verification command's output.
+// It applies only if another effect remains.
 func (c Application) removeEffect(h *history.History, rng *rand.Rand) string {
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
 		toApplication := op.Target == history.TargetDriven || op.Target == history.TargetReported

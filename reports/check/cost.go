@@ -15,24 +15,27 @@ const (
 	promiseCost   = "A build uses no more for the same work than the last release, and gives back what it took " +
 		"(scenarios/COST.md)."
 
-	costNow, costBefore = "now", "before"
+	costNow, costBefore = "now", "before" // event data keys: current and reference build
 )
 
-// Cost compares what a build used for one kind of work with what an earlier build used. If a figure was measured
-// several times, the medians count.
+// Cost compares the resource usage of the current build with that of a reference build for one
+// workload, named by Work. Only the figures in Limits are checked. If a figure was measured several
+// times, the two builds' medians are compared. A figure without measurements makes the result
+// inconclusive, unless another figure fails.
 type Cost struct {
 	Work   string      `json:"work"`
 	Limits []CostLimit `json:"limits"`
 }
 
-// A CostLimit allows a figure to be Ratio times the earlier one, plus Margin.
+// A CostLimit allows a figure to reach Ratio times its value in the reference build, plus Margin.
 type CostLimit struct {
 	Figure string  `json:"figure"`
 	Ratio  float64 `json:"ratio"`
 	Margin float64 `json:"margin"`
 }
 
-// A CostRow is one figure of one kind of work.
+// A CostRow compares one figure of a workload between the reference build (Before) and the current
+// build (Now).
 type CostRow struct {
 	Work   string  `json:"work"`
 	Figure string  `json:"figure"`
@@ -44,7 +47,7 @@ type CostRow struct {
 // Name implements Checker.
 func (Cost) Name() string { return "cost" }
 
-// Event makes the record of one measurement.
+// Event returns the history event that records one measurement of both builds.
 func (c Cost) Event(figure string, before, now float64) history.Event {
 	return history.Event{Kind: c.Name(), Name: c.Work, Detail: figure,
 		Data: map[string]any{costBefore: round(before), costNow: round(now)}}
@@ -54,18 +57,19 @@ func (c Cost) measures(e *history.Event, figure string) bool {
 	return e.Kind == c.Name() && e.Name == c.Work && e.Detail == figure
 }
 
-// Rows returns the table that a result of this checker has in its figures.
+// Rows extracts the comparison table from a result of this checker.
 func (c Cost) Rows(r Result) (rows []CostRow) {
 	for _, l := range c.Limits {
 		before, _ := r.Figure(l.Figure + "_before")
 		if now, ok := r.Figure(l.Figure); ok {
-			rows = append(rows, CostRow{c.Work, l.Figure, before, now, l.allows(before)})
+			rows = append(rows, CostRow{c.Work, l.Figure, before, now, l.limitFor(before)})
 		}
 	}
 	return rows
 }
 
-// exceeded returns only the figures above their limits. All of them would fill a page.
+// exceeded returns the figures that are above their limits. The others are omitted to keep reports
+// short.
 func (c Cost) exceeded(r Result) (all []Threshold) {
 	for _, row := range c.Rows(r) {
 		if row.Now > row.Limit {
@@ -75,12 +79,14 @@ func (c Cost) exceeded(r Result) (all []Threshold) {
 	return all
 }
 
-// allows rounds the product by itself: a fused operation would give another result on some processors.
-func (l CostLimit) allows(before float64) float64 {
+// limitFor returns the limit for a figure whose reference value is before. The product is rounded
+// separately, because a fused multiply-add would give a different result on some CPUs.
+func (l CostLimit) limitFor(before float64) float64 {
 	return round(round(max(before, 0)*l.Ratio) + l.Margin)
 }
 
-// median returns that of one side of a figure's measurements, and the time of the last.
+// median returns the median of a figure for one build, and the time of the last measurement. The
+// side is costNow or costBefore.
 func (c Cost) median(h *history.History, figure, side string) (_ float64, at int64, _ error) {
 	var values []float64
 	for i := range h.Events {
@@ -101,21 +107,21 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	if len(c.Limits) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim has no limit.")
 	}
-	more := newViolation(codeCostsMore, promiseCost, "figures are above their limits")
-	more.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
-	j := judgement{broken: []*violation{more},
+	overLimit := newViolation(codeCostsMore, promiseCost, "figures are above their limits")
+	overLimit.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
+	j := judgement{broken: []*violation{overLimit},
 		pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
 	for _, l := range c.Limits {
-		now, at, noNow := c.median(h, l.Figure, costNow)
-		before, _, noBefore := c.median(h, l.Figure, costBefore)
-		if err := cmp.Or(noNow, noBefore); err != nil {
+		now, at, errNow := c.median(h, l.Figure, costNow)
+		before, _, errBefore := c.median(h, l.Figure, costBefore)
+		if err := cmp.Or(errNow, errBefore); err != nil {
 			j.doubt = cmp.Or(j.doubt, err)
 			continue
 		}
 		j.figures = append(j.figures, Figure{Name: l.Figure, Value: now}, Figure{Name: l.Figure + "_before", Value: before})
-		if limit := l.allows(before); now > limit {
-			more.add(atTime(at), "%s is %.2f, was %.2f, and may be %.2f", l.Figure, now, before, limit)
-			more.reason = fmt.Sprintf("%s. Figures above their limits: %d.", more.seen[0].Text, more.count)
+		if limit := l.limitFor(before); now > limit {
+			overLimit.add(atTime(at), "%s is %.2f, was %.2f, and may be %.2f", l.Figure, now, before, limit)
+			overLimit.reason = fmt.Sprintf("%s. Figures above their limits: %d.", overLimit.seen[0].Text, overLimit.count)
 		}
 	}
 	return j, nil
@@ -131,12 +137,12 @@ func (c Cost) corruptions() []Corruption {
 
 func (c Cost) raise(h *history.History, rng *rand.Rand) string {
 	l := c.Limits[rng.IntN(len(c.Limits))]
-	before, _, _ := c.median(h, l.Figure, costBefore) // the history has passed
+	before, _, _ := c.median(h, l.Figure, costBefore) // cannot fail: self-tests run on passing histories
 	h.Events = slices.Clone(h.Events)
 	for i := range h.Events {
 		if e := &h.Events[i]; c.measures(e, l.Figure) {
 			e.Data = maps.Clone(e.Data)
-			e.Data[costNow] = l.allows(before)*1.01 + 0.01
+			e.Data[costNow] = l.limitFor(before)*1.01 + 0.01
 		}
 	}
 	return "raised " + l.Figure + " just above its limit"

@@ -11,25 +11,29 @@ import (
 
 const promiseUndisturbed = "The scenario's own bound: no more calls of clients fail than the claim allows."
 
-// Disruption measures what a part of the run cost the clients: failed calls, disconnects, and the longest wait of
-// any one. Each client must be served again.
+// Disruption measures how a window of the run affected the clients: failed calls, disconnects and
+// the longest wait of any client. Every client must succeed at least once during Settled. The other
+// limits are optional.
 //
-// A call is an operation, or the ack of a job. A client that makes operations waits from the start of one until it
-// succeeds, or else until a later one does. Any other client waits from one delivery to the next, so it needs
-// steady traffic.
+// A call is an operation or the ack of a pulled message. For a client that performs operations, a
+// wait lasts from the start of an operation until it succeeds or, if it fails, until the client's
+// next success. For any other client, a wait is the time between two deliveries, which is
+// meaningful only with steady traffic.
 type Disruption struct {
 	Window  Window   `json:"window"`
-	Clients []string `json:"clients,omitempty"` // prefixes of names; empty means all
+	Clients []string `json:"clients,omitempty"` // client name prefixes; empty means all
 	// Settled is the part of the window in which each client must have a success.
 	Settled   Window `json:"settled"`
 	None      bool   `json:"none,omitempty"`       // no call may fail, and no connection may end
-	MaxFailed int    `json:"max_failed,omitempty"` // calls; 0 means no bound
+	MaxFailed int    `json:"max_failed,omitempty"` // maximum number of failed calls; 0 means no limit
 
-	MaxWaitSeconds float64 `json:"max_wait_seconds,omitempty"` // 0 means no bound
-	// OrderOf is a stream. The figure out_of_order counts the acked publishes that it stored behind a later one of
-	// the same client. With None there must be none.
+	MaxWaitSeconds float64 `json:"max_wait_seconds,omitempty"` // 0 means no limit
+	// OrderOf names a stream whose publish order is checked. The figure out_of_order counts the acked
+	// publishes that were stored after a later publish of the same client. They fail the check only if
+	// None is set.
 	OrderOf string `json:"order_of,omitempty"`
-	// Apart are other clients, with their own windows and bounds. Their figures begin with the key and "_".
+	// Apart holds further groups of clients, each checked with its own windows and limits. A group's
+	// figures are prefixed with its key and "_".
 	Apart map[string]Disruption `json:"apart,omitempty"`
 }
 
@@ -60,6 +64,7 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
+// judgeClients checks c.Clients, ignoring the groups in c.Apart.
 func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 	w, err := c.Window.Span(h)
 	if err != nil {
@@ -119,6 +124,8 @@ func (c Disruption) longWaits(h *history.History, clients []*ClientActivity, w S
 	return long
 }
 
+// longestWait returns the client's longest wait in w, as defined at [Disruption]. For a client
+// without operations, that is its longest gap between deliveries.
 func longestWait(h *history.History, a *ClientActivity, w Span) (longest Span) {
 	for op := range operations(h, "") {
 		if op.Client != a.Client || !w.Has(op.Invoke) {
@@ -138,15 +145,17 @@ func longestWait(h *history.History, a *ClientActivity, w Span) (longest Span) {
 	return cmp.Or(longest, a.Gap)
 }
 
-func (c Disruption) counts(client string, at int64, w Span) bool {
+// inScope reports whether the client is selected and the time is within w.
+func (c Disruption) inScope(client string, at int64, w Span) bool {
 	return hasPrefix(client, c.Clients) && w.Has(at)
 }
 
+// failedCalls returns the calls in w that did not succeed, and one figure per distinct error.
 func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, byError []Figure) {
 	failed = newViolation(CodeUnavailable, promiseUndisturbed, "calls failed")
 	errs := map[string]int{}
 	for op := range operations(h, "") {
-		if !c.counts(op.Client, op.Invoke, w) {
+		if !c.inScope(op.Client, op.Invoke, w) {
 			continue
 		}
 		failed.of++
@@ -158,7 +167,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		}
 	}
 	for _, d := range h.Deliveries {
-		if d.Kind != "pull" || !c.counts(d.Client, d.At, w) {
+		if d.Kind != "pull" || !c.inScope(d.Client, d.At, w) {
 			continue
 		}
 		failed.of++
@@ -168,7 +177,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		}
 	}
 	for _, why := range sortedKeys(errs) {
-		byError = append(byError, count(errorFigure+why, errs[why]))
+		byError = append(byError, count(errorFigurePrefix+why, errs[why]))
 	}
 	return failed, byError
 }
@@ -176,7 +185,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 func (c Disruption) disconnects(h *history.History, w Span) *violation {
 	ended := newViolation(CodeDisconnected, promiseKept, "client connections ended")
 	for _, x := range h.Conns {
-		if !connected(x) && c.counts(x.Client, x.At, w) {
+		if !connected(x) && c.inScope(x.Client, x.At, w) {
 			ended.add(atTime(x.At), "%s lost its connection to %s: %s", x.Client, orDash(x.Node), orDash(x.Err))
 		}
 	}
@@ -184,7 +193,7 @@ func (c Disruption) disconnects(h *history.History, w Span) *violation {
 }
 
 func (c Disruption) corruptions() []Corruption {
-	all := []Corruption{{"strand-client", Fail, CodeStranded, "a client", c.withClient(func(h *history.History,
+	all := []Corruption{{"strand-client", Fail, CodeStranded, "a client", c.corruptClient(func(h *history.History,
 		name string, _ Span) string {
 		changeAll(&h.Ops, func(op *history.Op) bool { return op.Client == name }, timeOut)
 		h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Client == name })
@@ -202,15 +211,15 @@ func (c Disruption) corruptions() []Corruption {
 	if c.OrderOf != "" {
 		all = append(all, Corruption{"overtake", Fail, CodeReordered, "two acked publishes of a client", c.overtake})
 	}
-	return append(all, Corruption{"disconnect-client", Fail, CodeDisconnected, "a client", c.withClient(
+	return append(all, Corruption{"disconnect-client", Fail, CodeDisconnected, "a client", c.corruptClient(
 		func(h *history.History, name string, w Span) string {
 			h.Conns = append(slices.Clip(h.Conns), history.Conn{Client: name, At: w.To, State: "disconnected"})
 			return "disconnected " + name
 		})})
 }
 
-// withClient corrupts the record of one client.
-func (c Disruption) withClient(corrupt func(h *history.History, name string, w Span) string) corruptFunc {
+// corruptClient returns a corruption that applies corrupt to a randomly chosen client.
+func (c Disruption) corruptClient(corrupt func(h *history.History, name string, w Span) string) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		w, _ := c.Window.Span(h)
 		clients := ClientGaps{Clients: c.Clients}.Activity(h, w)

@@ -10,12 +10,17 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file implements [Disruption.OrderOf]. If a client publishes A and then B, and the acks give
+// A sequence 8 and B sequence 7, then A was overtaken. The check uses only the sequences in publish
+// acks, and relies on operation IDs being in order of invocation. It does not compare different
+// clients.
+
 const promiseCallOrder = "The scenario's own bound: a stream stores a client's publishes in the order of its calls."
 
-// ackedPublishes returns those of the window, the last call first.
+// ackedPublishes returns the selected clients' acked publishes to c.OrderOf in w, newest first.
 func (c Disruption) ackedPublishes(h *history.History, w Span) (ops []*history.Op) {
 	for op := range operations(h, c.OrderOf, history.Publish) {
-		if op.Outcome == history.OK && c.counts(op.Client, op.Invoke, w) {
+		if op.Outcome == history.OK && c.inScope(op.Client, op.Invoke, w) {
 			ops = append(ops, op)
 		}
 	}
@@ -23,15 +28,15 @@ func (c Disruption) ackedPublishes(h *history.History, w Span) (ops []*history.O
 	return ops
 }
 
-// overtaken finds the publishes that are stored behind a later one of the same client.
+// overtaken reports the publishes that were stored after a later publish of the same client.
 func (c Disruption) overtaken(h *history.History, w Span) *violation {
 	v := newViolation(CodeReordered, promiseCallOrder, "acked publishes were overtaken by a later one")
-	foremost := map[string]*history.Op{} // of each client's later calls
+	lowestLater := map[string]*history.Op{} // per client, the later publish with the lowest sequence
 	for _, op := range c.ackedPublishes(h, w) {
 		v.of++
-		later := foremost[op.Client]
+		later := lowestLater[op.Client]
 		if later == nil || op.Seq < later.Seq {
-			foremost[op.Client] = op
+			lowestLater[op.Client] = op
 			continue
 		}
 		v.add(atOps(op, later),
@@ -40,6 +45,7 @@ func (c Disruption) overtaken(h *history.History, w Span) *violation {
 	return v
 }
 
+// addOrder adds the overtaken publishes to j as a figure and, if c.None is set, as a violation.
 func (c Disruption) addOrder(j *judgement, overtaken *violation) {
 	j.figures = append(j.figures, count("out_of_order", overtaken.count))
 	j.pass += " " + overtaken.sentence()
@@ -48,7 +54,7 @@ func (c Disruption) addOrder(j *judgement, overtaken *violation) {
 	}
 }
 
-// overtake moves the first publish of the window to the end of the stream.
+// overtake gives a very high sequence to the earliest publish whose client published again.
 func (c Disruption) overtake(h *history.History, _ *rand.Rand) string {
 	w, _ := c.Window.Span(h)
 	h.Ops = slices.Clone(h.Ops)

@@ -5,13 +5,14 @@ import (
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
 )
 
-// Failures judges h like [Spec.Run], but gives each broken promise a result of its own.
+// Failures checks h and returns a separate result for each kind of violation. Unlike [Spec.Run], it
+// does not allow for machine stalls or reject a self-contradictory history.
 func (s Spec) Failures(h *history.History) (all []Result, err error) {
 	c, err := s.checker()
 	if err != nil {
 		return nil, err
 	}
-	j, _ := c.judge(h) // a history that cannot be judged breaks no promise
+	j, _ := c.judge(h) // an inconclusive history has no violations
 	for _, v := range j.broken {
 		if v.count > 0 {
 			all = append(all, judgement{broken: []*violation{v}}.result())
@@ -20,8 +21,8 @@ func (s Spec) Failures(h *history.History) (all []Result, err error) {
 	return all, nil
 }
 
-// Modelled returns what the model of [JetStream] sees in a history, apart from violations: the options of
-// each stream by its name, such as "R3, file, max_msgs", and the kinds of situations that occurred.
+// Modelled returns what a history covers according to the model behind [JetStream]: each stream's
+// options by stream name, such as "R3, file, max_msgs", and the kinds of situation that occurred.
 func Modelled(h *history.History) (options map[string]string, states []string) {
 	r := jsmodel.Check(h, jsmodel.Options{})
 	return r.Options, r.States

@@ -12,13 +12,14 @@ import (
 
 const promiseFailures = "The scenario's own bound: at most the stated number of publishes get no acknowledgement."
 
-// errorFigure begins the names of the figures that count one kind of error.
-const errorFigure = "error "
+// errorFigurePrefix is the name prefix of the figures that count one kind of error, as in "error
+// timeout".
+const errorFigurePrefix = "error "
 
-// FailedPublishes counts the publishes that got no acknowledgement, by their errors. Each attempt
-// counts, also where a later one succeeded.
+// FailedPublishes counts the publishes that were not acknowledged, grouped by error. Every attempt
+// counts, even if a retry succeeded. It does not check whether a message was stored.
 type FailedPublishes struct {
-	Max *int `json:"max,omitempty"` // nil for no bound
+	Max *int `json:"max,omitempty"` // maximum number of failed attempts; nil means no limit
 }
 
 // Name implements Checker.
@@ -26,10 +27,10 @@ func (FailedPublishes) Name() string { return "failed-publishes" }
 
 func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 	failed := newViolation(CodeOpsFailed, promiseFailures, "")
-	byError, stored, attempts := map[string]int{}, map[string]bool{}, 0
+	byError, everAcked, attempts := map[string]int{}, map[string]bool{}, 0
 	for op := range operations(h, "", history.Publish) {
 		attempts++
-		stored[op.Value] = stored[op.Value] || op.Outcome == history.OK
+		everAcked[op.Value] = everAcked[op.Value] || op.Outcome == history.OK
 		if op.Outcome != history.OK {
 			why := cmp.Or(op.Err, "no answer")
 			byError[why]++
@@ -39,20 +40,20 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 	if attempts == 0 {
 		return judgement{}, inconclusive(CodeNoOps, "The record has no publish.")
 	}
-	givenUp := 0
-	for _, ok := range stored {
+	neverAcked := 0
+	for _, ok := range everAcked {
 		if !ok {
-			givenUp++
+			neverAcked++
 		}
 	}
 	j := judgement{figures: []Figure{count("failed", failed.count), count("attempts", attempts),
-		count("never_acked", givenUp)}, pass: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
+		count("never_acked", neverAcked)}, pass: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
 	for _, why := range sortedKeys(byError) {
-		j.figures = append(j.figures, count(errorFigure+why, byError[why]))
+		j.figures = append(j.figures, count(errorFigurePrefix+why, byError[why]))
 	}
 	if failed.count > 0 {
 		j.seen, j.pass = failed.seen, fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
-			failed.count, attempts, errorCounts(j.figures), givenUp)
+			failed.count, attempts, formatErrorCounts(j.figures), neverAcked)
 	}
 	if c.Max != nil && failed.count > *c.Max {
 		j.broken, failed.reason = []*violation{failed}, fmt.Sprintf("%s At most %d may fail.", j.pass, *c.Max)
@@ -60,12 +61,12 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// errorCounts is "12 timeout, 3 no-responders".
-func errorCounts(figures []Figure) string {
+// formatErrorCounts formats the error figures, most frequent first: "12 timeout, 3 no-responders".
+func formatErrorCounts(figures []Figure) string {
 	var parts []string
 	mostFirst := func(a, b Figure) int { return cmp.Compare(b.Value, a.Value) }
 	for _, f := range slices.SortedStableFunc(slices.Values(figures), mostFirst) {
-		if why, ok := strings.CutPrefix(f.Name, errorFigure); ok {
+		if why, ok := strings.CutPrefix(f.Name, errorFigurePrefix); ok {
 			parts = append(parts, fmt.Sprintf("%.0f %s", f.Value, why))
 		}
 	}
@@ -73,7 +74,7 @@ func errorCounts(figures []Figure) string {
 }
 
 func (FailedPublishes) headline(r Result) Headline {
-	return Headline{Publishes: r.sum("attempts"), Failed: r.sum("failed"), Errors: errorCounts(r.Figures)}
+	return Headline{Publishes: r.sum("attempts"), Failed: r.sum("failed"), Errors: formatErrorCounts(r.Figures)}
 }
 
 func (c FailedPublishes) corruptions() []Corruption {

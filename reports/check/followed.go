@@ -9,22 +9,27 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Followed judges ordered consumers of a stream that removes messages, or gets some that no client
-// sent to it under their subject. It compares deliveries only with what the stream holds at the end:
-// every such message must have come to every client, once and in order. [Consumers] demands more of
-// other streams.
+// Followed checks ordered consumers on a stream whose contents do not follow from the clients'
+// publishes alone, because the stream removes messages or receives them in other ways, for example
+// from a source.
+//
+// The reference is the stream's final contents. Every client must have received each remaining
+// message that its filters and start position select, exactly once and in order, and nothing that
+// they exclude. Messages that the stream has removed are not required. [Consumers] is the stricter
+// checker for other streams.
 type Followed struct {
 	Target        string `json:"target"`                                 // as in Delivery.Target
-	MinClients    int    `json:"min_clients,omitempty"`                  // that received something
+	MinClients    int    `json:"min_clients,omitempty"`                  // fewer are Inconclusive
 	MinDeliveries int    `json:"min_deliveries,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
 
 	Kind string `json:"kind,omitempty"` // as in Delivery.Kind; "" means "ordered"
-	// Config has the filters and the start of the consumers, as JSON of the JetStream API; "" for none.
+	// Config is the consumer configuration in JetStream API JSON. It supplies the filters and the
+	// start position; "" selects all messages.
 	Config string `json:"config,omitempty"`
 }
 
-// FollowedTo names the note in which ordered consumers record, as "last", the sequence that their
-// stream had reached when they ended. A copy may grow after that.
+// FollowedTo returns the name of the event in which ordered consumers record, under the key "last",
+// the stream's last sequence when they stopped. A mirror or sourcing stream may grow after that.
 func FollowedTo(stream string) string { return "followed " + stream }
 
 // Name implements Checker.
@@ -55,16 +60,16 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 					d.Key, d.Seq, it.Value, it.Key)
 			}
 		}
-		owed, unwanted := sel.of(client, items)
+		required, unwanted := sel.of(client, items)
 		for _, d := range unwanted {
 			outside.add(atTime(d.At), "%s received sequence %d under %s", client, d.Seq, d.Key)
 		}
-		a.rb.items, total = owed, total+len(clients[client])
+		a.rb.items, total = required, total+len(clients[client])
 		a.judgeOrdered(client, clients[client])
 	}
-	owed, _ := sel.of("", items)
-	if silent := c.MinClients - len(clients); silent > 0 && len(owed) > 0 {
-		a.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent, len(owed))
+	required, _ := sel.of("", items)
+	if silent := c.MinClients - len(clients); silent > 0 && len(required) > 0 {
+		a.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent, len(required))
 	}
 	j := judgement{
 		figures: []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
@@ -82,7 +87,7 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// due returns the messages that the stream had when the consumers ended.
+// due returns the read-back without the messages that were stored after the consumers stopped.
 func (c Followed) due(h *history.History, rb readback) []history.Item {
 	bound := math.Inf(1)
 	for i := range h.Events {
@@ -102,14 +107,16 @@ func (c Followed) corruptions() []Corruption {
 	}
 }
 
-// held selects the deliveries of the messages that are due, but for the last one of each client.
+// held returns a predicate for the deliveries that a self-test may corrupt: deliveries of required
+// messages that were stored after the consumer was created. Each client's last required message is
+// excluded, because dropping it would be reported as falling behind instead of as a skip.
 func (c Followed) held(h *history.History) func(d *history.Delivery) bool {
 	rb, _ := drained(h, c.Target)
 	sel, _ := c.selection(h)
 	due := map[string][]history.Item{}
 	for client := range sel.clients {
-		owed, _ := sel.of(client, c.due(h, rb))
-		due[client] = owed[:max(len(owed)-1, 0)]
+		required, _ := sel.of(client, c.due(h, rb))
+		due[client] = required[:max(len(required)-1, 0)]
 	}
 	return func(d *history.Delivery) bool {
 		_, held := slices.BinarySearchFunc(due[d.Client], d.Seq, bySeq)
@@ -117,6 +124,7 @@ func (c Followed) held(h *history.History) func(d *history.Delivery) bool {
 	}
 }
 
+// covers reports whether d went to one of the checked consumers.
 func (c Followed) covers(d *history.Delivery) bool {
 	return d.Target == c.Target && d.Kind == cmp.Or(c.Kind, kindOrdered)
 }

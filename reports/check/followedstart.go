@@ -9,16 +9,27 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// selection tells which messages the filters and the start of ordered consumers select.
+// This file decides, for [Followed], where each ordered consumer had to start.
+//
+// The start depends on the stream's last sequence at the moment of creation, which the history only
+// brackets: the client records the last sequence before and after it creates the consumer. We
+// evaluate the deliver policy at both ends and allow anything in between. For example, with
+// deliver_policy "new" and a bracket of 10 and 12, sequences up to 10 must be skipped, 11 and 12
+// may be skipped, and 13 must be delivered. opt_start_time is bracketed in the same way, using the
+// times of acked publishes.
+
+// A selection determines which messages the consumers' filters and start position select.
 type selection struct {
 	semantics.ConsumerConfig
-	clients map[string][]*history.Delivery // in order of arrival
+	clients map[string][]*history.Delivery // by client, in order of arrival
 	starts  map[string]orderedStart        // by client
-	// The messages up to early were stored before opt_start_time, and those from late on after it.
+	// Sequences up to early were certainly stored before opt_start_time, and sequences from late on
+	// certainly after it.
 	early, late uint64
 }
 
-// orderedStart has the last sequences of the stream before and after a client created its consumer.
+// orderedStart holds the stream's last sequence just before and just after a client created its
+// consumer.
 type orderedStart struct{ before, after uint64 }
 
 func (c Followed) selection(h *history.History) (selection, error) {
@@ -37,23 +48,25 @@ func (c Followed) selection(h *history.History) (selection, error) {
 		}
 	}
 	for i := range h.Deliveries {
-		if d := &h.Deliveries[i]; c.covers(d) && !s.repeatsStart(d) {
+		if d := &h.Deliveries[i]; c.covers(d) && !s.isAllowedDuplicate(d) {
 			s.clients[d.Client] = append(s.clients[d.Client], d)
 		}
 	}
-	s.placeStartTime(h, c.Target)
+	s.bracketStartTime(h, c.Target)
 	return s, nil
 }
 
-// repeatsStart reports whether a delivery is the second one of a message that was written while the server
-// looked for the last of each subject. Watchers get those twice too.
-func (s *selection) repeatsStart(d *history.Delivery) bool {
+// isAllowedDuplicate reports whether d is a duplicate that last_per_subject allows. A message that is
+// stored while the server collects each subject's last message can be delivered twice, as it can to
+// KV watchers.
+func (s *selection) isAllowedDuplicate(d *history.Delivery) bool {
 	start := s.starts[d.Client]
 	return s.DeliverPolicy == semantics.DeliverLastPerSubject && start.before < d.Seq && d.Seq <= start.after &&
 		slices.ContainsFunc(s.clients[d.Client], func(o *history.Delivery) bool { return o.Seq == d.Seq })
 }
 
-func (s *selection) placeStartTime(h *history.History, target string) {
+// bracketStartTime sets s.early and s.late. It leaves both at 0 if opt_start_time precedes the run.
+func (s *selection) bracketStartTime(h *history.History, target string) {
 	if !s.StartTime.After(h.Start) {
 		return
 	}
@@ -70,8 +83,9 @@ func (s *selection) placeStartTime(h *history.History, target string) {
 	}
 }
 
-// of returns those of the stream's messages that a client must get, and the deliveries that it must not.
-func (s *selection) of(client string, items []history.Item) (owed []history.Item, unwanted []*history.Delivery) {
+// of returns the items that the client must receive, and the client's deliveries that the filters
+// or the start position exclude.
+func (s *selection) of(client string, items []history.Item) (required []history.Item, unwanted []*history.Delivery) {
 	ds, start := s.clients[client], s.starts[client]
 	items = without(items, func(it history.Item) bool { return !s.Selects(it.Key) })
 	known := slices.Clone(items)
@@ -80,19 +94,23 @@ func (s *selection) of(client string, items []history.Item) (owed []history.Item
 	}
 	mustSkip, maySkip := s.skipped(known, start.before, s.early+1), s.skipped(known, start.after, s.late)
 	for _, d := range ds {
-		first := d.Asked == ds[0].Asked // a later consumer of the client goes on behind its last message
+		// The start position applies only to the client's first consumer. A recreated consumer resumes
+		// after the last message received.
+		first := d.Asked == ds[0].Asked
 		if !s.MaySelect(d.Key) || first && mustSkip(d.Seq, d.Key) {
 			unwanted = append(unwanted, d)
 		}
 	}
 	return without(items, func(it history.Item) bool {
+		// Once delivery has begun, no later message may be skipped, except with last_per_subject.
 		begun := len(ds) > 0 && it.Seq > ds[0].Seq && s.DeliverPolicy != semantics.DeliverLastPerSubject
 		return !begun && maySkip(it.Seq, it.Key)
 	}), unwanted
 }
 
-// skipped tells the messages that a consumer skips if it is created when the stream ends with last, and
-// onTime is the first sequence after opt_start_time.
+// skipped returns a predicate for the messages that the deliver policy skips, assuming that the
+// consumer was created when the stream's last sequence was last, and that onTime is the first
+// sequence stored after opt_start_time.
 func (s *selection) skipped(known []history.Item, last, onTime uint64) func(seq uint64, subject string) bool {
 	backlog := semantics.NewBacklog(&s.ConsumerConfig)
 	for _, it := range known {

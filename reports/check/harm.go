@@ -2,25 +2,28 @@ package check
 
 import "slices"
 
-// Harm is what a failure does to the users of a cluster. Reports lead with the lowest value.
+// Harm classifies a failure by its impact on a cluster's users. Lower values are more severe, and
+// reports list them first.
 type Harm int
 
-// The kinds of harm, the gravest first. Zero is no kind: the code is that of no known failure.
+// The kinds of harm, most severe first. Zero means that the result's code is not a known failure
+// code.
 const (
-	HarmCrash   Harm = iota + 1 // a server broke; other failures may follow from that
+	HarmCrash   Harm = iota + 1 // a server crashed or misbehaved internally, which may explain other failures
 	HarmLost                    // something acknowledged is gone, or is never delivered
 	HarmAltered                 // something acknowledged was overwritten, or is there only in part
 	HarmWrong                   // a wrong answer or a duplicate; the data is still there
 	HarmOutage                  // the cluster did not serve, or did not recover
-	HarmSlow                    // it did, but late or at a higher cost
+	HarmSlow                    // the cluster served, but late or at a higher cost
 	HarmFault                   // a fault did not act as planned
 )
 
-// ToData reports whether acknowledged data is lost or altered. Exploration does not excuse such a failure
-// because another build has it too.
+// ToData reports whether acknowledged data was lost or altered. Exploration reports such a failure
+// even if the reference build has it too.
 func (h Harm) ToData() bool { return h == HarmLost || h == HarmAltered }
 
-// harms has the code of every failure once. TestEveryFailureHasAHarm demands a place for a new one.
+// harms lists every failure code exactly once. TestEveryFailureHasAHarm fails if a new code is
+// missing.
 var harms = map[Harm][]string{
 	HarmCrash: {CodePanicked, CodeExited, CodeAssertion, CodeDataRace},
 	HarmLost: {
@@ -31,7 +34,7 @@ var harms = map[Harm][]string{
 		"schedule-never-fired",
 		// An application:
 		"publish-lost", "accepted-not-sent", "acked-without-work", "message-skipped", "id-collision", "effect-missing",
-		// Raft, which exploration watches. Its other rules say nothing about a client's data by themselves.
+		// Raft invariants, checked during exploration. Only this one implies the loss of client data.
 		"commit-lost",
 	},
 	HarmAltered: {
@@ -65,7 +68,7 @@ var harms = map[Harm][]string{
 		"schedule-fired-twice", "schedule-misfired",
 		"core-misrouted", "core-duplicated", "core-reordered", "core-wrong-reply", "core-interest-lost",
 		"core-interest-stale",
-		// An application. Its mistake comes before the outage that follows from it.
+		// Application bugs, which rank above the outages that they cause:
 		"repeated-effect", "effect-repeated", "retry-without-id", "retry-with-new-id", "retry-after-window",
 		"ack-wait-exceeded", "slow-consumer", "verify-failed", "never-reconnected", "one-server", "finishes-nothing",
 		"publisher-hangs", "stays-silent",
@@ -80,7 +83,8 @@ var harms = map[Harm][]string{
 	HarmFault: {CodeNotInForce, CodeNotHealed, CodeOthersAffected, CodeWasThere},
 }
 
-// Harm returns the harm of a failure of this checker. The zero Spec goes by the code alone.
+// Harm classifies a failed result of this checker. The zero Spec classifies by the result's code
+// alone.
 func (s Spec) Harm(r Result) Harm {
 	if r.Code == CodeSkipped && s.Checker == (CoreDelivered{}).Name() {
 		return HarmWrong // core NATS acknowledges nothing

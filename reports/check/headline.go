@@ -1,25 +1,27 @@
 package check
 
-// Headline is what a result adds to the figures that a reader asks for first.
+// Headline is a result's contribution to the summary figures at the top of a report.
 type Headline struct {
-	Target      string // of the writes; two claims may judge the same ones
-	Acked, Lost int    // acknowledged writes of the test clients
-	Keys        bool   // they are writes to a bucket, not messages
-	// Gap is the longest time without an acknowledged write, in seconds. AppGap is that without a
-	// success of the user's application.
+	Target      string // stream or bucket written to; several claims may count the same writes
+	Acked, Lost int    // the test clients' acked writes, and how many of them were lost
+	Keys        bool   // the writes are KV updates rather than stream messages
+	// Gap is the longest time without an acked write, and AppGap the longest time without a successful
+	// operation of the application. Both are in seconds.
 	Gap, AppGap float64
 	DeliveryGap float64 // see [DeliveryGap]
-	// Of Publishes attempts, Failed got no acknowledgement. Errors counts them by kind, in words.
+	// Publishes counts the publish attempts, and Failed the attempts without an ack. Errors breaks the
+	// failures down, as in "12 timeout, 3 no-responders".
 	Publishes, Failed int
 	Errors            string
 }
 
-// headliner is a checker whose results count in the headline.
+// A headliner is a checker that contributes to the headline.
 type headliner interface {
 	headline(r Result) Headline
 }
 
-// Headline reads a result of this checker. Most checkers add nothing.
+// Headline extracts the headline figures from a result of this checker. For most checkers it
+// returns the zero value.
 func (s Spec) Headline(r Result) Headline {
 	c, _ := s.checker() // nil for an unknown one, which Run reports
 	if h, ok := c.(headliner); ok {
@@ -28,12 +30,14 @@ func (s Spec) Headline(r Result) Headline {
 	return Headline{}
 }
 
-// ackedWrites is the headline of a result with the figure "acked", and those of lost writes.
+// ackedWrites builds a headline from r's "acked" figure and the named figures that count lost
+// writes.
 func ackedWrites(target string, r Result, lost ...string) Headline {
 	acked := r.sum("acked")
 	return Headline{Target: target, Acked: acked, Lost: min(acked, r.sum(lost...))}
 }
 
+// sum adds up the named figures. A missing figure counts as 0.
 func (r Result) sum(figures ...string) (n int) {
 	for _, name := range figures {
 		v, _ := r.Figure(name)

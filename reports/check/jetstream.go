@@ -11,20 +11,23 @@ import (
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
 )
 
-// JetStream demands that a model of JetStream and of core NATS allows every answer and every
-// delivery that was recorded as it was on the wire.
+// JetStream checks the history against a model of JetStream and core NATS. The model must allow
+// every response and delivery that was recorded in wire form (see [history.Wire]). Each violated
+// rule is reported under the rule's own code, and a passing result lists what the model could not
+// check.
 type JetStream struct {
 	Version string `json:"version,omitempty"` // of nats-server; "" for the newest
-	// Unsynced says that servers acknowledge writes before they sync them. A power failure of a
-	// majority may then lose messages.
+	// Unsynced means that the servers ack writes before syncing them, so a power failure on a majority
+	// of nodes may lose messages.
 	Unsynced bool `json:"unsynced,omitempty"`
-	// SyncSeconds is the time between two periodic syncs; 0 for the default of nats-server. Older messages
-	// must survive a power failure.
+	// SyncSeconds is the servers' sync interval, or 0 for nats-server's default. Messages older than
+	// the interval must survive a power failure.
 	SyncSeconds float64 `json:"sync_seconds,omitempty"`
-	// Quotas says that the account or the servers limit storage or assets. Mirrors, sources and schedules
-	// may then stall.
+	// Quotas means that the account or the servers limit storage or the number of streams and
+	// consumers. Mirrors, sources and schedules may then stall.
 	Quotas bool `json:"quotas,omitempty"`
-	// StreamPrefix limits the claim to the streams whose names begin with it, and to their consumers.
+	// StreamPrefix restricts the check to streams whose names have this prefix, and to their
+	// consumers.
 	StreamPrefix string `json:"stream_prefix,omitempty"`
 }
 
@@ -57,28 +60,29 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	j.doubt = tooFew(CodeTooFewOps, checks, 1, "answers could be judged")
 	j.pass = fmt.Sprintf("The model allows all that clients saw: %d checks of %d of its %d rules.", checks,
 		len(report.Examined), len(jsmodel.Rules()))
-	for _, open := range slices.Compact(report.NotExamined) {
-		j.pass += " Not examined: " + open
+	for _, unchecked := range slices.Compact(report.NotExamined) {
+		j.pass += " Not examined: " + unchecked
 	}
 	return j, nil
 }
 
 func (c JetStream) corruptions() []Corruption {
 	const needs = "a get of an acknowledged message that nothing may have removed"
-	var firm [][]int64
-	judged := false
-	// changeGet gives another answer to a get of each stream that has only one right answer. If the model misses
-	// one of these changes, only that one is made: the others would hide it.
+	var candidates [][]int64 // per stream, the IDs of the gets that have only one correct response
+	loaded := false
+	// changeGet corrupts the response to one such get in every stream. If the model overlooks one of
+	// the changes, only that change is kept, so that the self-test fails. The detected changes would
+	// otherwise mask it.
 	changeGet := func(what string, answer func(was string) string) corruptFunc {
 		return func(h *history.History, rng *rand.Rand) string {
-			if !judged {
-				firm, judged = jsmodel.Check(h, c.options()).Firm, true
+			if !loaded {
+				candidates, loaded = jsmodel.Check(h, c.options()).Firm, true
 			}
-			if len(firm) == 0 {
+			if len(candidates) == 0 {
 				return ""
 			}
 			var gets []int64
-			for _, ofStream := range firm {
+			for _, ofStream := range candidates {
 				gets = append(gets, ofStream[rng.IntN(len(ofStream))])
 			}
 			missed := slices.Clone(gets)
@@ -97,12 +101,13 @@ func (c JetStream) corruptions() []Corruption {
 			return `{"error":{"code":404,"err_code":10037,"description":"no message found"}}`
 		})},
 		{"change-payload", Fail, "content-changed", needs, changeGet("changed", func(was string) string {
-			return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last of two fields counts
+			return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last duplicate JSON key wins
 		})},
 	}
 }
 
-// withAnswers returns a history in which some operations have another first answer.
+// withAnswers returns a copy of h in which answer has rewritten the first response of each listed
+// operation.
 func withAnswers(h history.History, ids []int64, answer func(was string) string) *history.History {
 	changeAll(&h.Ops, func(op *history.Op) bool { return slices.Contains(ids, op.ID) }, func(op *history.Op) {
 		wire := *op.Wire

@@ -54,7 +54,7 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 	var last uint64
 	answered := 0
 	for _, o := range seen {
-		at, op := atTime(o.event.At), operated(h, first, o)
+		at, op := atTime(o.event.At), operatorEffectsBetween(h, first, o)
 		switch {
 		case o.Status == history.StreamSilence:
 			continue
@@ -88,7 +88,7 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 		v.of = answered
 	}
 	pass := fmt.Sprintf("%s existed all %d times: the same stream with the same configuration.", c.Target, answered)
-	if n := operated(h, first, seen[len(seen)-1]).changes; n > 0 {
+	if n := operatorEffectsBetween(h, first, seen[len(seen)-1]).changes; n > 0 {
 		pass = fmt.Sprintf("%s is what %d changes by operator actions made of it.", c.Target, n)
 	}
 	broken := []*violation{gone, reset, changed, start}
@@ -179,7 +179,7 @@ func (c StreamMetadata) changeLast(f func(m *history.Metadata)) corruptFunc {
 		o := seen[len(seen)-1]
 		before := o.Metadata
 		f(&o.Metadata)
-		if operated(h, &seen[0], o).excuses(before, o.Metadata) {
+		if operatorEffectsBetween(h, &seen[0], o).explains(before, o.Metadata) {
 			return ""
 		}
 		o.event.Data = history.MetadataEvent(o.event.Name, o.Metadata).Data

@@ -10,22 +10,25 @@ import (
 	"github.com/unibus/unibus/reports/internal/planted"
 )
 
-// ObjectTest says whether a loss in one stream, bucket or consumer would have shown.
+// An ObjectTest reports whether the claims would have detected a loss in one stream, bucket or
+// consumer.
 type ObjectTest struct {
 	Object string // "ORDERS", or "ORDERS/billing"
-	Claim  int    // the index of the claim that objected; -1 for none
-	Code   string // of that objection
-	// Judged is also set if the object has a claim, and no message left that must be there.
+	Claim  int    // index of the claim that detected the loss, or -1
+	Code   string // that claim's failure code
+	// Judged is set if the loss was detected. It is also set if a claim covers the object but the
+	// object has no required message left to lose.
 	Judged bool
 	Note   string
 }
 
-// TestObjects takes one acknowledged message or delivery out of each stream, bucket and consumer that had
-// traffic, and judges h again by claims that it has passed.
+// TestObjects looks for objects that the claims leave unchecked. For each stream, bucket and
+// consumer that had traffic, it removes one acked message or delivery from a copy of h and reruns
+// the claims. The claims must have passed on h.
 func TestObjects(claims []Spec, h *history.History) (all []ObjectTest) {
 	h = lastReadBacks(h)
 	for _, o := range planted.Objects(h) {
-		// The rules of membershipd are judged by their effects.
+		// membershipd's own buckets are checked through the effects of the access rules in them.
 		if !slices.Contains([]string{TargetUsers, TargetRoles, TargetRooms, TargetMembers}, o.Name) {
 			all = append(all, testObject(o, claims, h))
 		}
@@ -33,23 +36,24 @@ func TestObjects(claims []Spec, h *history.History) (all []ObjectTest) {
 	return all
 }
 
+// testObject injects each of the object's candidate losses in turn, until a claim detects one.
 func testObject(o planted.Object, claims []Spec, h *history.History) ObjectTest {
 	t := ObjectTest{Object: o.Name, Claim: -1, Note: "no claim is about its messages"}
-	judges := map[int]Checker{}
+	relevant := map[int]Checker{}
 	for i, s := range claims {
 		if c, err := s.checker(); err == nil && findsLossIn(c, o) {
-			judges[i] = c
+			relevant[i] = c
 		}
 	}
-	if len(judges) == 0 {
+	if len(relevant) == 0 {
 		return t
 	}
 	t.Note = "no client saw one of its messages while that had to be there"
 	for _, loss := range o.Losses {
 		damaged := *h
 		loss.Plant(&damaged)
-		for _, i := range slices.Sorted(maps.Keys(judges)) {
-			if r := examine(judges[i], &damaged).result(); r.Verdict == Fail {
+		for _, i := range slices.Sorted(maps.Keys(relevant)) {
+			if r := examine(relevant[i], &damaged).result(); r.Verdict == Fail {
 				return ObjectTest{o.Name, i, r.Code, true, loss.Note}
 			}
 		}
@@ -61,9 +65,9 @@ func testObject(o planted.Object, claims []Spec, h *history.History) ObjectTest 
 	return t
 }
 
-// findsLossIn reports whether a checker looks for lost messages or deliveries of an object.
+// findsLossIn reports whether c checks o for lost messages or deliveries.
 func findsLossIn(c Checker, o planted.Object) bool {
-	is := func(target string) bool { return slices.Contains(o.Targets, target) }
+	isTarget := func(target string) bool { return slices.Contains(o.Targets, target) }
 	switch c := c.(type) {
 	case Trimmed:
 		inner, err := c.Check.checker()
@@ -71,10 +75,10 @@ func findsLossIn(c Checker, o planted.Object) bool {
 	case Recreation:
 		return strings.HasPrefix(o.Targets[0], c.Target) // its target is the prefix of its streams
 	case Schedules:
-		return is(c.Target) || slices.ContainsFunc(c.Copies, is)
+		return isTarget(c.Target) || slices.ContainsFunc(c.Copies, isTarget)
 	case StreamAccounting, Appends, WorkQueue, StreamCopy, CatchUp, Retention, KVDurable, KVLinearizable, KeyRemoval,
 		Consumers, ConsumerDelivery, Followed:
-		return is(reflect.ValueOf(c).FieldByName("Target").String())
+		return isTarget(reflect.ValueOf(c).FieldByName("Target").String())
 	}
 	return false
 }

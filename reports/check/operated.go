@@ -9,108 +9,115 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// operation is what operator actions did to a stream between two descriptions.
-type operation struct {
-	changes         int
-	reset, purged   bool     // it may be another stream; it may have lost its start
-	gone, mayBeGone bool     // it was deleted, and not created again
-	edited          bool     // it certainly got one of configs
-	configs         []string // that it may have got, as the API has them
-	moved           bool
-	upgraded        bool // another release may describe it
+// This file lets [StreamMetadata] distinguish operator actions from corruption. A stream's
+// description may change between two observations if an operator updated, purged, moved, deleted or
+// restored the stream. An action that was confirmed before the second observation must have taken
+// effect. An action that was unconfirmed or still in progress allows both the old and the new
+// state.
+
+// An operatorEffects summarizes what operator actions did to a stream between two observations.
+type operatorEffects struct {
+	changes         int      // number of actions that may fall between the observations
+	reset, purged   bool     // it may be a new incarnation; it may have been purged
+	gone, mayBeGone bool     // it was certainly, or possibly, deleted and not recreated
+	updated         bool     // one of configs certainly replaced the initial configuration
+	configs         []string // configurations that it may have been given, as JetStream API JSON
+	moved           bool     // it may have been moved, which changes its placement
+	upgraded        bool     // a server may have been replaced by another release
 }
 
-// operated sums up the changes between two descriptions. first is nil if there is none yet.
-func operated(h *history.History, first *observation, o observation) (op operation) {
+// operatorEffectsBetween summarizes the operator actions between the observations first and o. It returns the
+// zero value if first is nil.
+func operatorEffectsBetween(h *history.History, first *observation, o observation) (eff operatorEffects) {
 	if first == nil {
-		return op
+		return eff
 	}
-	op.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
+	eff.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
 		return impact.Of(f.Kind).Has(impact.ReplacesServer) && f.Decided < o.event.At
 	})
-	ours := func(c history.Change) bool { return c.Stream == o.Target }
+	affectsStream := func(c history.Change) bool { return c.Stream == o.Target }
 	if o.Use != nil {
-		ours = ledger.New(h).Streams[o.Target].IsTargetOf
+		affectsStream = ledger.New(h).Streams[o.Target].IsTargetOf
 	}
 	for _, c := range history.Changes(h) {
-		if !ours(c) || c.Consumer != "" {
+		if !affectsStream(c) || c.Consumer != "" {
 			continue
 		}
 		endedBefore, beganAfter := c.Seen && c.To < first.event.At, c.From > o.event.At
 		if endedBefore || beganAfter {
 			continue
 		}
-		op.changes++
+		eff.changes++
 		done := c.Seen && c.To < o.event.At
 		switch c.Kind {
 		case history.ChangeDeleted:
-			op.reset, op.mayBeGone, op.gone = true, true, done
+			eff.reset, eff.mayBeGone, eff.gone = true, true, done
 		case history.ChangeCreated, history.ChangeRestored:
-			op.reset, op.mayBeGone, op.gone = true, !done, false
+			eff.reset, eff.mayBeGone, eff.gone = true, !done, false
 		case history.ChangePurged:
-			op.purged = true
+			eff.purged = true
 		case history.ChangeMoved:
-			op.moved = true
+			eff.moved = true
 		}
 		if c.After != "" && done {
-			op.configs, op.edited = nil, true
+			eff.configs, eff.updated = nil, true
 		}
 		if c.After != "" {
-			op.configs = append(op.configs, c.After)
+			eff.configs = append(eff.configs, c.After)
 		}
 	}
-	return op
+	return eff
 }
 
-// latest is the configuration that the stream was last given.
-func (op operation) latest(first string) string {
-	if len(op.configs) == 0 {
+// latest returns the configuration that the stream was last given, or first if there was no update.
+func (eff operatorEffects) latest(first string) string {
+	if len(eff.configs) == 0 {
 		return first
 	}
-	return op.configs[len(op.configs)-1]
+	return eff.configs[len(eff.configs)-1]
 }
 
-// allows reports whether a stream that had the configuration first may have got another one.
-func (op operation) allows(first, got string) bool {
-	configs := op.configs
-	if !op.edited {
+// allows reports whether got is a valid configuration for a stream that started with first.
+func (eff operatorEffects) allows(first, got string) bool {
+	configs := eff.configs
+	if !eff.updated {
 		configs = append(slices.Clone(configs), first)
 	}
-	return slices.ContainsFunc(configs, func(want string) bool { return len(op.differences(first, want, got)) == 0 })
+	return slices.ContainsFunc(configs, func(want string) bool { return len(eff.differences(first, want, got)) == 0 })
 }
 
-// differences describes the settings in which a description is not as wanted. A description has only
-// those that nats.go knows, so only those are compared.
-func (op operation) differences(first, want, got string) []string {
+// differences describes the settings in which got differs from want. An observed configuration has
+// only the settings that nats.go knows, so other settings in want are ignored.
+func (eff operatorEffects) differences(first, want, got string) []string {
 	if want == got {
 		return nil
 	}
-	whole := []string{fmt.Sprintf("the configuration is %s instead of %s", got, want)}
+	fullDiff := []string{fmt.Sprintf("the configuration is %s instead of %s", got, want)}
 	has, wanted := parseSettings(got), parseSettings(want)
 	if has == nil || wanted == nil {
-		return whole
+		return fullDiff
 	}
 	keys := slices.Concat(describedSettings, sortedKeys(has), sortedKeys(parseSettings(first)))
-	if op.moved {
+	if eff.moved {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return key == "placement" })
 	}
 	differences := has.differences(wanted, streamDefaults, keys)
-	untouched := len(op.configs) == 0 && !op.moved && !op.upgraded
-	if len(differences) == 0 && untouched { // nothing explains even another spelling
-		return whole
+	untouched := len(eff.configs) == 0 && !eff.moved && !eff.upgraded
+	if len(differences) == 0 && untouched { // even the JSON text must then be unchanged
+		return fullDiff
 	}
 	return differences
 }
 
-// excuses reports whether the operator actions explain a change of a description.
-func (op operation) excuses(from, to history.Metadata) bool {
+// explains reports whether the operator actions explain the difference between two descriptions.
+func (eff operatorEffects) explains(from, to history.Metadata) bool {
 	switch {
-	case op.changes == 0 || to.Status == history.StreamSilence:
+	case eff.changes == 0 || to.Status == history.StreamSilence:
 		return false
 	case from.Status != to.Status || from.Status == history.StreamAbsent:
-		return op.mayBeGone
+		return eff.mayBeGone
 	case from.Config != to.Config:
-		return len(op.configs) > 0 || op.moved
+		return len(eff.configs) > 0 || eff.moved
 	}
-	return op.reset || op.purged && from.First != to.First
+	return eff.reset || eff.purged && from.First != to.First
 }

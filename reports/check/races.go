@@ -8,15 +8,16 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Kinds of the events that Races judges.
+// Event kinds that [Races] reads.
 const (
 	// KindRace is a report of Go's race detector. Its Detail has the two accesses.
 	KindRace = "data-race"
-	// KindRaceSearch says that the whole log of a node was searched for such reports.
+	// KindRaceSearch records that a node's whole log was searched for race reports.
 	KindRaceSearch = "race-search"
 )
 
-// Races demands that the race detector has reported nothing in any server.
+// Races checks that Go's race detector reported nothing in any server's log. The result is
+// inconclusive if no log was searched. It does not verify that the servers were built with -race.
 type Races struct{}
 
 // Name implements Checker.

@@ -9,16 +9,26 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file has what [ReplicaAgreement.Running] changes.
+// This file implements [ReplicaAgreement.Running], the comparison of replicas on running nodes.
+//
+// Once the writers stop, most streams no longer change, and their replicas must be identical. A
+// stream that removes messages by itself, for example through max_age, keeps changing while the
+// nodes are inspected one after another. If n1 reports 100 messages and n2 reports 97 a moment
+// later, that is allowed only if three messages may have expired in between. Any remainder is a
+// violation, and lag never explains a bad checksum.
+//
+// A replica is observed in two ways: its node's jsz output is a "report", and the scan of its
+// message blocks on disk is its "files".
 
-// lag explains why the replicas of running nodes differ. Its zero value explains nothing.
+// A lag explains differences between a stream's replicas on running nodes. The zero value explains
+// none.
 type lag struct {
 	stream   *ledger.Stream
-	reported map[string]history.Replica // by node
+	reported map[string]history.Replica // latest jsz report, by node
 }
 
-// lagsOf has the targets whose streams remove messages without a publish. Any other stream stands still
-// once its writers have stopped, and its files are current.
+// lagsOf returns a lag, keyed by replica target, for each stream that can remove messages without a
+// publish. Other streams stop changing when their writers stop, so their files are up to date.
 func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
 	if !c.Running || len(h.Replicas) == 0 {
 		return nil
@@ -33,7 +43,8 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
 	return lags
 }
 
-// expiring counts the messages of one record of a replica that may have expired when another one was made.
+// expiring counts, by reason, the messages in the observation has that may have expired by the time
+// of the observation lacks.
 func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
 	if l.stream == nil || loadReadBacks(l.stream.History, l.stream) != nil {
 		return ledger.Excuses{}
@@ -44,13 +55,13 @@ func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
 	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
 	due := l.stream.Expiring(during, has.First, lacks.First)
 	if end := l.stream.Drain.Last; has.Last > end && l.stream.Configs.Latest().AllowTTL {
-		due[ledger.TTL] += int(has.Last - end) // markers and firings after the read-back have TTLs too
+		due[ledger.TTL] += int(has.Last - end) // later delete markers and fired schedules expire too
 	}
 	return due
 }
 
-// missing gives reasons to the messages that one record of a replica has and another one lacks. Those without one
-// are counted under [ledger.NoReason].
+// missing attributes to reasons the number of messages by which lacks falls short of has. The
+// unexplained remainder is counted under [ledger.NoReason].
 func (l lag) missing(has, lacks history.Replica) ledger.Excuses {
 	left, found := int(has.Msgs)-int(lacks.Msgs), ledger.Excuses{}
 	if left <= 0 {
@@ -70,17 +81,18 @@ func (l lag) missing(has, lacks history.Replica) ledger.Excuses {
 	return found
 }
 
-// outdatedIndex reports whether a replica has only such damage as removals leave until the next sync: an index.db
-// that names former blocks, or an empty block.
+// outdatedIndex reports whether the damage in a replica's files can be what removals leave behind
+// until the next sync: an index.db that lists deleted blocks, or an empty block.
 func (l lag) outdatedIndex(files history.Replica) bool {
 	has, ok := l.reported[files.Node]
 	return ok && files.Source == history.SourceBlocks && files.BadRecords == 0 && has.Msgs < has.Last &&
 		l.missing(has, files)[ledger.NoReason] == 0
 }
 
-// current returns the replicas that must be equal. It judges the others by what they lack: files against the
-// report of their node, and a report against the fullest one.
-func (l lag) current(all []history.Replica, a *agreement) []history.Replica {
+// withoutLagging returns the replicas that must be identical. A replica that may be lagging is left out
+// and checked here instead: files are compared with their node's report, and a report with the
+// report that has the most messages. Unexplained missing messages are added to a.differ.
+func (l lag) withoutLagging(all []history.Replica, a *agreement) []history.Replica {
 	if l.stream == nil || !slices.ContainsFunc(all, func(r history.Replica) bool {
 		return contentOf(r) != contentOf(all[0])
 	}) {
@@ -111,8 +123,8 @@ func (l lag) current(all []history.Replica, a *agreement) []history.Replica {
 	})
 }
 
-// markersExplain reports whether two reports end at other sequences because messages expired between them. Each of
-// those leaves one delete marker at most.
+// markersExplain reports whether delete markers can account for the different last sequences of two
+// reports. Each message that expired between the reports adds at most one marker.
 func (l lag) markersExplain(a, b history.Replica) bool {
 	if l.stream.Configs.Latest().MarkerTTL <= 0 {
 		return false
@@ -129,8 +141,10 @@ func (l lag) markersExplain(a, b history.Replica) bool {
 
 func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == b.Last }
 
-// stoodStill reports whether no difference between these replicas would have a reason.
-func (l lag) stoodStill(all map[string]history.Replica) bool {
+// isQuiescent reports whether the replicas match their nodes' reports and no message can have
+// expired in between. Self-tests need this, because lag could otherwise explain the injected
+// difference.
+func (l lag) isQuiescent(all map[string]history.Replica) bool {
 	for node, has := range l.reported {
 		if !sameSize(all[node], has) || len(l.expiring(has, history.Replica{At: all[node].At, Last: has.Last})) > 0 {
 			return false
@@ -139,8 +153,9 @@ func (l lag) stoodStill(all map[string]history.Replica) bool {
 	return true
 }
 
-// earlierDamage returns a record from during the run with wrong checksums, unless the last record shows that the
-// node has repaired them. Files are sound again once the messages have expired, or were consumed.
+// earlierDamage returns an earlier observation of the same replica that had bad checksums, unless
+// last shows a repair. A clean final scan does not prove a repair by itself: the damaged messages
+// may simply have expired or been consumed.
 func earlierDamage(h *history.History, last history.Replica) (history.Replica, bool) {
 	for _, r := range h.Replicas {
 		repaired := last.First <= r.First && last.Msgs >= r.Msgs

@@ -190,7 +190,7 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 			set.source, want)
 		a.missing.count += lack - 1
 	}
-	compareReplicas(a.lags[target].current(readable, a), a.differ)
+	compareReplicas(a.lags[target].withoutLagging(readable, a), a.differ)
 }
 
 // cutShort reports whether the run did not wait for the cluster after its last fault. A wait in vain excuses
@@ -298,7 +298,8 @@ func (c ReplicaAgreement) dropMessage(h *history.History, rng *rand.Rand) string
 	}
 	judged, lags := c.judged(h), c.lagsOf(h)
 	replicated := func(r *history.Replica) bool {
-		return judged(r) && c.wanted(h, r.Target) > 1 && lags[r.Target].stoodStill(newReplicaSet(h, r.Source).last[r.Target])
+		return judged(r) && c.wanted(h, r.Target) > 1 &&
+			lags[r.Target].isQuiescent(newReplicaSet(h, r.Source).last[r.Target])
 	}
 	return change(rng, &h.Replicas, replicated, func(r *history.Replica) string {
 		r.Bytes++

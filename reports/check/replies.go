@@ -11,28 +11,31 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Replies demands that every request gets its own answer, once. Core NATS delivers at most once, so a
-// missing or second answer counts only while the cluster is whole, see [whole]. An answer that comes
-// after its request has timed out has arrived.
+// Replies checks core NATS request-reply: every request must receive exactly one reply, and no
+// reply may belong to another request.
+//
+// Core NATS delivers at most once, so missing and duplicate replies count only for requests that
+// overlap no fault, node start or node stop, nor the recovery from one. A misdirected reply always
+// fails the check. A reply that arrives after its request timed out counts as received.
 type Replies struct {
 	Target string `json:"target"`                          // the subject, as in Op.Target
-	MinOps int    `json:"min_ops,omitempty" sparse:"true"` // fewer judged requests are Inconclusive; 0 means 1
+	MinOps int    `json:"min_ops,omitempty" sparse:"true"` // fewer checked requests are Inconclusive; 0 means 1
 }
 
-// CodeNoAnswer is that of a request to a whole cluster without an answer.
+// CodeNoAnswer means that a request received no reply although the cluster was undisturbed.
 const CodeNoAnswer = "no-answer"
 
-// Kinds of the deliveries that [Replies] reads. Their Key is the id of the request.
+// Delivery kinds that [Replies] reads. The delivery's Key is the request ID.
 const (
-	KindRequest = "request" // at a responder
-	KindAnswer  = "answer"  // its Value is the id in its payload
+	KindRequest = "request" // a request that reached a responder
+	KindAnswer  = "answer"  // a reply; Value is the request ID in its payload
 )
 
 const promiseRequest = "NATS (core documentation, request-reply): a request reaches the subscribers of its subject, " +
 	"and their answer those of its reply subject, across routes, gateways, leaf nodes and service imports."
 
-	// Reconnection is how long clients may need, once the cluster has converged, to connect and to
-	// subscribe again.
+// Reconnection is the time that clients are given to reconnect and resubscribe after the cluster
+// has converged.
 const Reconnection = time.Duration(semantics.Reconnection)
 
 // Name implements Checker.
@@ -55,7 +58,7 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 			answers[d.Key]++
 		}
 	}
-	judged, sent, unanswered := whole(h), 0, 0
+	judged, sent, unanswered := undisturbed(h), 0, 0
 	for op := range operations(h, c.Target, history.Request) {
 		sent++
 		n := answers[op.Value]
@@ -83,10 +86,12 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 	}, nil
 }
 
-// whole selects the operations that no disturbance overlaps. A fault, or a start or stop of a node,
-// disturbs the cluster until it has converged again, and for the time of [Reconnection].
-func whole(h *history.History) func(op *history.Op) bool {
-	var began int64 = math.MaxInt64 // earlier disturbances end when the cluster has converged
+// undisturbed returns a predicate for the completed operations that overlap no disturbance. A disturbance
+// lasts until the cluster has converged again, plus [Reconnection].
+func undisturbed(h *history.History) func(op *history.Op) bool {
+	// began is the first invocation. A disturbance that converged before it is ignored, without the
+	// allowance for reconnection.
+	var began int64 = math.MaxInt64
 	for i := range h.Ops {
 		began = min(began, h.Ops[i].Invoke)
 	}
@@ -109,7 +114,8 @@ func whole(h *history.History) func(op *history.Op) bool {
 	}
 }
 
-// disturbances are the times of the faults, and the moments at which steps started or stopped nodes.
+// disturbances returns the periods of the faults and of the node starts and stops. A fault that was
+// never healed lasts until the end of the run, unless it is instantaneous.
 func disturbances(h *history.History) (all []Span) {
 	instant := map[string]bool{}
 	for i := range h.Events {
@@ -117,7 +123,7 @@ func disturbances(h *history.History) (all []Span) {
 		case e.Kind == "fault" && e.Data["instant"] == true:
 			instant[e.Name] = true
 		case startsOrStops(e):
-			all = append(all, Span{e.At - int64(Reconnection), e.At}) // a node that stops sends its clients away first
+			all = append(all, Span{e.At - int64(Reconnection), e.At}) // a stopping node drops its clients first
 		}
 	}
 	for _, f := range history.Faults(h) {
@@ -146,9 +152,9 @@ func (c Replies) corruptions() []Corruption {
 	}
 }
 
-// judged selects the answers that must have arrived.
+// judged returns a predicate for the replies that the checker requires.
 func (c Replies) judged(h *history.History) func(d *history.Delivery) bool {
-	judged, ids := whole(h), map[string]bool{}
+	judged, ids := undisturbed(h), map[string]bool{}
 	for op := range operations(h, c.Target, history.Request) {
 		ids[op.Value] = judged(op)
 	}

@@ -11,11 +11,11 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// CodeExpiredLate is a message that outlived max_age or its TTL.
+// CodeExpiredLate means that a message outlived max_age or its TTL.
 const CodeExpiredLate = "expired-late"
 
-// ExpiryGrace is how long clients must look for an expired message to show that it stays too long.
-// That is twice the time that it may stay.
+// ExpiryGrace is how long clients must keep looking up an expired message to show that it was
+// removed late. It is twice the delay that the checker tolerates.
 const ExpiryGrace = 2 * time.Duration(semantics.ExpiryGrace)
 
 // RemovalGrace is how long a message may stay in its stream after its last ack.
@@ -30,8 +30,12 @@ const (
 		"and max_msgs_per_subject messages of each subject."
 )
 
-// Retention demands that a stream removes what its configuration and operator actions tell it to
-// remove, and that messages expire on time. [StreamAccounting] demands that it keeps the rest.
+// Retention checks that a stream removes what it must: messages that were purged, consumed,
+// expired, or stored before the stream was deleted. It also checks that the stream ends within its
+// size limits, and that lookups during the run saw no message expire early or late.
+//
+// [StreamAccounting] checks the converse, that all other messages are kept. The result is
+// inconclusive if the run exercised no removal, lookup or max_msgs limit.
 type Retention struct {
 	Target string `json:"target"` // the stream
 }
@@ -39,14 +43,16 @@ type Retention struct {
 // Name implements Checker.
 func (Retention) Name() string { return "retention" }
 
-// removal is a reason for which an entry must be gone at the end.
-type removal struct {
+// A removalRule is a rule that requires certain entries to be gone by the end of the run.
+type removalRule struct {
 	*violation
-	due func(e *ledger.Entry) bool
+	due func(e *ledger.Entry) bool // reports whether the rule applies to e
 }
 
-func removalsOf(s *ledger.Stream) []removal {
-	return []removal{
+// removalRules returns the stream's removal rules. The order matters: an entry is attributed to the
+// first rule that applies, judge expects expiry last, and the self-tests select rules by index.
+func removalRules(s *ledger.Stream) []removalRule {
+	return []removalRule{
 		{newViolation(CodeCameBack, promiseDeleted, "messages are in %s although it was deleted after them", s.Target),
 			s.Deleted},
 		{newViolation(CodeNotRemoved, promisePurge, "messages are in %s although they were purged", s.Target), s.Purged},
@@ -63,10 +69,10 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	var j judgement
-	removals, removed := removalsOf(s), 0
+	removals, removed := removalRules(s), 0
 	late := removals[len(removals)-1].violation
 	for _, e := range s.Entries {
-		i := slices.IndexFunc(removals, func(r removal) bool { return e.Seq != 0 && r.due(e) })
+		i := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
 		seen, outlived := s.Outlived(e)
 		switch {
 		case i >= 0 && e.Present:
@@ -78,36 +84,39 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 		}
 	}
 	for _, r := range removals {
-		if r.count > 0 || r.code != CodeNotRemoved { // two share that code, and so its figure
+		// Two rules share CodeNotRemoved, and the first violation with a code supplies its figure. Omit
+		// them when empty, so that a count of 0 cannot hide the other rule's count.
+		if r.count > 0 || r.code != CodeNotRemoved {
 			j.broken = append(j.broken, r.violation)
 		}
 	}
-	early, timed := judgeLookups(s, late)
+	early, lookupCount := judgeLookups(s, late)
 	j.broken = append(j.broken, early, judgeLimits(s))
-	j.figures = []Figure{count("removed", removed), count("items", len(s.Items)), count("lookups", timed)}
+	j.figures = []Figure{count("removed", removed), count("items", len(s.Items)), count("lookups", lookupCount)}
 	j.pass = fmt.Sprintf("%s has removed %d messages and holds %d: none that a limit, an ack or an operator action "+
 		"should have removed.", c.Target, removed, len(s.Items))
-	if timed > 0 {
-		j.pass += fmt.Sprintf(" %d lookups found no message that expired early or late.", timed)
+	if lookupCount > 0 {
+		j.pass += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
 	}
-	if limit := s.Configs.Latest().MaxMsgs; removed+timed == 0 && (limit <= 0 || int64(len(s.Items)) < limit) {
+	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 && (limit <= 0 || int64(len(s.Items)) < limit) {
 		j.doubt = inconclusive(CodeNotPromised, "What %s removes: no limit, no age and no ack of a test client made a "+
 			"message due in this run.", c.Target)
 	}
 	return j, nil
 }
 
-// judgeLookups judges what clients found while messages expired. It counts the lookups.
+// judgeLookups checks the lookups that clients made during the run. It adds messages that expired
+// late to late, and returns the messages that vanished early and the number of lookups checked.
 func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged int) {
 	early = newViolation(CodeExpiredEarly, promiseAge, "messages were gone from %s before a limit or their age allowed it",
 		s.Target)
-	blamed := map[*ledger.Entry]bool{}
+	reported := map[*ledger.Entry]bool{}
 	for op := range s.Lookups {
 		judged++
-		if e := s.At(op.Value, op.Seq); e != nil && !blamed[e] && s.Overdue(e, op.Invoke) {
-			blamed[e] = true
+		if e := s.At(op.Value, op.Seq); e != nil && !reported[e] && s.Overdue(e, op.Invoke) {
+			reported[e] = true
 			if _, counted := s.Outlived(e); counted {
-				continue
+				continue // already reported from an inventory
 			}
 			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
 		}
@@ -121,6 +130,8 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 	return early, judged
 }
 
+// judgeLimits checks the final contents against max_msgs, max_bytes and max_msgs_per_subject. A
+// limit counts as exceeded only if it is exceeded in every configuration that may have been active.
 func judgeLimits(s *ledger.Stream) *violation {
 	over, at := newViolation(CodeOverLimit, promiseSize, "limits of %s are exceeded", s.Target), s.Drain.At
 	exceeds := func(n int64, limit func(*semantics.StreamConfig) int64) bool {
@@ -150,9 +161,9 @@ func judgeLimits(s *ledger.Stream) *violation {
 
 func (c Retention) corruptions() []Corruption {
 	return []Corruption{
-		{"keep-deleted", Fail, CodeCameBack, "a message of a stream that was deleted", c.keep(0)},
-		{"keep-purged", Fail, CodeNotRemoved, "a message that was purged", c.keep(1)},
-		{"keep-consumed", Fail, CodeNotRemoved, "a message that consumers removed", c.keep(2)},
+		{"keep-deleted", Fail, CodeCameBack, "a message of a stream that was deleted", c.keepRemoved(0)},
+		{"keep-purged", Fail, CodeNotRemoved, "a message that was purged", c.keepRemoved(1)},
+		{"keep-consumed", Fail, CodeNotRemoved, "a message that consumers removed", c.keepRemoved(2)},
 		{"exceed-limit", Fail, CodeOverLimit, "a stream that is full", c.exceedLimit},
 		{"expire-late", Fail, CodeExpiredLate, "a lookup long after a message expired", c.changeLookup(
 			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
@@ -167,39 +178,41 @@ func (c Retention) corruptions() []Corruption {
 	}
 }
 
-// keep puts a message back that had to go for one of the reasons of [removalsOf].
-func (c Retention) keep(reason int) corruptFunc {
+// keepRemoved returns a corruption that restores a message removed by the rule at index reason in
+// [removalRules].
+func (c Retention) keepRemoved(reason int) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := ledgerOf(h, c.Target)
 		if err != nil {
 			return ""
 		}
-		removals := removalsOf(s)
-		return putBack(s, h, rng, func(e *ledger.Entry) bool {
-			return slices.IndexFunc(removals, func(r removal) bool { return r.due(e) }) == reason
+		removals := removalRules(s)
+		return restoreRemoved(s, h, rng, func(e *ledger.Entry) bool {
+			return slices.IndexFunc(removals, func(r removalRule) bool { return r.due(e) }) == reason
 		})
 	}
 }
 
+// exceedLimit restores a message to a stream or subject that is exactly at its limit.
 func (c Retention) exceedLimit(h *history.History, rng *rand.Rand) string {
 	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return ""
 	}
-	subjects, removals := map[string]int64{}, removalsOf(s)
+	subjects, removals := map[string]int64{}, removalRules(s)
 	for _, it := range s.Items {
 		subjects[it.Key]++
 	}
-	return putBack(s, h, rng, func(e *ledger.Entry) bool {
+	return restoreRemoved(s, h, rng, func(e *ledger.Entry) bool {
 		return s.Configs.Always(semantics.Since(s.Drain.At), func(c *semantics.StreamConfig) bool {
 			return c.MaxMsgs > 0 && c.MaxMsgs == int64(len(s.Items)) ||
 				c.MaxPerSubject > 0 && c.MaxPerSubject == subjects[e.Subject]
-		}) && !slices.ContainsFunc(removals, func(r removal) bool { return r.due(e) })
+		}) && !slices.ContainsFunc(removals, func(r removalRule) bool { return r.due(e) })
 	})
 }
 
-// putBack adds a message that is gone, and that fits, to what was read back.
-func putBack(s *ledger.Stream, h *history.History, rng *rand.Rand, fits func(*ledger.Entry) bool) string {
+// restoreRemoved picks a removed message that satisfies fits, and inserts it into the read-back.
+func restoreRemoved(s *ledger.Stream, h *history.History, rng *rand.Rand, fits func(*ledger.Entry) bool) string {
 	i := pick(rng, s.Entries, func(e **ledger.Entry) bool {
 		_, taken := readBackOf(s).at((*e).Seq)
 		return (*e).Seq != 0 && !taken && s.Exists() && fits(*e)
@@ -214,15 +227,17 @@ func putBack(s *ledger.Stream, h *history.History, rng *rand.Rand, fits func(*le
 	return fmt.Sprintf("left sequence %d in the stream", e.Seq)
 }
 
-// replace records that the stream was read back once more, with other messages.
+// replace appends a new read-back with the given items to h. It supersedes rb, because checkers use
+// only a target's last read-back.
 func (rb readback) replace(h *history.History, items []history.Item) {
 	d := rb.drain
 	d.Items = len(items)
 	h.Items, h.Drains = slices.Concat(h.Items, items), append(slices.Clone(h.Drains), d)
 }
 
-// changeLookup repeats the first or the last lookup that was judged. f gives it another result
-// about an entry, and reports whether that result is wrong.
+// changeLookup returns a corruption that appends a modified copy of the last or first lookup made
+// in a stable period. f rewrites the lookup's result for an entry, and reports whether the new
+// result is a violation.
 func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.Op) bool) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := ledgerOf(h, c.Target)

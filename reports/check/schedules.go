@@ -11,15 +11,20 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Schedules demands that every acked schedule fires once, to its subject, and not before its time. A
-// firing is a message that was read back from the stream or from a copy, or that a consumer received.
+// Schedules checks that every acked message schedule fires exactly once, on its target subject, and
+// not early. A schedule whose publish definitely failed must not fire. The evidence of a firing is
+// the resulting message, either read back from the stream or one of Copies, or delivered to a
+// consumer.
+//
+// A schedule that has not fired is not checked if a consumer took it, or if it is still stored and
+// less than [ScheduleGrace] overdue.
 type Schedules struct {
 	Target string `json:"target"` // the stream, as in Op.Target
-	// Copies are the streams that take messages away from it. Their subjects may differ.
+	// Copies lists the streams that take messages from Target. They may change the subjects.
 	Copies   []string `json:"copies,omitempty"`
 	MinFired int      `json:"min_fired,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
-	// MayVanish is for a stream whose messages can go without a trace. A schedule that is gone is then
-	// not judged.
+	// MayVanish means that the stream can remove messages without leaving evidence. A schedule that
+	// has disappeared is then not checked.
 	MayVanish bool `json:"may_vanish,omitempty"`
 }
 
@@ -33,13 +38,14 @@ const (
 const promiseSchedule = "NATS (ADR-51, message scheduler): a schedule with '@at' publishes its message to the target " +
 	"subject once, at that time or later. The server then removes the schedule."
 
-	// ScheduleGrace is how late a schedule may fire. Only a leader fires, and elections repeat.
+// ScheduleGrace is how late a schedule may fire. Only the stream leader fires schedules, and
+// electing one can take several rounds.
 const ScheduleGrace = time.Duration(semantics.ScheduleGrace)
 
 // SchedulesIn is the target under which a stream is read back for [Schedules].
 func SchedulesIn(stream string) string { return "schedules in " + stream }
 
-// schedule is what the record says of one schedule.
+// A schedule holds the evidence about one scheduled message.
 type schedule struct {
 	op       *history.Op
 	stored   bool // it is still in the stream
@@ -47,7 +53,7 @@ type schedule struct {
 	fired    bool
 }
 
-// timetable is the evidence about one stream.
+// A timetable collects the schedules of one stream, and the violations found among them.
 type timetable struct {
 	Schedules
 
@@ -68,11 +74,11 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 		if err != nil {
 			return judgement{}, err
 		}
-		t.enter(stream, rb)
+		t.checkReadBack(stream, rb)
 		readAt = rb.drain.At
 	}
-	t.enterDeliveries(h)
-	var acks, fired, open int
+	t.checkDeliveries(h)
+	var acks, fired, unchecked int
 	for op := range operations(h, c.Target, history.Schedule) {
 		s := t.byID[op.Value]
 		if op.Outcome != history.OK {
@@ -82,7 +88,7 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 		case s.fired:
 			fired++
 		case s.consumed, s.stored && readAt < op.Due+int64(ScheduleGrace), !s.stored && c.MayVanish:
-			open++
+			unchecked++
 		case s.stored:
 			t.lost.add(atOps(op), "%q is still stored, and was due %.1f s before the stream was read", op.Value,
 				seconds(readAt-op.Due))
@@ -93,11 +99,11 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 	}
 	t.lost.of = acks
 	return judgement{
-		figures: []Figure{count("acked", acks), count("fired", fired), count("not_judged", open)},
+		figures: []Figure{count("acked", acks), count("fired", fired), count("not_judged", unchecked)},
 		broken:  []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
 		doubt:   tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire", c.Target),
 		pass: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be judged.", fired, acks,
-			c.Target, open),
+			c.Target, unchecked),
 	}, nil
 }
 
@@ -117,20 +123,21 @@ func (c Schedules) timetable(h *history.History) *timetable {
 	return t
 }
 
-// enter judges the firings in one stream. The same one may be in the stream and in a copy.
-func (t *timetable) enter(stream string, rb readback) {
+// checkReadBack checks the firings in one stream's read-back. Duplicates are detected per stream, because a
+// firing may legitimately appear both in the target and in a stream that copies from it.
+func (t *timetable) checkReadBack(stream string, rb readback) {
 	at := map[string]uint64{}
 	for _, it := range rb.items {
 		s := t.byID[it.Value]
 		switch {
-		case s == nil: // a copy may have other sources
+		case s == nil: // not one of these schedules; the stream may have other sources
 			continue
-		case it.Fired == 0:
+		case it.Fired == 0: // the schedule itself, not its firing
 			s.stored = s.stored || stream == t.Target
 			continue
 		case at[it.Value] != 0:
 			t.twice.add(atOps(s.op), "%q is in %s at sequences %d and %d", it.Value, stream, at[it.Value], it.Seq)
-		case it.Fired < s.op.Due-semantics.ClockSlack: // a copy stamps a message again, by its own clock
+		case it.Fired < s.op.Due-semantics.ClockSlack: // a sourcing stream restamps with its own clock
 			t.early.add(atOps(s.op), "%q was stored in %s %.3f s before its time", it.Value, stream,
 				seconds(s.op.Due-it.Fired))
 		case stream == t.Target && it.Key != s.op.Key:
@@ -142,15 +149,16 @@ func (t *timetable) enter(stream string, rb readback) {
 	}
 }
 
-// enterDeliveries finds the firings that consumers have taken out of the stream.
-func (t *timetable) enterDeliveries(h *history.History) {
+// checkDeliveries checks the firings that were delivered to consumers, and may therefore be gone
+// from the stream. It must run after checkReadBack, which determines the schedules that are still stored.
+func (t *timetable) checkDeliveries(h *history.History) {
 	at := map[string]uint64{}
 	for i := range h.Deliveries {
 		d := &h.Deliveries[i]
 		s := t.byID[d.Value]
 		switch {
 		case s == nil || d.Target != t.Target:
-		case d.Key != s.op.Key:
+		case d.Key != s.op.Key: // not on the target subject: the schedule itself was delivered
 			s.consumed = s.consumed || d.Kind == kindPull && !s.stored
 		case cmp.Or(at[d.Value], d.Seq) != d.Seq:
 			t.twice.add(atTime(d.At), "%q was delivered with the sequences %d and %d", d.Value, at[d.Value], d.Seq)
@@ -175,7 +183,7 @@ func (c Schedules) corruptions() []Corruption {
 	return all
 }
 
-// firing selects the fired messages of the claim's schedules.
+// firing returns a predicate for the read-back messages that the target's schedules produced.
 func (c Schedules) firing(h *history.History) func(it *history.Item) bool {
 	byID := c.timetable(h).byID
 	return func(it *history.Item) bool { return it.Fired != 0 && byID[it.Value] != nil }

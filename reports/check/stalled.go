@@ -11,12 +11,21 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// CodeStalled is Inconclusive: a claim about time was missed, and stalls of the machine explain that.
+// This file keeps an overloaded test machine from failing claims about timing.
+//
+// The history records when the machine's CPU or disk stalled. A checker attaches a delay to each
+// timing violation: the period concerned, and the stall time needed to explain it. For example, a
+// wait of 7s against a limit of 5s is explained by 2s of stalls during that wait. If stalls explain
+// every occurrence of a violation, the violation makes the result inconclusive instead of failing
+// it. Stalls never turn a result into a pass, and never explain a loss or a wrong answer.
+
+// CodeStalled marks an inconclusive result: a timing claim was not met, but stalls of the test
+// machine explain the miss.
 const CodeStalled = "machine-stalled"
 
-// aboutTime lists the only codes that a stall can explain. No loss, divergence or wrong answer
+// timingCodes lists the only codes that a stall can explain. No loss, divergence or wrong answer
 // belongs here.
-var aboutTime = []string{
+var timingCodes = []string{
 	// failures
 	CodeGapTooLong, CodeLate, CodeTooSlow, CodeSilent, CodeStranded, CodeUnavailable, CodeNotConverged,
 	CodeNeverReady, CodeRefused,
@@ -26,21 +35,24 @@ var aboutTime = []string{
 	CodeTooFewBefore, CodeTooFewDuring, CodeTooFewAfter, CodeTooFewArrived, CodeWorkloadIdle,
 }
 
-// delay is a time in which something took too long.
+// A delay is a period in which something took too long.
 type delay struct {
 	Span
-	excess int64 // the machine must have stalled for so long in the span to explain it
+	excess int64 // stall time within the span, in ns, that is needed to explain the delay
 }
 
-// overran is a wait that ended, but later than allowed.
+// overran returns the delay for a wait that finished late. Stalls must cover the time over the
+// limit.
 func overran(s Span, allowedSeconds float64) delay {
 	return delay{s, s.length() - nanos(allowedSeconds)}
 }
 
-// gaveUp is a wait whose end is unknown. Only a machine that stalled for half of it explains that.
+// gaveUp returns the delay for a wait that was abandoned. Its true length is unknown, so as a
+// heuristic, stalls must cover half of it.
 func gaveUp(s Span) delay { return delay{s, s.length() / 2} }
 
-// waited is a wait with a bound. One that was cut off may have gone on for ever.
+// waited returns the delay for a wait that exceeded its limit. A wait that was cut off might never
+// have finished, so stalls must then also cover at least half of it.
 func waited(s Span, allowedSeconds float64, cutOff bool) delay {
 	d := overran(s, allowedSeconds)
 	if cutOff {
@@ -49,8 +61,8 @@ func waited(s Span, allowedSeconds float64, cutOff bool) delay {
 	return d
 }
 
-// longGaps returns every gap between the ascending times that is too long. A stall in the longest
-// one must not excuse the others.
+// longGaps returns a delay for every gap in w between the ascending times that exceeds the limit,
+// not counting pauses. Returning only the longest gap would let a stall in it hide the others.
 func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds float64) (delays []delay) {
 	last := w.From
 	for i, t := range append(slices.Clone(times), w.To) {
@@ -62,23 +74,25 @@ func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds floa
 	return delays
 }
 
-// fellShort is a time that lacks a share of the expected polls or operations.
+// fellShort returns the delay for a period that lacks the given fraction of its expected polls or
+// operations. Stalls must cover the same fraction of the period, up to half.
 func fellShort(s Span, share float64) delay {
 	return delay{s, min(int64(share*float64(s.length())), gaveUp(s).excess)}
 }
 
-// after says which delays led to a violation. One without a delay is never excused.
+// after attaches the delays that led to a violation. Stalls never explain a violation without
+// delays.
 func (m moment) after(delays ...delay) moment {
 	m.delays = delays
 	return m
 }
 
-// delayed is [inconclusive] for evidence that is missing because of delays.
+// delayed is like [inconclusive], and also records the delays that caused the lack of evidence.
 func delayed(delays []delay, code, reason string, args ...any) error {
 	return &insufficient{code: code, reason: fmt.Sprintf(reason, args...), delays: delays}
 }
 
-// timedOutSteps returns the waits that ended the run early.
+// timedOutSteps returns a delay for each step that timed out and thereby ended the run.
 func timedOutSteps(h *history.History) (delays []delay) {
 	for i := range h.Events {
 		if since, ok := number(&h.Events[i], history.DataTimedOut); ok {
@@ -88,7 +102,8 @@ func timedOutSteps(h *history.History) (delays []delay) {
 	return delays
 }
 
-// failedWaits returns the [FigureWaits] of a measurement, and none if they are unreadable.
+// failedWaits returns the [FigureWaits] of a measurement event as delays, or nil if they are
+// malformed.
 func failedWaits(e *history.Event) (delays []delay) {
 	var waits [][2]int64
 	b, err := json.Marshal(e.Data[FigureWaits])
@@ -108,8 +123,8 @@ func everConverged(h *history.History) bool {
 	})
 }
 
-// agreedAtEnd reports whether the nodes reported the same of each stream once the clients were gone.
-// Replicas that differed under load were then only behind.
+// agreedAtEnd reports whether all nodes reported the same state for each stream after the clients
+// had stopped. If so, replicas that differed under load were only lagging.
 func agreedAtEnd(h *history.History) bool {
 	copies := map[string][4]uint64{}
 	for _, r := range h.Replicas {
@@ -125,11 +140,12 @@ func agreedAtEnd(h *history.History) bool {
 	return len(copies) > 0
 }
 
-// excuseStalls makes a doubt of each violation whose occurrences the stalls all explain. Any other
-// violation still fails the claim.
+// excuseStalls removes each violation whose occurrences are all explained by stalls, and marks the
+// judgement inconclusive with [CodeStalled]. It does the same for a lack of evidence that stalls
+// explain. Any remaining violation still fails the claim.
 func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
 	if j.doubt == nil && !slices.ContainsFunc(j.broken, func(v *violation) bool { return len(v.delays) > 0 }) {
-		return j // there is nothing to excuse, and the stalls take long to decode
+		return j // nothing to explain, and decoding the stalls is slow
 	}
 	stalls, measured := h.Stalls()
 	if !measured {
@@ -137,7 +153,7 @@ func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
 	}
 	excuse := func(code, reason string, delays []delay) bool {
 		unexplained := func(d delay) bool { return stalls.Within(d.From, d.To) < max(d.excess, 1) }
-		if !slices.Contains(aboutTime, code) || len(delays) == 0 || slices.ContainsFunc(delays, unexplained) {
+		if !slices.Contains(timingCodes, code) || len(delays) == 0 || slices.ContainsFunc(delays, unexplained) {
 			return false
 		}
 		d := delays[0]
@@ -159,12 +175,12 @@ func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
 	return j
 }
 
-// judgedSpan is the checker's window, or the whole run if it has none.
+// judgedSpan returns the span of the checker's Window field, or the whole run if it has none.
 func judgedSpan(c Checker, h *history.History) Span {
 	var w Window
 	if f := reflect.Indirect(reflect.ValueOf(c)).FieldByName("Window"); f.IsValid() {
 		w, _ = f.Interface().(Window)
 	}
-	s, _ := w.Span(h) // empty without its marks, and then no stall is in it
+	s, _ := w.Span(h) // on error the span is empty, so no stall falls within it
 	return s
 }

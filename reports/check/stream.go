@@ -217,7 +217,7 @@ func (l *accounts) compareAcks() (parts [3]int) {
 				continue
 			}
 			l.missing.add(atOps(a.Op), "%q was acked at sequence %d and is not in the stream%s", a.Value, a.Seq,
-				l.givenUp(a))
+				l.maxDeliverNote(a))
 		default:
 			// at its second place it is a duplicate, not a wrong ack
 			if it, ok := l.rb.at(a.Seq); !ok || it.Value != a.Value {

@@ -9,9 +9,13 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// This file has what [StreamAccounting.AsConfigured] changes.
+// This file implements [StreamAccounting.AsConfigured]. By default, StreamAccounting expects a
+// stream to hold exactly what the test clients published. With AsConfigured it consults the
+// stream's ledger (accounts.config), which allows for removed messages, transformed subjects and
+// other writers as far as the recorded configuration and operator actions explain them. Without
+// AsConfigured the ledger is nil, and the helpers here allow nothing extra.
 
-// evidence returns what was read back, and the model if the claim asks for one.
+// evidence returns the stream's read-back and, if AsConfigured is set, its ledger.
 func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream, error) {
 	if !c.AsConfigured {
 		rb, err := drainedStream(h, c.Target)
@@ -24,7 +28,8 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 	return readBackOf(s), s, nil
 }
 
-// hasOtherSource reports whether a message that no client published to the stream may be there.
+// hasOtherSource reports whether the ledger explains a message that no test client published to
+// this stream.
 func (l *accounts) hasOtherSource(it history.Item) bool {
 	return l.config != nil && (!l.config.ByValue[it.Value][0].Unasked || l.config.MayHold(it.Value))
 }
@@ -37,7 +42,8 @@ func (l *accounts) subjectOf(m *message, it history.Item) string {
 	return l.config.At(it.Value, it.Seq).Subject
 }
 
-// mayBeRemoved reports whether the message of an ack is gone from its sequence, and may be.
+// mayBeRemoved reports whether an acked message is absent from its sequence for a legitimate
+// reason.
 func (l *accounts) mayBeRemoved(a publish) bool {
 	if l.config == nil {
 		return false
@@ -46,14 +52,16 @@ func (l *accounts) mayBeRemoved(a publish) bool {
 	return !e.Present && !l.config.Lost(e)
 }
 
-// cameAgain reports whether a removed message is at another sequence, although nothing else can have stored it.
+// cameAgain reports whether a removed message reappeared at another sequence, although no retry or
+// other writer can have stored it there.
 func (l *accounts) cameAgain(a publish) bool {
 	s := l.config
 	return a.seq != 0 && s.At(a.Value, a.Seq).Once && s.At(a.Value, a.seq).Unasked && !s.MayHold(a.Value)
 }
 
-// givenUp ends the witness of a lost message that had used up its deliveries.
-func (l *accounts) givenUp(a publish) string {
+// maxDeliverNote returns a suffix for a lost message's witness if the message had reached a consumer's
+// max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
+func (l *accounts) maxDeliverNote(a publish) string {
 	if l.config == nil || len(l.missing.seen) == MaxWitnesses {
 		return ""
 	}
@@ -66,8 +74,10 @@ func (l *accounts) givenUp(a publish) string {
 	return ""
 }
 
+// configuredJudgement extends the basic judgement with the findings that need the ledger.
 func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	s := l.config
+	// Sequence gaps are checked only if the stream removes nothing and only test clients write to it.
 	if s.KeepsAll() && !s.HasOtherWriters() && len(s.Links) == 0 {
 		l.findGaps()
 	}
@@ -75,7 +85,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	j.broken = append(j.broken, shortReplicas(s))
 	excused := s.Excused(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
-	j = withLifeOf(s, j)
+	j = withStreamFailures(s, j)
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
 	if removed := l.missing.of - kept; removed > 0 {
 		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Each of the other %d had a "+
@@ -84,8 +94,10 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	return j
 }
 
-// shortReplicas finds the replicas that report fewer messages than the stream must keep. Where TTLs race with a limit,
-// each may evict other ones, so comparing them cannot show a loss. [ReplicaAgreement] judges all other streams.
+// shortReplicas reports replicas that hold fewer messages than the stream must keep. It applies
+// only to streams with per-message TTLs. When TTLs race with a limit, each replica may evict
+// different messages, so comparing replicas cannot prove a loss. [ReplicaAgreement] covers other
+// streams.
 func shortReplicas(s *ledger.Stream) *violation {
 	short := newViolation(CodeAckedMissing, promiseReplicas, "replicas of %s lack messages that nothing removed", s.Target)
 	if !s.Configs.Latest().AllowTTL {
@@ -94,17 +106,17 @@ func shortReplicas(s *ledger.Stream) *violation {
 	reports := newReplicaSet(s.History, history.SourceJsz).last[s.Last.Use.Group]
 	for _, node := range sortedKeys(reports) {
 		r := reports[node]
-		var owed, inRange uint64
+		var required, inRange uint64
 		for _, e := range s.Entries {
 			if e.Present && e.Op != nil && e.Seq <= r.Last && s.Excuse(e, r.At) == ledger.NoReason {
-				owed++
+				required++
 				if e.Seq >= r.First {
 					inRange++
 				}
 			}
 		}
-		if most := min(r.Msgs, inRange); most < owed {
-			short.add(atTime(r.At), "%s has %s, so at most %d of the %d that it must keep", node, describe(r), most, owed)
+		if most := min(r.Msgs, inRange); most < required {
+			short.add(atTime(r.At), "%s has %s, so at most %d of the %d that it must keep", node, describe(r), most, required)
 		}
 	}
 	return short
@@ -132,10 +144,11 @@ func (c StreamAccounting) configuredCorruptions() []Corruption {
 	}
 }
 
-// itemsEdit changes what was read back; i is the index of an acked message that the stream must keep.
+// An itemsEdit modifies a read-back. i is the index of an acked message that the stream must keep.
 type itemsEdit func(items []history.Item, i int) []history.Item
 
-// keptCorrupter makes corruptions that share one model of the stream, which takes long to build.
+// keptCorrupter returns a factory for corruptions that share one result of keptItems, because
+// building the ledger is slow.
 func (c StreamAccounting) keptCorrupter() func(itemsEdit) corruptFunc {
 	var rb readback
 	var kept []int // indexes in rb.items
@@ -154,7 +167,8 @@ func (c StreamAccounting) keptCorrupter() func(itemsEdit) corruptFunc {
 	}
 }
 
-// keptItems returns what was read back, and the indexes of the acked messages that must be there.
+// keptItems returns the read-back, and the indexes of the acked messages that the stream must keep.
+// The slice is never nil, so that keptCorrupter can cache an empty result.
 func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	kept := []int{}
 	s, err := ledgerOf(h, c.Target)

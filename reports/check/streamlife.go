@@ -9,29 +9,36 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// withLifeOf adds to a judgement that its stream has vanished, or has given out sequences again. The loss of the
-// whole stream comes before that of its messages, which follows from it.
-func withLifeOf(s *ledger.Stream, j judgement) judgement {
-	whole := vanishing(s)
-	var part []*violation
+// This file reports failures of a whole stream: it vanished, or it rolled back and reused
+// sequences. Such a failure also shows up as many lost messages. A result takes its code from its
+// first violation, so the stream failure is placed first, to name the cause rather than the
+// symptom.
+
+// withStreamFailures adds the stream's disappearance and rollbacks to j. The loss of the whole stream goes
+// before j's violations, and a partial rollback after them. A rollback that discarded only finished
+// jobs is a warning.
+func withStreamFailures(s *ledger.Stream, j judgement) judgement {
+	totalLoss := vanishedViolations(s)
+	var partialLoss []*violation
 	for _, r := range s.Rollbacks {
-		switch reset := resetOf(s, r); {
+		switch reset := rollbackViolation(s, r); {
 		case !s.Harms(r):
 			j.warned = append(j.warned, reset)
 		case s.BeganAgain(r):
-			whole = append(whole, reset)
+			totalLoss = append(totalLoss, reset)
 		default:
-			part = append(part, reset)
+			partialLoss = append(partialLoss, reset)
 		}
 	}
-	j.broken = slices.Concat(whole, j.broken, part)
+	j.broken = slices.Concat(totalLoss, j.broken, partialLoss)
 	return j
 }
 
-// withLostStream is for the checkers that go by their clients' messages alone. If one fails on a stream that has
-// vanished or begun again, that leads its judgement. It changes no verdict.
+// withLostStream improves the diagnosis of checkers that look only at their clients' messages. If
+// such a checker failed on a stream that vanished or restarted from its first sequence, that
+// failure is listed first. The verdict never changes.
 func (j judgement) withLostStream(c Checker, h *history.History) judgement {
-	target := messagesOf(c)
+	target := messageTarget(c)
 	if target == "" || len(h.Inventories) == 0 {
 		return j
 	}
@@ -44,9 +51,9 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 		if cmp.Or(s.Bucket, s.Target) != target || loadReadBacks(h, s) != nil {
 			continue
 		}
-		lost := vanishing(s)
+		lost := vanishedViolations(s)
 		if i := slices.IndexFunc(s.Rollbacks, s.BeganAgain); i >= 0 {
-			lost = append(lost, resetOf(s, s.Rollbacks[i]))
+			lost = append(lost, rollbackViolation(s, s.Rollbacks[i]))
 			// A new message at the sequence of an acked one only looks like a redelivery.
 			j.broken = without(j.broken, func(v *violation) bool { return v.code == CodeRedelivered })
 		}
@@ -55,12 +62,13 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 	return j
 }
 
-// messagesOf returns the stream or bucket of a checker for [judgement.withLostStream], and "" for any other.
-func messagesOf(c Checker) string {
+// messageTarget returns the checker's stream or bucket if [judgement.withLostStream] applies to the
+// checker, and "" otherwise.
+func messageTarget(c Checker) string {
 	switch c := c.(type) {
 	case Trimmed:
-		inner, _ := c.Check.checker() // nil has no messages
-		return messagesOf(inner)
+		inner, _ := c.Check.checker() // nil on error, which yields ""
+		return messageTarget(inner)
 	case Appends:
 		return c.Target
 	case Deduplication:
@@ -73,31 +81,34 @@ func messagesOf(c Checker) string {
 	return ""
 }
 
-// vanishing has one violation if the stream has vanished, and otherwise none.
-func vanishing(s *ledger.Stream) []*violation {
+// vanishedViolations returns a single violation if the stream disappeared without being deleted, or else
+// nil.
+func vanishedViolations(s *ledger.Stream) []*violation {
 	during, ok := s.Vanished()
 	if !ok || len(s.Inventories) == 0 {
 		return nil
 	}
 	gone := newViolation(CodeStreamGone, promiseMetadata, "")
-	gone.reason = fmt.Sprintf("%s is gone, although no client deleted it.", withStorage(s))
+	gone.reason = fmt.Sprintf("%s is gone, although no client deleted it.", nameWithStorage(s))
 	gone.add(atTime(during.To), "the cluster no longer knew %s, which was there at %.1f s", s.Name, seconds(during.From))
 	return []*violation{gone}
 }
 
-func resetOf(s *ledger.Stream, r ledger.Rollback) *violation {
+// rollbackViolation returns the violation that describes a rollback.
+func rollbackViolation(s *ledger.Stream, r ledger.Rollback) *violation {
 	reset := newViolation(CodeStreamReset, promiseMetadata, "")
 	reset.add(atTime(r.To), "the next sequence of %s was %d; it had acknowledged %d at %.1f s", s.Name, r.Next,
 		r.Reached, seconds(r.From))
 	reset.reason = fmt.Sprintf("%s lost its end: it went back from sequence %d to %d.", s.Name, r.Reached, r.Next)
 	if s.BeganAgain(r) {
-		reset.reason = fmt.Sprintf("%s began again after sequence %d, although no client deleted it.", withStorage(s),
+		reset.reason = fmt.Sprintf("%s began again after sequence %d, although no client deleted it.", nameWithStorage(s),
 			r.Reached)
 	}
 	return reset
 }
 
-func withStorage(s *ledger.Stream) string {
+// nameWithStorage returns the stream's name for use in a sentence, noting memory storage.
+func nameWithStorage(s *ledger.Stream) string {
 	if s.Configs.Latest().Storage == "memory" {
 		return s.Name + ", a stream in memory,"
 	}

@@ -11,16 +11,21 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// CodeDeafSubject is a subject of a stream on which the stream does not answer.
+// CodeDeafSubject means that a stream does not respond to publishes on one of its subjects.
 const CodeDeafSubject = "subject-not-served"
 
-// ProbePatience is how long probes of a subject must fail, without a fault, until that counts.
+// ProbePatience is how long a subject's probes must keep failing, with no fault active, to count as
+// a violation.
 const ProbePatience = time.Duration(semantics.ProbePatience)
 
 const promiseSubjects = "NATS (JetStream documentation, streams): a stream takes the messages of all its subjects."
 
-// Subjects demands that a stream answers a publish to each subject of its configuration. The probes
-// expect another stream, so the stream refuses them and stores nothing.
+// Subjects checks that a stream responds to publishes on each of its configured subjects. A probe
+// is a publish that expects a different stream name, so the stream rejects it and stores nothing,
+// but the rejection shows that the stream is listening.
+//
+// The result is inconclusive if some configured subject has no successful final probe, for example
+// because the stream has no_ack.
 type Subjects struct {
 	Target string `json:"target"` // the stream
 }
@@ -33,7 +38,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 	if s == nil || s.Last.At == s.First.At || s.Last.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
-	deaf := newViolation(CodeDeafSubject, promiseSubjects,
+	unserved := newViolation(CodeDeafSubject, promiseSubjects,
 		"subjects of %s took no publish for more than %v without a fault",
 		c.Target, ProbePatience)
 	probes, answered := map[string][]*history.Op{}, []string{}
@@ -41,15 +46,15 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 		probes[op.Key] = append(probes[op.Key], op)
 	}
 	for _, key := range sortedKeys(probes) {
-		if first, last := silence(s, probes[key]); first != nil {
-			deaf.add(atOps(first, last), "%s: %s for %.0f s", key, last.Err, seconds(last.Invoke-first.Invoke))
+		if first, last := unansweredProbes(s, probes[key]); first != nil {
+			unserved.add(atOps(first, last), "%s: %s for %.0f s", key, last.Err, seconds(last.Invoke-first.Invoke))
 		}
 		if last := probes[key][len(probes[key])-1]; last.Outcome == history.OK {
 			answered = append(answered, key)
 		}
 	}
 	config := s.Configs.Latest()
-	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{deaf},
+	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{unserved},
 		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
 		if !slices.ContainsFunc(answered, func(key string) bool { return history.Matches(filter, key) }) {
@@ -60,8 +65,10 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// silence returns the first and the last of failed probes in a row that the stream had to answer.
-func silence(s *ledger.Stream, probes []*history.Op) (first, last *history.Op) {
+// unansweredProbes returns the first and last probe of a series that went unanswered for longer than
+// [ProbePatience], or nils if there is none. A series is broken by any other outcome, by an
+// unstable period, or by a configuration in which the stream need not respond.
+func unansweredProbes(s *ledger.Stream, probes []*history.Op) (first, last *history.Op) {
 	for _, op := range probes {
 		during := semantics.Between(op.Invoke, op.Complete)
 		serves := s.Configs.Always(during, func(c *semantics.StreamConfig) bool { return !c.NoAck && c.Listens(op.Key) })
@@ -78,11 +85,11 @@ func silence(s *ledger.Stream, probes []*history.Op) (first, last *history.Op) {
 }
 
 func (c Subjects) corruptions() []Corruption {
-	return []Corruption{{"silence-subject", Fail, CodeDeafSubject, "a probe after the faults", c.silenceOne}}
+	return []Corruption{{"silence-subject", Fail, CodeDeafSubject, "a probe after the faults", c.timeOutProbes}}
 }
 
-// silenceOne lets a subject fail from its last probe on.
-func (c Subjects) silenceOne(h *history.History, rng *rand.Rand) string {
+// timeOutProbes appends two timed-out probes of one subject, further apart than [ProbePatience].
+func (c Subjects) timeOutProbes(h *history.History, rng *rand.Rand) string {
 	s := ledger.New(h).Streams[c.Target]
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
 		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Troubled(semantics.Since(op.Invoke))

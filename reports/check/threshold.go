@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Threshold is a figure of a result, with the bound that the claim sets for it.
+// A Threshold pairs a result's figure with the limit that the claim sets for it.
 type Threshold struct {
 	Figure Figure
 	Bound  Bound
@@ -14,10 +14,11 @@ type Threshold struct {
 // Holds reports whether the figure is within its bound.
 func (t Threshold) Holds() bool { return t.Bound.holds(t.Figure.Value) }
 
-// Limit is the bound in words: "at most 25 s".
+// Limit describes the bound in words, such as "at most 25 s".
 func (t Threshold) Limit() string { return strings.TrimSpace(t.Bound.words() + " " + t.Figure.Unit) }
 
-// margin is the distance to the nearer end of the bound, and negative beyond it.
+// margin returns the figure's distance from the nearest limit. It is negative if the limit is
+// violated.
 func (t Threshold) margin() float64 {
 	m := math.Inf(1)
 	if t.Bound.AtLeast != nil {
@@ -29,13 +30,14 @@ func (t Threshold) margin() float64 {
 	return m
 }
 
-// bounded is a checker whose parameters limit figures of its results.
+// bounded is implemented by checkers whose parameters set limits on their figures.
 type bounded interface {
 	bounds() []Bound
 }
 
-// Thresholds pairs each bound of this checker with its figure in a result. Of a figure that was
-// measured several times it takes the worst value.
+// Thresholds pairs each of the checker's limits with the matching figure in r, using the worst
+// value of a figure that was measured several times. A checker that counts acked writes also has an
+// implicit limit of zero lost writes. For [Cost], only exceeded limits are returned.
 func (s Spec) Thresholds(r Result) (all []Threshold) {
 	if h := s.Headline(r); h.Acked > 0 || h.Lost > 0 {
 		name := "lost_writes"
@@ -67,7 +69,7 @@ func (s Spec) Thresholds(r Result) (all []Threshold) {
 	return all
 }
 
-// upTo is the bound of a parameter for which 0 means none.
+// upTo returns an upper bound on the figure, or nil if limit is not positive, which means no limit.
 func upTo(figure string, limit float64) []Bound {
 	if limit <= 0 {
 		return nil

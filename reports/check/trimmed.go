@@ -10,9 +10,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Trimmed lets a checker that knows neither limits nor operator actions judge a stream that has them.
-// A write that one of them may have removed counts as one with an unknown outcome. A limit that the run
-// did not reach changes nothing.
+// Trimmed adapts a checker that assumes nothing is ever removed to a stream with limits or operator
+// actions.
+//
+// The inner checker receives a modified view of the history, in which an acked write that may have
+// been removed has an unknown outcome. Checkers allow such a write to be either present or absent,
+// so a legitimate removal is not reported as a loss. A limit that the run never reached changes
+// nothing. If messages may have been removed and the inner checker is not one that Trimmed
+// supports, the result is inconclusive.
 type Trimmed struct {
 	Stream string `json:"stream"` // as in Metadata.Target
 	Check  Spec   `json:"check"`
@@ -47,20 +52,22 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		return j, nil
 	}
 	j.figures = withExcused(j.figures, s, view)
-	if shortage(j.doubt) == "" {
+	if tooFewCode(j.doubt) == "" {
 		return j, nil
 	}
-	// Removals explain a lack of evidence only if the writers had given enough.
-	whole, err := inner.judge(h)
+	// The view has too little evidence, which removals may have caused. The result stays inconclusive
+	// only if the unmodified history has too few acks, keys or operations as well.
+	unmodified, err := inner.judge(h)
 	j.doubt = nil
-	if slices.Contains([]string{CodeTooFewAcked, CodeTooFewKeys, CodeTooFewOps}, shortage(whole.doubt)) {
-		j.doubt = whole.doubt
+	if slices.Contains([]string{CodeTooFewAcked, CodeTooFewKeys, CodeTooFewOps}, tooFewCode(unmodified.doubt)) {
+		j.doubt = unmodified.doubt
 	}
 	return j, err
 }
 
-// withEarlierLosses adds the writes that went missing during the run, for the checkers that look only at the end.
-// By then a write may have expired, or was replaced.
+// withEarlierLosses adds the losses that inventories revealed during the run, for inner checkers
+// that look only at the final state. By the end, a lost write may have expired or been overwritten
+// anyway, which would hide the loss.
 func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 	switch inner.(type) {
 	case KVDurable, WorkQueue, Deduplication:
@@ -81,10 +88,11 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 		j.broken = append([]*violation{missing}, j.broken...)
 	}
 	j.figures = append(j.figures, firstMissed(s)...)
-	return withLifeOf(s, j)
+	return withStreamFailures(s, j)
 }
 
-// withExcused completes the figures of a checker from which a view has hidden some acks.
+// withExcused adds the acks that the view hid back to the "acked" figure, and appends figures for
+// the reasons why writes were removed.
 func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Figure {
 	i := slices.IndexFunc(figures, func(f Figure) bool { return f.Name == "acked" })
 	if i < 0 {
@@ -104,15 +112,15 @@ func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Fi
 	return append(figures, excusedFigures(s.Excused(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
-// shortage returns the code of an error of [tooFew], and "" for any other.
-func shortage(doubt error) string {
+// tooFewCode returns the code of doubt if it was created by [tooFew], and "" otherwise.
+func tooFewCode(doubt error) string {
 	if few, ok := errors.AsType[*insufficient](doubt); ok && few.short > 0 {
 		return few.code
 	}
 	return ""
 }
 
-// corruptions are applied to the history that the inner checker gets, see [RunSelfTests].
+// corruptions returns the inner checker's self-tests. [RunSelfTests] applies them to the view.
 func (c Trimmed) corruptions() []Corruption {
 	inner, err := c.Check.checker()
 	if err != nil {
@@ -121,7 +129,8 @@ func (c Trimmed) corruptions() []Corruption {
 	return inner.corruptions()
 }
 
-// view returns the inner checker, and the history as it must see it.
+// view returns the inner checker and the history to give it. It returns s.History itself if no
+// modification is needed, and never modifies s.History.
 func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	h := s.History
 	inner, err := c.Check.checker()
@@ -133,7 +142,9 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 		return appends, h, nil
 	}
 	view := *h
-	excuse := func(mayBeGone func(*ledger.Entry) bool) int {
+	// hideAcks resets view.Ops, gives an unknown outcome to the acked writes that may be gone, and
+	// returns their number. Each call replaces the effect of the previous call.
+	hideAcks := func(mayBeGone func(*ledger.Entry) bool) int {
 		view.Ops = h.Ops
 		return changeAll(&view.Ops, func(op *history.Op) bool {
 			return acked(op, cmp.Or(s.Bucket, s.Target), writes...) && slices.ContainsFunc(s.ByValue[op.Value], mayBeGone)
@@ -144,31 +155,31 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 		return nil, nil, err
 	}
 	if _, ok := inner.(Deduplication); ok {
-		rb.replace(&view, withRemoved(s))
+		rb.replace(&view, readBackWithRemoved(s))
 		return inner, &view, nil
 	}
-	if excuse(func(e *ledger.Entry) bool { return e.MayBeTrimmed(rb.drain.At) }) == 0 {
+	if hideAcks(func(e *ledger.Entry) bool { return e.MayBeTrimmed(rb.drain.At) }) == 0 {
 		return inner, h, nil
 	}
 	switch inner.(type) {
 	case KVLinearizable:
 		view.Ops = withoutAbsences(s)
-	case KVDurable: // the revisions that replaced one may be gone too
-		excuse(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At && !s.Lost(e) })
-	case WorkQueue: // a delivery would show that the job was stored
+	case KVDurable: // the revision that overwrote a write may be gone too
+		hideAcks(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At && !s.Lost(e) })
+	case WorkQueue: // hide the deliveries too, since they prove that the job was stored
 		gone := func(e *ledger.Entry) bool { return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.LeftBehind(e) }
-		excuse(gone)
+		hideAcks(gone)
 		view.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
 			return d.Target == s.Target && slices.ContainsFunc(s.ByValue[d.Value], gone)
 		})
 	case KeyRemoval:
 		view.Ops = withRemovalsByLimits(s, rb.drain.At)
-	case DeliveryTimes, StaleReads, Consumers: // they demand no message that is gone
+	case DeliveryTimes, StaleReads, Consumers: // these do not require removed messages
 		view.Ops = h.Ops
 	default:
 		return nil, nil, inconclusive(CodeNotPromised, "%s has removed messages that %s needs.", c.Stream, inner.Name())
 	}
-	if s.Configs.Latest().MarkerTTL > 0 { // no client wrote the markers
+	if s.Configs.Latest().MarkerTTL > 0 { // hide delete markers, which no client wrote
 		rb.replace(&view, without(rb.items, func(it history.Item) bool { return it.Del }))
 		view.Deliveries = without(view.Deliveries, func(d history.Delivery) bool {
 			return d.Kind == kindWatch && d.Value == ""
@@ -177,8 +188,9 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	return inner, &view, nil
 }
 
-// withRemoved returns what was read back, and the messages that the stream may have removed.
-func withRemoved(s *ledger.Stream) (items []history.Item) {
+// readBackWithRemoved returns the read-back plus the messages that the stream may legitimately have
+// removed.
+func readBackWithRemoved(s *ledger.Stream) (items []history.Item) {
 	for _, e := range s.Entries {
 		if e.Present || e.Seq != 0 && !s.MustHold(e) {
 			items = append(items, history.Item{Target: s.Target, Seq: e.Seq, Key: e.Subject, Value: e.Value})
@@ -187,15 +199,17 @@ func withRemoved(s *ledger.Stream) (items []history.Item) {
 	return slices.CompactFunc(items, func(a, b history.Item) bool { return a.Seq == b.Seq })
 }
 
-// withRemovalsByLimits returns the operations on keys that are written once. It leaves out the reads that missed a
-// key when a limit may have removed it. For the read-back, such a key gets a deletion with an unknown outcome.
+// withRemovalsByLimits rewrites the operations for [KeyRemoval], whose keys are each written once.
+// It drops reads that found a key absent after a limit may have removed it. For each such key it
+// also adds a delete with an unknown outcome at the time readBack, so the read-back may lack the
+// key.
 func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 	keptUntil := map[string]int64{}
 	var removals []history.Op
 	for op := range operations(s.History, s.Bucket, history.Create) {
 		keptUntil[op.Key] = semantics.Forever
 		for _, e := range s.ByValue[op.Value] {
-			keptUntil[op.Key] = min(keptUntil[op.Key], e.Limited) // only its own deletion rolls a key up
+			keptUntil[op.Key] = min(keptUntil[op.Key], e.Limited) // ignores rollups: only the key's deletion causes one
 		}
 		if keptUntil[op.Key] <= readBack {
 			removal := *op
@@ -218,8 +232,10 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 	return append(ops, removals...)
 }
 
-// withoutAbsences returns the operations without those that found a key absent while it may have been.
-// A creation at such a time becomes a put.
+// withoutAbsences rewrites the operations for [KVLinearizable], whose model has no expiry. While a
+// limit may have removed a key, reads that found nothing and conflicts are dropped, and a create
+// becomes an unconditional put. A key may be absent from the time its value can have been removed
+// until the next write is stored.
 func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
 	absent := map[string]semantics.Spans{} // by key
 	for _, e := range s.Entries {
@@ -236,7 +252,7 @@ func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
 	}
 	for _, op := range s.History.Ops {
 		during := semantics.Between(op.Invoke, op.Complete)
-		if op.Outcome == history.Unknown { // it may arrive after its timeout
+		if op.Outcome == history.Unknown { // it may take effect after its timeout
 			during.To = semantics.Forever
 		}
 		mayLack := op.Target == s.Bucket && absent["$KV."+s.Bucket+"."+op.Key].Overlap(during)

@@ -9,8 +9,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// withRemovedRevisions judges the watchers by the revisions that are gone at the end. [Consumers] alone demands
-// only what was read back, and of a bucket with a short ttl that may be nothing.
+// withRemovedRevisions checks KV watchers against the revisions that were removed before the end of
+// the run. [Consumers] requires only the revisions in the read-back, which may be empty for a
+// bucket with a short TTL.
+//
+// A watcher skipped a revision if a later one arrived while the bucket still had to hold it. A
+// watcher stalled if it received nothing more although clients kept writing, after the last fault,
+// for longer than [semantics.ConsumerStall]. Watchers that never received anything are not checked
+// here.
 func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement {
 	if len(s.Inventories) == 0 || !slices.Contains(c.Kinds, kindWatch) {
 		return j
@@ -26,31 +32,32 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 		got := slices.SortedStableFunc(slices.Values(watchers[client]), func(a, b *history.Delivery) int {
 			return cmp.Compare(a.Seq, b.Seq)
 		})
-		var unheard []*ledger.Entry // written after the last fault, and after all that the watcher received
+		var undelivered []*ledger.Entry // written after the last fault and after the watcher's last revision
 		for _, e := range removed {
 			i, received := slices.BinarySearchFunc(got, e.Seq, func(d *history.Delivery, seq uint64) int {
 				return cmp.Compare(d.Seq, seq)
 			})
 			switch {
 			case received:
-			case i < len(got) && passedOver(e, got[0], got[i]):
+			case i < len(got) && watcherSkipped(e, got[0], got[i]):
 				skipped.add(atTime(got[i].At), "watcher %s received revision %d, but not %d of key %q", client, got[i].Seq,
 					e.Seq, e.Op.Key)
 			case i == len(got) && !s.Troubled(semantics.Since(e.From)):
-				unheard = append(unheard, e)
+				undelivered = append(undelivered, e)
 			}
 		}
-		if n := len(unheard); n > 0 && unheard[n-1].From-unheard[0].To > semantics.ConsumerStall {
+		if n := len(undelivered); n > 0 && undelivered[n-1].From-undelivered[0].To > semantics.ConsumerStall {
 			last := got[len(got)-1]
 			stalled.add(atTime(last.At), "watcher %s received nothing after revision %d, although clients wrote until %.1f s",
-				client, last.Seq, seconds(unheard[n-1].To))
+				client, last.Seq, seconds(undelivered[n-1].To))
 		}
 	}
 	j.broken = append(j.broken, skipped, stalled)
 	return j
 }
 
-// passedOver reports whether e was written while a watcher watched, and was still there when its next revision arrived.
-func passedOver(e *ledger.Entry, first, next *history.Delivery) bool {
+// watcherSkipped reports whether e was written after the watcher started and was still stored when the
+// later revision next arrived. first is the watcher's lowest revision.
+func watcherSkipped(e *ledger.Entry, first, next *history.Delivery) bool {
 	return e.From > cmp.Or(next.Asked, first.At) && next.At < e.Kept
 }

@@ -21,16 +21,17 @@ const (
 	ChangeMoved    ChangeKind = "moved" // to other nodes
 )
 
-// Change is what an operator action did to a stream or a consumer. Times are ns in the record.
+// A Change records the effect of an operator action on a stream or a consumer. Times are in
+// nanoseconds on the history's clock.
 type Change struct {
 	Kind     ChangeKind `json:"kind"`
-	Account  string     `json:"account,omitempty"` // as the step's target has it; "" for the usual one
+	Account  string     `json:"account,omitempty"` // as named in the step's target; "" for the default account
 	Domain   string     `json:"domain,omitempty"`
 	Stream   string     `json:"stream"`
 	Consumer string     `json:"consumer,omitempty"` // "" for a change of the stream
 
-	// The change took effect between From and To. If no probe has Seen it, it may have taken effect at
-	// any time after From, or never.
+	// If Seen is set, a probe confirmed that the change took effect between From and To. Otherwise it
+	// may have taken effect at any time after From, or never.
 	From int64 `json:"from"`
 	To   int64 `json:"to"`
 	Seen bool  `json:"seen"`
@@ -40,23 +41,24 @@ type Change struct {
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
 
-	// A purge may have removed the messages of Subject from FirstSeq to LastSeq, and must have removed
-	// those up to SureSeq. The two ends differ because clients publish meanwhile.
+	// A purge may have removed the messages on Subject from FirstSeq to LastSeq, and certainly removed
+	// the messages up to SureSeq. LastSeq and SureSeq differ because clients publish concurrently.
 	//
-	// For a deleted stream, FirstSeq and LastSeq are what it had just before From. A restored one has
-	// the messages of its backup from FirstSeq to SureSeq, and perhaps up to LastSeq. Later sequences
-	// are given to new messages.
+	// For a deletion, FirstSeq and LastSeq are the stream's range just before From. After a restore,
+	// the stream has the backup's messages from FirstSeq to SureSeq, and possibly up to LastSeq.
+	// Higher sequences are assigned to new messages.
 	Subject  string `json:"subject,omitempty"` // may have wildcards; "" for all
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
 	SureSeq  uint64 `json:"sure_seq,omitempty"`
 
-	// BackupAt is when the backup of a restored stream began. Its consumers went back to then.
+	// BackupAt is when the backup of a restored stream began. The restore rewinds the stream's
+	// consumers to that time.
 	BackupAt int64 `json:"backup_at,omitempty"`
 }
 
-// Removes reports whether the change is a purge that may have removed a message, given its
-// sequence and subject. "" stands for one that the caller does not know.
+// Removes reports whether c is a purge that may have removed the message with the given sequence
+// and subject. An empty subject means that it is unknown, and matches any filter.
 func (c Change) Removes(seq uint64, subject string) bool {
 	if c.Kind != ChangePurged || seq < c.FirstSeq {
 		return false
@@ -82,15 +84,15 @@ func Matches(filter, subject string) bool {
 	return len(wanted) == len(tokens)
 }
 
-// Event is the change in a record. Its Data has the change as one text, which keeps large numbers
-// exact.
+// Event encodes the change as a history event. The change is stored as a JSON string, because
+// numbers in Data are decoded as float64, which would round large values.
 func (c Change) Event() Event {
 	text, _ := json.Marshal(c) // strings and numbers always encode
 	name := strings.TrimSuffix(c.Stream+"/"+c.Consumer, "/")
 	return Event{Kind: changeKind, Name: name, Detail: string(c.Kind), Data: map[string]any{changeKind: string(text)}}
 }
 
-// Changes lists what operator actions did, in the order in which they ended.
+// Changes returns the changes recorded in h, in order of completion.
 func Changes(h *History) []Change {
 	var changes []Change
 	for i := range h.Events {

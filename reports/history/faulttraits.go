@@ -5,30 +5,31 @@ import (
 	"slices"
 )
 
-// FaultTraits say what a fault does to its nodes. Checkers go by them: a fault's name begins with a
-// label that the user chose.
+// FaultTraits is a bit set of a fault's effects on its nodes. Checkers use the traits rather than
+// the fault's name, which begins with a user-chosen label.
 type FaultTraits uint
 
-// Traits of faults. Records have their values.
+// Fault traits. The numeric values are stored in histories and must not change.
 const (
-	FaultEndsProcess   FaultTraits = 1 << iota // the node loses its memory
-	FaultLosesUnsynced                         // and what it had written without a sync
-	FaultLosesData                             // what it had synced is lost or damaged
+	FaultEndsProcess   FaultTraits = 1 << iota // the process ends and loses its in-memory state
+	FaultLosesUnsynced                         // writes that were not synced are lost
+	FaultLosesData                             // synced data is lost or damaged
 	FaultMovesClock
 	FaultKills     // the process gets no time to save its state
 	FaultFailsDisk // reads or writes fail, and the server may give up its stores
 )
 
-// Has reports whether the fault has one of some traits.
+// Has reports whether t includes any of the given traits.
 func (t FaultTraits) Has(some FaultTraits) bool { return t&some != 0 }
 
 // Keys in the Data of a fault's events.
 const dataKind, dataTraits = "fault_kind", "fault_traits"
 
-// DataSkew is the key of the seconds by which a fault sets a clock off, apart from a drift.
+// DataSkew is the Event.Data key for the clock offset that a fault applies, in seconds, excluding
+// drift.
 const DataSkew = "fault_skew_s"
 
-// OfFault returns the event as a stage of a fault with a kind and traits.
+// OfFault returns e marked as an event of a fault with the given kind and traits.
 func (e Event) OfFault(kind string, traits FaultTraits) Event {
 	if e.Data == nil {
 		e.Data = map[string]any{}
@@ -37,7 +38,8 @@ func (e Event) OfFault(kind string, traits FaultTraits) Event {
 	return e
 }
 
-// Fault reads what [Event.OfFault] has written. Older records have only a name.
+// Fault returns the kind and traits stored by [Event.OfFault]. Older histories lack both, so they
+// are then inferred from the event's name.
 func (e Event) Fault() (kind string, traits FaultTraits) {
 	if kind, ok := e.Data[dataKind].(string); ok {
 		bits, _ := e.Data[dataTraits].(float64)
@@ -59,12 +61,14 @@ func (e Event) Fault() (kind string, traits FaultTraits) {
 }
 
 var (
-	// kindInName finds the kind and the parameters in "LABEL clock(1h0m0s)[n2]#3". Only the kind is always there.
+	// kindInName extracts the kind and parameters from a name such as "LABEL clock(1h0m0s)[n2]#3".
+	// Everything but the kind is optional.
 	kindInName = regexp.MustCompile(`(?:^| )([a-z-]+)(\(.*\))?(?:\[[^[]*|#\d+)?$`)
 	withPower  = regexp.MustCompile(`power_failure(=|: )true`)
 )
 
-// unrecordedTraits has the kinds of faults in records without traits. New kinds do not belong here.
+// unrecordedTraits lists the fault kinds by their traits, for histories that predate recorded
+// traits. Do not add new kinds.
 var unrecordedTraits = map[FaultTraits][]string{
 	FaultEndsProcess: {"stop", "restart", "lame-duck", "upgrade", "rollout"},
 	FaultMovesClock:  {"clock", "clock-forward", "clock-back", "clock-strobe", "clock-drift"},

@@ -1,5 +1,3 @@
-// Package history is the record of a run: the operations of clients, the answers of nodes about
-// themselves, and the faults. It can be read without the harness.
 package history
 
 import (

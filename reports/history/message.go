@@ -8,13 +8,13 @@ import (
 	"unicode/utf8"
 )
 
-// Operations that are recorded as they were on the wire. Key is the subject. The record does not
-// interpret an answer: the outcome OK only says that one came.
+// Kinds of operations that are recorded in wire form, see [Wire]. Key is the subject. Responses are
+// not interpreted: the outcome OK means only that one arrived, even if it is an error.
 const (
-	// Sent is a published message or a request, with its answers. A publish without a reply subject is
-	// OK once the server has answered a PING behind it.
+	// Sent is a publish or a request, with its responses. A publish without a reply subject is OK once
+	// the server has answered a subsequent PING.
 	Sent Kind = "sent"
-	// Subscribe is OK once the server has answered a PING behind it. Value is the queue group.
+	// Subscribe is OK once the server has answered a subsequent PING. Value is the queue group.
 	Subscribe Kind = "subscribe"
 	// Unsubscribe ends the subscription whose operation has the id Prev.
 	Unsubscribe Kind = "unsubscribe"
@@ -22,15 +22,16 @@ const (
 	Received Kind = "received"
 )
 
-// Pad is the byte that clients put in front of a payload to make it large. They use a multiple of
-// three, so that base64 keeps it apart from the rest.
+// Pad is the byte that clients prepend to enlarge a payload. They prepend a multiple of three
+// bytes, so that the padding and the rest of the payload encode to separate base64 groups.
 const Pad = '.'
 
 // Wire is what one operation sent and received.
 type Wire struct {
-	Account string `json:"account,omitempty"` // of the client; "" for the usual one
-	Message        // that was sent; for [Received], the one that arrived
-	// Answers are in the order of their arrival. A pull and a batch of direct gets have several.
+	Account string `json:"account,omitempty"` // the client's account; "" for the default account
+	Message        // the message sent or, for [Received], the message received
+	// Answers holds the responses in order of arrival. Pull requests and batched direct gets can have
+	// several.
 	Answers []Message `json:"answers,omitempty"`
 }
 
@@ -40,8 +41,8 @@ type Message struct {
 	Subject string              `json:"subject,omitempty"` // of an answer; "" for the inbox
 	Reply   string              `json:"reply,omitempty"`   // of a message that arrived
 	Header  map[string][]string `json:"header,omitempty"`  // a status is in "Status" and "Description"
-	// Data is the payload without its padding. That of a stored message inside a JSON answer is left
-	// out too.
+	// Data is the payload without padding. The padding of a stored message embedded in a JSON response
+	// is removed too.
 	Data    string `json:"data,omitempty"`
 	Padding int    `json:"padding,omitempty"` // how many [Pad] bytes are left out
 
@@ -94,7 +95,8 @@ func (m Message) Get(header string) string {
 	return ""
 }
 
-// ParseTTL returns [Op.TTL] for a value of the header Nats-TTL. It is 0 for one that servers refuse.
+// ParseTTL converts a Nats-TTL header value to [Op.TTL]: nanoseconds, truncated to whole seconds,
+// or -1 for "never". It returns 0 for a value that servers reject.
 func ParseTTL(header string) int64 {
 	if strings.EqualFold(header, "never") {
 		return -1

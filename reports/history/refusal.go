@@ -7,31 +7,33 @@ import (
 
 const refusalKind = "refusal"
 
-// briefRefusal is how long a call may be refused before it succeeds. A client needs a moment to follow an edit.
+// briefRefusal is the time within which a refused call must succeed for the refusal to be ignored.
+// Clients need a moment to adapt to a configuration update.
 const briefRefusal = int64(10 * time.Second)
 
-// Refusal says that a setting, a limit or a permission makes the server refuse a call of a test client.
+// A Refusal records that the server rejected a test client's call because of a setting, a limit or
+// a permission.
 type Refusal struct {
 	Client string
 	Call   string // "create a consumer"
 	Target string // as in Op.Target; "" if the server's answer does not tell
-	Answer string // in the server's words; "" once the same call has succeeded
+	Answer string // the server's error text; "" records that the same call has now succeeded
 }
 
-// Event is the refusal in a record.
+// Event encodes the refusal as a history event.
 func (r Refusal) Event() Event {
 	return Event{Kind: refusalKind, Name: r.Call, Detail: r.Answer,
 		Data: map[string]any{"client": r.Client, "target": r.Target}}
 }
 
-// Refusals lists those of a record, but for the calls that succeeded soon after.
+// Refusals returns the refusals in h, omitting calls that succeeded shortly afterwards.
 func Refusals(h *History) []Refusal {
-	type begun struct {
+	type pending struct {
 		index int
 		at    int64
 	}
 	var all []Refusal
-	open := map[Refusal]begun{}
+	open := map[Refusal]pending{} // each call's latest refusal; the keys have no Answer
 	for _, e := range h.Events {
 		if e.Kind != refusalKind {
 			continue
@@ -40,7 +42,7 @@ func Refusals(h *History) []Refusal {
 		r.Client, _ = e.Data["client"].(string)
 		r.Target, _ = e.Data["target"].(string)
 		if e.Detail != "" {
-			open[r] = begun{len(all), e.At}
+			open[r] = pending{len(all), e.At}
 			r.Answer = e.Detail
 			all = append(all, r)
 		} else if b, ok := open[r]; ok && e.At-b.at < briefRefusal {

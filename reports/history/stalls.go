@@ -8,21 +8,23 @@ import (
 
 const stallsKind = "stalls"
 
-// DataTimedOut is in the Data of the note about a step that gave up waiting, and so ended the run. It
-// is the time at which the step began.
+// DataTimedOut is the Event.Data key that marks a step that timed out and thereby ended the run.
+// Its value is the time at which the step began.
 const DataTimedOut = "timed_out_since"
 
-// Stalls are the times in which the machine kept programs waiting, each with its start and its end.
+// Stalls lists the periods in which the test machine itself delayed programs, as pairs of start and
+// end times. Checkers use them to tell a slow cluster from an overloaded machine.
 type Stalls struct {
 	CPU  [][2]int64 `json:"cpu"`  // runnable threads did not run
 	Disk [][2]int64 `json:"disk"` // a sync of one byte was slow
 }
 
-// Events hold the stalls of a whole run. There is at least one.
+// Events encodes the stalls as history events. It returns at least one event, so that a run without
+// stalls can be told from a run in which they were not measured.
 func (s Stalls) Events() (events []Event) {
-	const most = 1000 // in one line of the record
+	const maxPerEvent = 1000 // stalls of each kind per event, to limit the line length
 	for len(events) == 0 || len(s.CPU)+len(s.Disk) > 0 {
-		c, d := min(most, len(s.CPU)), min(most, len(s.Disk))
+		c, d := min(maxPerEvent, len(s.CPU)), min(maxPerEvent, len(s.Disk))
 		events = append(events, Event{Kind: stallsKind, Name: "machine",
 			Data: map[string]any{"cpu": s.CPU[:c], "disk": s.Disk[:d]}})
 		s = Stalls{s.CPU[c:], s.Disk[d:]}
@@ -30,7 +32,8 @@ func (s Stalls) Events() (events []Event) {
 	return events
 }
 
-// Stalls returns those of the run. Simulations and earlier releases did not measure any.
+// Stalls returns the run's stalls. measured is false if the history has no readable measurement, as
+// in simulations and in runs of earlier releases.
 func (h *History) Stalls() (s Stalls, measured bool) {
 	for _, e := range h.Events {
 		if e.Kind != stallsKind {
@@ -46,7 +49,7 @@ func (h *History) Stalls() (s Stalls, measured bool) {
 	return s, measured
 }
 
-// Within returns for how long the machine stalled between two times. Stalls that overlap count once.
+// Within returns the total stall time between from and to. Overlapping stalls count once.
 func (s Stalls) Within(from, to int64) (ns int64) {
 	all := slices.DeleteFunc(slices.Concat(s.CPU, s.Disk), func(x [2]int64) bool { return x[1] < from || x[0] > to })
 	slices.SortFunc(all, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })

@@ -6,33 +6,38 @@ import (
 	"strings"
 )
 
+// This file defines how the traffic of the application under test is recorded. An instance is one
+// process of the application. A driver is a client that the harness runs to give the application
+// work.
+
 // TrafficKind tells what a [Traffic] is about.
 type TrafficKind string
 
 // Kinds of traffic. The comments name the fields that each has, besides At and Instance.
 const (
-	// The life of an instance.
+	// Instance lifecycle.
 
 	AppStart TrafficKind = "start"
-	AppExit  TrafficKind = "exit" // Text; By is the application or the harness; Outcome is Failed if that counts
+	AppExit  TrafficKind = "exit" // Text; By is the application or the harness; Outcome is Failed for a failure
 	AppLog   TrafficKind = "log"  // Text is a line of its output
 
-	// Its connections. All have Conn and Node.
+	// Connections. All have Conn and Node.
 
-	AppDial       TrafficKind = "dial"       // an attempt that ended before the login did; Text says why
+	AppDial       TrafficKind = "dial"       // an attempt that ended before login completed; Text says why
 	AppConnect    TrafficKind = "connect"    // Text is the client's name and language
 	AppDisconnect TrafficKind = "disconnect" // By
 	AppError      TrafficKind = "error"      // Text is an -ERR, or why the server dropped the connection
 
-	// What passes through a connection.
+	// Protocol messages.
 
 	AppSubscribe TrafficKind = "subscribe" // Subject, Queue
-	// AppUnsubscribe has Subject and Queue; or Stream and Consumer, which would deliver more. Its Outcome is Failed
-	// if that consumer had just reported an error.
+	// AppUnsubscribe has Subject and Queue or, if the application stopped reading a consumer that
+	// could deliver more, Stream and Consumer. Outcome is Failed if that consumer had just reported an
+	// error.
 	AppUnsubscribe TrafficKind = "unsubscribe"
-	// AppPublish has Subject, MsgID, Digest and Keys. With Reply it also has an Outcome: OK with Done,
-	// and with Stream and Seq if a stream answered, or Failed with Done and Text. The outcome is the
-	// servers'. If Fault is set, the application has not seen it.
+	// AppPublish has Subject, MsgID, Digest and Keys. If Reply is set it also has an Outcome: OK with
+	// Done (plus Stream and Seq if a stream acked), or Failed with Done and Text. Outcome is what the
+	// servers answered. If Fault is set, the application never saw that answer.
 	AppPublish TrafficKind = "publish"
 	AppRespond TrafficKind = "respond" // the answer to a request on Subject, which had arrived at Since
 	AppRequest TrafficKind = "request" // to the JetStream API: Subject; Stream and Consumer for a pull; TTL for a pause
@@ -41,27 +46,28 @@ const (
 	AppDeliver TrafficKind = "deliver"
 	AppAck     TrafficKind = "ack" // Stream, Consumer, Seq, Count; Text is one of the Said constants
 
-	// What the servers have.
+	// Server state.
 
 	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
 	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
 	AppChange   TrafficKind = "change"   // Stream, Change: what the application did to a stream or a consumer
-	// AppStored is a message of the read-back whose publish got no answer, or a rule's cause that no other record
-	// shows. It has Stream, Seq, Subject, MsgID, Digest and Keys.
+	// AppStored is a message found in the read-back, whose publish was never answered or which is a
+	// [Rule]'s cause that appears in no other traffic. It has Stream, Seq, Subject, MsgID, Digest and
+	// Keys.
 	AppStored TrafficKind = "stored"
 
-	// What a user's command has found outside of NATS. Subject names the command.
+	// Results of a user's verification command, which looks outside NATS. Subject names the command.
 
-	AppEffect   TrafficKind = "effect"   // it printed the one of Values, Count times
-	AppVerified TrafficKind = "verified" // it has ended: Outcome, and Text unless that is OK
+	AppEffect   TrafficKind = "effect"   // the command printed the single element of Values, Count times
+	AppVerified TrafficKind = "verified" // the command ended: Outcome, and Text on failure
 
-	AppDriven TrafficKind = "driven" // as AppPublish, but of a driver; none has failed
-	// AppCalled says that the instance published nothing to the [Traffic.Family] in Subject while its callers were
-	// frozen, but before and after. Text names them.
+	AppDriven TrafficKind = "driven" // like AppPublish, but by a driver; never Failed
+	// AppCalled records that the instance published to the [Traffic.Family] in Subject before and
+	// after its callers were frozen, but not while they were. Text names the callers.
 	AppCalled TrafficKind = "called"
 
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
-	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
+	AppFull TrafficKind = "full" // [MaxTraffic] was reached; later messages are not recorded
 )
 
 // Targets of operations of the kind [Call]. The Value of one is its unique value, if it has one.
@@ -70,17 +76,17 @@ const (
 	TargetDriven   = "drive"       // the harness gave work to the application
 )
 
-// MaxTraffic bounds the records of messages in one run.
+// MaxTraffic is the maximum number of message records in one run.
 const MaxTraffic = 1_000_000
 
-// Who has ended a connection or an instance.
+// Values of Traffic.By: who closed a connection or ended an instance.
 const (
 	ByApplication = "application"
 	ByServer      = "server"
 	ByHarness     = "harness"
 )
 
-// What an application says about a delivery.
+// Kinds of acknowledgement that an application can send for a delivery.
 const (
 	SaidAck      = "ack"
 	SaidNak      = "nak"
@@ -88,7 +94,8 @@ const (
 	SaidProgress = "in-progress"
 )
 
-// Said returns what nats-server takes an answer to a delivery for; "" for one that it ignores.
+// Said returns the kind of acknowledgement that nats-server reads from an ack payload, or "" if the
+// server ignores the payload.
 func Said(payload string) string {
 	switch {
 	case payload == "", payload == "+ACK", payload == "+OK", strings.HasPrefix(payload, "+NXT"):
@@ -103,8 +110,8 @@ func Said(payload string) string {
 	return ""
 }
 
-// Traffic is one thing that a user's application did or received. It has no payload and no
-// credentials. A publish is recorded when its answer arrives, so At is not in order.
+// Traffic records one action or event of the application under test. It contains no payloads or
+// credentials. A publish is recorded when its response arrives, so records are not sorted by At.
 type Traffic struct {
 	At       int64       `json:"at"`
 	Kind     TrafficKind `json:"kind"`
@@ -113,7 +120,7 @@ type Traffic struct {
 	Node     string      `json:"node,omitempty"`
 
 	Subject string `json:"subject,omitempty"`
-	Filter  string `json:"filter,omitempty"` // the subject of the subscription, without a consumer
+	Filter  string `json:"filter,omitempty"` // the subscription's subject, if no consumer is involved
 	Queue   string `json:"queue,omitempty"`
 	MsgID   string `json:"id,omitempty"`     // Nats-Msg-Id
 	Digest  uint64 `json:"digest,omitempty"` // of the payload, and of the application's own headers
@@ -122,7 +129,7 @@ type Traffic struct {
 	Payload uint64   `json:"payload,omitempty"` // the digest of the payload alone, if that differs
 	Values  []string `json:"values,omitempty"`  // the unique values of requests that it carries
 
-	// Of a publish, as in [Op]. Bytes is 0 for a message that only ends a batch.
+	// Properties of a publish, as in [Op]. Bytes is 0 for a message that only ends a batch.
 	Bytes  int    `json:"bytes,omitempty"`
 	TTL    int64  `json:"ttl,omitempty"`
 	Rollup string `json:"rollup,omitempty"`
@@ -130,24 +137,25 @@ type Traffic struct {
 	Stream   string `json:"stream,omitempty"`
 	Consumer string `json:"consumer,omitempty"`
 	Seq      uint64 `json:"seq,omitempty"`   // in the stream
-	Count    uint64 `json:"count,omitempty"` // of deliveries; 1 is the first
+	Count    uint64 `json:"count,omitempty"` // delivery count; 1 for the first delivery
 
 	Since       int64   `json:"since,omitempty"`
 	Done        int64   `json:"done,omitempty"`
 	Outcome     Outcome `json:"outcome,omitempty"`
 	Reply       bool    `json:"reply,omitempty"`       // the message asks for an answer
-	Duplicate   bool    `json:"duplicate,omitempty"`   // the stream had it already
+	Duplicate   bool    `json:"duplicate,omitempty"`   // the publish ack reported a duplicate
 	Conditional bool    `json:"conditional,omitempty"` // it expects a last sequence, or is part of a batch
 
 	By    string `json:"by,omitempty"`
-	Fault string `json:"fault,omitempty"` // the fault that kept it, or its answer, from arriving
+	Fault string `json:"fault,omitempty"` // the fault that dropped the message or its response
 	Text  string `json:"text,omitempty"`
 	State *State `json:"state,omitempty"`
 
 	Change *Change `json:"change,omitempty"`
 }
 
-// AppValue names a message of the application by the place where it was first stored, and by its digest.
+// AppValue returns the identifier of an application message, built from the stream and sequence
+// where it was first stored, and its digest.
 func AppValue(stream string, seq, digest uint64) string {
 	return fmt.Sprintf("%s#%d %08x", stream, seq, uint32(digest))
 }
@@ -157,8 +165,9 @@ func (t *Traffic) IsAcknowledged() bool {
 	return t.Seq > 0 && (t.Kind == AppPublish || t.Kind == AppDriven && t.Outcome == OK)
 }
 
-// IsWork reports whether a message reached the application, or one of its own arrived. Pulls, status
-// messages and the management of streams are no work.
+// IsWork reports whether t shows the application making progress: a delivery, a response, a message
+// get, or a publish that went through. Pull requests, status messages and stream management do not
+// count.
 func (t *Traffic) IsWork() bool {
 	switch t.Kind {
 	case AppPublish:
@@ -169,7 +178,9 @@ func (t *Traffic) IsWork() bool {
 	return t.Kind == AppDeliver || t.Kind == AppRespond
 }
 
-// Family is the subject with a * for each token that looks like an id: "orders.*.paid".
+// Family returns the subject with each token that looks like an ID replaced by "*", as in
+// "orders.*.paid". The heuristic matches long tokens and tokens with a digit, except the first
+// token.
 func (t *Traffic) Family() string {
 	const longestWord = 20
 	tokens := strings.Split(t.Subject, ".")
@@ -181,14 +192,15 @@ func (t *Traffic) Family() string {
 	return strings.Join(tokens, ".")
 }
 
-// Rule says what follows what in an application: every order leads to one invoice.
+// A Rule states that each message of one kind (a cause) must lead to a message of another kind (its
+// effect). For example, every order leads to one invoice.
 type Rule struct {
 	Each    string `json:"each"`     // the subjects of the causes
 	LeadsTo string `json:"leads_to"` // the subjects of their effects
-	// By is the value that both have: "order.id" for a field of JSON, "header NAME", "token N" of the
-	// subject, or "payload".
+	// By locates the value that links a cause to its effect: a JSON field such as "order.id", "header
+	// NAME", "token N" of the subject, or "payload".
 	By     string `json:"by"`
-	As     string `json:"as,omitempty"`      // where the effect has it, if that differs
+	As     string `json:"as,omitempty"`      // the value's location in the effect, if different
 	OrMore bool   `json:"or_more,omitempty"` // a cause may have several effects
 }
 
@@ -198,11 +210,12 @@ type Key struct {
 	Value string `json:"value"`
 }
 
-// State is what matters of a stream or a consumer. Times are in ns.
+// State holds the properties of a stream or consumer that the checkers need. Durations are in
+// nanoseconds.
 type State struct {
-	Subjects []string `json:"subjects,omitempty"` // that it stores or selects
+	Subjects []string `json:"subjects,omitempty"` // the stream's subjects or the consumer's filters
 
-	Window int64 `json:"window,omitempty"` // in which a stream detects duplicates
+	Window int64 `json:"window,omitempty"` // the stream's duplicate window
 	// Whole means that the stream has removed no message, and that all were read back.
 	Whole bool `json:"whole,omitempty"`
 
@@ -211,13 +224,14 @@ type State struct {
 	Pending uint64 `json:"pending,omitempty"`  // messages that wait for their first delivery
 }
 
-// Traffic writes what an application did or received.
+// Traffic records an action or event of the application.
 func (r *Recorder) Traffic(x Traffic) {
 	r.stamp(&x.At)
 	r.write(tTraffic, &x, func(m *History) { m.Traffic = append(m.Traffic, &x) })
 }
 
-// slowConsumer matches the errors of the official clients, and no setting or counter of that name.
+// slowConsumer matches the slow consumer errors of the official client libraries, but not settings
+// or counters with similar names.
 var slowConsumer = regexp.MustCompile(`nats: slow consumer|slowconsumerdetected|` +
 	`slow consumers?(, messages dropped| detected| (for|on) sub|: sub)`)
 
