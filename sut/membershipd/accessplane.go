@@ -16,21 +16,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-// accessPlane decides who may log in, and keeps the users, roles and rooms up to date.
+// accessPlane is the part of a node that authenticates clients and keeps its cache of users, roles and rooms current.
 type accessPlane struct {
 	log     *slog.Logger
-	eval    *verdict
+	eval    *nodeHealth
 	enforce bool
 
 	users  *users.Cache
-	signOn signon.Service // without an Issuer, the node takes no tokens
+	signOn signon.Service // if its Issuer is nil, the node accepts no OIDC tokens
 
 	seeder  atomic.Pointer[api.Seeder]
 	seeding atomic.Bool // the seed file may still have to be imported
 }
 
-// newAccessPlane takes a function that returns nil until the server runs.
-func newAccessPlane(cfg Config, log *slog.Logger, eval *verdict, current func() *running) *accessPlane {
+// newAccessPlane creates the access plane. The current function must return nil until the server is running.
+func newAccessPlane(cfg Config, log *slog.Logger, eval *nodeHealth, current func() *running) *accessPlane {
 	a := &accessPlane{log: log, eval: eval, enforce: cfg.Enforce}
 	a.users = users.New(users.Config{Node: cfg.Name, Dir: cfg.accessDir(), Enforce: cfg.Enforce,
 		MaxStaleness: cfg.AuthMaxStaleness, Limits: cfg.roleLimits()}, log)
@@ -51,7 +51,7 @@ func newAccessPlane(cfg Config, log *slog.Logger, eval *verdict, current func() 
 	return a
 }
 
-// load reads the users from disk, so that they can log in without a quorum.
+// load reads the cached users from disk, so that they can log in while the cluster has no quorum.
 func (a *accessPlane) load(s secrets) error {
 	a.seeding.Store(s.seed != nil)
 	return a.users.Load(s.identity.PublicKey)
@@ -61,6 +61,7 @@ func (a *accessPlane) identities(s secrets) users.Identities {
 	return users.NewIdentities(s.identity.PublicKey, s.static, a.users)
 }
 
+// authenticator returns the server's client authenticator, which reports the result of each login to outcome.
 func (a *accessPlane) authenticator(s secrets, outcome func(ok bool)) *users.Authenticator {
 	auth := a.identities(s).Authenticator(a.log, outcome)
 	if a.signOn.Issuer != nil {
@@ -69,7 +70,8 @@ func (a *accessPlane) authenticator(s secrets, outcome func(ok bool)) *users.Aut
 	return auth
 }
 
-// start follows the buckets and the issuer.
+// start launches the tasks that keep the user cache and the OIDC issuer's keys current, save the cache to disk, and
+// remove the consumers of former users.
 func (a *accessPlane) start(ctx context.Context, tasks *supervisor.Group, r *running) error {
 	tasks.Go("consumers of former users", func(ctx context.Context) {
 		a.users.RemoveConsumers(ctx, streams.Client{NC: r.Bus}, a.eval.peersUp)
@@ -83,7 +85,7 @@ func (a *accessPlane) start(ctx context.Context, tasks *supervisor.Group, r *run
 	return nil
 }
 
-// seed imports the first administrators in the background.
+// seed imports the initial administrators from the seed file, in the background.
 func (a *accessPlane) seed(tasks *supervisor.Group, seeder *api.Seeder) {
 	a.seeder.Store(seeder)
 	tasks.Go("seed file", func(ctx context.Context) {
@@ -92,9 +94,10 @@ func (a *accessPlane) seed(tasks *supervisor.Group, seeder *api.Seeder) {
 	})
 }
 
-// holder returns the name of a key's user.
+// holder returns the name of the user who has the given public key.
 func (a *accessPlane) holder(key string) (string, bool) { return a.users.Index().Holder(key) }
 
+// describe fills in the health facts about users.
 func (a *accessPlane) describe(f *health.Facts) {
 	f.UsersLoaded, f.SeedPending, f.Enforce = a.users.Loaded(), a.seeding.Load(), a.enforce
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file keeps names from earlier releases working.
+
 // Values of Config.OnDamage, which are the former names of the policies in package repair.
 const (
 	OnDamageRebuild = "rebuild"  // repair.PolicyRepair
@@ -19,12 +21,13 @@ const (
 	OnDamageIgnore  = "ignore"   // repair.PolicyIgnore
 )
 
-// policies has the value of OnCorruption for each value of OnDamage.
+// policies maps each value of OnDamage to the equivalent value of OnCorruption.
 var policies = map[string]string{
 	OnDamageRebuild: repair.PolicyRepair, OnDamageStayOut: repair.PolicyHalt, OnDamageIgnore: repair.PolicyIgnore,
 }
 
-// translateOnDamage sets OnCorruption from OnDamage, if that is set.
+// translateOnDamage sets OnCorruption from the older OnDamage setting, if present. It fails if OnCorruption has a
+// conflicting value other than its default.
 func (c *Config) translateOnDamage() error {
 	if c.OnDamage == "" {
 		return nil
@@ -42,8 +45,8 @@ func (c *Config) translateOnDamage() error {
 	return nil
 }
 
-// warnOfOnDamage says what to write in the place of OnDamage.
-func (c Config) warnOfOnDamage(log *slog.Logger) {
+// warnIfOnDamageSet tells an operator who still uses OnDamage which setting replaces it.
+func (c Config) warnIfOnDamageSet(log *slog.Logger) {
 	if c.OnDamage != "" {
 		log.Warn("--on-damage and UNIBUS_ON_DAMAGE are now called --on-corruption and UNIBUS_ON_CORRUPTION",
 			"on_damage", c.OnDamage, "on_corruption", c.OnCorruption)

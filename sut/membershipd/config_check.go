@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// Check returns the first error in the settings. It does not use the disk.
+// Check validates the configuration without accessing the disk. It returns the first error, which wraps [ErrConfig].
 func (c Config) Check() error {
 	for _, check := range []func() error{c.checkNames, c.checkAddresses, c.checkCluster, c.Files.Check, c.checkSites,
 		c.checkTokens, c.checkSettings, c.checkStore} {
@@ -94,7 +94,7 @@ func (c Config) checkCluster() error {
 	return nil
 }
 
-// checkTokens refuses tokens in plain text: whoever reads one can use it.
+// checkTokens validates the OIDC settings. They require TLS, because anyone who intercepts a token can log in with it.
 func (c Config) checkTokens() error {
 	switch {
 	case c.OIDCIssuer == "" && c.OIDCAudience == "" && len(c.OIDCRoles)+len(c.OIDCClients) == 0:
@@ -138,9 +138,10 @@ func (c Config) checkStore() error {
 	return err
 }
 
-// checkSettings refuses settings of the file that lack a flag, or that would get round one.
+// checkSettings rejects settings in the configuration file that need a flag which is not set, or that would bypass the
+// protection that a flag asks for.
 func (c Config) checkSettings() error {
-	f := *c.settings() // the refusals stay here
+	f := *c.settings() // a copy, so that the errors are not added to the Config's file
 	for name, needs := range map[string]string{"tls": c.TLSCert, "cluster.tls": c.ClusterTLSCert} {
 		if needs == "" {
 			f.Refuse(name, "needs cert_file and key_file")

@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/include"
 )
 
-// ParseConfigFile is [conf.ParseFile], but refuses a configuration that includes itself or is too large.
+// ParseConfigFile is like [conf.ParseFile], but rejects a configuration that includes itself or is too large.
 func ParseConfigFile(path string) (map[string]any, error) {
 	if err := new(include.Budget).CheckFile(path); err != nil {
 		return nil, err

@@ -1,25 +1,26 @@
 // Package membershipd is the unibus daemon: an embedded nats-server with JetStream, and a control
 // plane for users, roles, rooms and settings.
 //
-// It holds the configuration and the life cycle of a node, and composes the packages below it. A node ends in one of
-// four ways:
+// This package holds a node's configuration and life cycle, and wires the subpackages together. A node stops in one
+// of four ways:
 //
 //	ctx ends:                            stop the API, move clients away (lame duck), return nil
-//	disk or JetStream lost, clock wrong: return an error; the service manager starts the daemon again
-//	damage found:                        stop the server and begin again, or return repair.ErrDamaged
-//	disk almost full:                    stop the server, and begin again when there is room, or return ErrDiskFull
+//	disk or JetStream lost, clock wrong: return an error; the service manager restarts the daemon
+//	damage found:                        stop the server and restart in process, or return repair.ErrDamaged
+//	disk almost full:                    stop the server and restart when there is room, or return ErrDiskFull
 //
 // A node without a quorum stays up, reports why it is not ready, and keeps trying. Only the very
 // first start needs all nodes, unless [Config.NewCluster] is set.
 //
-// To read the code, begin with the list of steps in startup.go. No file uses one in a row above its own:
+// To read the code, begin with the list of steps in startup.go. The files form layers, and none uses a layer above
+// its own:
 //
-//	daemon, recovery                   what a program calls
-//	startup, shutdown, node            the order of things, and how the parts are connected
-//	facts, status, http                what the node says about itself
-//	membership, storage, accessplane   the parts, each with its own state and tasks
-//	running, monitors, verdict         what the parts share
-//	config, options, datadir, secrets  the settings, and the files beside the store
+//	daemon, recovery                   the entry points
+//	startup, shutdown, node            the order of the steps, and the wiring of the parts
+//	facts, status, http                health and status reporting
+//	membership, storage, accessplane   the node's "parts", each with its own state and tasks
+//	running, monitors, nodehealth      state that the parts share
+//	config, options, datadir, secrets  the configuration, and the files next to the store
 package membershipd
 
 import (
@@ -78,7 +79,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 }
 
 func (d *Daemon) restartsAfter(err error) bool {
-	repairs := errors.Is(err, errTurn) && !d.cfg.EndOnDamage
+	repairs := errors.Is(err, errScrubRestart) && !d.cfg.EndOnDamage
 	return repairs || errors.Is(err, ErrDiskFull)
 }
 
@@ -91,7 +92,7 @@ func (n *node) run(ctx context.Context) (storeFree bool, err error) {
 		return n.stop(err)
 	}
 	cause := n.waitForEnd(ctx)
-	full := n.store.fullDiskCaused(cause) // the stop can free some space
+	full := n.store.causedByFullDisk(cause) // the stop can free some space
 	storeFree, err = n.stop(cause)
 	if full {
 		err = fmt.Errorf("%w: %w", ErrDiskFull, err)

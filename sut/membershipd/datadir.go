@@ -13,15 +13,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// Entries of the data directory.
 const (
-	storeFolder  = "jetstream" // in the data directory: the files of nats-server
-	identityFile = "node.json" // in the data directory: its owner
-	lockFile     = "lock"      // in the data directory: locked while a daemon uses it
+	storeFolder  = "jetstream" // nats-server's files
+	identityFile = "node.json" // the directory's owner
+	lockFile     = "lock"      // locked while a daemon uses the directory
 )
 
-// owner identifies the node of a data directory. The server's name identifies its Raft peer. Under
-// another name the store would join as a new member, and the old member would count against the
-// quorum for ever.
+// owner identifies the node that a data directory belongs to. nats-server derives its Raft peer ID from the server
+// name. Under another name, the store would join as a new peer, and the old peer would count as down forever.
 type owner struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster"`
@@ -39,6 +39,7 @@ func readOwner(dir string) (o owner, err error) {
 	return o, nil
 }
 
+// lockDataDir takes the exclusive lock on a data directory. It fails at once if another daemon holds the lock.
 func lockDataDir(dir string) (release func() error, err error) {
 	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_CREATE|os.O_RDWR, durable.FileMode)
 	if err != nil {
@@ -54,7 +55,8 @@ func lockDataDir(dir string) (release func() error, err error) {
 	return func() error { return releaseLock(lock) }, nil
 }
 
-// storeIsNew reports whether the embedded server never started on this data directory.
+// storeIsNew reports whether the embedded server has never started on this data directory, judging by the absence of
+// the meta group's Raft log.
 func storeIsNew(dataDir string) (bool, error) {
 	_, err := os.Stat(filepath.Join(dataDir, storeFolder, streams.AccountSystem, "_js_", streams.MetaGroup))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -66,8 +68,8 @@ func storeIsNew(dataDir string) (bool, error) {
 	return false, nil
 }
 
-// storeDir returns the store of a data directory. It follows a symlink even if its target is
-// missing.
+// storeDir returns the path of the JetStream store in a data directory. If that is a symlink, it returns the target,
+// even if the target does not exist.
 func storeDir(dataDir string) string {
 	path := filepath.Join(dataDir, storeFolder)
 	target, err := os.Readlink(path)
@@ -90,7 +92,7 @@ func realPath(path string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if wd, err = filepath.EvalSymlinks(wd); err != nil { // ".." is the parent of the real one
+		if wd, err = filepath.EvalSymlinks(wd); err != nil { // so that ".." refers to the physical parent
 			return "", err
 		}
 		path = filepath.Join(wd, path)
@@ -98,6 +100,7 @@ func realPath(path string) (string, error) {
 	return filepath.EvalSymlinks(filepath.Clean(path))
 }
 
+// missing reports whether nothing exists at path. A dangling symlink exists.
 func missing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)

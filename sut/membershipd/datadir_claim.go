@@ -11,8 +11,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 )
 
-// claimDataDir creates and locks the data directory. It refuses one that belongs to another node,
-// or to a plain nats-server.
+// claimDataDir creates and locks the data directory, and finishes a recovery that was interrupted. It rejects a
+// directory that belongs to another node or to a plain nats-server. The release function unlocks the directory.
 func claimDataDir(c Config) (release func() error, err error) {
 	if err := checkForeignStore(c); err != nil {
 		return nil, err
@@ -42,6 +42,8 @@ func claimDataDir(c Config) (release func() error, err error) {
 	return release, nil
 }
 
+// checkOwner verifies that the data directory belongs to this node. If it has no owner yet, this node becomes its
+// owner.
 func checkOwner(c Config) error {
 	want := owner{Name: c.Name, Cluster: c.ClusterName}
 	have, err := readOwner(c.DataDir)

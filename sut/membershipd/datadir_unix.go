@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// releaseLock unlocks before it closes. A program that embeds the daemon may be starting a child, whose copy of the
-// descriptor would keep the lock.
+// releaseLock unlocks f and closes it. Closing alone is not enough: a program that embeds the daemon may be forking a
+// child process, whose copy of the descriptor would keep the lock held.
 func releaseLock(f *os.File) error {
 	return errors.Join(syscall.Flock(int(f.Fd()), syscall.LOCK_UN), f.Close())
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Encryption is that of JetStream's store at rest.
+// Encryption configures encryption at rest for the JetStream store.
 type Encryption struct {
-	Key     string // "" for a store in plain text
-	PrevKey string // while Key replaces it
+	Key     string // empty if the store is not encrypted
+	PrevKey string // the previous key, during a key rotation
 	Cipher  server.StoreCipher
 }
 
@@ -24,9 +24,10 @@ func (e Encryption) keys() store.Keys {
 	return store.Keys{Key: e.Key, Previous: e.PrevKey, AES: e.Cipher == server.AES}
 }
 
-// adviseOnKeys turns a wrong or missing key into a mistake in the settings. With one, the server would
-// delete the blocks that it cannot decrypt.
-func adviseOnKeys(err error) error {
+// explainKeyError turns an error about a wrong or missing key into an ErrConfig with advice, and returns other errors
+// unchanged. The node must not start with such a key, because the server would delete the blocks that it cannot
+// decrypt.
+func explainKeyError(err error) error {
 	if !errors.Is(err, store.ErrEncrypted) {
 		return err
 	}
@@ -34,7 +35,8 @@ func adviseOnKeys(err error) error {
 		"as jetstream.prev_key beside a new one", ErrConfig, err)
 }
 
-// convert brings a repaired store to the key and cipher of the settings, before the server starts.
+// convert re-encrypts the store with the configured key and cipher where necessary. It runs after the repair and
+// before the server starts, and shows its progress as the guard's reason for not being ready.
 func (e Encryption) convert(ctx context.Context, dataDir string, guard *repair.Guard, log *slog.Logger) error {
 	began, blocks := time.Now(), 0
 	defer guard.SetReason("")
@@ -48,5 +50,5 @@ func (e Encryption) convert(ctx context.Context, dataDir string, guard *repair.G
 		log.Info("the store is encrypted, and needs no key but jetstream.key", "blocks", blocks, "took",
 			time.Since(began).Round(time.Millisecond))
 	}
-	return adviseOnKeys(err)
+	return explainKeyError(err)
 }

@@ -10,30 +10,31 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
-// ErrConfig is wrapped by errors that a change of the settings fixes.
+// ErrConfig is wrapped by errors that the operator can fix by changing the configuration.
 var ErrConfig = errors.New("configuration")
 
-// ErrDiskLost stops a daemon whose disk failed to sync, or hangs. After a failed sync the kernel
-// may have dropped writes without a report. The next start writes the latest files again, once the
-// disk works.
+// ErrDiskLost stops a daemon whose disk hangs or has failed a sync. After a failed sync, the kernel may have silently
+// dropped writes, so the next start rewrites the most recently changed files once the disk works again.
 var ErrDiskLost = diskprobe.ErrLost
 
 // ErrJetStreamLost stops a daemon whose embedded server disabled JetStream, for example on a full
 // disk.
 var ErrJetStreamLost = errors.New("JetStream was disabled by the embedded server")
 
-// ErrDiskFull stops a daemon whose disk filled up before it could step out in order. The next start
-// waits for room.
+// ErrDiskFull stops a daemon whose disk filled up before it could stop its server in an orderly way. The next start
+// waits for free space.
 var ErrDiskFull = space.ErrStepsOut
 
-// errTurn is repair.ErrDamaged where there is time for a lame duck.
-var errTurn = fmt.Errorf("scrub: %w", repair.ErrDamaged)
+// errScrubRestart is the repair.ErrDamaged with which a node stops after the scrub has found damage. The server is not
+// blocked on that damage, so there is time for a lame duck period.
+var errScrubRestart = fmt.Errorf("scrub: %w", repair.ErrDamaged)
 
-// errInterrupted ends the start of a node that was told to stop. Run does not return it.
+// errInterrupted aborts the start of a node that was told to stop. Run does not return it.
 var errInterrupted = errors.New("the start was interrupted")
 
-// waited takes the result of a wait that gives up without an error when its context ends.
-func waited(done bool, err error) error {
+// waitError converts the results of a wait that returns (false, nil) when its context ends. It returns nil if the wait
+// completed, and otherwise err or errInterrupted.
+func waitError(done bool, err error) error {
 	if done {
 		return nil
 	}

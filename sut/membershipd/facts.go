@@ -6,7 +6,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// facts connects the parts of a node with its evaluator.
+// facts connects the parts of a node to its health evaluator. It gathers their state for each evaluation, and passes
+// changes in the result back to them.
 type facts struct {
 	cluster  *membership
 	store    *storage
@@ -15,7 +16,7 @@ type facts struct {
 	running  func() *running // returns nil until the server runs
 }
 
-// collect returns the present facts for health.Judge.
+// collect returns the current input for health.Judge.
 func (c facts) collect() health.Facts {
 	r := c.running()
 	f := health.Facts{ShuttingDown: c.stopping(), ProbeAge: r.probeAge()}
@@ -37,7 +38,8 @@ func (c facts) collect() health.Facts {
 	return f
 }
 
-// changed wakes the tasks that wait for such a change.
+// changed is called by the evaluator with two successive snapshots. It wakes the tasks that can make progress after
+// the change, such as the quorum probe after an election.
 func (c facts) changed(before, after *health.Snapshot) {
 	r := c.running()
 	if r == nil || before == nil {
@@ -54,7 +56,8 @@ func (c facts) changed(before, after *health.Snapshot) {
 	}
 }
 
-// nodesLeader returns the leader of the bucket that the probe writes to.
+// nodesLeader identifies the leader of the bucket that the quorum probe writes to. The result only serves to detect a
+// change of leader.
 func nodesLeader(f health.Facts) string {
 	for _, b := range f.Buckets {
 		if b.Name == streams.BucketNodes {

@@ -166,7 +166,7 @@ func (c *inProcess) start(i int) {
 	go func() {
 		defer close(done)
 		err := d.Run(ctx)
-		c.left[i].Store(errors.Is(err, clock.ErrWrong) || c.rotten.Load() && errors.Is(err, errTurn))
+		c.left[i].Store(errors.Is(err, clock.ErrWrong) || c.rotten.Load() && errors.Is(err, errScrubRestart))
 		if err != nil && !errors.Is(err, ErrConfig) && !c.left[i].Load() {
 			c.t.Errorf("%s ended: %v", c.confs[i].Name, err)
 		}

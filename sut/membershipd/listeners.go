@@ -7,10 +7,11 @@ import (
 	"strconv"
 )
 
-// authTimeout is in seconds, for all listeners. The default of two is too short on a loaded machine.
+// authTimeout is the login timeout of all listeners, in seconds. nats-server's default of 2 s is too short on a loaded
+// machine.
 const authTimeout = 5.0
 
-// splitAddress requires a port from 1 to 65535. To nats-server the port 0 means its default.
+// splitAddress parses host:port. It rejects port 0, which nats-server would replace with its default port.
 func splitAddress(addr string) (string, int, error) {
 	host, p, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -23,6 +24,7 @@ func splitAddress(addr string) (string, int, error) {
 	return host, port, nil
 }
 
+// anyHost returns h, or the wildcard address 0.0.0.0 if h is empty.
 func anyHost(h string) string {
 	if h == "" {
 		return net.IPv4zero.String()

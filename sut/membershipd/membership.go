@@ -30,7 +30,7 @@ const routeRefusedFor = 10 * time.Second
 type membership struct {
 	cfg  Config
 	log  *slog.Logger
-	eval *verdict
+	eval *nodeHealth
 
 	target        *streams.ReplicaTarget
 	beats         *monitor.Heartbeats
@@ -44,7 +44,7 @@ type membership struct {
 	meeting      atomic.Pointer[rendezvous.Meeting] // set while the node waits for the others before its first start
 }
 
-func newMembership(cfg Config, log *slog.Logger, eval *verdict) *membership {
+func newMembership(cfg Config, log *slog.Logger, eval *nodeHealth) *membership {
 	return &membership{
 		cfg: cfg, log: log, eval: eval, routesChanged: tick.NewSignal(),
 		target: streams.NewReplicaTarget(cfg.Replicas), beats: monitor.NewHeartbeats(cfg.Name),

@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// monitors watch the running server and the other nodes, for the health and the status of this one.
+// monitors observe the running server and the other nodes. They supply the data for this node's health and status.
 type monitors struct {
 	remote    *monitor.Remote
 	peerStats *monitor.PeerStats
@@ -26,7 +26,7 @@ type monitors struct {
 }
 
 func newMonitors(s *embedded.Server, conns embedded.Conns, self monitor.NodeRecord, dataDir string,
-	beats *monitor.Heartbeats, eval *verdict, log *slog.Logger) monitors {
+	beats *monitor.Heartbeats, eval *nodeHealth, log *slog.Logger) monitors {
 	js := streams.Client{NC: conns.Control}
 	remote, peerStats := monitor.NewRemote(js), monitor.NewPeerStats(conns.System)
 	return monitors{
@@ -53,7 +53,7 @@ func (m monitors) startMonitors(tasks *supervisor.Group, s *embedded.Server, js 
 	tasks.Go("quorum probe", m.probe.Run)
 }
 
-// nodeRecord is what the quorum probe writes about this node.
+// nodeRecord returns the record about this node that the quorum probe writes to the nodes bucket.
 func nodeRecord(cfg Config, publicKey string, started time.Time) monitor.NodeRecord {
 	return monitor.NodeRecord{Name: cfg.Name, PublicKey: publicKey, Version: cfg.Version, Started: started.UTC(),
 		Client: cmp.Or(cfg.ClientAdvertise, cfg.ClientListen), Cluster: cmp.Or(cfg.ClusterAdvertise, cfg.ClusterListen)}

@@ -2,7 +2,7 @@ package membershipd
 
 import "strconv"
 
-// printable escapes what others wrote into a bucket, so that it cannot control a terminal.
+// printable escapes control and non-ASCII characters, so that untrusted text cannot send commands to a terminal.
 func printable(s string) string {
 	q := strconv.QuoteToASCII(s)
 	return q[1 : len(q)-1]

@@ -82,7 +82,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 		return nil, err
 	}
 	if err := cfg.Encryption.keys().Check(dir); err != nil {
-		return nil, adviseOnKeys(err)
+		return nil, explainKeyError(err)
 	}
 	members, _, err := store.Peers(dir)
 	switch {

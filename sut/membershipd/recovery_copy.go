@@ -15,20 +15,21 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Recovery is the store of a surviving node, turned into a cluster of this node alone. It lies
-// in the data directory, beside the node's own store, until Use.
+// Recovery is a copy of a surviving node's store, converted into a single-node cluster. The copy is staged next to the
+// node's store, and has no effect until [Recovery.Use]. The data directory stays locked until Use or
+// [Recovery.Discard] is called.
 type Recovery struct {
 	Node    string            `json:"node"`
-	Members int               `json:"members"` // of the cluster until now
+	Members int               `json:"members"` // size of the cluster before the recovery
 	Streams []RecoveredStream `json:"streams"`
-	Kept    string            `json:"kept,omitempty"` // where Use moved the store of before
+	Kept    string            `json:"kept,omitempty"` // where Use moved the previous store
 
-	dir, staged string
-	dropped     []string // names of Raft groups
+	dir, staged string   // the node's data directory, and the staging directory with the copy
+	dropped     []string // Raft groups whose logs are left out of the copy
 	unlock      func() error
 }
 
-// RecoveredStream is a stream that the cluster had.
+// RecoveredStream describes the state of one of the cluster's streams after the recovery.
 type RecoveredStream struct {
 	Account  string    `json:"account"`
 	Name     string    `json:"name"`
@@ -38,7 +39,7 @@ type RecoveredStream struct {
 	LastTime time.Time `json:"last_time"`
 }
 
-// stage copies the store, without the dropped Raft logs.
+// stage copies the store into a fresh staging directory, and removes the dropped Raft logs from the copy.
 func (r *Recovery) stage(ctx context.Context) error {
 	if err := os.RemoveAll(r.staged); err != nil {
 		return err
@@ -46,7 +47,8 @@ func (r *Recovery) stage(ctx context.Context) error {
 	if err := os.Mkdir(r.staged, durable.DirMode); err != nil {
 		return err
 	}
-	if err := ownLike(r.staged, r.dir); err != nil { // the daemon looks into it if this process is killed
+	// If this process is killed, the daemon must be able to look into the directory, possibly as another user.
+	if err := ownLike(r.staged, r.dir); err != nil {
 		return err
 	}
 	if err := copyTree(ctx, filepath.Join(r.staged, storeFolder), storeDir(r.dir)); err != nil {
@@ -62,7 +64,8 @@ func (r *Recovery) stage(ctx context.Context) error {
 	return nil
 }
 
-// Use puts the recovered store in the place of the node's own, which it keeps.
+// Use replaces the node's store with the recovered store, and unlocks the data directory. The previous store is
+// preserved at r.Kept.
 func (r *Recovery) Use() (err error) {
 	if err := r.beginExchange(); err != nil {
 		return errors.Join(fmt.Errorf("move the present store aside: %w", err), r.Discard())
@@ -71,7 +74,8 @@ func (r *Recovery) Use() (err error) {
 	return errors.Join(err, r.unlock())
 }
 
-// Discard leaves everything as it was.
+// Discard deletes the recovered store, and unlocks the data directory. If the exchange of the stores has already
+// begun, it deletes nothing, because the staging directory then holds the node's previous store.
 func (r *Recovery) Discard() error {
 	if exchanging(r.dir) {
 		return r.unlock()
@@ -79,7 +83,8 @@ func (r *Recovery) Discard() error {
 	return errors.Join(os.RemoveAll(r.staged), r.unlock())
 }
 
-// beginExchange makes the recovered store durable, and does step 1.
+// beginExchange makes the recovered store durable, and then moves the node's store into the staging directory. That
+// move is step 1 of the exchange described in recovery_exchange.go, and commits the recovery.
 func (r *Recovery) beginExchange() error {
 	previous := filepath.Join(r.staged, previousFolder)
 	if err := os.Mkdir(previous, durable.DirMode); err != nil {
@@ -89,20 +94,21 @@ func (r *Recovery) beginExchange() error {
 		durable.FileMode); err != nil {
 		return err
 	}
-	if err := r.handOver(r.staged); err != nil {
+	if err := r.chownAndSync(r.staged); err != nil {
 		return err
 	}
-	if repaired := filepath.Join(r.staged, damagedFolder); !missing(repaired) { // the node reports these losses
+	// Carry over the blocks that the recovery's repair quarantined, so that the node reports those losses.
+	if repaired := filepath.Join(r.staged, damagedFolder); !missing(repaired) {
 		to := filepath.Join(r.dir, damagedFolder)
-		if err := errors.Join(copyTree(context.Background(), to, repaired), r.handOver(to)); err != nil {
+		if err := errors.Join(copyTree(context.Background(), to, repaired), r.chownAndSync(to)); err != nil {
 			return err
 		}
 	}
 	return move(storeDir(r.dir), filepath.Join(previous, storeFolder))
 }
 
-// handOver gives a tree to the owner of the data directory, and syncs its directories and its name.
-func (r *Recovery) handOver(tree string) error {
+// chownAndSync gives a directory tree to the data directory's owner, and syncs the tree's directories and its parent.
+func (r *Recovery) chownAndSync(tree string) error {
 	if err := ownLike(tree, r.dir); err != nil {
 		return err
 	}
@@ -117,7 +123,8 @@ func (r *Recovery) handOver(tree string) error {
 	})
 }
 
-// copyTree copies a directory with its modes. It replaces no file.
+// copyTree copies a directory tree, with its permissions and the files' modification times. It fails rather than
+// overwrite a file.
 func copyTree(ctx context.Context, to, from string) error {
 	return filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || ctx.Err() != nil {
@@ -141,10 +148,13 @@ func copyTree(ctx context.Context, to, from string) error {
 		if err := copyFile(target, path, info.Mode().Perm()); err != nil {
 			return err
 		}
-		return os.Chtimes(target, info.ModTime(), info.ModTime()) // a start reads the time of a stream's last edit
+		// The next start uses the modification time of a stream's metadata as the time of its last configuration
+		// update.
+		return os.Chtimes(target, info.ModTime(), info.ModTime())
 	})
 }
 
+// copyFile copies a file and syncs the copy. The destination must not exist.
 func copyFile(to, from string, mode fs.FileMode) error {
 	in, err := os.Open(from)
 	if err != nil {

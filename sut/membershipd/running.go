@@ -13,7 +13,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// running holds what exists only while the embedded server runs. It does not change once other goroutines see it.
+// running holds the components that exist only while the embedded server runs. Its fields do not change after it has
+// been published to other goroutines.
 type running struct {
 	server *embedded.Server
 	embedded.Conns
@@ -26,10 +27,10 @@ type running struct {
 	compare *compare.Comparer // nil if replicas are not compared
 }
 
-// js uses the streams of the control plane.
+// js returns a JetStream client for the control plane's streams.
 func (r *running) js() streams.Client { return streams.Client{NC: r.Control} }
 
-// probeAge is the time since the last write through a quorum. r may be nil.
+// probeAge returns the time since the quorum probe's last successful write, or health.Never if r is nil.
 func (r *running) probeAge() time.Duration {
 	if r == nil {
 		return health.Never
@@ -37,9 +38,9 @@ func (r *running) probeAge() time.Duration {
 	return r.probe.Age()
 }
 
-// scaleTo raises the replicas of the control plane.
+// scaleTo raises the replica count of the control plane's streams.
 func (r *running) scaleTo(replicas int) {
 	r.boot.Raise(strconv.Itoa(replicas))
-	// only a hint: every node also reads the setting
+	// The error can be ignored: the message only speeds things up, because every node also reads the stored setting.
 	_ = r.Control.Publish(streams.SubjectReplicaTarget, []byte(strconv.Itoa(replicas)))
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-// secrets holds what a node must read before it starts.
+// secrets holds the credentials that a node reads from files before its server starts.
 type secrets struct {
 	routePass string
 	identity  embedded.Identity
 	static    *users.StaticKeys
-	seed      *api.SeedFile // nil for none
+	seed      *api.SeedFile // nil if there is no seed file to import
 }
 
 func loadSecrets(cfg Config, log *slog.Logger) (s secrets, err error) {
@@ -45,7 +45,8 @@ func loadSecrets(cfg Config, log *slog.Logger) (s secrets, err error) {
 	return s, err
 }
 
-// loadOrCreateIdentity returns the node's own identity. The first start creates it, for ever.
+// loadOrCreateIdentity returns the nkey with which the node logs in to its own server. The first start creates the
+// key, and all later starts reuse it.
 func loadOrCreateIdentity(path string) (nkeys.KeyPair, error) {
 	kp, err := client.LoadSeed(path)
 	if err == nil || !errors.Is(err, fs.ErrNotExist) {

@@ -17,9 +17,15 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// ReadSettings takes the settings of a file in nats-server's syntax; see SETTINGS.md. Call it after
-// all other fields are set. given reports whether the user has set a flag of "serve", which the file
-// must not contradict; nil is for none. The error names every setting that is refused.
+// This file merges a configuration file in nats-server's syntax into a Config. Many settings have an equivalent flag.
+// The file overrides a flag's default, but if the user set the flag to a different value, that is an error: neither
+// source silently wins. Errors are collected in the settings.File, so that the user sees them all at once.
+
+// ReadSettings merges the settings from a file in nats-server's syntax into c; see SETTINGS.md. Call it after all
+// other fields are set.
+//
+// The given function reports whether the user explicitly set a flag of "serve", in which case the file must not
+// contradict the flag. It may be nil if no flags were set. The error lists every rejected setting.
 func (c *Config) ReadSettings(path string, given func(flag string) bool) error {
 	f, err := settings.Read(path)
 	if err == nil {
@@ -38,7 +44,8 @@ func (c *Config) ReadSettings(path string, given func(flag string) bool) error {
 	return nil
 }
 
-// Settings names what ReadSettings has taken, without the values.
+// Settings returns the names of the settings that ReadSettings accepted, without their values, and any warnings about
+// them.
 func (c Config) Settings() (names, warnings []string) {
 	return c.settings().Names(), c.settings().Warnings
 }
@@ -53,14 +60,15 @@ func (c Config) logSettings(log *slog.Logger) {
 	}
 }
 
-// merger puts the settings that have a flag into a Config, and refuses those that do not fit together.
+// merger copies file settings that have an equivalent flag into a Config, and rejects conflicting settings.
 type merger struct {
 	*settings.File
 	c     *Config
 	given func(flag string) bool
 }
 
-// merge sets a field if the file has one of the named settings.
+// merge sets *field to value if the file has any of the named settings. It records an error instead if the user set
+// the flag to a different value.
 func merge[T comparable](m merger, field *T, value T, flag string, names ...string) {
 	switch i := slices.IndexFunc(names, m.Has); {
 	case i < 0:
@@ -71,15 +79,16 @@ func merge[T comparable](m merger, field *T, value T, flag string, names ...stri
 	}
 }
 
-// address merges one that the file gives as a whole, or in parts.
+// address merges a listen address. The file can give it either as one setting (whole, such as "listen") or as separate
+// settings (parts, such as "host" and "port"). A part that the file omits keeps its value from *field.
 func (m merger) address(field *string, host string, port int, flag, whole string, parts ...string) {
 	if i := slices.IndexFunc(parts, m.Has); i >= 0 && m.Has(whole) {
 		m.Refuse(parts[i], "%s sets the same: keep one", whole)
 	}
-	oldHost, oldPort, _ := splitAddress(*field) // Check tells of a wrong one
+	oldHost, oldPort, _ := splitAddress(*field) // Config.Check reports an invalid address
 	address := net.JoinHostPort(anyHost(cmp.Or(host, oldHost)), strconv.Itoa(cmp.Or(port, oldPort)))
 	if address == anyHost("")+*field {
-		return // the flag says the same without a host
+		return // ":4222" and "0.0.0.0:4222" are the same address
 	}
 	names := append([]string{whole}, parts...)
 	if _, _, err := splitAddress(address); err == nil {
@@ -102,7 +111,9 @@ func (m merger) node() {
 	m.address(&c.ClusterListen, o.Cluster.Host, o.Cluster.Port, "cluster-listen", "cluster.listen", "cluster.port",
 		"cluster.host")
 	monitor := o.HTTPHost
-	if c.MonitorListen == "" { // as in nats-server: the port has no login, and must not be open to more
+	// As in nats-server, the monitoring port defaults to the client port's host. It has no authentication, so it must
+	// not be exposed more widely than the client port.
+	if c.MonitorListen == "" {
 		clients, _, _ := splitAddress(c.ClientListen)
 		monitor = cmp.Or(monitor, clients)
 	}
@@ -118,16 +129,17 @@ func (m merger) node() {
 	}
 }
 
-// withPort gives a host alone the port of an address.
+// withPort adds the port of address to host, unless host is empty or already has a port.
 func withPort(host, address string) string {
 	if _, _, err := net.SplitHostPort(host); err == nil || host == "" {
 		return host
 	}
-	_, port, _ := net.SplitHostPort(address) // Check tells of a wrong one
+	_, port, _ := net.SplitHostPort(address) // Config.Check reports an invalid address
 	return net.JoinHostPort(host, port)
 }
 
-// routeList returns the same text for the same nodes.
+// routeList returns a canonical form of a list of routes, so that lists can be compared regardless of order and URL
+// scheme.
 func routeList(urls []string) string {
 	var hosts []string
 	for _, u := range urls {
@@ -169,7 +181,7 @@ func (m merger) store() {
 	if o.SyncAlways {
 		sync = SyncAlways
 	} else if d, err := spelling.ParseDuration(c.Sync); err == nil && d == o.SyncInterval {
-		sync = c.Sync
+		sync = c.Sync // the same duration, perhaps spelled differently, is no conflict
 	}
 	merge(m, &c.Sync, sync, "sync", "jetstream.sync_interval")
 	if m.Mentions("jetstream.key") {
@@ -180,7 +192,7 @@ func (m merger) store() {
 	}
 }
 
-// limits refuses values with which the node could not do its own work.
+// limits rejects values with which the node could not operate, and warns about risky ones.
 func (m merger) limits() {
 	c, o := m.c, &m.Options
 	tagged := slices.ContainsFunc(o.Tags, func(tag string) bool { return strings.HasPrefix(tag, o.JetStreamUniqueTag) })
@@ -207,8 +219,8 @@ func (m merger) limits() {
 		m.Warn("max_payload", "a route can count as lost if a large message blocks it for %s",
 			routeMaxPingsOut*routePingInterval)
 	}
-	if most := c.maxConnections(); o.MaxConn > most {
-		m.Warn("max_connections", "the node takes %d, half of its limit of open files", most)
+	if limit := c.maxConnections(); o.MaxConn > limit {
+		m.Warn("max_connections", "the node takes %d, half of its limit of open files", limit)
 	}
 	if o.JetStreamLimits.MaxAckPending > 0 && c.LeafnodeListen != "" {
 		m.Warn("jetstream.limits.max_ack_pending", "also holds for the consumers that feed mirrors at other sites")
@@ -217,6 +229,7 @@ func (m merger) limits() {
 
 func (m merger) websocket() {
 	w := m.Options.Websocket
+	// There is no flag for this address, so this only validates it.
 	m.address(new(string), w.Host, w.Port, "", "websocket.listen", "websocket.port", "websocket.host")
 	if !slices.ContainsFunc([]string{"websocket.listen", "websocket.port", "websocket.host"}, m.Mentions) {
 		m.Refuse("websocket", "needs a port")

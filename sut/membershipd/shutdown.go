@@ -12,11 +12,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
-// watchInterval is the time between two checks of JetStream and the disk.
+// watchInterval is how often waitForEnd checks that JetStream and the disk still work.
 const watchInterval = 250 * time.Millisecond
 
-// waitForEnd returns nil when ctx ends or the node was removed from the cluster, and an error when
-// the node cannot continue.
+// waitForEnd blocks while the node runs. It returns nil when ctx ends or the node is removed from the cluster, and an
+// error when the node cannot continue.
 func (n *node) waitForEnd(ctx context.Context) error {
 	ticks := tick.Every(ctx, watchInterval)
 	for {
@@ -40,8 +40,12 @@ func (n *node) waitForEnd(ctx context.Context) error {
 	}
 }
 
-// stop undoes the start, however far that came. cause is nil if the node was told to stop. storeFree means that the
-// server has stopped in order, and that nothing of this node can touch the store again.
+// stop undoes the startup steps that have run. The cause is nil if the node was told to stop, and is included in err.
+// The order is:
+//
+//	unready -> API -> tasks -> internal connections -> server -> held blocks -> health -> HTTP -> data directory
+//
+// storeFree reports that the server shut down cleanly and that no goroutine of this node can touch the store again.
 //
 //	unready -> API -> tasks -> own connections -> server -> held blocks -> health -> HTTP -> data directory
 func (n *node) stop(cause error) (storeFree bool, err error) {
@@ -49,14 +53,14 @@ func (n *node) stop(cause error) (storeFree bool, err error) {
 		n.eval.announceStop()
 		cause = errors.Join(cause, n.plane.stop())
 	}
-	inOrder := false
+	clean := false
 	if n.server != nil {
-		inOrder = n.stopServer(cause)
+		clean = n.stopServer(cause)
 	}
 	for _, cleanup := range slices.Backward(n.cleanups) {
 		cleanup()
 	}
-	return inOrder && n.sup.Clean() && !n.store.guard.Stuck(), cause
+	return clean && n.sup.Clean() && !n.store.guard.Stuck(), cause
 }
 
 func (p *controlPlane) stop() (err error) {
@@ -68,17 +72,19 @@ func (p *controlPlane) stop() (err error) {
 	return err
 }
 
-// stopServer moves leaders and clients away if the server is well. It reports whether the server stopped in order.
-func (n *node) stopServer(cause error) (inOrder bool) {
+// stopServer stops the embedded server, and reports whether it shut down cleanly. After a requested stop, or a restart
+// for the scrub, it first moves leaders and clients to other nodes in a lame duck period.
+func (n *node) stopServer(cause error) (clean bool) {
 	if errors.Is(cause, ErrDiskFull) {
 		return n.stepOut()
 	}
 	if errors.Is(cause, clock.ErrWrong) {
-		// Snapshots would lack the messages that this node has deleted too early.
+		// Stop Raft before the shutdown can write snapshots. They would lack the messages that this node expired too
+		// early.
 		n.server.Leadership.StopRaft(leadership.WrongClock)
 	}
-	if n.plane != nil && (cause == nil || errors.Is(cause, errTurn)) {
-		inOrder = n.server.LameDuck(n.cfg.LameDuck)
+	if n.plane != nil && (cause == nil || errors.Is(cause, errScrubRestart)) {
+		clean = n.server.LameDuck(n.cfg.LameDuck)
 	} else {
 		n.server.Stop()
 	}
@@ -86,22 +92,25 @@ func (n *node) stopServer(cause error) (inOrder bool) {
 	if cause != nil && !damaged {
 		n.store.noteFailure()
 	}
-	if n.store.guard.Stuck() || damaged && !inOrder {
+	if n.store.guard.Stuck() || damaged && !clean {
+		// A server goroutine may still be running or blocked on a damaged block, so the data directory must stay
+		// locked until the process exits.
 		n.sup.Abandon("embedded server")
 	}
-	return inOrder
+	return clean
 }
 
-// stepOut stops the server at once: the disk would go on filling during a lame duck.
-func (n *node) stepOut() (inOrder bool) {
+// stepOut stops the server of a node that is short of disk space, and reports whether it shut down cleanly. It gives
+// up its leaderships but skips the lame duck period, during which the disk would continue to fill.
+func (n *node) stepOut() (clean bool) {
 	n.store.absence.Begin()
 	n.server.Resign(n.life)
-	inOrder = n.server.LameDuck(0)
-	if !inOrder || n.store.guard.Stuck() {
+	clean = n.server.LameDuck(0)
+	if !clean || n.store.guard.Stuck() {
 		n.store.noteFailure()
 		n.sup.Abandon("embedded server")
 	}
-	if !inOrder {
+	if !clean {
 		return false
 	}
 	return n.sup.Poll() == nil

@@ -19,16 +19,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// A step is one part of the start. The first error ends the start, and node.stop undoes the steps so far.
+// A step is one stage of a node's startup. The first error aborts the startup, and node.stop undoes the earlier steps.
 type step struct {
 	name string
 	run  func(context.Context) error
 }
 
-// steps is the start of a node.
+// steps returns the startup sequence.
 func (n *node) steps() []step {
 	return []step{
-		// A mistake in the build or the settings ends the start here.
+		// These steps fail quickly if the build or the configuration is wrong.
 		{"check the embedded server", n.checkServer},
 		{"log the settings", n.logSettings},
 		{"claim the data directory", n.claimDataDir},
@@ -37,7 +37,7 @@ func (n *node) steps() []step {
 		{"find the size of the cluster", n.cluster.findSize},
 		{"load secrets, certificates and users", n.load},
 
-		// From here on the node may wait for long. Its health endpoints say for what.
+		// From here on, a step may wait for a long time. HTTP comes first, so that the health endpoints can say why.
 		{"serve HTTP", n.serveHTTP},
 		{"read when the node was last up", n.store.readLastAlive},
 		{"watch health, certificates and disk", n.watchHost},
@@ -50,16 +50,16 @@ func (n *node) steps() []step {
 		{"repair and open the store", n.openStore},
 		{"start the server", n.startServer},
 
-		// The control plane needs no quorum to start. Its tasks keep trying.
+		// The control plane starts without a quorum. Its tasks retry until there is one.
 		{"connect to the server", n.connect},
-		{"guard the server", n.inPlane(n.guardServer)},
-		{"budget the disk", n.inPlane(startBudget)},
-		{"take part in the cluster", n.inPlane(n.cluster.start)},
-		{"monitor the cluster", n.inPlane(startMonitors)},
-		{"follow the users", n.inPlane(n.access.start)},
-		{"watch the store and the clock", n.inPlane(n.store.start)},
-		{"keep the audit trail", n.inPlane(n.keepAuditTrail)},
-		{"serve the control API", n.inPlane(n.serveAPI)},
+		{"guard the server", n.controlPlaneStep(n.guardServer)},
+		{"budget the disk", n.controlPlaneStep(startBudget)},
+		{"take part in the cluster", n.controlPlaneStep(n.cluster.start)},
+		{"monitor the cluster", n.controlPlaneStep(startMonitors)},
+		{"follow the users", n.controlPlaneStep(n.access.start)},
+		{"watch the store and the clock", n.controlPlaneStep(n.store.start)},
+		{"keep the audit trail", n.controlPlaneStep(n.keepAuditTrail)},
+		{"serve the control API", n.controlPlaneStep(n.serveAPI)},
 	}
 }
 
@@ -80,7 +80,7 @@ func (n *node) checkServer(ctx context.Context) (err error) {
 }
 
 func (n *node) logSettings(context.Context) error {
-	n.cfg.warnOfOnDamage(n.log)
+	n.cfg.warnIfOnDamageSet(n.log)
 	n.cfg.logSettings(n.log)
 	if mutant.Planted != mutant.None {
 		n.log.Error("this build contains a deliberate bug; never deploy it", "bug", mutant.Planted)
@@ -88,7 +88,8 @@ func (n *node) logSettings(context.Context) error {
 	return nil
 }
 
-// claimDataDir keeps the directory locked until no task of this node can write to it.
+// claimDataDir locks the data directory. At exit, the lock is released only after all of the node's tasks have ended,
+// because a hanging task could still write to the directory.
 func (n *node) claimDataDir(context.Context) error {
 	release, err := claimDataDir(n.cfg)
 	if err != nil {
@@ -121,7 +122,7 @@ func (n *node) serveHTTP(ctx context.Context) error {
 	return nil
 }
 
-// watchHost starts the tasks that outlast the server.
+// watchHost starts the tasks that run from before the server starts until after it has stopped.
 func (n *node) watchHost(ctx context.Context) error {
 	tasks, life := n.sup.NewGroup(context.WithoutCancel(ctx))
 	n.life = life
@@ -132,15 +133,18 @@ func (n *node) watchHost(ctx context.Context) error {
 	return nil
 }
 
+// waitForPeers delays the start of a node with an empty store until it has met the other nodes. If the cluster already
+// exists, this node may have lost its disk along with entries that it had acknowledged. It then also waits until the
+// other nodes have caught up with each other; see [repair.Guard.WaitUntilReplicated].
 func (n *node) waitForPeers(ctx context.Context) error {
 	if fresh, err := storeIsNew(n.cfg.DataDir); !fresh {
 		return err
 	}
 	met, forming, err := n.cluster.meet(ctx, n.tls.Of(certs.Routes).TLSConfig())
 	if !met || forming {
-		return waited(met, err)
+		return waitError(met, err)
 	}
-	return waited(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
+	return waitError(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
 }
 
 func (n *node) waitForRoom(ctx context.Context) error {
@@ -151,7 +155,8 @@ func (n *node) waitForClock(ctx context.Context) error {
 	return n.store.waitForClock(ctx, n.connectToPeers)
 }
 
-// connectToPeers reaches the other nodes while this node's own server does not run.
+// connectToPeers connects to the other nodes through a temporary routes-only server, for use while this node's real
+// server is not running. The returned function closes the connection and that server.
 func (n *node) connectToPeers() (*nats.Conn, func(), error) {
 	opts, err := serverOptions(n.cfg, n.cluster.clusterSize(), n.secrets.routePass, n.tls)
 	if err != nil {
@@ -160,6 +165,7 @@ func (n *node) connectToPeers() (*nats.Conn, func(), error) {
 	return embedded.RoutesOnly(opts, n.secrets.identity, n.log, n.build.workarounds, n.sup.Fail)
 }
 
+// openStore repairs the store and creates the embedded server, without starting it.
 func (n *node) openStore(ctx context.Context) error {
 	n.atExit(n.store.guard.Close)
 	opts, err := serverOptions(n.cfg, n.cluster.clusterSize(), n.secrets.routePass, n.tls)
@@ -172,25 +178,25 @@ func (n *node) openStore(ctx context.Context) error {
 	auth := n.access.authenticator(n.secrets, n.metrics.Login)
 	opts.CustomClientAuthentication = auth
 
-	with := n.cfg.embedding(opts, n.store.guard, n.log)
-	with.Alone, with.Peers = n.cluster.clusterSize() == 1, n.connectToPeers
-	with.Events, with.Fail = n.events(), n.sup.Fail
-	with.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, with.Peers) }
-	with.Released = func() { n.cluster.routesChanged.Send(); n.eval.Kick() }
-	with.Admit = func(s *embedded.Server) error {
+	embedCfg := n.cfg.embedding(opts, n.store.guard, n.log)
+	embedCfg.Alone, embedCfg.Peers = n.cluster.clusterSize() == 1, n.connectToPeers
+	embedCfg.Events, embedCfg.Fail = n.events(), n.sup.Fail
+	embedCfg.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, embedCfg.Peers) }
+	embedCfg.Released = func() { n.cluster.routesChanged.Send(); n.eval.Kick() }
+	embedCfg.Admit = func(s *embedded.Server) error {
 		auth.Use(s.NATS)
 		n.access.users.Use(s.Clients())
 		return n.cfg.firewall(opts, n.tls, n.log, n.sup.Fail).InstallContext(n.life, s.NATS)
 	}
-	n.server, err = embedded.Open(ctx, n.life, with)
-	return waited(n.server != nil, err)
+	n.server, err = embedded.Open(ctx, n.life, embedCfg)
+	return waitError(n.server != nil, err)
 }
 
-// events passes the events of the server to the parts.
+// events returns a dispatcher that passes the server's events to the parts of the node.
 func (n *node) events() *seam.Events {
 	noteFailure := sync.OnceFunc(n.store.noteFailure)
 	events := embedded.NewEvents(n.log.With("from", "nats-server"), n.build.workarounds, func(err error) {
-		noteFailure() // before a kill can cut the shutdown short
+		noteFailure() // now, because the process may be killed during the shutdown
 		n.sup.Fail(err)
 	})
 	n.cluster.attach(events)
@@ -207,7 +213,7 @@ func (n *node) startServer(ctx context.Context) error {
 		"cluster_size", n.cluster.clusterSize())
 	select {
 	case <-n.server.Start(ctx):
-		return n.sup.Poll() // reported during the start
+		return n.sup.Poll() // a failure may have been reported during the start
 	case err := <-n.sup.Failed():
 		return err
 	case <-ctx.Done():
@@ -216,14 +222,14 @@ func (n *node) startServer(ctx context.Context) error {
 	}
 }
 
-// connect begins the control plane, and shows the running server to the evaluator.
+// connect opens the internal connections, creates the components that need them, and publishes those in n.running.
 func (n *node) connect(ctx context.Context) error {
 	conns, err := n.server.Connect(n.secrets.identity)
 	if err != nil {
 		return err
 	}
 	ctx = leadership.NewContext(ctx, n.server.Leadership)
-	tasks, ctx := n.sup.NewGroup(context.WithoutCancel(ctx)) // they end after the API
+	tasks, ctx := n.sup.NewGroup(context.WithoutCancel(ctx)) // the tasks must keep running until the API has stopped
 	n.plane = &controlPlane{ctx: ctx, tasks: tasks, conns: conns}
 
 	r := &running{server: n.server, Conns: conns}
@@ -239,8 +245,11 @@ func (n *node) connect(ctx context.Context) error {
 	return nil
 }
 
-// inPlane makes a step of a function that adds tasks to the control plane. The function gets their context.
-func (n *node) inPlane(start func(context.Context, *supervisor.Group, *running) error) func(context.Context) error {
+// controlPlaneStep adapts a function that starts control plane tasks into a step. The function receives the control
+// plane's context instead of the step's.
+func (n *node) controlPlaneStep(
+	start func(context.Context, *supervisor.Group, *running) error,
+) func(context.Context) error {
 	//nolint:contextcheck // the tasks outlast the context of the start
 	return func(context.Context) error { return start(n.plane.ctx, n.plane.tasks, n.running.Load()) }
 }
@@ -254,6 +263,7 @@ func startMonitors(_ context.Context, tasks *supervisor.Group, r *running) error
 	return nil
 }
 
+// keepAuditTrail starts the tasks that write the audit trail, including the record of what this start repaired.
 func (n *node) keepAuditTrail(_ context.Context, tasks *supervisor.Group, r *running) error {
 	tasks.GoOrFail("audit trail", r.audit.Run)
 	tasks.Go("audit of repairs", func(ctx context.Context) {
@@ -261,8 +271,8 @@ func (n *node) keepAuditTrail(_ context.Context, tasks *supervisor.Group, r *run
 		r.audit.RecordRepairs(ctx, api.Repairs{Node: n.cfg.Name, Key: n.secrets.identity.PublicKey, Started: n.started,
 			What: n.store.repairs()})
 	})
-	ofStreams := &api.StreamTrail{Trail: r.audit, Holder: n.access.holder}
-	tasks.GoOrFail("audit of streams", func(ctx context.Context) error { return ofStreams.Run(ctx, r.Bus) })
+	streamTrail := &api.StreamTrail{Trail: r.audit, Holder: n.access.holder}
+	tasks.GoOrFail("audit of streams", func(ctx context.Context) error { return streamTrail.Run(ctx, r.Bus) })
 	return nil
 }
 

@@ -44,7 +44,7 @@ type reporter struct {
 	cfg     Config
 	started time.Time
 	build   serverBuild
-	eval    *verdict
+	eval    *nodeHealth
 	store   *storage
 	access  *accessPlane
 	tls     *certs.Set

@@ -20,12 +20,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// storage protects the node's store from damage, from a disk that fails or fills, and from a clock that would expire
-// messages early.
+// storage is the part of a node that protects its store from corruption, from a disk that fails or fills up, and from
+// a wrong clock, which would expire messages early.
 type storage struct {
 	cfg     Config
 	log     *slog.Logger
-	eval    *verdict
+	eval    *nodeHealth
 	metrics *metrics.Counters
 
 	clusterSize func() int
@@ -42,7 +42,7 @@ type storage struct {
 	volume func(dir string) space.Volume
 }
 
-func newStorage(cfg Config, log *slog.Logger, eval *verdict, counters *metrics.Counters, sup *supervisor.Supervisor,
+func newStorage(cfg Config, log *slog.Logger, eval *nodeHealth, counters *metrics.Counters, sup *supervisor.Supervisor,
 	clusterSize func() int) *storage {
 	s := &storage{cfg: cfg, log: log, eval: eval, metrics: counters, disk: diskprobe.New(cfg.DataDir, log),
 		clusterSize: clusterSize, now: time.Now, volume: space.Measure}
@@ -60,17 +60,20 @@ func newStorage(cfg Config, log *slog.Logger, eval *verdict, counters *metrics.C
 	return s
 }
 
+// describe fills in the health facts about the disk and the store.
 func (s *storage) describe(f *health.Facts) {
 	f.Sync = s.cfg.Sync
 	f.DiskAge, f.DiskError = s.disk.Facts()
 	f.Store, f.Losses = s.guard.Reason(), len(s.guard.Status().Lost)
 }
 
+// unlock fails if the store is encrypted and the configured keys cannot decrypt it.
 func (s *storage) unlock(context.Context) error {
-	return adviseOnKeys(s.cfg.Encryption.keys().Unlock(s.cfg.DataDir))
+	return explainKeyError(s.cfg.Encryption.keys().Unlock(s.cfg.DataDir))
 }
 
-// checkVolume refuses to begin a store on a volume that the node would fill by itself. An existing store starts on any.
+// checkVolume refuses to create a store on a volume so small that the node's own files would fill it. An existing
+// store may start on a volume of any size.
 func (s *storage) checkVolume(context.Context) error {
 	fresh, err := storeIsNew(s.cfg.DataDir)
 	if size := s.volume(s.cfg.DataDir).Size; fresh && size > 0 && size < space.MinSize {
@@ -80,13 +83,15 @@ func (s *storage) checkVolume(context.Context) error {
 	return err
 }
 
-// readLastAlive must run before the disk probe writes.
+// readLastAlive reads when the node was last up from the disk probe's file. It must run before the probe starts,
+// because the probe overwrites that file.
 func (s *storage) readLastAlive(context.Context) (err error) {
 	s.lastAlive, err = diskprobe.LastAlive(s.cfg.DataDir)
 	return err
 }
 
-// refuseIfRemoved holds a node that has left its cluster until ctx ends. Its health endpoints say why.
+// refuseIfRemoved keeps a node that was removed from its cluster from starting. It blocks until ctx ends, so that the
+// health endpoints can report the reason.
 func (s *storage) refuseIfRemoved(ctx context.Context) error {
 	removed, err := leave.WasRemoved(s.cfg.DataDir)
 	if !removed && err == nil {
@@ -100,33 +105,36 @@ func (s *storage) refuseIfRemoved(ctx context.Context) error {
 	return cmp.Or(err, errInterrupted)
 }
 
+// waitForDisk waits until the disk probe succeeds.
 func (s *storage) waitForDisk(ctx context.Context) error {
 	if !s.disk.Wait(ctx) {
 		return errInterrupted
 	}
-	if err := durable.SyncDir(s.cfg.DataDir); err != nil { // the probe's file tells when this node was last up
+	// Make the probe file's directory entry durable, because the next start reads from that file when the node was
+	// last up.
+	if err := durable.SyncDir(s.cfg.DataDir); err != nil {
 		s.log.Warn("cannot sync the data directory", "error", err)
 	}
 	return nil
 }
 
 func (s *storage) waitForClock(ctx context.Context, peers streams.Connector) error {
-	return waited(s.clocks.WaitUntilRight(ctx, s.lastAlive, peers, s.guard.SetReason))
+	return waitError(s.clocks.WaitUntilRight(ctx, s.lastAlive, peers, s.guard.SetReason))
 }
 
-// resyncStreams fetches again what this node may have deleted while its clock was wrong. It returns
-// true when the server may start.
+// resyncStreams fetches from the other nodes the messages that this node may have expired while its clock was wrong.
+// It does nothing unless an earlier run left a note about a wrong clock. It reports whether the server may start.
 func (s *storage) resyncStreams(ctx context.Context, peers streams.Connector) (bool, error) {
-	left, err := s.clocks.WasWrong()
-	if err != nil || !left || mutant.Planted == mutant.ForgottenKept {
+	wasWrong, err := s.clocks.WasWrong()
+	if err != nil || !wasWrong || mutant.Planted == mutant.ForgottenKept {
 		return err == nil, err
 	}
-	whole, err := s.guard.Resync(ctx, peers)
+	complete, err := s.guard.Resync(ctx, peers)
 	if err != nil || ctx.Err() != nil {
 		return false, err
 	}
-	if !whole {
-		return true, nil // keep the note for the next start
+	if !complete {
+		return true, nil // keep the note, so that the next start tries again
 	}
 	err = s.clocks.ClearNote()
 	return err == nil, err

@@ -17,14 +17,17 @@ func (s *storage) spaceConfig() space.Config {
 		Volume: func() space.Volume { return s.volume(s.cfg.DataDir) }}
 }
 
+// waitForRoom delays the start while the node has stepped out for lack of disk space; see package space.
 func (s *storage) waitForRoom(ctx context.Context, peers streams.Connector) error {
 	return s.absence.Wait(ctx, s.spaceConfig(), peers, s.guard.SetReason)
 }
 
-// fullDiskCaused reports whether a running node has failed for lack of space. The server's errors do not say why.
-func (s *storage) fullDiskCaused(err error) bool {
-	ofStore := errors.Is(err, embedded.ErrFailed) || errors.Is(err, ErrJetStreamLost) || errors.Is(err, syscall.ENOSPC)
-	return ofStore && s.volume(s.cfg.DataDir).Exhausted()
+// causedByFullDisk reports whether a running node's failure was caused by a lack of disk space. The server's errors do
+// not always give the cause, so a storage error counts if the volume is exhausted.
+func (s *storage) causedByFullDisk(err error) bool {
+	isStorageError := errors.Is(err, embedded.ErrFailed) || errors.Is(err, ErrJetStreamLost) ||
+		errors.Is(err, syscall.ENOSPC)
+	return isStorageError && s.volume(s.cfg.DataDir).Exhausted()
 }
 
 func (s *storage) newBudget(r *running) *space.Budget {
@@ -39,7 +42,8 @@ func (s *storage) newBudget(r *running) *space.Budget {
 	})
 }
 
-// startBudget makes the server refuse the users' writes that would fill a disk, or the node step out.
+// startBudget starts enforcing the disk budget. When space runs short, the server refuses users' writes, or the node
+// steps out (stops its server until there is room).
 func startBudget(_ context.Context, tasks *supervisor.Group, r *running) error {
 	if err := r.server.Calls.Spend(streams.AccountBus, r.budget); err != nil {
 		return err

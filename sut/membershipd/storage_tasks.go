@@ -19,7 +19,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// start watches the store and the clock, and answers the other nodes' questions about them.
+// start launches the tasks that watch the store and the clock, and answers other nodes' requests about this node's
+// replicas and time.
 func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running) error {
 	srv, nc := r.server.NATS, r.Control
 	tasks.Go("catch-up", repair.NewCatchup(srv, s.log, s.metrics.Snapshots).Run)
@@ -30,21 +31,22 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 	tasks.GoOrFail("recheck of acks", func(ctx context.Context) error {
 		return repair.RecheckAcks(ctx, srv, s.eval.serves)
 	})
-	asked, err := nc.Subscribe(repair.Subject, s.guard.Answer)
+	repairSub, err := nc.Subscribe(repair.Subject, s.guard.Answer)
 	if err != nil {
 		return fmt.Errorf("listen for questions about copies: %w", err)
 	}
-	timed, err := nc.Subscribe(clock.Subject, func(m *nats.Msg) { s.clocks.Answer(s.eval.serves, m) })
+	clockSub, err := nc.Subscribe(clock.Subject, func(m *nats.Msg) { s.clocks.Answer(s.eval.serves, m) })
 	if err != nil {
 		return fmt.Errorf("listen for questions about the time: %w", err)
 	}
 	tasks.GoOrFail("clock", func(ctx context.Context) error { return s.clocks.Watch(ctx, nc) })
 	tasks.GoOrFail("times of deliveries", func(ctx context.Context) error { return s.clocks.CorrectDeliveries(ctx, srv) })
-	context.AfterFunc(ctx, func() { _ = errors.Join(asked.Unsubscribe(), timed.Unsubscribe()) })
+	context.AfterFunc(ctx, func() { _ = errors.Join(repairSub.Unsubscribe(), clockSub.Unsubscribe()) })
 	return nil
 }
 
-// scrub returns errTurn when the store is damaged and the cluster can do without this node.
+// scrub verifies the store in the background, once the node is serving. If it finds damage, it waits until the cluster
+// can spare this node and returns errScrubRestart, so that the node restarts and repairs the store.
 func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
 	if !await.Until(ctx, time.Second, s.eval.serves) {
 		return nil
@@ -53,21 +55,24 @@ func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
 		return nil
 	}
 	if s.guard.WaitForTurn(ctx, nc) {
-		return errTurn
+		return errScrubRestart
 	}
 	return nil
 }
 
-// takesClients gives up sooner than /readyz: the locks of a frozen stream can stall the whole server.
+// takesClients reports whether the node is serving clients. It turns false sooner than /readyz does, because the locks
+// held by a frozen stream can stall the whole server.
 func (s *storage) takesClients(r *running) bool {
 	const stalled = 5 * time.Second
 	ok, _ := s.eval.Traffic()
 	return ok && !s.eval.stopping.Load() && r.probeAge() < stalled && time.Since(s.eval.View().At) < stalled
 }
 
-// compareReplicas starts the comparison. It returns nil if the node verifies nothing.
+// compareReplicas starts comparing this node's replicas with their peers. It returns nil if the corruption policy is
+// "ignore".
 func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server, sys *nats.Conn) *compare.Comparer {
-	// The comparison would heal what these seeded bugs lose, and leave the checkers nothing to find.
+	// In builds with these deliberate bugs, the comparison would resync the lost messages, and the test harness's
+	// checkers would have nothing to find.
 	const seededLoss = mutant.Planted == mutant.AuditSkipped || mutant.Planted == mutant.RepairAlone ||
 		mutant.Planted == mutant.ForgottenKept
 	if s.cfg.OnCorruption == repair.PolicyIgnore || seededLoss {
@@ -83,7 +88,7 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 	return c
 }
 
-// repairs describes what this start has repaired or lost, for the audit trail.
+// repairs describes what this start repaired or found lost, for the audit trail.
 func (s *storage) repairs() []string {
 	status := s.guard.Status()
 	return printables(slices.Concat(status.Repaired, status.Lost))

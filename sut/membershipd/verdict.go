@@ -7,30 +7,32 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// verdict answers the questions that the parts of a node have about its health.
-type verdict struct {
+// nodeHealth gives the parts of a node access to its latest health evaluation.
+type nodeHealth struct {
 	*monitor.Evaluator
 
 	stopping atomic.Bool
 }
 
-func (v *verdict) ready() bool { return v.View().Ready }
+func (v *nodeHealth) ready() bool { return v.View().Ready }
 
-func (v *verdict) serves() bool { return v.View().Serves }
+// serves reports whether the node is ready, or lacks only disk space or some stream and consumer replicas.
+func (v *nodeHealth) serves() bool { return v.View().Serves }
 
-func (v *verdict) leadsMeta() bool {
+// leadsMeta reports whether this node is the JetStream meta leader.
+func (v *nodeHealth) leadsMeta() bool {
 	f, ok := v.Facts()
 	return ok && streams.LeadsMeta(f)
 }
 
-// announceStop makes the node unready for good.
-func (v *verdict) announceStop() {
+// announceStop permanently marks the node as not ready.
+func (v *nodeHealth) announceStop() {
 	v.stopping.Store(true)
 	v.Kick()
 }
 
-// peersUp returns the other nodes, and whether each is up.
-func (v *verdict) peersUp() map[string]bool {
+// peersUp maps the name of each other node to whether it is up.
+func (v *nodeHealth) peersUp() map[string]bool {
 	up := map[string]bool{}
 	for _, p := range v.View().Peers {
 		up[p.Name] = p.Current

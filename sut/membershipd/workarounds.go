@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// DescribeServer describes the nats-server in this binary, and its workarounds as a node with these
-// [Config.DisableWorkaround] would use them. It fails if the daemon cannot attach to that server.
+// DescribeServer describes the nats-server in this binary, and the state that each workaround would have on a node
+// whose [Config.DisableWorkaround] is disable. It fails if the daemon cannot hook into that server's internals.
 func DescribeServer(disable []string) (health.Server, error) {
 	set, err := newWorkarounds(disable)
 	if err != nil {
@@ -35,7 +35,7 @@ func DescribeServer(disable []string) (health.Server, error) {
 	return s, nil
 }
 
-// workarounds takes --on-clock=ignore as another way to disable clock-age.
+// workarounds returns the configured set of workarounds. --on-clock=ignore also disables the clock-age workaround.
 func (c Config) workarounds() (*workaround.Set, error) {
 	if c.OnClock == clock.Ignore {
 		return newWorkarounds(append([]string{workaround.ClockAge.String()}, c.DisableWorkaround...))
@@ -51,14 +51,15 @@ func newWorkarounds(disable []string) (*workaround.Set, error) {
 	return set, nil
 }
 
-// serverBuild is the nats-server in this binary, as one node uses it.
+// serverBuild describes the nats-server in this binary, and the workarounds that a node applies to it.
 type serverBuild struct {
 	workarounds *workaround.Set
 	untested    bool
 }
 
-// checkServer must pass before anything touches the data directory: a server to which the workarounds cannot attach
-// drops messages when it opens the store.
+// checkServer verifies that the daemon can hook into the nats-server in this binary, and logs disabled workarounds. It
+// must pass before anything touches the data directory, because without the workarounds the server can drop messages
+// when it opens the store.
 func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild, error) {
 	check := cfg.checkSeam
 	if check == nil {
@@ -85,7 +86,8 @@ func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild
 	return serverBuild{set, untested}, nil
 }
 
-// status leaves the descriptions out, because monitoring asks for it often.
+// status returns the server's part of the node status. It omits the descriptions of bugs, because monitoring systems
+// request the status often.
 func (b serverBuild) status() health.Server {
 	s := health.Server{Version: server.VERSION, Untested: b.untested, MissingFixes: len(workaround.Lacks())}
 	if s.MissingFixes > 0 {

@@ -6,26 +6,27 @@ import (
 	"slices"
 )
 
-// This file keeps the roles of earlier releases: those that they stored, and what they showed.
+// This file keeps roles compatible with earlier releases. It loads roles that they stored but that would now be
+// rejected, and displays the built-in roles as their clients expect.
 
-// reservedRole reports whether no record may have the name. [RoleSite] was free before it was built
-// in, so a record takes its place.
+// reservedRole reports whether name belongs to a built-in role that a stored role may not replace. [RoleSite] is the
+// exception: users could choose that name before the role was built in, so a stored role takes precedence.
 func reservedRole(name string) bool {
 	_, taken := builtin(name)
 	return taken && name != RoleSite
 }
 
-// loadRole parses a stored role. A grant on the stream [noDomain] was valid once: it is left out,
-// and the rest of the role holds.
+// loadRole parses and validates a stored role. Earlier releases accepted a grant on the stream named [noDomain], which
+// would open every stream. Such a grant is ignored, and the rest of the role still applies.
 func loadRole(r Record) (*role, error) {
 	var stored Role
 	if err := parse(r.Value, &stored); err != nil {
 		return nil, err
 	}
-	kept, unsafe := stored, func(g StreamGrant) bool { return g.Name == noDomain }
+	kept, opensAllStreams := stored, func(g StreamGrant) bool { return g.Name == noDomain }
 	out := &role{revision: r.Revision}
-	if slices.ContainsFunc(stored.Streams, unsafe) {
-		kept.Streams, out.whole = slices.DeleteFunc(slices.Clone(stored.Streams), unsafe), &stored
+	if slices.ContainsFunc(stored.Streams, opensAllStreams) {
+		kept.Streams, out.whole = slices.DeleteFunc(slices.Clone(stored.Streams), opensAllStreams), &stored
 	}
 	if err := kept.checkUnder(r.Key); err != nil {
 		return nil, err
@@ -34,7 +35,7 @@ func loadRole(r Record) (*role, error) {
 	return out, nil
 }
 
-// record returns the role as it is stored.
+// record returns the role as it is stored, including any grant that loadRole ignored.
 func (r *role) record() Role {
 	if r.whole != nil {
 		return *r.whole
@@ -42,7 +43,7 @@ func (r *role) record() Role {
 	return r.Role
 }
 
-// trimmedRoles lists the roles of which a grant is left out.
+// trimmedRoles returns a quarantine entry for each role with a grant that loadRole ignored.
 func (x *Index) trimmedRoles() (all []Quarantine) {
 	for _, name := range slices.Sorted(maps.Keys(x.roles)) {
 		if r := x.roles[name]; r.whole != nil {
@@ -54,17 +55,17 @@ func (x *Index) trimmedRoles() (all []Quarantine) {
 	return all
 }
 
-// UnreadRoles lists the roles that were quarantined in the snapshot, which has no value of them. The
-// release that wrote it may have refused what this one accepts. Pass their records to
-// [Index.ReadRole].
+// UnreadRoles lists the roles that were quarantined in the snapshot from which the index was loaded. The snapshot does
+// not contain their values, and this release may accept a role that the snapshot's writer rejected. The caller should
+// fetch these records and pass them to [Index.ReadRole].
 func (x *Index) UnreadRoles() []string {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
 	return slices.Collect(maps.Keys(x.unreadRoles))
 }
 
-// ReadRole supplies the value of an unread role. It ignores a record of another revision, which
-// [Index.Apply] gets in its turn.
+// ReadRole supplies the record of a role listed by [Index.UnreadRoles]. It ignores a record whose revision differs
+// from the quarantined one, because [Index.Apply] will receive that record in order.
 func (x *Index) ReadRole(r Record) []Effect {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -75,8 +76,8 @@ func (x *Index) ReadRole(r Record) []Effect {
 	return x.apply(r)
 }
 
-// displayed returns a role as programs read it. Those written against 0.5.0 expect admin to name three
-// limits. The role itself names none, so that a node's configuration can raise them.
+// displayed returns a role as the API shows it. Programs written against 0.5.0 expect the admin role to have three
+// explicit limits. The real role sets none, so that a node's configuration can raise them.
 func displayed(r Role) Role {
 	if r.Name == RoleAdmin {
 		r.Limits = defaultLimits

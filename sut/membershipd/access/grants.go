@@ -5,63 +5,67 @@ import (
 	"strings"
 )
 
-// anyName stands for all consumers of a stream, or for all services.
+// This file translates a role's grants on streams, buckets, object stores, consumers and services into NATS subjects,
+// and validates those grants.
+
+// anyName is the wildcard for all consumers of a stream, or for all services.
 const anyName = "*"
 
-// jetStreamSubjects returns what the role's streams, buckets, object stores and consumers let it
-// publish to.
-func (r Role) jetStreamSubjects() (all []string) {
+// jetStreamSubjects returns the subjects that the role may publish to because of its grants on streams, buckets,
+// object stores and consumers.
+func (r Role) jetStreamSubjects() (subjects []string) {
 	const purge = "$JS.API.STREAM.PURGE."
 	if len(r.Streams)+len(r.Buckets)+len(r.ObjectStores) > 0 {
-		all = append(all, accountInfo, streamNames)
+		subjects = append(subjects, accountInfo, streamNames)
 	}
 	for _, g := range r.Streams {
-		all = append(all, streamSubjects(g.Name, g.Access != StreamConsume)...)
+		subjects = append(subjects, streamSubjects(g.Name, g.Access != StreamConsume)...)
 		if g.Access == StreamManage {
-			all = append(all, purge+g.Name, "$JS.API.STREAM.MSG.DELETE."+g.Name)
-			all = append(all, consumerSubjects(g.Name, anyName)...)
+			subjects = append(subjects, purge+g.Name, "$JS.API.STREAM.MSG.DELETE."+g.Name)
+			subjects = append(subjects, consumerSubjects(g.Name, anyName)...)
 		}
 	}
 	for _, g := range r.Buckets {
-		all = append(all, streamSubjects("KV_"+g.Name, true)...)
+		subjects = append(subjects, streamSubjects("KV_"+g.Name, true)...)
 		if g.Access != BucketRead {
-			all = append(all, "$KV."+g.Name+".>")
+			subjects = append(subjects, "$KV."+g.Name+".>")
 		}
 		if g.Access == BucketManage {
-			all = append(all, purge+"KV_"+g.Name)
+			subjects = append(subjects, purge+"KV_"+g.Name)
 		}
 	}
 	for _, g := range r.ObjectStores {
-		all = append(all, streamSubjects("OBJ_"+g.Name, true)...)
+		subjects = append(subjects, streamSubjects("OBJ_"+g.Name, true)...)
 		if g.Access == BucketWrite { // clients purge the chunks of an object that they replace or delete
-			all = append(all, "$O."+g.Name+".C.>", "$O."+g.Name+".M.>", purge+"OBJ_"+g.Name)
+			subjects = append(subjects, "$O."+g.Name+".C.>", "$O."+g.Name+".M.>", purge+"OBJ_"+g.Name)
 		}
 	}
 	for _, c := range r.Consumers {
 		stream, name, _ := strings.Cut(c, "/")
-		all = append(all, consumerSubjects(stream, name)...)
+		subjects = append(subjects, consumerSubjects(stream, name)...)
 	}
-	return all
+	return subjects
 }
 
-func consumerSubjects(stream, name string) (all []string) {
+// consumerSubjects returns the API subjects for pausing, resetting and unpinning a consumer.
+func consumerSubjects(stream, name string) (subjects []string) {
 	for _, verb := range []string{"PAUSE", "RESET", "UNPIN"} {
-		all = append(all, "$JS.API.CONSUMER."+verb+"."+stream+"."+name)
+		subjects = append(subjects, "$JS.API.CONSUMER."+verb+"."+stream+"."+name)
 	}
-	return all
+	return subjects
 }
 
-// serviceSubjects returns where micro services with these names listen for discovery.
-func serviceSubjects(names []string) (all []string) {
+// serviceSubjects returns the discovery subjects to which NATS micro services with the given names subscribe.
+func serviceSubjects(names []string) (subjects []string) {
 	if slices.Contains(names, anyName) {
 		return []string{serviceAll}
 	}
 	for _, name := range names {
 		for _, verb := range []string{"$SRV.PING", "$SRV.INFO", "$SRV.STATS"} {
-			all = append(all, verb, verb+"."+name, verb+"."+name+".*")
+			subjects = append(subjects, verb, verb+"."+name, verb+"."+name+".*")
 		}
 	}
-	return all
+	return subjects
 }
 
 func (r Role) checkGrants() error {
@@ -80,6 +84,7 @@ func (r Role) checkGrants() error {
 		checkEach("services", r.Services, func(name string) error { return checkNameOrAny("service", name) }))
 }
 
+// checkEach limits the length of list, and returns the first error that check finds in an item.
 func checkEach[T any](what string, list []T, check func(T) error) error {
 	if len(list) > MaxSubjects {
 		return invalid("%d %s, and %d is the limit", len(list), what, MaxSubjects)
@@ -92,6 +97,7 @@ func checkEach[T any](what string, list []T, check func(T) error) error {
 	return nil
 }
 
+// checkAccess checks that a grant has a valid name and one of the given access levels.
 func checkAccess(what string, g BucketGrant, levels ...string) error {
 	if err := checkStreamForm(g.Name); err != nil || slices.Contains(levels, g.Access) {
 		return err
@@ -99,6 +105,7 @@ func checkAccess(what string, g BucketGrant, levels ...string) error {
 	return invalid(`the access to %s %q is %q: want "%s"`, what, g.Name, g.Access, strings.Join(levels, `" or "`))
 }
 
+// checkConsumer checks a consumer grant, which has the form STREAM/NAME and must refer to one of the role's streams.
 func (r Role) checkConsumer(consumer string) error {
 	stream, name, ok := strings.Cut(consumer, "/")
 	if !ok || !slices.ContainsFunc(r.Streams, func(g StreamGrant) bool { return g.Name == stream }) {

@@ -6,23 +6,26 @@ import (
 	"slices"
 )
 
-// RolesAfter yields the roles that follow a name, in order.
+// This file provides the sorted iteration behind the API's paginated lists.
+
+// RolesAfter yields the roles whose names sort after name, in order.
 func (x *Index) RolesAfter(name string) iter.Seq[StoredRole] {
-	return following(sortedKeys(x, &x.roleNames, &x.roles), name, x.Role)
+	return valuesAfter(sortedKeys(x, &x.roleNames, &x.roles), name, x.Role)
 }
 
-// RoomsAfter yields the rooms that follow a name, in order and without members.
+// RoomsAfter yields the rooms whose names sort after name, in order and without their members.
 func (x *Index) RoomsAfter(name string) iter.Seq[StoredRoom] {
-	return following(sortedKeys(x, &x.roomNames, &x.rooms), name, x.RoomRecord)
+	return valuesAfter(sortedKeys(x, &x.roomNames, &x.rooms), name, x.RoomRecord)
 }
 
-// DeletedAfter yields the keys of the deleted records that follow a key, in order.
+// DeletedAfter yields the keys of b's deleted records that sort after key, in order.
 func (x *Index) DeletedAfter(b Bucket, key string) iter.Seq[string] {
-	return following(sortedKeys(x, &x.deletedKeys[b], &x.deleted[b]), key,
+	return valuesAfter(sortedKeys(x, &x.deletedKeys[b], &x.deleted[b]), key,
 		func(key string) (string, bool) { return key, true })
 }
 
-// sortedKeys sorts once for all pages of a list.
+// sortedKeys returns the keys of *records in order. It caches them in *sorted, so that the pages of a list share one
+// sort. Both arguments point to fields of x, which may only be read under x.mu.
 func sortedKeys[T any](x *Index, sorted *[]string, records *map[string]T) []string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -32,7 +35,7 @@ func sortedKeys[T any](x *Index, sorted *[]string, records *map[string]T) []stri
 	return *sorted
 }
 
-// outdate forgets the sorted keys of a bucket that changes.
+// outdate invalidates the cached sorted keys of a bucket. The caller must hold x.mu.
 func (x *Index) outdate(b Bucket) {
 	x.deletedKeys[b] = nil
 	switch b {
@@ -44,8 +47,10 @@ func (x *Index) outdate(b Bucket) {
 	}
 }
 
-func following[T any](keys []string, after string, get func(key string) (T, bool)) iter.Seq[T] {
-	from, _ := slices.BinarySearch(keys, after+"\x00")
+// valuesAfter yields get(key) for each of the sorted keys that is greater than after. It skips keys that get no longer
+// finds.
+func valuesAfter[T any](keys []string, after string, get func(key string) (T, bool)) iter.Seq[T] {
+	from, _ := slices.BinarySearch(keys, after+"\x00") // the smallest string greater than after
 	return func(yield func(T) bool) {
 		for _, key := range keys[from:] {
 			if v, ok := get(key); ok && !yield(v) {

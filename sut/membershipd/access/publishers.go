@@ -1,7 +1,8 @@
 package access
 
-// MayDeliver reports whether a user may create consumers of a stream, and publish to the subject that
-// one delivers to. denied are subjects that it must not deliver.
+// MayDeliver reports whether the named user may have a push consumer on stream that delivers to subject. The user must
+// be allowed to create consumers on the stream, and to publish to the subject. The denied result lists the subjects
+// that the user may not read, and that the consumer therefore must not deliver.
 func (x *Index) MayDeliver(name, stream, subject string) (may bool, denied []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -13,8 +14,8 @@ func (x *Index) MayDeliver(name, stream, subject string) (may bool, denied []str
 	return userPermissions(u.User, x.roles[u.Role].permissions, x.memberships(name)).MayPublish(subject), r.deny
 }
 
-// ConsumedBy lists the streams of which the users of the effects may create consumers. It leaves out
-// administrators, and may name a stream several times.
+// ConsumedBy lists the streams on which the users affected by effects may create consumers. It omits the access that
+// administrators have to all streams, and may list a stream more than once.
 func (x *Index) ConsumedBy(effects []Effect) (streams []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()

@@ -1,5 +1,8 @@
-// Package api answers the control API on a node. It writes every change on the condition that no
-// other came between, and copies it to the audit trail.
+// Package api serves the control API on a node.
+//
+// Users, roles, rooms and members are stored in KV buckets. A handler validates a change against the node's in-memory
+// index of those buckets, and writes it with optimistic concurrency control: the write fails if another write came in
+// between, and the change is then planned again. Every change is afterwards copied to the audit trail.
 package api
 
 import (

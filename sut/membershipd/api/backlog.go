@@ -18,25 +18,37 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file keeps the audit trail complete while the trail's stream is unavailable.
+//
+// Each change is a write to a KV bucket, and is copied from there to the trail afterwards. A bucket keeps only a few
+// revisions per key, so while copying is stalled, a new write can evict a revision that the trail does not have yet.
+// Refusing that write would make it impossible to revoke access during the outage. Instead, the new message carries
+// the audit record of the evicted revision in a header, along with any records that the evicted revision carried
+// itself.
+//
+// For example, suppose that a key keeps two revisions, and that neither 5 nor 6 has been copied. Revision 7 then
+// carries the record of 5. When copying resumes, backlog reads 6 and 7, and returns the records of 5, 6 and 7.
+
 const (
-	// headerCarried has, once for each, the audit records of revisions that this one has pushed out of
-	// its key's history before the trail had them.
+	// headerCarried holds one carried audit record, as JSON. The header is repeated for each record.
 	headerCarried = "Unibus-Carried"
-	// maxCarried is the bytes of that header from which on only revocations may add to it. It is
-	// reached after several hundred changes of one key without a trail.
+	// maxCarried is the header size in bytes above which only revocations are accepted. It is reached after several
+	// hundred changes to one key while the trail is down.
 	maxCarried = 16 << 10
-	// carryWait is how long a change waits for the trail before it carries records. It waits at all
-	// because the copying node may run an earlier release, which ignores them.
+	// carryWait is how long a write waits for the trail to catch up before it carries records. Waiting is preferred,
+	// because the node that copies to the trail may run an earlier release, which ignores carried records.
 	carryWait = 300 * time.Millisecond
-	// maxReadAhead is how many messages are asked for at once.
+	// maxReadAhead is the maximum number of concurrent requests in readPage.
 	maxReadAhead = 128
 )
 
-// carry makes sure that the write m costs the trail no record, even if the trail is down. No other
-// write to the bucket may come between. The errors are those of [Trail.waitForRecords].
+// carry ensures that writing m does not evict a revision whose audit record would be lost. It waits briefly for the
+// trail, and then adds the endangered records to m's header. No other write to the bucket may happen between this call
+// and the write of m. It returns the same errors as [Trail.waitForRecords].
 func (a *Trail) carry(ctx context.Context, bucket string, m *nats.Msg, r room) error {
 	key, history := strings.TrimPrefix(m.Subject, streams.KeySubject(bucket, "")), streams.History(bucket)
-	// Writes take turns. If each one waited, those at the end of the queue would time out.
+	// Skip the wait if one has timed out recently. Writes are serialized, so if each of them waited, the requests at
+	// the end of the queue would time out.
 	if at := a.waitedInVain.Load(); at == nil || time.Since(*at) > requestTimeout {
 		wait, cancel := context.WithTimeout(ctx, carryWait)
 		defer cancel()
@@ -63,7 +75,7 @@ func (a *Trail) carry(ctx context.Context, bucket string, m *nats.Msg, r room) e
 	return err
 }
 
-// recordsIn returns the record of a change, and those after a revision that it carries.
+// recordsIn returns the audit record of m, followed by the records that m carries with a revision greater than after.
 func recordsIn(bucket string, m streams.Stored, after uint64) ([]control.AuditRecord, error) {
 	records := []control.AuditRecord{recordOf(bucket, m)}
 	for _, text := range m.Header.Values(headerCarried) {
@@ -78,8 +90,9 @@ func recordsIn(bucket string, m streams.Stored, after uint64) ([]control.AuditRe
 	return records, nil
 }
 
-// backlog returns the records of the changes that follow a revision, in order: usually a page at
-// most. If a revision is gone, a later one may carry it, so backlog reads on. Settings carry nothing.
+// backlog returns the audit records of the bucket's changes after the given revision, in order. It normally reads one
+// page. If the revisions have a gap, it keeps reading, because a later message may carry the missing record. Messages
+// in the settings bucket never carry records.
 func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]control.AuditRecord, error) {
 	found := map[uint64]control.AuditRecord{}
 	for at := after; ; {
@@ -105,8 +118,8 @@ func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]con
 	}
 }
 
-// readPage returns up to limit messages that follow a position, from the stream's leader. The more it
-// finds, the more it asks for at once.
+// readPage reads up to limit messages with sequences greater than after from the stream leader. It sends requests
+// concurrently, in batches that grow with the number of messages found, so that an idle stream costs one request.
 func readPage(ctx context.Context, js streams.Client, stream, filter string, after uint64,
 	limit int) (page []streams.Stored, _ error) {
 	for len(page) < limit {
@@ -124,7 +137,9 @@ func readPage(ctx context.Context, js streams.Client, stream, filter string, aft
 			return nil, err
 		}
 		for _, m := range answers {
-			if m.Seq == 0 { // later answers may be of a later moment, and leave a gap
+			// This request found no message. Another request in the batch may have been answered later and found a new
+			// message, but using it could leave a gap.
+			if m.Seq == 0 {
 				return page, nil
 			}
 			if m.Seq > after {

@@ -38,7 +38,7 @@ func (a *Server) userDelete(ctx context.Context, who caller, data []byte) (any, 
 		if q, quarantined := x.QuarantinedUser(req.Name); quarantined {
 			stored.Revision, ok = q.Revision, true
 		}
-		if err := expected("user", req.Name, stored.Revision, req.Expect); ok && err != nil {
+		if err := checkRevision("user", req.Name, stored.Revision, req.Expect); ok && err != nil {
 			return plan{}, err
 		}
 		if err := a.rules().DeleteUser(req.Name); ok && err != nil {

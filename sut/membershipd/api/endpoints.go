@@ -4,6 +4,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// userEndpoints lists the endpoints for users, roles and rooms. Handlers marked needNothing do their own
+// authorization.
 func (a *Server) userEndpoints() []endpoint {
 	return []endpoint{
 		{control.SubjectUsersAdd, needWrite, a.userAdd},

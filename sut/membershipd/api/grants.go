@@ -7,9 +7,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// readableByAll refuses a role that a node of an earlier release would quarantine. That node would
-// lock the role's users out, and delete their push consumers.
-func (a *Server) readableByAll(old, next access.Role) error {
+// checkNodesSupportRole rejects a role that starts to use application grants while some node runs a release without
+// them. That node would quarantine the role, lock out its users, and delete their push consumers.
+func (a *Server) checkNodesSupportRole(old, next access.Role) error {
 	if !hasApplicationGrants(next) || hasApplicationGrants(old) {
 		return nil
 	}
@@ -22,6 +22,7 @@ func (a *Server) readableByAll(old, next access.Role) error {
 	return nil
 }
 
+// hasApplicationGrants reports whether r uses any of the grants that earlier releases do not know.
 func hasApplicationGrants(r access.Role) bool {
 	return len(r.ObjectStores)+len(r.Consumers)+len(r.Services) > 0 || r.Discover || r.ListStreams ||
 		slices.ContainsFunc(r.Streams, func(g access.StreamGrant) bool { return g.Access == access.StreamManage }) ||

@@ -15,11 +15,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// importBatch is how many users are written at once.
+// This file implements the bulk import of users. The users are written in atomic batches. Each batch is planned
+// against this node's index, and its first message expects the bucket to still be at the index's revision. If another
+// write gets in between, JetStream rejects the whole batch, and it is planned again.
+
+// importBatch is the maximum number of users in one atomic batch.
 const importBatch = 250
 
-// userImport writes many users in a chain. Each write expects the bucket to end with the previous
-// one.
+// userImport adds users in order, and stops at the first error. If some users were processed by then, the error is
+// returned inside the response, together with their number.
 func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.UserImportRequest
 	if err := decode(data, &req); err != nil {
@@ -58,18 +62,20 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	return resp, nil
 }
 
-// importPart adds the users before the first one that is refused, all or none. It decides as
-// [Server.commit] does. It returns how many exist now.
+// importPart atomically adds users up to the first one that is rejected, and updates resp. It returns how many of the
+// leading users exist now, and the rejection if there was one. It handles races and uncertain writes in the same way
+// as [Server.commit].
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
-	turn := writeTurn{server: a, bucket: access.Users} // for a part only: a revocation may be waiting
+	// The write turn is held for one batch only, so that a revocation need not wait for the whole import.
+	turn := writeTurn{server: a, bucket: access.Users}
 	if err := turn.take(ctx); err != nil {
 		return 0, err
 	}
 	defer turn.release()
 	who.change = nuid.Next()
 	var before attempt
-	var tried []*nats.Msg // in that attempt
+	var tried []*nats.Msg // the messages of that attempt
 	added := func(msgs []*nats.Msg, last uint64) {
 		resp.Revision, resp.Changed = last, true
 		for _, m := range msgs {
@@ -97,7 +103,7 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 				return 0, err
 			case !fresh:
 				continue
-			case a.wasDone(ctx, access.Users, before):
+			case a.wasDone(ctx, access.Users, before): // the previous attempt succeeded after all
 				added(tried, before.revision+uint64(len(tried)))
 			}
 			resp.Revision = max(resp.Revision, revision)
@@ -115,7 +121,8 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 	}
 }
 
-// publishImport writes new users and their bindings. Only names that were deleted have a history.
+// publishImport writes a batch of new users and their SSO bindings. Only the name of a deleted user has earlier
+// revisions that the write could evict, so only such names need their audit records protected.
 func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, error) {
 	var g errgroup.Group
 	g.SetLimit(listReaders)
@@ -131,14 +138,15 @@ func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, e
 	return a.js.PublishBatch(ctx, msgs)
 }
 
-// afterRefusedBatch returns nil if the import can be planned again.
+// afterRefusedBatch handles the error of a failed batch. It returns nil if the batch should be planned and tried
+// again.
 func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) error {
 	switch _, typed := errors.AsType[*control.Error](why); {
 	case typed:
 		return why
 	case streams.NotSent(why) && await.Sleep(ctx, raceWait):
 		return nil
-	case streams.HasCode(why, streams.CodeNoBatches): // an older release has created the bucket
+	case streams.HasCode(why, streams.CodeNoBatches): // an older release created the bucket
 		if err := a.js.AllowBatches(ctx, streams.BucketStream(streams.BucketUsers)); err != nil {
 			return unreadableBucket(access.Users, err)
 		}
@@ -152,18 +160,18 @@ func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) er
 	return a.writeFailed(access.Users, why)
 }
 
-// planImport returns the messages to write, and how many users exist after them. refused is the error of
-// the next user.
+// planImport returns the messages that add users to the bucket at the given revision. It stops at the first user that
+// is rejected. The done result is the number of users before that one, and refused is the reason.
 func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, done int,
 	refused error) {
 	before := &batch{names: map[string]string{}, keys: map[string]string{}}
-	expect := &streams.Expect{Seq: revision, Whole: true} // of the first message, for the whole batch
+	expect := &streams.Expect{Seq: revision, Whole: true} // set on the first message only; guards the whole batch
 	for i, req := range users {
 		if err := checkAdd(req); err != nil {
 			return msgs, i, err
 		}
 		if before.keys[req.Key] == req.Name {
-			continue // the same user again
+			continue // a duplicate within this batch
 		}
 		p, err := a.planAdd(req, before)
 		if err != nil {
@@ -179,15 +187,15 @@ func (a *Server) planImport(who caller, users []control.UserAddRequest, revision
 		if err != nil {
 			return msgs, i, err
 		}
-		both := []*nats.Msg{m}
+		userMsgs := []*nats.Msg{m}
 		if !req.SSO.IsZero() {
 			p = planBinding(req.Name, a.users.Index().Deleted(access.Users, req.Name), req.SSO)
 			if m, err = a.message(who, whatBind, access.Users, p, nil); err != nil {
 				return msgs, i, err
 			}
-			both = append(both, m)
+			userMsgs = append(userMsgs, m)
 		}
-		msgs, expect = append(msgs, both...), nil
+		msgs, expect = append(msgs, userMsgs...), nil
 		before.add(req)
 	}
 	return msgs, len(users), nil

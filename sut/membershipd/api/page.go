@@ -8,9 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// pageBytes ends a page. An answer of more than 1 MiB would never reach the client.
+// pageBytes limits the encoded size of a page. A response above the 1 MiB payload limit would never reach the client.
 const pageBytes = 512 << 10
 
+// page decodes and validates a PageRequest, and applies the default limit.
 func page(data []byte) (control.PageRequest, error) {
 	var req control.PageRequest
 	if err := decode(data, &req); err != nil {
@@ -25,14 +26,15 @@ func page(data []byte) (control.PageRequest, error) {
 	return req, nil
 }
 
-func checkLimit(limit, most int) error {
-	if limit < 0 || limit > most {
-		return control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", limit, most)
+func checkLimit(limit, maxLimit int) error {
+	if limit < 0 || limit > maxLimit {
+		return control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", limit, maxLimit)
 	}
 	return nil
 }
 
-// paginate returns a page of a list that is sorted by name.
+// paginate returns the requested page of a sequence that is sorted by name. If more items follow, next is the name of
+// the page's last item. A page always has room for one item, however large.
 func paginate[T any](all iter.Seq[T], name func(T) string, req control.PageRequest) (part []T, next string) {
 	part = []T{}
 	size := 0

@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-// firstInvalid turns the first error into an answer.
+// firstInvalid returns the first non-nil error as a control.Invalid error, or nil if there is none.
 func firstInvalid(errs ...error) error {
 	for _, err := range errs {
 		if err != nil {
@@ -18,15 +18,16 @@ func firstInvalid(errs ...error) error {
 	return nil
 }
 
-// expected refuses a change that was meant for another revision of the record.
-func expected(what, name string, have uint64, want *uint64) error {
+// checkRevision returns a control.Conflict error if the client expects the record to have a different revision. A nil
+// want accepts any revision.
+func checkRevision(what, name string, have uint64, want *uint64) error {
 	if want != nil && *want != have {
 		return control.Errorf(control.Conflict, "the %s %q has the revision %d, not %d", what, name, have, *want)
 	}
 	return nil
 }
 
-// catchUp waits until the index is as new as the bucket's leader.
+// catchUp waits until this node's index has caught up with the leader of each bucket.
 func (a *Server) catchUp(ctx context.Context, buckets ...access.Bucket) error {
 	for _, b := range buckets {
 		if why := a.bucketDown(users.BucketNames[b], b.String()); why != "" {
@@ -40,8 +41,8 @@ func (a *Server) catchUp(ctx context.Context, buckets ...access.Bucket) error {
 	return nil
 }
 
-// catchUpRoles must come before a user gets a role: this node may have missed its creation or deletion.
-// Built-in roles need no bucket.
+// catchUpRoles catches up with the roles bucket, unless all the named roles are built in. It must be called before a
+// role is assigned to a user, because this node may not have seen the role's creation or deletion yet.
 func (a *Server) catchUpRoles(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		if r, _ := a.users.Index().Role(name); !r.Builtin {
@@ -51,7 +52,8 @@ func (a *Server) catchUpRoles(ctx context.Context, names ...string) error {
 	return nil
 }
 
-// revisionOfRoles is what a node must have applied before it lets the users of these roles in.
+// revisionOfRoles returns the revision of the roles bucket that a node must have applied before users with the named
+// roles can log in there.
 func (a *Server) revisionOfRoles(names ...string) (revision uint64) {
 	for _, name := range names {
 		r, _ := a.users.Index().Role(name)

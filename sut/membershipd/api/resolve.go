@@ -6,12 +6,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// settingResolved holds the last decision between replicas. It is written for the audit trail.
+// settingResolved is the key of the setting that holds the latest resolution. It is written only so that the
+// resolution appears in the audit trail.
 const settingResolved = control.ReservedPrefix + "resolved"
 
+// A resolver carries out an operator's choice between diverged replicas. It calls record to add the choice to the
+// audit trail.
 type resolver func(ctx context.Context, req control.ResolveRequest, record func() error) error
 
-// resolve passes on which copy of a stream an operator holds to be right.
+// resolve handles an operator's decision about which of a stream's diverged replicas to keep.
 func (a *Server) resolve(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.ResolveRequest
 	if err := decode(data, &req); err != nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// rolePut creates or replaces a role.
 func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RolePutRequest
 	if err := decode(data, &req); err != nil {
@@ -20,18 +21,19 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 	}
 	return a.commit(ctx, who, "roles.put", access.Roles, func(caller) (plan, error) {
 		old, exists := a.users.Index().Role(r.Name)
-		if err := expected("role", r.Name, old.Revision, req.Expect); err != nil {
+		if err := checkRevision("role", r.Name, old.Revision, req.Expect); err != nil {
 			return plan{}, err
 		}
 		if err := a.rules().PutRole(r.Name); err != nil {
 			return plan{}, err
 		}
-		if err := a.readableByAll(old.Role, r); err != nil {
+		if err := a.checkNodesSupportRole(old.Role, r); err != nil {
 			return plan{}, err
 		}
 		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}
+		// p.room sets how full the bucket may be for this change; see the room type.
 		p := plan{key: r.Name, record: r}
 		switch {
 		case !exists || old.Builtin:
@@ -78,8 +80,8 @@ func (a *Server) roleShow(ctx context.Context, _ caller, data []byte) (any, erro
 	return roleOf(r), nil
 }
 
-// roleDelete refuses to delete a role that users have. A user who gets the role at this very moment
-// can do nothing afterwards.
+// roleDelete deletes a role, unless a user has it. Users and roles are in different buckets, so a concurrent request
+// can still assign the role. That user is left with no permissions.
 func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RoleRequest
 	if err := decode(data, &req); err != nil {
@@ -91,7 +93,7 @@ func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, 
 	return a.commit(ctx, who, "roles.delete", access.Roles, func(caller) (plan, error) {
 		r, ok := a.users.Index().Role(req.Name)
 		if r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0 {
-			ok = false // the stored role of that name is gone already
+			ok = false // the stored role that replaced this built-in role is already deleted
 		} else if err := a.rules().DeleteRole(req.Name); err != nil {
 			return plan{}, err
 		}

@@ -11,9 +11,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// memberPage is how many members fit into an answer, with the longest names.
+// memberPage is the number of members per response. That many fit even if all have names of the maximum length.
 const memberPage = 10_000
 
+// roomCreate creates a room. It succeeds without a change if the room exists with the same owner and subjects.
 func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RoomCreateRequest
 	if err := decode(data, &req); err != nil {
@@ -41,7 +42,7 @@ func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, 
 	})
 }
 
-// roomUpdate changes what the request names, and keeps the rest.
+// roomUpdate changes the fields that are set in the request, and keeps the others.
 func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RoomUpdateRequest
 	if err := decode(data, &req); err != nil {
@@ -58,7 +59,7 @@ func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, 
 		if !ok {
 			return plan{}, control.Errorf(control.NotFound, "there is no room %q", req.Name)
 		}
-		if err := expected("room", req.Name, old.Revision, req.Expect); err != nil {
+		if err := checkRevision("room", req.Name, old.Revision, req.Expect); err != nil {
 			return plan{}, err
 		}
 		next := old.Room
@@ -101,7 +102,8 @@ func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, erro
 	return resp, nil
 }
 
-// roomShow is for administrators, monitors and the room's members.
+// roomShow returns a room with its members. Administrators, monitors and the room's members may call it. The members
+// are paginated only if the request sets After.
 func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RoomShowRequest
 	if err := decode(data, &req); err != nil {
@@ -128,7 +130,7 @@ func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, er
 	return out, nil
 }
 
-// mayGrant allows administrators and the room's owners.
+// mayGrant returns an error unless the caller is an administrator or an owner of the room.
 func (a *Server) mayGrant(who caller, room string) error {
 	if who.may(needWrite) || who.name != "" && a.users.Index().Level(room, who.name) == access.LevelOwner {
 		return nil
@@ -155,6 +157,8 @@ func (a *Server) roomRevoke(ctx context.Context, who caller, data []byte) (any, 
 	return a.setLevel(ctx, who, "rooms.revoke", req.Room, req.User, "")
 }
 
+// setLevel sets a user's membership level in a room. An empty level revokes the membership. The what argument names
+// the operation in the audit trail.
 func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, level string) (any, error) {
 	if err := firstInvalid(access.CheckName("room", room), access.CheckName("user", user)); err != nil {
 		return nil, err
@@ -176,6 +180,7 @@ func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, lev
 			return plan{unchanged: true, revision: revisions[access.Members]}, nil
 		}
 		p := plan{key: access.MemberKey(room, user), record: m}
+		// p.room is unrelated to the room being changed: it sets how full the bucket may be for this change.
 		switch {
 		case level == "":
 			p.room = roomToRevoke

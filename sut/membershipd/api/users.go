@@ -101,7 +101,7 @@ func (a *Server) changeUser(ctx context.Context, who caller, what, name string, 
 		if err != nil {
 			return plan{}, err
 		}
-		if err := expected("user", name, stored.Revision, expect); err != nil {
+		if err := checkRevision("user", name, stored.Revision, expect); err != nil {
 			return plan{}, err
 		}
 		next := stored.User

@@ -5,7 +5,11 @@ import (
 	"fmt"
 )
 
-// among returns the records that one of the other files names, too.
+// This file applies a declarative access file to a cluster. ApplyFile exports the cluster's state, computes the steps
+// that lead to the desired state (diff.go), checks them on a local copy (rehearsal.go), and executes them. The steps
+// are separate API calls and not a transaction, so it then compares again, until no difference remains.
+
+// among returns the records of f whose names also appear in at least one of files.
 func (f File) among(files ...File) File {
 	out := File{Roles: map[string]FileRole{}, Users: map[string]FileUser{}, Rooms: map[string]FileRoom{}}
 	for _, other := range files {
@@ -16,6 +20,7 @@ func (f File) among(files ...File) File {
 	return out
 }
 
+// intersect copies to out the records whose keys are also in names.
 func intersect[T any](out, records, names map[string]T) {
 	for name := range names {
 		if r, ok := records[name]; ok {
@@ -24,30 +29,33 @@ func intersect[T any](out, records, names map[string]T) {
 	}
 }
 
-// applyRounds is how often ApplyFile compares. A second round finds what changed meanwhile.
+// applyRounds is how many times ApplyFile executes steps before it gives up. More than one round is needed only if
+// records change concurrently.
 const applyRounds = 3
 
-// ApplyOptions change what ApplyFile does.
+// ApplyOptions configures [Client.ApplyFile].
 type ApplyOptions struct {
-	DryRun bool // only check the steps, and call done
-	Prune  bool // delete what the file does not name
-	// Among limits the changes to what the file or this one names.
+	DryRun bool // check the steps and call done for each, but change nothing
+	Prune  bool // delete records that are not in the file
+	// Among, if set, limits the changes to records that appear in the applied file or in Among. With Prune, only
+	// records in Among can then be deleted.
 	Among *File
 }
 
-// ApplyFile changes the cluster until it has what the file says. It calls done after each step.
-// It first checks all steps, and takes none if the cluster would refuse one.
+// ApplyFile changes the cluster's roles, users and rooms to match want, and calls done after each step. It checks all
+// steps first, and executes none if it finds that the cluster would reject one. A step that fails nevertheless does
+// not undo the earlier steps.
 func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done func(Step)) error {
 	for round := 0; ; round++ {
 		have, err := c.Export(ctx)
 		if err != nil {
 			return err
 		}
-		concerned := have
+		inScope := have
 		if o.Among != nil {
-			concerned = have.among(want, *o.Among)
+			inScope = have.among(want, *o.Among)
 		}
-		steps := Diff(concerned, want, o.Prune)
+		steps := Diff(inScope, want, o.Prune)
 		if len(steps) == 0 {
 			return nil
 		}
@@ -69,7 +77,8 @@ func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done 
 	}
 }
 
-// apply takes the steps in order, and calls done after each. It stops at the first error.
+// apply executes the steps in order, and calls done after each. Consecutive steps that add users are combined into one
+// import. It stops at the first error.
 func (c *Client) apply(ctx context.Context, steps []Step, done func(Step)) error {
 	for len(steps) > 0 {
 		n := 1

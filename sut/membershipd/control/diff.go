@@ -14,18 +14,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
-// Step is a part of the way from what a cluster has to what a file wants.
+// Step is one change that brings a cluster closer to the state described by a [File].
 type Step struct {
-	Text string          // such as "~ user alice: role member -> trader"
-	add  *UserAddRequest // for a new user; many are added at once
+	Text string          // for example "~ user alice: role member -> trader"
+	add  *UserAddRequest // set for a new user, who is imported in bulk instead of through do
 	do   func(ctx context.Context, c *Client) error
 
-	rehearse func(*rehearsal) error
+	rehearse func(*rehearsal) error // simulates the step
 }
 
-// Diff returns what must be done until a cluster that has one file has what the other one says.
-// With prune it also deletes what the file does not name. The members of a room that the file names
-// are always those in the file.
+// Diff returns the steps that change a cluster from the state have to the state want. If prune is true, they also
+// delete the records that are not in want. Even without prune, a room in want ends up with exactly the members listed
+// there.
+//
+// The steps are ordered so that references stay valid: roles, users and rooms are written in that order, and deleted
+// in the reverse order.
 func Diff(have, want File, prune bool) []Step {
 	var all []Step
 	for _, name := range slices.Sorted(maps.Keys(want.Roles)) {
@@ -38,6 +41,7 @@ func Diff(have, want File, prune bool) []Step {
 	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
 		old, ok := have.Users[name]
 		next := want.Users[name]
+		// A file without an SSO binding keeps the existing binding. The times are normalized for the comparison.
 		next.SSO, next.Expires, old.Expires = cmp.Or(next.SSO, old.SSO), next.Expires.UTC(), old.Expires.UTC()
 		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
 			return c.changeUser(ctx, name, old, next)
@@ -59,7 +63,8 @@ func Diff(have, want File, prune bool) []Step {
 	return all
 }
 
-// changeUser takes access away first, and gives it last.
+// changeUser updates a user with one API call per changed field. It disables first and enables last, so that a user
+// who is being disabled or enabled cannot log in with a half-applied change.
 func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser) error {
 	var err error
 	if next.Disabled && !old.Disabled {
@@ -83,6 +88,7 @@ func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser
 	return err
 }
 
+// roomSteps returns the steps that create or update a room, followed by one step per changed membership.
 func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
 	old, ok := rooms[name]
 	was, next := old, want
@@ -122,6 +128,7 @@ func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
 	return all
 }
 
+// deletions returns a step that calls do for each record that is in have but not in want.
 func deletions[T any](what string, b access.Bucket, have, want map[string]T,
 	do func(*Client, context.Context, string) (Change, error)) []Step {
 	var all []Step
@@ -136,10 +143,11 @@ func deletions[T any](what string, b access.Bucket, have, want map[string]T,
 	return all
 }
 
-// none stands for what a record does not have.
+// none is shown in a step's text for an absent value.
 const none = "none"
 
-// step compares two records field by field. It returns nothing if they are equal.
+// step returns the step that creates a record or changes it from old to next, with a text that lists the changed
+// fields. The result is empty if the record exists and no field differs.
 func step[T any](what string, old, next T, exists bool, do func(context.Context, *Client) error,
 	rehearse func(*rehearsal) error) []Step {
 	if exists && reflect.DeepEqual(old, next) {
@@ -167,7 +175,7 @@ func step[T any](what string, old, next T, exists bool, do func(context.Context,
 	return []Step{{Text: sign + what + ": " + text, do: do, rehearse: rehearse}}
 }
 
-// fields returns the fields of a record as people write them.
+// fields returns a record's fields by JSON name, with the values formatted for display.
 func fields(record any) map[string]string {
 	var raw map[string]json.RawMessage
 	var text bytes.Buffer
@@ -178,7 +186,7 @@ func fields(record any) map[string]string {
 		err = json.Unmarshal(text.Bytes(), &raw)
 	}
 	if err != nil {
-		panic(err) // the types above are all valid JSON objects
+		panic(err) // the File types always encode as JSON objects
 	}
 	out := map[string]string{}
 	for name, value := range raw {

@@ -8,7 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
-// Index returns the file as a node would know it. [access.Index.Login] then says what a user may do.
+// Index builds the index that a node would have if the cluster contained the file's records. Use [access.Index.Login]
+// on the result to find out what a user may do, without a cluster.
 func (f File) Index() (_ *access.Index, err error) {
 	x, revision := access.NewIndex(), uint64(0)
 	add := func(b access.Bucket, key string, record interface{ Check() error }) {

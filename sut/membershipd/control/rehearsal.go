@@ -13,40 +13,44 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/rules"
 )
 
-// recordOverhead is about what a bucket stores beside the key and value of a record: who wrote it.
+// recordOverhead estimates the bytes that a bucket stores per record in addition to its key and value, such as the
+// headers that say who wrote it.
 const recordOverhead = 240
 
-// rehearsal takes steps on a copy of what the cluster has, by the rules that the nodes follow.
+// A rehearsal is a dry run of a list of steps. It applies them to a local copy of the cluster's records, using the
+// same rules as the nodes, so that a bad file is rejected before any of it has been applied.
 type rehearsal struct {
 	rules.Rules
 	revision uint64
-	buckets  map[string]*health.Bucket // by the word for their records
+	buckets  map[string]*health.Bucket // keyed by access.Bucket.String
 }
 
-// rehearse returns the refusal of the first step that the cluster would not take from an
-// administrator. It changes nothing.
+// rehearse simulates the steps, and returns an error for the first step that the cluster would reject. It assumes that
+// the caller is an administrator, and changes nothing in the cluster.
 func (c *Client) rehearse(ctx context.Context, have, want File, steps []Step) error {
 	r, err := c.newRehearsal(ctx, have)
 	if err != nil {
 		return err
 	}
 	key := c.nc.Opts.Nkey
-	name, had, _ := r.Index.Caller(key) // no step affects a key without a record
+	name, had, _ := r.Index.Caller(key) // a key without a user record is not affected by any step
 	for i, s := range steps {
 		if err := s.rehearse(r); err != nil {
 			return fmt.Errorf("%s: %w", s.Text, err)
 		}
+		// The caller must keep write access until the last step. That step may reduce it to read access, which is
+		// enough for ApplyFile's final comparison.
 		_, has, _ := r.Index.Caller(key)
 		if had == access.ControlWrite && has != had && (has != access.ControlRead || i < len(steps)-1) {
 			return fmt.Errorf("%s: %w", s.Text, Errorf(Denied, "this would lock out %q, who applies the file: use the "+
 				"key of another administrator", name))
 		}
 	}
-	return r.keepsMembers(want)
+	return r.checkMembersExist(want)
 }
 
-// keepsMembers refuses a file that names a member whom the steps have pruned.
-func (r *rehearsal) keepsMembers(want File) error {
+// checkMembersExist rejects a file that lists a room member whose user the steps have deleted.
+func (r *rehearsal) checkMembersExist(want File) error {
 	for _, room := range slices.Sorted(maps.Keys(want.Rooms)) {
 		for user, level := range want.Rooms[room].Members {
 			if level != "" && r.Index.Deleted(access.Users, user) > 0 {
@@ -57,8 +61,10 @@ func (r *rehearsal) keepsMembers(want File) error {
 	return nil
 }
 
+// newRehearsal returns a rehearsal that starts from the records in have. It asks the cluster for what a File does not
+// contain: reserved keys, quarantined users, and how full the buckets are.
 func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error) {
-	taken, err := c.UsersPage(ctx, PageRequest{Limit: 1})
+	usersPage, err := c.UsersPage(ctx, PageRequest{Limit: 1})
 	if err != nil {
 		return nil, err
 	}
@@ -68,7 +74,7 @@ func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error
 	}
 	r := &rehearsal{buckets: map[string]*health.Bucket{}, Rules: rules.Rules{
 		Index:    access.NewIndex(),
-		Reserved: func(key string) bool { return slices.Contains(taken.ReservedKeys, key) },
+		Reserved: func(key string) bool { return slices.Contains(usersPage.ReservedKeys, key) },
 		Refusal:  func(code, message string) error { return &Error{Code: Code(code), Message: message} },
 	}}
 	for name, role := range have.Roles {
@@ -77,10 +83,10 @@ func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error
 	for name, u := range have.Users {
 		err = errors.Join(err, r.put(access.Users, name, u.user(name), false))
 	}
-	for name, room := range have.Rooms { // no rule asks for their members
+	for name, room := range have.Rooms { // members are omitted, because no rule depends on them
 		err = errors.Join(err, r.put(access.Rooms, name, room.room(name), false))
 	}
-	for _, name := range taken.Quarantined {
+	for _, name := range usersPage.Quarantined {
 		r.write(access.Users, name, []byte("unreadable"))
 	}
 	for _, b := range status.Buckets {
@@ -89,12 +95,13 @@ func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error
 	return r, err
 }
 
-// write deletes the record if there is no value.
+// write applies a record to the index at the next revision. A nil value deletes the record.
 func (r *rehearsal) write(b access.Bucket, key string, value []byte) {
 	r.revision++
 	r.Index.Apply(access.Record{Bucket: b, Key: key, Revision: r.revision, Value: value})
 }
 
+// put encodes and writes a record. It rejects a new record if the bucket would become too full.
 func (r *rehearsal) put(b access.Bucket, key string, record any, isNew bool) error {
 	value, err := r.Encode(record)
 	if err != nil {

@@ -9,11 +9,15 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// answerTime is how long a node works on a call at most.
+// answerTime is the longest time that a node spends on a call.
 const answerTime = 2 * time.Second
 
-// tryServers repeats a call that is unavailable at each other server, once. A node that starts or is cut off takes
-// connections while the others serve.
+// tryServers runs call, and if the result is [Unavailable], retries it once on each of the other configured servers. A
+// node that is starting or partitioned still accepts connections, while the other nodes may be able to answer.
+// Retrying is safe, because Unavailable means that nothing was done.
+//
+// Each retry uses a new connection. The first node may have no route to the other server, and the client's main
+// connection may be in use by other calls.
 //
 // Each gets a connection of its own: the first node may have no route to it, and other calls may be under way.
 func (c *Client) tryServers(ctx context.Context, call func(*Client) error) error {
@@ -42,7 +46,7 @@ func (c *Client) tryServers(ctx context.Context, call func(*Client) error) error
 	return refusal
 }
 
-// dialOnly makes a connection whose start and end the caller's handlers do not see.
+// dialOnly opens a temporary connection to one server. The caller's connect and close handlers are not invoked for it.
 func (c *Client) dialOnly(ctx context.Context, server string) (*Client, error) {
 	o := c.options
 	o.Servers, o.Background = []string{server}, false
@@ -55,7 +59,8 @@ func isUnavailable(err error) bool {
 	return ok && e.Code == Unavailable
 }
 
-// hasTimeForCall is false if a deadline could turn "nothing was done" into [Unknown].
+// hasTimeForCall reports whether ctx leaves enough time for another call. A call that is cut short would turn the
+// definite result [Unavailable] into [Unknown].
 func hasTimeForCall(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
 	return !limited || time.Until(deadline) > answerTime

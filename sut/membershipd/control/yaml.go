@@ -12,14 +12,15 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Limits of a file with its aliases expanded.
+// These limits protect against a small file that expands enormously through aliases and merge keys.
 const (
-	maxValues = 20_000_000
-	maxMerges = 32 // within one another
+	maxValues = 20_000_000 // after expanding aliases
+	maxMerges = 32         // nesting depth of "<<" merges
 )
 
-// decoder reads YAML into types with tags for JSON. Unlike the library's own, it takes linear time for
-// a mapping of many users. A name is read as it is written, even if it looks like a number.
+// decoder decodes YAML nodes into types that have JSON struct tags. Unlike the YAML library's decoder, it takes linear
+// time for a large mapping, such as one with many users. It keeps mapping keys as written, even if they look like
+// numbers.
 type decoder struct{ values int }
 
 func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
@@ -39,7 +40,7 @@ func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
 	return decodeScalar(n, into)
 }
 
-// visit counts a value, and follows an alias.
+// visit counts n towards maxValues, and resolves it if it is an alias.
 func (d *decoder) visit(n *yaml.Node) (*yaml.Node, error) {
 	if d.values++; d.values > maxValues {
 		return nil, fmt.Errorf("line %d: with its aliases the file has more than %d values", n.Line, maxValues)
@@ -50,13 +51,14 @@ func (d *decoder) visit(n *yaml.Node) (*yaml.Node, error) {
 	return n, nil
 }
 
-// decodeScalar repeats no value in its error: it may be a seed.
+// decodeScalar decodes a string, integer or boolean. Its error does not quote the value, which might be a secret nkey
+// seed.
 func decodeScalar(n *yaml.Node, into reflect.Value) error {
 	ok := n.Kind == yaml.ScalarNode && n.Decode(into.Addr().Interface()) == nil
 	want := "a single word or text"
 	switch {
 	case into.CanInt():
-		var exact float64
+		var exact float64 // to detect a fraction that was truncated
 		want, ok = "a whole number", ok && n.Decode(&exact) == nil && exact == float64(into.Int())
 	case into.Kind() == reflect.Bool:
 		want = "true or false"
@@ -69,7 +71,7 @@ func decodeScalar(n *yaml.Node, into reflect.Value) error {
 
 func decodeTime(n *yaml.Node, into reflect.Value) error {
 	t, err := spelling.ParseTime(n.Value)
-	if err != nil { // it repeats the value
+	if err != nil { // err is dropped because it quotes the value
 		return fmt.Errorf("line %d, column %d: want a time such as 2030-01-31T18:00:00Z", n.Line, n.Column)
 	}
 	into.Set(reflect.ValueOf(t))
@@ -110,18 +112,19 @@ func (d *decoder) decodeStruct(n *yaml.Node, into reflect.Value) error {
 		if i < 0 {
 			return fmt.Errorf("line %d: unknown field %.20q; want one of %s", key.Line, key.Value, strings.Join(names, ", "))
 		} else if set[i] {
-			return twice(key)
+			return duplicateKeyError(key)
 		}
 		set[i] = true
 		return d.decode(value, into.Field(i))
 	})
 }
 
-func twice(key *yaml.Node) error {
+func duplicateKeyError(key *yaml.Node) error {
 	return fmt.Errorf("line %d: %q is given twice", key.Line, key.Value)
 }
 
-// pairs calls do for each key of a mapping, and then for the further ones that it merges with "<<".
+// pairs calls do for each entry of a mapping, and then for the entries of the mappings that it merges with "<<". Keys
+// in seen are skipped, so a mapping's own entries override merged ones.
 func (d *decoder) pairs(n *yaml.Node, seen map[string]bool, depth int, do func(k, v *yaml.Node) error) error {
 	if n.Kind != yaml.MappingNode {
 		return fmt.Errorf("line %d, column %d: want entries such as 'name: value'", n.Line, n.Column)
@@ -135,7 +138,7 @@ func (d *decoder) pairs(n *yaml.Node, seen map[string]bool, depth int, do func(k
 		switch value := pair[1]; {
 		case err != nil:
 		case own[key.Value]:
-			err = twice(key)
+			err = duplicateKeyError(key)
 		case key.ShortTag() == "!!merge" && value.Kind == yaml.SequenceNode:
 			merged = value.Content
 		case key.ShortTag() == "!!merge":

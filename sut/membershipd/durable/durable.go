@@ -1,4 +1,4 @@
-// Package durable writes files that a crash leaves complete or not there at all.
+// Package durable writes files atomically: after a crash, a write has either taken effect in full or not at all.
 package durable
 
 import (

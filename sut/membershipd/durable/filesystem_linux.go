@@ -9,8 +9,9 @@ import (
 
 const zfsMagic = 0x2fc12fc1
 
-// FileSystem names the file system of a directory. journaled means that it keeps all names in one ordered
-// log, so that the sync of a new file also saves its name and the directories above it.
+// FileSystem returns the name of the file system that holds dir. The journaled result is true for ext4 and XFS. They
+// record all directory changes in one ordered journal, so syncing a new file also persists its name and its parent
+// directories.
 func FileSystem(dir string) (name string, journaled bool) {
 	var s unix.Statfs_t
 	if err := unix.Statfs(dir, &s); err != nil {

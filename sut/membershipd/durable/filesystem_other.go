@@ -4,6 +4,7 @@ package durable
 
 import "runtime"
 
-// FileSystem knows only the file systems of Linux. The simulation's counts as journaled, its default: a
-// warning would stand in every finding.
+// FileSystem returns "unknown", because file systems are only identified on Linux. In the simulation (wasip1), it
+// reports a journaled file system, which is the simulation's default. Otherwise every simulated run would log a
+// warning.
 func FileSystem(string) (name string, journaled bool) { return "unknown", runtime.GOOS == "wasip1" }

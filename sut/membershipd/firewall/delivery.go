@@ -2,20 +2,24 @@ package firewall
 
 import "github.com/nats-io/nats-server/v2/server"
 
-// OwnerKey is the key of a consumer's metadata under which the firewall names the user who made it
-// deliver outside of that user's inbox. Such a consumer must go when the user loses its rights.
+// A push consumer makes the server publish to its deliver subject, but nats-server does not check that subject against
+// the permissions of the client that creates the consumer. This file does.
+
+// OwnerKey is the consumer metadata key under which the firewall records the user who created a push consumer that
+// delivers outside the user's inbox. Such a consumer must be deleted when its owner loses the permissions for it.
 const OwnerKey = "unibus.owner"
 
-// publishes reports whether a consumer delivers to an ordinary subject that the client may publish
-// to.
-func (r *Rules) publishes(c server.ConsumerConfig) bool {
+// mayPublishDeliveries reports whether the consumer's deliver subject is a literal, unreserved subject that the client
+// may publish to.
+func (r *Rules) mayPublishDeliveries(c server.ConsumerConfig) bool {
 	subject := []byte(c.DeliverSubject)
 	return len(subject) > 0 && !reserved(subject) && literal(subject) && r.mayPublish(c.DeliverSubject)
 }
 
-// markOwner names the client in a consumer that publishes for it, and reports whether it did.
+// markOwner records the client's user under OwnerKey if the consumer delivers to a subject that the client may publish
+// to. It reports whether it did.
 func (r *Rules) markOwner(c *server.ConsumerConfig) bool {
-	if r.Owner == "" || !r.publishes(*c) {
+	if r.Owner == "" || !r.mayPublishDeliveries(*c) {
 		return false
 	}
 	if c.Metadata == nil {
@@ -25,14 +29,14 @@ func (r *Rules) markOwner(c *server.ConsumerConfig) bool {
 	return true
 }
 
-// refusedDelivery allows a push consumer into the client's inbox, or to a subject that the client may
-// publish to and that no stream stores. A stream would obey the headers that other users have stored,
-// such as a roll-up.
+// refusedDelivery returns the reason to refuse a consumer's deliver subject, or "" if it is allowed. A push consumer
+// may deliver to the client's inbox, or to a subject that the client may publish to and that no stream captures. A
+// capturing stream would act on the headers of the delivered messages, such as a rollup that another user stored.
 func (r *Rules) refusedDelivery(c server.ConsumerConfig) string {
 	if c.DeliverSubject == "" || r.owns([]byte(c.DeliverSubject)) {
 		return ""
 	}
-	if r.Streams == nil || !r.publishes(c) || r.Owner != "" && c.Metadata[OwnerKey] != r.Owner {
+	if r.Streams == nil || !r.mayPublishDeliveries(c) || r.Owner != "" && c.Metadata[OwnerKey] != r.Owner {
 		return badDelivery + c.DeliverSubject
 	}
 	switch stream, err := r.Streams.Storing(c.DeliverSubject); {

@@ -10,30 +10,33 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// nats-server 2.15.3 checks "Nats-Expected-Last-Msg-Id" only when it applies a message, and one that
-// does not match makes every replica give the stream up. It checks an expected sequence before it
-// replicates. So the firewall never passes the first header. It reads the stream's last message, and
-// asks for its sequence instead: the publish succeeds only if that message is still the last one.
+// This file works around a nats-server bug with the Nats-Expected-Last-Msg-Id header. Version 2.15.3 checks that
+// header only when it applies a replicated message, and a mismatch makes every replica give up the stream.
+// Nats-Expected-Last-Sequence, in contrast, is checked before replication.
+//
+// The firewall therefore translates the first header into the second. It reads the stream's last message. If that has
+// the expected ID, the publish is made to expect its sequence, and so succeeds only if the message is still the last
+// one. Otherwise the publish is made to expect an impossible sequence, and JetStream rejects it.
 const (
 	lastSequence = "Nats-Expected-Last-Sequence"
 	msgID        = "Nats-Msg-Id"
-	noSequence   = "999999999999999999" // of no stream, so JetStream answers "wrong last sequence"
+	noSequence   = "999999999999999999" // never reached, so JetStream answers "wrong last sequence"
 
-	recentIDs = 8 // of a client's own messages, which may still be on their way into the stream
-	firstLook = 2 * time.Millisecond
-	lastLook  = 512 * time.Millisecond // the pauses double, so they take a second together
+	recentIDs      = 8 // message IDs remembered per connection; those messages may still be in flight
+	firstPollDelay = 2 * time.Millisecond
+	maxPollDelay   = 512 * time.Millisecond // the delay doubles up to this, for a total of about a second
 )
 
-// Streams tells where messages are stored. It fails while JetStream does not answer.
+// Streams looks up JetStream state for the firewall. Its methods fail while JetStream is unavailable.
 type Streams interface {
-	// Storing returns the stream that stores what is published to the subject, or "".
+	// Storing returns the name of the stream that captures subject, or "" if there is none.
 	Storing(subject string) (string, error)
-	// Last returns the id and the sequence of the last message that a stream still holds. The id is
-	// "" if there is none.
+	// Last returns the message ID and sequence of the last message that a stream still holds. The ID is "" if there is
+	// none.
 	Last(stream string) (id string, seq uint64, err error)
 }
 
-// header returns the first value of a header, and nothing if there is none.
+// header returns the first value of the named header, or nil if it is absent. The name is case-sensitive.
 func header(headers []byte, name string) []byte {
 	for line := range bytes.Lines(headers) {
 		if isHeader(line, name) {
@@ -47,13 +50,13 @@ func isHeader(line []byte, name string) bool {
 	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
 }
 
-// expectsID reports whether the message has an expected id that can be translated.
+// expectsID reports whether m has a Nats-Expected-Last-Msg-Id header that the firewall should translate.
 func (r *Rules) expectsID(m message) bool {
 	return !m.passesID && len(header(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
 		r.mayPublish(string(m.subject))
 }
 
-// rememberID notes the id of a message that the client publishes.
+// rememberID adds the ID of a message that the client publishes to the connection's ring of recent IDs.
 func (c *Conn) rememberID(headers []byte) {
 	if id := header(headers, msgID); len(id) > 0 && len(id) <= maxReason {
 		slot := &c.ids[c.identified%recentIDs]
@@ -62,14 +65,14 @@ func (c *Conn) rememberID(headers []byte) {
 	}
 }
 
-// expectSequence returns the headers of m with an expected sequence in the place of the expected id.
+// expectSequence returns m's headers with the expected message ID replaced by an expected sequence.
 func (c *Conn) expectSequence(s Streams, m message) ([]byte, error) {
 	want, err := c.sequenceOf(s, string(m.subject), header(m.headers, lastMsgID))
 	if err != nil {
 		return nil, err
 	}
 	if own := header(m.headers, lastSequence); len(own) > 0 && string(own) != want {
-		want = noSequence // both must hold
+		want = noSequence // the client also expects a sequence, and both conditions cannot hold
 	}
 	var out []byte
 	replaced := false
@@ -84,20 +87,21 @@ func (c *Conn) expectSequence(s Streams, m message) ([]byte, error) {
 	return out, nil
 }
 
-// sequenceOf returns the sequence of the last message of the subject's stream if it has that id, and
-// else noSequence. It waits for a message that the client has just published itself.
+// sequenceOf returns the sequence of the last message in the stream that captures subject, if that message has the
+// given ID, and otherwise noSequence. If this client recently published that ID, the message may still be in flight,
+// so sequenceOf polls for about a second.
 func (c *Conn) sequenceOf(s Streams, subject string, id []byte) (string, error) {
 	stream, err := s.Storing(subject)
 	if err != nil || stream == "" {
 		return noSequence, err
 	}
 	own := slices.ContainsFunc(c.ids[:], func(sent []byte) bool { return bytes.Equal(sent, id) })
-	for pause := firstLook; ; pause *= 2 {
+	for pause := firstPollDelay; ; pause *= 2 {
 		last, seq, err := s.Last(stream)
 		switch {
 		case err == nil && last == string(id):
 			return strconv.FormatUint(seq, 10), nil
-		case err != nil || !own || pause > lastLook:
+		case err != nil || !own || pause > maxPollDelay:
 			return noSequence, err
 		}
 		await.Sleep(context.Background(), pause)

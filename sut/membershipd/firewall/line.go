@@ -2,10 +2,14 @@ package firewall
 
 import "encoding/binary"
 
-// verbs are those of clients, with a space where a blank must follow.
+// This file parses and builds control lines of the NATS client protocol. The parser must read a line exactly as
+// nats-server does, or reject it: otherwise the firewall would check one subject and the server would act on another.
+// It runs for every message, so it does not allocate.
+
+// verbs are the protocol operations that a client can send. A trailing space means that a space or tab must follow.
 var verbs = [...]string{"PUB ", "HPUB ", "SUB ", "UNSUB ", "PING", "PONG", "CONNECT", "INFO", "+OK"}
 
-// folded turns letters into upper case, and a tab into a space.
+// folded maps lower-case ASCII letters to upper case, a tab to a space, and every other byte to itself.
 var folded = func() (table [256]byte) {
 	for c := range table {
 		table[c] = byte(c)
@@ -15,7 +19,8 @@ var folded = func() (table [256]byte) {
 	return table
 }()
 
-// cutVerb takes a line without its line feed. It returns one of verbs, or "".
+// cutVerb splits a control line, without its line feed, into an element of verbs and the arguments. The verb is "" if
+// the line starts with none of them.
 func cutVerb(line []byte) (verb string, args []byte) {
 	if n := len(line); n > 0 && line[n-1] == '\r' {
 		line = line[:n-1]
@@ -36,7 +41,8 @@ func cutVerb(line []byte) (verb string, args []byte) {
 	return "", nil
 }
 
-// controlLine is that of a message with a reply, which may be empty.
+// controlLine builds a PUB line from one size, or an HPUB line from the header size and the total size. The reply may
+// be empty.
 func controlLine(subject, reply []byte, sizes ...[]byte) []byte {
 	if len(sizes) == 2 {
 		return join("HPUB", subject, reply, sizes[0], sizes[1])
@@ -44,7 +50,7 @@ func controlLine(subject, reply []byte, sizes ...[]byte) []byte {
 	return join("PUB", subject, reply, sizes[0])
 }
 
-// join writes a control line of arguments, of which some may be empty.
+// join builds a control line from a verb and its arguments, skipping empty arguments.
 func join(verb string, args ...[]byte) []byte {
 	line := make([]byte, 0, 128)
 	line = append(line, verb...)
@@ -56,8 +62,8 @@ func join(verb string, args ...[]byte) []byte {
 	return append(line, "\r\n"...)
 }
 
-// split cuts arguments at spaces and tabs, as nats-server does. It returns how many there are, or 0
-// if they are malformed.
+// split splits args at spaces and tabs, as nats-server does, and stores the parts in field. It returns their number,
+// or 0 if there are too many or args contains a carriage return.
 func split(args []byte, field *[4][]byte) (n int) {
 	for i := 0; i < len(args); i++ {
 		start := i
@@ -77,16 +83,17 @@ func split(args []byte, field *[4][]byte) (n int) {
 	return n
 }
 
-// inArgument reports whether a byte continues an argument. The first comparison settles nearly all.
+// inArgument reports whether b is part of an argument. The first comparison is a fast path for nearly all bytes.
 func inArgument(b byte) bool { return b > ' ' || b != ' ' && b != '\t' && b != '\r' }
 
-// aboveSpace reports whether all eight bytes are: only a lower one gains its top bit by the subtraction.
+// aboveSpace reports whether all eight bytes of a word are greater than ' '. Subtracting ' '+1 from a smaller byte
+// wraps around and sets its top bit. The &^ excludes bytes whose top bit was already set.
 func aboveSpace(bytes uint64) bool {
 	const each = 0x0101010101010101
 	return (bytes-each*(' '+1))&^bytes&(each*0x80) == 0
 }
 
-// number reads a size as nats-server does; -1 is for what is none.
+// number parses a decimal size as nats-server does. It returns -1 for invalid input.
 func number(digits []byte) (n int) {
 	if len(digits) == 0 || len(digits) > maxDigits {
 		return -1

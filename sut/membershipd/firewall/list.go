@@ -2,16 +2,20 @@ package firewall
 
 import "github.com/nats-io/nats-server/v2/server"
 
-// noCommand takes the place of a request that the node has answered. It ends a subscription that no
-// library makes, so a verbose client still gets its +OK.
+// nats-server answers a request to list streams with all streams of the account. The firewall diverts such requests to
+// Rules.List, which lists only the streams that the user may see.
+
+// noCommand is passed to the server in place of a diverted request. It unsubscribes an ID that no client library uses,
+// so its only effect is that a client in verbose mode still gets its +OK.
 const noCommand = "UNSUB unibus.listed\r\n"
 
-// lists reports whether the message is for Rules.List.
+// lists reports whether m is a request for a list of streams that Rules.List should answer.
 func (r *Rules) lists(m message) bool {
 	return r.List != nil && (string(m.subject) == server.JSApiStreamList || string(m.subject) == server.JSApiStreams)
 }
 
-// list has a request answered that takes size bytes, of which have are read.
+// list passes a request to Rules.List, and replaces it with noCommand. The request is size bytes long. If only have
+// bytes of it are buffered so far, list asks for the rest instead.
 func (c *Conn) list(r *Rules, m message, size, have int) verdict {
 	if size > have {
 		c.need = size

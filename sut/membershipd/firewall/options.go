@@ -8,9 +8,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// ServerPayload is the least max_payload of the server behind the firewall. nats-server restores no
-// larger message, and a stream can hold larger ones than clients publish: a source adds a header to
-// its copy. The accounts limit clients to Limits.Payload, and the firewall greets them with that.
+// ServerPayload is the minimum max_payload of the server behind the firewall. The server needs a higher limit than its
+// clients, because it does not restore messages above max_payload, and a stream can hold larger messages than clients
+// publish: sourcing adds a header, for example. Clients are held to Limits.Payload by their account's limit, and the
+// firewall advertises that value in INFO.
 const ServerPayload = 8 << 20
 
 const (
@@ -18,24 +19,24 @@ const (
 	lineRoom    = 1 << 10 // for inboxes and reasons that the firewall adds
 )
 
-// Options say where and how the firewall accepts clients.
+// Options configures the firewall's client listeners.
 type Options struct {
 	Address   string
 	TLS       *tls.Config           // nil for plain text
-	Websocket *server.WebsocketOpts // nil for none; its ways to log in have no effect
-	// PerSource is how many connections an address can have, whether they have logged in or not; 0
-	// means any number. So one host cannot take all connections of a node.
+	Websocket *server.WebsocketOpts // nil disables websockets; the authentication fields are ignored
+	// PerSource limits the connections from one IP address, whether or not they have logged in, so that one host
+	// cannot use up all of a node's connections. Zero means no limit.
 	PerSource int
 	Limits    Limits
-	Fail      func(error)  // is called if an address cannot be opened
-	Log       *slog.Logger // of refused connections; nil for none
+	Fail      func(error)  // called if a listener cannot be opened or fails
+	Log       *slog.Logger // logs refused connections; may be nil
 }
 
-// Limits bound what a client sends, in bytes.
+// Limits are the size limits for what a client sends, in bytes.
 type Limits struct {
-	Payload int // of a message; 0 means 1 MiB
-	Line    int // of the arguments of a control line; 0 means 4 KiB
-	Token   int // that CONNECT may have beyond Line
+	Payload int // message size; 0 means 1 MiB
+	Line    int // length of a control line's arguments; 0 means 4 KiB
+	Token   int // extra length allowed in CONNECT, for a token
 }
 
 func (l Limits) orDefaults() Limits {
@@ -45,7 +46,7 @@ func (l Limits) orDefaults() Limits {
 
 func (l Limits) serverPayload() int { return max(ServerPayload, l.Payload+payloadRoom) }
 
-// Apply makes a server take all that the firewall lets through.
+// Apply sets the server's size limits so that it accepts everything that the firewall lets through.
 func (l Limits) Apply(o *server.Options) {
 	l = l.orDefaults()
 	o.MaxPayload = int32(l.serverPayload())

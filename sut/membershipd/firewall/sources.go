@@ -7,14 +7,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 )
 
-// sources counts the open connections by address.
+// sources counts and limits the open connections per client IP address.
 type sources struct {
 	max  int // 0 means no limit
 	mu   sync.Mutex
 	open map[string]int
 }
 
-// admit returns the connection, or nil if its address has too many.
+// admit counts a new connection, and returns a wrapper that is counted until it is closed. It returns nil if the
+// connection's address is at its limit.
 func (s *sources) admit(raw *net.TCPConn) net.Conn {
 	host, _, err := net.SplitHostPort(raw.RemoteAddr().String())
 	if err != nil || s.max == 0 {
@@ -26,7 +27,7 @@ func (s *sources) admit(raw *net.TCPConn) net.Conn {
 		return nil
 	}
 	s.open[host]++
-	return &sourced{TCPConn: raw, closed: func() {
+	return &countedConn{TCPConn: raw, closed: func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.open[host]--; s.open[host] == 0 {
@@ -35,24 +36,24 @@ func (s *sources) admit(raw *net.TCPConn) net.Conn {
 	}}
 }
 
-// sourced is a connection that counts until it is closed.
-type sourced struct {
+// countedConn is a connection that releases its place in sources when it is closed.
+type countedConn struct {
 	*net.TCPConn
 	once   sync.Once
 	closed func()
 }
 
 // Close implements net.Conn.
-func (c *sourced) Close() error {
+func (c *countedConn) Close() error {
 	c.once.Do(c.closed)
 	return c.TCPConn.Close()
 }
 
-// port accepts the connections that its sources and the budget of descriptors admit.
+// port is a listener that rejects connections beyond the per-address limit or the file descriptor budget.
 type port struct {
 	*net.TCPListener
 	sources *sources
-	refuse  func(net.Conn, error) // has the last word to any other
+	refuse  func(net.Conn, error) // tells a rejected client why, before its connection is closed
 }
 
 // Accept implements net.Listener.
@@ -67,8 +68,8 @@ func (p port) Accept() (net.Conn, error) {
 		} else if c := p.sources.admit(raw); c != nil {
 			return c, nil
 		} else {
-			p.refuse(raw, errCrowded)
+			p.refuse(raw, errTooManyFromAddress)
 		}
-		_ = raw.Close() // at once: it must not take a descriptor
+		_ = raw.Close() // without lingering, which would tie up a file descriptor
 	}
 }

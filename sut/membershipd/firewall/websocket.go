@@ -22,8 +22,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The firewall must see a client's bytes before nats-server does, so it ends websockets itself. To
-// nats-server such a client is like any other.
+// The firewall must see a client's bytes before nats-server does, so it terminates websocket connections itself. To
+// nats-server, a websocket client looks like any other client.
+//
+//	client ==TLS== HTTP upgrade, frames --> Conn.Read --> nats-server
 //
 //	client ==TLS== HTTP upgrade, frames --> Conn.Read --> nats-server
 
@@ -32,10 +34,10 @@ const (
 	maxUpgrade       = 64 << 10 // bytes of the request's headers
 )
 
-// socketKey finds the network connection in the context of a request.
+// socketKey is the context key for an HTTP request's network connection.
 type socketKey struct{}
 
-// serveWebsocket accepts clients until in is closed.
+// serveWebsocket accepts websocket clients until the listener in is closed.
 func (l *listener) serveWebsocket(in net.Listener) {
 	if config := l.Websocket.TLSConfig; config != nil {
 		in = tls.NewListener(in, config)
@@ -51,9 +53,10 @@ func (l *listener) serveWebsocket(in net.Listener) {
 	if err := web.Serve(in); !errors.Is(err, net.ErrClosed) {
 		l.Fail(err)
 	}
-	_ = web.Close() // ends handshakes; nats-server ends its clients
+	_ = web.Close() // aborts pending handshakes; nats-server closes the upgraded connections
 }
 
+// upgrade performs the websocket handshake, and hands the connection to nats-server.
 func (l *listener) upgrade(w http.ResponseWriter, r *http.Request) {
 	if kind := path.Base(r.URL.Path); kind == "mqtt" || kind == "leafnode" {
 		http.Error(w, "this port is for NATS clients only", http.StatusNotFound)
@@ -68,15 +71,15 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request) {
 	for name, value := range l.Websocket.Headers {
 		w.Header().Set(name, value)
 	}
-	options := &websocket.AcceptOptions{InsecureSkipVerify: true} // of the origin
+	options := &websocket.AcceptOptions{InsecureSkipVerify: true} // allowsOrigin has checked the origin
 	if l.Websocket.Compression {
 		options.CompressionMode = websocket.CompressionNoContextTakeover
 	}
 	frames, err := websocket.Accept(w, r, options)
 	if err != nil {
-		return // Accept has answered
+		return // Accept has sent an error response
 	}
-	frames.SetReadLimit(-1) // frames are read as a stream, whose lines and messages have limits
+	frames.SetReadLimit(-1) // the firewall limits control lines and payloads instead of frames
 	socket := r.Context().Value(socketKey{}).(net.Conn)
 	if secured, ok := socket.(*tls.Conn); ok {
 		socket = secured.NetConn()
@@ -86,23 +89,25 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request) {
 	l.offer(c, nil)
 }
 
-// allowsOrigin decides as nats-server does. Only browsers send an origin.
+// allowsOrigin applies the same_origin and allowed_origins settings as nats-server does. A request without an Origin
+// header does not come from a browser, and is allowed.
 func (l *listener) allowsOrigin(r *http.Request) bool {
-	origin, own := r.Header.Get("Origin"), "http://"+r.Host
+	origin, selfOrigin := r.Header.Get("Origin"), "http://"+r.Host
 	if r.TLS != nil {
-		own = "https://" + r.Host
+		selfOrigin = "https://" + r.Host
 	}
-	is := func(other string) bool { return canonicalOrigin(origin) == canonicalOrigin(other) }
+	matches := func(other string) bool { return canonicalOrigin(origin) == canonicalOrigin(other) }
 	if origin == "" {
 		return true
 	}
-	if l.Websocket.SameOrigin && !is(own) {
+	if l.Websocket.SameOrigin && !matches(selfOrigin) {
 		return false
 	}
 	allowed := l.Websocket.AllowedOrigins
-	return len(allowed) == 0 || slices.ContainsFunc(allowed, is)
+	return len(allowed) == 0 || slices.ContainsFunc(allowed, matches)
 }
 
+// canonicalOrigin converts an origin to lower case and makes its default port explicit.
 func canonicalOrigin(origin string) string {
 	u, err := url.ParseRequestURI(strings.ToLower(origin))
 	if err != nil {
@@ -115,7 +120,8 @@ func canonicalOrigin(origin string) string {
 	return u.Scheme + "://" + net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), port))
 }
 
-// websocketInfo puts the addresses of websockets into an INFO. Clients reconnect to them.
+// websocketInfo replaces the addresses in an INFO line with the websocket addresses, because clients use them to
+// reconnect.
 func (l *listener) websocketInfo(line []byte) []byte {
 	var info server.Info
 	if json.Unmarshal(line[len("INFO "):], &info) != nil {
@@ -130,12 +136,12 @@ func (l *listener) websocketInfo(line []byte) []byte {
 	return join("INFO", text)
 }
 
-// framed is the stream of bytes in a websocket. Unlike websocket.NetConn it takes both text and
-// binary frames, as nats-server does.
+// framed presents a websocket as a byte stream. Unlike websocket.NetConn, it accepts both text and binary frames, as
+// nats-server does.
 type framed struct {
 	net.Conn // the socket, for addresses and deadlines
 	frames   *websocket.Conn
-	message  io.Reader // nil between two
+	message  io.Reader // the websocket message being read; nil between messages
 
 	writing sync.Mutex
 	out     translator
@@ -162,12 +168,12 @@ func (f *framed) Write(p []byte) (int, error) {
 	defer f.writing.Unlock()
 	err := f.frames.Write(context.Background(), websocket.MessageBinary, f.out.translate(p))
 	if cause, ok := errors.AsType[net.Error](err); ok {
-		return 0, cause // nats-server knows a slow consumer by this type
+		return 0, cause // unwrapped, because nats-server detects a slow consumer by this type
 	} else if err != nil {
 		return 0, err
 	}
 	return len(p), nil
 }
 
-// Close implements net.Conn. It waits some seconds for the client's answer.
+// Close implements net.Conn. It waits a few seconds for the client to complete the closing handshake.
 func (f *framed) Close() error { return f.frames.Close(websocket.StatusNormalClosure, "") }

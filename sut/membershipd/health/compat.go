@@ -2,7 +2,7 @@ package health
 
 import "time"
 
-// GentleLimit is how long release 5da7d72 took clients after the last sight of a quorum.
+// GentleLimit is how long a node of release 5da7d72 kept accepting clients after it last saw a quorum.
 //
-// Deprecated: nodes go by [ElectionLimit].
+// Deprecated: nodes use [ElectionLimit].
 const GentleLimit = 12 * time.Second

@@ -1,14 +1,14 @@
 package health
 
-// Server describes the embedded nats-server, and what the daemon does against its bugs.
+// Server describes the embedded nats-server, and the daemon's workarounds for its bugs.
 type Server struct {
 	Version  string `json:"version"`
-	Untested bool   `json:"untested"` // the daemon's tests have not run with this version
+	Untested bool   `json:"untested"` // the daemon has not been tested with this version
 
-	// MissingFixes counts the bugs that the version FixedIn fixes, and that no workaround prevents.
+	// MissingFixes is the number of known bugs in this version that have no workaround. Version FixedIn fixes them.
 	MissingFixes int      `json:"missing_fixes"`
 	FixedIn      string   `json:"fixed_in,omitempty"`
-	Bugs         []string `json:"bugs,omitempty"` // describes them; omitted in a Status
+	Bugs         []string `json:"bugs,omitempty"` // descriptions of those bugs; omitted in a Status
 
 	Workarounds []Workaround `json:"workarounds"`
 }
@@ -20,15 +20,15 @@ const (
 	WorkaroundNotNeeded = "not needed" // the embedded server has the fix
 )
 
-// Workaround is one of the daemon's measures against a bug of nats-server.
+// Workaround describes one of the daemon's workarounds for a nats-server bug.
 type Workaround struct {
 	Name    string `json:"name"`
 	State   string `json:"state"`
-	Actions uint64 `json:"actions"` // how often it has stepped in since the process started
+	Actions uint64 `json:"actions"` // how often it has acted since the process started
 
-	// A Status omits the rest.
+	// The remaining fields are omitted in a Status.
 	Harm    string `json:"harm,omitempty"`     // loss, outage, wrong result or minor
-	Bug     string `json:"bug,omitempty"`      // what plain nats-server does
+	Bug     string `json:"bug,omitempty"`      // what nats-server does without the workaround
 	FixedIn string `json:"fixed_in,omitempty"` // the first version of nats-server without the bug
-	Kept    string `json:"kept,omitempty"`     // why it stays on with that version
+	Kept    string `json:"kept,omitempty"`     // why the workaround stays enabled even with that version
 }

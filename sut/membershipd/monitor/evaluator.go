@@ -1,5 +1,5 @@
-// Package monitor collects facts about this node and the cluster. Several times a second package
-// health judges them.
+// Package monitor collects facts about this node and the cluster. Several times a second, it passes them to
+// package health, which decides whether the node is ready.
 package monitor
 
 import (

@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// placement names the nodes of an asset, and those of them that are down.
+// placement lists the nodes to which a stream or consumer is assigned, and which of them are down.
 type placement struct{ nodes, down []string }
 
-// set reuses the lists. peers and self are ids; up has names.
+// set fills p from a Raft group's peers, reusing p's slices. The peers and self arguments are Raft peer IDs, while up
+// is keyed by node name.
 func (p *placement) set(js source, peers []string, self string, up map[string]bool) {
 	p.nodes, p.down = p.nodes[:0], p.down[:0]
 	for _, id := range peers {
@@ -23,6 +24,7 @@ func (p *placement) set(js source, peers []string, self string, up map[string]bo
 
 func (p *placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
 
+// outage describes which nodes are down.
 func (p *placement) outage() string {
 	if len(p.nodes) == 1 {
 		return "its only node " + p.nodes[0] + " is down"
@@ -30,6 +32,7 @@ func (p *placement) outage() string {
 	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), sorted(p.down))
 }
 
+// replication describes how many of the assigned replicas are voters.
 func (p *placement) replication(voters int) string {
 	if voters < len(p.nodes) {
 		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))

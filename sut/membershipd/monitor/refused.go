@@ -9,8 +9,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// withdrawRefused asks the meta leader to forget the consumers that a work queue has just refused. It asks
-// at each look until they are gone.
+// withdrawRefused asks the meta leader to remove the assignments of new consumers that a work queue stream has
+// refused. It repeats the request on every census until the assignment is gone.
+//
+// In nats-server 2.15, the meta leader assigns a filtered consumer even if the work queue has an unfiltered one. The
+// replicas refuse to create it and the client gets their error, but the assignment remains. The assigned nodes then
+// never become healthy. At their next start they do create the consumer, and it can displace the unfiltered one.
+//
+// Only a recently created consumer is withdrawn. An older one may have run on other nodes, and have acks to lose.
 //
 // The meta leader of nats-server 2.15 assigns a filtered consumer beside an unfiltered one. The replicas
 // refuse it, and the client gets that error, but the assignment stays. Its nodes are then never healthy. At
@@ -25,10 +31,10 @@ func (c *Census) withdrawRefused(js source, assets []seam.Asset, now time.Time) 
 			continue
 		}
 		if len(a.Peers) > 1 && server.IsNatsErr(a.Err, server.JSClusterNotAssignedErr) {
-			continue // the other replicas know the reason
+			continue // leave it to the other replicas, which know the real error
 		}
 		if !known[keyOf(a)] {
-			if now.Sub(a.Created).Abs() >= startGrace || !besideUnfiltered(a, assets) {
+			if now.Sub(a.Created).Abs() >= startGrace || !hasUnfilteredSibling(a, assets) {
 				continue
 			}
 			c.log.Info("the assignment of a refused consumer is withdrawn", "stream", a.Account+"/"+a.Stream,
@@ -39,16 +45,17 @@ func (c *Census) withdrawRefused(js source, assets []seam.Asset, now time.Time) 
 	}
 }
 
-// wasRefused reports whether the creation of a consumer failed on a work queue's rule, or may have: the
-// meta leader replaces any error by "not assigned".
+// wasRefused reports whether a consumer's creation may have failed because work queue consumers must not overlap. "Not
+// assigned" counts too, because the meta leader replaces any error with it.
 func wasRefused(a seam.Asset) bool {
 	return a.Consumer != nil &&
 		server.IsNatsErr(a.Err, server.JSConsumerWQConsumerNotUniqueErr, server.JSClusterNotAssignedErr)
 }
 
-// besideUnfiltered reports whether all replicas have the same reason to refuse a consumer. One alone may
-// still run a consumer that was deleted.
-func besideUnfiltered(a seam.Asset, assets []seam.Asset) bool {
+// hasUnfilteredSibling reports whether another, unfiltered consumer is assigned to the same stream, so that every
+// replica has the same reason to refuse a. A refusal by one replica is not enough, because that replica may still be
+// running a consumer that was deleted.
+func hasUnfilteredSibling(a seam.Asset, assets []seam.Asset) bool {
 	return slices.ContainsFunc(assets, func(other seam.Asset) bool {
 		c := other.Consumer
 		return c != nil && other.Account == a.Account && other.Stream == a.Stream &&

@@ -8,9 +8,12 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// VerifyAhead returns up to which sequence the running server can read a stream, from seq on, without
-// meeting damage. It is for readers in the background: the server would freeze the stream, while the
-// scrub lets it serve until the node has its turn.
+// VerifyAhead verifies the block that holds seq, and returns the last sequence up to which the running server can read
+// the stream without meeting damage. It returns an error if that block is damaged, if the store has known damage, or
+// if blocks are still unverified after a fast start.
+//
+// Background readers call it before they read. If they made the server load a damaged block, the stream would be
+// frozen, whereas damage found by the scrub lets the stream serve until it is the node's turn to restart.
 func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, err error) {
 	if g.held.Bytes() > 0 || len(g.Status().Damaged) > 0 {
 		return 0, errors.New("the scrub has not verified the store yet")

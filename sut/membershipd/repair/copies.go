@@ -112,7 +112,7 @@ func (g *Guard) testify(q question) answer {
 		return a
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
-	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.vouches(s, q)
+	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.filesAreComplete(s, q)
 	if !a.Whole && !certain && !q.Log && a.Size == 0 && g.logMayHold(ctx, s, q) {
 		a.Replays = !g.flushReplayed(s) // the next question is answered from the files
 	}

@@ -15,13 +15,21 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file prepares the store's files before the server opens them. It corrects what a crash or a power failure can
+// leave behind and nats-server would mishandle: unsynced writes, an outdated TTL index, torn consumer state, and
+// compressed blocks that the server is about to modify.
+
 const (
-	syncFailsWithin = time.Minute // after its write
-	expiriesFile    = "msgs/thw.db"
+	// syncFailsWithin is the longest time that is assumed to pass between a write and the failure of its sync.
+	syncFailsWithin = time.Minute   // after its write
+	ttlIndexFile    = "msgs/thw.db" // the server's index of per-message TTLs, relative to the stream's directory
 )
 
-// afterCrash makes the last writes of a killed server durable. It may have died between a write and its
-// sync. The next one reads that record from the page cache, and acknowledges it without a sync.
+// afterCrash makes the previous server's last writes durable, and corrects the files that a crash can leave
+// inconsistent. It is called after a clean stop too, and then skips the steps that only a crash requires.
+//
+// A server that is killed between a write and its sync leaves the record in the page cache only. The next server would
+// read the record from there and acknowledge it without a sync, so a power failure could still lose it.
 func (g *Guard) afterCrash(set *workaround.Set) error {
 	logs, streams, err := g.listStore()
 	var unsynced []store.Stream
@@ -30,19 +38,20 @@ func (g *Guard) afterCrash(set *workaround.Set) error {
 	}
 	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
 		set.CountIf(len(unsynced) > 0, workaround.KillUnsynced)
-		g.rewriteEnds(unsynced)
-		g.dropExpiries(set, streams)
+		g.rewriteLastBlocks(unsynced)
+		g.dropTTLIndexes(set, streams)
 	}
 	for _, s := range unsynced {
 		if err := s.SyncEnd(); err != nil { // the audit and the server report a failing disk
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
-	return errors.Join(err, g.confirmConsumers(set, streams), g.recoverGroups(streams))
+	return errors.Join(err, g.fixConsumerChecksums(set, streams), g.recoverGroupCommits(streams))
 }
 
-// recoverGroups asks for no switch: group commit may have been on before this start.
-func (g *Guard) recoverGroups(streams []store.Stream) error {
+// recoverGroupCommits cuts off the unacknowledged remainder of an interrupted group commit in each stream. It runs
+// even if group commit is disabled now, because it may have been enabled before the restart.
+func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 	for _, s := range streams {
 		cut, err := s.RecoverGroup()
 		if err != nil {
@@ -55,8 +64,9 @@ func (g *Guard) recoverGroups(streams []store.Stream) error {
 	return nil
 }
 
-// confirmConsumers also follows a clean stop: an older server runs on with a wrong checksum.
-func (g *Guard) confirmConsumers(set *workaround.Set, streams []store.Stream) error {
+// fixConsumerChecksums corrects consumer metadata checksums that an interrupted update left wrong. It is needed after
+// a clean stop too, because an older server keeps running with a wrong checksum.
+func (g *Guard) fixConsumerChecksums(set *workaround.Set, streams []store.Stream) error {
 	if !set.On(workaround.UpdateCrash) {
 		return nil
 	}
@@ -73,13 +83,14 @@ func (g *Guard) confirmConsumers(set *workaround.Set, streams []store.Stream) er
 	return nil
 }
 
-// rewriteEnds writes again the last blocks that the server was appending to. It may have died before it could
-// report a failed sync, and no later sync writes those pages.
-func (g *Guard) rewriteEnds(all []store.Stream) {
-	var ends []string
+// rewriteLastBlocks rewrites the last block of each stream that was written to shortly before the crash. The server
+// may have died before it could report a failed sync. The kernel treats the pages of a failed sync as clean, so only
+// writing them again gets them to disk.
+func (g *Guard) rewriteLastBlocks(all []store.Stream) {
+	var lastBlocks []string
 	var latest time.Time
 	for _, s := range all {
-		numbers, _ := s.BlockNumbers() // the audit reports it
+		numbers, _ := s.BlockNumbers() // the audit reports this error
 		if len(numbers) == 0 {
 			continue
 		}
@@ -87,23 +98,23 @@ func (g *Guard) rewriteEnds(all []store.Stream) {
 		if info, err := os.Stat(end); err == nil && info.ModTime().After(latest) {
 			latest = info.ModTime()
 		}
-		ends = append(ends, end)
+		lastBlocks = append(lastBlocks, end)
 	}
-	for _, end := range ends {
+	for _, end := range lastBlocks {
 		if err := durable.Rewrite(end, latest.Add(-syncFailsWithin)); err != nil {
 			g.log.Warn("cannot write the last block again", "path", end, "error", err)
 		}
 	}
 }
 
-// dropExpiries makes the server read the TTLs from the messages again. Its list of them may have outlasted the
-// removal of an expired message, which would then stay for ever.
-func (g *Guard) dropExpiries(set *workaround.Set, streams []store.Stream) {
+// dropTTLIndexes deletes each stream's TTL index, so that the server rebuilds it from the messages. After a crash, the
+// index on disk may lack an expired message whose removal was not saved. That message would never expire.
+func (g *Guard) dropTTLIndexes(set *workaround.Set, streams []store.Stream) {
 	if !set.On(workaround.TTLForgotten) {
 		return
 	}
 	for _, s := range streams {
-		err := os.Remove(filepath.Join(s.Dir, expiriesFile))
+		err := os.Remove(filepath.Join(s.Dir, ttlIndexFile))
 		set.CountIf(err == nil, workaround.TTLForgotten)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			g.log.Warn("cannot drop the list of TTLs", "stream", s.Target(), "error", err)
@@ -111,7 +122,8 @@ func (g *Guard) dropExpiries(set *workaround.Set, streams []store.Stream) {
 	}
 }
 
-// listStore returns what it could list, also with an error. A new store is empty.
+// listStore returns the Raft logs and streams in the store. On an error, it still returns what it could list. A store
+// that does not exist yet is empty.
 func (g *Guard) listStore() (logs, streams []store.Stream, err error) {
 	if logs, err = g.logs(); errors.Is(err, store.ErrNoStore) {
 		return nil, nil, nil
@@ -123,10 +135,10 @@ func (g *Guard) listStore() (logs, streams []store.Stream, err error) {
 	return logs, streams, err
 }
 
-// resetTornConsumers removes the states that a power failure has torn in a stream with persist_mode
-// async. The server does not sync them there, and cannot start a consumer with such a state.
+// resetTornConsumers removes consumer state files that a power failure has torn, if s has persist_mode async. The
+// server does not sync consumer state in such a stream, and cannot start a consumer from a torn file.
 func (g *Guard) resetTornConsumers(set *workaround.Set, s store.Stream) error {
-	async := s.Config.PersistMode == "async" || errors.Is(s.Err, store.ErrMeta) // its metadata can be torn too
+	async := s.Config.PersistMode == "async" || errors.Is(s.Err, store.ErrMeta) // torn metadata hides the mode
 	if !async || !set.On(workaround.AsyncMetadata) {
 		return nil
 	}
@@ -142,8 +154,8 @@ func (g *Guard) resetTornConsumers(set *workaround.Set, s store.Stream) error {
 	return err
 }
 
-// ProtectCompressed keeps the server from destroying compressed blocks when it recovers, and from applying false
-// tombstones. Call it after all other changes to the store.
+// ProtectCompressed decompresses the blocks that the server would destroy during recovery if they were compressed, and
+// removes false tombstones. Call it after all other changes to the store.
 func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	logs, streams, err := g.listStore()
 	if err != nil {
@@ -151,7 +163,7 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	}
 	logsOf := byOwner(logs)
 	for _, s := range streams {
-		if err := decompressEnd(ctx, s, logsOf[s.Target()]); err != nil { // that may drop the index
+		if err := decompressEnd(ctx, s, logsOf[s.Target()]); err != nil { // may delete index.db, so it comes first
 			return err
 		}
 		changed, err := g.dropFalseTombstones(ctx, s)
@@ -165,6 +177,8 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	return nil
 }
 
+// decompressEnd decompresses the blocks of s that the server will modify during recovery: the last block, to which it
+// appends, and the block at which it truncates the stream before it replays one of the Raft logs.
 func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) error {
 	set := workaround.FromContext(ctx)
 	if !set.On(workaround.CompressedBlock) {
@@ -184,7 +198,8 @@ func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) err
 	return nil
 }
 
-// watchBlocks returns a stream that notes the blocks which it reads. replaced reports whether one is a new file now.
+// watchBlocks returns a copy of s that records which block files are opened through it. The replaced function reports
+// whether any of those files has since been replaced or resized.
 func watchBlocks(s store.Stream) (_ store.Stream, replaced func() bool) {
 	read, open := map[string]fs.FileInfo{}, s.Open
 	s.Open = func(path string) (*os.File, error) {
@@ -194,8 +209,8 @@ func watchBlocks(s store.Stream) (_ store.Stream, replaced func() bool) {
 		return open(path)
 	}
 	return s, func() bool {
-		for path, then := range read {
-			if now, err := os.Stat(path); err == nil && (!os.SameFile(then, now) || now.Size() != then.Size()) {
+		for path, before := range read {
+			if now, err := os.Stat(path); err == nil && (!os.SameFile(before, now) || now.Size() != before.Size()) {
 				return true
 			}
 		}
@@ -203,7 +218,8 @@ func watchBlocks(s store.Stream) (_ store.Stream, replaced func() bool) {
 	}
 }
 
-// replaysAfter returns the last sequence of a Raft log's snapshot if entries follow it, and else 0.
+// replaysAfter returns the stream sequence after which the server will replay a Raft log, which is the last sequence
+// in the log's snapshot. It returns 0 if no entries follow the snapshot, or if the log cannot be read.
 func replaysAfter(ctx context.Context, log store.Stream) uint64 {
 	snap, err := log.Snapshot()
 	state, errState := streamState(snap)

@@ -17,20 +17,34 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file implements the fast start. The audit, which verifies the store before the server starts, takes time in
+// proportion to the store's size. After a clean stop it therefore skips the stream blocks that have not changed since,
+// and "holds" them instead: it takes a lease on each file (see package lease), which blocks any attempt to open it. A
+// held block is verified and released when the server first opens it, or when the scrub (the background verification)
+// reaches it.
+//
+// If the server opens a held block that is damaged, the lease is kept and the node stops. The kernel breaks a lease
+// after a timeout, so the process must exit before then, or the server would read the block after all.
+
 const cleanStopFile = mark.CleanStopFile
 
-// ErrDamaged stops a running node whose store is damaged. The next start repairs it. That must be in a
-// new process, and this one must end at once: one of its threads may be waiting for the damaged block.
+// ErrDamaged stops a running node whose store is damaged. The next start repairs the store. If a server thread is
+// blocked on the damaged block (see [Guard.Stuck]), this process must exit at once, and that start must happen in a
+// new process.
 var ErrDamaged = errors.New("the store is damaged, and the next start repairs it")
 
-// cleanStop is where the scrub goes on. After a crash it need not: that start verifies everything.
+// cleanStop is the content of the file that marks a clean stop. It tells the scrub where to resume. No position is
+// needed after a crash, because the next start verifies the whole store.
 type cleanStop struct {
 	LastPass time.Time `json:"last_pass"`
 	Scrubbed position  `json:"scrubbed"`
 }
 
-// NoteCleanStop lets the next start be fast, unless damage is known. The server must have stopped. It syncs the
-// streams first: the server does not, and a power failure could undo their last expiries, but not the note.
+// NoteCleanStop writes the marker that allows a fast start, unless the store has known damage or the policy is
+// [PolicyIgnore]. The server must have stopped.
+//
+// It first syncs the streams, which the server does not do. Otherwise a power failure could undo their most recent
+// expiries while the marker survives.
 func (g *Guard) NoteCleanStop() error {
 	status := g.Status()
 	if len(status.Damaged) > 0 || g.cfg.Policy == PolicyIgnore {
@@ -50,17 +64,18 @@ func (g *Guard) NoteCleanStop() error {
 	return durable.Replace(filepath.Join(g.cfg.DataDir, cleanStopFile), b)
 }
 
-// Stuck reports whether the server is waiting for a damaged block. It does so until the process ends.
+// Stuck reports whether the server may be blocked on a damaged block. If so, it stays blocked until the process exits.
 func (g *Guard) Stuck() bool { return g.halted.Load() || g.frozen.Load() }
 
-// Close releases the held blocks, unless the server is waiting for a damaged one.
+// Close releases the leases on held blocks, unless the server is blocked on a damaged block.
 func (g *Guard) Close() {
 	if !g.Stuck() {
 		g.held.ReleaseAll()
 	}
 }
 
-// takeCleanStop returns when the node stopped cleanly, or zero. It removes the note.
+// takeCleanStop reads and removes the clean stop marker, and restores the scrub's position from it. It returns the
+// time of the stop, or the zero time if the marker is missing or unreadable.
 func (g *Guard) takeCleanStop() (time.Time, error) {
 	path := filepath.Join(g.cfg.DataDir, cleanStopFile)
 	info, err := os.Stat(path)
@@ -77,8 +92,9 @@ func (g *Guard) takeCleanStop() (time.Time, error) {
 	return at, errors.Join(os.Remove(path), durable.SyncDir(g.cfg.DataDir))
 }
 
-// postpone returns which blocks of a stream the audit may skip: those that have not changed since the
-// clean stop, and that it can hold.
+// postpone returns a function that reports whether the audit may skip a block of d. The function accepts a block that
+// is unchanged since the clean stop and can be held, and holds it. postpone returns nil for a Raft log, and if there
+// was no clean stop.
 func (g *Guard) postpone(d *damage, stopped time.Time) func(store.Block) bool {
 	if stopped.IsZero() || d.log {
 		return nil
@@ -95,20 +111,24 @@ func (g *Guard) postpone(d *damage, stopped time.Time) func(store.Block) bool {
 	}
 }
 
-// hold keeps everybody from opening a block until it verifies.
+// hold takes a lease on b, so that opening the file blocks until b has been verified. If b is damaged, the opener
+// stays blocked and the node stops.
 func (g *Guard) hold(s store.Stream, b store.Block) error {
 	return g.held.Hold(b.Path, func() bool {
-		found := verifyPatiently(s, b)
+		found := verifyWithRetries(s, b)
 		if _, err := os.Stat(b.Path); found == nil || errors.Is(err, fs.ErrNotExist) || !g.held.Holds(b.Path) {
-			return true // the server may have purged it, or changed it after the scrub had released it
+			// Damage does not count if the file is gone or no longer held. The server may have purged the block, or
+			// modified it after the scrub released it.
+			return true
 		}
 		g.stopFor(s, b, *found)
 		return false
 	})
 }
 
-// verifyPatiently tries until it can read the block: the server must wait, also while the node stops.
-func verifyPatiently(s store.Stream, b store.Block) *store.Damage {
+// verifyWithRetries verifies b, and retries for as long as the file cannot be read. It takes no context, because the
+// server must not get an unverified block even during a shutdown.
+func verifyWithRetries(s store.Stream, b store.Block) *store.Damage {
 	found, err := s.Verify(b)
 	for err != nil {
 		<-time.After(askAgain)
@@ -117,7 +137,8 @@ func verifyPatiently(s store.Stream, b store.Block) *store.Damage {
 	return found
 }
 
-// locate sets the number of a block by its path, and returns its stream.
+// locate parses b.Path, which ends in ACCOUNT/streams/STREAM/msgs/NUMBER.blk. It sets b.Number and returns the block's
+// stream.
 func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
 	dir := filepath.Dir(filepath.Dir(b.Path))
 	s, ok := g.find(filepath.Base(filepath.Dir(filepath.Dir(dir)))+"/"+filepath.Base(dir), false)
@@ -125,8 +146,9 @@ func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
 	return s, ok && err == nil
 }
 
-// MayRebuild reports whether the server may rebuild a block of a stream that it could not parse. It
-// would cut a damaged one off, and leave no trace for an audit. In that case the node stops.
+// MayRebuild reports whether the server may rebuild the block at path, which it failed to parse. Rebuilding truncates
+// a damaged block and leaves no trace for a later audit. So if the block is damaged, MayRebuild returns false and
+// stops the node.
 func (g *Guard) MayRebuild(path string) bool {
 	if g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
 		return true
@@ -138,14 +160,14 @@ func (g *Guard) MayRebuild(path string) bool {
 	}
 	numbers, _ := s.BlockNumbers()
 	b.Last = !slices.ContainsFunc(numbers, func(n uint32) bool { return n > b.Number })
-	found, _ := s.Verify(b) // the server has locked the block
+	found, _ := s.Verify(b) // the server holds the block's lock, so the file is not changing
 	if found != nil {
 		g.stopFor(s, b, *found)
 	}
 	return found == nil
 }
 
-// halt stops the node at once, without a lame duck.
+// halt stops the node with ErrDamaged at once, without a lame duck period.
 func (g *Guard) halt(what string) {
 	if !g.halted.Swap(true) {
 		close(g.halts)
@@ -155,8 +177,9 @@ func (g *Guard) halt(what string) {
 	}
 }
 
-// Await calls do, and waits for it. It returns false as soon as the server wants a damaged block: do may
-// then hang, and the process must end before the lease does.
+// Await runs do in a goroutine, and returns true when it has finished. It returns false as soon as the node halts
+// because the server tried to read a damaged block. In that case do may never return, and the process must exit before
+// the block's lease times out.
 func (g *Guard) Await(do func()) bool {
 	done := make(chan struct{})
 	go func() {
@@ -171,7 +194,7 @@ func (g *Guard) Await(do func()) bool {
 	}
 }
 
-// report shows damage that was found after the start.
+// report logs damage that was found after the start, and adds it to the node's status.
 func (g *Guard) report(what string) {
 	g.log.Error("the store is damaged", "what", what, "on_corruption", g.cfg.Policy)
 	g.updateStatus(func(s *health.Store) {
@@ -181,6 +204,7 @@ func (g *Guard) report(what string) {
 	})
 }
 
+// describe formats one damaged place in a stream, or in a Raft log if log is true.
 func describe(s store.Stream, log bool, found store.Damage) string {
 	return (&damage{Stream: s, log: log, found: store.Audited{Damaged: []store.Damage{found}}}).String()
 }

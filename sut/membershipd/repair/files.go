@@ -8,25 +8,31 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// The guard lists the store only through streams, logs and find. What these return has the keys, and
-// reads held blocks without waiting.
+// The Guard must look up streams and Raft logs only through streams, logs and find. The values that they return carry
+// the encryption keys, and open files through Guard.open, which does not block on the Guard's own leases.
 
-func (g *Guard) streams() ([]store.Stream, error) { return g.own(g.cfg.Keys.Streams(g.cfg.DataDir)) }
-func (g *Guard) logs() ([]store.Stream, error)    { return g.own(g.cfg.Keys.RaftGroups(g.cfg.DataDir)) }
+func (g *Guard) streams() ([]store.Stream, error) {
+	return g.withOpener(g.cfg.Keys.Streams(g.cfg.DataDir))
+}
+func (g *Guard) logs() ([]store.Stream, error) {
+	return g.withOpener(g.cfg.Keys.RaftGroups(g.cfg.DataDir))
+}
 
+// find looks up a stream by "ACCOUNT/STREAM", or a Raft log if log is true.
 func (g *Guard) find(target string, log bool) (store.Stream, bool) {
 	s, ok := g.cfg.Keys.Find(g.cfg.DataDir, target, log)
 	s.Open = g.open
 	return s, ok
 }
 
-func (g *Guard) own(all []store.Stream, err error) ([]store.Stream, error) {
+func (g *Guard) withOpener(all []store.Stream, err error) ([]store.Stream, error) {
 	for i := range all {
 		all[i].Open = g.open
 	}
 	return all, err
 }
 
+// open opens a file even if it is held, and counts it towards the progress.
 func (g *Guard) open(path string) (*os.File, error) {
 	if p := g.progress.Load(); p != nil {
 		p.add(path)
@@ -34,8 +40,9 @@ func (g *Guard) open(path string) (*os.File, error) {
 	return g.held.Open(path)
 }
 
-// progress counts the blocks that an audit or a repair has come to. Each counts once, so the figure
-// stands still while a node waits and tries again. The deployment kit waits as long as it moves.
+// progress counts the bytes of the blocks that an audit or repair has opened. Each block counts only once, so that the
+// figure stands still while the node merely retries. The deployment kit keeps waiting for a node as long as the figure
+// changes.
 type progress struct {
 	total int64 // 0 if unknown
 
@@ -44,7 +51,7 @@ type progress struct {
 	bytes int64
 }
 
-// showProgress adds a figure to the reason until stop is called.
+// showProgress appends a progress figure to [Guard.Reason] until stop is called.
 func (g *Guard) showProgress(total int64) (stop func()) {
 	g.progress.Store(&progress{total: total, seen: map[string]bool{}})
 	return func() { g.progress.Store(nil) }
@@ -60,7 +67,7 @@ func (p *progress) add(path string) {
 	}
 }
 
-// suffix is "" for nil, and for less than one MiB.
+// suffix formats the progress for appending to a sentence. It returns "" if p is nil or the amounts are below 1 MiB.
 func (p *progress) suffix() string {
 	if p == nil {
 		return ""
@@ -76,7 +83,7 @@ func (p *progress) suffix() string {
 	return ""
 }
 
-// sizeOf is 0 for a file that is gone.
+// sizeOf returns a file's size, or 0 if it cannot be determined.
 func sizeOf(path string) int64 {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -87,7 +94,7 @@ func sizeOf(path string) int64 {
 
 func sizeOfAll(all []store.Stream) (bytes int64) {
 	for _, s := range all {
-		numbers, _ := s.BlockNumbers() // the audit reports it
+		numbers, _ := s.BlockNumbers() // the audit reports this error
 		for _, n := range numbers {
 			bytes += sizeOf(s.Block(n).Path)
 		}

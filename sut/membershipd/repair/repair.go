@@ -25,6 +25,18 @@
 // kept below damaged/ in the data directory until the repaired stream verifies and has all that they
 // held. Where messages are lost they stay there, and the node reports the loss until a person removes
 // the directory.
+//
+// # Terms
+//
+//   - A block is one of the files in which nats-server stores a stream's messages or a Raft log's entries.
+//   - The audit verifies the store before the server starts.
+//   - A fast start follows a clean stop. Its audit skips unchanged blocks and holds them instead: a held block cannot
+//     be opened until it has been verified (faststart.go).
+//   - The scrub verifies the store in the background, in repeated passes (scrub.go).
+//   - The watch verifies each block when the running server loads it (watch.go).
+//   - A stream is frozen on this node when the server is blocked on one of its damaged blocks (stop.go).
+//   - Damage found at run time is repaired by a restart. A node waits for its turn, so that nodes restart one at a
+//     time (turn.go).
 package repair
 
 import (

@@ -11,10 +11,11 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// The files of a stream do not show that a block is gone, or was cut off between two records. The running
-// server knows what each block should hold, so the functions here ask it.
+// This file checks the store against the running server's view of it. Checksums cannot reveal that a whole block is
+// missing, or that a block was truncated exactly between two records. The server knows what it wrote to each block, so
+// comparing the files with its state finds such damage.
 
-// Use gives the guard the embedded server, before that starts.
+// Use gives the Guard the embedded server. Call it before the server starts.
 func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 
 // inUse returns the server's view of a stream's blocks. It is nil for a Raft log, and while the server does not
@@ -23,8 +24,8 @@ func (g *Guard) inUse(s store.Stream) *seam.Blocks {
 	return seam.OpenBlocks(g.server.Load(), s.Account, s.Name)
 }
 
-// Recovered notes which messages the server has dropped while it opened a stream; these are no new loss. Call it
-// as soon as the starting server has the stream.
+// Recovered records which messages the server dropped while it opened a stream, so that they are not later reported as
+// a new loss. Call it as soon as the starting server has opened the stream.
 func (g *Guard) Recovered(account, stream string) {
 	s := store.Stream{Account: account, Name: stream}
 	used := g.inUse(s)
@@ -40,8 +41,8 @@ func (g *Guard) Recovered(account, stream string) {
 	g.droppedAtStart[s.Target()] = dropped
 }
 
-// dropped lists the messages that the server has given up since it started, because it missed them in
-// their files.
+// dropped returns the sequences that the server has dropped from s because it did not find them in their blocks,
+// except for those that it dropped while opening the stream.
 func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
 	all := used.Dropped()
 	g.mu.Lock()
@@ -52,8 +53,8 @@ func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
 	})
 }
 
-// reportDropped reports dropped messages as lost, and writes a note that outlasts a restart. The server takes
-// them for deleted from then on, so no audit finds them missing.
+// reportDropped reports newly dropped messages as lost, and records the loss on disk. The record is needed because the
+// server treats those messages as deleted from now on, so no later audit would find them missing.
 func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
 	seqs := slices.DeleteFunc(g.dropped(s, used), func(seq uint64) bool {
 		return g.lacks(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
@@ -70,8 +71,9 @@ func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
 	return g.note(k)
 }
 
-// vouches reports whether the files have every message that the server has stored in the range of a question.
-func (g *Guard) vouches(s store.Stream, q question) bool {
+// filesAreComplete reports whether the files of s contain every message that the server has stored in the sequence
+// range that another node asks about. It returns false if that cannot be established.
+func (g *Guard) filesAreComplete(s store.Stream, q question) bool {
 	if g.frozen.Load() { // the stream may be locked
 		return false
 	}
@@ -83,7 +85,7 @@ func (g *Guard) vouches(s store.Stream, q question) bool {
 	}
 	for _, number := range used.Between(q.After, q.Before) {
 		b := s.Block(number)
-		b.Last = true // the caller has looked for bad records
+		b.Last = true // tolerate a write in progress; the caller has checked for bad records
 		found, err := verifyInUse(s, &b, used)
 		tooShort := found != nil && found.Kind == store.Miscount
 		if err != nil || tooShort {
@@ -93,11 +95,12 @@ func (g *Guard) vouches(s store.Stream, q question) bool {
 	return !slices.ContainsFunc(g.dropped(s, used), func(seq uint64) bool { return seq > q.After && seq < q.Before })
 }
 
-// electionWithin is how long a replica that has started may wait for a leader, before others stop waiting for it.
+// electionWithin is how long a newly started replica may lack a leader before other nodes stop waiting for it to
+// replay its log.
 const electionWithin = time.Minute
 
-// logMayHold reports whether this node's Raft log may hold messages in the range of a question. After a power
-// failure, the log can be their only copy.
+// logMayHold reports whether this node's Raft log for s may contain messages in the range that q asks about. After a
+// power failure, the log can be the only copy of those messages.
 func (g *Guard) logMayHold(ctx context.Context, s store.Stream, q question) bool {
 	beginsAfter, err := g.ownLog(ctx, s)
 	if err != nil {
@@ -120,7 +123,7 @@ func (g *Guard) flushReplayed(s store.Stream) (flushed bool) {
 	return replica.Store().FlushAllPending() == nil
 }
 
-// hasReplayed reports whether a member has applied as much of its log as it can. It is false for nil.
+// hasReplayed reports whether a Raft node has applied as much of its log as it can. It returns false for nil.
 func hasReplayed(node server.RaftNode) bool {
 	if node == nil {
 		return false
@@ -129,12 +132,14 @@ func hasReplayed(node server.RaftNode) bool {
 	if applied < commit {
 		return false
 	}
-	// Only a leader can commit the rest, and its election may need the node that waits for this one.
+	// Entries beyond the commit index can only be committed by a leader. Electing one may need the vote of the very
+	// node that is waiting for this replay, so waiting without a limit could deadlock.
 	electionOverdue := node.Leaderless() && time.Since(node.Created()) > electionWithin
 	return applied >= last || electionOverdue
 }
 
-// verifyInUse verifies a block. Unless used is nil, it first sets b.Written to what the server has written there.
+// verifyInUse verifies a block that the server may be using. If used is not nil, it first sets b.Written from the
+// server's state, so that a block with too few records counts as damaged.
 func verifyInUse(s store.Stream, b *store.Block, used *seam.Blocks) (*store.Damage, error) {
 	if used == nil {
 		return s.Verify(*b)

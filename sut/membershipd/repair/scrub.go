@@ -14,16 +14,24 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-const (
-	// The server writes while the scrub reads. So damage counts only if it stays in its place.
-	looks     = 3
-	lookAgain = 500 * time.Millisecond
+// This file implements the scrub, which verifies the store in the background while the server runs. It finds damage in
+// blocks that nobody reads, while other replicas are still likely to have the data.
+//
+// A pass reads every block of every stream and Raft log, in a fixed order and at a limited rate. Its position is saved
+// at a clean stop, so that a node that restarts often still completes its passes. The scrub repairs nothing: when it
+// finds damage, the node waits for its turn to restart (turn.go), and the start repairs the store.
 
-	leastCost = 16 << 10    // of a block, in bytes: the rate limits the number of small files, too
-	passAgain = time.Minute // after a pass that failed
+const (
+	// The server writes while the scrub reads, so a healthy block can appear damaged for a moment. Damage counts only
+	// if this many consecutive reads find the same kind of damage at the same offset.
+	readsToConfirm = 3
+	rereadInterval = 500 * time.Millisecond
+
+	minBlockCost   = 16 << 10    // bytes charged for a smaller block, so that the rate also limits files per second
+	passRetryDelay = time.Minute // after a failed pass
 )
 
-// position is a block in the order of a pass. The zero value is before the first one.
+// position identifies a block, and orders the blocks of a pass. The zero value sorts before every block.
 type position struct {
 	Target string `json:"target"`
 	Block  uint32 `json:"block"`
@@ -33,27 +41,27 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.Target, q.Target), cmp.Compare(p.Block, q.Block))
 }
 
-// A visit is a block that a pass verifies.
+// A visit is one block in the plan of a pass.
 type visit struct {
 	position
 
-	of   *damage // the stream or Raft log, damaged or not
+	of   *damage // the block's stream or Raft log, which need not be damaged
 	size int64
-	last bool
+	last bool // whether this is the stream's last block
 }
 
-// Scrub verifies the store of a running server again and again. It returns true when it has found
-// damage, and false when ctx has ended or the scrub is off.
+// Scrub verifies the running server's store in repeated passes. It returns true when it finds damage, and false when
+// ctx ends or if the scrub is disabled.
 func (g *Guard) Scrub(ctx context.Context) bool {
 	if g.Status().Scrub.Rate == 0 {
 		return false
 	}
 	pause := min(g.cfg.ScrubInterval, time.Until(g.Status().Scrub.LastPass.Add(g.cfg.ScrubInterval)))
-	if g.held.Bytes() > 0 || g.midway() {
+	if g.held.Bytes() > 0 || g.passInProgress() {
 		pause = 0
 	}
 	for await.Sleep(ctx, pause) {
-		resumed := g.midway()
+		resumed := g.passInProgress()
 		switch err := g.pass(ctx); {
 		case errors.Is(err, ErrDamaged):
 			return true
@@ -61,8 +69,9 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 			return false
 		case err != nil:
 			g.log.Warn("the scrub cannot go on, and tries again later", "error", err)
-			pause = passAgain
+			pause = passRetryDelay
 		case resumed && g.held.Bytes() > 0:
+			// The resumed pass skipped the blocks before its saved position, and some blocks are still held.
 			pause = 0
 		default:
 			pause = g.cfg.ScrubInterval
@@ -71,9 +80,10 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 	return false
 }
 
-func (g *Guard) midway() bool { return *g.scrubbed.Load() != position{} }
+// passInProgress reports whether a pass has begun and not finished, possibly before a restart.
+func (g *Guard) passInProgress() bool { return *g.scrubbed.Load() != position{} }
 
-// pass verifies the blocks after the last position.
+// pass verifies the blocks after the current position. It returns ErrDamaged at the first damaged block.
 func (g *Guard) pass(ctx context.Context) error {
 	visits, err := g.plan()
 	if err != nil {
@@ -126,7 +136,8 @@ func (g *Guard) plan() (visits []visit, err error) {
 	return visits, nil
 }
 
-// blocksOf asks the server about a stream, and the directory about a Raft log.
+// blocksOf returns the block numbers of s. For an open stream it asks the server, which also knows of blocks whose
+// files are missing, and reports any messages that the server has dropped. Otherwise it lists the directory.
 func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
 	used := g.inUse(s)
 	if used == nil {
@@ -135,12 +146,13 @@ func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
 	return used.Between(0, math.MaxUint64), g.reportDropped(s, used)
 }
 
-// scrubBlock waits for the rate, and verifies one block. It returns ErrDamaged for damage.
+// scrubBlock sleeps as long as the rate limit requires, and then verifies one block. It releases a healthy block if it
+// is held, and returns ErrDamaged for a damaged block.
 func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
-	pause := time.Duration(max(v.size, leastCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
+	pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
 	var before store.Damage
-	for same := 0; await.Sleep(ctx, pause); pause = max(pause, lookAgain) {
-		b, found, err := g.look(v)
+	for sightings := 0; await.Sleep(ctx, pause); pause = max(pause, rereadInterval) {
+		b, found, err := g.verifyFromDisk(v)
 		if err != nil {
 			return err
 		}
@@ -150,11 +162,13 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 			return nil
 		}
 		if found.Kind != before.Kind || found.Offset != before.Offset {
-			before, same = *found, 0
+			before, sightings = *found, 0
 		}
-		if same++; same == looks {
-			if !v.of.log && !v.last { // the server keeps the last one open
-				_ = g.hold(v.of.Stream, b) // fails if the block has a gate
+		if sightings++; sightings == readsToConfirm {
+			// Keep the server from opening the damaged block until the restart. The last block cannot be leased,
+			// because the server keeps it open.
+			if !v.of.log && !v.last {
+				_ = g.hold(v.of.Stream, b) // fails if the block is open behind a gate; see watch.go
 			}
 			g.report(describe(v.of.Stream, v.of.log, *found))
 			return ErrDamaged
@@ -163,8 +177,9 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 	return ctx.Err()
 }
 
-// look reads a block from the disk, and leaves it out of the page cache.
-func (g *Guard) look(v visit) (store.Block, *store.Damage, error) {
+// verifyFromDisk verifies a block once. It evicts the block from the page cache before, so that the disk itself is
+// checked, and afterwards, so that the scrub does not displace cached data.
+func (g *Guard) verifyFromDisk(v visit) (store.Block, *store.Damage, error) {
 	b := v.of.Block(v.Block)
 	b.Last = v.last
 	used := g.inUse(v.of.Stream)

@@ -16,11 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// frozenAtMost limits the wait for a turn. The entries of a frozen stream queue up in memory.
-const frozenAtMost = 2 * time.Minute
+// This file handles damage in a block that the server is trying to read. The read stays blocked, so the stream cannot
+// make progress on this node, and only a restart repairs it. But restarting at once could cost the cluster its quorum.
+// The node therefore freezes the affected stream, gives up its leaderships for that stream, and serves the other
+// streams until it is its turn to restart (turn.go).
 
-// stopFor stops the node because the server wants a damaged block. A running node first freezes that stream,
-// and serves the others until it has its turn.
+// maxFrozenTime limits how long a node waits for its turn, because a frozen stream's Raft entries queue up in memory.
+const maxFrozenTime = 2 * time.Minute
+
+// stopFor reports a damaged block that the server is trying to read, and stops the node. A running node freezes the
+// stream and waits for its turn in the background. A node that is starting or stopping halts at once.
 func (g *Guard) stopFor(s store.Stream, b store.Block, found store.Damage) {
 	w := g.freeze(b.Path)
 	if found.Kind == store.Miscount {
@@ -38,12 +43,15 @@ func (g *Guard) stopFor(s store.Stream, b store.Block, found store.Damage) {
 	go w.haltInTurn(s, what)
 }
 
-// haltInTurn does not need the other nodes to be ready: their replicas may wait for the frozen one.
-// A node that serves nobody has no reason to wait.
+// haltInTurn halts the node when it gets its turn, stops serving clients, or has waited for maxFrozenTime. Until then,
+// it keeps making the Raft nodes of s step down.
+//
+// Unlike [Guard.WaitForTurn], it only requires the other nodes to be serving. They may not be ready, because their
+// replicas may be waiting for the frozen one.
 //
 //nolint:contextcheck // it must halt the node, whatever else ends
 func (w *watch) haltInTurn(s store.Stream, what string) {
-	ctx, cancel := context.WithTimeout(context.Background(), frozenAtMost)
+	ctx, cancel := context.WithTimeout(context.Background(), maxFrozenTime)
 	defer cancel()
 	go func() {
 		for again := true; again; again = await.Sleep(ctx, askAgain) {
@@ -60,7 +68,8 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	w.halt(what)
 }
 
-// markShort ends a block with a bad record. Without the server, no audit could tell that records are missing.
+// markShort appends an invalid record to a block that is too short or missing. Only the running server knows that
+// records are missing, so without this mark the audit at the next start would accept the block.
 func (g *Guard) markShort(path string) error {
 	var content []byte
 	f, err := g.open(path)

@@ -8,8 +8,9 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// dropFalseTombstones keeps the server from deleting a message that was the last one during a sync. It reports
-// whether it has changed the stream.
+// dropFalseTombstones removes tombstones for messages that were never deleted, and reports whether it changed s. A
+// sync in nats-server can write such a tombstone for the stream's last message, which the next start would then
+// delete. Streams in which the audit found none are skipped.
 func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, error) {
 	set := workaround.FromContext(ctx)
 	if g.sound[s.Dir] || !set.On(workaround.FalseTombstone) {

@@ -12,8 +12,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// WaitForTurn waits until the cluster can do without this node: all others are ready, and stay. It
-// returns false if ctx ended first.
+// This file makes nodes with damaged stores restart one at a time, so that the cluster keeps its quorum. It is a
+// node's turn when all other nodes answer that they are staying up.
+//
+// There is no coordinator. A node marks itself as leaving before it asks, and answers "not staying" while it is
+// marked. If two nodes ask at the same time, at least one of them therefore sees the other's mark. It clears its own
+// mark, and retries after a random delay.
+
+// WaitForTurn waits until this node can restart safely, because all other nodes are ready and none is about to
+// restart. It returns false if ctx ends first. After it returns true, this node denies the other nodes their turn.
 //
 // A node says that it leaves before it asks. So of two that ask at once, at least one hears of the
 // other and steps back.
@@ -21,10 +28,11 @@ func (g *Guard) WaitForTurn(ctx context.Context, nc *nats.Conn) bool {
 	return g.waitForTurn(ctx, nc, func(a answer) bool { return !a.Stays })
 }
 
+// waitForTurn is WaitForTurn with a custom test for whether a peer's answer denies this node its turn.
 func (g *Guard) waitForTurn(ctx context.Context, nc *nats.Conn, refuses func(answer) bool) bool {
 	for {
 		g.leaving.Add(1)
-		why := g.neededFor(ctx, nc, refuses)
+		why := g.whyNeeded(ctx, nc, refuses)
 		g.updateStatus(func(s *health.Store) { s.Scrub.Waits = why })
 		if why == "" {
 			return true
@@ -36,24 +44,26 @@ func (g *Guard) waitForTurn(ctx context.Context, nc *nats.Conn, refuses func(ans
 	}
 }
 
-// neededFor says why this node must not stop now, or returns "".
-func (g *Guard) neededFor(ctx context.Context, nc *nats.Conn, refuses func(answer) bool) string {
+// whyNeeded asks the other nodes, and returns the reason why this node must not stop now, or "" if it may.
+func (g *Guard) whyNeeded(ctx context.Context, nc *nats.Conn, refuses func(answer) bool) string {
 	peers := &others{nc: nc, self: g.cfg.Name, size: g.cfg.ClusterSize()}
 	if peers.size == 1 {
 		return ""
 	}
-	said, err := peers.ask(ctx, question{Turn: true}, refuses)
-	switch i := slices.IndexFunc(said, refuses); {
+	answers, err := peers.ask(ctx, question{Turn: true}, refuses)
+	switch i := slices.IndexFunc(answers, refuses); {
 	case err != nil:
 		return err.Error()
 	case i >= 0:
-		return said[i].Node + " is not ready, is about to restart, or runs an earlier release"
-	case len(said) < peers.size-1:
-		return fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
+		return answers[i].Node + " is not ready, is about to restart, or runs an earlier release"
+	case len(answers) < peers.size-1:
+		return fmt.Sprintf("%d of %d other nodes answer", len(answers), peers.size-1)
 	}
 	return ""
 }
 
+// stays returns this node's answer to a peer that asks for its turn: whether it is ready, and whether it serves
+// clients. Both are false if this node is about to stop.
 func (g *Guard) stays() (ready, serves bool) {
 	if g.leaving.Load() > 0 || g.halted.Load() {
 		return false, false

@@ -22,49 +22,61 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file verifies a block each time the running server loads it from disk. A block can become damaged between two
+// passes of the scrub, and nats-server silently drops the rest of a block at the first bad record.
+//
+// The watch makes the server keep each block's file open, and shuts a gate on that file (see package gate):
+//
+//	1. The server starts to load the block, and blocks at the gate.
+//	2. poll notices the waiting reader, and check verifies the block.
+//	3. If the block is healthy, the gate opens, and is shut again for the next load.
+//	   If it is damaged, the reader stays blocked and the node stops (stop.go).
+//
+// A periodic search finds new blocks. It also checks for missing and empty files, which no gate can catch.
+
 const (
-	watchInterval = time.Second          // between two searches for new blocks
-	statsAtMost   = 256                  // files that one search tests for being gone or empty
-	pollAtMost    = 8 * time.Millisecond // between two polls of the gates, while the disk is in use
-	pollPerGate   = time.Microsecond     // added to that
-	pageCached    = 5 * time.Second      // after a check, the kernel still has the bytes that verified
-	appending     = 7 * time.Second      // after a write; the server expires its copy after ten
-	maxPinned     = 256 << 20            // bytes of last blocks
+	watchInterval     = time.Second          // between searches for new blocks
+	maxStatsPerSearch = 256                  // files that one search checks for being missing or empty
+	maxPollInterval   = 8 * time.Millisecond // between polls of the gates, while the disk is in use
+	pollPerGate       = time.Microsecond     // added to maxPollInterval for each gate
+	checkValidFor     = 5 * time.Second      // how long verified bytes are assumed to stay in the page cache
+	pinDuration       = 7 * time.Second      // after a write; the server expires its cache after 10 s
+	maxPinned         = 256 << 20            // total bytes of pinned block caches
 )
 
-// A watch keeps the running server from reading a block that has not just verified. It has the server keep
-// each block open, and puts a gate on that file.
+// A watch keeps the running server from loading a block that has not just been verified.
 type watch struct {
 	*Guard
 	leadership *leadership.Owner
 
 	set    *workaround.Set
 	nc     *nats.Conn
-	serves func() bool
+	serves func() bool // reports whether the node accepts clients
 	gates  gate.Set
-	known  map[seam.Block]*watched // only search changes it, under Guard.mu
-	round  int
-	pinned uint64 // in this search
-	noGate sync.Once
+	known  map[seam.Block]*watched // written only by search, under Guard.mu
+	round  int                     // number of the current search
+	pinned uint64                  // bytes pinned so far in the current search
+	noGate sync.Once               // logs the first failure to shut a gate
 }
 
+// watched is the watch's state for one block.
 type watched struct {
 	seam.Block
 
 	path     string
 	gated    atomic.Bool
-	verified atomic.Int64 // Unix time in nanoseconds
+	verified atomic.Int64 // time of the last successful check, in Unix nanoseconds
 
 	// Only search uses these.
-	round   int // of the last search that found it
-	turn    int // spreads the tests of files over the searches
+	round   int // the last search that found the block
+	turn    int // offset that spreads the file checks over the searches
 	size    uint64
 	written time.Time
 	pin     seam.Cache
 }
 
-// Watch verifies each block in these accounts whenever the running server reads it from the disk,
-// until ctx ends. serves tells whether the node takes clients.
+// Watch verifies each block in the given accounts whenever the running server loads it from disk, until ctx ends. The
+// serves function reports whether the node accepts clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
 	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves,
 		leadership: leadership.FromContext(ctx), known: map[seam.Block]*watched{}}
@@ -84,14 +96,15 @@ func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, ac
 	}
 }
 
-// poll finds the readers that wait at a gate. It rests while the disk does, and hurries after each reader.
+// poll looks for readers that are waiting at a gate. It does not poll while the server's disk is idle. After it finds
+// a reader it polls quickly, and then backs off exponentially.
 func (w *watch) poll(ctx context.Context, disk seam.Disk) {
-	pause := pollAtMost
+	pause := maxPollInterval
 	for await.Sleep(ctx, pause) {
-		pause = min(2*pause, pollAtMost+time.Duration(w.gates.Len())*pollPerGate)
+		pause = min(2*pause, maxPollInterval+time.Duration(w.gates.Len())*pollPerGate)
 		disk.WhenInUse(ctx, func() {
 			if w.gates.Poll() {
-				pause = pollAtMost / 32
+				pause = maxPollInterval / 32
 			}
 		})
 	}
@@ -113,6 +126,8 @@ func (w *watch) search(ctx context.Context, accounts []string) {
 	maps.DeleteFunc(w.known, func(_ seam.Block, b *watched) bool { return b.round != w.round })
 }
 
+// visit registers a block in the current search. It protects the block if it needs a gate, or if its file is due for a
+// check. The last argument says whether the block is the stream's last.
 func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	b := w.known[block]
 	if b == nil {
@@ -127,18 +142,19 @@ func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	} else {
 		b.pin = nil
 	}
-	hasTurn, empty := (b.turn+w.round)%(1+len(w.known)/statsAtMost) == 0, last && b.size == 0
-	if hasTurn || !empty && w.lacksGate(b) {
+	statIsDue, empty := (b.turn+w.round)%(1+len(w.known)/maxStatsPerSearch) == 0, last && b.size == 0
+	if statIsDue || !empty && w.lacksGate(b) {
 		w.protect(ctx, b)
 	}
 }
 
-// pin keeps the server's copy of a block that takes writes. Else each garbage collection would cost a check.
+// pin holds a reference to the server's cache of a block that was written to recently. Otherwise each garbage
+// collection could free the cache, and reloading the block would cost another check.
 func (w *watch) pin(b *watched) {
 	if size := b.Size(); size != b.size {
 		b.size, b.written = size, time.Now()
 	}
-	if time.Since(b.written) > appending || w.pinned+b.size > maxPinned {
+	if time.Since(b.written) > pinDuration || w.pinned+b.size > maxPinned {
 		b.pin = nil
 		return
 	}
@@ -146,7 +162,8 @@ func (w *watch) pin(b *watched) {
 	w.pinned += b.size
 }
 
-// lacksGate is false for a block that still has the lease of a fast start, or finds no file descriptor.
+// lacksGate reports whether b needs a gate and can get one. It returns false if b is still held after a fast start, or
+// if there is no file descriptor to spare.
 func (w *watch) lacksGate(b *watched) bool {
 	if b.gated.Load() || w.held.Holds(b.path) {
 		return false
@@ -154,6 +171,7 @@ func (w *watch) lacksGate(b *watched) bool {
 	return w.canWatch(w.held.Room(w.gates.Len()))
 }
 
+// canWatch reports whether err is nil, and logs the first error.
 func (w *watch) canWatch(err error) bool {
 	if err != nil {
 		w.noGate.Do(func() { w.log.Warn("cannot watch a block: only the scrub finds its damage", "error", err) })
@@ -161,18 +179,19 @@ func (w *watch) canWatch(err error) bool {
 	return err == nil
 }
 
-// protect shuts the gate of a block.
+// protect shuts a gate on b if it lacks one. If the file is missing or empty although the server has written to it,
+// protect checks the block at once instead.
 func (w *watch) protect(ctx context.Context, b *watched) {
 	b.Use(func(last bool) {
 		if ctx.Err() != nil {
 			if !last {
-				b.Close() // a shutdown syncs each open file
+				b.Close() // the server's shutdown would sync every open file
 			}
 			return
 		}
 		info, err := os.Stat(b.path)
 		switch {
-		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size() == 0: // the server would pass no gate
+		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size() == 0: // no read would reach a gate
 			if b.Written() > 0 && !w.frozen.Load() {
 				w.check(b, last)
 			}
@@ -182,6 +201,7 @@ func (w *watch) protect(ctx context.Context, b *watched) {
 	})
 }
 
+// shut makes the server open b's file, and shuts a gate on it. It reports whether it succeeded.
 func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 	file, err := b.Open(last)
 	if !w.canWatch(err) || file == nil {
@@ -197,16 +217,17 @@ func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 	}))
 }
 
-// check takes a block that the caller or a waiting reader has locked.
+// check verifies b and reports whether the server may read it. If b is damaged, it stops the node. The block must be
+// locked, by the caller or by the reader that waits at the gate.
 func (w *watch) check(b *watched, last bool) bool {
-	const coarse = time.Second // the clock of a file system
-	now, then := time.Now(), time.Unix(0, b.verified.Load())
-	if now.Sub(then).Abs() < pageCached && unchangedSince(b.path, then.Add(-coarse)) {
+	const timestampSlack = time.Second // allows for the granularity of file timestamps
+	now, verifiedAt := time.Now(), time.Unix(0, b.verified.Load())
+	if now.Sub(verifiedAt).Abs() < checkValidFor && unchangedSince(b.path, verifiedAt.Add(-timestampSlack)) {
 		return true
 	}
 	block := store.Block{Path: b.path, Last: last, Written: b.Written()}
 	if s, ok := w.locate(&block); ok {
-		if found := verifyPatiently(s, block); found != nil {
+		if found := verifyWithRetries(s, block); found != nil {
 			w.set.Count(workaround.BadRecord)
 			w.stopFor(s, block, *found)
 			return false
@@ -216,7 +237,8 @@ func (w *watch) check(b *watched, last bool) bool {
 	return true
 }
 
-// freeze stops the stream of a block. It returns nil while the node starts or stops.
+// freeze freezes the stream that owns the block at path, and returns the watch. It returns nil if the watch does not
+// know the block, or if there is no watch because the node is starting or stopping.
 func (g *Guard) freeze(path string) (found *watch) {
 	w := g.watch.Load()
 	if w == nil {

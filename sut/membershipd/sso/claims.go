@@ -10,16 +10,17 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 )
 
-// claims are those of a token. Their types depend on the issuer.
+// claims holds a token's claims. They are decoded on demand, because their types vary between issuers.
 type claims map[string]json.RawMessage
 
-// decoded returns the zero value if the claim is missing or has another type.
+// decoded decodes a claim. It returns the zero value if the claim is missing or has a different type.
 func decoded[T string | claims | []json.RawMessage](raw json.RawMessage) (value T) {
 	_ = json.Unmarshal(raw, &value)
 	return value
 }
 
-// find returns the claim of this name, or else a nested one, such as realm_access.roles.
+// find returns the claim with the given name. If there is none, it treats the name as a dotted path to a nested claim,
+// such as realm_access.roles.
 func (c claims) find(name string) json.RawMessage {
 	if raw, ok := c[name]; ok {
 		return raw
@@ -33,8 +34,8 @@ func (c claims) find(name string) json.RawMessage {
 
 func (c claims) text(name string) string { return decoded[string](c.find(name)) }
 
-// names reads a list of strings, or a single one. A string is never split, because
-// the name of a group may contain spaces and commas.
+// names returns the values of a claim that is either a list of strings or a single string. A string is never split,
+// because a group name may contain spaces and commas.
 func (c claims) names(name string) []string {
 	raw := c.find(name)
 	var names []string
@@ -46,7 +47,8 @@ func (c claims) names(name string) []string {
 	return names
 }
 
-// person reads who it is, and the groups. Anybody can enter an email address that is not verified.
+// person extracts the person's name and groups from a verified token, and checks the client that it was issued to. It
+// rejects an email address that the issuer marks as unverified, because anyone could have entered it.
 func (i *Issuer) person(t *oidc.IDToken) (Person, error) {
 	var c claims
 	if err := t.Claims(&c); err != nil {
@@ -56,8 +58,8 @@ func (i *Issuer) person(t *oidc.IDToken) (Person, error) {
 	if name == "" {
 		return Person{}, fmt.Errorf("%w: it has no claim %q, only %q", ErrNoName, i.claim, slices.Sorted(maps.Keys(c)))
 	}
-	verified, told := c["email_verified"]
-	if i.claim == emailClaim && told && strings.Trim(string(verified), `"`) != "true" {
+	verified, hasClaim := c["email_verified"]
+	if i.claim == emailClaim && hasClaim && strings.Trim(string(verified), `"`) != "true" {
 		return Person{}, fmt.Errorf("%w: the issuer has not verified the address %s", ErrNoName, name)
 	}
 	if party := c.text("azp"); !i.authorized(party, t.Audience) {
@@ -67,17 +69,18 @@ func (i *Issuer) person(t *oidc.IDToken) (Person, error) {
 	return Person{Name: name, Groups: c.names(i.groups), GroupsOmitted: c.omits(i.groups)}, nil
 }
 
-// omits reports whether a token refers to its groups instead of listing them.
+// omits reports whether the token indicates that the person has groups which it does not list.
 func (c claims) omits(groups string) bool {
 	return c.find("_claim_names."+groups) != nil || string(c["hasgroups"]) == "true"
 }
 
-// AllowClients names the clients beside the audience that may ask for tokens. Without any, another
-// client's token counts only if it has no further audience. Call it before the first login.
+// AllowClients sets the OAuth clients, in addition to the audience itself, whose tokens are accepted. If the list is
+// empty, another client's token is accepted only if it has a single audience. Call it before the first login.
 func (i *Issuer) AllowClients(ids []string) {
 	i.clients = &ids
 }
 
+// authorized reports whether to accept a token with the given authorized party (the azp claim) and audiences.
 func (i *Issuer) authorized(party string, audiences []string) bool {
 	switch {
 	case party == "" || party == i.audience:

@@ -11,16 +11,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// applyNotice tells other nodes what this one has applied, and what it knows to be written.
+// This file tracks how far the other nodes have applied the access buckets. Each node broadcasts its revisions. After
+// a change, the API waits for these announcements, so that it can tell the client on which nodes the change has taken
+// effect.
+
+// applyNotice is a node's announcement of the revisions that it has applied, and of those that it knows were written.
 type applyNotice struct {
 	Node    string           `json:"node"`
-	Key     string           `json:"key"` // public key of the node's own identity
+	Key     string           `json:"key"` // public key of the node's internal identity
 	Applied access.Revisions `json:"applied"`
 	Written access.Revisions `json:"written"`
 	Grants  bool             `json:"grants"` // see Cache.LacksApplicationGrants
 }
 
-// Announce tells the other nodes. It is only a hint: they also look for themselves.
+// Announce broadcasts the revisions that this node has saved to disk, and the revisions that it knows were written.
+// Delivery is best effort, because the other nodes also watch the buckets themselves.
 func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
 	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true})
 	if err == nil {
@@ -32,37 +37,42 @@ func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
 type appliedRevisions struct {
 	mu      sync.Mutex
 	nodes   map[string]nodeApplied
-	changed chan struct{}
+	changed chan struct{}          // closed and replaced by wake
 	written func(access.Revisions) // called with the revisions that others know to be written
 }
 
+// nodeApplied is the state from another node's latest announcement.
 type nodeApplied struct {
 	at       time.Time
 	key      string
 	progress [access.NumBuckets]progress
-	older    bool
+	older    bool // the node's release lacks application grants
 }
 
-// progress is how far another node has applied one bucket. If the bucket was replaced or lost its end, that
-// node may still announce a revision of the former content. So a revision counts only once this node has it too.
+// progress tracks how far another node has applied one bucket.
+//
+// If the bucket was replaced or lost its latest entries, that node may still announce a high revision of the old
+// contents, which would seem to cover every new write. An announced revision therefore counts only once this node has
+// reached it too.
 type progress struct {
-	announced uint64
-	awaited   uint64 // an earlier announcement, because under constant writes the latest may always be ahead
-	confirmed uint64
+	announced uint64 // the latest announcement
+	awaited   uint64 // an earlier announcement; under constant writes, the latest may always be ahead of this node
+	confirmed uint64 // the latest announcement that this node was seen to reach
 }
 
+// announce records an announcement. A revision lower than before also lowers the awaited and confirmed revisions.
 func (p *progress) announce(revision uint64) {
 	p.announced, p.awaited, p.confirmed = revision, min(p.awaited, revision), min(p.confirmed, revision)
 }
 
-// confirm returns the revision that counts, given the one that this node has.
+// confirm returns the other node's confirmed revision, given this node's revision of the bucket.
 func (p *progress) confirm(mine uint64) uint64 {
 	switch {
 	case p.announced <= mine:
 		p.confirmed, p.awaited = p.announced, p.announced
 	case p.awaited <= mine:
 		p.confirmed, p.awaited = p.awaited, p.announced
-	case p.confirmed > mine: // this node has read the bucket anew
+	case p.confirmed > mine: // this node's revision went back, because it reloaded the bucket
 		p.confirmed = 0
 	}
 	return p.confirmed
@@ -72,17 +82,18 @@ func newAppliedRevisions() *appliedRevisions {
 	return &appliedRevisions{nodes: map[string]nodeApplied{}, changed: make(chan struct{})}
 }
 
+// hear processes an announcement. It ignores malformed ones, and those from this node.
 func (a *appliedRevisions) hear(self string, body []byte) {
 	var n applyNotice
 	if err := json.Unmarshal(body, &n); err != nil || n.Node == self || !streams.ValidName(n.Node) {
 		return
 	}
 	a.mu.Lock()
-	told := nodeApplied{at: time.Now(), key: n.Key, progress: a.nodes[n.Node].progress, older: !n.Grants}
+	peer := nodeApplied{at: time.Now(), key: n.Key, progress: a.nodes[n.Node].progress, older: !n.Grants}
 	for b, revision := range n.Applied {
-		told.progress[b].announce(revision)
+		peer.progress[b].announce(revision)
 	}
-	a.nodes[n.Node] = told
+	a.nodes[n.Node] = peer
 	written := a.written
 	a.mu.Unlock()
 	a.wake()
@@ -95,7 +106,7 @@ func (a *appliedRevisions) hear(self string, body []byte) {
 	written(n.Written)
 }
 
-// wake makes waiters check again.
+// wake makes the goroutines that wait on a.changed check again.
 func (a *appliedRevisions) wake() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -103,7 +114,7 @@ func (a *appliedRevisions) wake() {
 	a.changed = make(chan struct{})
 }
 
-// isNode reports whether key is the identity of another node. Only nodes can announce keys here.
+// isNode reports whether another node has announced key as its identity. Only nodes can publish announcements.
 func (a *appliedRevisions) isNode(key string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -115,41 +126,44 @@ func (a *appliedRevisions) isNode(key string) bool {
 	return false
 }
 
-// onWritten sets the function to call.
+// onWritten sets the function that is called for each announcement, with the revisions known to be written.
 func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.written = f
 }
 
-// behind lists which nodes have applied the revisions. nodes maps names to whether the node is up.
-// wait means that a pending node is worth waiting for.
+// behind divides nodes into those that have applied the want revisions (done) and the rest (pending). The nodes map
+// says whether each node is up, and mine holds this node's revisions.
+//
+// The wait result reports whether a pending node is worth waiting for: it is up, and has announced either recently or
+// not at all yet. The changed channel is closed when it is time to check again.
 func (a *appliedRevisions) behind(nodes map[string]bool, want, mine access.Revisions) (done, pending []string,
 	wait bool, changed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for n, there := range nodes {
-		told, ok := a.nodes[n]
+	for n, up := range nodes {
+		peer, ok := a.nodes[n]
 		applied := a.confirm(n, mine)
 		if ok && applied.Reached(want) {
 			done = append(done, n)
 			continue
 		}
 		pending = append(pending, n)
-		wait = wait || there && (!ok || time.Since(told.at) <= announceFresh)
+		wait = wait || up && (!ok || time.Since(peer.at) <= announceFresh)
 	}
 	return done, pending, wait, a.changed
 }
 
-// confirm returns the revisions of a node that count. The caller holds the lock.
+// confirm returns a node's confirmed revisions; see progress. The caller must hold a.mu.
 func (a *appliedRevisions) confirm(node string, mine access.Revisions) (applied access.Revisions) {
-	told, ok := a.nodes[node]
+	peer, ok := a.nodes[node]
 	if !ok {
 		return applied
 	}
 	for b := range applied {
-		applied[b] = told.progress[b].confirm(mine[b])
+		applied[b] = peer.progress[b].confirm(mine[b])
 	}
-	a.nodes[node] = told
+	a.nodes[node] = peer
 	return applied
 }

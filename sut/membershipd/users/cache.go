@@ -1,6 +1,6 @@
-// Package users knows who may do what on this node, and authenticates clients. It watches the
-// buckets of users, roles, rooms and members, keeps a copy on disk, and changes the rights of open
-// connections.
+// Package users authenticates clients and keeps their permissions current on this node. It watches the KV buckets
+// of users, roles, rooms and members, and applies changes to open connections. It also keeps a snapshot on disk, so
+// that users can log in while the cluster has no quorum.
 package users
 
 import (

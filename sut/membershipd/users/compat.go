@@ -7,8 +7,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// readRoles reads from the leader the roles that the copy on disk has no value of. It reports whether
-// it got them all. The next call continues with the rest.
+// readRoles fetches from the bucket's leader the roles that were quarantined in the snapshot on disk; see
+// [access.Index.UnreadRoles]. It reports whether it fetched them all. If not, the next call continues with the rest.
 func (f *bucketWatcher) readRoles(ctx context.Context) bool {
 	if f.bucket != access.Roles {
 		return true

@@ -8,39 +8,41 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// subjectDeleted is where a node answers, in CONTROL, once it is deleting no consumer. Its name follows.
+// subjectDeleted, followed by a node's name, is a request subject in the CONTROL account. The node replies as soon as
+// it has no consumer deletion in progress.
 const subjectDeleted = "unibus.internal.deleted."
 
-// deletions lets a node wait for the consumers that other nodes are deleting. Such a consumer leaves the
-// meta leader's list before it stops delivering, and only the node that deletes it learns when it has.
+// deletions lets a node wait for consumer deletions that other nodes have started. A consumer disappears from the meta
+// leader's list before it stops delivering, and only the node that requested the deletion learns when it has stopped.
 type deletions struct {
-	running sync.Mutex
+	running sync.Mutex // held during each deletion
 	nc      atomic.Pointer[nats.Conn]
 }
 
+// listen answers other nodes' requests on subjectDeleted.
 func (d *deletions) listen(nc *nats.Conn, node string) (*nats.Subscription, error) {
 	d.nc.Store(nc)
 	return nc.Subscribe(subjectDeleted+node, func(m *nats.Msg) {
-		_ = d.do(func() error { return m.Respond(nil) }) // the other node has a time limit
+		_ = d.do(func() error { return m.Respond(nil) }) // if the reply fails, the other node times out
 	})
 }
 
-// do runs one deletion.
+// do calls remove, and delays the replies to other nodes until it has returned.
 func (d *deletions) do(remove func() error) error {
 	d.running.Lock()
 	defer d.running.Unlock()
 	return remove()
 }
 
-// await waits for the deletions that the nodes which are up have begun, but at most peersWait.
+// await waits up to peersWait for the deletions in progress on the peers that are up.
 func (d *deletions) await(ctx context.Context, peers map[string]bool) {
 	ctx, cancel := context.WithTimeout(ctx, peersWait)
 	defer cancel()
-	var asked sync.WaitGroup
+	var requests sync.WaitGroup
 	for node, up := range peers {
 		if nc := d.nc.Load(); up && nc != nil {
-			asked.Go(func() { _, _ = nc.RequestWithContext(ctx, subjectDeleted+node, nil) }) // an older one does not listen
+			requests.Go(func() { _, _ = nc.RequestWithContext(ctx, subjectDeleted+node, nil) }) // old releases ignore it
 		}
 	}
-	asked.Wait()
+	requests.Wait()
 }

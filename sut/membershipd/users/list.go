@@ -18,13 +18,14 @@ const (
 	listReaders = 32
 )
 
-// ownStreams answers a user's requests for lists of streams. nats-server would list the whole account.
+// ownStreams answers a user's STREAM.LIST and STREAM.NAMES requests with only the streams whose info the user may
+// request. nats-server would list every stream in the account.
 type ownStreams struct {
 	catalog    *catalog
 	mayPublish func(subject string) bool
 }
 
-// listPage is a page of names, or of descriptions.
+// listPage is the JetStream API response to STREAM.NAMES (for strings) or STREAM.LIST (for stream infos).
 type listPage[T string | *server.StreamInfo] struct {
 	server.ApiResponse
 	server.ApiPaged
@@ -36,7 +37,7 @@ type listPage[T string | *server.StreamInfo] struct {
 func (o ownStreams) answer(subject, reply string, request []byte) {
 	js, err := o.catalog.client()
 	if err != nil {
-		return // no answer, as from JetStream while it starts
+		return // no reply, like JetStream while it starts
 	}
 	head := server.ApiResponse{Type: server.JSApiStreamListResponseType}
 	if subject == server.JSApiStreams {
@@ -50,7 +51,7 @@ func (o ownStreams) answer(subject, reply string, request []byte) {
 			ErrCode: uint16(server.JSClusterNotAvailErr), Description: fmt.Sprint("cannot list the streams: ", err)}
 	}
 	if head.Error != nil {
-		_ = listPage[string]{ApiResponse: head}.send(js, reply, 0) // the client's request then times out
+		_ = listPage[string]{ApiResponse: head}.send(js, reply, 0) // if this fails, the client's request times out
 	}
 }
 
@@ -70,7 +71,7 @@ func (o ownStreams) list(js streams.Client, reply string, head server.ApiRespons
 	return page.send(js, reply, req.Offset)
 }
 
-// names lists the streams with a subject, or all for "", that the user may ask about.
+// names lists the streams whose info the user may request. A non-empty subject limits the list to matching streams.
 func (o ownStreams) names(ctx context.Context, js streams.Client, subject string) (all []string, _ error) {
 	for req := (server.JSApiStreamNamesRequest{Subject: subject}); ; req.Offset = len(all) {
 		var page listPage[string]
@@ -83,7 +84,8 @@ func (o ownStreams) names(ctx context.Context, js streams.Client, subject string
 	}
 }
 
-// describe asks each stream by itself, so that another user's stream without a leader delays nothing.
+// describe fetches the info of the named streams. It sends one request per stream instead of STREAM.LIST, so that
+// another user's leaderless stream cannot delay the reply.
 func describe(ctx context.Context, js streams.Client, names []string) (page listPage[*server.StreamInfo]) {
 	infos, errs := make([]server.StreamInfo, len(names)), make([]error, len(names))
 	var g errgroup.Group
@@ -94,7 +96,7 @@ func describe(ctx context.Context, js streams.Client, names []string) (page list
 			return nil
 		})
 	}
-	_ = g.Wait() // see errs
+	_ = g.Wait() // the errors are in errs
 	for i, err := range errs {
 		if err == nil {
 			page.Streams = append(page.Streams, &infos[i])
@@ -105,7 +107,7 @@ func describe(ctx context.Context, js streams.Client, names []string) (page list
 	return page
 }
 
-// send publishes the streams from offset on, as many as fit into a message.
+// send replies with the streams from offset on. It halves the page size until the reply fits into one message.
 func (p listPage[T]) send(js streams.Client, reply string, offset int) error {
 	p.Total = len(p.Streams)
 	p.Offset = min(max(offset, 0), p.Total)
