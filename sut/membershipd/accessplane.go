@@ -99,5 +99,7 @@ func (a *accessPlane) holder(key string) (string, bool) { return a.users.Index()
 
 // describe fills in the health facts about users.
 func (a *accessPlane) describe(f *health.Facts) {
-	f.UsersLoaded, f.SeedPending, f.Enforce = a.users.Loaded(), a.seeding.Load(), a.enforce
+	f.UsersLoaded = a.users.Loaded()
+	f.SeedPending = a.seeding.Load()
+	f.Enforce = a.enforce
 }

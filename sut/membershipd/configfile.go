@@ -1,8 +1,6 @@
 package membershipd
 
 import (
-	"cmp"
-
 	"github.com/nats-io/nats-server/v2/conf"
 
 	"github.com/unibus/unibus/sut/internal/include"
@@ -14,5 +12,8 @@ func ParseConfigFile(path string) (map[string]any, error) {
 		return nil, err
 	}
 	written, err := conf.ParseFile(path)
-	return written, cmp.Or(err, include.CheckValues(written))
+	if err != nil {
+		return written, err
+	}
+	return written, include.CheckValues(written)
 }

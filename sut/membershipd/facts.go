@@ -26,9 +26,11 @@ func (c facts) collect() health.Facts {
 	if r == nil {
 		return f
 	}
-	f.Started, f.Internal = r.server.NATS.Running(), r.Control.IsConnected()
+	f.Started = r.server.NATS.Running()
+	f.Internal = r.Control.IsConnected()
 	r.observer.Observe(&f)
-	f.Data, f.Space = r.census.Facts(), r.budget.Complaint()
+	f.Data = r.census.Facts()
+	f.Space = r.budget.Complaint()
 	r.compare.Amend(&f.Data.Data)
 	r.server.Probation.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {

@@ -179,8 +179,10 @@ func (n *node) openStore(ctx context.Context) error {
 	opts.CustomClientAuthentication = auth
 
 	embedCfg := n.cfg.embedding(opts, n.store.guard, n.log)
-	embedCfg.Alone, embedCfg.Peers = n.cluster.clusterSize() == 1, n.connectToPeers
-	embedCfg.Events, embedCfg.Fail = n.events(), n.sup.Fail
+	embedCfg.Alone = n.cluster.clusterSize() == 1
+	embedCfg.Peers = n.connectToPeers
+	embedCfg.Events = n.events()
+	embedCfg.Fail = n.sup.Fail
 	embedCfg.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, embedCfg.Peers) }
 	embedCfg.Released = func() { n.cluster.routesChanged.Send(); n.eval.Kick() }
 	embedCfg.Admit = func(s *embedded.Server) error {

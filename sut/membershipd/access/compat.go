@@ -23,10 +23,12 @@ func loadRole(r Record) (*role, error) {
 	if err := parse(r.Value, &stored); err != nil {
 		return nil, err
 	}
-	kept, opensAllStreams := stored, func(g StreamGrant) bool { return g.Name == noDomain }
+	kept := stored
+	opensAllStreams := func(g StreamGrant) bool { return g.Name == noDomain }
 	out := &role{revision: r.Revision}
 	if slices.ContainsFunc(stored.Streams, opensAllStreams) {
-		kept.Streams, out.whole = slices.DeleteFunc(slices.Clone(stored.Streams), opensAllStreams), &stored
+		kept.Streams = slices.DeleteFunc(slices.Clone(stored.Streams), opensAllStreams)
+		out.whole = &stored
 	}
 	if err := kept.checkUnder(r.Key); err != nil {
 		return nil, err

@@ -133,7 +133,8 @@ func readPage(ctx context.Context, js streams.Client, stream, filter string, aft
 			})
 		}
 		err := g.Wait()
-		if cancel(); err != nil {
+		cancel()
+		if err != nil {
 			return nil, err
 		}
 		for _, m := range answers {

@@ -43,7 +43,9 @@ func paginate[T any](all iter.Seq[T], name func(T) string, req control.PageReque
 			continue
 		}
 		body, err := json.Marshal(v)
-		if size += len(body); err == nil && len(part) > 0 && size > pageBytes || len(part) == req.Limit {
+		size += len(body)
+		tooLarge := err == nil && len(part) > 0 && size > pageBytes
+		if tooLarge || len(part) == req.Limit {
 			return part, name(part[len(part)-1])
 		}
 		part = append(part, v)

@@ -42,7 +42,8 @@ func Diff(have, want File, prune bool) []Step {
 		old, ok := have.Users[name]
 		next := want.Users[name]
 		// A file without an SSO binding keeps the existing binding. The times are normalized for the comparison.
-		next.SSO, next.Expires, old.Expires = cmp.Or(next.SSO, old.SSO), next.Expires.UTC(), old.Expires.UTC()
+		next.SSO = cmp.Or(next.SSO, old.SSO)
+		next.Expires, old.Expires = next.Expires.UTC(), old.Expires.UTC()
 		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
 			return c.changeUser(ctx, name, old, next)
 		}, func(r *rehearsal) error { return r.putUser(next.user(name)) })

@@ -14,7 +14,8 @@ func (f File) Index() (_ *access.Index, err error) {
 	x, revision := access.NewIndex(), uint64(0)
 	add := func(b access.Bucket, key string, record interface{ Check() error }) {
 		value, e := json.Marshal(record)
-		err, revision = errors.Join(err, e, record.Check()), revision+1
+		err = errors.Join(err, e, record.Check())
+		revision++
 		x.Apply(access.Record{Bucket: b, Key: key, Revision: revision, Value: value})
 	}
 	for name, r := range f.Roles {

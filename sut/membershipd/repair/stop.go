@@ -80,5 +80,6 @@ func (g *Guard) markShort(path string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return durable.Replace(path, append(content, bytes.Repeat([]byte{0xff}, 32)...))
+	invalidRecord := bytes.Repeat([]byte{0xff}, 32)
+	return durable.Replace(path, append(content, invalidRecord...))
 }

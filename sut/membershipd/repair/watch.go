@@ -142,7 +142,8 @@ func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	} else {
 		b.pin = nil
 	}
-	statIsDue, empty := (b.turn+w.round)%(1+len(w.known)/maxStatsPerSearch) == 0, last && b.size == 0
+	statIsDue := (b.turn+w.round)%(1+len(w.known)/maxStatsPerSearch) == 0
+	empty := last && b.size == 0
 	if statIsDue || !empty && w.lacksGate(b) {
 		w.protect(ctx, b)
 	}

@@ -62,7 +62,9 @@ type progress struct {
 
 // announce records an announcement. A revision lower than before also lowers the awaited and confirmed revisions.
 func (p *progress) announce(revision uint64) {
-	p.announced, p.awaited, p.confirmed = revision, min(p.awaited, revision), min(p.confirmed, revision)
+	p.announced = revision
+	p.awaited = min(p.awaited, revision)
+	p.confirmed = min(p.confirmed, revision)
 }
 
 // confirm returns the other node's confirmed revision, given this node's revision of the bucket.
