@@ -18,7 +18,7 @@ import (
 // leader's first append.
 //
 // An aim describes one such fault, for example "200 µs after a node is elected, kill that node". A tactic is a
-// sequence of aims; aimdraw.go generates tactics. During a run, the Raft monitor passes each event to
+// sequence of aims; tactics.go generates tactics. During a run, the Raft monitor passes each event to
 // [tactic.see]. When an event triggers an aim, the player interrupts the simulation and calls [tactic.resolve],
 // which adds an ordinary step with a fixed time and fixed nodes to the run. A finding therefore contains no
 // aims, and is replayed and shrunk like any other.
