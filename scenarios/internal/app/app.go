@@ -1,11 +1,3 @@
-// Package app runs a user's applications beside a cluster, breaks them, and makes the claims about
-// them.
-//
-//	Guest ── instance ── process ──> tap ──> cluster
-//	             └── its output ──> log, operations, claims
-//
-// An instance is a child process, a simulated machine, or a container of a Compose project. Drivers give
-// it work, and commands verify its effects.
 package app
 
 import (
@@ -27,81 +19,87 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Names in the history.
+// Target and event names in the history.
 const (
-	appTarget      = history.TargetReported // of the operations that it reports, and of the count of its exits
-	claimPrefix    = "claim: "
-	appConnects    = "start of the application"
-	appRecovers    = "recovery of the application"
-	appReadable    = "reading a claim of the application"
-	setupFailed    = "the setup failed"
-	unexaminedNote = "not examined"
+	appTarget          = history.TargetReported // target of reported operations; also names the exit count event
+	claimPrefix        = "claim: "
+	connectOutcome     = "start of the application"
+	recoveryOutcome    = "recovery of the application"
+	claimSyntaxOutcome = "reading a claim of the application"
+	setupFailed        = "the setup failed"
+	unexaminedNote     = "not examined"
 )
 
-// Guest is the applications of one run, as a client of the cluster.
+// Guest runs all of the user's applications during one run. It is a [workload.Workload], so the
+// engine starts and stops it like a test client.
 type Guest struct {
 	Config
 
-	host  host
-	grace time.Duration // from SIGTERM to SIGKILL
+	host      host
+	stopGrace time.Duration // from SIGTERM to SIGKILL
 
-	env       *workload.Env
-	tap       *tap.Tap
-	roots     []byte // the authorities of TLS, as PEM; nil for plain text
-	instances []*instance
-	drivers   drivers
-	stock     stocktaker
-	secrets   []redact.Secret
-	started   atomic.Bool // the faults have begun
+	env         *workload.Env
+	tap         *tap.Tap
+	rootCAs     []byte // PEM; nil if the cluster does not use TLS
+	instances   []*instance
+	drivers     drivers
+	inventories inventoryTaker
+	secrets     []redact.Secret
+	faultsBegun atomic.Bool // set once the baseline is recorded
 
-	// Of a Compose project.
-	stack      Stack
-	removal    sync.Once
-	up         chan struct{} // is closed when it has started, or if there is none
-	listeners  []net.Listener
-	ports      []string // variables, each followed by its port
-	wrappers   string   // see [Stack.WrapCompose]
-	composeEnv []string // the same
+	// The remaining fields support Compose projects.
+	stack            Stack
+	removeOnce       sync.Once
+	projectUp        chan struct{} // closed once the project has started, or in Setup if there is none
+	listeners        []net.Listener
+	portReplacements []string // pairs of ${PORT_...} variable and port, for strings.NewReplacer
+	wrapperDir       string   // from [Stack.WrapCompose]
+	composeEnv       []string // from [Stack.WrapCompose]
 }
 
 var _ workload.Workload = (*Guest)(nil)
 
-// Guest returns new applications, for one run.
-func (c Config) Guest() *Guest { return &Guest{Config: c, host: thisHost(), grace: stopGrace} }
+// Guest returns a new Guest for c. A Guest can be used for only one run.
+func (c Config) Guest() *Guest {
+	return &Guest{Config: c, host: thisHost(), stopGrace: defaultStopGrace}
+}
 
 // Name implements workload.Workload.
 func (g *Guest) Name() string { return "your application" }
 
-// Setup implements workload.Workload.
+// Setup implements workload.Workload. It creates the tap, the instances, the drivers and any
+// Compose containers, but starts no application.
 func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
-	if g.Compose.unread() {
+	if g.Compose.notLoaded() {
 		return errors.New("only 'chaos run' can start a Compose project")
 	}
-	g.env, g.up, g.drivers = e, make(chan struct{}), newDrivers()
+	g.env = e
+	g.projectUp = make(chan struct{})
+	g.drivers = newDrivers()
 	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows}
 	if len(g.Drive) > 0 {
 		opts.Values = g.drivers.values.In
 	}
-	if err := g.secure(&opts, e.Cluster); err != nil {
+	if err := g.configureTLS(&opts, e.Cluster); err != nil {
 		return err
 	}
 	if g.tap, err = tap.New(opts); err != nil {
 		return err
 	}
 	if err := errors.Join(g.setUpInstances(), g.setUpDrivers()); err != nil || g.Compose == nil {
-		close(g.up)
+		close(g.projectUp)
 		return err
 	}
-	if err := g.checkVacant(ctx); err != nil {
+	if err := g.checkPortsFree(ctx); err != nil {
 		return err
 	}
-	if err := g.publish(ctx); err != nil {
+	if err := g.openHostPorts(ctx); err != nil {
 		return err
 	}
-	if g.stack, err = g.Compose.Project.Create(ctx, g.accept); err != nil || g.onHost() == "" {
+	if g.stack, err = g.Compose.Project.Create(ctx, g.accept); err != nil || g.hostCommandText() == "" {
 		return err
 	}
-	if g.wrappers, g.composeEnv, err = g.stack.WrapCompose(); err != nil {
+	if g.wrapperDir, g.composeEnv, err = g.stack.WrapCompose(); err != nil {
 		return fmt.Errorf("point Compose at the test's copy: %w", err)
 	}
 	return nil
@@ -116,8 +114,8 @@ func (g *Guest) setUpInstances() error {
 			}
 			g.instances = append(g.instances, in)
 			if spec.Service != "" {
-				in.line = g.tap.InstanceAt(name, in.nodes, g.Compose.addresses())
-			} else if in.line, err = g.tap.Instance(name, in.nodes); err != nil {
+				in.tap = g.tap.InstanceAt(name, in.nodes, g.Compose.addresses())
+			} else if in.tap, err = g.tap.Instance(name, in.nodes); err != nil {
 				return err
 			}
 		}
@@ -136,9 +134,9 @@ func (g *Guest) newInstance(spec Spec, i int) (*instance, error) {
 	return &instance{guest: g, spec: spec, name: name, number: i + 1, log: log, out: out}, nil
 }
 
-// some returns the instances that a function accepts.
-func (g *Guest) some(are func(*instance) bool) []*instance {
-	return slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool { return !are(in) })
+// instancesWhere returns the instances for which keep returns true.
+func (g *Guest) instancesWhere(keep func(*instance) bool) []*instance {
+	return slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool { return !keep(in) })
 }
 
 func logName(instance string) string {
@@ -155,10 +153,13 @@ func openLog(dir, instance string) (*os.File, error) {
 	return os.OpenFile(filepath.Join(dir, logName(instance)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 }
 
-// Run starts all instances, and again as the file says, until ctx ends.
+// Run runs the instances, the drivers and the stream inventories until ctx is done. Instances are
+// restarted according to their restart policy.
 func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
-	life, stop := context.WithCancel(context.WithoutCancel(ctx))
-	end := sync.OnceFunc(func() { // before any instance is stopped
+	// runCtx is canceled only after AppEnd is recorded, so that in the history every effect of the
+	// shutdown follows the end of the run.
+	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	end := sync.OnceFunc(func() {
 		e.Recorder.Traffic(history.Traffic{Kind: history.AppEnd})
 		stop()
 	})
@@ -168,11 +169,12 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 	return await.Each(len(g.instances)+2, func(i int) error {
 		switch {
 		case i == len(g.instances):
-			return g.drive(life)
+			return g.drive(runCtx)
 		case i > len(g.instances):
-			return g.takeInventories(life, e)
-		case g.instances[i].spec.Service != "" || awaitClosed(life, g.up):
-			return g.instances[i].run(life)
+			return g.takeInventories(runCtx, e)
+		case g.instances[i].spec.Service != "" || awaitClosed(runCtx, g.projectUp):
+			// Programs on the host wait until the Compose project is up.
+			return g.instances[i].run(runCtx)
 		}
 		return nil
 	})
@@ -186,7 +188,7 @@ func (g *Guest) Close() {
 	for _, l := range g.listeners {
 		_ = l.Close() // it may be closed already
 	}
-	g.removal.Do(func() {
+	g.removeOnce.Do(func() {
 		if g.stack == nil {
 			return
 		}

@@ -176,7 +176,7 @@ func TestLastClaim(t *testing.T) {
 
 func TestKilledApplicationIsNamed(t *testing.T) {
 	a := one(Spec{Run: `trap '' TERM; echo '{"op": "start", "ok": true}'; sleep 1000`})
-	a.grace = time.Millisecond
+	a.stopGrace = time.Millisecond
 	j := runApp(t, a, hasOps)
 	if !strings.Contains(j.unexamined, "was killed") {
 		t.Errorf("not examined: %s", j.unexamined)

@@ -14,20 +14,20 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// ErrNotSimulated is why a plan needs real processes.
+// ErrNotSimulated is wrapped by errors for applications that need a backend with real processes.
 var ErrNotSimulated = errors.New("the simulation cannot run your application")
 
-// OwnEnvironment is a note for the user of a simulated application.
+// OwnEnvironment tells the user that a simulated application does not inherit the environment.
 const OwnEnvironment = "a simulated application inherits only the variables that 'env' names, as in LEVEL: ${LEVEL}"
 
-// ProjectNotSimulated is a note on a run of the cluster alone.
+// ProjectNotSimulated tells the user that a simulated run ignores the Compose project.
 const ProjectNotSimulated = "the simulation starts no Compose project, so only the cluster is tested. " +
 	"Use --backend docker, and give the application work with 'drive'"
 
 const useProcesses = "run it as a child process: chaos run --backend process (or docker)"
 
-// CanSimulate returns an error unless all applications are Go packages. [Config.Build] looks at their
-// imports.
+// CanSimulate returns an error unless all applications are Go packages and nothing else needs the
+// host. Unsupported imports are detected later, by [Config.Build].
 func (c Config) CanSimulate() error {
 	if c.Compose != nil || len(c.SetupSteps)+len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
 		return fmt.Errorf("%w with Compose, 'setup', HTTP requests or commands: use chaos run --backend docker "+
@@ -40,19 +40,20 @@ func (c Config) CanSimulate() error {
 	return nil
 }
 
-// A Machine is the simulated one of an instance.
+// A Machine is the simulated machine that runs one instance.
 type Machine struct {
 	program.Built
 	Name    string
-	Program string // the name of Built in a world
-	Dir     string // the working directory, on this host
+	Program string // the binary's name inside the simulation
+	Dir     string // the working directory, as a path on the real host
 }
 
-// machineName cannot be that of a node.
+// machineName returns the name of an instance's machine. The suffix avoids a clash with node names.
 func machineName(instance string) string { return instance + ".app" }
 
-// Build builds the Go packages, and returns the applications with their programs. For the simulation it
-// also returns their machines. With all other backends they run on this host.
+// Build compiles the Go applications and returns a copy of c that refers to the binaries. For the
+// simulation it also returns a machine per instance. For all other backends it builds for the host,
+// where the applications run.
 func (c Config) Build(ctx context.Context, o program.Options) (_ *Config, machines []Machine, _ error) {
 	if o.GOOS != program.Simulated {
 		o.GOOS, o.GOARCH = "", ""
@@ -60,7 +61,7 @@ func (c Config) Build(ctx context.Context, o program.Options) (_ *Config, machin
 	c.Specs = slices.Clone(c.Specs)
 	for i := range c.Specs {
 		s := &c.Specs[i]
-		if s.Env = inherit(s.Env); s.Go == "" {
+		if s.Env = inheritEnv(s.Env); s.Go == "" {
 			continue
 		}
 		built, err := program.Package{Dir: s.Go}.Build(ctx, o)
@@ -71,14 +72,15 @@ func (c Config) Build(ctx context.Context, o program.Options) (_ *Config, machin
 			return nil, nil, fmt.Errorf("build %s: %w", s.Name, err)
 		}
 		if s.Program = built.Path; o.GOOS == program.Simulated {
-			machines = append(machines, s.place(built)...)
+			machines = append(machines, s.placeOnMachines(built)...)
 		}
 	}
 	return &c, machines, nil
 }
 
-// place moves the paths of this host from the spec to its machines. In a plan they would change the run.
-func (s *Spec) place(built program.Built) (machines []Machine) {
+// placeOnMachines returns a machine for each of s's instances, and replaces the host paths in s
+// with host-independent names. Paths left in the plan would make the simulated run depend on them.
+func (s *Spec) placeOnMachines(built program.Built) (machines []Machine) {
 	s.Program = path.Base(built.ImportPath) + "@" + built.Digest
 	for _, name := range s.Names() {
 		machines = append(machines, Machine{built, machineName(name), s.Program, s.Dir})
@@ -87,14 +89,15 @@ func (s *Spec) place(built program.Built) (machines []Machine) {
 	return machines
 }
 
-// ofInstance matches the variables that [instance.command] replaces.
-var ofInstance = regexp.MustCompile(`^(INSTANCE|NATS_URL|NATS_(HOST|PORT|URL)_.+)$`)
+// instanceVariable matches the names of the variables that [instance.command] expands.
+var instanceVariable = regexp.MustCompile(`^(INSTANCE|NATS_URL|NATS_(HOST|PORT|URL)_.+)$`)
 
-// inherit gives each NAME: ${NAME} the value that it has here, or leaves it unset.
-func inherit(env map[string]string) map[string]string {
+// inheritEnv returns a copy of env in which each entry of the form NAME: ${NAME} has the value from
+// the harness's environment, or is removed if NAME is not set there.
+func inheritEnv(env map[string]string) map[string]string {
 	env = maps.Clone(env)
 	for name, value := range env {
-		if value != "${"+name+"}" || ofInstance.MatchString(name) {
+		if value != "${"+name+"}" || instanceVariable.MatchString(name) {
 			continue
 		}
 		var set bool

@@ -11,71 +11,85 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file finds the publishes that a service makes for other services of its project. The test does not see
-// whether it tells those callers of a failure.
+// This file finds out which of a service's publishes are made on behalf of other services in its
+// Compose project, such as an API that publishes for each HTTP request from a frontend. When such a
+// publish fails, the service may pass the error to its caller instead of retrying. The harness
+// cannot see that exchange, so the checkers need to know which publishes these are.
+//
+// After the faults, the possible callers are paused. A subject family (see
+// [history.Traffic.Family]) whose publishes stop during the pause and resume after it is recorded
+// as [history.AppCalled].
 
-// steadyGap is the longest pause between publishes whose end would show.
-const steadyGap = 10 * time.Second
+// maxSteadyGap is the longest gap between publishes at which a subject family is still regular
+// enough to test.
+const maxSteadyGap = 10 * time.Second
 
-// findCalled must follow the end of the drivers, whose requests may pass through a caller.
-func (g *Guest) findCalled(ctx context.Context) error {
+// findCallerDrivenPublishes runs the test for every instance. The drivers must have stopped,
+// because their requests may pass through a paused caller.
+func (g *Guest) findCallerDrivenPublishes(ctx context.Context) error {
 	rec := g.env.Recorder
 	for _, in := range g.instances {
-		callers := g.some(func(c *instance) bool { // a frozen client of NATS would be blamed for its pause
+		// Never pause a NATS client: the checkers would blame it for the silence.
+		callers := g.instancesWhere(func(c *instance) bool {
 			return slices.Contains(g.Compose.Callers[in.spec.Service], c.spec.Service) && c.running() != nil &&
-				c.line.Activity().Logins == 0
+				c.tap.Activity().Logins == 0
 		})
-		gaps := in.gapsSince(rec.Now() - int64(Patience))
-		maps.DeleteFunc(gaps, func(_ string, gap time.Duration) bool { return gap > steadyGap })
+		gaps := in.publishGapsSince(rec.Now() - int64(Patience))
+		maps.DeleteFunc(gaps, func(_ string, gap time.Duration) bool { return gap > maxSteadyGap })
 		if len(callers) > 0 && len(gaps) > 0 {
 			longest := slices.Max(slices.Collect(maps.Values(gaps)))
-			in.watchWithout(ctx, callers, slices.Sorted(maps.Keys(gaps)), max(usualFor, 3*longest))
+			in.observeWithCallersPaused(ctx, callers, slices.Sorted(maps.Keys(gaps)), max(baselineDuration, 3*longest))
 		}
 	}
 	return ctx.Err()
 }
 
-// watchWithout freezes the callers for a time, and records the families that pause with them.
-func (in *instance) watchWithout(ctx context.Context, callers []*instance, families []string, d time.Duration) {
+// observeWithCallersPaused pauses the callers, observes the instance for d, and records the subject
+// families that stopped during the pause and resumed after it.
+func (in *instance) observeWithCallersPaused(ctx context.Context, callers []*instance, families []string,
+	d time.Duration) {
 	var names []string
 	var resumes []func()
 	for _, c := range callers {
 		if p := c.running(); p != nil {
-			names, resumes = append(names, c.name), append(resumes, c.pause(p))
+			names = append(names, c.name)
+			resumes = append(resumes, c.pause(p))
 		}
 	}
-	await.Sleep(ctx, d/4) // for the requests in flight
+	await.Sleep(ctx, d/4) // let requests in flight finish
 	since := in.out.rec.Now()
 	await.Sleep(ctx, d)
-	wentOn := in.gapsSince(since)
+	continued := in.publishGapsSince(since)
 	for _, resume := range resumes {
 		resume()
 	}
-	ctx, cancel := context.WithTimeout(ctx, max(d, usualFor))
+	ctx, cancel := context.WithTimeout(ctx, max(d, baselineDuration))
 	defer cancel()
 	for _, family := range families {
-		if wentOn[family] == 0 && await.Until(ctx, watchEvery, func() bool { return in.gapsSince(since)[family] > 0 }) {
+		resumed := func() bool { return in.publishGapsSince(since)[family] > 0 }
+		if continued[family] == 0 && await.Until(ctx, pollInterval, resumed) {
 			in.out.rec.Traffic(history.Traffic{Kind: history.AppCalled, Instance: in.name, Subject: family,
 				Text: strings.Join(names, " or ")})
 		}
 	}
 }
 
-// gapsSince returns the longest time without a publish, for each family that had one. Those with the value of a
-// driver do not count.
-func (in *instance) gapsSince(since int64) map[string]time.Duration {
+// publishGapsSince returns, for each subject family that the instance has published to since the
+// given time, the longest interval without a publish up to now. It counts only publishes that have
+// a stream sequence and carry no driver's value.
+func (in *instance) publishGapsSince(since int64) map[string]time.Duration {
 	gaps, last := map[string]time.Duration{}, map[string]int64{}
-	reach := func(family string, at int64) {
+	extendGap := func(family string, at int64) {
 		gaps[family] = max(gaps[family], time.Duration(at-max(since, last[family])))
 		last[family] = max(last[family], at)
 	}
 	for _, x := range snapshot(in.out.rec).Traffic {
 		if x.Kind == history.AppPublish && x.Instance == in.name && x.At > since && x.Seq > 0 && len(x.Values) == 0 {
-			reach(x.Family(), x.At)
+			extendGap(x.Family(), x.At)
 		}
 	}
 	for family := range gaps {
-		reach(family, in.out.rec.Now())
+		extendGap(family, in.out.rec.Now())
 	}
 	return gaps
 }

@@ -18,7 +18,7 @@ func TestOnlyWorkThatPausesWithACallerIsItsWork(t *testing.T) {
 	}}
 	over, cancel := context.WithCancel(t.Context())
 	cancel()
-	s.in.watchWithout(over, []*instance{generator}, []string{"ended", "orders", "ticks"}, 0)
+	s.in.observeWithCallersPaused(over, []*instance{generator}, []string{"ended", "orders", "ticks"}, 0)
 	called := ""
 	for _, x := range snapshot(rec).Traffic {
 		if x.Kind == history.AppCalled {

@@ -16,46 +16,57 @@ import (
 	"github.com/unibus/unibus/sut/proc"
 )
 
+// This file runs instances as child processes. Each instance gets its own process group, so that
+// signals also reach the processes that its command line starts.
+
 const (
-	flushWait = time.Second     // for children that pass on the output of an application that has exited
-	drainWait = 5 * time.Second // for the output that is left after SIGKILL
+	flushWait = time.Second     // after an exit, for remaining children to forward the output
+	drainWait = 5 * time.Second // for the remaining output after SIGKILL
 )
 
-// guard runs a command. When chaos dies, descriptor 3 is closed and the whole process group is killed.
-const guard = `(trap '' TERM HUP; read -r _ <&3; kill -9 0) >/dev/null 2>&1 & exec 3<&-; exec "$@"`
+// guardScript wraps a command so that it cannot outlive the harness. A background subshell blocks
+// reading descriptor 3, a pipe whose write end only the harness holds. If the harness dies, the
+// read returns and the subshell kills the process group. The subshell ignores SIGTERM in order to
+// survive a graceful stop.
+const guardScript = `(trap '' TERM HUP; read -r _ <&3; kill -9 0) >/dev/null 2>&1 & exec 3<&-; exec "$@"`
 
-// children is the host of child processes. They inherit the environment.
-type children struct{}
+// processHost runs instances as child processes, which inherit the harness's environment.
+type processHost struct{}
 
-func (children) harnessIP() string          { return "127.0.0.1" }
-func (children) healthURL(c command) string { return c.Health }
+func (processHost) harnessIP() string          { return "127.0.0.1" }
+func (processHost) healthURL(c command) string { return c.Health }
 
-func (children) start(_ context.Context, c command, out *output) (_ process, err error) {
-	args := []string{"sh", "-c", "trap exit TERM; " + c.Run} // the shell outlives SIGTERM until its command has ended
+func (processHost) start(_ context.Context, c command, out *output) (_ process, err error) {
+	// The trap makes the shell wait for its foreground command after SIGTERM instead of dying at
+	// once.
+	args := []string{"sh", "-c", "trap exit TERM; " + c.Run}
 	if c.Run == "" {
 		args = append([]string{c.Program}, c.Args...)
 	}
-	p := &child{cmd: exec.Command("sh", append([]string{"-c", guard, "sh"}, args...)...), ended: make(chan struct{}),
-		done: make(chan struct{})}
-	// Python keeps what it prints to a pipe in a buffer, which SIGTERM discards.
+	p := &child{cmd: exec.Command("sh", append([]string{"-c", guardScript, "sh"}, args...)...),
+		ended: make(chan struct{}), done: make(chan struct{})}
+	// Python buffers output to a pipe, and would lose the buffer on SIGTERM.
 	env := append(os.Environ(), "PYTHONUNBUFFERED=1")
-	if c.roots != nil {
-		if p.roots, err = writeRoots(c.roots); err != nil {
+	if c.rootCAs != nil {
+		if p.caFile, err = writeCAFile(c.rootCAs); err != nil {
 			return nil, fmt.Errorf("write the authorities: %w", err)
 		}
-		env = append(env, trusting(p.roots)...)
+		env = append(env, caEnv(p.caFile)...)
 	}
-	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = c.Dir, slices.Concat(env, c.environ), proc.OwnGroup()
+	p.cmd.Dir = c.Dir
+	p.cmd.Env = slices.Concat(env, c.environ)
+	p.cmd.SysProcAttr = proc.OwnGroup()
 	if err := p.start(); err != nil {
-		_ = os.Remove(p.roots)
+		_ = os.Remove(p.caFile)
 		return nil, err
 	}
 	go p.wait(out)
 	return p, nil
 }
 
-// writeRoots keeps the authorities that the variables have named so far.
-func writeRoots(roots []byte) (string, error) {
+// writeCAFile writes roots to a temporary file and returns its path. It appends the CAs that the
+// environment already names, because [caEnv] overrides those variables.
+func writeCAFile(roots []byte) (string, error) {
 	f, err := os.CreateTemp("", "unibus-ca-*.pem")
 	if err != nil {
 		return "", err
@@ -72,18 +83,18 @@ func writeRoots(roots []byte) (string, error) {
 	return f.Name(), err
 }
 
-// child is a process group.
+// child is a process on the host, together with its process group.
 type child struct {
-	cmd    *exec.Cmd
-	ended  chan struct{} // the command has ended
-	done   chan struct{} // and so has the output of all its children
-	hold   *os.File      // see guard
-	output []*os.File
-	roots  string // a file; "" for none
+	cmd       *exec.Cmd
+	ended     chan struct{} // closed when the command has exited
+	done      chan struct{} // closed when, in addition, all output has been read
+	guardPipe *os.File      // write end of the pipe that guardScript reads
+	output    []*os.File
+	caFile    string // temporary file; "" without TLS
 }
 
 func (p *child) start() error {
-	var r, w [3]*os.File // standard output, standard error, the guard's
+	var r, w [3]*os.File // pipes for stdout, stderr and guardScript
 	for i := range r {
 		var err error
 		if r[i], w[i], err = os.Pipe(); err != nil {
@@ -91,8 +102,10 @@ func (p *child) start() error {
 			return err
 		}
 	}
-	defer closeAll(w[0], w[1], r[2]) // the application has its own
-	p.hold, p.output, p.cmd.ExtraFiles, p.cmd.Stdout, p.cmd.Stderr = w[2], r[:2], r[2:], w[0], w[1]
+	defer closeAll(w[0], w[1], r[2]) // the child has its own copies
+	p.output, p.guardPipe = r[:2], w[2]
+	p.cmd.Stdout, p.cmd.Stderr = w[0], w[1]
+	p.cmd.ExtraFiles = r[2:]
 	err := p.cmd.Start()
 	if err != nil {
 		closeAll(r[0], r[1], w[2])
@@ -124,8 +137,8 @@ func closeAll(pipes ...*os.File) {
 func (p *child) exited() <-chan struct{} { return p.ended }
 
 func (p *child) signal(sig syscall.Signal) {
-	here := map[syscall.Signal]syscall.Signal{cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT}
-	_ = proc.SignalGroup(p.cmd.Process.Pid, cmp.Or(here[sig], sig)) // the group may be gone
+	hostSignals := map[syscall.Signal]syscall.Signal{cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT}
+	_ = proc.SignalGroup(p.cmd.Process.Pid, cmp.Or(hostSignals[sig], sig)) // the group may be gone
 }
 
 func (p *child) doneWithin(d time.Duration) bool {
@@ -144,16 +157,16 @@ func (p *child) stop(grace time.Duration) exit {
 	default:
 	}
 	p.signal(syscall.SIGTERM)
-	gently := p.doneWithin(grace)
-	p.signal(syscall.SIGKILL) // also the guard
-	closeAll(p.hold)
+	graceful := p.doneWithin(grace)
+	p.signal(syscall.SIGKILL) // always needed, because the guard ignores SIGTERM
+	closeAll(p.guardPipe)
 	p.doneWithin(drainWait)
-	closeAll(p.output...)
+	closeAll(p.output...) // unblocks the readers if a process outside the group holds the pipes
 	<-p.done
-	_ = os.Remove(p.roots) // there may be none
-	end := exit{code: p.cmd.ProcessState.ExitCode(), text: p.cmd.ProcessState.String(), forced: !gently}
+	_ = os.Remove(p.caFile) // there may be none
+	end := exit{code: p.cmd.ProcessState.ExitCode(), text: p.cmd.ProcessState.String(), forced: !graceful}
 	if end.code < 0 {
-		end.code = bySignal
+		end.code = signalExitBase
 	}
 	return end
 }

@@ -16,32 +16,36 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
-var piped = regexp.MustCompile(`[^|]\|[^|]`)
+// This file builds the claims about the applications. Everything is derived from the Config and the
+// history, not from a running Guest. Traffic claims are in traffic.go.
 
-// Claims are about the applications: their traffic, their lives, and what they report. Gaps are
-// measured in the window.
+// shellPipe matches a single |, but not ||.
+var shellPipe = regexp.MustCompile(`[^|]\|[^|]`)
+
+// Claims returns the claims about the applications' startup, effects, traffic, recovery, exits and
+// output. It reports what could not be checked to r. Availability gaps are measured within window.
 func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) {
 	h := snapshot(r.Rec)
 	if slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == setupFailed }) {
 		r.NotExamined("The application: 'setup' failed, so no fault was injected.")
 		return nil
 	}
-	if limit, ok := allowed(c.Checks.Start); ok {
-		cs = append(cs, holds("app-connects", fmt.Sprintf("The application connects within %v, before the first fault.",
-			limit), appConnects))
+	if limit, ok := parseLimit(c.Checks.Start); ok {
+		cs = append(cs, outcomeClaim("app-connects",
+			fmt.Sprintf("The application connects within %v, before the first fault.", limit), connectOutcome))
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
 	for i, v := range c.Verify {
-		cs = append(cs, named(v.claim(h), i, v.Name, Numbered("verify", i)))
+		cs = append(cs, withEntryName(v.claim(h), i, v.Name, Numbered("verify", i)))
 	}
-	ofTraffic, unexamined := c.traffic(c.servers(r.Scenario.Layout())).Claims(h)
-	cs = append(cs, ofTraffic...)
+	trafficClaims, unexamined := c.traffic(c.minServers(r.Scenario.Layout())).Claims(h)
+	cs = append(cs, trafficClaims...)
 	for _, sentence := range unexamined {
 		r.NotExamined(sentence)
 	}
-	if _, ok := allowed(c.Checks.Recovery); ok {
-		cs = append(cs, holds("app-recovers", "The application works again after the last fault.", appRecovers))
+	if _, ok := parseLimit(c.Checks.Recovery); ok {
+		cs = append(cs, outcomeClaim("app-recovers", "The application works again after the last fault.", recoveryOutcome))
 	} else {
 		r.NotExamined("Whether the application works after the last fault: the file says 'app_recovery: any'.")
 	}
@@ -50,7 +54,8 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	return append(cs, c.reportedClaims(r, window)...)
 }
 
-// exitsClaim is a plain count, unless the traffic excuses some exit.
+// exitsClaim limits the number of failed exits. It uses the plain count, unless the traffic checker
+// allows some exits as restarts under a fault, which it signals with a warning.
 func (c Config) exitsClaim(h *history.History) reports.Claim {
 	const id = "app-exits"
 	text := fmt.Sprintf("The application ends with an error at most %d times", c.Checks.Failures)
@@ -62,22 +67,27 @@ func (c Config) exitsClaim(h *history.History) reports.Claim {
 		Bounds: []check.Bound{check.AtMost("failures", float64(c.Checks.Failures))}})
 }
 
-// workClaims has one for each application that used NATS under the faults, or that waited for messages
-// before them. If there is none, the claim cannot hold.
+// workClaims returns an app-works claim for each application that is expected to work under the
+// faults. A Compose service qualifies if it used NATS after the first fault began, or ever waited
+// for messages; other services are databases or setup jobs. A program qualifies if it used NATS at
+// all, or if nothing did.
+//
+// If no application qualifies, it returns an inconclusive claim, so that a run that tested nothing
+// does not pass. Listing a program in checks.unjudged turns that off.
 func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Claim) {
 	var since int64
 	if all := history.Faults(h); len(all) > 0 {
 		since = all[0].Decided
 	}
-	last := map[string]int64{} // that each instance did with a connection
+	lastActive := map[string]int64{} // instance -> time of its last activity on a connection
 	waited := map[string]bool{}
 	for _, x := range h.Traffic {
 		pulls := x.Kind == history.AppRequest && x.Consumer != ""
 		waited[x.Instance] = waited[x.Instance] || pulls || x.Kind == history.AppSubscribe || x.Kind == history.AppAck
 		if x.Conn > 0 && x.Kind != history.AppDial {
-			last[x.Instance] = max(last[x.Instance], x.At)
+			lastActive[x.Instance] = max(lastActive[x.Instance], x.At)
 		} else if x.Kind == history.AppFull {
-			since = 0
+			since = 0 // later traffic was not recorded, so accept activity at any time
 		}
 	}
 	excused := false
@@ -86,13 +96,13 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 		case c.Checks.unjudged(s):
 			excused = excused || s.Service == ""
 			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
-		case s.Service == "" && len(last) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
-			return last[name] > since || waited[name] || last[name] > 0 && s.Service == ""
+		case s.Service == "" && len(lastActive) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
+			return lastActive[name] > since || waited[name] || lastActive[name] > 0 && s.Service == ""
 		}):
-			cs = append(cs, named(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
+			cs = append(cs, withEntryName(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
 		case endedWithError(h, s.Names()):
 			r.NotExamined(s.Name + " under faults: it ended with an error, and did not use NATS under them.")
-		case last[s.Names()[0]] > 0:
+		case lastActive[s.Names()[0]] > 0:
 			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
 		}
 	}
@@ -102,7 +112,8 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 	return cs
 }
 
-// endedWithError reports whether an exit counts against one of some instances. Their count has the time of the first.
+// endedWithError reports whether one of the instances has a counted failure. The exit count event
+// that [instance.run] records has the timestamp of the first such exit.
 func endedWithError(h *history.History, instances []string) bool {
 	return slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool {
 		counts := func(e history.Event) bool { return e.Name == appTarget && e.At == x.At && e.Detail != "" }
@@ -110,7 +121,8 @@ func endedWithError(h *history.History, instances []string) bool {
 	})
 }
 
-// WorkClaim is inconclusive without instances.
+// WorkClaim claims that the instances have work under the faults and complete it. who is the
+// subject of the claim's sentence. Without instances, the claim is inconclusive.
 func WorkClaim(who string, instances ...string) reports.Claim {
 	return engine.Claim("app-works", who+" has work under the faults, and gets it done.", check.Application{
 		Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: Patience.Seconds()})
@@ -124,42 +136,46 @@ func (c Config) traffic(servers int) Traffic {
 	return t
 }
 
-// reportedClaims are about what the applications print, and what their health URLs answer.
+// reportedClaims returns the claims about what the applications print, the drivers' requests and
+// the health URLs.
 func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports.Claim) {
-	said := c.reported(r)
-	for _, sentence := range said.unexamined {
+	reported := c.reported(r)
+	for _, sentence := range reported.unexamined {
 		r.NotExamined(sentence)
 	}
-	if said.calls || c.Checks.LongestGap > 0 && !said.driven {
-		cs = append(cs, serves("app-serves", "The application's operations succeed", appTarget, window, c.Checks.LongestGap))
-	}
-	if said.driven {
-		cs = append(cs, serves("app-accepts", "The requests of the drivers succeed", history.TargetDriven, window,
+	if reported.calls || c.Checks.LongestGap > 0 && !reported.driven {
+		cs = append(cs, availabilityClaim("app-serves", "The application's operations succeed", appTarget, window,
 			c.Checks.LongestGap))
+	}
+	if reported.driven {
+		cs = append(cs, availabilityClaim("app-accepts", "The requests of the drivers succeed", history.TargetDriven,
+			window, c.Checks.LongestGap))
 	}
 	first := len(cs)
 	for _, s := range c.Specs {
-		if piped.MatchString(s.Run) {
+		if shellPipe.MatchString(s.Run) {
 			r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
 		}
 		if s.Health != "" {
-			healthy := serves("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
+			healthy := availabilityClaim("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
 				c.Checks.LongestUnhealthy)
-			cs = append(cs, named(healthy, len(cs)-first, s.Name, DefaultName))
+			cs = append(cs, withEntryName(healthy, len(cs)-first, s.Name, DefaultName))
 		}
 	}
-	if said.unreadable {
-		cs = append(cs, holds("app-readable", "Every claim of the application can be understood.", appReadable))
+	if reported.unreadable {
+		cs = append(cs, outcomeClaim("app-readable", "Every claim of the application can be understood.",
+			claimSyntaxOutcome))
 	}
-	for _, text := range said.claims {
-		cs = append(cs, holds("app-claim", "The application claims: "+strings.TrimSuffix(text, ".")+".",
+	for _, text := range reported.claims {
+		cs = append(cs, outcomeClaim("app-claim", "The application claims: "+strings.TrimSuffix(text, ".")+".",
 			claimPrefix+strconv.Quote(text)))
 	}
 	return cs
 }
 
-// named puts a name into the id of a claim that follows i others of its kind, unless the name is the default.
-func named(c reports.Claim, i int, name, byDefault string) reports.Claim {
+// withEntryName gives a unique ID to the i-th claim of its kind: "ID-name", or a numbered ID if the
+// entry has its default name. A named claim keeps the numbered ID as its FormerID.
+func withEntryName(c reports.Claim, i int, name, byDefault string) reports.Claim {
 	if name == byDefault {
 		c.ID = Numbered(c.ID, i)
 	} else {
@@ -168,7 +184,7 @@ func named(c reports.Claim, i int, name, byDefault string) reports.Claim {
 	return c
 }
 
-// Numbered names the entry at an index: "verify", and then "verify-2".
+// Numbered returns the name of the i-th entry, counting from 0: "verify", "verify-2", and so on.
 func Numbered(id string, i int) string {
 	if i == 0 {
 		return id
@@ -176,13 +192,15 @@ func Numbered(id string, i int) string {
 	return fmt.Sprint(id, "-", i+1)
 }
 
-// holds claims that [recordOutcome] has recorded a name, and never with a failure.
-func holds(id, text, name string) reports.Claim {
+// outcomeClaim claims that [recordOutcome] recorded name at least once, and never with a failure.
+func outcomeClaim(id, text, name string) reports.Claim {
 	return engine.Claim(id, text, check.Measured{Names: []string{name},
 		Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
 }
 
-func serves(id, what, target string, window check.Window, limit faults.Duration) reports.Claim {
+// availabilityClaim claims that calls to target succeed, with no gap longer than limit. If limit is
+// 0, the longest gap is only reported.
+func availabilityClaim(id, what, target string, window check.Window, limit faults.Duration) reports.Claim {
 	text := what + "; the longest time without a success is reported."
 	if limit > 0 {
 		text = fmt.Sprintf("%s; the longest time without a success is below %v.", what, limit)
@@ -191,17 +209,20 @@ func serves(id, what, target string, window check.Window, limit faults.Duration)
 		Targets: []string{target}, MaxGapSeconds: time.Duration(limit).Seconds()})
 }
 
-// appRecord is what a history has about the application.
-type appRecord struct {
-	calls, driven, unreadable bool
-	claims, unexamined        []string
+// appReports summarizes what the applications and drivers reported in a history.
+type appReports struct {
+	calls      bool     // an application or driver program printed an operation
+	driven     bool     // a driver's request succeeded; setup steps do not count
+	unreadable bool     // a printed claim could not be parsed
+	claims     []string // distinct texts of the printed claims
+	unexamined []string // sentences from notExamined
 }
 
-func (c Config) reported(r *engine.Run) (said appRecord) {
+func (c Config) reported(r *engine.Run) (found appReports) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
-			said.calls = said.calls || h.Ops[i].Target == appTarget
-			said.driven = said.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
+			found.calls = found.calls || h.Ops[i].Target == appTarget
+			found.driven = found.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
 				!slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == h.Ops[i].Client })
 		}
 		for i := range h.Events {
@@ -210,13 +231,13 @@ func (c Config) reported(r *engine.Run) (said appRecord) {
 			text, _ := strconv.Unquote(quoted) // output.claim has quoted it
 			switch {
 			case e.Name == unexaminedNote:
-				said.unexamined = append(said.unexamined, e.Detail)
-			case e.Name == appReadable:
-				said.unreadable = true
-			case isClaim && !slices.Contains(said.claims, text):
-				said.claims = append(said.claims, text)
+				found.unexamined = append(found.unexamined, e.Detail)
+			case e.Name == claimSyntaxOutcome:
+				found.unreadable = true
+			case isClaim && !slices.Contains(found.claims, text):
+				found.claims = append(found.claims, text)
 			}
 		}
 	})
-	return said
+	return found
 }

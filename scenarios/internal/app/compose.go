@@ -7,64 +7,71 @@ import (
 	"syscall"
 )
 
-// Compose is a user's Compose project. Package compose runs it; a simulated harness cannot link that.
+// Compose describes a user's Compose project. The test runs a private copy of the project, in which
+// the NATS services are replaced by the cluster under test. Package compose implements that behind
+// the [Project] and [Stack] interfaces, because the simulated harness cannot link it.
 type Compose struct {
-	Files    []string `json:"files"` // or a folder
+	Files    []string `json:"files"` // Compose files, or a directory
 	Profiles []string `json:"profiles,omitempty"`
 	NATS     []string `json:"nats,omitempty"` // SERVICE[:PORT[:MONITORING-PORT]], in the order of the nodes
 	Without  []string `json:"without,omitempty"`
 	Allow    []string `json:"allow,omitempty"`
 	Outside  bool     `json:"outside,omitempty"`
 
-	// The rest is known once the files are read.
+	// The remaining fields are set when the Compose files are loaded.
 
 	Routes    []Route             `json:"-"`
 	Published []Port              `json:"-"`
-	Hosts     map[string]string   `json:"-"` // services by each of their names, in lower case
-	Callers   map[string][]string `json:"-"` // of each service, those that may send it requests
+	Hosts     map[string]string   `json:"-"` // lower-case host name or alias -> service
+	Callers   map[string][]string `json:"-"` // service -> services that may send it requests
 	Project   Project             `json:"-"`
 }
 
-// Route is an address in the project's network that leads to a node.
+// Route maps a replaced NATS service, with its client and monitoring ports, to a cluster node.
 type Route struct{ Service, Port, Monitor, Node string }
 
-// Port is one that the user's files publish on the host.
+// Port is a service's port (Target) that the Compose files publish on the host (Published).
 type Port struct{ Service, Target, Published string }
 
-// Arrival is a connection to what stands in for a NATS service.
+// Arrival is an incoming connection to a replaced NATS service.
 type Arrival struct {
 	net.Conn
 	Service, Port string
-	From          string // an instance; "" if it is none
+	From          string // name of the connecting instance; "" if it is not an instance
 
-	unrecorded bool // it is from a command of 'drive' or 'verify'
+	fromHelper bool // from a 'drive' or 'verify' command; bypasses the tap
 }
 
-// Project makes copies of a user's project.
+// Project creates private copies of a user's Compose project.
 type Project interface {
-	// Create makes the containers, and starts none of the user's. accept is called concurrently.
+	// Create creates the containers without starting the user's services. accept is called
+	// concurrently, once per connection to a replaced NATS service.
 	Create(ctx context.Context, accept func(Arrival)) (Stack, error)
-	// Dialer returns the process that has opened a connection over loopback, and then its ancestors. It
-	// returns nil if the system does not tell.
+	// Dialer returns the ID of the process that opened an accepted loopback connection, followed by
+	// its ancestors' IDs. It returns nil if the operating system does not reveal them.
 	Dialer(ctx context.Context, accepted net.Conn) (pids []int)
 }
 
-// Stack is one such copy. Its containers have the names of their instances.
+// Stack is one copy of a Compose project. Its methods identify containers by instance name.
 type Stack interface {
 	// Up lets Compose start the services, with their dependencies and health checks.
 	Up(ctx context.Context) error
-	// Follow waits for the start of a container, and copies its output until it exits with a code.
+	// Follow waits for a container to start, copies its output until it exits, and returns the exit
+	// code.
 	Follow(ctx context.Context, instance string, stdout, stderr io.Writer) (int, error)
 	Restart(ctx context.Context, instance string) error
-	// Signal takes SIGTERM for a stop as the service asks for it, and those of [process].
+	// Signal accepts the signals of [process], and SIGTERM, which stops the service in the way that
+	// its Compose file specifies.
 	Signal(ctx context.Context, instance string, sig syscall.Signal) error
 	Exec(ctx context.Context, instance, line string, environ []string, stdout, stderr io.Writer) (int, error)
 	// Dial connects to SERVICE:PORT in this copy, once Up has returned.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
-	// WrapCompose returns a folder for the head of PATH, and variables. With them Compose means this copy.
+	// WrapCompose returns a directory to prepend to PATH, and environment variables. Together they
+	// make Compose commands operate on this copy instead of the user's real stack.
 	WrapCompose() (dir string, environ []string, err error)
 	Remove(ctx context.Context) error
 }
 
-// unread reports whether there are services whose names are not known yet.
-func (c *Compose) unread() bool { return c != nil && c.Project == nil }
+// notLoaded reports whether there is a Compose project whose files have not been loaded, so that
+// its service names are unknown. c may be nil.
+func (c *Compose) notLoaded() bool { return c != nil && c.Project == nil }

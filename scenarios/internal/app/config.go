@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -16,68 +15,69 @@ import (
 )
 
 const (
-	// DefaultName is that of an application which has none.
+	// DefaultName is the name of an application that the file does not name.
 	DefaultName = "application"
-	// MaxInstances bounds those of all applications together.
+	// MaxInstances limits the total number of instances. It also limits the total number of setup,
+	// drive and verify entries.
 	MaxInstances = 32
-	// Unchecked stands in the place of a time that is not bounded.
+	// Unchecked, in place of a duration, disables [Checks.Start] or [Checks.Recovery].
 	Unchecked = "any"
 )
 
-// Config is the applications of a plan. It may contain secrets.
+// Config describes a plan's applications and how to drive and check them. It may contain secrets.
 type Config struct {
 	Specs   []Spec         `json:"specs"`
 	Follows []history.Rule `json:"follows,omitempty"`
 	Checks  Checks         `json:"checks,omitzero"`
-	// Aim tries each weak moment once, before the steps of the plan.
+	// Aim injects the default application faults before the plan's own steps.
 	Aim bool `json:"aim,omitempty"`
 
 	Compose *Compose     `json:"compose,omitempty"`
 	Drive   []drive.Spec `json:"drive,omitempty"`
 	Verify  []Verify     `json:"verify,omitempty"`
-	Dir     string       `json:"dir,omitempty"` // in which their commands run
+	Dir     string       `json:"dir,omitempty"` // working directory of setup, drive and verify commands
 
 	SetupSteps []drive.Spec `json:"setup,omitempty"`
 
 	Certificates []Certificate `json:"certificates,omitempty"`
-	MapsUsers    bool          `json:"maps_users,omitempty"` // the certificate of a client is its login
+	MapsUsers    bool          `json:"maps_users,omitempty"` // the servers map client certificates to users
 }
 
-// Spec is one application. It has Run, Go or Service.
+// Spec describes one application. One of Run, Go and Service says how to start it.
 type Spec struct {
 	Name      string            `json:"name"`
 	Run       string            `json:"run,omitempty"`     // a command line for sh
-	Go        string            `json:"go,omitempty"`      // the folder of a main package
-	Program   string            `json:"program,omitempty"` // that was built from it
-	Args      []string          `json:"args,omitempty"`    // of that program
+	Go        string            `json:"go,omitempty"`      // directory of a main package
+	Program   string            `json:"program,omitempty"` // binary that [Config.Build] built from Go
+	Args      []string          `json:"args,omitempty"`    // arguments for Program
 	Dir       string            `json:"dir,omitempty"`
 	Env       map[string]string `json:"env,omitempty"`
 	Instances int               `json:"instances,omitempty"` // 0 means 1
 	From      string            `json:"from,omitempty"`      // the cluster or node that it connects to
-	Restart   string            `json:"restart,omitempty"`   // always, never, or else on failure
+	Restart   string            `json:"restart,omitempty"`   // "always", "never"; otherwise on failure
 	Health    string            `json:"health,omitempty"`    // a URL
 
-	Service     string `json:"-"` // its name in the Compose project
-	Optional    bool   `json:"-"` // the project's files do not show that it uses NATS
-	MaxRestarts int    `json:"-"` // after failures; 0 for any number
+	Service     string `json:"-"` // service name in the Compose project
+	Optional    bool   `json:"-"` // need not connect: the Compose files do not show that it uses NATS
+	MaxRestarts int    `json:"-"` // limit on restarts after failures; 0 means unlimited
 }
 
-// Checks are bounds. A zero value means the default.
+// Checks holds the limits that the claims enforce. A zero value selects the default.
 type Checks struct {
 	Failures         int             `json:"failures,omitempty"`
 	Start            string          `json:"start,omitempty"`    // a duration, or [Unchecked]
-	Recovery         string          `json:"recovery,omitempty"` // the same
+	Recovery         string          `json:"recovery,omitempty"` // a duration, or [Unchecked]
 	LongestGap       faults.Duration `json:"longest_gap,omitempty"`
 	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"`
-	Skip             []string        `json:"skip,omitempty"`     // of [TrafficClaimIDs]
-	Unjudged         []string        `json:"unjudged,omitempty"` // among them applications that may be idle
+	Skip             []string        `json:"skip,omitempty"`     // claims to disable, from [TrafficClaimIDs]
+	Unjudged         []string        `json:"unjudged,omitempty"` // includes applications that may be idle
 }
 
-func (c Checks) unjudged(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.isCalled) }
+func (c Checks) unjudged(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.hasName) }
 
-func (s Spec) isCalled(name string) bool { return name != "" && (name == s.Name || name == s.Service) }
+func (s Spec) hasName(name string) bool { return name != "" && (name == s.Name || name == s.Service) }
 
-// Names lists the instances: "shop", or "shop-1" and "shop-2".
+// Names returns the instance names: "shop" for a single instance, or "shop-1", "shop-2" and so on.
 func (s Spec) Names() (names []string) {
 	if s.Instances <= 1 {
 		return []string{s.Name}
@@ -88,11 +88,13 @@ func (s Spec) Names() (names []string) {
 	return names
 }
 
-// Select returns the instances that a target names: one, those of an application, or all for "".
+// Select returns the names of the instances that target selects. A target is an instance, an
+// application, a service, or "" or "all" for every instance. Any name is accepted while the Compose
+// files are not loaded.
 func (c Config) Select(target string) ([]string, error) {
 	var all []string
 	for _, s := range c.Specs {
-		if s.isCalled(target) {
+		if s.hasName(target) {
 			return s.Names(), nil
 		}
 		all = append(all, s.Names()...)
@@ -102,13 +104,13 @@ func (c Config) Select(target string) ([]string, error) {
 		return []string{target}, nil
 	case target == "" || target == string(faults.RoleAll):
 		return all, nil
-	case c.Compose.unread():
+	case c.Compose.notLoaded():
 		return []string{target}, nil
 	}
 	return nil, fmt.Errorf("there is no application %s; the instances are %s", target, strings.Join(all, ", "))
 }
 
-// Check returns the first mistake.
+// Check validates c against the cluster topology and returns the first error.
 func (c Config) Check(top cluster.Topology) error {
 	taken, instances := map[string]bool{string(faults.RoleAll): true}, 0
 	for _, n := range top.Nodes() {
@@ -128,12 +130,16 @@ func (c Config) Check(top cluster.Topology) error {
 			taken[name] = true
 		}
 	}
-	return cmp.Or(c.checkWork(taken), c.checkPorts())
+	if err := c.checkWork(taken); err != nil {
+		return err
+	}
+	return c.checkPorts()
 }
 
+// checkWork validates the setup, drive and verify entries, and adds their names to taken.
 func (c Config) checkWork(taken map[string]bool) error {
 	check := func(name, service string) error {
-		known := slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service != "" && s.isCalled(service) })
+		known := slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service != "" && s.hasName(service) })
 		switch {
 		case len(c.Specs) == 0 && c.Compose == nil:
 			return errors.New("setup, drive and verify are about an application, and the file has no 'app' or 'compose'")
@@ -141,7 +147,7 @@ func (c Config) checkWork(taken map[string]bool) error {
 			return fmt.Errorf("setup, drive and verify can have %d entries together", MaxInstances)
 		case taken[name] || !validName.MatchString(name):
 			return fmt.Errorf("%q is taken, or is no name: give the entry another 'name'", name)
-		case service != "" && !known && !c.Compose.unread():
+		case service != "" && !known && !c.Compose.notLoaded():
 			return fmt.Errorf("%s cannot run in %s: 'compose' starts no such service", name, service)
 		}
 		taken[name] = true
@@ -150,15 +156,27 @@ func (c Config) checkWork(taken map[string]bool) error {
 	saved := map[string]string{}
 	for _, d := range c.requests() {
 		d.Saved = saved
-		if err := cmp.Or(check(d.Name, d.In), d.Check(), c.checkDestination(d), c.checkCommand(d.Run, saved)); err != nil {
+		if err := check(d.Name, d.In); err != nil {
 			return err
 		}
-		if err := declare(saved, d); err != nil {
+		if err := d.Check(); err != nil {
+			return err
+		}
+		if err := c.checkDestination(d); err != nil {
+			return err
+		}
+		if err := c.checkCommand(d.Run, saved); err != nil {
+			return err
+		}
+		if err := declareSaved(saved, d); err != nil {
 			return err
 		}
 	}
 	for _, v := range c.Verify {
-		if err := cmp.Or(check(v.Name, v.In), c.checkCommand(v.Run, saved)); err != nil {
+		if err := check(v.Name, v.In); err != nil {
+			return err
+		}
+		if err := c.checkCommand(v.Run, saved); err != nil {
 			return err
 		}
 		if v.Of != "" && !slices.ContainsFunc(c.Drive, func(d drive.Spec) bool { return d.Name == v.Of }) {
@@ -168,7 +186,7 @@ func (c Config) checkWork(taken map[string]bool) error {
 	return nil
 }
 
-// validName is for names that become a part of a file's name.
+// validName matches names that are safe to use in a log file's name.
 var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
 
 func (s Spec) check(top cluster.Topology) error {
@@ -190,8 +208,8 @@ func (s Spec) check(top cluster.Topology) error {
 	return nil
 }
 
-// servers is the fewest that an application is given.
-func (c Config) servers(top cluster.Topology) int {
+// minServers returns the smallest number of servers that any application is given.
+func (c Config) minServers(top cluster.Topology) int {
 	fewest := 0
 	for _, hub := range top.Hubs() {
 		fewest += len(hub.Members())

@@ -10,12 +10,15 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
-// This file decides where the requests of an HTTP driver go. The user's own stack may run beside the copy of a
-// Compose project, and this machine has many names. So an address is refused unless it is known to be the test's.
+// This file decides where an HTTP driver's requests go when the test runs a copy of a Compose
+// project. The user's real stack may be running on the same machine, and must not receive test
+// requests by accident. A machine has too many names to list them all, so an address is rejected
+// unless it is known to belong to the test, or the driver has 'outside: true'.
 
-// inCopy returns the address in the project's networks that a driver means. It returns "" for a port of one of the
-// test's programs on this machine.
-func (c Config) inCopy(addr string) (string, error) {
+// resolveInProject translates a driver's HOST:PORT to SERVICE:PORT in the test's copy of the
+// project. It returns "" for a loopback port that may belong to one of the test's programs on the
+// host, and an error for any other address.
+func (c Config) resolveInProject(addr string) (string, error) {
 	host, port, _ := net.SplitHostPort(addr)
 	host = strings.TrimSuffix(strings.ToLower(host), ".")
 	if service, ok := c.Compose.Hosts[host]; ok {
@@ -40,29 +43,31 @@ func isLoopback(host string) bool {
 	return strings.HasSuffix("."+host, ".localhost") || ip.IsLoopback() || ip.IsUnspecified()
 }
 
-// confines reports whether a driver may only reach what the test has started.
-func (c Config) confines(d drive.Spec) bool { return c.Compose != nil && d.HTTP != "" && !d.Outside }
+// isConfined reports whether the driver may reach only what the test has started.
+func (c Config) isConfined(d drive.Spec) bool { return c.Compose != nil && d.HTTP != "" && !d.Outside }
 
 func (c Config) checkDestination(d drive.Spec) error {
-	if !c.confines(d) || c.Compose.unread() {
+	if !c.isConfined(d) || c.Compose.notLoaded() {
 		return nil
 	}
-	if _, err := c.inCopy(d.Address()); err != nil {
+	if _, err := c.resolveInProject(d.Address()); err != nil {
 		return fmt.Errorf("%s: %w", d.Name, err)
 	}
 	return nil
 }
 
-// checkVacant must precede the start of the test's programs. Whatever has their port by then is the user's own.
-func (c Config) checkVacant(ctx context.Context) error {
+// checkPortsFree returns an error if something already listens on a host port that a confined
+// driver targets. It must run before the test's programs start, when a listener cannot be the
+// test's.
+func (c Config) checkPortsFree(ctx context.Context) error {
 	for _, d := range c.requests() {
-		if !c.confines(d) {
+		if !c.isConfined(d) {
 			continue
 		}
-		if inside, err := c.inCopy(d.Address()); err != nil || inside != "" {
+		if inside, err := c.resolveInProject(d.Address()); err != nil || inside != "" {
 			continue
 		}
-		if conn, err := (&net.Dialer{Timeout: healthWait}).DialContext(ctx, "tcp", d.Address()); err == nil {
+		if conn, err := (&net.Dialer{Timeout: healthTimeout}).DialContext(ctx, "tcp", d.Address()); err == nil {
 			_ = conn.Close() // nothing was sent
 			return fmt.Errorf("%s: %s answers before the test has started a program: stop your own stack, name a "+
 				"service as in http://api:8080, or give the driver 'outside: true'", d.Name, d.Address())
@@ -71,19 +76,19 @@ func (c Config) checkVacant(ctx context.Context) error {
 	return nil
 }
 
-// dialer returns how a driver connects.
+// dialer returns the dial function for a driver's HTTP requests.
 func (g *Guest) dialer(d drive.Spec) func(ctx context.Context, network, addr string) (net.Conn, error) {
-	fromHere := new(net.Dialer).DialContext
-	if !g.confines(d) {
-		return fromHere
+	dialFromHost := new(net.Dialer).DialContext
+	if !g.isConfined(d) {
+		return dialFromHost
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		switch inside, err := g.inCopy(addr); {
+		switch inside, err := g.resolveInProject(addr); {
 		case err != nil:
 			return nil, err
 		case inside != "":
 			return g.stack.Dial(ctx, inside)
 		}
-		return fromHere(ctx, network, addr)
+		return dialFromHost(ctx, network, addr)
 	}
 }

@@ -59,7 +59,7 @@ func TestPortOfAProgramMustBeVacant(t *testing.T) {
 	if err := g.checkWork(map[string]bool{}); err != nil {
 		t.Error(err)
 	}
-	if g.checkVacant(t.Context()) == nil {
+	if g.checkPortsFree(t.Context()) == nil {
 		t.Error("the user's server is taken for the test's program")
 	}
 }

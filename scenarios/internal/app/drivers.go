@@ -17,28 +17,33 @@ import (
 	"github.com/unibus/unibus/sut/proc"
 )
 
-// drivers give the applications work. Those that are programs dial the nodes, and not the tap.
+// This file runs the drivers, which generate load for the applications, and executes the shell
+// commands of setup, drive and verify entries.
+
+// drivers holds a run's drivers. They connect directly to the nodes, so their traffic does not pass
+// through the tap.
 type drivers struct {
 	values   *drive.Values
-	requests []*drive.Driver
-	programs []*instance
+	requests []*drive.Driver // drivers whose requests the harness sends
+	programs []*instance     // load generators; see [drive.Spec.IsProgram]
 
-	saved    map[string]string // by the setup
-	prepared chan struct{}     // is closed when the setup has succeeded
+	saved     map[string]string // values saved by setup steps
+	setupDone chan struct{}     // closed when all setup steps have succeeded
 
-	halt, done chan struct{}
-	ended      func() // closes done
+	halt     chan struct{} // closed to stop the drivers
+	done     chan struct{} // closed when they have stopped
+	markDone func()        // closes done
 }
 
 func newDrivers() drivers {
 	done := make(chan struct{})
 	return drivers{values: drive.NewValues(), halt: make(chan struct{}), done: done,
-		saved: map[string]string{}, prepared: make(chan struct{}), ended: sync.OnceFunc(func() { close(done) })}
+		saved: map[string]string{}, setupDone: make(chan struct{}), markDone: sync.OnceFunc(func() { close(done) })}
 }
 
 func (g *Guest) driver(spec drive.Spec) *drive.Driver {
 	spec.Saved = g.drivers.saved
-	return &drive.Driver{Spec: spec, Values: g.drivers.values, Dial: g.dialer(spec), Exec: g.request,
+	return &drive.Driver{Spec: spec, Values: g.drivers.values, Dial: g.dialer(spec), Exec: g.runDriverCommand,
 		Published: g.tap.Driven}
 }
 
@@ -58,11 +63,12 @@ func (g *Guest) setUpDrivers() error {
 	return nil
 }
 
-// drive works until ctx ends, or until [drivers.stop].
+// drive waits for the Compose project and the setup, and then runs all drivers until ctx is done or
+// [drivers.stop] is called.
 func (g *Guest) drive(ctx context.Context) error {
 	ds := &g.drivers
-	defer ds.ended()
-	if len(g.Drive) == 0 || !awaitClosed(ctx, g.up) || len(g.SetupSteps) > 0 && !awaitClosed(ctx, ds.prepared) {
+	defer ds.markDone()
+	if len(g.Drive) == 0 || !awaitClosed(ctx, g.projectUp) || len(g.SetupSteps) > 0 && !awaitClosed(ctx, ds.setupDone) {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -87,14 +93,15 @@ func (g *Guest) drive(ctx context.Context) error {
 	})
 }
 
-// stop returns when the last request has its outcome.
+// stop stops the drivers and waits until every request has an outcome. It must be called at most
+// once.
 func (ds *drivers) stop() {
 	close(ds.halt)
 	<-ds.done
 }
 
-// forget begins the time that [drivers.failing] is about.
-func (ds *drivers) forget() {
+// resetOutcomes makes [drivers.failing] consider only requests from now on.
+func (ds *drivers) resetOutcomes() {
 	for _, d := range ds.requests {
 		d.Forget()
 	}
@@ -103,7 +110,7 @@ func (ds *drivers) forget() {
 	}
 }
 
-// failing tells of a driver whose requests do not succeed, or returns "".
+// failing describes the first driver whose requests do not succeed, or returns "".
 func (ds *drivers) failing() string {
 	for _, d := range ds.requests {
 		if why := d.Failing(); why != "" {
@@ -118,8 +125,8 @@ func (ds *drivers) failing() string {
 	return ""
 }
 
-// request runs the command of a driver once.
-func (g *Guest) request(ctx context.Context, service, line string, stdout io.Writer) error {
+// runDriverCommand runs a driver's or setup step's command once. A nonzero exit code is an error.
+func (g *Guest) runDriverCommand(ctx context.Context, service, line string, stdout io.Writer) error {
 	var stderr captured
 	code, err := g.execute(ctx, service, line, stdout, &stderr)
 	if err != nil || code == 0 {
@@ -132,44 +139,49 @@ func (g *Guest) request(ctx context.Context, service, line string, stdout io.Wri
 	return err
 }
 
-// execute runs a command line in a service, or on this machine for "". It returns the exit code.
+// execute runs a command line in a service's first instance, or on the host if service is "", and
+// returns the exit code.
 func (g *Guest) execute(ctx context.Context, service, line string, stdout, stderr io.Writer) (int, error) {
 	if service != "" {
-		names, _ := g.Select(service) // the file was checked
+		names, _ := g.Select(service) // validated by Config.Check
 		return g.stack.Exec(ctx, names[0], line, g.drivers.environ(), stdout, stderr)
 	}
 	c, err := (&instance{guest: g, spec: Spec{Run: line}}).command()
 	if err != nil {
 		return 0, err
 	}
-	if c.roots != nil {
-		file, err := writeRoots(c.roots)
+	if c.rootCAs != nil {
+		file, err := writeCAFile(c.rootCAs)
 		if err != nil {
 			return 0, fmt.Errorf("write the authorities: %w", err)
 		}
 		defer func() { _ = os.Remove(file) }()
-		c.environ = append(c.environ, trusting(file)...)
+		c.environ = append(c.environ, caEnv(file)...)
 	}
 	cmd := exec.CommandContext(ctx, "sh", "-c", c.Run)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = g.Dir, slices.Concat(os.Environ(), c.environ), proc.OwnGroup()
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = stdout, stderr, drainWait
+	cmd.Dir = g.Dir
+	cmd.Env = slices.Concat(os.Environ(), c.environ)
+	cmd.SysProcAttr = proc.OwnGroup()
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	cmd.WaitDelay = drainWait
 	cmd.Cancel = func() error { return proc.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
 		return 0, err
 	}
-	_, _ = cmd.Wait(), cmd.Cancel() // ProcessState has the result, and the group may be gone
+	_ = cmd.Wait()   // ProcessState has the result
+	_ = cmd.Cancel() // kill any leftover children; the group may be gone
 	return cmd.ProcessState.ExitCode(), ctx.Err()
 }
 
-// captured is the output of a command, up to [maxLog].
+// captured buffers a command's output, up to [maxLog] bytes.
 type captured struct {
-	text []byte
-	cut  bool
+	text      []byte
+	truncated bool
 }
 
 func (c *captured) Write(p []byte) (int, error) {
-	c.cut = c.cut || len(c.text)+len(p) > maxLog
-	if !c.cut {
+	c.truncated = c.truncated || len(c.text)+len(p) > maxLog
+	if !c.truncated {
 		c.text = append(c.text, p...)
 	}
 	return len(p), nil

@@ -10,73 +10,79 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// findFeeders tells instances that need no NATS from those that do not find it. The former give the others
-// their work, over HTTP or through an outbox.
+// findFeeders marks as non-clients the unconnected instances that do not need NATS. A feeder never
+// dials a node, but supplies work to other instances, for example over HTTP or through an outbox
+// table. It differs from a misconfigured client in that it serves a driver's requests, or that
+// pausing it slows the rest of the application.
 func (g *Guest) findFeeders(ctx context.Context) {
-	for _, in := range g.some((*instance).absent) {
+	for _, in := range g.instancesWhere((*instance).missingConnection) {
 		p := in.running()
-		if p == nil || in.watch.last.Ended != "" || g.sent() == 0 {
+		if p == nil || in.watch.last.Ended != "" || g.totalSent() == 0 {
 			continue
 		}
 		feeds := g.answersDriver(in)
 		if !feeds {
-			feeds = g.freezeAndCompare(ctx, in, p)
+			feeds = g.pauseSlowsOthers(ctx, in, p)
 		}
 		if feeds {
-			in.aside = true
+			in.nonClient = true
 			notExamined(g.env.Recorder, in.name+" as a client of NATS: it dials no node, and answers a driver or gives "+
 				"the others their work.")
 		}
 	}
 }
 
-func (g *Guest) sent() (n int) {
+func (g *Guest) totalSent() (n int) {
 	for _, in := range g.instances {
-		n += in.line.Activity().Sent
+		n += in.tap.Activity().Sent
 	}
 	return n
 }
 
-// answersDriver reports whether the service of an instance has accepted a request that was sent to it.
+// answersDriver reports whether the instance's service has accepted an HTTP request from a driver.
 func (g *Guest) answersDriver(in *instance) bool {
 	return in.spec.Service != "" && slices.ContainsFunc(g.drivers.requests, func(d *drive.Driver) bool {
-		if !g.confines(d.Spec) || d.Accepted() == 0 {
+		if !g.isConfined(d.Spec) || d.Accepted() == 0 {
 			return false
 		}
-		addr, _ := g.inCopy(d.Address()) // the file was checked
+		addr, _ := g.resolveInProject(d.Address()) // validated by Config.Check
 		service, _, _ := net.SplitHostPort(addr)
 		return service == in.spec.Service
 	})
 }
 
-// freezeAndCompare freezes an instance for a moment. It reports whether the traffic of the others, or the success of
-// a driver, fell meanwhile.
-func (g *Guest) freezeAndCompare(ctx context.Context, in *instance, p process) bool {
-	counters := []func() int{g.sent}
+// pauseSlowsOthers pauses the instance briefly, and reports whether the rate of sent messages or of
+// a driver's accepted requests dropped. The rate must be lower than both before and after the
+// pause, so that traffic that ends for another reason does not count.
+func (g *Guest) pauseSlowsOthers(ctx context.Context, in *instance, p process) bool {
+	counters := []func() int{g.totalSent}
 	for _, d := range g.drivers.requests {
 		counters = append(counters, d.Accepted)
 	}
-	before, resume := growth(ctx, counters), in.pause(p)
-	frozen := growth(ctx, counters)
+	before := measureGrowth(ctx, counters)
+	resume := in.pause(p)
+	frozen := measureGrowth(ctx, counters)
 	resume()
 	for i := range counters {
-		fell := func(usual []int) bool { return 3*frozen[i]+2 < 2*usual[i] }
-		if fell(before) && fell(growth(ctx, counters)) {
+		// A drop of more than a third, with a small margin for low counts.
+		fell := func(baseline []int) bool { return 3*frozen[i]+2 < 2*baseline[i] }
+		if fell(before) && fell(measureGrowth(ctx, counters)) {
 			return true
 		}
 	}
 	return false
 }
 
-// growth is that of each counter in [usualFor], after the work in flight.
-func growth(ctx context.Context, counters []func() int) (by []int) {
+// measureGrowth waits a second for work in flight, and then returns how much each counter increases
+// during [baselineDuration].
+func measureGrowth(ctx context.Context, counters []func() int) (deltas []int) {
 	await.Sleep(ctx, time.Second)
 	for _, count := range counters {
-		by = append(by, -count())
+		deltas = append(deltas, -count())
 	}
-	await.Sleep(ctx, usualFor)
+	await.Sleep(ctx, baselineDuration)
 	for i, count := range counters {
-		by[i] += count()
+		deltas[i] += count()
 	}
-	return by
+	return deltas
 }

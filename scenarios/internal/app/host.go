@@ -13,48 +13,51 @@ import (
 	"time"
 )
 
-// host is where instances run.
+// A host starts the instances that are not Compose services: [processHost] or [simulatedHost].
 type host interface {
-	// harnessIP is the address at which they reach the tap.
+	// harnessIP returns the address at which instances reach the tap.
 	harnessIP() string
-	// healthURL is that of a command, as the harness reaches it.
+	// healthURL returns the URL at which the harness reaches the command's health endpoint.
 	healthURL(command) string
 	start(ctx context.Context, c command, out *output) (process, error)
 }
 
-// process is a started instance.
+// A process is one execution of an instance: a [child], a [simulatedProcess] or a [service].
 type process interface {
-	// signal takes SIGKILL, cluster.SIGSTOP and cluster.SIGCONT.
+	// signal sends SIGKILL, cluster.SIGSTOP or cluster.SIGCONT.
 	signal(syscall.Signal)
 	exited() <-chan struct{}
-	// stop ends what is left with SIGTERM, and after the grace with SIGKILL. It returns when the output
-	// is read.
+	// stop sends SIGTERM to whatever is still running, and SIGKILL after grace. It returns once all
+	// output has been read.
 	stop(grace time.Duration) exit
 }
 
-// exit is how a process has ended.
+// exit describes how a process ended.
 type exit struct {
-	code   int // 128+n for signal n
+	code   int // signalExitBase or more if a signal ended it
 	text   string
 	forced bool // SIGTERM was not enough
 }
 
-// command is a Spec for one instance: it has that name, and its variables are replaced.
+// A command is a Spec resolved for one instance: Name is the instance's name, and variables are
+// expanded.
 type command struct {
 	Spec
 	environ []string
-	roots   []byte // for the file that [trusting] names; nil for none
+	rootCAs []byte // PEM for the file that [caEnv] names; nil without TLS
 }
 
-// trusting are the variables by which the nats command, Go, OpenSSL and Node find authorities.
-func trusting(file string) []string {
+// caEnv returns the environment variables that make the nats CLI, Go, OpenSSL and Node.js trust the
+// CAs in file.
+func caEnv(file string) []string {
 	return []string{"NATS_CA=" + file, "SSL_CERT_FILE=" + file, "NODE_EXTRA_CA_CERTS=" + file}
 }
 
-// urls leads an application to the tap, and a driver to the nodes.
+// urls returns the comma-separated NATS URLs: the tap's for an application, and the nodes' own for
+// a driver or command.
 func (in *instance) urls() (string, error) {
-	if in.line != nil {
-		return in.line.URL()
+	if in.tap != nil {
+		return in.tap.URL()
 	}
 	var urls []string
 	for _, n := range in.nodes() {
@@ -67,6 +70,8 @@ func variableName(name string) string {
 	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
 }
 
+// command expands the instance's Spec and builds its environment. The result is empty for a Compose
+// service, which Compose starts.
 func (in *instance) command() (command, error) {
 	if in.spec.Service != "" {
 		return command{}, nil
@@ -81,24 +86,25 @@ func (in *instance) command() (command, error) {
 		node := variableName(nodes[i].Name)
 		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port, "${NATS_URL_"+node+"}", url)
 	}
-	pairs = append(pairs, in.guest.ports...)
+	pairs = append(pairs, in.guest.portReplacements...)
 	expand := strings.NewReplacer(pairs...).Replace
-	c := command{Spec: in.spec, roots: in.guest.roots}
+	c := command{Spec: in.spec, rootCAs: in.guest.rootCAs}
 	c.Name, c.Health, c.Args = in.name, expand(c.Health), nil
-	c.Run = strings.NewReplacer(pairs[2:]...).Replace(c.Run) // the shell has NATS_URL, which env may replace
+	// Skip the first pair. The shell expands ${NATS_URL} itself, so that 'env' can override it.
+	c.Run = strings.NewReplacer(pairs[2:]...).Replace(c.Run)
 	for _, arg := range in.spec.Args {
 		c.Args = append(c.Args, expand(arg))
 	}
 	env := map[string]string{"NATS_URL": urls}
 	maps.Copy(env, c.Env)
-	if g := in.guest; g.wrappers != "" {
-		env["PATH"] = g.wrappers + string(os.PathListSeparator) + cmp.Or(env["PATH"], os.Getenv("PATH"))
+	if g := in.guest; g.wrapperDir != "" {
+		env["PATH"] = g.wrapperDir + string(os.PathListSeparator) + cmp.Or(env["PATH"], os.Getenv("PATH"))
 		c.environ = slices.Clone(g.composeEnv)
 	}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		c.environ = append(c.environ, name+"="+expand(env[name]))
 	}
-	if in.line == nil {
+	if in.tap == nil {
 		c.environ = append(c.environ, in.guest.drivers.environ()...)
 	}
 	return c, nil

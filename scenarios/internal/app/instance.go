@@ -18,69 +18,72 @@ import (
 )
 
 const (
-	restartAfter = time.Second      // between an exit and the next start
-	stopGrace    = 10 * time.Second // from SIGTERM to SIGKILL
-	healthEvery  = 500 * time.Millisecond
-	healthWait   = 2 * time.Second
-	bySignal     = 128 // and above: exit codes, as shells report them
+	restartDelay     = time.Second      // between an exit and the next start
+	defaultStopGrace = 10 * time.Second // from SIGTERM to SIGKILL
+	healthInterval   = 500 * time.Millisecond
+	healthTimeout    = 2 * time.Second
+	signalExitBase   = 128 // shells report death by signal n as exit code 128+n
 )
 
-// instance is one process of an application, through all its restarts.
+// An instance is one replica of an application, or a driver program. It outlives the individual
+// processes, which [instance.run] starts and restarts.
 type instance struct {
 	guest  *Guest
 	spec   Spec
 	name   string
-	number int // from 1
+	number int // 1-based; the value of ${INSTANCE}
 
-	line     *tap.Instance // nil for a driver
-	log      *os.File
-	out      *output
-	healthy  atomic.Bool // the health URL has answered 2xx
-	usual    activity    // before the first fault
-	watch    watch
-	aside    bool        // see [instance.isClient]
-	finished atomic.Bool // its last life ended by itself, and without an error
-	killed   atomic.Bool // by some fault
+	tap       *tap.Instance // nil for drivers and commands, which bypass the tap
+	log       *os.File
+	out       *output
+	healthy   atomic.Bool // the health URL has answered 2xx
+	baseline  activity    // activity before the first fault
+	watch     watch
+	nonClient bool        // see [instance.isClient]
+	finished  atomic.Bool // the last process to exit by itself did so without an error
+	killed    atomic.Bool // a fault has sent it SIGKILL at least once
 
 	starts, failures int
-	excused          bool          // an exit was
-	failure          history.Event // the first one
+	ignoredExitNoted bool          // a failed exit that does not count has been reported
+	firstFailure     history.Event // time and description of the first counted failure
 
-	mu      sync.Mutex
-	process process            // nil between two lives
-	endLife context.CancelFunc // stops it
-	held    int                // faults that keep it down
-	end     string             // how it ended, if it is not started again
+	mu          sync.Mutex
+	process     process            // nil while no process is running
+	stopProcess context.CancelFunc // makes runOnce stop the current process
+	holds       int                // number of active faults that prevent a restart
+	endReason   string             // see [instance.finalExit]
 }
 
 func (in *instance) nodes() []tap.Node {
 	return tap.Nodes(in.guest.env.In(workload.Scope{At: in.spec.From}).Nodes())
 }
 
-// ended tells how the instance ended for good, or returns "".
-func (in *instance) ended() string {
+// finalExit describes the instance's exit if it will not be restarted, and otherwise returns "".
+func (in *instance) finalExit() string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.end
+	return in.endReason
 }
 
-func (in *instance) setEnded(how string) {
+func (in *instance) setFinalExit(how string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.end = how
+	in.endReason = how
 }
 
-// running returns the process, or nil.
+// running returns the current process, or nil.
 func (in *instance) running() process {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.process
 }
 
+// run starts the instance and restarts it according to its policy until ctx is done. On return it
+// records the number of starts and failures for the app-exits claim.
 func (in *instance) run(ctx context.Context) error {
 	defer func() {
-		in.out.rec.Event(history.Event{At: in.failure.At, Kind: check.KindMeasured, Name: appTarget,
-			Detail: in.failure.Detail,
+		in.out.rec.Event(history.Event{At: in.firstFailure.At, Kind: check.KindMeasured, Name: appTarget,
+			Detail: in.firstFailure.Detail,
 			Data:   map[string]any{"failures": float64(in.failures), "starts": float64(in.starts)}})
 	}()
 	c, err := in.command()
@@ -90,23 +93,23 @@ func (in *instance) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if c.Health != "" {
-		wg.Go(func() { in.poll(ctx, in.guest.host.healthURL(c)) })
+		wg.Go(func() { in.pollHealth(ctx, in.guest.host.healthURL(c)) })
 	}
-	for in.setEnded(""); ctx.Err() == nil; await.Sleep(ctx, restartAfter) {
-		how, failed, err := in.live(ctx, c)
+	for in.setFinalExit(""); ctx.Err() == nil; await.Sleep(ctx, restartDelay) {
+		how, failed, err := in.runOnce(ctx, c)
 		if err != nil {
-			in.setEnded(err.Error())
+			in.setFinalExit(err.Error())
 			return err
 		}
 		if how != "" && !in.restartsAfter(failed) {
-			in.setEnded(how)
+			in.setFinalExit(how)
 			<-ctx.Done()
 		}
 	}
 	return nil
 }
 
-// restartsAfter applies the policy to an instance that has ended by itself.
+// restartsAfter reports whether the restart policy restarts a process that exited by itself.
 func (in *instance) restartsAfter(failure bool) bool {
 	usedUp := in.spec.MaxRestarts > 0 && in.failures > in.spec.MaxRestarts
 	if in.spec.Restart == "never" || usedUp {
@@ -115,11 +118,11 @@ func (in *instance) restartsAfter(failure bool) bool {
 	return failure || in.spec.Restart == "always"
 }
 
-// start returns no process while a fault keeps the instance down.
-func (in *instance) start(ctx context.Context, c command, endLife context.CancelFunc) (process, error) {
+// start starts a process. It returns nil, nil while a fault keeps the instance down.
+func (in *instance) start(ctx context.Context, c command, stopProcess context.CancelFunc) (process, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.held > 0 {
+	if in.holds > 0 {
 		return nil, nil
 	}
 	in.out.rec.Traffic(history.Traffic{Kind: history.AppStart, Instance: in.name})
@@ -131,16 +134,18 @@ func (in *instance) start(ctx context.Context, c command, endLife context.Cancel
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", in.name, err)
 	}
-	in.process, in.endLife, in.starts = p, endLife, in.starts+1
+	in.process, in.stopProcess = p, stopProcess
+	in.starts++
 	return p, nil
 }
 
-// live is one life of the instance. If it ended by itself, live tells how, and whether with an
-// error.
-func (in *instance) live(ctx context.Context, c command) (how string, failed bool, err error) {
-	ctx, endLife := context.WithCancel(ctx)
-	defer endLife()
-	p, err := in.start(ctx, c, endLife)
+// runOnce starts one process, waits until it exits or is stopped, and records the exit. If the
+// process exited by itself, how describes the exit and failed reports whether it was an error. If
+// the harness stopped it, or a fault prevented its start, how is "".
+func (in *instance) runOnce(ctx context.Context, c command) (how string, failed bool, err error) {
+	ctx, stopProcess := context.WithCancel(ctx)
+	defer stopProcess()
+	p, err := in.start(ctx, c, stopProcess)
 	if p == nil {
 		return "", false, err
 	}
@@ -148,25 +153,29 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	case <-p.exited():
 	case <-ctx.Done():
 	}
+	rec := in.out.rec
+	// takeDown kills the process and then cancels ctx, both under mu. Without the lock, that kill
+	// could be mistaken for a crash.
 	in.mu.Lock()
-	rec, asked := in.out.rec, ctx.Err() != nil
+	stopRequested := ctx.Err() != nil
 	in.mu.Unlock()
-	end := p.stop(in.guest.grace)
+	end := p.stop(in.guest.stopGrace)
 	in.out.showEnd()
-	if last := in.out.takeLastWords(); end.code != 0 && last != "" && (!asked || end.code < bySignal) {
+	if last := in.out.takeLastWords(); end.code != 0 && last != "" && (!stopRequested || end.code < signalExitBase) {
 		end.text += ": " + last
 	}
 	exit := history.Traffic{At: rec.Now(), Kind: history.AppExit, Instance: in.name, By: history.ByHarness, Text: end.text}
 	switch {
-	case !asked:
-		how, failed, exit.By = end.text, end.code != 0, history.ByApplication
+	case !stopRequested:
+		how, failed = end.text, end.code != 0
+		exit.By = history.ByApplication
 		in.finished.Store(!failed)
-	case end.code > 0 && end.code < bySignal && in.spec.Service == "":
+	case end.code > 0 && end.code < signalExitBase && in.spec.Service == "":
 		notExamined(rec, "The application's answer to SIGTERM does not count as a failure: "+end.text)
 	}
 	if end.forced {
 		notExamined(rec, fmt.Sprintf("What the application would have printed at its end: it still ran %v after "+
-			"SIGTERM, and was killed.", in.guest.grace))
+			"SIGTERM, and was killed.", in.guest.stopGrace))
 	}
 	if failed {
 		in.countFailure(&exit)
@@ -178,45 +187,50 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	return how, failed, nil
 }
 
-// countFailure holds an exit with an error against the application, unless it is a driver's. That may crash
-// whenever its requests fail.
+// countFailure counts a failed exit against the application. It does not count the exit of a driver
+// program, which may crash whenever its requests fail, or an exit that [instance.crashCounts]
+// rejects. The first such exit is noted in the report instead.
 func (in *instance) countFailure(exit *history.Traffic) {
 	switch at, how := exit.At, exit.Text; {
-	case in.line != nil && in.hadItsChance():
+	case in.tap != nil && in.crashCounts():
 		in.failures++
 		exit.Outcome = history.Failed
-		in.failure.At, in.failure.Detail = cmp.Or(in.failure.At, at), cmp.Or(in.failure.Detail, in.about(how))
-	case !in.excused:
-		in.excused = true
+		in.firstFailure.At = cmp.Or(in.firstFailure.At, at)
+		in.firstFailure.Detail = cmp.Or(in.firstFailure.Detail, in.withName(how))
+	case !in.ignoredExitNoted:
+		in.ignoredExitNoted = true
 		notExamined(in.out.rec, fmt.Sprintf("Why %s ended with an error, not as a client under faults: %s.", in.name, how))
 	}
 }
 
-// hadItsChance is false while the instance may crash for lack of its database, or of a certificate that it trusts.
-func (in *instance) hadItsChance() bool {
-	did := in.line.Activity()
+// crashCounts reports whether a crash now is the application's fault. In a Compose project, an
+// instance may crash while its database is starting, so a crash counts only once the instance has
+// logged in to NATS, and either the faults have begun or it will not be restarted. Elsewhere a
+// crash counts unless a TLS handshake failed and the instance never logged in.
+func (in *instance) crashCounts() bool {
+	seen := in.tap.Activity()
 	if in.guest.Compose != nil {
 		lastChance := in.spec.Restart == "never"
-		return did.Logins > 0 && (lastChance || in.guest.started.Load())
+		return seen.Logins > 0 && (lastChance || in.guest.faultsBegun.Load())
 	}
-	return did.Logins > 0 || !did.Distrusts
+	return seen.Logins > 0 || !seen.Distrusts
 }
 
-// about names the instance before a text, if there are several.
-func (in *instance) about(text string) string {
+// withName prefixes non-empty text with the instance's name if the run has several instances.
+func (in *instance) withName(text string) string {
 	if len(in.guest.instances) == 1 || text == "" {
 		return text
 	}
 	return in.name + ": " + text
 }
 
-// poll asks the health URL until ctx ends.
-func (in *instance) poll(ctx context.Context, url string) {
-	client := &http.Client{Timeout: healthWait}
+// pollHealth requests the health URL periodically until ctx is done, and records each result.
+func (in *instance) pollHealth(ctx context.Context, url string) {
+	client := &http.Client{Timeout: healthTimeout}
 	record := func(ok bool, why string) {
 		recordCall(in.out.rec, history.Op{Client: in.name + " health", Target: in.spec.healthTarget(), Key: "GET"}, ok, why)
 	}
-	for await.Sleep(ctx, healthEvery) {
+	for await.Sleep(ctx, healthInterval) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		if err != nil {
 			record(false, "the URL is not valid")

@@ -13,21 +13,26 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// takeInventories looks at the application's streams until ctx ends, from each place where it connects.
+// This file takes periodic inventories (see package inventory) of the streams that the application
+// publishes to. It also remembers each stream's last configuration, so that [Guest.recordVanished]
+// can describe a stream that is gone at the end of the run.
+
+// takeInventories takes inventories until ctx is done, from each scope that instances connect to.
 func (g *Guest) takeInventories(ctx context.Context, e *workload.Env) error {
-	places := g.places()
-	return await.Each(len(places), func(i int) error { return g.stock.run(ctx, e.In(places[i])) })
+	places := g.scopes()
+	return await.Each(len(places), func(i int) error { return g.inventories.run(ctx, e.In(places[i])) })
 }
 
-// stocktaker takes inventories of the streams that have acknowledged a publish of the application.
-type stocktaker struct {
+// inventoryTaker tracks the streams that have acknowledged one of the application's publishes.
+type inventoryTaker struct {
 	mu      sync.Mutex
-	read    int               // how much of the traffic configs covers
-	configs map[string]string // the last one of each such stream; "" until it is found
+	scanned int               // number of traffic entries already searched for streams
+	configs map[string]string // stream name -> last configuration seen; "" until the stream is found
 }
 
-// run goes on until ctx ends. It connects only when there is a stream: the account may have few connections.
-func (s *stocktaker) run(ctx context.Context, e *workload.Env) error {
+// run takes inventories until ctx is done. It does not connect until there is a stream to inspect,
+// because the account may have a low connection limit.
+func (s *inventoryTaker) run(ctx context.Context, e *workload.Env) error {
 	if !await.Until(ctx, inventory.Every, func() bool { return len(s.streams(e.Recorder)) > 0 }) {
 		return nil
 	}
@@ -44,7 +49,7 @@ func (s *stocktaker) run(ctx context.Context, e *workload.Env) error {
 	})
 }
 
-func (s *stocktaker) take(ctx context.Context, c *workload.Client, rec *history.Recorder, name string) {
+func (s *inventoryTaker) take(ctx context.Context, c *workload.Client, rec *history.Recorder, name string) {
 	if info := inventory.Take(ctx, c.JS, rec, name, name+targetSuffix); info != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -52,24 +57,25 @@ func (s *stocktaker) take(ctx context.Context, c *workload.Client, rec *history.
 	}
 }
 
-func (s *stocktaker) streams(rec *history.Recorder) []string {
+// streams scans the new traffic and returns the sorted names of all tracked streams.
+func (s *inventoryTaker) streams(rec *history.Recorder) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.configs == nil {
 		s.configs = map[string]string{}
 	}
 	traffic := snapshot(rec).Traffic
-	for _, x := range traffic[s.read:] {
+	for _, x := range traffic[s.scanned:] {
 		if _, known := s.configs[x.Stream]; x.IsAcknowledged() && !known {
 			s.configs[x.Stream] = ""
 		}
 	}
-	s.read = len(traffic)
+	s.scanned = len(traffic)
 	return slices.Sorted(maps.Keys(s.configs))
 }
 
-// lastConfig returns "" for a stream that was never found.
-func (s *stocktaker) lastConfig(name string) string {
+// lastConfig returns the stream's last known configuration, or "" if the stream was never found.
+func (s *inventoryTaker) lastConfig(name string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.configs[name]

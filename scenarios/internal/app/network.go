@@ -9,9 +9,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
-// This file joins the networks of a Compose project to the tap.
+// This file routes connections to a Compose project's replaced NATS services to the cluster.
 
-// addresses returns where services find each node.
+// addresses maps each node's name to the address at which services reach it. If several routes lead
+// to a node, the first one wins.
 func (c *Compose) addresses() map[string]string {
 	byNode := map[string]string{}
 	for _, r := range slices.Backward(c.Routes) {
@@ -20,7 +21,8 @@ func (c *Compose) addresses() map[string]string {
 	return byNode
 }
 
-// accept passes a connection on to the tap, or to the monitoring port of a node.
+// accept serves one connection until it closes. An instance's client connection goes through the
+// tap. Helper commands and monitoring requests go directly to the node. Anything else is closed.
 func (g *Guest) accept(a Arrival) {
 	defer func() { _ = a.Close() }() // it may be closed already
 	from := slices.IndexFunc(g.instances, func(in *instance) bool { return in.name == a.From })
@@ -29,24 +31,24 @@ func (g *Guest) accept(a Arrival) {
 			switch {
 			case r.Service != a.Service || r.Node != n.Name:
 			case a.Port == r.Port && from >= 0:
-				g.instances[from].line.Serve(a, n)
-			case a.Port == r.Port && a.unrecorded:
-				passOn(a, n.Addr)
+				g.instances[from].tap.Serve(a, n)
+			case a.Port == r.Port && a.fromHelper:
+				proxyTo(a, n.Addr)
 			case a.Port == r.Monitor:
-				passOn(a, strings.TrimPrefix(n.Monitor, "http://"))
+				proxyTo(a, strings.TrimPrefix(n.Monitor, "http://"))
 			}
 		}
 	}
 }
 
-func passOn(client net.Conn, addr string) {
-	if server, err := net.DialTimeout("tcp", addr, healthWait); err == nil {
-		join(client, server)
+func proxyTo(client net.Conn, addr string) {
+	if server, err := net.DialTimeout("tcp", addr, healthTimeout); err == nil {
+		pipeConns(client, server)
 	}
 }
 
-// join copies both ways until the server closes.
-func join(client, server net.Conn) {
+// pipeConns copies data in both directions until the server's connection ends.
+func pipeConns(client, server net.Conn) {
 	go func() {
 		_, _ = io.Copy(server, client)
 		_ = server.Close()

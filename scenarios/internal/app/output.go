@@ -293,7 +293,7 @@ func (o *output) record(l line, begins, stderr bool, text []byte) bool {
 func (o *output) notUnderstood(why string, text []byte) {
 	if !o.unreadable {
 		o.unreadable = true
-		recordOutcome(o.rec, appReadable, why+": "+shorten(string(text[:min(len(text), 2*maxQuote)])))
+		recordOutcome(o.rec, claimSyntaxOutcome, why+": "+shorten(string(text[:min(len(text), 2*maxQuote)])))
 	}
 }
 
@@ -385,7 +385,7 @@ func shorten(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// recordOutcome records what [holds] judges. An empty failure is a success. It may name the instances that failed.
+// recordOutcome records what [outcomeClaim] judges. An empty failure is a success. It may name the instances that failed.
 func recordOutcome(rec *history.Recorder, name, failure string, instances ...string) {
 	rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: failure, Nodes: instances,
 		Data: map[string]any{check.FigureFailed: failure != ""}})

@@ -14,19 +14,22 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file opens the published ports of a Compose project for programs on the host.
+// This file makes a Compose project's published ports available to programs and commands on the
+// host. The harness listens on loopback and forwards each connection into the test's copy of the
+// project, or to the cluster if the port belongs to a replaced NATS service.
 
 var portVariable = regexp.MustCompile(`\$\{PORT_\w+_\d+\}`)
 
-// address is where the port leads within the project's networks.
+// address returns the port's SERVICE:PORT inside the project's networks.
 func (p Port) address() string { return net.JoinHostPort(p.Service, p.Target) }
 
 func (p Port) variable() string {
 	return fmt.Sprintf("${PORT_%s_%s}", variableName(p.Service), p.Target)
 }
 
-// onHost returns all that the file gives to programs and commands on this machine; "" if there are none.
-func (c Config) onHost() string {
+// hostCommandText concatenates the command lines, arguments, environment values and health URLs of
+// everything that runs on the host, for searching. It returns "" if nothing runs there.
+func (c Config) hostCommandText() string {
 	var texts []string
 	for _, s := range c.Specs {
 		texts = slices.Concat(texts, []string{s.Run, s.Go, s.Health}, s.Args, slices.Collect(maps.Values(s.Env)))
@@ -44,24 +47,26 @@ func (c Config) onHost() string {
 	return strings.TrimSpace(strings.Join(texts, " "))
 }
 
-// HostNotes warn that programs and commands on this machine are not confined to the copy of a project.
+// HostNotes returns a warning that commands on the host are not confined to the test's copy of the
+// Compose project, or nil if there are no such commands.
 func (c Config) HostNotes() []string {
-	if c.onHost() == "" {
+	if c.hostCommandText() == "" {
 		return nil
 	}
 	return []string{"in the file's commands on this machine, Compose means the test's copy, also with -f or -p. " +
 		"They can still reach your own files, containers and other ports; 'in: SERVICE' runs one inside the copy"}
 }
 
+// checkPorts returns an error if a ${PORT_SERVICE_N} variable does not name a published port.
 func (c Config) checkPorts() error {
-	if c.Compose == nil || c.Compose.unread() {
+	if c.Compose == nil || c.Compose.notLoaded() {
 		return nil
 	}
 	var known []string
 	for _, p := range c.Compose.Published {
 		known = append(known, p.variable())
 	}
-	for _, variable := range portVariable.FindAllString(c.onHost(), -1) {
+	for _, variable := range portVariable.FindAllString(c.hostCommandText(), -1) {
 		if !slices.Contains(known, variable) {
 			return fmt.Errorf("%s is none of the project's published ports %v: add it to the service's 'ports'", variable, known)
 		}
@@ -69,14 +74,16 @@ func (c Config) checkPorts() error {
 	return nil
 }
 
-// publish opens the ports on loopback. If the programs take theirs from variables, the ports are the test's
-// own. Otherwise they must be free.
-func (g *Guest) publish(ctx context.Context) error {
-	text := g.onHost()
+// openHostPorts listens on loopback for each published port. If any host command uses a ${PORT_...}
+// variable, all listeners get ephemeral ports. Otherwise they use the port numbers from the Compose
+// files, which must be free.
+func (g *Guest) openHostPorts(ctx context.Context) error {
+	text := g.hostCommandText()
 	if text == "" {
 		return nil
 	}
-	byVariables, open := portVariable.MatchString(text), map[string]bool{}
+	byVariables := portVariable.MatchString(text)
+	open := map[string]bool{}
 	for _, p := range g.Compose.Published {
 		port := p.Published
 		if byVariables {
@@ -85,14 +92,15 @@ func (g *Guest) publish(ctx context.Context) error {
 		if open[port] {
 			continue
 		}
-		l, err := net.Listen("tcp", net.JoinHostPort(children{}.harnessIP(), port))
+		l, err := net.Listen("tcp", net.JoinHostPort(processHost{}.harnessIP(), port))
 		if err != nil {
 			return fmt.Errorf("a program on this machine would not reach the test's %s at port %s (%w): stop your own "+
 				"stack, or give the program its ports as %s", p.Service, port, err, p.variable())
 		}
 		_, port, _ = net.SplitHostPort(l.Addr().String())
 		open[port] = true
-		g.listeners, g.ports = append(g.listeners, l), append(g.ports, p.variable(), port)
+		g.listeners = append(g.listeners, l)
+		g.portReplacements = append(g.portReplacements, p.variable(), port)
 		go func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 				go g.forward(context.WithoutCancel(ctx), conn, p)
@@ -102,38 +110,41 @@ func (g *Guest) publish(ctx context.Context) error {
 	return nil
 }
 
+// forward serves one connection to a published port. A connection to a service other than NATS is
+// closed if the project is not up yet.
 func (g *Guest) forward(ctx context.Context, conn net.Conn, p Port) {
 	defer func() { _ = conn.Close() }() // it may be closed already
 	if slices.ContainsFunc(g.Compose.Routes, func(r Route) bool { return r.Service == p.Service }) {
 		pids := g.Compose.Project.Dialer(ctx, conn)
 		g.accept(Arrival{Conn: conn, Service: p.Service, Port: p.Target, From: g.programAmong(pids),
-			unrecorded: slices.Contains(pids, os.Getpid())})
+			fromHelper: slices.Contains(pids, os.Getpid())})
 		return
 	}
 	select {
-	case <-g.up:
+	case <-g.projectUp:
 		if server, err := g.dialService(ctx, p); err == nil {
-			join(conn, server)
+			pipeConns(conn, server)
 		}
 	default:
 	}
 }
 
-// dialService waits for a service that still starts, such as a database without a health check. People start
-// their programs after it.
+// dialService connects to a service. Before the faults begin it retries for up to defaultWait,
+// because a service without a health check may still be starting, and a user would normally start a
+// program only after its database is ready.
 func (g *Guest) dialService(ctx context.Context, p Port) (conn net.Conn, err error) {
 	deadline := time.Now().Add(defaultWait)
-	await.Until(ctx, watchEvery, func() bool {
+	await.Until(ctx, pollInterval, func() bool {
 		conn, err = g.stack.Dial(ctx, p.address())
-		return err == nil || g.started.Load() || time.Now().After(deadline)
+		return err == nil || g.faultsBegun.Load() || time.Now().After(deadline)
 	})
 	return conn, err
 }
 
-// programAmong returns the instance that is one of these processes, or "". If they are not known, a lone
-// program is taken for it.
+// programAmong returns the name of the host instance whose process is in pids, or "". If pids is
+// unknown (empty) and there is only one host instance, it assumes that instance.
 func (g *Guest) programAmong(pids []int) string {
-	programs := g.some(func(in *instance) bool { return in.spec.Service == "" })
+	programs := g.instancesWhere(func(in *instance) bool { return in.spec.Service == "" })
 	for _, in := range programs {
 		if p, ok := in.running().(*child); ok && slices.Contains(pids, p.cmd.Process.Pid) {
 			return in.name

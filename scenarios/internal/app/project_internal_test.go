@@ -54,7 +54,7 @@ func TestServiceThatCrashesAtItsStartIsNoJob(t *testing.T) {
 		s.app.Compose, s.in.spec.Restart = &Compose{}, restart
 		s.in.countFailure(&history.Traffic{At: 2, Text: "exit status 1"})
 		h := &history.History{
-			Events: []history.Event{{At: s.in.failure.At, Name: appTarget, Detail: s.in.failure.Detail},
+			Events: []history.Event{{At: s.in.firstFailure.At, Name: appTarget, Detail: s.in.firstFailure.Detail},
 				history.Event{At: 3, Name: "f", Stage: history.StageDecided}.OfFault("kill", 0)},
 			Traffic: []*history.Traffic{{At: 1, Kind: history.AppRequest, Instance: "early", Conn: 1},
 				{At: 2, Kind: history.AppExit, Instance: "early"}},
@@ -93,7 +93,7 @@ func (s *lateStack) Dial(context.Context, string) (net.Conn, error) {
 func TestProgramWaitsForItsDatabaseOnlyBeforeTheFaults(t *testing.T) {
 	for _, started := range []bool{false, true} {
 		g := &Guest{stack: &lateStack{}}
-		g.started.Store(started)
+		g.faultsBegun.Store(started)
 		if _, err := g.dialService(t.Context(), Port{}); (err != nil) != started {
 			t.Errorf("the faults have begun: %t; %v", started, err)
 		}

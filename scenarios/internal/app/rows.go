@@ -6,35 +6,42 @@ import (
 	"slices"
 )
 
-// countRows counts the effects of each request in the output of a command. One row may have its value several
-// times, as its key and in its body. One line may have many rows, as a list in JSON does. The count is unclear,
-// and at its lowest, if the output does not tell these apart.
+// countRows counts the rows (effects) per request in a verify command's output. find extracts the
+// unique values from a line, and only the keys of requests are counted.
+//
+// A value that appears twice on a line is not necessarily a duplicate: one row may contain it both
+// as its key and in its body. But a line may also hold many rows, as a JSON array does. So the
+// lowest count of any value on a line is taken as the number of occurrences per row. "a a b" is two
+// rows for a and one for b, while "a a" is one row.
+//
+// unclear is set if that guess may have hidden a duplicate: all of several values on a line repeat,
+// or lines differ in their occurrences per row. The counts are then lower bounds.
 func countRows(output []byte, find func([]byte) []string,
 	requests map[string]bool) (rows map[string]uint64, unclear bool) {
 	rows = map[string]uint64{}
-	var before uint64
+	var prevPerRow uint64
 	for line := range bytes.Lines(output) {
 		values := find(line)
-		if len(values) == 0 { // a program has values of its own
+		if len(values) == 0 { // a program that reports its own IDs: try the whole line
 			values = []string{string(bytes.TrimSpace(line))}
 		}
-		times := map[string]uint64{}
+		occurrences := map[string]uint64{}
 		for _, value := range values {
 			if _, known := requests[value]; known {
-				times[value]++
+				occurrences[value]++
 			}
 		}
-		if len(times) == 0 {
+		if len(occurrences) == 0 {
 			continue
 		}
-		inRow := slices.Min(slices.Collect(maps.Values(times)))
-		for value, n := range times {
-			rows[value] += n / inRow
+		perRow := slices.Min(slices.Collect(maps.Values(occurrences)))
+		for value, n := range occurrences {
+			rows[value] += n / perRow
 		}
-		allMayRepeat := inRow > 1 && len(times) > 1
-		linesDiffer := before > 0 && inRow != before
+		allMayRepeat := perRow > 1 && len(occurrences) > 1
+		linesDiffer := prevPerRow > 0 && perRow != prevPerRow
 		unclear = unclear || allMayRepeat || linesDiffer
-		before = inRow
+		prevPerRow = perRow
 	}
 	return rows, unclear
 }

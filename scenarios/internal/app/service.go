@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// service is one life of a container of the user's project.
+// A service is a [process] that runs in a container of the Compose project.
 type service struct {
 	send   func(syscall.Signal)
 	cancel context.CancelFunc
@@ -17,7 +17,8 @@ type service struct {
 	end    exit
 }
 
-// startService leaves the first start to Compose.
+// startService follows the instance's container. It starts the container only for a restart;
+// [Stack.Up] performs the first start.
 func (in *instance) startService(ctx context.Context, _ command, out *output) (process, error) {
 	stack := in.guest.stack
 	if in.starts > 0 {
@@ -42,7 +43,7 @@ func (in *instance) startService(ctx context.Context, _ command, out *output) (p
 		readers.Wait()
 		p.end = exit{code: code, text: fmt.Sprint("exit status ", code)}
 		if err != nil {
-			p.end = exit{code: bySignal, text: "its container cannot be followed: " + err.Error()}
+			p.end = exit{code: signalExitBase, text: "its container cannot be followed: " + err.Error()}
 		}
 	}()
 	return p, nil
@@ -51,7 +52,7 @@ func (in *instance) startService(ctx context.Context, _ command, out *output) (p
 func (p *service) exited() <-chan struct{}   { return p.ended }
 func (p *service) signal(sig syscall.Signal) { p.send(sig) }
 
-// stop gives it the grace that its own file says.
+// stop ignores the grace argument, because the service's Compose file sets the grace period.
 func (p *service) stop(time.Duration) exit {
 	defer p.cancel()
 	p.send(syscall.SIGTERM)

@@ -14,22 +14,31 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/redact"
 )
 
+// This file validates and runs the 'setup' steps, which prepare the application before the drivers
+// start. A step can save values, such as a login token, for later steps, drivers and verify
+// commands. Saved values are treated as secrets.
+
 var (
 	valueName = regexp.MustCompile(`^[A-Za-z_]\w{0,62}$`)
-	// ofHarness matches the variables that commands get besides [ofInstance].
-	ofHarness = regexp.MustCompile(
+	// harnessVariable matches the other names, besides [instanceVariable], that the harness sets.
+	harnessVariable = regexp.MustCompile(
 		`^(ID|NUMBER|PATH|PORT_\w+_\d+|COMPOSE_(FILE|PROJECT_NAME)|NATS_CA|SSL_CERT_FILE|NODE_EXTRA_CA_CERTS)$`)
 	shellVariable = regexp.MustCompile(`\$\{(\w+)\}`)
-	shellQuote    = regexp.MustCompile(`\\.|(?:^|\s)#.*|"(?:[^"\\]|\\(?s:.))*"|'[^']*'`)
+	// shellQuote matches an escape, a comment or a quoted string. Matching all of them keeps an
+	// apostrophe inside one from being read as an opening quote.
+	shellQuote = regexp.MustCompile(`\\.|(?:^|\s)#.*|"(?:[^"\\]|\\(?s:.))*"|'[^']*'`)
 )
 
-func isReserved(name string) bool { return ofInstance.MatchString(name) || ofHarness.MatchString(name) }
+func isReserved(name string) bool {
+	return instanceVariable.MatchString(name) || harnessVariable.MatchString(name)
+}
 
-// requests lists the steps of the setup, and then the drivers.
+// requests returns the setup steps followed by the drivers.
 func (c Config) requests() []drive.Spec { return slices.Concat(c.SetupSteps, c.Drive) }
 
-// declare adds a stand-in for each value that a step saves.
-func declare(saved map[string]string, step drive.Spec) error {
+// declareSaved validates the names that step saves, and adds a placeholder value for each to saved,
+// so that later entries can be validated before any step has run.
+func declareSaved(saved map[string]string, step drive.Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(step.Save)) {
 		if !valueName.MatchString(name) || isReserved(name) {
 			return fmt.Errorf("%q is taken, or is no name: save the value as one such as TOKEN", name)
@@ -39,7 +48,8 @@ func declare(saved map[string]string, step drive.Spec) error {
 	return nil
 }
 
-// checkCommand finds a value of the setup that would not reach a command. The shell would say nothing.
+// checkCommand returns an error if a command uses an undefined ${NAME}, or a saved value inside
+// single quotes. The shell would report neither mistake.
 func (c Config) checkCommand(line string, saved map[string]string) error {
 	if len(c.SetupSteps) == 0 {
 		return nil
@@ -59,9 +69,9 @@ func (c Config) checkCommand(line string, saved map[string]string) error {
 	return nil
 }
 
-// runSetup takes the steps in their order, and then lets the drivers begin.
+// runSetup runs the setup steps in order, and then releases the drivers.
 func (g *Guest) runSetup(ctx context.Context) error {
-	limit, _ := allowed(g.Checks.Start)
+	limit, _ := parseLimit(g.Checks.Start)
 	id, number := drive.SetupValues()
 	for _, step := range g.SetupSteps {
 		bounded, cancel := context.WithTimeout(ctx, limit)
@@ -70,10 +80,10 @@ func (g *Guest) runSetup(ctx context.Context) error {
 		g.save(values)
 		if err != nil {
 			g.env.Recorder.Event(history.Event{Kind: "note", Name: setupFailed, Detail: step.Name})
-			return g.untested("'%s' failed: %s%s. Correct 'setup'", step.Name, err.Error(), g.crashed())
+			return g.abortUntested("'%s' failed: %s%s. Correct 'setup'", step.Name, err.Error(), g.crashSuffix())
 		}
 	}
-	close(g.drivers.prepared)
+	close(g.drivers.setupDone)
 	return nil
 }
 
@@ -88,10 +98,11 @@ func (g *Guest) save(values map[string]string) {
 	}
 }
 
-// Secrets tells the engine what to take out of the bundle.
+// Secrets returns the saved values, which the engine redacts from the bundle.
 func (g *Guest) Secrets() []redact.Secret { return g.secrets }
 
-// environ has the saved values for a command. In its arguments every user of the machine could read them.
+// environ returns the saved values as environment variables for a command. As arguments, they would
+// be visible to every user of the machine.
 func (ds *drivers) environ() (all []string) {
 	for name, value := range ds.saved {
 		all = append(all, name+"="+value)

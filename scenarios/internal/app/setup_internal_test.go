@@ -88,7 +88,7 @@ func TestMistakesOfASetup(t *testing.T) {
 		if err := g.checkWork(map[string]bool{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
-		if g.onHost() == "" {
+		if g.hostCommandText() == "" {
 			t.Error("Compose in a step would mean the user's own stack")
 		}
 	}

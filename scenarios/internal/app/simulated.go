@@ -16,21 +16,22 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// thisHost is where a harness can start instances.
+// thisHost returns the host implementation for the platform that the harness runs on.
 func thisHost() host {
 	if runtime.GOOS == program.Simulated {
-		return machines{}
+		return simulatedHost{}
 	}
-	return children{}
+	return processHost{}
 }
 
-// machines is the host of a simulated harness: each instance has a [Machine].
-type machines struct{}
+// simulatedHost runs each instance on its own [Machine] inside the simulation.
+type simulatedHost struct{}
 
-func (machines) harnessIP() string { return inside.OwnIP() }
+func (simulatedHost) harnessIP() string { return inside.OwnIP() }
 
-// healthURL leads to the instance, whatever host it names: the world has no other server to ask.
-func (machines) healthURL(c command) string {
+// healthURL replaces the URL's host with the instance's machine, since the simulation has no other
+// server that the URL could mean.
+func (simulatedHost) healthURL(c command) string {
 	u, err := url.Parse(c.Health)
 	if err != nil {
 		return c.Health // the first request reports it
@@ -39,19 +40,19 @@ func (machines) healthURL(c command) string {
 	return u.String()
 }
 
-func (machines) start(ctx context.Context, c command, out *output) (process, error) {
+func (simulatedHost) start(ctx context.Context, c command, out *output) (process, error) {
 	const rootsFile = "/etc/nats-ca.pem"
 	machine, err := inside.FindHost(ctx, machineName(c.Name))
 	if err != nil {
 		return nil, err
 	}
-	// Of two variables with one name, a Go program takes the first.
+	// If a variable is set twice, a Go program uses the first value, so the user's settings win.
 	env := slices.Concat(c.environ, []string{"HOSTNAME=" + c.Name, "HOME=/data", inside.FewCollections})
-	if c.roots != nil {
-		if err := machine.WriteFile(rootsFile, c.roots); err != nil {
+	if c.rootCAs != nil {
+		if err := machine.WriteFile(rootsFile, c.rootCAs); err != nil {
 			return nil, fmt.Errorf("write the authorities: %w", err)
 		}
-		env = append(env, trusting(rootsFile)...)
+		env = append(env, caEnv(rootsFile)...)
 	}
 	printed, err := machine.Start(ctx, control.StartParams{Program: c.Program, Args: c.Args, Env: env})
 	if err != nil {
@@ -62,7 +63,7 @@ func (machines) start(ctx context.Context, c command, out *output) (process, err
 	return p, nil
 }
 
-// simulatedProcess is one life of a program on its machine.
+// simulatedProcess is a process on a simulated machine.
 type simulatedProcess struct {
 	machine inside.Host
 	ended   chan struct{}
@@ -72,15 +73,15 @@ type simulatedProcess struct {
 func (p *simulatedProcess) wait(ctx context.Context, printed io.ReadCloser, out *output) {
 	defer close(p.ended)
 	defer func() { _ = printed.Close() }() // nothing was written
-	err := out.read(printed, true)         // both outputs are one
+	err := out.read(printed, true)         // stdout and stderr are merged
 	if err == nil {
 		p.end.code, err = p.machine.ExitCode(ctx)
 	}
 	switch code := p.end.code; {
 	case err != nil:
 		p.end = exit{code: 1, text: "its machine does not answer: " + err.Error()}
-	case code == bySignal+int(syscall.SIGKILL), code == bySignal+int(syscall.SIGTERM):
-		p.end.text = "signal: " + syscall.Signal(code-bySignal).String()
+	case code == signalExitBase+int(syscall.SIGKILL), code == signalExitBase+int(syscall.SIGTERM):
+		p.end.text = "signal: " + syscall.Signal(code-signalExitBase).String()
 	default:
 		p.end.text = fmt.Sprint("exit status ", code)
 	}

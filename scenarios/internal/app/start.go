@@ -12,46 +12,55 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file implements the steps before the first fault: start the Compose project, wait until the
+// instances are connected and the drivers' requests succeed, and record a baseline of normal
+// activity. If the application does not get that far, the run is aborted, because faults would not
+// test it.
+
 const (
-	upWithin = 5 * time.Minute
-	// silentFor is how long after its start an instance that dials no node is tried for a driver.
-	silentFor = 15 * time.Second
+	minProjectStartTimeout = 5 * time.Minute
+	// connectGrace is how long instances get to connect before [Guest.findFeeders] tests whether
+	// they need NATS at all.
+	connectGrace = 15 * time.Second
 )
 
-// untested ends a run that can say nothing about the application.
-func (g *Guest) untested(format string, args ...any) error {
+// abortUntested records that the application was not tested, and returns the error that ends the
+// run.
+func (g *Guest) abortUntested(format string, args ...any) error {
 	notExamined(g.env.Recorder, "The application under faults: it did not start its work, so no fault was injected.")
 	return engine.ClusterFailed(fmt.Errorf(format, args...))
 }
 
 func (g *Guest) startProject(ctx context.Context) error {
-	limit, _ := allowed(g.Checks.Start)
-	limit = max(limit, upWithin)
+	limit, _ := parseLimit(g.Checks.Start)
+	limit = max(limit, minProjectStartTimeout)
 	starting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	switch err := g.stack.Up(starting); {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case starting.Err() != nil:
-		return g.untested("the project did not start within %v; checks.app_start can give it longer", limit)
+		return g.abortUntested("the project did not start within %v; checks.app_start can give it longer", limit)
 	case err != nil:
-		return g.untested("the project did not start: %s%s", strings.Join(strings.Fields(err.Error()), " "), g.crashed())
+		return g.abortUntested("the project did not start: %s%s", strings.Join(strings.Fields(err.Error()), " "),
+			g.crashSuffix())
 	}
-	close(g.up)
+	close(g.projectUp)
 	return nil
 }
 
-// crashed tells of the first instance that has ended for good with an error, after a semicolon.
-func (g *Guest) crashed() string {
+// crashSuffix describes the first instance that failed and will not be restarted, as a suffix (";
+// ...") for an error message. It returns "" if there is none.
+func (g *Guest) crashSuffix() string {
 	for _, in := range g.instances {
-		if how := in.ended(); how != "" && !in.finished.Load() {
+		if how := in.finalExit(); how != "" && !in.finished.Load() {
 			return fmt.Sprintf("; %s has ended (%s), see logs/%s", in.name, how, logName(in.name))
 		}
 	}
 	return ""
 }
 
-// awaitClosed is false if ctx ends first.
+// awaitClosed waits until c is closed, and returns false if ctx is done first.
 func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 	select {
 	case <-c:
@@ -61,49 +70,52 @@ func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 	}
 }
 
-// absent reports whether the instance should have connected, and has not.
-func (in *instance) absent() bool {
-	needsNoNATS := in.aside || in.spec.Optional || in.guest.Checks.unjudged(in.spec)
+// missingConnection reports whether the instance is expected to connect to NATS but has not.
+func (in *instance) missingConnection() bool {
+	needsNoNATS := in.nonClient || in.spec.Optional || in.guest.Checks.unjudged(in.spec)
 	jobIsDone := in.spec.Service != "" && in.finished.Load()
 	return !in.watch.connected && !needsNoNATS && !jobIsDone
 }
 
-// awaitConnection ends the run if an instance does not connect: faults would not test it.
+// awaitConnection waits up to limit until every instance that needs NATS has connected, and at
+// least one has. Otherwise it returns an error that ends the run.
 func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error {
 	deadline := time.Now().Add(limit)
 	problem := func(in *instance) string {
 		switch {
-		case in.absent():
-			return fmt.Sprintf("after %v, %s; see logs/%s", limit, in.watch.absent(), logName(in.name))
-		case in.ended() == "" && !slices.ContainsFunc(g.instances, (*instance).isConnected):
+		case in.missingConnection():
+			return fmt.Sprintf("after %v, %s; see logs/%s", limit, in.watch.whyDisconnected(), logName(in.name))
+		case in.finalExit() == "" && !slices.ContainsFunc(g.instances, (*instance).isConnected):
 			return "no service has connected"
 		}
 		return ""
 	}
-	why := g.until(ctx, min(limit, silentFor), problem)
-	for range 2 { // now, and when the time is over
+	why := g.pollInstances(ctx, min(limit, connectGrace), problem)
+	// Look for feeders twice: after the grace period, and again when the limit has expired.
+	for range 2 {
 		if why != "" && limit > 0 {
 			g.findFeeders(ctx)
-			why = g.until(ctx, time.Until(deadline), problem)
+			why = g.pollInstances(ctx, time.Until(deadline), problem)
 		}
 	}
-	switch absent := g.some((*instance).absent); {
+	switch absent := g.instancesWhere((*instance).missingConnection); {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case why == "" && slices.ContainsFunc(g.instances, (*instance).isConnected):
-		recordOutcome(g.env.Recorder, appConnects, "")
+		recordOutcome(g.env.Recorder, connectOutcome, "")
 		return nil
 	case len(absent) == 0:
-		return g.untested("no application connected to NATS%s. Look at 'compose.files' and 'compose.profiles'", g.crashed())
+		return g.abortUntested("no application connected to NATS%s. Look at 'compose.files' and 'compose.profiles'",
+			g.crashSuffix())
 	case absent[0].watch.last.Distrusts:
-		return g.untested("%s does not trust the test's certificate. Name the server's own in 'cluster.certificates'; "+
+		return g.abortUntested("%s does not trust the test's certificate. Name the server's own in 'cluster.certificates'; "+
 			"the simulation cannot show it", absent[0].name)
-	case absent[0].spec.Service != "" && g.crashed() != "":
-		return g.untested("%s did not connect%s", absent[0].name, g.crashed())
+	case absent[0].spec.Service != "" && g.crashSuffix() != "":
+		return g.abortUntested("%s did not connect%s", absent[0].name, g.crashSuffix())
 	case absent[0].spec.Service != "":
-		return g.untested("a service did not connect: %s. If it needs no NATS, name it in 'checks.unjudged'", why)
+		return g.abortUntested("a service did not connect: %s. If it needs no NATS, name it in 'checks.unjudged'", why)
 	}
-	recordOutcome(g.env.Recorder, appConnects, "it did not connect: "+why+". It must use NATS_URL, which is a list. "+
+	recordOutcome(g.env.Recorder, connectOutcome, "it did not connect: "+why+". It must use NATS_URL, which is a list. "+
 		`For a client that takes one URL, write env: {NATS_URL: "${NATS_URL_N1}"}. A program that needs no NATS belongs `+
 		"below 'drive' (checks.app_start sets the time to wait; 'any' turns this off)")
 	notExamined(g.env.Recorder, "The application under faults: it did not connect, so no fault was injected.")
@@ -112,44 +124,50 @@ func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error 
 
 func (in *instance) isConnected() bool { return in.watch.connected }
 
-// awaitWork ends the run if the application accepts nothing of a driver.
+// awaitWork waits up to limit until every driver's requests succeed. Otherwise it returns an error
+// that ends the run.
 func (g *Guest) awaitWork(ctx context.Context, limit time.Duration) error {
 	deadline := time.Now().Add(limit)
-	await.Until(ctx, watchEvery, func() bool { return g.drivers.failing() == "" || !time.Now().Before(deadline) })
+	await.Until(ctx, pollInterval, func() bool { return g.drivers.failing() == "" || !time.Now().Before(deadline) })
 	if why := g.drivers.failing(); why != "" && ctx.Err() == nil {
-		return g.untested("the application has no work: %s%s. Correct 'drive'", why, g.crashed())
+		return g.abortUntested("the application has no work: %s%s. Correct 'drive'", why, g.crashSuffix())
 	}
 	return ctx.Err()
 }
 
-// learn watches what the instances do without faults.
-func (g *Guest) learn(ctx context.Context, d time.Duration) {
-	for _, in := range g.some(func(in *instance) bool { return in.spec.Service != "" }) {
-		in.watchFromNow() // what a service did at its start, such as creating streams, need not go on
+// recordBaseline observes the instances for d without faults. It stores each instance's activity
+// for the recovery check, and decides which instances are not NATS clients.
+func (g *Guest) recordBaseline(ctx context.Context, d time.Duration) {
+	for _, in := range g.instancesWhere(func(in *instance) bool { return in.spec.Service != "" }) {
+		in.resetWatch() // ignore startup work, such as creating streams
 	}
-	g.until(ctx, d, func(in *instance) string {
-		if in.ended() != "" {
+	// Report a dummy problem to keep polling for all of d, unless every instance has exited.
+	g.pollInstances(ctx, d, func(in *instance) string {
+		if in.finalExit() != "" {
 			return ""
 		}
 		return "the time is not over"
 	})
-	g.started.Store(true)
+	g.faultsBegun.Store(true)
 	for _, in := range g.instances {
-		in.usual = in.watch.activity
+		in.baseline = in.watch.activity
 		switch {
 		case in.spec.Service != "":
-			lasts := in.watch.last.Open > 0 || in.usual.sent.steady()
-			crashed := in.ended() != "" && !in.finished.Load() && in.watch.last.Logins > 0
-			in.aside = !crashed && (!lasts || in.ended() != "")
+			// A service that is not using NATS by now, or has exited, is a database or a one-off
+			// job. The exception is a service that connected and then crashed.
+			staysActive := in.watch.last.Open > 0 || in.baseline.sent.steady()
+			crashed := in.finalExit() != "" && !in.finished.Load() && in.watch.last.Logins > 0
+			in.nonClient = !crashed && (!staysActive || in.finalExit() != "")
 		case !in.watch.connected && g.Checks.unjudged(in.spec):
-			in.aside = true
-		case in.ended() != "":
-			notExamined(g.env.Recorder, "The application under faults: "+in.about("it ended by itself ("+in.ended())+
-				") before the first fault. Let it run until it is stopped, or set 'restart: always'.")
+			in.nonClient = true
+		case in.finalExit() != "":
+			notExamined(g.env.Recorder, "The application under faults: "+in.withName("it ended by itself ("+
+				in.finalExit())+") before the first fault. Let it run until it is stopped, or set 'restart: always'.")
 		}
 	}
 }
 
-// isClient reports whether the instance is broken and judged as one of NATS. A database is none, nor is a
-// job that finished before the faults. A service that connects late becomes one.
-func (in *instance) isClient() bool { return !in.aside || in.line.Activity().Open > 0 }
+// isClient reports whether the instance is treated as a NATS client, which is targeted by faults
+// and must recover. A database is not a client, nor is a job that finished before the faults. Any
+// instance counts as a client while it has a connection open.
+func (in *instance) isClient() bool { return !in.nonClient || in.tap.Activity().Open > 0 }

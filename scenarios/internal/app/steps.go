@@ -12,54 +12,61 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file defines the steps that a Guest adds to a scenario, and implements the recovery check.
+// After the last fault, the instances' observations are reset. Each client must then be connected,
+// be healthy, and resume the activity that it showed before the faults.
+
 const (
-	defaultWait = time.Minute // for its first connection, and for its recovery
-	watchEvery  = 250 * time.Millisecond
-	judgeEvery  = 5 * time.Second
-	usualFor    = 4 * time.Second // in which a connected application shows what it does without faults
+	defaultWait      = time.Minute // default limit for startup and for recovery
+	pollInterval     = 250 * time.Millisecond
+	recheckInterval  = 5 * time.Second
+	baselineDuration = 4 * time.Second // how long normal activity is observed
 )
 
-// allowed is the time that the value of a key allows. It is false for a check that is turned off.
-func allowed(value string) (time.Duration, bool) {
-	d, _ := spelling.ParseDuration(value) // the file was checked
+// parseLimit parses the value of checks.app_start or checks.app_recovery. It returns false, with
+// the default limit, if the check is disabled.
+func parseLimit(value string) (time.Duration, bool) {
+	d, _ := spelling.ParseDuration(value) // validated when the file was loaded
 	return cmp.Or(d, defaultWait), value != Unchecked
 }
 
-func do(name string, f func(context.Context) error) []engine.Step {
+func singleStep(name string, f func(context.Context) error) []engine.Step {
 	return []engine.Step{engine.Do(name, func(ctx context.Context, _ *engine.Run) error { return f(ctx) })}
 }
 
-// Verification follows all [Guest.Steps]. It stops the drivers, so no gap may be measured across it.
+// Verification returns the steps that must follow all of [Guest.Steps]. They stop the drivers, so
+// no availability window may include them.
 func (g *Guest) Verification() (steps []engine.Step) {
 	if len(g.Drive)+len(g.Verify) > 0 {
-		steps = do("stop the drivers, and look at the effects", g.verify)
+		steps = singleStep("stop the drivers, and look at the effects", g.verify)
 	}
 	if g.Compose != nil {
-		steps = append(steps, do("find the services that work for others", g.findCalled)...)
+		steps = append(steps, singleStep("find the services that work for others", g.findCallerDrivenPublishes)...)
 	}
 	return steps
 }
 
-// Steps returns those before the first fault, those for when the cluster has converged after the last
-// one, and those before the clients stop. [Patience] must pass between the last two.
+// Steps returns three groups of steps: before runs before the first fault, watching once the
+// cluster has converged after the last fault, and after before the clients stop. The caller must
+// let [Patience] pass between watching and after.
 func (g *Guest) Steps() (before, watching, after []engine.Step) {
-	if limit, ok := allowed(g.Checks.Recovery); ok {
-		watching = do("watch the application", g.watchRecovery)
-		after = do(fmt.Sprintf("wait up to %v until the application works again", limit),
+	if limit, ok := parseLimit(g.Checks.Recovery); ok {
+		watching = singleStep("watch the application", g.watchRecovery)
+		after = singleStep(fmt.Sprintf("wait up to %v until the application works again", limit),
 			func(ctx context.Context) error { return g.awaitRecovery(ctx, limit) })
 	}
-	limit, ok := allowed(g.Checks.Start)
+	limit, ok := parseLimit(g.Checks.Start)
 	name := fmt.Sprintf("wait up to %v until the application is connected", limit)
 	if !ok {
 		name = "look at the application"
 	}
 	if g.Compose != nil {
-		before = do("start the Compose project", g.startProject)
+		before = singleStep("start the Compose project", g.startProject)
 	}
 	if len(g.SetupSteps) > 0 {
-		before = append(before, do("set the application up", g.runSetup)...)
+		before = append(before, singleStep("set the application up", g.runSetup)...)
 	}
-	before = append(before, do(name, func(ctx context.Context) error {
+	before = append(before, singleStep(name, func(ctx context.Context) error {
 		if ok {
 			if err := g.awaitConnection(ctx, limit); err != nil {
 				return err
@@ -68,68 +75,76 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 		if err := g.awaitWork(ctx, limit); err != nil {
 			return err
 		}
-		g.learn(ctx, usualFor)
+		g.recordBaseline(ctx, baselineDuration)
 		return ctx.Err()
 	})...)
 	if g.Aim {
-		before = append(before, g.weakMoments()...)
+		before = append(before, g.defaultFaultSteps()...)
 	}
 	return before, watching, after
 }
 
-// until watches the instances until none has a problem, one with a problem has ended for good, or the
-// time is over. It returns the first problem.
-func (g *Guest) until(ctx context.Context, limit time.Duration, problem func(*instance) string) (why string) {
+// pollInstances polls the instances, updating their watches, until problem returns "" for all of
+// them, an instance with a problem has exited for good, or limit expires. It returns a remaining
+// problem, or "". An exit takes precedence over other problems.
+func (g *Guest) pollInstances(ctx context.Context, limit time.Duration, problem func(*instance) string) (why string) {
 	deadline := time.Now().Add(limit)
-	await.Until(ctx, watchEvery, func() bool {
+	await.Until(ctx, pollInterval, func() bool {
 		hopeless := false
 		why = ""
 		for _, in := range g.instances {
-			ended := in.ended() // before the look, which then shows all that it did
-			in.watch.add(in.line.Activity(), time.Now())
-			one := problem(in)
-			if one != "" && ended != "" {
-				one, hopeless = "it has ended ("+ended+"), and was not started again", true
+			// Check for an exit first, so that the activity read next includes all that the process
+			// did.
+			ended := in.finalExit()
+			in.watch.add(in.tap.Activity(), time.Now())
+			instanceProblem := problem(in)
+			if instanceProblem != "" && ended != "" {
+				instanceProblem, hopeless = "it has ended ("+ended+"), and was not started again", true
 				why = ""
 			}
-			why = cmp.Or(why, in.about(one))
+			why = cmp.Or(why, in.withName(instanceProblem))
 		}
 		return why == "" || hopeless || !time.Now().Before(deadline)
 	})
 	return why
 }
 
-// watchedNote records [Guest.watchRecovery]. Runs of earlier versions lack it.
+// watchedNote is the event that [Guest.watchRecovery] records. Histories from older versions lack
+// it.
 const watchedNote = "the application must work again"
 
-// watchRecovery begins the time in which the instances must work again.
+// watchRecovery starts the recovery period. It resets all observations, so that only activity from
+// now on counts as recovery.
 func (g *Guest) watchRecovery(ctx context.Context) error {
 	for _, in := range g.instances {
-		in.watchFromNow()
+		in.resetWatch()
 		in.out.forget()
 		in.healthy.Store(false)
 	}
-	g.drivers.forget()
+	g.drivers.resetOutcomes()
 	g.env.Recorder.Event(history.Event{Kind: "note", Name: watchedNote})
 	return ctx.Err()
 }
 
-func (in *instance) watchFromNow() {
-	now := in.line.Activity()
+func (in *instance) resetWatch() {
+	now := in.tap.Activity()
 	in.watch = watch{began: now, last: now}
 }
 
+// awaitRecovery waits up to limit until the instances and drivers work again and no traffic verdict
+// is pending, and records the outcome. A failure to recover fails a claim; it is not returned as an
+// error.
 func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	rec, deadline := g.env.Recorder, time.Now().Add(limit)
-	why := g.until(ctx, limit, (*instance).notWorking)
+	why := g.pollInstances(ctx, limit, (*instance).recoveryProblem)
 	var down []string
 	for _, in := range g.instances {
-		if why != "" && in.notWorking() != "" {
+		if why != "" && in.recoveryProblem() != "" {
 			down = append(down, in.name)
 		}
 	}
-	await.Until(ctx, judgeEvery, func() bool {
-		return why != "" || !time.Now().Before(deadline) || g.drivers.failing() == "" && !g.traffic(0).unsettled(rec)
+	await.Until(ctx, recheckInterval, func() bool {
+		return why != "" || !time.Now().Before(deadline) || g.drivers.failing() == "" && !g.traffic(0).verdictMayChange(rec)
 	})
 	why = cmp.Or(why, g.drivers.failing())
 	if ctx.Err() != nil {
@@ -138,38 +153,42 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	if why != "" {
 		why = "at the end of the run, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
 	}
-	for _, in := range g.some((*instance).isClient) {
+	for _, in := range g.instancesWhere((*instance).isClient) {
 		if reports, _ := in.out.failing(); why == "" && !reports && !in.watch.sent.seen() && !in.watch.received.seen() {
-			notExamined(rec, "The work of the application: "+in.about("it is connected after the last fault, "+
+			notExamined(rec, "The work of the application: "+in.withName("it is connected after the last fault, "+
 				"but it reports no operations, and sent and received no message."))
 		}
 	}
-	recordOutcome(rec, appRecovers, why, down...)
+	recordOutcome(rec, recoveryOutcome, why, down...)
 	return nil
 }
 
-// notWorking tells why the instance does not work again, or returns "". What it reports says more
-// than the number of its messages.
-func (in *instance) notWorking() string {
+// recoveryProblem explains why the instance has not recovered, or returns "".
+func (in *instance) recoveryProblem() string {
 	switch {
 	case !in.isClient():
 		return ""
 	case !in.watch.connected:
-		return in.watch.absent()
+		return in.watch.whyDisconnected()
 	case in.spec.Health != "" && !in.healthy.Load():
 		return "its health URL does not answer 2xx"
 	}
-	for _, other := range in.guest.instances { // one of them may have taken over the work of all
-		if other.spec.Name == in.spec.Name && other.idle() == "" && (other == in || other.watch.received.seen()) {
+	// An idle instance is fine if another instance of the same application is working and receiving
+	// messages, because that instance may have taken over all the work.
+	for _, other := range in.guest.instances {
+		sameApp := other.spec.Name == in.spec.Name
+		if sameApp && other.activityProblem() == "" && (other == in || other.watch.received.seen()) {
 			return ""
 		}
 	}
-	return in.idle()
+	return in.activityProblem()
 }
 
-func (in *instance) idle() string {
+// activityProblem explains why a connected instance is not doing its work, or returns "".
+// Operations that the instance reports in its output take precedence over its message counts.
+func (in *instance) activityProblem() string {
 	if reports, why := in.out.failing(); reports {
 		return why
 	}
-	return in.watch.lacks(in.usual)
+	return in.watch.missingSince(in.baseline)
 }

@@ -75,7 +75,7 @@ func (s *stage) dial(url string) *nats.Conn {
 }
 
 func (s *stage) connect() {
-	url, err := s.in.line.URL()
+	url, err := s.in.tap.URL()
 	s.must(err)
 	s.nc = s.dial(url)
 }
@@ -90,7 +90,7 @@ func (s *stage) subscribe() {
 // close returns when the tap has seen it.
 func (s *stage) close() {
 	s.nc.Close()
-	await.Until(s.Context(), time.Millisecond, func() bool { return s.in.line.Activity().Open == 0 })
+	await.Until(s.Context(), time.Millisecond, func() bool { return s.in.tap.Activity().Open == 0 })
 }
 
 func (s *stage) short() { s.connect(); s.send(); s.close() }
@@ -103,7 +103,7 @@ func TestDeadApplicationDoesNotPass(t *testing.T) {
 	type acts []func(*stage)
 	const ok, fails = `{"op": "store", "ok": true}`, `{"op": "store", "ok": false, "why": "timeout"}`
 	connect, send, subscribe, short := (*stage).connect, (*stage).send, (*stage).subscribe, (*stage).short
-	ends := func(s *stage) { s.in.end = "exit status 0" }
+	ends := func(s *stage) { s.in.endReason = "exit status 0" }
 	for name, c := range map[string]struct {
 		before, during, after acts
 		failure, named        string
@@ -140,7 +140,7 @@ func TestDeadApplicationDoesNotPass(t *testing.T) {
 			claim := "app-connects"
 			if err := s.app.awaitConnection(t.Context(), 0); !errors.Is(err, engine.ErrClusterFailed) {
 				claim = "app-recovers"
-				s.app.learn(t.Context(), 0)
+				s.app.recordBaseline(t.Context(), 0)
 				play(c.during)
 				s.must(errors.Join(err, s.app.watchRecovery(t.Context())))
 				play(c.after)
@@ -170,7 +170,7 @@ func TestSteadyTrafficMustReturn(t *testing.T) {
 		for i := range c.sent {
 			w.add(tap.Activity{Sent: c.sent[i], Received: c.received[i]}, time.Unix(int64(i), 0))
 		}
-		if got := (activity{connected: true, listens: true}).lacks(w.activity); got != c.want {
+		if got := (activity{connected: true, listens: true}).missingSince(w.activity); got != c.want {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -16,18 +16,22 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file reads the application's streams back at the end of a run, so that the checkers can
+// compare their contents with the publishes and deliveries that the tap recorded.
+
 const (
-	// targetSuffix keeps the application's messages of a stream apart from those of test clients.
+	// targetSuffix is appended to a stream's name to form its history target, which keeps the
+	// application's messages apart from test clients' messages in the same stream.
 	targetSuffix = " (application)"
-	// copyPatience is how long nats-server may take to connect a mirror or a source again.
-	copyPatience = 150 * time.Second
-	copyPoll     = 10 * time.Second
+	// catchUpTimeout allows for the time that nats-server may take to reconnect a mirror or source.
+	catchUpTimeout  = 150 * time.Second
+	catchUpInterval = 10 * time.Second
 )
 
-// Drain implements workload.Workload.
+// Drain implements workload.Workload. It reads back the application's streams.
 func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
 	var errs []error
-	for _, place := range g.places() {
+	for _, place := range g.scopes() {
 		errs = append(errs, e.In(place).With(ctx, "app-reader", func(c *workload.Client) error {
 			return g.readBack(ctx, e.Recorder, tap.Reader{JS: c.JS, Messages: c.Remaining, Suffix: targetSuffix})
 		}))
@@ -40,21 +44,22 @@ func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
 	return nil
 }
 
-// places lists where the instances connect.
-func (g *Guest) places() (all []workload.Scope) {
+// scopes returns the distinct clusters or nodes that the instances connect to.
+func (g *Guest) scopes() (scopes []workload.Scope) {
 	for _, s := range g.Specs {
-		if place := (workload.Scope{At: s.From}); !slices.Contains(all, place) {
-			all = append(all, place)
+		if place := (workload.Scope{At: s.From}); !slices.Contains(scopes, place) {
+			scopes = append(scopes, place)
 		}
 	}
-	return all
+	return scopes
 }
 
-// readBack records the application's streams, once its copies have caught up.
+// readBack records the contents of the application's streams. While a mirror or source lags, it
+// reads them again for up to catchUpTimeout. Only the last read is recorded.
 func (g *Guest) readBack(ctx context.Context, rec *history.Recorder, r tap.Reader) error {
 	streams, err := g.tap.ReadBack(ctx, r)
-	for end := time.Now().Add(copyPatience); err == nil && time.Now().Before(end) &&
-		lags(Join(snapshot(rec), streams)) && await.Sleep(ctx, copyPoll); {
+	for end := time.Now().Add(catchUpTimeout); err == nil && time.Now().Before(end) &&
+		mirrorOrSourceLags(Join(snapshot(rec), streams)) && await.Sleep(ctx, catchUpInterval); {
 		streams, err = g.tap.ReadBack(ctx, r)
 	}
 	for _, x := range streams.Events {
@@ -72,19 +77,20 @@ func (g *Guest) readBack(ctx context.Context, rec *history.Recorder, r tap.Reade
 	return err
 }
 
-func lags(h *history.History) bool {
+func mirrorOrSourceLags(h *history.History) bool {
 	return slices.ContainsFunc(Streams(h), func(s Stream) bool {
 		return s.Copies && check.Judge(check.CatchUp{Target: s.Target}, h).Code == check.CodeBehind
 	})
 }
 
-// recordVanished describes the streams that have acknowledged publishes, and were not found at the end. One that was
-// never found may be in another account or domain.
+// recordVanished records as absent each stream that acknowledged a publish but was not found by the
+// read-back. A stream that no inventory found either may just be in another account or JetStream
+// domain, so it counts as absent only in a single cluster without a custom server configuration.
 func (g *Guest) recordVanished(e *workload.Env) {
 	spec := e.Cluster.Spec()
 	onlyPlace := spec.Config == nil && len(spec.Layout().Clusters) == 1
 	for _, s := range Streams(snapshot(e.Recorder)) {
-		config := g.stock.lastConfig(s.Name)
+		config := g.inventories.lastConfig(s.Name)
 		if s.Status == "" && (onlyPlace || config != "") {
 			e.Recorder.Event(history.MetadataEvent("the application has ended", history.Metadata{
 				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: cmp.Or(config, "{}"),
@@ -93,33 +99,35 @@ func (g *Guest) recordVanished(e *workload.Env) {
 	}
 }
 
-// Join returns a record with what [tap.Tap.ReadBack] has returned.
+// Join returns a copy of h extended with streams, a result of [tap.Tap.ReadBack].
 func Join(h, streams *history.History) *history.History {
 	both := *h
-	both.Events, both.Deliveries = slices.Concat(h.Events, streams.Events), slices.Concat(h.Deliveries, streams.Deliveries)
-	both.Items, both.Drains = slices.Concat(h.Items, streams.Items), slices.Concat(h.Drains, streams.Drains)
+	both.Events = slices.Concat(h.Events, streams.Events)
+	both.Deliveries = slices.Concat(h.Deliveries, streams.Deliveries)
+	both.Items = slices.Concat(h.Items, streams.Items)
+	both.Drains = slices.Concat(h.Drains, streams.Drains)
 	return &both
 }
 
-// Stream is one that the application has used.
+// Stream summarizes a stream that the application used.
 type Stream struct {
-	history.Metadata // at the end; without a Status if it was not read back
+	history.Metadata // state at the end of the run; Status is "" if it was not read back
 
 	Name    string
-	Acked   int      // publishes of the application and its drivers
-	Copies  bool     // it is a mirror, or has sources
-	Readers []string // its durable consumers that delivered to the application, and still exist
+	Acked   int      // acknowledged publishes by the application and its drivers
+	Copies  bool     // the stream is a mirror or has sources
+	Readers []string // durable consumers that delivered to the application and still exist
 }
 
-// Streams lists those of a record, by name.
+// Streams returns the application's streams in h, sorted by name.
 func Streams(h *history.History) []Stream {
-	byName, unread := map[string]Stream{}, map[[2]string]bool{}
+	byName, unlistedDurable := map[string]Stream{}, map[[2]string]bool{}
 	for i := range h.Events {
 		if m, ok := h.Events[i].Metadata(); ok && m.Use != nil && m.Use.App {
-			own, _ := workload.ReadStream([]byte(m.Config)) // one that is gone has no origins
-			byName[m.Use.Name] = Stream{Metadata: m, Name: m.Use.Name, Copies: len(own.Origins()) > 0}
+			config, _ := workload.ReadStream([]byte(m.Config)) // a deleted stream has no origins
+			byName[m.Use.Name] = Stream{Metadata: m, Name: m.Use.Name, Copies: len(config.Origins()) > 0}
 			for _, c := range m.Consumers {
-				unread[[2]string{m.Use.Name, c.Name}] = isDurable(c)
+				unlistedDurable[[2]string{m.Use.Name, c.Name}] = isDurable(c)
 			}
 		}
 	}
@@ -128,8 +136,8 @@ func Streams(h *history.History) []Stream {
 		switch {
 		case x.IsAcknowledged() && (!x.Duplicate || s.Acked == 0):
 			s.Name, s.Acked = x.Stream, s.Acked+1
-		case x.Kind == history.AppDeliver && unread[consumer]:
-			s.Readers, unread[consumer] = append(s.Readers, x.Consumer), false
+		case x.Kind == history.AppDeliver && unlistedDurable[consumer]:
+			s.Readers, unlistedDurable[consumer] = append(s.Readers, x.Consumer), false
 		default:
 			continue
 		}

@@ -17,7 +17,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Faults that last. Package faults defines them, and package tap has those that wait for a message.
+// This file injects faults into application instances. There are two kinds. A lasting fault cuts
+// off, pauses, kills or stops an instance for a given duration. A message fault waits in the tap
+// for a matching message, such as a publish or an ack, and acts at that moment; each such message
+// is a hit. Both kinds record the same stages in the history as faults on cluster nodes do.
+
+// The lasting faults, as package faults names them. Package tap names the message faults.
 const (
 	cutApp   = "cut-app"
 	killApp  = "kill-app"
@@ -26,133 +31,143 @@ const (
 )
 
 const (
-	aimFor    = 15 * time.Second // for the messages of streams and consumers that are in use
-	glanceFor = 2 * time.Second  // if none is
-	returnFor = 10 * time.Second // for an instance to connect again, before the next step
+	busyAimTimeout   = 15 * time.Second // wait for a hit if matching messages were sent recently
+	idleAimTimeout   = 2 * time.Second  // wait for a hit otherwise
+	reconnectTimeout = 10 * time.Second // wait for an instance to reconnect after a fault
 )
 
-// Strike makes a fault on applications, and returns when it is over. One that finds nothing to hit is
-// named as not examined. Labels must differ.
+// Strike injects an application fault and returns when it is over. A fault that finds nothing to
+// hit is reported as not checked. Each call needs a distinct s.Label.
 func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
 	names, err := g.Select(s.Target.App)
 	if err != nil {
 		return err
 	}
+	// A fault on all instances skips non-clients. In a Compose project, a kill at a message also
+	// skips programs that would not be restarted.
 	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
-	victims := g.some(func(in *instance) bool {
+	victims := g.instancesWhere(func(in *instance) bool {
 		spared := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
 		return slices.Contains(names, in.name) && (!all || in.isClient() && !spared)
 	})
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) {
-		g.aim(ctx, s, victims)
+		g.injectAtMessage(ctx, s, victims)
 		return ctx.Err()
 	}
 	return await.Each(len(victims), func(i int) error {
-		victims[i].suffer(ctx, s)
+		victims[i].injectFault(ctx, s)
 		return ctx.Err()
 	})
 }
 
 func killsAtMessage(verb string) bool { return verb == tap.KillAfterAck || verb == tap.KillAtPublish }
 
-func linesOf(instances []*instance) (lines []*tap.Instance) {
+func tapsOf(instances []*instance) (taps []*tap.Instance) {
 	for _, in := range instances {
-		lines = append(lines, in.line)
+		taps = append(taps, in.tap)
 	}
-	return lines
+	return taps
 }
 
-func (g *Guest) aim(ctx context.Context, s engine.StepSpec, victims []*instance) {
-	lines, wait := linesOf(victims), glanceFor
-	if g.tap.Expects(s.Verb, lines...) {
-		wait = aimFor
+// injectAtMessage arms a message fault on the victims, and returns when all hits have been handled.
+func (g *Guest) injectAtMessage(ctx context.Context, s engine.StepSpec, victims []*instance) {
+	taps, wait := tapsOf(victims), idleAimTimeout
+	if g.tap.Expects(s.Verb, taps...) {
+		wait = busyAimTimeout
 	}
 	wait = cmp.Or(time.Duration(s.For), wait)
 	aiming, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	var struck sync.WaitGroup
+	var wg sync.WaitGroup
 	hits := 0
-	for hit := range g.tap.Aim(aiming, s.Verb, lines...) {
-		in, one := victims[slices.Index(lines, hit.Instance)], s
+	for hit := range g.tap.Aim(aiming, s.Verb, taps...) {
+		in, hitSpec := victims[slices.Index(taps, hit.Instance)], s
 		if hits++; hits > 1 {
-			one.Label = fmt.Sprintf("%s.%d", s.Label, hits)
+			hitSpec.Label = fmt.Sprintf("%s.%d", s.Label, hits)
 		}
-		struck.Go(func() { in.sufferHit(ctx, one, hit) })
+		wg.Go(func() { in.completeHit(ctx, hitSpec, hit) })
 	}
-	if struck.Wait(); hits == 0 && ctx.Err() == nil {
+	if wg.Wait(); hits == 0 && ctx.Err() == nil {
 		notExamined(g.env.Recorder, fmt.Sprintf("The fault %s: %s sent nothing that it aims at within %v.", s.Verb,
 			cmp.Or(s.Target.App, "the application"), wait))
 	}
 }
 
-// stages records those of one fault on one instance.
-type stages struct {
+// faultRecorder records the stages of one fault on one instance.
+type faultRecorder struct {
 	rec                  *history.Recorder
 	name, kind, instance string
 }
 
-func (in *instance) begin(s engine.StepSpec, at int64, before string) stages {
-	f := stages{in.out.rec, fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), s.Verb, in.name}
-	f.reach(at, history.StageAbsent, false, before)
-	f.reach(at, history.StageDecided, false, "injecting "+s.Verb)
+// beginFault records a fault's first two stages. before describes the state before the fault.
+func (in *instance) beginFault(s engine.StepSpec, at int64, before string) faultRecorder {
+	f := faultRecorder{in.out.rec, fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), s.Verb, in.name}
+	f.record(at, history.StageAbsent, false, before)
+	f.record(at, history.StageDecided, false, "injecting "+s.Verb)
 	return f
 }
 
-// reach records a stage at a time, or now for 0.
-func (f stages) reach(at int64, stage history.Stage, inForce bool, detail string) {
+// record records that the fault reached a stage at the given time, or now if at is 0.
+func (f faultRecorder) record(at int64, stage history.Stage, inForce bool, detail string) {
 	f.rec.Event(history.Event{At: at, Name: f.name, Stage: stage, Nodes: []string{f.instance},
 		Detail: detail, Data: map[string]any{"in_force": inForce}}.OfFault(f.kind, 0))
 }
 
-func (f stages) heal(undo func(), after string) {
-	f.reach(0, history.StageHealing, false, "healing")
+func (f faultRecorder) heal(undo func(), after string) {
+	f.record(0, history.StageHealing, false, "healing")
 	undo()
-	f.reach(0, history.StageHealed, false, after)
+	f.record(0, history.StageHealed, false, after)
 }
 
-func (in *instance) sufferHit(ctx context.Context, s engine.StepSpec, hit tap.Hit) {
-	f := in.begin(s, hit.At, "its messages pass")
-	f.reach(hit.At, history.StageInForce, true, hit.Text)
+// completeHit records a message fault that the tap has applied. For a kill fault it also kills the
+// process, and only then lets the tap pass the instance's traffic again.
+func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.Hit) {
+	f := in.beginFault(s, hit.At, "its messages pass")
+	f.record(hit.At, history.StageInForce, true, hit.Text)
 	undo := func() {}
 	if killsAtMessage(s.Verb) {
 		undo = in.takeDown(ctx, true)
-		in.line.Restore(s.Verb)
+		in.tap.Restore(s.Verb)
 	}
 	f.heal(undo, "later messages pass")
-	in.awaitReturn(ctx, returnFor)
+	in.awaitReconnect(ctx, reconnectTimeout)
 }
 
-// suffer takes an instance through a fault that lasts.
-func (in *instance) suffer(ctx context.Context, s engine.StepSpec) {
+// injectFault injects a lasting fault, heals it after s.For, and waits for the instance to
+// reconnect.
+func (in *instance) injectFault(ctx context.Context, s engine.StepSpec) {
 	p := in.running()
 	if p == nil && s.Verb != cutApp {
 		notExamined(in.out.rec, fmt.Sprintf("The fault %s: %s did not run at that time.", s.Verb, in.name))
 		return
 	}
-	f := in.begin(s, 0, fmt.Sprintf("it has %d connections", in.line.Activity().Open))
+	f := in.beginFault(s, 0, fmt.Sprintf("it has %d connections", in.tap.Activity().Open))
 	var undo func()
 	switch s.Verb {
 	case cutApp:
-		in.line.Cut(cutApp)
-		undo = func() { in.line.Restore(cutApp) }
+		in.tap.Cut(cutApp)
+		undo = func() { in.tap.Restore(cutApp) }
 	case pauseApp:
 		undo = in.pause(p)
 	case killApp, stopApp:
 		undo = in.takeDown(ctx, s.Verb == killApp)
 	}
-	// A signal does not reach a process outside the group, such as a container: the tap is the probe.
+	// Confirm the fault at the tap. A signal does not reach processes outside the process group,
+	// such as a container that the command started.
 	silent := in.fallsSilent(ctx)
-	before := in.line.Activity()
-	f.reach(0, history.StageInForce, silent, fmt.Sprintf("%d connections are open; it is silent: %v", before.Open, silent))
+	before := in.tap.Activity()
+	f.record(0, history.StageInForce, silent,
+		fmt.Sprintf("%d connections are open; it is silent: %v", before.Open, silent))
 	await.Sleep(ctx, time.Duration(s.For))
 	f.heal(undo, "it may run and connect again")
-	in.awaitReturn(ctx, returnFor)
+	in.awaitReconnect(ctx, reconnectTimeout)
 }
 
-// fallsSilent waits for a moment in which the instance sends nothing.
+// fallsSilent waits for a poll interval in which the instance sends nothing. It returns false if
+// there is none within reconnectTimeout.
 func (in *instance) fallsSilent(ctx context.Context) bool {
-	for range returnFor / watchEvery {
-		if before := in.line.Activity().Sent; !await.Sleep(ctx, watchEvery) || in.line.Activity().Sent == before {
+	for range reconnectTimeout / pollInterval {
+		if before := in.tap.Activity().Sent; !await.Sleep(ctx, pollInterval) || in.tap.Activity().Sent == before {
 			return true
 		}
 	}
@@ -168,32 +183,34 @@ func (in *instance) pause(p process) (resume func()) {
 	}
 }
 
-// takeDown ends the process, and keeps it down until the returned function is called.
+// takeDown ends the process, with SIGKILL if kill is set and otherwise gracefully, and prevents a
+// restart until release is called.
 func (in *instance) takeDown(ctx context.Context, kill bool) (release func()) {
 	in.mu.Lock()
-	if in.held++; in.process != nil {
+	if in.holds++; in.process != nil {
 		if kill {
 			in.process.signal(syscall.SIGKILL)
 			in.killed.Store(true)
 		}
-		in.endLife()
+		in.stopProcess()
 	}
 	in.mu.Unlock()
-	await.Until(ctx, watchEvery, func() bool { return in.running() == nil })
+	await.Until(ctx, pollInterval, func() bool { return in.running() == nil })
 	return func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		in.held--
+		in.holds--
 	}
 }
 
-// awaitReturn gives the instance some time to connect. Claims judge one that does not.
-func (in *instance) awaitReturn(ctx context.Context, limit time.Duration) {
+// awaitReconnect waits up to limit for the instance to reconnect or exit for good. A timeout is not
+// an error here; the claims detect an instance that never returns.
+func (in *instance) awaitReconnect(ctx context.Context, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	before := in.line.Activity()
-	await.Until(ctx, watchEvery, func() bool {
-		now := in.line.Activity()
-		return now.Open > 0 || now.Logins > before.Logins || in.ended() != ""
+	before := in.tap.Activity()
+	await.Until(ctx, pollInterval, func() bool {
+		now := in.tap.Activity()
+		return now.Open > 0 || now.Logins > before.Logins || in.finalExit() != ""
 	})
 }

@@ -11,22 +11,28 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Patience is the time without a fault in which an application must repeat a publish, finish its work
+// This file builds the claims about the NATS traffic that the tap recorded. The checkers are in
+// [check.Application]. A claim is made only if the history has something for it to check; otherwise
+// the report lists it as not checked.
+
+// Patience is the fault-free time within which an application must retry a publish, finish its work
 // or reconnect.
 const Patience = 20 * time.Second
 
-// aspect is one claim about traffic.
+// An aspect describes one claim about traffic.
 type aspect struct {
 	check.Aspect
-	claim, lacking string
-	rule           *history.Rule
+	claim         string
+	uncheckedNote string        // reported instead of the claim if there is nothing to check
+	rule          *history.Rule // set only for check.AppFollows
 }
 
 func (a aspect) id() string { return "app-" + string(a.Aspect) }
 
-// aspects has causes before their symptoms: that is the order of failures with the same harm and time.
+// aspects returns the built-in aspects and one for each rule. Causes come before their symptoms,
+// because this order breaks ties between failures of equal severity and time.
 func aspects(rules []history.Rule) []aspect {
-	all := []aspect{
+	list := []aspect{
 		{check.AppReconnects, "Every connection of the application comes back, and tries all servers.",
 			"Whether the application reconnects: none of its connections broke.", nil},
 		{check.AppDuplicates, "The application stores no message twice.",
@@ -42,13 +48,13 @@ func aspects(rules []history.Rule) []aspect {
 	}
 	for _, r := range rules {
 		howMany := map[bool]string{false: "one message", true: "at least one message"}[r.OrMore]
-		all = append(all, aspect{Aspect: check.AppFollows, rule: &r,
+		list = append(list, aspect{Aspect: check.AppFollows, rule: &r,
 			claim: fmt.Sprintf("Each message on %s leads to %s on %s, matched by %s.", r.Each, howMany, r.LeadsTo, r.By)})
 	}
-	return all
+	return list
 }
 
-// TrafficClaimIDs lists the claims about traffic that need no rule.
+// TrafficClaimIDs returns the IDs of the built-in traffic claims, which need no 'follows' rule.
 func TrafficClaimIDs() (ids []string) {
 	for _, a := range aspects(nil) {
 		ids = append(ids, a.id())
@@ -56,19 +62,19 @@ func TrafficClaimIDs() (ids []string) {
 	return ids
 }
 
-// Traffic says how recorded traffic is judged.
+// Traffic configures the checks on recorded traffic.
 type Traffic struct {
 	Follows  []history.Rule
-	Servers  int // that each instance was given
+	Servers  int // number of servers that each instance was given
 	Patience time.Duration
-	Skip     []string // ids of claims
+	Skip     []string // IDs of disabled claims
 }
 
 func (t Traffic) checker(a aspect) check.Application {
 	return check.Application{Aspect: a.Aspect, Rule: a.rule, Servers: t.Servers, PatienceSeconds: t.Patience.Seconds()}
 }
 
-// Claims returns those for which h has something to judge, and sentences about the others.
+// Claims returns the claims that can be checked against h, and report sentences about what cannot.
 func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined []string) {
 	watched := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == watchedNote })
 	for _, a := range aspects(t.Follows) {
@@ -99,14 +105,15 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 	return claims, slices.Compact(unexamined)
 }
 
-// coverage reports whether h has something for the checker to judge, and says what it leaves out.
-func (a aspect) coverage(c check.Application, h *history.History) (judged bool, gaps []string) {
+// coverage reports whether h has anything for the checker to check, and describes what stays
+// unchecked.
+func (a aspect) coverage(c check.Application, h *history.History) (checked bool, gaps []string) {
 	if a.rule != nil {
 		return true, nil
 	}
 	r := check.Judge(c, h)
 	if r.Code == check.CodeNoOps {
-		return false, []string{a.lacking}
+		return false, []string{a.uncheckedNote}
 	}
 	if r.Verdict == check.Pass {
 		for _, untested := range r.Witnesses {
@@ -116,9 +123,10 @@ func (a aspect) coverage(c check.Application, h *history.History) (judged bool, 
 	return true, gaps
 }
 
-// unsettled reports whether more time may change a verdict: a redelivery is due, or the application
-// has yet to reconnect, to read, to repeat a publish or to finish its work.
-func (t Traffic) unsettled(rec *history.Recorder) bool {
+// verdictMayChange reports whether waiting longer could change a verdict: a redelivery is due, or
+// the application has yet to reconnect, receive, retry a publish or finish its work. It runs the
+// checkers as if the run ended now.
+func (t Traffic) verdictMayChange(rec *history.Recorder) bool {
 	h := snapshot(rec)
 	h.Traffic = append(slices.Clip(h.Traffic), &history.Traffic{At: rec.Now(), Kind: history.AppEnd})
 	if slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppFull }) {
@@ -130,14 +138,16 @@ func (t Traffic) unsettled(rec *history.Recorder) bool {
 		}
 		r := check.Judge(t.checker(a), h)
 		_, due := r.Figure(check.FigureRedeliveries)
-		// Only the read-back proves a skip, so until then it is a warning.
+		// Only reading the stream back proves that a message was skipped; until then it is a
+		// warning.
 		skipped := slices.ContainsFunc(r.Warnings, func(w check.Warning) bool { return w.Code == "maybe-skipped" })
 		return due || skipped || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost",
 			"acked-without-work", "accepted-not-sent"}, r.Code)
 	})
 }
 
-// snapshot can be read while the record grows: a recorder only appends.
+// snapshot returns a shallow copy of the history. It is safe to read while recording continues,
+// because a recorder only appends.
 func snapshot(rec *history.Recorder) *history.History {
 	var now history.History
 	rec.Last(func(h *history.History) { now = *h })

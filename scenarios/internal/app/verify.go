@@ -17,6 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file runs the 'verify' commands after the drivers have stopped. A command typically queries
+// the application's database and prints one row per effect. The unique request values in its output
+// are recorded, and a checker compares them with the requests that the application accepted.
+
 // Values of [Verify.Expect].
 const (
 	Once        = "once"
@@ -25,23 +29,24 @@ const (
 )
 
 const (
-	verifyEvery  = 2 * time.Second
-	verifyWithin = time.Minute     // for one run of a command
-	backlogFor   = 5 * time.Minute // while effects keep arriving
-	// Exit codes of a shell for a command that it cannot start.
+	verifyInterval = 2 * time.Second
+	verifyTimeout  = time.Minute     // for one execution of a command
+	maxBacklogTime = 5 * time.Minute // total wait while new effects keep appearing
+	// Shell exit codes for a command that could not be started.
 	notExecutable, notFound = 126, 127
 )
 
-// Verify is a user's command that looks at the effects when the work is done.
+// Verify is a user's command that inspects the application's effects at the end of a run.
 type Verify struct {
 	Name   string `json:"name"`
 	Run    string `json:"run"`
-	In     string `json:"in,omitempty"`     // a service; "" for this machine
+	In     string `json:"in,omitempty"`     // a Compose service; "" for the host
 	Of     string `json:"of,omitempty"`     // the driver whose values it prints; "" for all
-	Expect string `json:"expect,omitempty"` // "" is Once if requests have values, or else ExitZero
+	Expect string `json:"expect,omitempty"` // "" means Once if requests have values, else ExitZero
 }
 
-// requests returns the unique values that v is about, and whether each was accepted.
+// requests returns the unique values of the requests that v covers, each mapped to whether the
+// application accepted the request.
 func (v Verify) requests(h *history.History) map[string]bool {
 	accepted := map[string]bool{}
 	if v.Expect == ExitZero {
@@ -69,12 +74,12 @@ func (v Verify) claim(h *history.History) reports.Claim {
 	return engine.Claim("app-effects", fmt.Sprintf("The command '%s' %s.", v.Name, text), c)
 }
 
-// look is the result of one run of a command.
-type look struct {
-	outcome        history.Outcome
+// verifyResult is the result of one execution of a verify command.
+type verifyResult struct {
+	outcome        history.Outcome // Unknown if the command could not give a usable answer
 	why            string
-	printed        map[string]uint64
-	missing        int
+	printed        map[string]uint64 // request value -> number of rows
+	missing        int               // accepted requests without a row
 	stdout, stderr captured
 }
 
@@ -83,7 +88,7 @@ func (g *Guest) verify(ctx context.Context) error {
 	g.drivers.stop()
 	rec := g.env.Recorder
 	for _, v := range g.Verify {
-		l := g.lookUntilSettled(ctx, v, v.requests(snapshot(rec)))
+		l := g.verifyUntilSettled(ctx, v, v.requests(snapshot(rec)))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
@@ -100,20 +105,22 @@ func (g *Guest) verify(ctx context.Context) error {
 	return nil
 }
 
-// lookUntilSettled repeats a command until it finds all, or until the application has had its time to
-// recover without adding an effect.
-func (g *Guest) lookUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (l look) {
-	patience, _ := allowed(g.Checks.Recovery)
-	began, progress, most := time.Now(), time.Now(), 0
-	for await.Sleep(ctx, verifyEvery) {
-		l = g.look(ctx, v, requests)
+// verifyUntilSettled reruns the command, because the application may still be working off a
+// backlog. It stops when the command succeeds and finds every accepted request, when the outcome is
+// unknown, or when no new effect has appeared within the recovery limit. If effects still appear
+// after maxBacklogTime, the outcome is unknown.
+func (g *Guest) verifyUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (l verifyResult) {
+	timeout, _ := parseLimit(g.Checks.Recovery)
+	began, lastProgress, most := time.Now(), time.Now(), 0
+	for await.Sleep(ctx, verifyInterval) {
+		l = g.verifyOnce(ctx, v, requests)
 		if len(l.printed) > most {
-			progress, most = time.Now(), len(l.printed)
+			lastProgress, most = time.Now(), len(l.printed)
 		}
 		switch {
-		case l.outcome == history.Unknown, l.outcome == history.OK && l.missing == 0, time.Since(progress) >= patience:
+		case l.outcome == history.Unknown, l.outcome == history.OK && l.missing == 0, time.Since(lastProgress) >= timeout:
 			return l
-		case progress.Sub(began) > backlogFor:
+		case lastProgress.Sub(began) > maxBacklogTime:
 			l.outcome, l.why = history.Unknown, "the application is still behind with its work; lower the rate"
 			return l
 		}
@@ -121,18 +128,19 @@ func (g *Guest) lookUntilSettled(ctx context.Context, v Verify, requests map[str
 	return l
 }
 
-func (g *Guest) look(ctx context.Context, v Verify, requests map[string]bool) look {
-	ctx, cancel := context.WithTimeout(ctx, verifyWithin)
+// verifyOnce executes the command once and counts the rows in its output.
+func (g *Guest) verifyOnce(ctx context.Context, v Verify, requests map[string]bool) verifyResult {
+	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	l := look{outcome: history.Unknown}
+	l := verifyResult{outcome: history.Unknown}
 	code, err := g.execute(ctx, v.In, v.Run, &l.stdout, &l.stderr)
 	l.why = fmt.Sprintf("exit status %d: %s", code, cmp.Or(l.stderr.lastLine(), l.stdout.lastLine(), "no output"))
 	switch {
 	case ctx.Err() != nil:
-		l.why = fmt.Sprintf("it still ran after %v", verifyWithin)
+		l.why = fmt.Sprintf("it still ran after %v", verifyTimeout)
 	case err != nil:
 		l.why = shorten(err.Error())
-	case l.stdout.cut:
+	case l.stdout.truncated:
 		l.why = fmt.Sprintf("it printed more than %d MiB", maxLog>>20)
 	case code == 0:
 		l.outcome, l.why = history.OK, ""
@@ -145,7 +153,7 @@ func (g *Guest) look(ctx context.Context, v Verify, requests map[string]bool) lo
 		if accepted && l.printed[value] == 0 {
 			l.missing++
 		}
-		unclear = unclear && l.printed[value] <= 1 // a certain repeat counts for more
+		unclear = unclear && l.printed[value] <= 1 // a definite duplicate outweighs the ambiguity
 	}
 	if unclear && l.outcome == history.OK && l.missing == 0 && v.Expect != AtLeastOnce {
 		l.outcome, l.why = history.Unknown, "a value is twice on one line, which may be one row or two; print one "+

@@ -6,16 +6,21 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
-// flow is when messages were seen to pass in one direction.
+// This file turns periodic samples of the tap's counters into a summary of an instance's activity.
+// Comparing the summaries from before and after the faults reveals an instance that has reconnected
+// but no longer works.
+
+// A flow records the polls that saw new messages in one direction.
 type flow struct {
 	polls       int
 	first, last time.Time
 }
 
-// Messages that pass for this long, and in this many polls, are more than an application's start.
+// A flow is steady if it spans this much time and this many polls. A shorter burst may be just
+// startup work, which the application need not repeat after the faults.
 const (
-	steadyFor   = 2 * time.Second
-	steadyPolls = 3
+	steadyDuration = 2 * time.Second
+	steadyPolls    = 3
 )
 
 func (f *flow) add(passed bool, now time.Time) {
@@ -29,16 +34,16 @@ func (f *flow) add(passed bool, now time.Time) {
 }
 
 func (f *flow) seen() bool   { return f.polls > 0 }
-func (f *flow) steady() bool { return f.polls >= steadyPolls && f.last.Sub(f.first) >= steadyFor }
+func (f *flow) steady() bool { return f.polls >= steadyPolls && f.last.Sub(f.first) >= steadyDuration }
 
-// activity is what the tap has seen of an instance during some time.
+// activity summarizes what the tap saw of an instance during a period.
 type activity struct {
-	connected      bool // now, or with a short connection in that time
-	listens        bool // now
+	connected      bool // has a connection now, or logged in during the period
+	listens        bool // now subscribes to more than replies to its own requests
 	sent, received flow
 }
 
-// watch follows an instance from some time on.
+// A watch accumulates an instance's activity, starting from the counters in began.
 type watch struct {
 	activity
 	began, last tap.Activity
@@ -51,16 +56,18 @@ func (w *watch) add(a tap.Activity, now time.Time) {
 	w.last = a
 }
 
-// absent explains an instance without a connection.
-func (w *watch) absent() string {
+// whyDisconnected explains why the instance has no connection.
+func (w *watch) whyDisconnected() string {
 	if w.last.Ended == "" {
 		return "it has dialled no node"
 	}
 	return "no node has a connection from it; the last one ended with: " + w.last.Ended
 }
 
-// lacks tells what a connected application did before the faults, and does not do now.
-func (a activity) lacks(before activity) string {
+// missingSince describes what a connected instance did before the faults but no longer does, or
+// returns "".
+func (a activity) missingSince(before activity) string {
+	// A pure publisher has no other sign of life, so it must send again even if it was not steady.
 	onlySends := before.sent.seen() && !before.listens && !a.listens
 	switch {
 	case !a.sent.seen() && (before.sent.steady() || onlySends):

@@ -11,24 +11,30 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
-// usualOutage outlasts a few reconnects, and is far shorter than what client libraries bear by default.
-const usualOutage = 12 * time.Second
+// This file defines the default application faults, which [Config.Aim] enables. They target the
+// moments at which applications typically lose or duplicate work, such as just after an ack or
+// during a publish.
 
-// weakMoments are the steps of [Config.Aim]. The kills come first, because they excuse all retries that
-// they interrupt.
-func (g *Guest) weakMoments() []engine.Step {
+// defaultOutage spans a few reconnect attempts, but is far shorter than the outage that client
+// libraries tolerate by default.
+const defaultOutage = 12 * time.Second
+
+// defaultFaultSteps returns the steps that inject the default faults. The kills come first, because
+// the checkers do not require a retry that a later kill may have interrupted.
+func (g *Guest) defaultFaultSteps() []engine.Step {
 	kills := g.killsAfterAck()
 	specs := slices.Concat(kills, []engine.StepSpec{{Verb: tap.DeliverTwice}, {Verb: tap.DropPublishAck},
-		{Verb: tap.DropPublish}, {Verb: tap.CutBeforeAck}, {Verb: cutApp, For: faults.Duration(usualOutage)}})
+		{Verb: tap.DropPublish}, {Verb: tap.CutBeforeAck}, {Verb: cutApp, For: faults.Duration(defaultOutage)}})
 	for i := range specs {
 		specs[i].Label = fmt.Sprintf("aim-%d", i+1)
 	}
-	first, _ := engine.Compile(specs[:len(kills)]) // they are valid
+	first, _ := engine.Compile(specs[:len(kills)]) // the specs above are valid
 	last, _ := engine.Compile(specs[len(kills):])
-	return slices.Concat(first, do("kill each client, and a publisher at its publish", g.killClients), last)
+	return slices.Concat(first, singleStep("kill each client, and a publisher at its publish", g.killClients), last)
 }
 
-// killsAfterAck needs a rule or a command: nothing else can tell what such a kill has cost.
+// killsAfterAck returns the steps that kill a consumer right after its ack. It returns none without
+// a 'follows' rule or a verify command, since nothing else can detect work lost that way.
 func (c Config) killsAfterAck() (steps []engine.StepSpec) {
 	if len(c.Follows)+len(c.Verify) == 0 {
 		return nil
@@ -44,13 +50,14 @@ func (c Config) killsAfterAck() (steps []engine.StepSpec) {
 	return steps
 }
 
-// canRestart is true for every service: Compose starts a container again also without a policy.
+// canRestart reports whether a killed instance comes back. A Compose service always does, because
+// its container can be started again regardless of its restart policy.
 func (s Spec) canRestart() bool { return s.Service != "" || s.Restart != "never" }
 
-// killClients takes one application after the other, so that each finds the others at work.
+// killClients kills the NATS clients one application at a time, so that the others keep working.
 func (g *Guest) killClients(ctx context.Context) error {
 	for _, s := range g.Specs {
-		clients := g.some(func(in *instance) bool { return in.spec.Name == s.Name && in.isClient() })
+		clients := g.instancesWhere(func(in *instance) bool { return in.spec.Name == s.Name && in.isClient() })
 		if s.canRestart() {
 			g.killInstances(ctx, s.Name, clients)
 		} else if len(clients) > 0 {
@@ -61,30 +68,32 @@ func (g *Guest) killClients(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// killInstances kills those of one application: at a publish to each of its streams, and then those that are left.
+// killInstances kills one application's instances: first at a publish to each stream that they use,
+// and then any instance that no fault has killed yet.
 func (g *Guest) killInstances(ctx context.Context, app string, clients []*instance) {
 	step := func(verb string) engine.StepSpec {
 		return engine.StepSpec{Label: "aim-crash", Verb: verb, Target: faults.Target{App: app}}
 	}
-	publishes := g.tap.HasSent(tap.KillAtPublish, linesOf(clients)...)
+	publishes := g.tap.HasSent(tap.KillAtPublish, tapsOf(clients)...)
 	g.awaitRestarts(ctx, clients)
 	if publishes {
-		g.aim(ctx, step(tap.KillAtPublish), clients)
+		g.injectAtMessage(ctx, step(tap.KillAtPublish), clients)
 	}
 	for _, in := range clients {
 		if !in.killed.Load() && ctx.Err() == nil {
-			in.suffer(ctx, step(killApp))
+			in.injectFault(ctx, step(killApp))
 		}
 	}
 	g.awaitRestarts(ctx, clients)
 }
 
-// awaitRestarts gives killed instances as long as their first start may take. The next fault would miss a slow one.
+// awaitRestarts waits for killed instances to reconnect, as long as for a first start. Otherwise
+// the next fault would miss an instance that starts slowly.
 func (g *Guest) awaitRestarts(ctx context.Context, clients []*instance) {
-	limit, _ := allowed(g.Checks.Start)
+	limit, _ := parseLimit(g.Checks.Start)
 	for _, in := range clients {
-		if in.killed.Load() && in.usual.connected {
-			in.awaitReturn(ctx, limit)
+		if in.killed.Load() && in.baseline.connected {
+			in.awaitReconnect(ctx, limit)
 		}
 	}
 }

@@ -13,13 +13,16 @@ import (
 	"unicode"
 )
 
-// Limits in bytes. The manual states them.
+// This file extracts the values that a setup step saves from its response. A source is written as
+// "output", "field users.0.token", "header NAME" or "cookie NAME".
+
+// Size limits in bytes. Keep them in sync with the manual.
 const (
-	maxAnswer = 1 << 20
-	maxValue  = 16 << 10
+	maxResponse = 1 << 20
+	maxValue    = 16 << 10
 )
 
-// The places in an answer from which a value is saved.
+// The kinds of source in [Spec.Save].
 const (
 	fromOutput = "output"
 	fromField  = "field"
@@ -27,19 +30,21 @@ const (
 	fromCookie = "cookie"
 )
 
-// answer is that to a request, or the standard output of a command.
-type answer struct {
-	status int // of HTTP
+// response is an HTTP response, a NATS reply, or a command's standard output.
+type response struct {
+	status int // HTTP status code; 0 for other kinds
 	header http.Header
-	body   []byte // it may be cut if it is longer than maxAnswer
+	body   []byte // possibly truncated if longer than maxResponse
 }
 
-func (a *answer) Write(p []byte) (int, error) {
-	a.body = append(a.body, p[:min(len(p), maxAnswer+1-len(a.body))]...)
+// Write keeps one byte more than maxResponse, so that an oversized body can be detected, and
+// discards the rest.
+func (a *response) Write(p []byte) (int, error) {
+	a.body = append(a.body, p[:min(len(p), maxResponse+1-len(a.body))]...)
 	return len(p), nil
 }
 
-// checkSource returns an error unless the answers to s have such a place.
+// checkSource returns an error if source is malformed, or if responses to s have no such part.
 func (s Spec) checkSource(source string) error {
 	switch kind, name, _ := strings.Cut(source, " "); {
 	case source != fromOutput && (name == "" || !slices.Contains([]string{fromField, fromHeader, fromCookie}, kind)):
@@ -52,33 +57,36 @@ func (s Spec) checkSource(source string) error {
 	return nil
 }
 
-// values returns those that it finds, and the first error. No error quotes the answer.
-func (a answer) values(sources map[string]string) (found map[string]string, first error) {
+// extract returns the value of each source by variable name, and the first error. Errors never
+// quote the response, which may contain secrets.
+func (a response) extract(sources map[string]string) (found map[string]string, firstErr error) {
 	found = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
 		var why string
-		switch value := a.read(sources[name]); {
-		case len(a.body) > maxAnswer:
-			why = fmt.Sprintf("the answer has more than %d MiB", maxAnswer>>20)
+		switch value := a.lookup(sources[name]); {
+		case len(a.body) > maxResponse:
+			why = fmt.Sprintf("the answer has more than %d MiB", maxResponse>>20)
 		case value == "":
 			why = "the answer has no " + sources[name] + " with a text or a number"
 		case len(value) > maxValue:
 			why = fmt.Sprintf("it has more than %d KiB", maxValue>>10)
 		case strings.ContainsFunc(value, unicode.IsControl):
+			// Return the value despite the error, so that the caller can redact it.
 			found[name], why = value, "it has several lines, or control characters"
 		default:
 			found[name] = value
 			continue
 		}
-		first = cmp.Or(first, fmt.Errorf("cannot save %s: %s", name, why))
+		firstErr = cmp.Or(firstErr, fmt.Errorf("cannot save %s: %s", name, why))
 	}
-	return found, first
+	return found, firstErr
 }
 
-func (a answer) read(source string) (value string) {
+// lookup returns the part of the response that source names, or "".
+func (a response) lookup(source string) (value string) {
 	switch kind, name, _ := strings.Cut(source, " "); kind {
 	case fromField:
-		return field(a.body, name)
+		return jsonField(a.body, name)
 	case fromHeader:
 		return a.header.Get(name)
 	case fromCookie:
@@ -92,8 +100,8 @@ func (a answer) read(source string) (value string) {
 	return strings.TrimSpace(string(a.body))
 }
 
-// field returns the string or the number at a path such as users.0.token, or "".
-func field(value json.RawMessage, path string) string {
+// jsonField returns the JSON string or number at a path such as users.0.token, or "".
+func jsonField(value json.RawMessage, path string) string {
 	for name := range strings.SplitSeq(path, ".") {
 		var object map[string]json.RawMessage
 		var list []json.RawMessage

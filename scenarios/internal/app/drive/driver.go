@@ -21,36 +21,41 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
-// Bounds of a request. None is repeated, so an effect that is there twice is the application's.
+// Request timeouts.
 const (
 	natsTimeout = 10 * time.Second
-	// otherTimeout outlasts those of most applications, after which one may accept a request that it has lost.
-	otherTimeout = 35 * time.Second
+	// httpAndCommandTimeout is longer than most applications' internal timeouts. After such a
+	// timeout an application may report success for a request that it lost, and the driver must see
+	// that.
+	httpAndCommandTimeout = 35 * time.Second
 )
 
 const formType = "application/x-www-form-urlencoded"
 
-// Driver makes the requests of one [Spec].
+// Driver sends the requests that one [Spec] describes.
 type Driver struct {
 	Spec
 	Values *Values
-	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
-	Exec   func(ctx context.Context, service, line string, stdout io.Writer) error
-	// Published is told of each message that was sent, and of its ack if a stream has it.
+	// Dial opens the connections for HTTP requests.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+	// Exec runs a command line in a Compose service, or on the host if service is "".
+	Exec func(ctx context.Context, service, line string, stdout io.Writer) error
+	// Published is called after each successful publish, with the time at which the request began.
+	// ack is nil if no stream was found for the subject.
 	Published func(at int64, m *nats.Msg, ack *jetstream.PubAck)
 
-	js       jetstream.JetStream
-	toStream atomic.Bool
+	js          jetstream.JetStream
+	streamFound atomic.Bool
 
-	mu       sync.Mutex
-	accepted int // since [Driver.Forget]
-	failure  string
+	mu        sync.Mutex
+	accepted  int // requests accepted since the last [Driver.Forget]
+	lastError string
 }
 
-// Work makes requests until ctx ends, and waits for those in flight. It counts those that it left out,
-// because too many were in flight.
+// Work sends requests at the configured rate until ctx is done, and then waits for the requests in
+// flight. It returns the number of requests skipped because too many were in flight.
 func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err error) {
-	timeout := otherTimeout
+	timeout := httpAndCommandTimeout
 	if d.Publish+d.Request != "" {
 		c, err := e.Connect(ctx, d.Name, 0)
 		if err != nil {
@@ -66,6 +71,7 @@ func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err er
 	}), nil
 }
 
+// request sends one request and records it in the history.
 func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	var v value
 	var name string
@@ -77,12 +83,12 @@ func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	if d.Unique() && v == "" {
 		err = errors.New("the run has used its million unique values: lower the rate")
 	} else {
-		_, err = d.send(ctx, d.with(v.id(), string(v)), op.Invoke)
+		_, err = d.send(ctx, d.expand(v.id(), string(v)), op.Invoke)
 	}
 	complete(rec, op, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.failure = op.Err
+	d.lastError = op.Err
 	if err == nil || errors.Is(err, errNoAck) {
 		d.accepted++
 	}
@@ -97,52 +103,56 @@ func (d *Driver) invoke(rec *history.Recorder, value string) *history.Op {
 
 func complete(rec *history.Recorder, op *history.Op, err error) {
 	if err != nil {
-		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may have its effect all the same
+		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may still have had an effect
 	}
 	rec.Complete(op)
 }
 
-func (d *Driver) send(ctx context.Context, s Spec, began int64) (a answer, err error) {
+func (d *Driver) send(ctx context.Context, s Spec, began int64) (a response, err error) {
 	switch {
 	case s.HTTP != "":
-		err = d.overHTTP(ctx, s, &a)
+		err = d.sendHTTP(ctx, s, &a)
 	case s.Run != "":
 		err = d.Exec(ctx, s.In, s.Run, &a)
 	default:
-		err = d.overNATS(ctx, s, began, &a)
+		err = d.sendNATS(ctx, s, began, &a)
 	}
 	return a, err
 }
 
-// Forget begins the time that [Driver.Failing] is about.
+// Forget resets the count of accepted requests, which [Driver.Accepted] and [Driver.Failing] use.
 func (d *Driver) Forget() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.accepted = 0
 }
 
-// Accepted counts the requests that succeeded in that time.
+// Accepted returns the number of requests accepted since the last [Driver.Forget]. A core NATS
+// publish counts as accepted once it is sent.
 func (d *Driver) Accepted() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.accepted
 }
 
-// Failing tells why no request was accepted, or returns "".
+// Failing explains why no request has been accepted since the last [Driver.Forget], or returns ""
+// if one has.
 func (d *Driver) Failing() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.accepted > 0 {
 		return ""
 	}
-	return "no request of '" + d.Name + "' is accepted: " + cmp.Or(d.failure, "none has an answer")
+	return "no request of '" + d.Name + "' is accepted: " + cmp.Or(d.lastError, "none has an answer")
 }
 
-func (d *Driver) overHTTP(ctx context.Context, s Spec, a *answer) error {
+// sendHTTP sends the request without following redirects. Any status other than 2xx or 5xx is a
+// [Refusal].
+func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
 	method, target := s.methodAndURL()
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(s.Body))
 	if err != nil {
-		return Refusal{"the request is not valid"} // err has the URL
+		return Refusal{"the request is not valid"} // err contains the URL, which may hold secrets
 	}
 	if json.Valid([]byte(s.Body)) {
 		req.Header.Set("Content-Type", "application/json")
@@ -156,14 +166,14 @@ func (d *Driver) overHTTP(ctx context.Context, s Spec, a *answer) error {
 		req.Header.Set(name, value)
 	}
 	req.Host = cmp.Or(req.Header.Get("Host"), req.Host)
-	// On a connection that it has kept, the transport may repeat a request by itself.
+	// Disable keep-alives: net/http may silently retry a request on a reused connection.
 	resp, err := (&http.Transport{DialContext: d.Dial, DisableKeepAlives: true}).RoundTrip(req)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // read-only
 	a.status, a.header = resp.StatusCode, resp.Header
-	_, err = io.Copy(a, resp.Body) // an early close would cancel the handler
+	_, err = io.Copy(a, resp.Body) // read it all; closing early would cancel the server's handler
 	switch resp.StatusCode / 100 {
 	case 2:
 		return err
@@ -173,10 +183,11 @@ func (d *Driver) overHTTP(ctx context.Context, s Spec, a *answer) error {
 	return Refusal{resp.Status}
 }
 
-// errNoAck is the outcome of a message that was sent, and that NATS does not promise to deliver.
+// errNoAck is returned for a core NATS publish. The message was sent, but delivery is not
+// guaranteed, so the history records its outcome as unknown.
 var errNoAck = errors.New("no stream has its subject")
 
-func (d *Driver) overNATS(ctx context.Context, s Spec, began int64, a *answer) error {
+func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, a *response) error {
 	m := nats.NewMsg(s.Publish + s.Request)
 	m.Data = []byte(s.Body)
 	for name, value := range s.Headers {
@@ -186,8 +197,8 @@ func (d *Driver) overNATS(ctx context.Context, s Spec, began int64, a *answer) e
 	case !isSubject(m.Subject):
 		return Refusal{"the subject is not valid with the values of 'setup'"}
 	case s.Request != "":
-		return d.ask(ctx, m, a)
-	case d.isStored(ctx, m.Subject):
+		return d.requestReply(ctx, m, a)
+	case d.hasStream(ctx, m.Subject):
 		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
 		if err == nil {
 			d.Published(began, m, ack)
@@ -201,7 +212,7 @@ func (d *Driver) overNATS(ctx context.Context, s Spec, began int64, a *answer) e
 	return errNoAck
 }
 
-func (d *Driver) ask(ctx context.Context, m *nats.Msg, a *answer) error {
+func (d *Driver) requestReply(ctx context.Context, m *nats.Msg, a *response) error {
 	reply, err := d.js.Conn().RequestMsgWithContext(ctx, m)
 	if err != nil {
 		return err
@@ -216,13 +227,14 @@ func (d *Driver) ask(ctx context.Context, m *nats.Msg, a *answer) error {
 	return nil
 }
 
-// isStored asks until a stream has the subject: the application may create one late.
-func (d *Driver) isStored(ctx context.Context, subject string) bool {
-	if !d.toStream.Load() {
+// hasStream reports whether a stream captures the subject. Only a positive result is cached,
+// because the application may create its stream late.
+func (d *Driver) hasStream(ctx context.Context, subject string) bool {
+	if !d.streamFound.Load() {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
 		_, err := d.js.StreamNameBySubject(ctx, subject)
-		d.toStream.CompareAndSwap(false, err == nil)
+		d.streamFound.CompareAndSwap(false, err == nil)
 	}
-	return d.toStream.Load()
+	return d.streamFound.Load()
 }

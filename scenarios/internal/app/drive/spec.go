@@ -1,5 +1,15 @@
-// Package drive gives work to a user's application: requests with unique values, whose outcomes are
-// recorded. A driver is not judged as a client of NATS.
+// Package drive generates load for a user's application and records the outcome of each request.
+//
+// A driver is an entry under `drive` in an experiment file. It repeats one request at a fixed rate:
+// an HTTP request, a NATS publish or request, or a shell command. A setup step is an entry under
+// `setup`. It has the same form, but runs before the drivers, is retried until it succeeds, and can
+// save parts of its response (a login token, say) for later templates.
+//
+// A template that contains ${ID} or ${NUMBER} gets a unique value in every request. [Values] issues
+// these values and recognizes them in NATS messages and in the output of verify commands, which lets
+// the checkers follow a request to its effects. Drivers never retry, so a duplicate effect is not
+// caused by the driver. A failed request may still have had an effect, so its outcome is recorded as
+// unknown. A driver's own behavior as a NATS client is not checked.
 package drive
 
 import (
@@ -23,21 +33,24 @@ const (
 	maxRate     = 1000
 )
 
-// Spec is one driver, or one step of a setup. It has one of HTTP, Publish, Request and Run.
+// Spec describes a driver or a setup step. Exactly one of HTTP, Publish, Request and Run is set.
 type Spec struct {
 	Name    string            `json:"name"`
 	HTTP    string            `json:"http,omitempty"`    // [METHOD] URL
 	Publish string            `json:"publish,omitempty"` // a subject
-	Request string            `json:"request,omitempty"` // the same
+	Request string            `json:"request,omitempty"` // a subject
 	Run     string            `json:"run,omitempty"`     // a command line for sh
-	In      string            `json:"in,omitempty"`      // the service in which that runs
+	In      string            `json:"in,omitempty"`      // the Compose service that executes Run; "" for the host
 	Body    string            `json:"body,omitempty"`
 	Headers map[string]string `json:"headers,omitempty"`
-	Rate    float64           `json:"rate,omitempty"`    // requests a second
-	Outside bool              `json:"outside,omitempty"` // HTTP goes past the copy of a Compose project
+	Rate    float64           `json:"rate,omitempty"`    // requests per second
+	Outside bool              `json:"outside,omitempty"` // HTTP may leave the test's Compose project
 
-	Save  map[string]string `json:"save,omitempty"` // where the answer to a step has each value: "field token"
-	Saved map[string]string `json:"-"`              // the values of earlier steps; none is empty
+	// Save maps a variable name to the part of a setup step's response to store in it, such as
+	// "field token".
+	Save map[string]string `json:"save,omitempty"`
+	// Saved holds the values that earlier setup steps saved. No value is empty.
+	Saved map[string]string `json:"-"`
 }
 
 // The two forms of a unique value.
@@ -48,22 +61,26 @@ const (
 
 var variable = regexp.MustCompile(`\$\{\w+\}`)
 
+// templates concatenates all fields that may contain variables, for searching.
 func (s Spec) templates() string {
 	return strings.Join(append(slices.Sorted(maps.Values(s.Headers)), s.HTTP, s.Publish, s.Request, s.Run, s.Body), " ")
 }
 
-// Unique reports whether each request has a value of its own.
+// Unique reports whether each request carries a unique value, ${ID} or ${NUMBER}.
 func (s Spec) Unique() bool {
 	return strings.Contains(s.templates(), idVariable) || strings.Contains(s.templates(), numberVariable)
 }
 
-// IsProgram reports whether the command makes its own requests, as k6 does. It is no [Driver] then.
+// IsProgram reports whether Run is a load generator, such as k6, that makes its own requests. Such
+// a command runs as a long-lived process instead of through a [Driver].
 func (s Spec) IsProgram() bool { return s.Run != "" && s.In == "" && s.Rate == 0 && !s.Unique() }
 
-// NeedsHost reports whether the driver uses more of this machine than a connection to NATS.
+// NeedsHost reports whether the driver needs HTTP, a shell or environment variables, which the
+// simulation does not provide.
 func (s Spec) NeedsHost() bool { return s.HTTP+s.Run != "" || len(s.environment()) > 0 }
 
-// environment lists the variables that the templates take from the user's.
+// environment lists the environment variables that [Spec.expand] reads. It is empty for a command,
+// whose variables are expanded by the shell.
 func (s Spec) environment() (names []string) {
 	for _, v := range variable.FindAllString(s.templates(), -1) {
 		if name := strings.Trim(v, "${}"); v != idVariable && v != numberVariable && s.Run == "" && s.Saved[name] == "" {
@@ -83,7 +100,7 @@ func (s Spec) methodAndURL() (method, target string) {
 	return http.MethodGet, s.HTTP
 }
 
-// Address returns the HOST:PORT of the HTTP requests; "" if the URL is not valid.
+// Address returns the HOST:PORT that HTTP requests go to, or "" if the URL cannot be parsed.
 func (s Spec) Address() string {
 	_, target := s.sample().methodAndURL()
 	u, err := url.Parse(target)
@@ -93,7 +110,9 @@ func (s Spec) Address() string {
 	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
 }
 
-// addressIsSaved reports whether an answer of the application would decide where requests go.
+// addressIsSaved reports whether the host or port depends on a saved value, which would let the
+// application's response decide where requests go. It changes every saved value and compares the
+// addresses.
 func (s Spec) addressIsSaved() bool {
 	other := s
 	other.Saved = map[string]string{}
@@ -107,7 +126,8 @@ func isSubject(s string) bool { return subject.Valid(s) && !strings.ContainsAny(
 
 var urlPath = regexp.MustCompile(`://[^/]*(/[^?#]*)`)
 
-// String names the requests in reports. It has no login, query or command line, which may be secret.
+// String describes the request for reports. It omits credentials, the query and the command line,
+// which may contain secrets.
 func (s Spec) String() string {
 	method, target := s.methodAndURL()
 	switch path := urlPath.FindStringSubmatch(target); {
@@ -121,7 +141,7 @@ func (s Spec) String() string {
 	return "The message on " + s.Publish + s.Request
 }
 
-// Check returns the first mistake.
+// Check validates s and returns the first error.
 func (s Spec) Check() error {
 	for _, name := range s.environment() {
 		if _, set := os.LookupEnv(name); !set {
@@ -134,17 +154,17 @@ func (s Spec) Check() error {
 			return err
 		}
 	}
-	one := s.sample()
-	for _, name := range slices.Sorted(maps.Keys(one.Headers)) {
-		if strings.ContainsAny(one.Headers[name], "\r\n") {
+	sample := s.sample()
+	for _, name := range slices.Sorted(maps.Keys(sample.Headers)) {
+		if strings.ContainsAny(sample.Headers[name], "\r\n") {
 			return fmt.Errorf("the header %s cannot carry a value with a line break", name)
 		}
 	}
-	_, target := one.methodAndURL()
+	_, target := sample.methodAndURL()
 	u, err := url.Parse(target)
 	isWebAddress := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
 	kinds := slices.DeleteFunc([]string{s.HTTP, s.Publish, s.Request, s.Run}, func(k string) bool { return k == "" })
-	switch to := one.Publish + one.Request; {
+	switch to := sample.Publish + sample.Request; {
 	case len(kinds) != 1:
 		return errors.New("a driver or a step needs one of the keys http, publish, request and run")
 	case s.addressIsSaved():
@@ -159,7 +179,7 @@ func (s Spec) Check() error {
 		return errors.New("'in' is for 'run'")
 	case s.HTTP == "" && s.Outside:
 		return errors.New("'outside' is for 'http'")
-	case !(s.Rate >= 0 && s.Rate <= maxRate):
+	case !(s.Rate >= 0 && s.Rate <= maxRate): // also rejects NaN
 		return fmt.Errorf("rate is %g, and the limit is %d a second", s.Rate, maxRate)
 	}
 	return nil

@@ -9,65 +9,79 @@ import (
 	"strings"
 )
 
-// insertion is a value at its place in a template.
+// This file expands the variables in a request template. Escaping depends on where a variable
+// stands (URL, form or JSON) and on where its value comes from.
+//
+// A saved value comes from the application, so it is treated as data: "a&b" in a query becomes
+// "a%26b". An environment variable comes from the user, who may have escaped it already or may mean
+// it as a whole part of the request, as in "${BASE_URL}/orders". It is escaped only if it does not
+// fit its position as it is.
+
+// An insertion is a variable's value together with its position in a template.
 type insertion struct {
 	value         string
-	saved         bool   // by a step; otherwise it is the user's, and may be a whole part of the request
-	before, after string // the text so far, and the rest of the template
+	saved         bool   // from a setup step rather than from the environment
+	before, after string // the text expanded so far, and the rest of the template
 }
 
-// with returns a request. Each value is escaped for its place. A command takes saved values and the user's variables
-// from its environment, so the shell never reads them as code.
-func (s Spec) with(id, number string) Spec {
-	expand := func(template string, escape func(insertion) string) string {
+// expand returns a copy of s with its variables replaced. In a command, only ${ID} and ${NUMBER}
+// are replaced. Other values reach the command through its environment, so that the shell never
+// parses them as code.
+func (s Spec) expand(id, number string) Spec {
+	expandText := func(template string, escape func(insertion) string) string {
 		var text strings.Builder
-		done := 0
+		copied := 0
 		for _, at := range variable.FindAllStringIndex(template, -1) {
-			text.WriteString(template[done:at[0]])
-			done = at[1]
-			v := template[at[0]:done]
+			text.WriteString(template[copied:at[0]])
+			copied = at[1]
+			v := template[at[0]:copied]
 			switch name := strings.Trim(v, "${}"); {
 			case v == idVariable:
 				v = id
 			case v == numberVariable:
 				v = number
 			case s.Run != "":
+				// Leave the variable to the shell.
 			case s.Saved[name] != "":
-				v = escape(insertion{s.Saved[name], true, text.String(), template[done:]})
+				v = escape(insertion{s.Saved[name], true, text.String(), template[copied:]})
 			default:
-				v = escape(insertion{os.Getenv(name), false, text.String(), template[done:]})
+				v = escape(insertion{os.Getenv(name), false, text.String(), template[copied:]})
 			}
 			text.WriteString(v)
 		}
-		return text.String() + template[done:]
+		return text.String() + template[copied:]
 	}
 	s.Headers = maps.Clone(s.Headers)
 	for name, text := range s.Headers {
-		s.Headers[name] = strings.TrimSpace(expand(text, verbatim))
+		s.Headers[name] = strings.TrimSpace(expandText(text, verbatim))
 	}
-	s.HTTP, s.Body = expand(s.HTTP, inURL), expand(s.Body, s.bodyEscape())
+	s.Body = expandText(s.Body, s.bodyEscape())
+	s.HTTP = expandText(s.HTTP, escapeInURL)
 	for _, text := range []*string{&s.Publish, &s.Request, &s.Run} {
-		*text = expand(*text, verbatim)
+		*text = expandText(*text, verbatim)
 	}
 	return s
 }
 
-// sample is a request that stands for all.
-func (s Spec) sample() Spec { return s.with(value("1").id(), "1") }
+// sample expands s with an arbitrary unique value, for validation.
+func (s Spec) sample() Spec { return s.expand(value("1").id(), "1") }
 
-// verbatim is for places that have no escapes. A header or a subject that cannot carry a value is refused.
+// verbatim is for positions that have no escape syntax. A header or subject that the value makes
+// invalid is rejected later.
 func verbatim(in insertion) string { return in.value }
 
 var (
-	// encodedValue and encodedPath match what the user has written for a URL already.
+	// encodedValue and encodedPath match text that is already valid in a URL.
 	encodedValue = regexp.MustCompile(`^([\w.~-]|%[[:xdigit:]]{2})*$`)
 	encodedPath  = regexp.MustCompile(`^([\w.~/:@,-]|%[[:xdigit:]]{2})*(\?[\w.-]+=[^\s#]*)?$`)
 
-	restOfLogin = regexp.MustCompile(`^[^/?#]*@`)
-	formStart   = regexp.MustCompile(`^[^\s<{",=]+=`)
-	jsonEscape  = regexp.MustCompile(`\\.`)
+	restOfUserinfo = regexp.MustCompile(`^[^/?#]*@`)
+	formStart      = regexp.MustCompile(`^[^\s<{",=]+=`)
+	jsonEscape     = regexp.MustCompile(`\\.`)
 )
 
+// percentEncoded percent-encodes the value, unless it is an environment variable that is already
+// encoded.
 func percentEncoded(in insertion) string {
 	if !in.saved && encodedValue.MatchString(in.value) {
 		return in.value
@@ -75,23 +89,24 @@ func percentEncoded(in insertion) string {
 	return strings.ReplaceAll(url.QueryEscape(in.value), "+", "%20")
 }
 
-func inURL(in insertion) string {
-	_, sinceScheme, hasScheme := strings.Cut(in.before, "://")
-	_, query, inQuery := strings.Cut(sinceScheme, "?")
-	inPath := strings.Contains(sinceScheme, "/")
+// escapeInURL escapes a value for the part of "[METHOD] URL" in which it stands.
+func escapeInURL(in insertion) string {
+	_, afterScheme, hasScheme := strings.Cut(in.before, "://")
+	_, query, inQuery := strings.Cut(afterScheme, "?")
+	inPath := strings.Contains(afterScheme, "/")
 	switch {
 	case in.saved:
 		return percentEncoded(in)
 	case inQuery:
 		in.before = query
-		return inForm(in)
+		return escapeInForm(in)
 	case inPath && encodedPath.MatchString(in.value):
 		return in.value
 	case inPath:
 		return percentEncoded(in)
-	case !hasScheme || !restOfLogin.MatchString(in.after): // the method, the address or the whole URL
+	case !hasScheme || !restOfUserinfo.MatchString(in.after): // the method, the address or the whole URL
 		return in.value
-	case sinceScheme == "": // USER or USER:PASSWORD
+	case afterScheme == "": // USER or USER:PASSWORD
 		parts := strings.SplitN(in.value, ":", 2)
 		for i, part := range parts {
 			parts[i] = percentEncoded(insertion{value: part})
@@ -101,7 +116,9 @@ func inURL(in insertion) string {
 	return percentEncoded(in)
 }
 
-func inForm(in insertion) string {
+// escapeInForm escapes a value in a form body or a query. An environment variable that is neither a
+// field's name nor its value is taken to hold whole fields, such as "a=1&b=2", and is left alone.
+func escapeInForm(in insertion) string {
 	field := in.before[strings.LastIndex(in.before, "&")+1:]
 	if wholeFields := !strings.Contains(field, "=") && !strings.HasPrefix(in.after, "="); wholeFields && !in.saved {
 		return in.value
@@ -109,8 +126,11 @@ func inForm(in insertion) string {
 	return percentEncoded(in)
 }
 
-func inJSON(in insertion) string {
-	quoted, _ := json.Marshal(in.value) // a string
+// escapeInJSON escapes a value in a JSON body. Outside a string literal, a saved value that is not
+// valid JSON becomes a quoted string.
+func escapeInJSON(in insertion) string {
+	quoted, _ := json.Marshal(in.value) // cannot fail for a string
+	// An odd number of unescaped quotes so far means that a string literal is open.
 	inString := strings.Count(jsonEscape.ReplaceAllString(in.before, ""), `"`)%2 == 1
 	switch {
 	case inString && !in.saved && json.Valid([]byte(`"`+in.value+`"`)):
@@ -123,6 +143,8 @@ func inJSON(in insertion) string {
 	return in.value
 }
 
+// bodyEscape chooses the escape function for the body. It guesses the body's format after replacing
+// every variable with 1.
 func (s Spec) bodyEscape() func(insertion) string {
 	contentType := formType
 	for name, value := range s.Headers {
@@ -132,9 +154,9 @@ func (s Spec) bodyEscape() func(insertion) string {
 	}
 	switch shape := variable.ReplaceAllString(s.Body, "1"); {
 	case strings.Contains(shape, `"`) && json.Valid([]byte(shape)):
-		return inJSON
+		return escapeInJSON
 	case s.HTTP != "" && formStart.MatchString(shape) && strings.HasPrefix(contentType, formType):
-		return inForm
+		return escapeInForm
 	}
 	return verbatim
 }

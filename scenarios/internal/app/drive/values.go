@@ -14,60 +14,65 @@ const (
 	maxValues    = 1_000_000
 )
 
-// value is a number of ten digits. It fits 32 bits, and is no recent Unix time.
+// A value identifies one request. It has ten digits: a four-digit prefix for the run and a serial
+// number. The prefix is between 1001 and 1599, so the number fits in an int32 and cannot be
+// mistaken for a recent Unix time.
 type value string
 
-// id is the same value as a UUID.
+// id returns v as a UUID. The UUID ends in v's digits, so one search finds both forms.
 func (v value) id() string { return "c4a05000-0000-4000-8000-aa" + string(v) }
 
-// Values gives out the unique values of one run, and finds them again. It is safe for concurrent use.
+// Values issues the unique values of one run and recognizes them in text. It is safe for concurrent
+// use.
 type Values struct {
 	prefix []byte
 
-	mu    sync.Mutex
-	named []string // as the record has them, by their serial numbers
+	mu     sync.Mutex
+	issued []string // indexed by serial number, in the form that the history records
 }
 
-// NewValues begins at random, whatever the seed: a database may have the rows of an earlier run.
+// NewValues returns a Values with a random prefix. The prefix does not depend on the run's seed,
+// because a database may still hold rows from an earlier run with the same seed.
 func NewValues() *Values { return &Values{prefix: []byte(strconv.Itoa(1001 + rand.IntN(599)))} }
 
-// next returns a value, and its name in the record. That is "" when all are used.
+// next returns a new value and its name in the history, which is the UUID form if asID is set. Both
+// are empty once maxValues have been issued.
 func (vs *Values) next(asID bool) (v value, name string) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	if len(vs.named) == maxValues {
+	if len(vs.issued) == maxValues {
 		return "", ""
 	}
-	name = fmt.Sprintf("%s%0*d", vs.prefix, serialDigits, len(vs.named))
+	name = fmt.Sprintf("%s%0*d", vs.prefix, serialDigits, len(vs.issued))
 	v = value(name)
 	if asID {
 		name = v.id()
 	}
-	vs.named = append(vs.named, name)
+	vs.issued = append(vs.issued, name)
 	return v, name
 }
 
-// Each returns the values in a text, as often as they occur.
+// Each returns the name of every issued value in text, once per occurrence.
 func (vs *Values) Each(text []byte) (names []string) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	for len(vs.named) > 0 {
+	for len(vs.issued) > 0 {
 		at := bytes.Index(text, vs.prefix)
 		end := at + len(vs.prefix) + serialDigits
 		if at < 0 || end > len(text) {
 			break
 		}
 		serial, err := strconv.ParseUint(string(text[end-serialDigits:end]), 10, 32)
-		if err != nil || int(serial) >= len(vs.named) {
+		if err != nil || int(serial) >= len(vs.issued) {
 			text = text[at+1:]
 			continue
 		}
-		names, text = append(names, vs.named[serial]), text[end:]
+		names, text = append(names, vs.issued[serial]), text[end:]
 	}
 	return names
 }
 
-// In returns the different values in the parts of a message.
+// In returns the sorted, distinct names of the issued values in the parts of a message.
 func (vs *Values) In(parts ...[]byte) (names []string) {
 	for _, part := range parts {
 		names = append(names, vs.Each(part)...)

@@ -10,48 +10,58 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Faults that wait for a message. Package faults defines them.
+// This file implements message faults. A fault is armed for some instances, and hits the next
+// matching message on each lane (stream or consumer). For example, drop-publish on a service that
+// publishes to ORDERS and AUDIT drops one publish to each, and then disarms itself.
+
+// The message faults, as package faults names them.
 const (
 	DropPublish    = "drop-publish"
 	DropPublishAck = "drop-publish-ack"
 	CutBeforeAck   = "cut-before-ack"
 	DeliverTwice   = "deliver-twice"
-	// KillAfterAck cuts the instance off behind an ack. The caller kills it, and calls [Instance.Restore].
+	// KillAfterAck forwards an ack and then cuts the instance off. The caller must kill the process
+	// and call [Instance.Restore].
 	KillAfterAck = "kill-after-ack"
-	// KillAtPublish does the same at a publish, which it drops.
+	// KillAtPublish drops a publish and cuts the instance off. The caller proceeds as for
+	// KillAfterAck.
 	KillAtPublish = "kill-at-publish"
 )
 
 const (
-	maxHits = 8
-	inUse   = 30 * time.Second // after its last message, for a stream or a consumer
+	maxHits     = 8                // per armed fault
+	inUseWindow = 30 * time.Second // a lane is in use for this long after its last message
 )
 
-// lane is a stream that an application publishes to, or a consumer that it acknowledges.
+// A lane is a stream that an application publishes to (consumer is ""), or a consumer whose
+// messages it acks.
 type lane struct{ stream, consumer string }
 
-// Hit is a message that a fault has struck.
+// Hit describes a message that a fault was applied to.
 type Hit struct {
 	Instance *Instance
-	At       int64  // in the record
+	At       int64  // on the history's clock
 	Text     string // what happened
 }
 
-type aim struct {
-	fault string
-	at    []*Instance
-	left  map[lane]bool // in use, and not hit yet
-	done  []lane
-	hits  chan Hit
+// An armedFault is a message fault that is waiting for matching messages.
+type armedFault struct {
+	fault     string
+	instances []*Instance
+	remaining map[lane]bool // lanes in use that have not been hit yet
+	done      []lane        // lanes already hit
+	hits      chan Hit      // has room for maxHits, so sending under Tap.mu never blocks
 }
 
-// Aim lets a fault strike one message of each stream or consumer that the instances use, or the first
-// one if they use none yet. The channel is closed after the last hit, or when ctx ends.
-func (t *Tap) Aim(ctx context.Context, fault string, at ...*Instance) <-chan Hit {
+// Aim arms a fault that hits one message on each stream or consumer that the instances are using,
+// or the first matching message if they use none. The returned channel is closed after the last
+// hit, or when ctx is done.
+func (t *Tap) Aim(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := &aim{fault: fault, at: at, left: t.lanes(fault, at, inUse), hits: make(chan Hit, maxHits)}
-	t.aims = append(t.aims, a)
+	a := &armedFault{fault: fault, instances: instances, remaining: t.lanes(fault, instances, inUseWindow),
+		hits: make(chan Hit, maxHits)}
+	t.armed = append(t.armed, a)
 	context.AfterFunc(ctx, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -60,24 +70,25 @@ func (t *Tap) Aim(ctx context.Context, fault string, at ...*Instance) <-chan Hit
 	return a.hits
 }
 
-// Expects reports whether the instances have lately sent what a fault aims at.
-func (t *Tap) Expects(fault string, at ...*Instance) bool {
+// Expects reports whether the instances have recently sent the kind of message that fault targets.
+func (t *Tap) Expects(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.lanes(fault, at, inUse)) > 0
+	return len(t.lanes(fault, instances, inUseWindow)) > 0
 }
 
-// HasSent is [Tap.Expects] for the whole run.
-func (t *Tap) HasSent(fault string, at ...*Instance) bool {
+// HasSent is like [Tap.Expects], but considers the whole run.
+func (t *Tap) HasSent(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.lanes(fault, at, math.MaxInt64)) > 0
+	return len(t.lanes(fault, instances, math.MaxInt64)) > 0
 }
 
-func (t *Tap) lanes(fault string, at []*Instance, within time.Duration) map[lane]bool {
+// lanes returns the lanes that fault applies to and that the instances used within the given time.
+func (t *Tap) lanes(fault string, instances []*Instance, within time.Duration) map[lane]bool {
 	lanes, atPublish := map[lane]bool{}, fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
-	for _, in := range at {
-		for l, last := range in.used {
+	for _, in := range instances {
+		for l, last := range in.lastUsed {
 			if atPublish == (l.consumer == "") && t.opts.Recorder.Now()-last < int64(within) {
 				lanes[l] = true
 			}
@@ -86,22 +97,24 @@ func (t *Tap) lanes(fault string, at []*Instance, within time.Duration) map[lane
 	return lanes
 }
 
-func (t *Tap) disarm(a *aim) {
-	if i := slices.Index(t.aims, a); i >= 0 {
-		t.aims = slices.Delete(t.aims, i, i+1)
+func (t *Tap) disarm(a *armedFault) {
+	if i := slices.Index(t.armed, a); i >= 0 {
+		t.armed = slices.Delete(t.armed, i, i+1)
 		close(a.hits)
 	}
 }
 
-// strike reports whether a fault waits for this message, and notes it in x. The lock is held.
-func (c *conn) strike(fault string, l lane, x *history.Traffic) bool {
-	for _, a := range c.tap.aims {
-		if a.fault != fault || !slices.Contains(a.at, c.Instance) || slices.Contains(a.done, l) {
+// tryHit reports whether fault is armed for this instance and has not hit lane l yet. If so, it
+// marks x and sends the hit; the caller applies the effect. Tap.mu must be held.
+func (c *conn) tryHit(fault string, l lane, x *history.Traffic) bool {
+	for _, a := range c.tap.armed {
+		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || slices.Contains(a.done, l) {
 			continue
 		}
-		x.Fault, a.done = fault, append(a.done, l)
-		a.hits <- Hit{c.Instance, x.At, whatHappened(x)}
-		if delete(a.left, l); len(a.left) == 0 || len(a.done) == maxHits {
+		x.Fault = fault
+		a.done = append(a.done, l)
+		a.hits <- Hit{c.Instance, x.At, describeHit(x)}
+		if delete(a.remaining, l); len(a.remaining) == 0 || len(a.done) == maxHits {
 			c.tap.disarm(a)
 		}
 		return true
@@ -109,52 +122,54 @@ func (c *conn) strike(fault string, l lane, x *history.Traffic) bool {
 	return false
 }
 
-// dropsPublish reports whether a fault keeps a publish from the servers.
+// dropsPublish reports whether a fault drops this publish. Only a subject family that a stream has
+// acknowledged before can be hit, because other requests look the same on the wire.
 func (c *conn) dropsPublish(x *history.Traffic) bool {
-	stream := c.tap.streams[x.Family()]
+	stream := c.tap.streamByFamily[x.Family()]
 	if stream == "" {
 		return false
 	}
-	if c.strike(KillAtPublish, lane{stream: stream}, x) {
-		c.Instance.cut(KillAtPublish)
+	if c.tryHit(KillAtPublish, lane{stream: stream}, x) {
+		c.Instance.cutLocked(KillAtPublish)
 		return true
 	}
-	return c.strikePublish(DropPublish, x, stream)
+	return c.tryHitPublish(DropPublish, x, stream)
 }
 
-// strikePublish spares the repeat of a message that was struck: one retry must be enough.
-func (c *conn) strikePublish(fault string, x *history.Traffic, stream string) bool {
+// tryHitPublish is like [conn.tryHit], but spares the retry of the last publish that was hit, so
+// that an application that retries once succeeds.
+func (c *conn) tryHitPublish(fault string, x *history.Traffic, stream string) bool {
 	l := lane{stream: stream}
-	if last, ok := c.struck[l]; ok && last.MsgID == x.MsgID && (x.MsgID != "" || contentOf(last) == contentOf(x)) {
-		delete(c.struck, l)
+	if last, ok := c.lastHit[l]; ok && last.MsgID == x.MsgID && (x.MsgID != "" || contentOf(last) == contentOf(x)) {
+		delete(c.lastHit, l)
 		return false
 	}
-	if !c.strike(fault, l, x) {
+	if !c.tryHit(fault, l, x) {
 		return false
 	}
-	c.struck[l] = x
+	c.lastHit[l] = x
 	return true
 }
 
-// strikeAck records an ack, after a fault has had its way with it. Only first deliveries are struck,
-// so that max_deliver is not used up.
-func (c *conn) strikeAck(x *history.Traffic, f *frame) {
+// handleAck applies any armed fault to an ack, and records the ack. Only positive acks of first
+// deliveries are hit, so that faults do not exhaust max_deliver.
+func (c *conn) handleAck(x *history.Traffic, f *frame) {
 	l := lane{x.Stream, x.Consumer}
-	switch c.used[l] = x.At; {
+	switch c.lastUsed[l] = x.At; {
 	case x.Text != history.SaidAck || x.Count > 1:
-	case c.strike(DeliverTwice, l, x):
-		f.replace("-NAK") // as if the ack was lost, and AckWait had passed
-	case c.strike(CutBeforeAck, l, x):
+	case c.tryHit(DeliverTwice, l, x):
+		f.replace("-NAK") // same effect as a lost ack once AckWait has passed
+	case c.tryHit(CutBeforeAck, l, x):
 		f.drop()
 		c.cut(CutBeforeAck)
-	case c.strike(KillAfterAck, l, x):
-		c.Instance.cut(KillAfterAck)
-		x.Fault = "" // it arrives
+	case c.tryHit(KillAfterAck, l, x):
+		c.Instance.cutLocked(KillAfterAck)
+		x.Fault = "" // the ack itself reaches the server
 	}
 	c.record(*x)
 }
 
-func whatHappened(x *history.Traffic) string {
+func describeHit(x *history.Traffic) string {
 	delivery := fmt.Sprintf("%s #%d of the consumer %s", x.Stream, x.Seq, x.Consumer)
 	switch x.Fault {
 	case DropPublish:

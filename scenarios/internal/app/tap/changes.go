@@ -12,47 +12,53 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// lateArrival is how long after it was sent a purge without an answer is taken to arrive at the latest.
-const lateArrival = int64(30 * time.Second)
+// This file records the changes that the application makes to streams and consumers: configuration
+// updates, purges and deletions. The checkers need them to tell a message that the application
+// removed from one that the cluster lost. Removals are parsed from requests; updates are inferred
+// by comparing the configurations in successive API replies.
 
-// sighting is a stream or a consumer in an answer of the servers.
-type sighting struct {
+// maxRequestDelay is the longest time that an unconfirmed purge or message deletion is assumed to
+// need to take effect.
+const maxRequestDelay = int64(30 * time.Second)
+
+// An observation is a stream's or consumer's state in one API reply.
+type observation struct {
 	at      int64
 	config  string
 	created time.Time
 }
 
-// object is a stream, or one of its consumers.
+// An object names a stream (consumer is "") or one of its consumers.
 type object struct{ stream, consumer string }
 
-// seeStream and seeConsumer record a change if the configuration is another than the application saw
-// last. The lock is held.
-func (t *Tap) seeStream(info *jetstream.StreamInfo) {
-	t.see(object{stream: info.Config.Name}, sighting{config: StreamConfig(info)})
+func (t *Tap) observeStream(info *jetstream.StreamInfo) {
+	t.observe(object{stream: info.Config.Name}, observation{config: StreamConfig(info)})
 }
 
-func (t *Tap) seeConsumer(info *jetstream.ConsumerInfo) {
-	t.see(object{info.Stream, info.Name}, sighting{config: consumerConfig(info), created: info.Created})
+func (t *Tap) observeConsumer(info *jetstream.ConsumerInfo) {
+	t.observe(object{info.Stream, info.Name}, observation{config: consumerConfig(info), created: info.Created})
 }
 
-func (t *Tap) see(o object, now sighting) {
+// observe records a configuration update if o's configuration differs from the last observation. A
+// new creation time means that o was deleted and recreated in between. t.mu must be held.
+func (t *Tap) observe(o object, current observation) {
 	last := t.seen[o]
-	now.at = t.opts.Recorder.Now()
-	t.seen[o] = now
+	current.at = t.opts.Recorder.Now()
+	t.seen[o] = current
 	change := history.Change{Kind: history.ChangeDeleted, Stream: o.stream, Consumer: o.consumer, From: last.at,
-		To: now.at, Seen: true}
-	again := last.config != "" && !now.created.Equal(last.created)
-	if again {
+		To: current.at, Seen: true}
+	recreated := last.config != "" && !current.created.Equal(last.created)
+	if recreated {
 		t.recordChange(change)
 	}
-	if again || now.config != last.config {
-		change.Kind, change.After = history.ChangeEdited, now.config
+	if recreated || current.config != last.config {
+		change.Kind, change.After = history.ChangeEdited, current.config
 		t.recordChange(change)
 	}
 }
 
 func (t *Tap) recordChange(c history.Change) {
-	fits := c.Consumer == "" // a full record must still explain what streams lack
+	fits := c.Consumer == "" // record stream changes even in a full history: they explain missing messages
 	if !fits {
 		fits = t.reserve()
 	}
@@ -61,7 +67,8 @@ func (t *Tap) recordChange(c history.Change) {
 	}
 }
 
-// StreamConfig is the configuration of a stream as the record has it.
+// StreamConfig returns a stream's configuration as the history stores it: JSON without metadata or
+// description.
 func StreamConfig(info *jetstream.StreamInfo) string {
 	c := info.Config
 	c.Metadata, c.Description = nil, ""
@@ -76,8 +83,9 @@ func consumerConfig(info *jetstream.ConsumerInfo) string {
 	return string(text)
 }
 
-// removal returns what a request may remove, or nil.
-func removal(call string, payload []byte) *history.Change {
+// parseRemoval returns the change that an API request would make if it is a purge or a deletion,
+// and otherwise nil.
+func parseRemoval(call string, payload []byte) *history.Change {
 	var request struct {
 		Seq    uint64
 		Filter string
@@ -88,10 +96,10 @@ func removal(call string, payload []byte) *history.Change {
 	case "STREAM.DELETE.":
 		c.Kind = history.ChangeDeleted
 	case "STREAM.PURGE.":
-		_ = json.Unmarshal(payload, &request) // without one it purges all
+		_ = json.Unmarshal(payload, &request) // an empty request purges everything
 		c.Subject, c.LastSeq = clip(request.Filter), cmp.Or(request.Seq, math.MaxInt64)-1
 	case "STREAM.MSG.DELETE.":
-		_ = json.Unmarshal(payload, &request) // the server judges it
+		_ = json.Unmarshal(payload, &request) // the server rejects invalid JSON
 		c.FirstSeq, c.LastSeq = request.Seq, request.Seq
 	default:
 		stream, deletes := strings.CutPrefix(call[:i], "CONSUMER.DELETE.")
@@ -103,20 +111,22 @@ func removal(call string, payload []byte) *history.Change {
 	return c
 }
 
-// endRemoval records a request of [removal] that was not refused. The lock is held.
-func (t *Tap) endRemoval(x *history.Traffic, confirmed bool) {
+// recordRemoval records a removal request that was not rejected. confirmed reports whether the
+// server replied with success. t.mu must be held.
+func (t *Tap) recordRemoval(x *history.Traffic, confirmed bool) {
 	c := *x.Change
 	c.From, c.To = x.At, t.opts.Recorder.Now()
 	if c.Kind == history.ChangeDeleted {
-		c.Seen, t.seen[object{c.Stream, c.Consumer}] = confirmed, sighting{at: x.At}
+		c.Seen = confirmed
+		t.seen[object{c.Stream, c.Consumer}] = observation{at: x.At}
 	} else if !confirmed {
-		c.To = x.At + lateArrival
+		c.To = x.At + maxRequestDelay
 	}
 	t.recordChange(c)
 }
 
-// answerRequest looks at an answer of the JetStream API.
-func (c *conn) answerRequest(x *history.Traffic, f *frame) {
+// handleAPIReply handles f, the reply to the JetStream API request x.
+func (c *conn) handleAPIReply(x *history.Traffic, f *frame) {
 	var consumer jetstream.ConsumerInfo
 	var stream jetstream.StreamInfo
 	var outcome struct {
@@ -126,14 +136,15 @@ func (c *conn) answerRequest(x *history.Traffic, f *frame) {
 	switch {
 	case x.Change != nil:
 		_ = json.Unmarshal(f.payload, &outcome) // a status has no payload
+		// A status (no responders) or a 4xx error means that nothing was removed.
 		if f.status() == "" && outcome.Error.Code/100 != 4 {
-			c.tap.endRemoval(x, outcome.Success)
+			c.tap.recordRemoval(x, outcome.Success)
 		}
 	case json.Unmarshal(f.payload, &consumer) == nil && consumer.Name != "":
-		c.record(consumerState(c.traffic(history.AppConsumer), &consumer))
-		c.tap.seeConsumer(&consumer)
+		c.record(consumerState(c.newTraffic(history.AppConsumer), &consumer))
+		c.tap.observeConsumer(&consumer)
 		c.expectPushes(consumer.Config.DeliverSubject, lane{consumer.Stream, consumer.Name})
 	case json.Unmarshal(f.payload, &stream) == nil && stream.Config.Name != "":
-		c.tap.seeStream(&stream)
+		c.tap.observeStream(&stream)
 	}
 }

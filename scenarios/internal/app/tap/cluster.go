@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/sut/pki"
 )
 
-// Nodes describes nodes of a cluster.
+// Nodes converts cluster nodes to the tap's [Node] type.
 func Nodes(members []cluster.Node) (nodes []Node) {
 	for _, n := range members {
 		_, addr, _ := strings.Cut(n.Endpoints().Client, "://")
@@ -18,7 +18,8 @@ func Nodes(members []cluster.Node) (nodes []Node) {
 	return nodes
 }
 
-// TLS returns [Options.TLS] for a host, signed by the authority that the cluster's clients trust.
+// TLS returns a value for [Options.TLS], with a certificate for host that is signed by the CA that
+// the cluster's clients trust.
 func TLS(trust cluster.Trust, host string) (*tls.Config, error) {
 	authority, err := pki.ParseAuthority(trust.Client.Cert, trust.Client.Key)
 	if err != nil {
@@ -29,6 +30,6 @@ func TLS(trust cluster.Trust, host string) (*tls.Config, error) {
 		return nil, err
 	}
 	cert, err := pair.TLS()
-	roots, unreadable := pki.Pool(trust.ClientRoots)
-	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots}, errors.Join(err, unreadable)
+	roots, poolErr := pki.Pool(trust.ClientRoots)
+	return &tls.Config{Certificates: []tls.Certificate{cert}, RootCAs: roots}, errors.Join(err, poolErr)
 }

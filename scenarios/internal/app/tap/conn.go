@@ -20,93 +20,98 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// This file proxies one connection: it relays the server's INFO, sets up TLS if the application
+// starts it, and then pumps frames in both directions. Each frame passes through a handler (sent.go
+// and received.go) that records it and may change or drop it.
+
 const (
-	greetWait    = 30 * time.Second // clients give up sooner
-	lingerFor    = 2 * time.Second  // for the answers to what a closed connection had sent
-	tlsFirstWait = 500 * time.Millisecond
-	stallAfter   = 2 * time.Second
-	tlsHandshake = 0x16 // the first byte of one
+	greetTimeout  = 30 * time.Second // longer than clients' connect timeouts
+	lingerTimeout = 2 * time.Second  // wait for replies after the application has closed
+	tlsFirstWait  = 500 * time.Millisecond
+	stallAfter    = 2 * time.Second
+	tlsHandshake  = 0x16 // first byte of a TLS handshake record
 )
 
 var errHandshake = errors.New("TLS failed; does it trust the file in NATS_CA?")
 
-// conn is one connection of an instance to a node.
+// A conn is one connection from an instance to a node.
 type conn struct {
 	*Instance
 	node   Node
 	number int
-	socket net.Conn // to the application, below TLS
-	user   *User    // of its certificate; nil for none
+	socket net.Conn // raw connection to the application, below TLS
+	user   *User    // mapped from the client certificate; nil if there is none
 
-	cid     atomic.Uint64 // the server's number for it
-	writing atomic.Int64  // since when a write to the application waits; 0 for none
+	cid          atomic.Uint64 // the server's client ID
+	writingSince atomic.Int64  // start of the pending write to the application; 0 if none
 
-	client   string // its name and language
-	loggedIn bool
-	subs     map[string]subscription // by sid
-	resumes  *conn                   // the client's previous connection, while the client renews its subscriptions
-	endedBy  string
-	fault    string // that has cut it
-	refusal  string // the last -ERR
+	client        string // name and language from CONNECT
+	loggedIn      bool
+	subs          map[string]subscription // by sid
+	resumes       *conn                   // the client's previous connection, while the client renews its subscriptions
+	endedBy       string                  // who closed it first; "" while it is open
+	fault         string                  // the fault that cut it, if any
+	lastServerErr string                  // the last -ERR
 }
 
 type subscription struct{ subject, queue string }
 
-// traffic begins a record of this connection.
-func (c *conn) traffic(kind history.TrafficKind) history.Traffic {
+// newTraffic returns a history entry for this connection, timestamped now.
+func (c *conn) newTraffic(kind history.TrafficKind) history.Traffic {
 	return history.Traffic{At: c.tap.opts.Recorder.Now(), Kind: kind, Instance: c.Name, Conn: c.number, Node: c.node.Name}
 }
 
-// record writes x if there is room. The lock is held.
+// record adds x to the history unless that is full. Tap.mu must be held.
 func (c *conn) record(x history.Traffic) {
 	if c.tap.reserve() {
 		c.tap.opts.Recorder.Traffic(x)
 	}
 }
 
+// serve handles one accepted connection. An attempt that never logs in is recorded as AppDial.
 func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = app.Close() })
-	for _, now := range in.nodes() {
-		if now.Name == n.Name {
-			n = now // it may have another address
+	for _, current := range in.nodes() {
+		if current.Name == n.Name {
+			n = current // the node's address may have changed
 		}
 	}
 	in.tap.mu.Lock()
-	in.dialled++
-	c := &conn{Instance: in, node: n, number: in.dialled, socket: app, subs: map[string]subscription{}}
-	attempt := c.traffic(history.AppDial)
-	if in.conns = append(in.conns, c); len(in.refusals) > 0 {
-		attempt.Fault = in.refusals[0]
+	in.dialCount++
+	c := &conn{Instance: in, node: n, number: in.dialCount, socket: app, subs: map[string]subscription{}}
+	attempt := c.newTraffic(history.AppDial)
+	if in.conns = append(in.conns, c); len(in.activeCuts) > 0 {
+		attempt.Fault = in.activeCuts[0]
 	}
 	in.tap.mu.Unlock()
 
-	distrusts := false
+	handshakeFailed := false
 	if attempt.Fault != "" {
 		attempt.Text = "refused by " + attempt.Fault
 	} else if err := c.relay(ctx); err != nil {
-		attempt.Text, distrusts = err.Error(), errors.Is(err, errHandshake)
+		attempt.Text, handshakeFailed = err.Error(), errors.Is(err, errHandshake)
 	}
 
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
 	in.conns = slices.DeleteFunc(in.conns, func(other *conn) bool { return other == c })
 	if !c.loggedIn {
-		attempt.Text = cmp.Or(c.refusal, attempt.Text, "closed before the login")
-		in.activity.Ended, in.activity.Distrusts = attempt.Text, distrusts
+		attempt.Text = cmp.Or(c.lastServerErr, attempt.Text, "closed before the login")
+		in.activity.Ended, in.activity.Distrusts = attempt.Text, handshakeFailed
 		c.record(attempt)
 	}
 }
 
-// relay connects to the node, and passes frames both ways until one side has closed.
+// relay connects to the node, and forwards frames in both directions until one side closes.
 func (c *conn) relay(ctx context.Context) error {
-	socket, err := (&net.Dialer{Timeout: greetWait}).DialContext(ctx, "tcp", c.node.Addr)
+	socket, err := (&net.Dialer{Timeout: greetTimeout}).DialContext(ctx, "tcp", c.node.Addr)
 	if err != nil {
 		return fmt.Errorf("%s cannot be reached", c.node.Name)
 	}
 	context.AfterFunc(ctx, func() { _ = socket.Close() })
-	app, server, err := c.greet(ctx, socket)
+	app, server, err := c.handshake(ctx, socket)
 	if err != nil {
 		return err
 	}
@@ -114,38 +119,40 @@ func (c *conn) relay(ctx context.Context) error {
 	forwarded := make(chan struct{})
 	go func() {
 		defer close(forwarded)
-		c.pump(app, server, c.sent)
+		c.pump(app, server, c.handleClientFrame)
 		c.end(history.ByApplication)
-		// A close with unread answers would reset the connection, and lose the last publishes.
+		// Close only the write side. Closing a socket with unread data resets the connection, which
+		// could lose the application's last publishes.
 		if half, ok := socket.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
 			_ = socket.Close()
 		}
-		_ = socket.SetReadDeadline(time.Now().Add(lingerFor))
+		_ = socket.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
-	c.pump(server, watchedWriter{app, c}, c.received)
+	c.pump(server, watchedWriter{app, c}, c.handleServerFrame)
 	first := c.end(history.ByServer)
 	_, _ = c.socket.Close(), socket.Close()
 	<-forwarded
 	if first {
-		c.askWhyClosed(ctx)
+		c.checkSlowConsumer(ctx)
 	}
 	return nil
 }
 
-// greet passes the server's INFO on. If the application then begins TLS, so does the tap.
-func (c *conn) greet(ctx context.Context, socket net.Conn) (app, server net.Conn, err error) {
+// handshake forwards the server's INFO, and returns the two connections to pump between. If the
+// application starts TLS, the tap terminates it and starts its own TLS session with the node.
+func (c *conn) handshake(ctx context.Context, socket net.Conn) (app, server net.Conn, err error) {
 	fromApp, fromServer := bufio.NewReader(c.socket), bufio.NewReader(socket)
 	app, server = buffered{c.socket, fromApp}, buffered{socket, fromServer}
 	var info frame
-	_ = socket.SetReadDeadline(time.Now().Add(greetWait))
+	_ = socket.SetReadDeadline(time.Now().Add(greetTimeout))
 	if info.read(fromServer) != nil {
 		return nil, nil, fmt.Errorf("%s does not answer", c.node.Name)
 	}
 	_ = socket.SetReadDeadline(time.Time{})
-	c.advertise(&info)
+	c.rewriteInfo(&info)
 	if !c.tap.opts.TLSFirst || !c.beginsTLS(fromApp, tlsFirstWait) {
-		_, _ = app.Write(info.raw) // the read fails too
-		if info.drop(); !c.beginsTLS(fromApp, greetWait) {
+		_, _ = app.Write(info.raw) // on failure, the next read fails too
+		if info.drop(); !c.beginsTLS(fromApp, greetTimeout) {
 			return app, server, nil
 		}
 	}
@@ -161,10 +168,12 @@ func (c *conn) greet(ctx context.Context, socket net.Conn) (app, server net.Conn
 	if shown := secure.ConnectionState().PeerCertificates; len(shown) > 0 {
 		c.user = new(userOf(shown[0], c.tap.opts.Users))
 	}
-	_, err = secure.Write(info.raw)
+	_, err = secure.Write(info.raw) // empty if INFO was already sent in plain text
 	return secure, tls.Client(server, toNode), err
 }
 
+// beginsTLS reports whether the application's first byte arrives in time and starts a TLS
+// handshake.
 func (c *conn) beginsTLS(fromApp *bufio.Reader, within time.Duration) bool {
 	_ = c.socket.SetReadDeadline(time.Now().Add(within))
 	first, _ := fromApp.Peek(1)
@@ -172,8 +181,10 @@ func (c *conn) beginsTLS(fromApp *bufio.Reader, within time.Duration) bool {
 	return len(first) > 0 && first[0] == tlsHandshake
 }
 
-// advertise puts the instance's ports into an INFO, so that no client finds a way around the tap.
-func (c *conn) advertise(f *frame) {
+// rewriteInfo replaces the node addresses in an INFO with the instance's tap addresses, so that
+// clients cannot discover a way around the tap. A node in lame duck mode is left out. Other frames
+// are unchanged.
+func (c *conn) rewriteInfo(f *frame) {
 	var info map[string]json.RawMessage
 	if f.op != "INFO" || json.Unmarshal([]byte(f.rest), &info) != nil {
 		return
@@ -187,44 +198,45 @@ func (c *conn) advertise(f *frame) {
 		if string(info["ldm"]) == "true" {
 			leaving = c.node.Name
 		}
-		addrs, _ := c.addrs(leaving) // without a port, the client learns of no node
+		addrs, _ := c.addrs(leaving) // on error, advertise no addresses
 		info["connect_urls"], _ = json.Marshal(addrs)
 	}
 	delete(info, "ws_connect_urls")
-	text, _ := json.Marshal(info) // it was JSON
+	text, _ := json.Marshal(info) // decoded from JSON above
 	f.raw = fmt.Appendf(f.raw[:0], "INFO %s\r\n", text)
 }
 
-// pump forwards frames until from ends. It goes on after a failed write: the answers that nobody
-// receives still tell what the servers did.
-func (c *conn) pump(from io.Reader, to io.Writer, look func(*frame)) {
+// pump forwards frames until reading fails, and calls handle for each with Tap.mu held. It ignores
+// write errors, because replies that never reach the application still show what the servers did.
+func (c *conn) pump(from io.Reader, to io.Writer, handle func(*frame)) {
 	w := bufio.NewWriterSize(to, bufferSize)
 	r := bufio.NewReaderSize(flushingReader{from, w}, bufferSize)
 	for f := new(frame); f.read(r) == nil; {
-		c.advertise(f)
+		c.rewriteInfo(f)
 		c.tap.mu.Lock()
-		look(f)
+		handle(f)
 		c.tap.mu.Unlock()
 		_, _ = w.Write(f.raw)
 	}
 }
 
-// end records who has closed the connection, and reports whether that side was the first.
+// end records who closed the connection, and reports whether that side was the first. It records
+// nothing once the tap is closed.
 func (c *conn) end(by string) bool {
 	c.tap.mu.Lock()
 	defer c.tap.mu.Unlock()
 	if c.tap.ctx.Err() != nil {
 		return false
 	}
-	return c.ended(by)
+	return c.endLocked(by)
 }
 
-func (c *conn) ended(by string) bool {
+func (c *conn) endLocked(by string) bool {
 	if c.endedBy != "" {
 		return false
 	}
 	if c.endedBy = by; c.loggedIn {
-		x := c.traffic(history.AppDisconnect)
+		x := c.newTraffic(history.AppDisconnect)
 		x.By, x.Fault = by, c.fault
 		c.record(x)
 		c.activity.Ended = cmp.Or(c.fault, "closed by the "+by)
@@ -232,54 +244,56 @@ func (c *conn) ended(by string) bool {
 	return true
 }
 
-// cut closes the side of the application. What was forwarded still arrives. The lock is held.
+// cut closes the application's side only, so frames already forwarded still reach the node. Tap.mu
+// must be held.
 func (c *conn) cut(fault string) {
 	c.fault = cmp.Or(c.fault, fault)
-	c.ended(history.ByHarness)
+	c.endLocked(history.ByHarness)
 	_ = c.socket.Close()
 }
 
-// watchStalls notices an application that does not read. The end of its connection then waits behind
-// the unread data.
+// watchStalls records that the application has stopped reading. While a write to it is blocked, the
+// pump cannot notice that the server closed the connection, so the node is asked instead.
 func (c *conn) watchStalls(ctx context.Context) {
 	for noted := false; await.Sleep(ctx, stallAfter); {
-		if since := c.writing.Load(); since == 0 || c.tap.opts.Recorder.Now()-since < int64(stallAfter) {
+		if since := c.writingSince.Load(); since == 0 || c.tap.opts.Recorder.Now()-since < int64(stallAfter) {
 			continue
 		}
 		if !noted {
 			c.recordError(history.ByHarness, fmt.Sprintf("it has not read from its connection for %v", stallAfter))
 		}
-		if noted = true; c.askWhyClosed(ctx) {
+		if noted = true; c.checkSlowConsumer(ctx) {
 			return
 		}
 	}
 }
 
-// askWhyClosed records, and reports, that the node has dropped a slow consumer. It sends no -ERR then.
-func (c *conn) askWhyClosed(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, lingerFor)
+// checkSlowConsumer asks the node's /connz whether it closed this connection as a slow consumer,
+// and records that once. The server sends no -ERR in that case.
+func (c *conn) checkSlowConsumer(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, lingerTimeout)
 	defer cancel()
-	var z struct{ Connections []struct{ Reason string } }
+	var connz struct{ Connections []struct{ Reason string } }
 	url := fmt.Sprintf("%s/connz?state=closed&cid=%d", c.node.Monitor, c.cid.Load())
-	if c.node.Monitor == "" || c.cid.Load() == 0 || observe.GetJSON(ctx, url, &z) != nil ||
-		len(z.Connections) != 1 || !strings.HasPrefix(z.Connections[0].Reason, "Slow Consumer") {
+	if c.node.Monitor == "" || c.cid.Load() == 0 || observe.GetJSON(ctx, url, &connz) != nil ||
+		len(connz.Connections) != 1 || !strings.HasPrefix(connz.Connections[0].Reason, "Slow Consumer") {
 		return false
 	}
 	if c.cid.Swap(0) != 0 {
-		c.recordError(history.ByServer, z.Connections[0].Reason)
+		c.recordError(history.ByServer, connz.Connections[0].Reason)
 	}
 	return true
 }
 
 func (c *conn) recordError(by, text string) {
-	x := c.traffic(history.AppError)
+	x := c.newTraffic(history.AppError)
 	x.By, x.Text = by, text
 	c.tap.mu.Lock()
 	defer c.tap.mu.Unlock()
 	c.record(x)
 }
 
-// buffered is a connection of which some bytes were read ahead.
+// buffered is a connection whose reads go through a buffer that may already hold data.
 type buffered struct {
 	net.Conn
 	r io.Reader
@@ -287,25 +301,26 @@ type buffered struct {
 
 func (b buffered) Read(p []byte) (int, error) { return b.r.Read(p) }
 
-// flushingReader flushes before it may block, so that frames leave in the batches in which they came.
+// flushingReader flushes w before each read, which may block. Frames are thus forwarded in the
+// batches in which they arrived.
 type flushingReader struct {
 	r io.Reader
 	w *bufio.Writer
 }
 
 func (f flushingReader) Read(p []byte) (int, error) {
-	_ = f.w.Flush() // see pump
+	_ = f.w.Flush() // pump ignores write errors
 	return f.r.Read(p)
 }
 
-// watchedWriter tells [conn.watchStalls] when it waits.
+// watchedWriter publishes the start time of a pending write for [conn.watchStalls].
 type watchedWriter struct {
 	w io.Writer
 	c *conn
 }
 
 func (w watchedWriter) Write(p []byte) (int, error) {
-	w.c.writing.Store(w.c.tap.opts.Recorder.Now())
-	defer w.c.writing.Store(0)
+	w.c.writingSince.Store(w.c.tap.opts.Recorder.Now())
+	defer w.c.writingSince.Store(0)
 	return w.w.Write(p)
 }

@@ -10,55 +10,60 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// contents writes streams as the observers of test clients do.
-func (t *Tap) contents(all map[string]*stream, suffix string) *history.History {
+// contents converts streams to the history format that test clients' observers record, so that the
+// same checkers apply.
+func (t *Tap) contents(streams map[string]*streamSnapshot, suffix string) *history.History {
 	h, origins := &history.History{}, map[string]string{}
-	for name := range all {
+	for name := range streams {
 		origins[history.OriginKey(name, "")] = name + suffix
 	}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		s := all[name]
+	for _, name := range slices.Sorted(maps.Keys(streams)) {
+		s := streams[name]
 		s.drain.Target = name + suffix
 		described := history.MetadataEvent("the application has ended", history.Metadata{Target: s.drain.Target,
 			Status: history.StreamFound, Config: StreamConfig(s.StreamInfo), Replicas: s.Config.Replicas,
 			First: s.State.FirstSeq, Last: s.State.LastSeq, Msgs: s.State.Msgs, Bytes: s.State.Bytes, Consumers: s.consumers,
 			Use: &history.Use{Name: name, Usual: true, Shared: true, App: true, Origins: origins}})
 		described.At = s.describedAt
-		h.Events, h.Drains = append(h.Events, described), append(h.Drains, s.drain)
+		h.Events = append(h.Events, described)
+		h.Drains = append(h.Drains, s.drain)
 		for _, x := range s.messages {
 			h.Items = append(h.Items, history.Item{Target: s.drain.Target, Seq: x.Seq, Key: x.Subject, Bytes: x.Bytes,
-				Value: t.valueOf(&x, all), Rollup: x.Rollup})
+				Value: t.valueOf(&x, streams), Rollup: x.Rollup})
 		}
 	}
 	var traffic []*history.Traffic
 	t.opts.Recorder.Last(func(h *history.History) { traffic = h.Traffic })
-	for _, x := range traffic { // only its deliveries show what a copy had before consumers removed it
-		s := all[x.Stream]
+	// With interest or work queue retention, acked messages are removed, so only the deliveries
+	// show that a mirror or sourcing stream ever had them.
+	for _, x := range traffic {
+		s := streams[x.Stream]
 		if s == nil || x.Kind != history.AppDeliver {
 			continue
 		}
 		isCopy := s.Config.Mirror != nil || len(s.Config.Sources) > 0
 		if isCopy && s.Config.Retention != jetstream.LimitsPolicy {
 			h.Deliveries = append(h.Deliveries, history.Delivery{Client: x.Instance, Target: s.drain.Target, Key: x.Subject,
-				Value: t.valueOf(x, all), Seq: x.Seq, At: x.At})
+				Value: t.valueOf(x, streams), Seq: x.Seq, At: x.At})
 		}
 	}
 	return h
 }
 
-// valueOf is the same for a stored message and for all its copies.
-func (t *Tap) valueOf(x *history.Traffic, all map[string]*stream) string {
+// valueOf returns an identifier that a message shares with all its mirrored and sourced copies. It
+// follows the copies back to the original stream and sequence.
+func (t *Tap) valueOf(x *history.Traffic, streams map[string]*streamSnapshot) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	first := place{x.Stream, x.Seq}
-	for range all { // streams may copy each other in a circle
-		switch s := all[first.stream]; {
+	origin := location{x.Stream, x.Seq}
+	for range streams { // bounded, because sources can form a cycle
+		switch s := streams[origin.stream]; {
 		case s == nil:
 		case s.Config.Mirror != nil:
-			first.stream = s.Config.Mirror.Name
+			origin.stream = s.Config.Mirror.Name
 		case len(s.Config.Sources) > 0:
-			first = cmp.Or(t.origins[first], first)
+			origin = cmp.Or(t.origins[origin], origin)
 		}
 	}
-	return history.AppValue(first.stream, first.seq, x.Digest)
+	return history.AppValue(origin.stream, origin.seq, x.Digest)
 }

@@ -12,6 +12,9 @@ import (
 	"strings"
 )
 
+// This file parses the NATS client protocol. The parser keeps each frame's original bytes and
+// forwards malformed lines unchanged, so that the application gets the server's own error.
+
 const (
 	bufferSize = 32 << 10
 	maxLine    = 1 << 20
@@ -19,19 +22,18 @@ const (
 	crlf       = "\r\n"
 )
 
-// frame is one operation of the client protocol. Its bytes are valid until the next one is read.
+// A frame is one protocol operation. Its byte slices are valid until the next read.
 type frame struct {
 	op   string // in upper case
-	rest string // of the first line
-	raw  []byte // all of it; what is forwarded
+	rest string // remainder of the control line
+	raw  []byte // the bytes to forward
 
-	// Of PUB, HPUB, MSG and HMSG, which have the op PUB or MSG.
+	// Set only for messages. HPUB and HMSG are normalized to the ops PUB and MSG.
 	subject, sid, reply string
 	header, payload     []byte
 }
 
-// read replaces f with the next frame. A line that it does not understand is a frame without an op:
-// the server says what is wrong with it.
+// read replaces f with the next frame. A message with a malformed control line gets an empty op.
 func (f *frame) read(r *bufio.Reader) error {
 	*f = frame{raw: f.raw[:0]}
 	for {
@@ -59,36 +61,36 @@ func (f *frame) args() []string {
 	return strings.FieldsFunc(f.rest, func(r rune) bool { return r == ' ' || r == '\t' })
 }
 
-// readMessage reads what follows "subject [sid] [reply] [header size] size".
+// readMessage parses the arguments "subject [sid] [reply] [header size] size", and reads the body.
 func (f *frame) readMessage(r *bufio.Reader) error {
 	op, withHeader := strings.CutPrefix(f.op, "H")
 	args, size := cutSize(f.args())
-	header, names := 0, 1
+	headerSize, minArgs := 0, 1
 	if withHeader {
-		args, header = cutSize(args)
+		args, headerSize = cutSize(args)
 	}
 	if op == "MSG" {
-		names = 2
+		minArgs = 2
 	}
-	if f.op = ""; header < 0 || header > size || len(args) < names || len(args) > names+1 {
+	if f.op = ""; headerSize < 0 || headerSize > size || len(args) < minArgs || len(args) > minArgs+1 {
 		return nil
 	}
-	if f.op, f.subject, f.sid = op, args[0], args[names-1]; len(args) > names {
-		f.reply = args[names]
+	if f.op, f.subject, f.sid = op, args[0], args[minArgs-1]; len(args) > minArgs {
+		f.reply = args[minArgs]
 	}
 	at := len(f.raw)
-	for left := size + len(crlf); left > 0; { // a size alone takes no memory
+	for left := size + len(crlf); left > 0; { // grow in steps, so that a bogus size allocates little
 		have, more := len(f.raw), min(left, maxLine)
 		f.raw, left = slices.Grow(f.raw, more)[:have+more], left-more
 		if _, err := io.ReadFull(r, f.raw[have:]); err != nil {
 			return err
 		}
 	}
-	f.header, f.payload = f.raw[at:at+header], f.raw[at+header:at+size]
+	f.header, f.payload = f.raw[at:at+headerSize], f.raw[at+headerSize:at+size]
 	return nil
 }
 
-// cutSize takes the last argument as a size, which is -1 if it is none.
+// cutSize removes the last argument and returns it as a size, or -1 if it is not a valid size.
 func cutSize(args []string) ([]string, int) {
 	if last := len(args) - 1; last >= 0 {
 		if n, err := strconv.Atoi(args[last]); err == nil && n <= maxPayload {
@@ -98,22 +100,23 @@ func cutSize(args []string) ([]string, int) {
 	return nil, -1
 }
 
-// drop forwards nothing.
+// drop prevents f from being forwarded.
 func (f *frame) drop() { f.raw = f.raw[:0] }
 
-// replace forwards a publish with another payload, and without a reply subject.
+// replace turns f into a PUB to the same subject with the given payload and no reply subject.
 func (f *frame) replace(payload string) {
 	f.raw = fmt.Appendf(f.raw[:0], "PUB %s %d\r\n%s\r\n", f.subject, len(payload), payload)
 }
 
-// status is such as "503" or "100 Idle Heartbeat", and "" for an ordinary message.
+// status returns the header's status, such as "503" or "100 Idle Heartbeat", or "" for an ordinary
+// message.
 func (f *frame) status() string {
 	line, _, _ := bytes.Cut(f.header, []byte(crlf))
 	_, status, _ := bytes.Cut(line, []byte(" "))
 	return string(bytes.TrimSpace(status))
 }
 
-// headers yields names and values.
+// headers iterates over the header's names and values.
 func (f *frame) headers() iter.Seq2[string, string] {
 	return func(yield func(name, value string) bool) {
 		_, lines, _ := strings.Cut(string(f.header), crlf)

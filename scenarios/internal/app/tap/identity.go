@@ -10,11 +10,16 @@ import (
 	"strings"
 )
 
-// User is one of the servers' configuration.
+// This file keeps TLS identities working although the tap terminates TLS: it chooses the server
+// certificate that the application sees, and turns a client certificate into a login.
+
+// User is a user from the servers' configuration.
 type User struct{ User, Password string }
 
-// serverTLS shows the user's own certificate wherever the application can accept it. A service trusts no
-// other. A program on the host dials another name than in production, and may trust only NATS_CA.
+// serverTLS returns the TLS configuration for the application's side. A Compose service trusts only
+// the user's own certificates, so it always gets one if there is any. A program on the host dials a
+// different name than in production and may trust only NATS_CA. It gets a user's certificate only
+// if that is valid for the name and signed by a known CA, and otherwise the tap's certificate.
 func (c *conn) serverTLS() *tls.Config {
 	opts := c.tap.opts
 	config := opts.TLS.Clone()
@@ -26,9 +31,9 @@ func (c *conn) serverTLS() *tls.Config {
 		name := cmp.Or(hello.ServerName, opts.Host)
 		i := slices.IndexFunc(opts.Own, func(own tls.Certificate) bool {
 			_, err := own.Leaf.Verify(x509.VerifyOptions{Roots: opts.OwnRoots})
-			return (err == nil || c.fixed) && own.Leaf.VerifyHostname(name) == nil
+			return (err == nil || c.externalAddrs) && own.Leaf.VerifyHostname(name) == nil
 		})
-		if i >= 0 || c.fixed && len(opts.Own) > 0 {
+		if i >= 0 || c.externalAddrs && len(opts.Own) > 0 {
 			return &opts.Own[max(i, 0)], nil
 		}
 		return &opts.TLS.Certificates[0], nil
@@ -36,8 +41,8 @@ func (c *conn) serverTLS() *tls.Config {
 	return config
 }
 
-// userOf maps a certificate as verify_and_map does: by an email address, a DNS name, a URI, or else its
-// subject. The servers refuse one that matches no user.
+// userOf maps a certificate to a user as verify_and_map does: by email address, DNS name, URI, or
+// subject. If nothing matches, it returns a made-up user, which the servers reject.
 func userOf(cert *x509.Certificate, users []User) User {
 	names := slices.Concat(cert.EmailAddresses, cert.DNSNames)
 	for _, uri := range cert.URIs {
@@ -51,12 +56,13 @@ func userOf(cert *x509.Certificate, users []User) User {
 	return User{User: "certificate " + cert.Subject.String()}
 }
 
-// rdns returns the parts of a distinguished name, in one order.
+// rdns returns the sorted components of a distinguished name, for comparing names in any order.
 func rdns(name string) []string {
 	return slices.Sorted(strings.SplitSeq(strings.ReplaceAll(name, ", ", ","), ","))
 }
 
-// logInAs puts a user into a CONNECT. The tap cannot show the client's certificate to the node.
+// logInAs adds u's credentials to a CONNECT frame. The tap cannot present the client's certificate
+// to the node, because it does not have the private key.
 func logInAs(u User, f *frame) {
 	var login map[string]json.RawMessage
 	if json.Unmarshal([]byte(f.rest), &login) != nil || login == nil {
@@ -64,6 +70,6 @@ func logInAs(u User, f *frame) {
 	}
 	login["user"], _ = json.Marshal(u.User)
 	login["pass"], _ = json.Marshal(u.Password)
-	text, _ := json.Marshal(login) // it was JSON
+	text, _ := json.Marshal(login) // decoded from JSON above
 	f.raw = fmt.Appendf(f.raw[:0], "CONNECT %s\r\n", text)
 }

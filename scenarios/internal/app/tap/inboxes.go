@@ -21,22 +21,23 @@ import (
 // reactionTime is how soon after an error an unsubscribe is taken as the reaction to that error.
 const reactionTime = int64(100 * time.Millisecond)
 
-// inbox is the subject of a subscription, with the state of the consumer that delivers to it, if any.
+// An inbox tracks one subscription subject, and the consumer that delivers to it, if any.
 type inbox struct {
 	lane
-	conn      *conn // that subscribed last
+	conn      *conn // the connection that subscribed most recently
 	abandoned bool  // the client reconnected without it
 
-	lasting bool  // it serves a push consumer, or more than one pull
-	left    int   // messages that the pulls may still deliver
-	until   int64 // when the last pull expires
+	longLived bool  // it serves a push consumer, or more than one pull
+	remaining int   // messages that the pulls may still deliver
+	expiresAt int64 // when the last pull expires
 
 	heartbeat int64 // the interval that the last pull asked for; 0 for none
-	heardAt   int64 // the last pull, delivery or status
-	errorAt   int64 // the last status that clients report as an error
+	heardAt   int64 // time of the last pull, delivery or status
+	errorAt   int64 // time of the last status that clients report as an error
 	deleted   bool  // a status said that the consumer is deleted
 }
 
+// expectPushes notes that a push consumer delivers to subject.
 func (c *conn) expectPushes(subject string, from lane) {
 	if subject == "" {
 		return
@@ -46,7 +47,7 @@ func (c *conn) expectPushes(subject string, from lane) {
 	}
 	box := c.inboxes[subject]
 	box.lane = from
-	box.lasting = true
+	box.longLived = true
 }
 
 // expectCreated notes the deliver subject of a request to create a consumer. The application may unsubscribe before
@@ -72,7 +73,7 @@ func (c *conn) expectPulled(from lane, at int64, f *frame) bool {
 		Expires   int64
 		Heartbeat int64 `json:"idle_heartbeat"`
 	}
-	_ = json.Unmarshal(f.payload, &request) // the server judges it
+	_ = json.Unmarshal(f.payload, &request) // the server rejects invalid JSON
 	box, wildcard := c.inboxes[f.reply], false
 	if box == nil { // the older pull API gives each Fetch a reply subject below one subscription
 		box, wildcard = c.inboxes[f.reply[:strings.LastIndexByte(f.reply, '.')+1]+"*"], true
@@ -80,17 +81,18 @@ func (c *conn) expectPulled(from lane, at int64, f *frame) bool {
 	if box == nil {
 		return true
 	}
-	box.lasting = wildcard || box.stream != ""
+	box.longLived = wildcard || box.stream != ""
 	box.lane = from
-	box.left += request.Batch
-	box.until = at + request.Expires
+	box.remaining += request.Batch
+	box.expiresAt = at + request.Expires
 	box.heartbeat = request.Heartbeat
 	box.heardAt = at
 	return !box.abandoned
 }
 
-// arrived counts a delivery. Any status but a heartbeat ends the pulls.
-func (c *conn) arrived(f *frame) {
+// updateInbox updates the inbox for a delivery or a status. Any status other than 100 (a heartbeat
+// or flow control) ends the outstanding pulls.
+func (c *conn) updateInbox(f *frame) {
 	box, status := c.inboxes[c.subs[f.sid].subject], f.status()
 	if box == nil {
 		return
@@ -98,9 +100,9 @@ func (c *conn) arrived(f *frame) {
 	box.heardAt = c.tap.opts.Recorder.Now()
 	switch {
 	case status == "":
-		box.left--
+		box.remaining--
 	case !strings.HasPrefix(status, "100"):
-		box.left = 0
+		box.remaining = 0
 	}
 	switch status {
 	case "409 Consumer Deleted":
@@ -130,14 +132,15 @@ func (c *conn) openInbox(subject string) {
 	box.conn = c
 }
 
-// closeInbox records the end of a subscription to which a consumer would have delivered more.
+// closeInbox handles an unsubscribe. It records that the application stopped the consumer, unless
+// the subscription served a single pull that has completed, as after a Fetch.
 func (c *conn) closeInbox(subject string) {
-	box, x := c.inboxes[subject], c.traffic(history.AppUnsubscribe)
+	box, x := c.inboxes[subject], c.newTraffic(history.AppUnsubscribe)
 	delete(c.inboxes, subject)
 	if box == nil || box.stream == "" {
 		return
 	}
-	if pullIsOver := box.left <= 0 || x.At >= box.until; pullIsOver && !box.lasting && !box.deleted {
+	if pullIsOver := box.remaining <= 0 || x.At >= box.expiresAt; pullIsOver && !box.longLived && !box.deleted {
 		c.fetching[box.lane] = true
 		return
 	}
@@ -163,12 +166,12 @@ func (c *conn) closeAbandoned() {
 		if box == nil || box.conn != previous {
 			continue
 		}
-		if box.stream == "" || !box.lasting && c.fetching[box.lane] { // a Fetch ends by itself during an outage
+		if box.stream == "" || !box.longLived && c.fetching[box.lane] { // a Fetch ends by itself during an outage
 			delete(c.inboxes, s.subject)
 			continue
 		}
 		box.abandoned = true
-		x := c.traffic(history.AppUnsubscribe)
+		x := c.newTraffic(history.AppUnsubscribe)
 		x.Stream, x.Consumer = box.stream, box.consumer
 		c.record(x)
 	}

@@ -9,18 +9,19 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Inspector sees what the record leaves out of a message. It must neither keep the payload nor call
-// the tap.
+// An Inspector is called with each message's payload, which the history omits. It runs with the
+// tap's mutex held, so it must not call the tap. It must not retain the payload.
 type Inspector func(x *history.Traffic, payload []byte)
 
-// Describe fills in what the record keeps of a message that did not pass the tap.
+// Describe fills in x from a message that did not pass through the tap, as if it had.
 func (t *Tap) Describe(x *history.Traffic, subject string, header nats.Header, payload []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.describe(x, frameOf(subject, header, payload))
 }
 
-// Driven records a message that a driver began to publish at a time. ack is nil if no stream took it.
+// Driven records a driver's publish that began at the given time. ack is nil for a core NATS
+// publish.
 func (t *Tap) Driven(at int64, m *nats.Msg, ack *jetstream.PubAck) {
 	x, f := history.Traffic{At: at, Kind: history.AppDriven}, frameOf(m.Subject, m.Header, m.Data)
 	if ack != nil {
@@ -31,12 +32,12 @@ func (t *Tap) Driven(at int64, m *nats.Msg, ack *jetstream.PubAck) {
 	defer t.mu.Unlock()
 	if t.reserve() {
 		t.describe(&x, f)
-		describeLife(&x, f)
+		describeRetention(&x, f)
 		t.opts.Recorder.Traffic(x)
 	}
 }
 
-// frameOf has the sizes of a message on the wire.
+// frameOf builds a frame whose header and payload have the same sizes as on the wire.
 func frameOf(subject string, header nats.Header, payload []byte) *frame {
 	f := &frame{subject: subject, payload: payload}
 	if len(header) == 0 {
@@ -52,7 +53,7 @@ func frameOf(subject string, header nats.Header, payload []byte) *frame {
 	return f
 }
 
-// AddRule records the keys of one more rule from now on.
+// AddRule makes the tap extract r's keys from future messages.
 func (t *Tap) AddRule(r history.Rule) error {
 	keys, err := keysOf([]history.Rule{r})
 	t.mu.Lock()

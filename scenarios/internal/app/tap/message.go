@@ -14,30 +14,35 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
-// maxText bounds subjects, ids and keys in the record.
+// This file reduces a message to what the history keeps: its subject, a digest, the headers that
+// affect deduplication and retention, and its keys. A key is the value by which a 'follows' rule
+// matches a cause to its effect, such as the order ID in both "orders.new" and "invoices.new".
+
+// maxText limits the length of subjects, IDs and keys in the history.
 const maxText = 300
 
-// passingHeaders begin the names of headers that may differ between two attempts of one message.
-var passingHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace",
+// volatileHeaders lists lower-case prefixes of headers that may differ between two attempts to
+// publish the same message. They are left out of the digest.
+var volatileHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace",
 	"x-datadog-", "recorded-as"}
 
-// describe fills in what the record keeps of a message.
+// describe fills in x from the message f. t.mu must be held.
 func (t *Tap) describe(x *history.Traffic, f *frame) {
 	x.Subject, x.Reply, x.Digest = clip(f.subject), f.reply != "", digest(f.payload)
 	payload := x.Digest
 	for name, value := range f.headers() {
 		switch lower := strings.ToLower(name); {
-		case name == "Nats-Msg-Id": // the server knows no other spelling
+		case name == "Nats-Msg-Id": // the server matches this name case-sensitively
 			x.MsgID = clip(value)
 		case strings.HasPrefix(name, "Nats-Expected-Last-") || name == "Nats-Batch-Id":
 			x.Conditional = true
 		case name == "Nats-Stream-Source":
-			var from place
+			var from location
 			if _, err := fmt.Sscan(value, &from.stream, &from.seq); err == nil {
-				t.origins[place{x.Stream, x.Seq}] = from
+				t.origins[location{x.Stream, x.Seq}] = from
 			}
-		case !slices.ContainsFunc(passingHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
-			x.Digest += digest([]byte(name + ":" + value)) // in any order
+		case !slices.ContainsFunc(volatileHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
+			x.Digest += digest([]byte(name + ":" + value)) // a sum is independent of header order
 		}
 	}
 	if x.Digest != payload {
@@ -59,8 +64,9 @@ func (t *Tap) describe(x *history.Traffic, f *frame) {
 	}
 }
 
-// describeLife fills in what decides for how long a stream keeps a published message.
-func describeLife(x *history.Traffic, f *frame) {
+// describeRetention fills in the size, TTL and rollup, which determine how long a stream keeps the
+// message.
+func describeRetention(x *history.Traffic, f *frame) {
 	x.Bytes = len(f.subject) + len(f.header) + len(f.payload)
 	for name, value := range f.headers() {
 		switch {
@@ -68,7 +74,7 @@ func describeLife(x *history.Traffic, f *frame) {
 			x.TTL = cmp.Or(x.TTL, history.ParseTTL(value))
 		case name == "Nats-Rollup":
 			x.Rollup = clip(value)
-		case name == "Nats-Schedule": // it replaces the one of its subject, and may fire at once
+		case name == "Nats-Schedule": // replaces its subject's schedule, and may fire at once
 			x.TTL, x.Rollup = 1, "sub"
 		case name == "Nats-Batch-Commit" && value == "eob":
 			x.Bytes = 0
@@ -82,7 +88,8 @@ func digest(b []byte) uint64 {
 	return h.Sum64()
 }
 
-// clip makes a text short and valid. Different texts stay different.
+// clip makes s short and valid UTF-8. If that changes s, a digest is appended to keep distinct
+// strings distinct.
 func clip(s string) string {
 	if short := strings.ToValidUTF8(s[:min(len(s), maxText)], "?"); short != s {
 		return fmt.Sprintf("%s~%x", short, digest([]byte(s)))
@@ -90,28 +97,29 @@ func clip(s string) string {
 	return s
 }
 
-// key reads the value by which a rule matches the messages of some subjects.
-type key struct {
+// A ruleKey extracts the matching value for one side of a rule from the messages on filter.
+type ruleKey struct {
 	filter, by string
-	ofCause    bool
+	isCause    bool
 	read       func(*frame) string // "" if the message lacks it
 }
 
-// CheckRule returns the mistake in a rule.
+// CheckRule returns an error if r is invalid.
 func CheckRule(r history.Rule) error {
 	_, err := keysOf([]history.Rule{r})
 	return err
 }
 
-func keysOf(rules []history.Rule) (keys []key, err error) {
+// keysOf validates the rules and returns two keys for each: its cause and its effect.
+func keysOf(rules []history.Rule) (keys []ruleKey, err error) {
 	for _, r := range rules {
-		cause := key{filter: r.Each, by: r.By, ofCause: true}
-		effect := key{filter: r.LeadsTo, by: cmp.Or(r.As, r.By)}
-		for _, k := range []key{cause, effect} {
+		cause := ruleKey{filter: r.Each, by: r.By, isCause: true}
+		effect := ruleKey{filter: r.LeadsTo, by: cmp.Or(r.As, r.By)}
+		for _, k := range []ruleKey{cause, effect} {
 			if !subject.Valid(k.filter) {
 				return nil, fmt.Errorf("%q is not a subject such as orders.>", k.filter)
 			}
-			if k.read, err = reader(k.by); err != nil {
+			if k.read, err = keyReader(k.by); err != nil {
 				return nil, fmt.Errorf("cannot match by %q: %w", k.by, err)
 			}
 			keys = append(keys, k)
@@ -123,7 +131,9 @@ func keysOf(rules []history.Rule) (keys []key, err error) {
 	return keys, nil
 }
 
-func reader(by string) (func(*frame) string, error) {
+// keyReader parses "payload", "header NAME", "token N", "field PATH" or a bare path, and returns a
+// function that extracts that value.
+func keyReader(by string) (func(*frame) string, error) {
 	switch kind, name, _ := strings.Cut(by, " "); {
 	case by == "payload":
 		return func(f *frame) string { return strconv.FormatUint(digest(f.payload), 16) }, nil
@@ -140,7 +150,7 @@ func reader(by string) (func(*frame) string, error) {
 	case name != "" || by == "":
 		return nil, errors.New("use a field of JSON such as order.id, 'header NAME', 'token N' or 'payload'")
 	}
-	return func(f *frame) string { return field(f.payload, by) }, nil
+	return func(f *frame) string { return jsonField(f.payload, by) }, nil
 }
 
 func header(f *frame, wanted string) string {
@@ -159,8 +169,9 @@ func token(subject string, n int) string {
 	return ""
 }
 
-// field returns a value of JSON, so that 17 and "17" are equal.
-func field(value json.RawMessage, path string) string {
+// jsonField returns the JSON value at a dotted path, or "". Strings are unquoted, so 17 and "17"
+// match.
+func jsonField(value json.RawMessage, path string) string {
 	for name := range strings.SplitSeq(path, ".") {
 		var object map[string]json.RawMessage
 		if json.Unmarshal(value, &object) != nil {

@@ -14,60 +14,65 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
-// Reader reads the streams of an account, and not through the tap.
+// This file reads the streams back at the end of a run. Traffic alone cannot show whether a publish
+// without a PubAck was stored, so the stored messages are matched against such publishes by subject
+// and digest.
+
+// Reader reads an account's streams directly, bypassing the tap.
 type Reader struct {
 	JS       jetstream.JetStream
 	Messages func(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error)
-	Suffix   string // follows the name of a stream in its target
+	Suffix   string // appended to a stream's name to form its history target
 }
 
-// place is where a message is stored.
-type place struct {
+// A location identifies a stored message.
+type location struct {
 	stream string
 	seq    uint64
 }
 
-// stream is what the servers have of one stream.
-type stream struct {
+// A streamSnapshot is one stream's state and contents as read from the servers.
+type streamSnapshot struct {
 	*jetstream.StreamInfo
 	consumers   []history.ConsumerState
 	describedAt int64
 	messages    []history.Traffic
-	drain       history.Drain // zero if it was not read
+	drain       history.Drain // zero if the messages were not read
 }
 
-// ReadBack records the streams and consumers of an account, and what became of publishes that got no ack.
-// It returns descriptions and contents, as in the record of test clients, of the streams that the
-// application has used, and of all copies and their origins.
+// ReadBack records the account's streams and consumers, and which unconfirmed publishes were
+// stored. It also returns a separate history, in the format that test clients use, with the
+// metadata and contents of the streams that the application used and of all mirrors, sourcing
+// streams and their origins.
 func (t *Tap) ReadBack(ctx context.Context, r Reader) (*history.History, error) {
 	t.Flush()
-	all, used := map[string]*stream{}, t.usedStreams()
+	streams, used := map[string]*streamSnapshot{}, t.usedStreams()
 	list := r.JS.ListStreams(ctx)
 	for info := range list.Info() {
-		all[info.Config.Name] = &stream{StreamInfo: info}
+		streams[info.Config.Name] = &streamSnapshot{StreamInfo: info}
 		for _, from := range append(slices.Clip(info.Config.Sources), info.Config.Mirror) {
 			if from != nil {
 				used[from.Name], used[info.Config.Name] = true, true
 			}
 		}
 	}
-	for name := range used { // the list lacks a stream without a leader
-		if all[name] == nil {
-			all[name] = &stream{}
+	for name := range used { // the stream list omits streams that have no leader
+		if streams[name] == nil {
+			streams[name] = &streamSnapshot{}
 		}
 	}
 	errs := []error{list.Err()}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		err := t.readStream(ctx, r, name, all[name], used[name])
+	for _, name := range slices.Sorted(maps.Keys(streams)) {
+		err := t.readStream(ctx, r, name, streams[name], used[name])
 		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
 			errs = append(errs, fmt.Errorf("read %s back: %w", name, err))
 		}
 	}
-	maps.DeleteFunc(all, func(name string, s *stream) bool { return !used[name] || !s.drain.Complete })
-	return t.contents(all, r.Suffix), errors.Join(errs...)
+	maps.DeleteFunc(streams, func(name string, s *streamSnapshot) bool { return !used[name] || !s.drain.Complete })
+	return t.contents(streams, r.Suffix), errors.Join(errs...)
 }
 
-// usedStreams are those that have acknowledged a publish or delivered a message.
+// usedStreams returns the streams that have acknowledged a publish or delivered a message.
 func (t *Tap) usedStreams() map[string]bool {
 	used := map[string]bool{}
 	t.opts.Recorder.Last(func(h *history.History) {
@@ -80,7 +85,9 @@ func (t *Tap) usedStreams() map[string]bool {
 	return used
 }
 
-func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, used bool) error {
+// readStream fills in s, and records the stream and its consumers. It reads the messages only if
+// the stream is used or may hold an unconfirmed publish.
+func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *streamSnapshot, used bool) error {
 	s.describedAt = t.opts.Recorder.Now()
 	handle, err := r.JS.Stream(ctx, name)
 	if err != nil {
@@ -90,20 +97,21 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, 
 	consumers := handle.ListConsumers(ctx)
 	for c := range consumers.Info() {
 		t.opts.Recorder.Traffic(consumerState(history.Traffic{Kind: history.AppConsumer}, c))
-		t.seeAgain(object{c.Stream, c.Name}, func() { t.seeConsumer(c) })
+		t.observeIfKnown(object{c.Stream, c.Name}, func() { t.observeConsumer(c) })
 		s.consumers = append(s.consumers, history.ConsumerState{Name: c.Name, Config: consumerConfig(c),
 			Pending: c.NumPending, AckPending: c.NumAckPending, AckFloor: c.AckFloor.Stream, Idle: c.Delivered.Consumer == 0})
 	}
-	t.seeAgain(object{stream: name}, func() { t.seeStream(s.StreamInfo) })
+	t.observeIfKnown(object{stream: name}, func() { t.observeStream(s.StreamInfo) })
 	state := &history.State{Subjects: s.Config.Subjects, Window: int64(s.Config.Duplicates)}
-	doubt := s.Config.Retention == jetstream.LimitsPolicy && t.inDoubt(s.Config.Subjects)
+	unconfirmed := s.Config.Retention == jetstream.LimitsPolicy && t.hasUnconfirmed(s.Config.Subjects)
 	err = consumers.Err()
-	if err == nil && (used || doubt) {
+	if err == nil && (used || unconfirmed) {
 		err = t.readMessages(ctx, r, s)
 	}
-	if err == nil && doubt {
+	if err == nil && unconfirmed {
 		recorded := t.recordStored(s)
 		noneRemoved := uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
+		// Only under these conditions does a message's absence prove that it was never stored.
 		state.Whole = recorded && noneRemoved && s.Config.SubjectTransform == nil
 	}
 	if err == nil {
@@ -113,28 +121,29 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, 
 	return err
 }
 
-// seeAgain calls see for what the application has seen before. The answer to its last edit may be lost.
-func (t *Tap) seeAgain(o object, see func()) {
+// observeIfKnown calls observe, with t.mu held, if the application has seen o before. This catches
+// a configuration update whose reply was lost.
+func (t *Tap) observeIfKnown(o object, observe func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.seen[o].at > 0 {
-		see()
+		observe()
 	}
 }
 
-// inDoubt reports whether a publish to one of the subjects got no ack.
-func (t *Tap) inDoubt(subjects []string) bool {
+// hasUnconfirmed reports whether a publish to one of the subjects was not confirmed.
+func (t *Tap) hasUnconfirmed(subjects []string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c, doubt := range t.published {
-		if doubt && subject.Overlap(subjects, []string{c.subject}) {
+	for c, unconfirmed := range t.unconfirmed {
+		if unconfirmed && subject.Overlap(subjects, []string{c.subject}) {
 			return true
 		}
 	}
 	return false
 }
 
-func (t *Tap) readMessages(ctx context.Context, r Reader, s *stream) error {
+func (t *Tap) readMessages(ctx context.Context, r Reader, s *streamSnapshot) error {
 	messages, err := r.Messages(ctx, s.Config.Name)
 	if err != nil {
 		return err
@@ -156,15 +165,15 @@ func (t *Tap) readMessages(ctx context.Context, r Reader, s *stream) error {
 	return nil
 }
 
-// recordStored records the messages whose publish got no ack. It reports whether the stream has any
-// message as the application sent it. If not, the application may work in another account, or a mapping
-// changes its subjects.
-func (t *Tap) recordStored(s *stream) (recognized bool) {
+// recordStored records the stored messages that match an unconfirmed publish. It reports whether
+// any stored message matches any of the application's publishes. If none does, the application may
+// be using another account, or a mapping may be changing its subjects.
+func (t *Tap) recordStored(s *streamSnapshot) (recognized bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range s.messages {
-		doubt, published := t.published[contentOf(&x)]
-		if doubt {
+		unconfirmed, published := t.unconfirmed[contentOf(&x)]
+		if unconfirmed {
 			t.opts.Recorder.Traffic(x)
 		}
 		recognized = recognized || published
@@ -175,7 +184,7 @@ func (t *Tap) recordStored(s *stream) (recognized bool) {
 // recordUnseenCauses records the causes of rules that the stream has and the traffic does not show. Test clients,
 // mirrors and sources store messages without passing the tap, so nothing else would show that such a message was
 // skipped.
-func (t *Tap) recordUnseenCauses(s *stream) {
+func (t *Tap) recordUnseenCauses(s *streamSnapshot) {
 	seen := map[uint64]bool{}
 	t.opts.Recorder.Last(func(h *history.History) {
 		for _, x := range h.Traffic {
@@ -187,7 +196,7 @@ func (t *Tap) recordUnseenCauses(s *stream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range s.messages {
-		isCause := func(k key) bool { return k.ofCause && subject.Covers(k.filter, x.Subject) }
+		isCause := func(k ruleKey) bool { return k.isCause && subject.Covers(k.filter, x.Subject) }
 		if !seen[x.Seq] && len(x.Keys) > 0 && slices.ContainsFunc(t.keys, isCause) {
 			t.opts.Recorder.Traffic(x)
 		}

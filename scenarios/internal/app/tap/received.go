@@ -11,53 +11,59 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// received looks at a frame from the server, and may drop it. The lock is held.
-func (c *conn) received(f *frame) {
+// This file handles frames from the server to the application. All conn methods here require
+// Tap.mu.
+
+// handleServerFrame records a frame from the server, and may drop it.
+func (c *conn) handleServerFrame(f *frame) {
 	switch f.op {
 	case "PONG":
-		c.logIn()
+		c.markLoggedIn()
 	case "-ERR":
-		x := c.traffic(history.AppError)
+		x := c.newTraffic(history.AppError)
 		x.By, x.Text = history.ByServer, clip(strings.Trim(f.rest, "'"))
-		c.refusal = x.Text
+		c.lastServerErr = x.Text
 		c.record(x)
 	case "MSG":
-		waiting := c.awaited[f.subject]
+		waiting := c.pendingRequests[f.subject]
 		if f.status() == "" && (len(waiting) == 0 || waiting[0].Kind != history.AppRequest) {
 			c.activity.Received++
 		}
 		if len(waiting) == 0 {
-			c.arrived(f)
+			c.updateInbox(f)
 			c.deliver(f)
 			return
 		}
-		if c.awaited[f.subject] = waiting[1:]; len(waiting) == 1 {
-			delete(c.awaited, f.subject)
+		if c.pendingRequests[f.subject] = waiting[1:]; len(waiting) == 1 {
+			delete(c.pendingRequests, f.subject)
 		}
-		c.answer(waiting[0], f)
+		c.handleReply(waiting[0], f)
 	}
 }
 
+// deliver records a message from a consumer or a core NATS subscription. Other inbox messages and
+// status messages are not deliveries.
 func (c *conn) deliver(f *frame) {
-	x := c.traffic(history.AppDeliver)
-	ofConsumer := readAckSubject(f.reply, &x)
+	x := c.newTraffic(history.AppDeliver)
+	ofConsumer := parseAckSubject(f.reply, &x)
 	isAnswer := !ofConsumer && (isInbox(f.subject) || f.status() != "")
-	if c.endedBy != "" || isAnswer || c.tap.room < 0 {
+	if c.endedBy != "" || isAnswer || c.tap.capacity < 0 {
 		return
 	}
 	c.tap.describe(&x, f)
 	if !ofConsumer {
 		if x.Filter, x.Queue = clip(c.subs[f.sid].subject), clip(c.subs[f.sid].queue); x.Reply {
-			c.owed[f.reply] = &x
+			c.unanswered[f.reply] = &x
 		}
 	}
 	c.record(x)
 }
 
-// answer completes a request.
-func (c *conn) answer(x *history.Traffic, f *frame) {
+// handleReply handles f, the reply to the request or publish x. It records the publish's outcome,
+// and drops a PubAck if drop-publish-ack is armed.
+func (c *conn) handleReply(x *history.Traffic, f *frame) {
 	if x.Kind == history.AppRequest {
-		c.answerRequest(x, f)
+		c.handleAPIReply(x, f)
 		return
 	}
 	var ack struct {
@@ -65,7 +71,7 @@ func (c *conn) answer(x *history.Traffic, f *frame) {
 		Error *jetstream.APIError `json:"error"`
 	}
 	if bytes.HasPrefix(f.payload, []byte(`{"stream":`)) || bytes.HasPrefix(f.payload, []byte(`{"error":`)) {
-		_ = json.Unmarshal(f.payload, &ack) // a service may answer anything
+		_ = json.Unmarshal(f.payload, &ack) // a service's reply may only resemble a PubAck
 	}
 	x.Done, x.Outcome, x.Fault = c.tap.opts.Recorder.Now(), history.OK, c.fault
 	switch status := f.status(); {
@@ -77,17 +83,19 @@ func (c *conn) answer(x *history.Traffic, f *frame) {
 		x.Outcome, x.Stream, x.Text = history.Failed, clip(ack.Stream), clip(ack.Error.Description)
 	case ack.Stream != "" && ack.Sequence > 0:
 		x.Stream, x.Seq, x.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
-		c.tap.streams[x.Family()], c.used[lane{stream: x.Stream}] = x.Stream, x.Done
+		c.tap.streamByFamily[x.Family()] = x.Stream
+		c.lastUsed[lane{stream: x.Stream}] = x.Done
 		if c.endedBy != "" || x.Duplicate {
 			break
 		}
-		if c.strikePublish(DropPublishAck, x, x.Stream) {
+		if c.tryHitPublish(DropPublishAck, x, x.Stream) {
 			f.drop()
 		}
 	}
 	c.tap.complete(x)
 }
 
+// consumerState returns x with the consumer's name and state filled in.
 func consumerState(x history.Traffic, info *jetstream.ConsumerInfo) history.Traffic {
 	config := info.Config
 	x.Stream, x.Consumer = info.Stream, info.Name

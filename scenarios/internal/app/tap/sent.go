@@ -8,8 +8,12 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// sent looks at a frame from the application, and may change it. The lock is held.
-func (c *conn) sent(f *frame) {
+// This file handles frames from the application to the server. All conn methods here require
+// Tap.mu.
+
+// handleClientFrame records a frame from the application, and may change or drop it.
+func (c *conn) handleClientFrame(f *frame) {
+	// Frames that were already buffered when a fault cut the connection must not get through.
 	if c.fault != "" {
 		f.drop()
 		return
@@ -20,7 +24,7 @@ func (c *conn) sent(f *frame) {
 	switch f.op {
 	case "CONNECT":
 		var login struct{ Name, Lang string }
-		_ = json.Unmarshal([]byte(f.rest), &login) // the server judges it
+		_ = json.Unmarshal([]byte(f.rest), &login) // the server rejects invalid JSON
 		c.client = clip(strings.TrimSpace(login.Name + " " + login.Lang))
 		if c.user != nil {
 			logInAs(*c.user, f)
@@ -31,28 +35,30 @@ func (c *conn) sent(f *frame) {
 		if args := f.args(); len(args) > 0 {
 			c.recordSubscription(history.AppUnsubscribe, c.subs[args[0]])
 			c.closeInbox(c.subs[args[0]].subject)
-			delete(c.subs, args[0]) // also with a count: it is not meant to last
+			delete(c.subs, args[0]) // an UNSUB with a message limit is treated as immediate
 		}
 	case "PUB":
-		c.logIn() // not every client waits for a PONG
-		c.publish(f)
+		c.markLoggedIn() // not every client waits for a PONG
+		c.handlePublish(f)
 	}
 }
 
-func (c *conn) logIn() {
-	if !c.loggedIn && c.endedBy == "" && c.refusal == "" {
+// markLoggedIn records the connection as established, unless it already is, has ended, or got an
+// -ERR.
+func (c *conn) markLoggedIn() {
+	if !c.loggedIn && c.endedBy == "" && c.lastServerErr == "" {
 		c.loggedIn = true
 		c.activity.Logins++
-		x := c.traffic(history.AppConnect)
+		x := c.newTraffic(history.AppConnect)
 		x.Text = c.client
 		c.record(x)
 	}
 }
 
-// subscribe takes "subject [queue] sid".
+// subscribe handles a SUB with the arguments "subject [queue] sid".
 func (c *conn) subscribe(args []string) {
 	if last := len(args) - 1; last > 0 {
-		c.logIn()
+		c.markLoggedIn()
 		c.subs[args[last]] = subscription{args[0], strings.Join(args[1:last], " ")}
 		c.openInbox(args[0])
 		c.recordSubscription(history.AppSubscribe, c.subs[args[last]])
@@ -61,7 +67,7 @@ func (c *conn) subscribe(args []string) {
 
 func (c *conn) recordSubscription(kind history.TrafficKind, s subscription) {
 	if s.subject != "" && !isInbox(s.subject) {
-		x := c.traffic(kind)
+		x := c.newTraffic(kind)
 		x.Subject, x.Queue = clip(s.subject), clip(s.queue)
 		c.record(x)
 	}
@@ -69,35 +75,38 @@ func (c *conn) recordSubscription(kind history.TrafficKind, s subscription) {
 
 func isInbox(subject string) bool { return strings.HasPrefix(subject, "_INBOX") }
 
-func (c *conn) publish(f *frame) {
-	x := c.traffic(history.AppPublish)
+// handlePublish classifies a PUB as an ack, a JetStream API request, a reply to a delivered
+// request, a flow control reply, or an application message.
+func (c *conn) handlePublish(f *frame) {
+	x := c.newTraffic(history.AppPublish)
 	call, toAPI := apiCall(f.subject)
 	if !toAPI {
 		c.activity.Sent++
 	}
-	switch request := c.owed[f.subject]; {
-	case readAckSubject(f.subject, &x):
+	switch request := c.unanswered[f.subject]; {
+	case parseAckSubject(f.subject, &x):
 		x.Kind, x.Text = history.AppAck, history.Said(string(f.payload))
-		c.strikeAck(&x, f)
+		c.handleAck(&x, f)
 	case toAPI:
-		c.request(call, f)
+		c.handleAPIRequest(call, f)
 	case request != nil:
-		delete(c.owed, f.subject)
+		delete(c.unanswered, f.subject)
 		x.Kind, x.Subject, x.Since = history.AppRespond, request.Subject, request.At
 		c.record(x)
-	case strings.HasPrefix(f.subject, "$JS.FC."): // flow control is no message of the application
+	case strings.HasPrefix(f.subject, "$JS.FC."): // flow control; not recorded
 	default:
 		c.publishMessage(&x, f)
 	}
 }
 
-// publishMessage records a message of the application, and waits for its answer if it asks for one.
+// publishMessage records an application message. If the message has a reply subject, recording is
+// deferred until the reply arrives or [Tap.Flush] is called.
 func (c *conn) publishMessage(x *history.Traffic, f *frame) {
 	if !c.tap.reserve() {
 		return
 	}
 	c.tap.describe(x, f)
-	describeLife(x, f)
+	describeRetention(x, f)
 	if !x.Reply {
 		c.tap.complete(x)
 		return
@@ -107,21 +116,25 @@ func (c *conn) publishMessage(x *history.Traffic, f *frame) {
 		f.drop()
 	}
 	if x.Fault == "" {
-		c.awaited[f.reply] = append(c.awaited[f.reply], x)
+		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], x)
 	} else {
 		c.tap.complete(x)
 	}
 }
 
-// apiCall returns such as "STREAM.INFO.ORDERS" for a request to JetStream, in any domain. Writes to
-// a bucket in another domain have such a subject too, and are none.
+// apiCall extracts the call, such as "STREAM.INFO.ORDERS", from a JetStream API subject in any
+// domain. A KV write to another domain ("$JS.hub.API.$KV...") has the same prefix, but is not an
+// API call.
 func apiCall(subject string) (call string, ok bool) {
 	_, call, ok = strings.Cut(subject, ".API.")
 	return call, ok && strings.HasPrefix(strings.TrimPrefix(subject, "$"), "JS.") && !strings.HasPrefix(call, "$")
 }
 
-func (c *conn) request(call string, f *frame) {
-	x := c.traffic(history.AppRequest)
+// handleAPIRequest records a JetStream API request. Stream and consumer requests other than pulls
+// are tracked until their replies arrive, because the replies reveal configurations and confirm
+// removals.
+func (c *conn) handleAPIRequest(call string, f *frame) {
+	x := c.newTraffic(history.AppRequest)
 	x.Subject = clip(f.subject)
 	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
 	switch {
@@ -139,19 +152,20 @@ func (c *conn) request(call string, f *frame) {
 		c.activity.Sent++
 	}
 	c.record(x)
-	x.Change = removal(call, f.payload)
+	x.Change = parseRemoval(call, f.payload)
 	describes := strings.HasPrefix(call, "CONSUMER.") || strings.HasPrefix(call, "STREAM.")
-	if describes && !pulls && f.reply != "" && c.tap.room > 0 {
-		c.awaited[f.reply] = append(c.awaited[f.reply], &x)
+	if describes && !pulls && f.reply != "" && c.tap.capacity > 0 {
+		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], &x)
 	} else {
 		c.tap.complete(&x)
 	}
 }
 
-// readAckSubject fills in the delivery that a subject stands for:
+// parseAckSubject reports whether subject is an ack subject, and if so copies the delivery's stream,
+// consumer, delivery count and stream sequence to x. The format is:
 //
 //	$JS.ACK.[domain.account.]stream.consumer.count.seq.consumer-seq.time.pending
-func readAckSubject(subject string, x *history.Traffic) bool {
+func parseAckSubject(subject string, x *history.Traffic) bool {
 	const short, long = 7, 9
 	rest, ok := strings.CutPrefix(subject, "$JS.ACK.")
 	if !ok {

@@ -1,13 +1,21 @@
-// Package tap stands between a user's application and the servers. It records what passes, and aims
-// faults at single messages.
+// Package tap is a NATS proxy between a user's application and the cluster. It records the
+// application's traffic in the history and injects faults into individual messages. Because it works
+// on the wire protocol, the application can use any client library, unmodified.
 //
 //	instance ──> one port for each node ──> conn ──> node
 //	                                         │
-//	                             aims <── sent, received ──> history.Traffic
+//	                                faults <── frames ──> history.Traffic
 //
-// It ends TLS on both sides, and replaces the addresses that servers advertise. All else passes
-// byte for byte, and a side that does not read holds the other one up. Payloads and logins are not
-// recorded.
+// An [Instance] is the tap's view of one application instance, across reconnects and restarts. A frame
+// is one protocol operation. A lane is a stream that an instance publishes to, or a consumer whose
+// messages it acks. A message fault is armed with [Tap.Aim], and hits one message per lane.
+//
+// The tap terminates TLS on both sides, rewrites the addresses in INFO so that clients cannot bypass
+// it, and translates a mapped client certificate into a login. Apart from that and from faults, bytes
+// pass unchanged. Backpressure is preserved, so an application that does not read still becomes a slow
+// consumer. Credentials and payloads are not recorded; messages are identified by digest.
+//
+// One mutex, Tap.mu, guards the state of the tap, its instances and their connections.
 package tap
 
 import (
@@ -25,52 +33,53 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Options are the settings of a [Tap]. Only the Recorder is required.
+// Options configures a [Tap]. Only Recorder is required.
 type Options struct {
 	Recorder *history.Recorder
-	Host     string         // to listen on; "" is 127.0.0.1
-	Rules    []history.Rule // whose keys are recorded
-	// TLS is for applications that begin a handshake. It has a certificate for Host, and the authorities
-	// of the nodes.
+	Host     string         // address to listen on; "" means 127.0.0.1
+	Rules    []history.Rule // 'follows' rules, whose keys are extracted from messages
+	// TLS is used if an application starts a handshake. It holds a certificate for Host, and the
+	// CAs that verify the nodes.
 	TLS *tls.Config
 
 	Inspect Inspector
-	Values  func(parts ...[]byte) []string // finds the unique values of requests in a message
-	// TLSFirst lets them begin it before the INFO.
+	Values  func(parts ...[]byte) []string // finds drivers' unique values in a message
+	// TLSFirst lets applications start the TLS handshake before they receive INFO.
 	TLSFirst bool
 
-	Own      []tls.Certificate // of the user's servers
-	OwnRoots *x509.CertPool    // their authorities
-	Users    []User            // that the certificates of clients stand for; nil without verify_and_map
+	Own      []tls.Certificate // certificates of the user's own servers
+	OwnRoots *x509.CertPool    // CAs for Own
+	Users    []User            // users that client certificates map to; nil without verify_and_map
 }
 
-// Node is a server.
+// Node is a NATS server that the tap forwards to.
 type Node struct {
 	Name    string
 	Addr    string // host:port for clients
-	Monitor string // the base URL of its monitoring; "" for none
+	Monitor string // base URL of the monitoring endpoint; "" if there is none
 }
 
-// Tap records the instances of one run. Its methods, and those of its instances, are safe for
-// concurrent use.
+// Tap proxies and records the instances of one run. Its methods, and the methods of its instances,
+// are safe for concurrent use.
 type Tap struct {
 	opts    Options
-	keys    []key
-	ctx     context.Context // ends with Close
+	keys    []ruleKey
+	ctx     context.Context // canceled by Close
 	cancel  context.CancelFunc
 	running sync.WaitGroup
 
-	mu        sync.Mutex // also of the instances and their connections
-	instances []*Instance
-	aims      []*aim
-	room      int               // for records of messages; -1 once the history says that it is full
-	streams   map[string]string // that have acknowledged a publish, by the family of its subject
-	published map[content]bool  // whether it is unknown what became of an attempt
-	seen      map[object]sighting
-	origins   map[place]place // of the messages that a source has copied
+	mu             sync.Mutex // also guards the instances and their connections
+	instances      []*Instance
+	armed          []*armedFault
+	capacity       int                    // traffic entries left; -1 once AppFull is recorded
+	streamByFamily map[string]string      // subject family -> stream that acknowledged a publish
+	unconfirmed    map[content]bool       // all published contents; true if any attempt was not confirmed
+	seen           map[object]observation // last known configuration of each stream and consumer
+	origins        map[location]location  // sourced message -> the message that it was copied from
 }
 
-// content identifies what a message says.
+// content identifies a message by subject and digest, so retries of a publish have the same
+// content.
 type content struct {
 	subject string
 	digest  uint64
@@ -78,20 +87,20 @@ type content struct {
 
 func contentOf(x *history.Traffic) content { return content{x.Subject, x.Digest} }
 
-// New returns a tap without instances. Its error is a mistake in a rule.
+// New returns a tap without instances. It fails only if a rule is invalid.
 func New(opts Options) (*Tap, error) {
 	keys, err := keysOf(opts.Rules)
 	if err != nil {
 		return nil, err
 	}
 	opts.Host = cmp.Or(opts.Host, "127.0.0.1")
-	t := &Tap{opts: opts, keys: keys, room: history.MaxTraffic, streams: map[string]string{},
-		published: map[content]bool{}, seen: map[object]sighting{}, origins: map[place]place{}}
+	t := &Tap{opts: opts, keys: keys, capacity: history.MaxTraffic, streamByFamily: map[string]string{},
+		unconfirmed: map[content]bool{}, seen: map[object]observation{}, origins: map[location]location{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
 
-// Close ends all connections.
+// Close closes all listeners and connections, and waits for their goroutines.
 func (t *Tap) Close() {
 	t.mu.Lock()
 	t.cancel()
@@ -99,96 +108,99 @@ func (t *Tap) Close() {
 	t.running.Wait()
 }
 
-// Flush records the publishes that still wait for an answer.
+// Flush records the publishes and removal requests that are still waiting for a reply.
 func (t *Tap) Flush() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, in := range t.instances {
-		open := slices.Concat(slices.Collect(maps.Values(in.awaited))...)
+		open := slices.Concat(slices.Collect(maps.Values(in.pendingRequests))...)
 		slices.SortFunc(open, func(a, b *history.Traffic) int {
 			return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Digest, b.Digest))
 		})
 		for _, x := range open {
 			t.complete(x)
 		}
-		clear(in.awaited)
+		clear(in.pendingRequests)
 	}
 }
 
-// reserve takes the room for one record. The lock is held.
+// reserve reserves space for one traffic entry, and reports whether there was any. The first
+// failure records AppFull. t.mu must be held.
 func (t *Tap) reserve() bool {
-	if t.room == 0 {
+	if t.capacity == 0 {
 		t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppFull})
 	}
-	t.room = max(t.room-1, -1)
-	return t.room >= 0
+	t.capacity = max(t.capacity-1, -1)
+	return t.capacity >= 0
 }
 
-// complete records a publish whose room is reserved, or a removal without an answer. The lock is held.
+// complete finishes tracking x. It records a publish, for which space must have been reserved, or a
+// removal request that got no reply. t.mu must be held.
 func (t *Tap) complete(x *history.Traffic) {
 	if x.Change != nil {
-		t.endRemoval(x, false)
+		t.recordRemoval(x, false)
 	}
 	if x.Kind == history.AppPublish {
-		t.published[contentOf(x)] = t.published[contentOf(x)] || x.Outcome != history.OK
+		t.unconfirmed[contentOf(x)] = t.unconfirmed[contentOf(x)] || x.Outcome != history.OK
 		t.opts.Recorder.Traffic(*x)
 	}
 }
 
-// Instance is the way of one process to the cluster. It keeps its ports when the process restarts.
+// Instance is the proxy for one application instance. It keeps its ports when the process restarts.
 type Instance struct {
 	Name string
 
-	tap   *Tap
-	nodes func() []Node
-	fixed bool // see [Tap.InstanceAt]
+	tap           *Tap
+	nodes         func() []Node
+	externalAddrs bool // created by [Tap.InstanceAt]; the tap opens no ports
 
-	ports    map[string]string // host:port, by node
-	conns    []*conn
-	dialled  int
-	refusals []string // the faults that keep it from connecting
-	activity Activity
-	used     map[lane]int64            // when it last did
-	struck   map[lane]*history.Traffic // the last publish that a fault hit
+	ports      map[string]string // node name -> host:port that the application dials
+	conns      []*conn
+	dialCount  int
+	activeCuts []string // active faults that refuse new connections
+	activity   Activity
+	lastUsed   map[lane]int64            // time of the last message on each lane
+	lastHit    map[lane]*history.Traffic // last publish that a fault hit on each lane
 
-	// Inboxes outlive connections.
-	awaited  map[string][]*history.Traffic // its requests, by their reply subjects
-	owed     map[string]*history.Traffic   // requests to it
-	inboxes  map[string]*inbox             // by the subjects of its subscriptions
-	fetching map[lane]bool                 // the consumers that it reads with one subscription for each pull
+	// This state is per instance because a client keeps its inboxes when it reconnects.
+	pendingRequests map[string][]*history.Traffic // requests sent by the instance, by reply subject
+	unanswered      map[string]*history.Traffic   // requests delivered to the instance, by reply subject
+	inboxes         map[string]*inbox             // by subscription subject
+	fetching        map[lane]bool                 // consumers that it reads with a new subscription per pull
 }
 
-// Activity counts what an instance has done.
+// Activity holds an instance's connection state and cumulative counters.
 type Activity struct {
-	Open           int  // connections, now
-	Listens        bool // now, to more than the answers to its requests
+	Open           int  // connections that are currently logged in
+	Listens        bool // currently subscribes to more than a reply inbox
 	Logins         int
-	Sent, Received int    // without pulls, status messages and the management of streams
+	Sent, Received int    // excluding pulls, status messages and stream management
 	Ended          string // why the last connection or attempt ended
-	Distrusts      bool   // a handshake of TLS has failed
+	Distrusts      bool   // the last failed connection attempt failed in the TLS handshake
 }
 
-// Instance opens a port for each node. The nodes may change during the run.
+// Instance adds an instance and opens a port for each node. nodes is called again later, because
+// the cluster's membership may change during the run.
 func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
 	in := t.InstanceAt(name, nodes, map[string]string{})
-	in.fixed = false
+	in.externalAddrs = false
 	_, err := in.URL()
 	return in, err
 }
 
-// InstanceAt opens no port. The instance finds the nodes at addresses from which the caller brings its
-// connections to [Instance.Serve].
+// InstanceAt adds an instance without opening ports. addrs maps node names to the addresses that
+// the application dials. The caller accepts those connections and passes them to [Instance.Serve].
 func (t *Tap) InstanceAt(name string, nodes func() []Node, addrs map[string]string) *Instance {
-	in := &Instance{Name: name, tap: t, nodes: nodes, fixed: true, ports: addrs, used: map[lane]int64{},
-		awaited: map[string][]*history.Traffic{}, owed: map[string]*history.Traffic{},
-		struck: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}, fetching: map[lane]bool{}}
+	in := &Instance{Name: name, tap: t, nodes: nodes, externalAddrs: true, ports: addrs, lastUsed: map[lane]int64{},
+		pendingRequests: map[string][]*history.Traffic{}, unanswered: map[string]*history.Traffic{},
+		lastHit: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}, fetching: map[lane]bool{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()
 	return in
 }
 
-// Serve passes a connection on to a node, until it ends.
+// Serve proxies a connection to node n until it ends. It returns at once if the tap is closed.
 func (in *Instance) Serve(app net.Conn, n Node) {
 	t := in.tap
 	t.mu.Lock()
@@ -203,18 +215,19 @@ func (in *Instance) Serve(app net.Conn, n Node) {
 	}
 }
 
-// URL lists the ports of all nodes in their order, as NATS_URL does.
+// URL returns the instance's addresses for all nodes as a comma-separated list, for NATS_URL.
 func (in *Instance) URL() (string, error) {
 	addrs, err := in.addrs("")
 	return "nats://" + strings.Join(addrs, ",nats://"), err
 }
 
+// addrs returns the instance's address for every node but except, opening ports for new nodes.
 func (in *Instance) addrs(except string) (addrs []string, err error) {
 	nodes := in.nodes()
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
 	for _, n := range nodes {
-		if in.ports[n.Name] == "" && !in.fixed {
+		if in.ports[n.Name] == "" && !in.externalAddrs {
 			if in.ports[n.Name], err = in.listen(n); err != nil {
 				return nil, fmt.Errorf("open a port for %s: %w", in.Name, err)
 			}
@@ -245,7 +258,7 @@ func (in *Instance) listen(n Node) (string, error) {
 	return l.Addr().String(), nil
 }
 
-// Activity returns the counts so far.
+// Activity returns a snapshot of the instance's activity.
 func (in *Instance) Activity() Activity {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
@@ -261,27 +274,27 @@ func (in *Instance) Activity() Activity {
 	return a
 }
 
-// Cut closes the instance's connections in the name of a fault, and counts them. It refuses new
-// ones until [Instance.Restore].
+// Cut closes the instance's connections, attributing that to fault, and returns their number. New
+// connections are refused until [Instance.Restore].
 func (in *Instance) Cut(fault string) int {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
-	return in.cut(fault)
+	return in.cutLocked(fault)
 }
 
-func (in *Instance) cut(fault string) int {
-	in.refusals = append(in.refusals, fault)
+func (in *Instance) cutLocked(fault string) int {
+	in.activeCuts = append(in.activeCuts, fault)
 	for _, c := range in.conns {
 		c.cut(fault)
 	}
 	return len(in.conns)
 }
 
-// Restore ends one [Instance.Cut].
+// Restore undoes one [Instance.Cut] by the same fault.
 func (in *Instance) Restore(fault string) {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
-	if i := slices.Index(in.refusals, fault); i >= 0 {
-		in.refusals = slices.Delete(in.refusals, i, i+1)
+	if i := slices.Index(in.activeCuts, fault); i >= 0 {
+		in.activeCuts = slices.Delete(in.activeCuts, i, i+1)
 	}
 }
