@@ -127,7 +127,7 @@ func (g *Guest) newInstance(spec Spec, i int) (*instance, error) {
 	name := spec.Names()[i]
 	log, err := openLog(g.env.LogDir, name)
 	if err != nil {
-		return nil, fmt.Errorf("keep the output of the application: %w", err)
+		return nil, fmt.Errorf("open the application's log: %w", err)
 	}
 	out := newOutput(g.env.Recorder, name, log)
 	out.foreign = spec.Service != ""

@@ -49,7 +49,7 @@ func (processHost) start(_ context.Context, c command, out *output) (_ process, 
 	env := append(os.Environ(), "PYTHONUNBUFFERED=1")
 	if c.rootCAs != nil {
 		if p.caFile, err = writeCAFile(c.rootCAs); err != nil {
-			return nil, fmt.Errorf("write the authorities: %w", err)
+			return nil, fmt.Errorf("write the CA file: %w", err)
 		}
 		env = append(env, caEnv(p.caFile)...)
 	}

@@ -146,7 +146,7 @@ func (c Config) checkWork(taken map[string]bool) error {
 		case len(c.requests())+len(c.Verify) > MaxInstances:
 			return fmt.Errorf("setup, drive and verify can have %d entries together", MaxInstances)
 		case taken[name] || !validName.MatchString(name):
-			return fmt.Errorf("%q is taken, or is no name: give the entry another 'name'", name)
+			return fmt.Errorf("%q is taken or is not a valid name: give the entry another 'name'", name)
 		case service != "" && !known && !c.Compose.notLoaded():
 			return fmt.Errorf("%s cannot run in %s: 'compose' starts no such service", name, service)
 		}

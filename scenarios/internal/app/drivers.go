@@ -153,7 +153,7 @@ func (g *Guest) execute(ctx context.Context, service, line string, stdout, stder
 	if c.rootCAs != nil {
 		file, err := writeCAFile(c.rootCAs)
 		if err != nil {
-			return 0, fmt.Errorf("write the authorities: %w", err)
+			return 0, fmt.Errorf("write the CA file: %w", err)
 		}
 		defer func() { _ = os.Remove(file) }()
 		c.environ = append(c.environ, caEnv(file)...)

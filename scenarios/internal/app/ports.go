@@ -68,7 +68,8 @@ func (c Config) checkPorts() error {
 	}
 	for _, variable := range portVariable.FindAllString(c.hostCommandText(), -1) {
 		if !slices.Contains(known, variable) {
-			return fmt.Errorf("%s is none of the project's published ports %v: add it to the service's 'ports'", variable, known)
+			return fmt.Errorf("%s is not one of the project's published ports %v: add it to the service's 'ports'",
+				variable, known)
 		}
 	}
 	return nil

@@ -41,7 +41,7 @@ func (c Config) requests() []drive.Spec { return slices.Concat(c.SetupSteps, c.D
 func declareSaved(saved map[string]string, step drive.Spec) error {
 	for _, name := range slices.Sorted(maps.Keys(step.Save)) {
 		if !valueName.MatchString(name) || isReserved(name) {
-			return fmt.Errorf("%q is taken, or is no name: save the value as one such as TOKEN", name)
+			return fmt.Errorf("%q is taken or is not a valid name: use a name such as TOKEN", name)
 		}
 		saved[name] = "1"
 	}

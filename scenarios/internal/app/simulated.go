@@ -50,7 +50,7 @@ func (simulatedHost) start(ctx context.Context, c command, out *output) (process
 	env := slices.Concat(c.environ, []string{"HOSTNAME=" + c.Name, "HOME=/data", inside.FewCollections})
 	if c.rootCAs != nil {
 		if err := machine.WriteFile(rootsFile, c.rootCAs); err != nil {
-			return nil, fmt.Errorf("write the authorities: %w", err)
+			return nil, fmt.Errorf("write the CA file: %w", err)
 		}
 		env = append(env, caEnv(rootsFile)...)
 	}

@@ -99,7 +99,7 @@ func (g *Guest) verify(ctx context.Context) error {
 		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Outcome: l.outcome, Text: l.why})
 		err := os.WriteFile(filepath.Join(g.env.LogDir, logName(v.Name)), append(l.stdout.text, l.stderr.text...), 0o644)
 		if err != nil {
-			return fmt.Errorf("keep the output of %s: %w", v.Name, err)
+			return fmt.Errorf("save the output of %s: %w", v.Name, err)
 		}
 	}
 	return nil
