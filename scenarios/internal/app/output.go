@@ -385,7 +385,8 @@ func shorten(s string) string {
 	return strings.ToValidUTF8(s, "?")
 }
 
-// recordOutcome records what [outcomeClaim] judges. An empty failure is a success. It may name the instances that failed.
+// recordOutcome records what [outcomeClaim] judges. An empty failure is a success. It may name the
+// instances that failed.
 func recordOutcome(rec *history.Recorder, name, failure string, instances ...string) {
 	rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: failure, Nodes: instances,
 		Data: map[string]any{check.FigureFailed: failure != ""}})

@@ -39,8 +39,9 @@ func (t *Tap) observeConsumer(info *jetstream.ConsumerInfo) {
 	t.observe(object{info.Stream, info.Name}, observation{config: consumerConfig(info), created: info.Created})
 }
 
-// observe records a configuration update if o's configuration differs from the last observation. A
-// new creation time means that o was deleted and recreated in between. t.mu must be held.
+// observe records a configuration update if o's configuration differs from the last observation.
+// For a consumer, a new creation time means that it was deleted and recreated in between. t.mu must
+// be held.
 func (t *Tap) observe(o object, current observation) {
 	last := t.seen[o]
 	current.at = t.opts.Recorder.Now()
