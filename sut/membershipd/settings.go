@@ -53,7 +53,7 @@ func (c Config) Settings() (names, warnings []string) {
 func (c Config) logSettings(log *slog.Logger) {
 	names, warnings := c.Settings()
 	if len(names) > 0 {
-		log.Info("take settings from the file", "settings", strings.Join(names, " "))
+		log.Info("using settings from the configuration file", "settings", strings.Join(names, " "))
 	}
 	for _, w := range warnings {
 		log.Warn(w)

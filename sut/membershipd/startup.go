@@ -66,7 +66,7 @@ func (n *node) steps() []step {
 func (n *node) start(ctx context.Context) error {
 	n.started = time.Now()
 	for _, s := range n.steps() {
-		n.log.Debug("next step of the start", "step", s.name)
+		n.log.Debug("startup step", "step", s.name)
 		if err := s.run(ctx); err != nil {
 			return err
 		}

@@ -33,11 +33,11 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 	})
 	repairSub, err := nc.Subscribe(repair.Subject, s.guard.Answer)
 	if err != nil {
-		return fmt.Errorf("listen for questions about copies: %w", err)
+		return fmt.Errorf("subscribe to repair requests: %w", err)
 	}
 	clockSub, err := nc.Subscribe(clock.Subject, func(m *nats.Msg) { s.clocks.Answer(s.eval.serves, m) })
 	if err != nil {
-		return fmt.Errorf("listen for questions about the time: %w", err)
+		return fmt.Errorf("subscribe to clock requests: %w", err)
 	}
 	tasks.GoOrFail("clock", func(ctx context.Context) error { return s.clocks.Watch(ctx, nc) })
 	tasks.GoOrFail("times of deliveries", func(ctx context.Context) error { return s.clocks.CorrectDeliveries(ctx, srv) })

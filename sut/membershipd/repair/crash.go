@@ -58,7 +58,7 @@ func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 			return err
 		}
 		if cut > 0 {
-			g.log.Warn("the unacknowledged rest of an interrupted write was cut off", "stream", s.Target(), "bytes", cut)
+			g.log.Warn("truncated the unacknowledged remainder of an interrupted write", "stream", s.Target(), "bytes", cut)
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ func (g *Guard) rewriteLastBlocks(all []store.Stream) {
 	}
 	for _, end := range lastBlocks {
 		if err := durable.Rewrite(end, latest.Add(-syncFailsWithin)); err != nil {
-			g.log.Warn("cannot write the last block again", "path", end, "error", err)
+			g.log.Warn("cannot rewrite the last block", "path", end, "error", err)
 		}
 	}
 }

@@ -60,7 +60,8 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 			err = g.note(&k)
 		}
 		if err != nil {
-			g.log.Warn("cannot note what became of a loss: the next start decides again", "what", k.What, "error", err)
+			g.log.Warn("cannot record the outcome of an unconfirmed loss; the next start checks it again",
+				"what", k.What, "error", err)
 		}
 	}
 	return nil

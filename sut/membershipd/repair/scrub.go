@@ -68,7 +68,7 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 		case ctx.Err() != nil:
 			return false
 		case err != nil:
-			g.log.Warn("the scrub cannot go on, and tries again later", "error", err)
+			g.log.Warn("the scrub pass failed and will be retried", "error", err)
 			pause = passRetryDelay
 		case resumed && g.held.Bytes() > 0:
 			// The resumed pass skipped the blocks before its saved position, and some blocks are still held.

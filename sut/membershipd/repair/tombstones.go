@@ -22,7 +22,7 @@ func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, 
 	}
 	if len(kept) > 0 {
 		set.Count(workaround.FalseTombstone)
-		g.log.Warn("messages are kept that a sync had marked as deleted", "stream", s.Target(), "sequences", kept)
+		g.log.Warn("kept messages that a sync had wrongly marked as deleted", "stream", s.Target(), "sequences", kept)
 	}
 	return len(kept) > 0, nil
 }
