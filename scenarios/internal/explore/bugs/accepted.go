@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// An acceptance lets a build of membershipd pass with a failure whose cause is traced. It never covers a failure
-// that the baseline is shown to lack.
+// An acceptance allows membershipd to pass with a failure whose cause has been traced. It never covers a
+// failure that the baseline is shown to lack.
 type acceptance struct {
 	finding string   // its row in scenarios/regress/OPEN.md
 	name    string   // "CLAIM-CODE"
@@ -14,15 +14,15 @@ type acceptance struct {
 	reason  string
 }
 
-// accepted is the reviewed list. Keep each entry as narrow as its cause.
+// accepted lists the accepted failures. Keep each entry as narrow as its cause.
 var accepted = []acceptance{{
 	finding: "removed-and-restarted", name: "model-allows-sequence-reused",
 	stream: []string{"R3", "memory", "removal of a peer", "restart"},
 	reason: "A client removed one of the two replicas that had the message in memory, and the other restarted.",
 }}
 
-// Accepted reports whether the reviewed list has a failure of membershipd. The model gives the options of its
-// stream: "R3, memory; after purge, restart".
+// Accepted reports whether a failure of membershipd is in the accepted list. options describes the stream's
+// options and history in the model's format, such as "R3, memory; after purge, restart".
 func Accepted(f Failure, options string) bool {
 	stream := strings.Split(strings.Replace(options, "; after ", ", ", 1), ", ")
 	return slices.ContainsFunc(accepted, func(a acceptance) bool {
@@ -30,8 +30,8 @@ func Accepted(f Failure, options string) bool {
 	})
 }
 
-// SharedLoss reports whether a known bug may excuse a loss on membershipd. These need no fault, and are no more
-// frequent there than on nats-server.
+// SharedLoss reports whether the known bug id may excuse a loss on membershipd. These two bugs occur without
+// any fault, and are no more frequent on membershipd than on nats-server.
 func SharedLoss(id string) bool { return id == "expected-wildcard" || id == "mirror-shifted" }
 
 func hasAll(have, wanted []string) bool {

@@ -1,4 +1,10 @@
-// Package bugs recognises known bugs of nats-server in the failure of a run.
+// Package bugs recognises known nats-server bugs in the failures of explored runs, so that a search can report
+// only what is new.
+//
+// Each [Bug] has signatures: sets of regular expressions over a [Failure]. A signature that is too broad hides
+// new bugs, so it must require more than the symptom, such as a log line or the fault that triggers the bug. A
+// matching signature does not excuse data loss on membershipd, apart from the exceptions in [Accepted] and
+// [SharedLoss].
 package bugs
 
 import (
@@ -12,38 +18,38 @@ import (
 
 // A Bug is a defect that somebody has traced to the server.
 type Bug struct {
-	ID          string      // in the table of known bugs
-	Membershipd bool        // the daemon does not avoid it
-	Damages     bool        // the stream that a failure names may show the [consequences] too
-	Signatures  []Signature // one for each way in which it shows
+	ID          string      // key in the table of known bugs; see [Bug.Facts]
+	Membershipd bool        // membershipd has the bug too
+	Damages     bool        // the bug also explains the [consequences] on the same stream
+	Signatures  []Signature // alternatives: one match is enough
 }
 
 // Facts returns what the bug does, and which releases have it.
 func (b Bug) Facts() program.ServerBug { return program.KnownBug(b.ID) }
 
-// A Signature tells one bug from others with the same symptom. All its parts are regular
-// expressions, and each must match a line of the same part of a [Failure].
+// A Signature distinguishes a bug from others with the same symptom. Every string is a regular expression, and
+// each must match at least one element of the [Failure] field with the same name.
 type Signature struct {
 	Name     string   `yaml:"name"` // must match the whole name
 	Text     []string `yaml:"text"`
 	Errors   []string `yaml:"errors"`
 	Steps    []string `yaml:"steps"`
 	Features []string `yaml:"features"`
-	// Logs must each match the whole log of a node. The word STREAM stands for that of the failure.
+	// Logs are each matched against a node's entire log. STREAM in a pattern stands for the failure's stream.
 	Logs []string `yaml:"logs"`
-	// InTurn must match steps in this order, all on one node that the text names.
+	// InTurn must match steps in this order, all on the same node, which the failure's text must name.
 	InTurn []string `yaml:"in_turn"`
 }
 
-// A Failure is what a run shows of a bug.
+// A Failure holds the properties of a failed run that signatures are matched against.
 type Failure struct {
 	Name     string   // "CLAIM-CODE"
 	Text     string   // what happened
 	Errors   []string // the nodes' last warnings and errors
 	Steps    []string // faults and operator actions, with their parameters and nodes
 	Features []string // workloads, their features, and the stage
-	Stream   string   // that the text names; "" for any
-	Logs     []string // of the nodes; a stored finding has none
+	Stream   string   // the stream that Text names; "" matches any
+	Logs     []string // the nodes' logs; a stored finding has none
 }
 
 // Matches reports whether a failure has the signature. A malformed pattern matches nothing.
@@ -105,7 +111,7 @@ func (b Bug) In(build string) bool {
 	return b.Facts().Affects(version)
 }
 
-// Recognise returns the ID of the known bug of a build that a failure shows, or "".
+// Recognise returns the ID of the first known bug of build that matches f, or "".
 func Recognise(build string, f Failure) string {
 	for _, b := range Known() {
 		if b.In(build) && AnyMatches(b.Signatures, f) {
@@ -115,7 +121,8 @@ func Recognise(build string, f Failure) string {
 	return ""
 }
 
-// Entails reports whether the known bug with an ID explains another failure of the stream that it has hit.
+// Entails reports whether the known bug id also explains a failure with the given name ("CLAIM-CODE") on a
+// stream that the bug has damaged.
 func Entails(id, name string) bool {
 	return slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages }) &&
 		Signature{Name: consequences + `|assertions-hold-.*|.*-hung-at-stop`}.Matches(Failure{Name: name})

@@ -1,6 +1,6 @@
 package bugs
 
-// ofConsumers are the bugs of consumers and subscriptions that the generator finds.
+// ofConsumers returns the consumer and subscription bugs that the jetstream workload finds.
 func ofConsumers() []Bug {
 	const consumer = `^Consumer \w+ \[` + then
 	return []Bug{{

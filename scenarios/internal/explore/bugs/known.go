@@ -4,19 +4,21 @@ import "slices"
 
 // Names of failures.
 const (
-	stall  = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica waits in vain
-	differ = `converged-not-converged|replicas-agree-replicas-differ` // in what the nodes report, or in their files
-	// consequences are those of a replica that is stuck, or has too much. A loss is none: it needs a signature.
+	stall  = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica never recovers
+	differ = `converged-not-converged|replicas-agree-replicas-differ` // replicas differ in their reported state or files
+	// consequences are the failures that follow from a replica that is stuck or has kept too much. Data loss is
+	// not among them: it always needs its own signature.
 	consequences = stall + `|replicas-agree-.*|model-allows-(.*-stalled|not-removed|over-limit|` +
 		`wrong-state|wrong-refusal|condition-ignored|consumer-miscounted|consumer-diverged)`
 	lost = `model-allows-acked-missing`
 )
 
-// Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line
-// that the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A
-// bug without such a mark is not listed, and neither is a release on which nobody has seen it.
+// Known returns the bugs that exploration recognises. A signature must require more than a symptom, such as a
+// line that the server logs or the fault that triggers the bug; otherwise it would hide new bugs. A bug without
+// such evidence is not listed, and neither is a release in which the bug has not been seen.
 func Known() []Bug { return slices.Concat(ofFixedWorkloads(), ofReplay(), ofStreams(), ofConsumers()) }
 
+// ofFixedWorkloads returns the bugs found by the fixed workloads, which are all except jetstream.
 func ofFixedWorkloads() []Bug {
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
 	return []Bug{{
@@ -78,7 +80,7 @@ func ofFixedWorkloads() []Bug {
 				Errors: []string{`assignment error: .* on workqueue stream`}},
 			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
 				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
-			{Name: `converged-not-converged`, Text: []string{`nodes are ready`}, // it came to life on some of its nodes
+			{Name: `converged-not-converged`, Text: []string{`nodes are ready`}, // it was created on only some of its nodes
 				Errors: []string{`filter subject that overlaps`, `not unique on workqueue stream`}},
 		},
 	}, {

@@ -1,19 +1,19 @@
 package bugs
 
-// Parts of the texts of failures. The model puts the options and the past of a stream in brackets:
+// Patterns for failure texts. The model puts a stream's options and history in brackets:
 // "S1 [R3, file, max_msgs; after edit of max_msgs, restart]".
 const (
 	replicated = `\[R[2-5], [^\]]*`
 	then       = `[^\]]*` // later in the same brackets
-	// touched begins the past of a lost message: "[the message; after deletion ahead, restart]".
+	// touched matches the start of a lost message's history: "[the message; after deletion ahead, restart]".
 	touched = `\[the message; ` + then
-	// removedElsewhere is said of replicas that have stored the same sequences.
+	// removedElsewhere matches replicas that stored the same sequences but now hold different messages.
 	removedElsewhere = `lacks (old messages|messages in the middle|bytes)|has other messages`
-	// cameBack is said of a message that a client reads after its removal.
+	// cameBack matches a message that a client read after it had been removed.
 	cameBack = `later had it again|after it was gone`
 )
 
-// ofReplay are the bugs in which replicas apply the same Raft log in different ways.
+// ofReplay returns the bugs in which replicas apply the same Raft log in different ways.
 func ofReplay() []Bug {
 	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl|discard_new|` +
 		`sealed|allow_rollup_hdrs)`
@@ -85,7 +85,7 @@ func ofReplay() []Bug {
 	}}
 }
 
-// ofStreams are the other bugs of streams that the generator finds.
+// ofStreams returns the other stream bugs that the jetstream workload finds.
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
 	powerLoss := []string{`power|torn-write`}
@@ -177,7 +177,7 @@ func ofStreams() []Bug {
 		Signatures: []Signature{
 			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`edit of sealed|, sealed`},
 				Logs: []string{`> STREAM'.*(scheduling cannot use discard new|can not cancel deny purge)`}},
-			// A seal that was refused is no edit in the stream's past. Any other edit fails before it is assigned.
+			// A rejected seal is not listed in the stream's history. Any other update fails before it is assigned.
 			{Name: stalled, Text: []string{`allow_msg_schedules`}, Features: []string{`^seal$`},
 				Logs: []string{`update failed for '\w+ > STREAM'.*scheduling cannot use discard new`}},
 		},

@@ -14,21 +14,23 @@ import (
 )
 
 const (
-	// recoveredMark ends the time in which applications recover.
+	// recoveredMark marks the end of the applications' recovery period in the history.
 	recoveredMark = "recovered"
-	// appRest follows the faults. The checkers hold nothing against an application before its patience ends.
-	appRest = app.Patience + 3*time.Second
+	// appRecovery is the recovery period after the faults. It exceeds app.Patience, before which the checkers
+	// report nothing against an application.
+	appRecovery = app.Patience + 3*time.Second
 )
 
-// explored is what an exploration takes of the applications. It aims its own faults, and these may stop
-// all work for as long as they last.
-func explored(c app.Config) *app.Config {
+// forExploration adapts an application's configuration to exploration. It disables the application's aimed faults,
+// because the explorer aims its own, and the outage limits, because the faults may stop all work while they
+// last.
+func forExploration(c app.Config) *app.Config {
 	c.Aim, c.Checks.LongestGap, c.Checks.LongestUnhealthy = false, 0, 0
 	return &c
 }
 
-// appSteps is [steps] for a user's applications. They run without a pause, from before the faults until
-// they have recovered.
+// appSteps is [steps] for a user's applications, which run continuously from before the faults until they have
+// recovered.
 func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Step {
 	type steps = []engine.Step
 	clients, served, after := load.steps()
@@ -38,8 +40,8 @@ func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Ste
 	return slices.Concat(
 		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
 			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.Begin(), connected,
-		steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
-		watch, steps{engine.Hold("the application recovers", appRest), record}, recovered, served,
+		steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
+		watch, steps{engine.Hold("the application recovers", appRecovery), record}, recovered, served,
 		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadWithin)}, after,
 		steps{engine.Converge("at the end")})
 }

@@ -12,16 +12,19 @@ import (
 
 const faultsMark = "faults begin"
 
-// A Reaction is what some nodes must answer on a health endpoint for a while.
+// A Reaction is the response that some nodes must give on a health endpoint during a period.
 type Reaction struct {
 	Claim, Text string
 	Check       check.HealthCheck
 	From, To    time.Duration // since the faults began
 }
 
-// reactions are the claims of the workload health. They depend on the faults of the run.
+// reactions holds the claims of the health workload. They depend on the run's faults, which only the explorer
+// knows.
 type reactions struct{ claims []reports.Claim }
 
+// read returns the step that turns the explorer's list of reactions into claims, and marks their periods in the
+// history.
 func (h *reactions) read() engine.Step {
 	return engine.Do("read how the nodes had to react", func(_ context.Context, r *engine.Run) error {
 		t, err := readTold()

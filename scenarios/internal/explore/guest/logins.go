@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	// LoginsFile is on the machine of the harness, outside of the bundle.
+	// LoginsFile holds the checker's credentials. It is on the harness's machine, outside the report bundle.
 	LoginsFile = "/logins.json"
 	// CheckPhase is the step at which the explorer runs the checker on a copy of the world.
 	CheckPhase = "ready for chaos check"
 )
 
-// leaveLogins are the steps that let the checker in: to the clients' account, and to the system
-// account if the harness has a user there.
-func leaveLogins(x simulated.Exploration, system bool) []engine.Step {
+// writeLogins returns the steps that write LoginsFile and announce CheckPhase, if x.Checkup is set. The file
+// has a login for the clients' account and, if system is true, for the system account.
+func writeLogins(x simulated.Exploration, system bool) []engine.Step {
 	if !x.Checkup {
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/scenarios/simulated"
 )
 
-// replicasAgree is the claim about the files of the workloads' streams. What the nodes report about
-// these and all other streams is compared by [engine.Converged].
+// replicasAgree returns the claims that the replicas of the workloads' streams have equal files.
+// [engine.Converged] separately compares the state that the nodes report, for all streams.
 func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []reports.Claim {
 	var targets, mayLag []string
 	generated := false

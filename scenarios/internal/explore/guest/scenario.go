@@ -1,5 +1,14 @@
-// Package guest is the part of an exploration that runs on the simulated machine of the harness. It has
-// the clients, the steps around the faults, and the claims. The explorer talks to it through files.
+// Package guest is the part of an exploration that runs inside the simulation, on the harness's machine. It
+// starts the cluster and the clients, waits while faults are injected, checks that everything recovers, and
+// states the claims.
+//
+// The explorer (package explore) runs outside the simulation. It snapshots the world when the harness reports
+// [FaultsPhase], and branches many runs from that snapshot. Whatever differs between those runs therefore
+// cannot be an argument of the scenario. The explorer writes it to files on the harness's machine instead, such
+// as [StepFile] and [ScriptFile].
+//
+// The simulation seeds this package's random numbers. Changing the order or number of random calls, or of any
+// other operation, changes the run that a stored finding replays.
 package guest
 
 import (
@@ -31,20 +40,22 @@ const (
 	ScenarioName = "explore"
 	// FaultsPhase is the label of the step during which the explorer injects faults.
 	FaultsPhase = "random faults"
-	// ShortFaults is how long faults go on in most clusters.
+	// ShortFaults is the length of the fault phase in most clusters.
 	ShortFaults = 5 * time.Second
-	// LongFaults outlasts an election, which can take 9 s. Some bugs need that.
+	// LongFaults is a fault phase that outlasts an election, which can take 9 s. Some bugs need that.
 	LongFaults = 15 * time.Second
-	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
+	// One in restartOneIn runs restarts all nodes after the faults.
 	restartOneIn = 2
-	// By these times an idle file store has dropped its cached messages, and its indexes of subjects.
+	// After these times an idle file store has dropped its cached messages and its subject indexes,
+	// respectively.
 	cachesExpire, indexesExpire = 11 * time.Second, 135 * time.Second
-	// TrafficFor is how long clients work outside the faults, at the stages that need that.
+	// TrafficFor is the length of a period of fault-free traffic, in the stages that have one.
 	TrafficFor = 4 * time.Second
-	// CompactedAfter is when every Raft group of nats-server has taken a snapshot, however short its log.
+	// CompactedAfter is the time after which every nats-server Raft group has taken a snapshot, however short
+	// its log.
 	CompactedAfter = 2*time.Minute + time.Second
-	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
-	// or the faults would always meet these timers at the same point.
+	// maxIdle is the period of the servers' slow timers. A cluster idles for a random part of it, so that
+	// faults do not always begin at the same phase of these timers.
 	maxIdle = 10 * time.Second
 )
 
@@ -56,7 +67,7 @@ const (
 	Lagging    = "lagging"
 )
 
-// Scenario puts some workloads on a cluster, and waits while faults are injected.
+// Scenario returns the scenario that runs the workloads of x while the explorer injects faults.
 func Scenario(x simulated.Exploration) engine.Scenario {
 	var parts []part
 	health, leaks := &reactions{}, &leak.Check{}
@@ -66,7 +77,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		PowerFS: true,
 		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
 		Accounts: []string{workload.SystemAccount}, ServerSettings: variant.SettingsOf(x.Variant),
-		Finally: leaveLogins(x, true), Teardown: []engine.Step{leaks.Teardown()},
+		Finally: writeLogins(x, true), Teardown: []engine.Step{leaks.Teardown()},
 	}
 	top := variant.LayoutOf(x.Variant, x.Nodes)
 	if x.Topology != "" {
@@ -78,7 +89,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		}
 		return scripted(s)
 	}
-	all, _ := makeParts(x, engine.DefaultKind, top) // the steps report it
+	all, _ := makeParts(x, engine.DefaultKind, top) // s.Steps reports the error
 	for _, p := range all {
 		for _, l := range p.loads {
 			s.FirstAdmins, s.Accounts = append(s.FirstAdmins, l.Admins...), append(s.Accounts, l.Accounts...)
@@ -108,9 +119,9 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	p = WithoutSteps(p)
 	s, own := p.Scenario(), part{name: "load"}
-	s.PowerFS = true // for the faults that are drawn
+	s.PowerFS = true // the explorer may inject power failures
 	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
-	s.Finally = leaveLogins(x, HasSystem(p))
+	s.Finally = writeLogins(x, HasSystem(p))
 	if HasSystem(p) {
 		s.Accounts = append(s.Accounts, workload.SystemAccount)
 	}
@@ -128,11 +139,11 @@ func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	return s
 }
 
-// WithoutSteps is what an exploration takes of a plan.
+// WithoutSteps returns p without its faults and without the limits that the explorer's faults would break.
 func WithoutSteps(p plan.Plan) plan.Plan {
 	p.Steps, p.Random, p.Doc, p.Checks.FailedPublishes = nil, nil, "", nil
 	if p.App != nil {
-		p.App = explored(*p.App)
+		p.App = forExploration(*p.App)
 	}
 	p.Topology = p.Layout()
 	return p
@@ -144,8 +155,8 @@ func HasSystem(p plan.Plan) bool {
 	return c == nil || c.Token == "" && (c.Credentials == "" || c.Logins[c.System] != "")
 }
 
-// steps start the clients, wait while faults are injected, and then until all clients have recovered.
-// The steps first come before the clients.
+// steps returns the steps of a run: start the clients, wait while faults are injected, wait for recovery, and
+// read everything back. first runs before the clients start, and last runs after the read-back.
 func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
 	var clients, observers []workload.Workload
 	var begin, before, after []engine.Step
@@ -159,14 +170,16 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	}
 	clients = append(clients, observers...)
 	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
-	// The audit writes, which can make replicas equal again. Each client may wait in vain.
+	// salvage collects evidence if the cluster does not converge. It records the replicas first, because the
+	// read-back writes, which can make them equal again. The read timeout is divided because every client may
+	// time out.
 	salvage := []engine.Step{record, replicas.Record(),
 		engine.ReadBackWithin(plan.ReadWithin / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), replicas.OrElse(converge(x, "after the faults"), salvage), record, restSometimes(),
+		engine.PauseLoad(), replicas.OrElse(converge(x, "after the faults"), salvage), record, idleSometimes(),
 		replicas.OrElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadWithin),
 	}, after, last, []engine.Step{
 		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
@@ -179,12 +192,13 @@ func converge(x simulated.Exploration, when string) engine.Step {
 	}))
 }
 
-// untilHealed are the steps until the faults are over and the clients work.
+// untilHealed returns the steps of x's stage, up to the point where the faults have ended and the clients are
+// running.
 func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
 	type steps = []engine.Step
 	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
 	formed, work := engine.Converge("first start"), engine.Hold("no fault", TrafficFor)
-	hit := steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, pauseIfLong), record}
+	hit := steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, pauseIfLong), record}
 	switch x.Stage {
 	case FirstStart:
 		return slices.Concat(start, hit[1:], steps{formed}, startLoad, steps{work})
@@ -201,7 +215,8 @@ func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine
 
 func idle() engine.Step { return engine.Hold("idle", rand.N(maxIdle)) }
 
-// withOneDown demands writes from a majority, whatever the faults have left in its logs.
+// withOneDown returns steps that kill one node and require the remaining majority to accept writes, whatever
+// the faults have left in its logs.
 func withOneDown(parts []part) []engine.Step {
 	repaired := engine.Do("wait for repairs", func(ctx context.Context, r *engine.Run) error {
 		if !r.Plan.Server().Promises(cluster.RepairsStore) {
@@ -235,8 +250,9 @@ func startLast() engine.Step {
 	})
 }
 
-// restSometimes leaves the cluster idle in some runs, so that it reads from its files afterwards.
-func restSometimes() engine.Step {
+// idleSometimes leaves the cluster idle in some runs until its caches expire, so that later reads come from its
+// files.
+func idleSometimes() engine.Step {
 	return engine.Do("rest, in some runs", func(ctx context.Context, _ *engine.Run) error {
 		switch percent := rand.IntN(100); {
 		case percent < 3:
@@ -248,9 +264,9 @@ func restSometimes() engine.Step {
 	})
 }
 
-// restartSometimes ends all nodes and starts them once more: some damage shows only then. A
-// server that promises to survive it may lose its power instead. The seed of the run decides all this,
-// and which node starts first.
+// restartSometimes restarts all nodes in some runs, because some damage shows only after a restart. The nodes
+// are killed, are stopped cleanly or, if the server promises to survive it, lose power. The run's seed decides
+// which, and which node starts first.
 func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
 		if rand.IntN(restartOneIn) > 0 {

@@ -15,15 +15,16 @@ import (
 )
 
 const (
-	// Scripted is the stage of an empty cluster that plays a script.
+	// Scripted is the stage in which an empty cluster runs a script.
 	Scripted = "script"
-	// ScriptFile is where the explorer writes the script, once the cluster has formed. So all tries of a
-	// shrinker continue from one snapshot.
+	// ScriptFile is where the explorer writes the script after the cluster has formed, so that all attempts of
+	// a shrinker can branch from one snapshot.
 	ScriptFile = "/script.json"
-	// ScriptRead is when the explorer may draw new random numbers. The script is read by then, and begins later.
-	// Two scripts then run alike until their steps differ.
+	// ScriptRead is the time after which the script has been read but has not begun. The explorer reseeds then,
+	// so that two scripts take the same course until their steps differ.
 	ScriptRead = 250 * time.Millisecond
-	// scriptMemory is used up before garbage is collected: the moment would depend on the script's size.
+	// scriptMemory is the heap size at which the harness first collects garbage. With the usual pacing, the
+	// time of a collection would depend on the script's size.
 	scriptMemory = 256 << 20
 )
 

@@ -15,16 +15,16 @@ import (
 )
 
 const (
-	// stepPoll is how often the harness looks for a step from the explorer.
+	// stepPoll is how often the harness polls for the next StepFile.
 	stepPoll = 50 * time.Millisecond
 )
 
-// StepFile is where the explorer writes the n-th step for the harness, when its time has come.
+// StepFile returns the path to which the explorer writes the n-th step for the harness when that step is due.
 func StepFile(n int) string { return fmt.Sprintf("/step-%d.json", n) }
 
-// takeSteps is the time of the faults. The harness takes the steps that the explorer hands to it
-// meanwhile, and finish waits until all have ended.
-func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, wait func())) engine.Step {
+// faultPhase returns the fault phase, which lasts d. It starts each step that the explorer writes in its own
+// goroutine. At the end it calls finish, which must call wait to wait for the steps that are still running.
+func faultPhase(d time.Duration, finish func(ctx context.Context, r *engine.Run, wait func())) engine.Step {
 	step := engine.Hold(FaultsPhase, d)
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		var running sync.WaitGroup
@@ -49,8 +49,8 @@ func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, 
 	return step
 }
 
-// pauseIfLong pauses the clients if a step lasts long. Minutes of their traffic would be too much to read
-// back.
+// pauseIfLong waits for the running steps, and pauses the clients if that takes long. Minutes of traffic would
+// be too much to read back.
 func pauseIfLong(ctx context.Context, r *engine.Run, wait func()) {
 	if done, inTime := await.AtMost(plan.WatchMove, wait); !inTime {
 		_ = engine.PauseLoad().Do(ctx, r) // neither step can fail

@@ -18,10 +18,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Steady are the workloads that keep one stream with three replicas. It must take writes with two.
+// Steady lists the workloads that keep one stream with three replicas, which must accept writes with one node
+// down.
 var Steady = []string{load.Publish, load.KeyValue, load.Append}
 
-// light is what runs under the name of a definition.
+// light returns the low-traffic specs of workload d. The jetstream workload takes its options from v.
 func light(d load.Definition, v simulated.Variant) []load.Spec {
 	specs := d.Light()
 	if d.Name == load.JetStream {
@@ -33,7 +34,8 @@ func light(d load.Definition, v simulated.Variant) []load.Spec {
 	return specs
 }
 
-// LightSpecs is what runs under these names. It leaves out what does not run on the kind of build.
+// LightSpecs returns the low-traffic specs of the named workloads, except those that do not run on this kind of
+// build.
 func LightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs []load.Spec) {
 	for _, name := range names {
 		if d, ok := load.Lookup(name); ok && d.RunsOn(kind) {
@@ -43,8 +45,8 @@ func LightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs [
 	return specs
 }
 
-// A part is clients that must recover together. Their claims must hold whatever the faults are. A run
-// does the share [simulated.Density] of their rates.
+// A part is one workload's clients, which must recover together. Their claims must hold under any faults. A run
+// scales their rates by [simulated.Density].
 type part struct {
 	name     string
 	loads    load.Set
@@ -52,8 +54,8 @@ type part struct {
 	promises promise.Promises // about the stream of plain publishers; empty for other parts
 }
 
-// makeParts makes new clients for the workloads that run on a kind of build. A part keeps the name that
-// it was given, so that the claims of old findings keep theirs.
+// makeParts creates a part for each workload of x that runs on this kind of build. A part keeps the name that x
+// uses, even if it is a former name, so that the claim IDs in old findings still match.
 func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (parts []part, err error) {
 	names := x.Workloads
 	for _, d := range load.All() {
@@ -77,7 +79,8 @@ func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (
 	return parts, nil
 }
 
-// steps returns the clients, what they must do after the faults, and what follows the read-back.
+// steps returns the part's clients, the recovery steps that precede the read-back, and the steps that follow
+// it.
 func (p part) steps() (clients []workload.Workload, before, after []engine.Step) {
 	var unread error
 	for _, c := range p.clients {
@@ -96,7 +99,7 @@ func (p part) steps() (clients []workload.Workload, before, after []engine.Step)
 	return clients, before, append([]engine.Step{p.measured(read)}, p.loads.After()...)
 }
 
-// readBack keeps why a workload could not read its data back.
+// readBack wraps a workload to record the error of its read-back.
 type readBack struct {
 	workload.Workload
 	err *error
@@ -108,7 +111,8 @@ func (w readBack) Drain(ctx context.Context, e *workload.Env) error {
 	return err
 }
 
-// measured records whether the cluster does what a step waits for. The run goes on either way.
+// measured wraps s so that a cluster failure is recorded for the claim of [part.recovers] and does not end the
+// run.
 func (p part) measured(s engine.Step) engine.Step {
 	return engine.Do(s.Name, func(ctx context.Context, r *engine.Run) error {
 		err, why := s.Do(ctx, r), ""
@@ -122,7 +126,7 @@ func (p part) measured(s engine.Step) engine.Step {
 	})
 }
 
-// changes returns what steps have done to the streams of the part, and to their consumers.
+// changes returns the changes that operator actions have made to the part's streams and their consumers.
 func (p part) changes(r *engine.Run) (all []history.Change) {
 	r.Rec.Last(func(h *history.History) { all = history.Changes(h) })
 	return slices.DeleteFunc(all, func(c history.Change) bool {
@@ -132,7 +136,8 @@ func (p part) changes(r *engine.Run) (all []history.Change) {
 	})
 }
 
-// claims are those of the workloads. Package promise adapts them to what steps have changed.
+// claims returns the workload's claims, adapted by package promise if operator actions have changed its
+// streams.
 func (p part) claims(r *engine.Run) []reports.Claim {
 	if len(p.changes(r)) == 0 {
 		return p.loads.Claims(r)
@@ -142,7 +147,7 @@ func (p part) claims(r *engine.Run) []reports.Claim {
 	})
 }
 
-// recovers is the claim of liveness. Without it a cluster that serves no client would break no claim.
+// recovers returns the part's liveness claim. Without it, a cluster that serves no client would pass.
 func (p part) recovers(r *engine.Run) []reports.Claim {
 	if p.deleted(r) {
 		r.NotExamined("Whether the clients of " + p.name + " recover: a step has deleted their stream or consumer.")
@@ -153,7 +158,8 @@ func (p part) recovers(r *engine.Run) []reports.Claim {
 		check.Measured{Names: []string{p.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// deleted reports whether a step may have deleted a stream or a consumer of the part for good.
+// deleted reports whether an operator action may have permanently deleted one of the part's streams or
+// consumers.
 func (p part) deleted(r *engine.Run) bool {
 	gone := map[[4]string]bool{}
 	for _, c := range p.changes(r) {

@@ -1,5 +1,10 @@
-// Package leak checks that servers give back their goroutines and their memory, once the clients have
-// left and their streams are deleted.
+// Package leak checks that servers release their goroutines and memory after the clients have disconnected and
+// their streams have been deleted.
+//
+// [Check.Level] measures the idle cluster before the clients start. After the run, [Check.Teardown] deletes the
+// clients' streams and waits for every node to return to that level. Goroutines are counted by their "job", the
+// function that they were started to run, so that a failure names what leaked. The comparison is meaningful
+// only if the cluster again has the same nodes and streams; otherwise the claim is reported as not checked.
 package leak
 
 import (
@@ -26,19 +31,20 @@ const (
 	// Teardown names the step that deletes the streams, and its measurement.
 	Teardown = "release goroutines and memory"
 
-	// The pauses between two looks double. Together they outlast the timeouts of catch-ups and sources.
+	// The interval between polls doubles from firstPause to lastPause. The total exceeds the timeouts of
+	// catch-ups and sources.
 	firstPause, lastPause = 500 * time.Millisecond, 64 * time.Second
 )
 
-// A Check belongs to one run. Its zero value is ready.
+// A Check holds the leak check's state for one run. The zero value is ready to use.
 type Check struct {
-	level    *usage // the highest of all nodes, because roles move; nil if it is unknown
+	level    *usage // the maximum over all nodes, because leadership moves; nil if unknown
 	nodes    []cluster.NodeID
-	own      placement // of the servers' own streams
-	measured bool
+	own      placement // the streams that existed before the clients started
+	measured bool      // Teardown completed its comparison
 }
 
-// Level is the step that notes what the nodes hold before the clients come.
+// Level returns the step that measures the nodes' goroutines and memory before the clients start.
 func (c *Check) Level() engine.Step {
 	return engine.Do("count goroutines and memory", func(ctx context.Context, r *engine.Run) error {
 		level := usage{goroutines: map[string]int{}}
@@ -55,7 +61,7 @@ func (c *Check) Level() engine.Step {
 	})
 }
 
-// Teardown is the step that deletes all new streams, and waits until the nodes are back at their level.
+// Teardown returns the step that deletes the clients' streams, and waits until the nodes are back at the level.
 func (c *Check) Teardown() engine.Step {
 	return engine.Do(Teardown, func(ctx context.Context, r *engine.Run) error {
 		if c.level == nil || !slices.Equal(c.nodes, cluster.IDs(r.Cluster)) || !c.deleteStreams(ctx, r) {
@@ -71,7 +77,7 @@ func (c *Check) Teardown() engine.Step {
 				return holds == ""
 			})
 		}
-		if !allRun(ctx, r.Cluster) { // the others keep dialling that node, and another claim judges its exit
+		if !allRun(ctx, r.Cluster) { // the others keep dialling a dead node, whose exit another claim checks
 			return ctx.Err()
 		}
 		if c.measured = true; len(left) == 0 {
@@ -89,7 +95,8 @@ func allRun(ctx context.Context, c cluster.Cluster) bool {
 	})
 }
 
-// Claims has none if the run gave no chance to compare, and then notes that.
+// Claims returns the no-leak claim. If Teardown could not compare, it returns none and marks leaks as not
+// checked.
 func (c *Check) Claims(r *engine.Run) []reports.Claim {
 	if !c.measured {
 		r.NotExamined("Leaks, in a run that ends early, changes or loses members, or does not get back to its " +
@@ -100,7 +107,7 @@ func (c *Check) Claims(r *engine.Run) []reports.Claim {
 		check.Measured{Names: []string{Teardown}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// placement has the nodes of each stream.
+// placement maps each stream to the nodes that host it.
 type placement map[string][]cluster.NodeID
 
 func placementOf(ctx context.Context, c cluster.Cluster) placement {
@@ -113,7 +120,8 @@ func placementOf(ctx context.Context, c cluster.Cluster) placement {
 	return p
 }
 
-// deleteStreams deletes those of the clients. It reports whether the placement is then as at the level.
+// deleteStreams deletes the clients' streams, and reports whether the remaining streams are placed as they were
+// when the level was measured.
 func (c *Check) deleteStreams(ctx context.Context, r *engine.Run) bool {
 	now := placementOf(ctx, r.Cluster)
 	err := r.Env.With(ctx, "teardown", func(client *workload.Client) error {
@@ -127,14 +135,15 @@ func (c *Check) deleteStreams(ctx context.Context, r *engine.Run) bool {
 	return err == nil && maps.EqualFunc(now, c.own, slices.Equal)
 }
 
-// excess collects garbage only once the goroutines are gone, because that is expensive.
+// excess describes what n holds above the level, or returns "". Measuring the heap needs an expensive garbage
+// collection, so it is done only once the goroutines are back at the level.
 func (c *Check) excess(ctx context.Context, n cluster.Node) string {
 	u, ok := goroutines(ctx, n)
 	if !ok {
 		return "stopped answering"
 	}
 	if len(c.own) > 0 {
-		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return passing.MatchString(job) })
+		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return transientJobs.MatchString(job) })
 	}
 	if u.excess(*c.level) == "" {
 		u.heap = heap(ctx, n)
@@ -147,7 +156,7 @@ func goroutines(ctx context.Context, n cluster.Node) (_ usage, answered bool) {
 	return usage{goroutines: jobs(string(dump))}, err == nil && status == http.StatusOK
 }
 
-// A collector is a node of a backend that can measure the heap.
+// A collector is a node whose backend can measure the live heap.
 type collector interface {
 	LiveHeap(context.Context) (bytes uint64, err error)
 }

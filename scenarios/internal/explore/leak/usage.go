@@ -9,35 +9,36 @@ import (
 	"strings"
 )
 
-// heapSlack is how much a heap may grow: maps, queues and caches keep their size.
+// heapSlack is the heap growth that is tolerated, because maps, queues and caches keep their capacity.
 const heapSlack = 8 << 20
 
-// usage is what a server holds.
+// usage is a server's goroutine counts and heap size.
 type usage struct {
-	goroutines map[string]int // by their job
+	goroutines map[string]int // by job; see jobOf
 	heap       uint64         // bytes; 0 if the backend cannot tell
 }
 
 var (
-	// links matches the jobs that connections need. Servers open some only when they first use them.
-	links = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
-	// passing matches the jobs that come and go as long as a server uses streams of its own.
-	// membershipd's watchers have tickers only while they have a consumer. It has a gate, which is a raw read,
-	// on each block of its own streams, and those grow.
-	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)|^tick\.|^os\.\(\*rawConn\)\.Read$`)
+	// connectionJobs matches the goroutines that serve connections. They are not counted, because servers open some
+	// connections only on first use.
+	connectionJobs = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
+	// transientJobs matches the goroutines whose number varies while a server uses streams of its own. membershipd's
+	// watchers have tickers only while they have a consumer. membershipd also keeps a raw read pending on each
+	// block of its own streams, and those streams grow.
+	transientJobs = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)|^tick\.|^os\.\(\*rawConn\)\.Read$`)
 )
 
-// jobs counts the goroutines in a dump, without those of [links].
+// jobs counts the goroutines in a stack dump by job, except for [connectionJobs].
 func jobs(dump string) map[string]int {
 	count := map[string]int{}
 	for stack := range strings.SplitSeq(dump, "\n\n") {
 		count[jobOf(stack)]++
 	}
-	maps.DeleteFunc(count, func(job string, _ int) bool { return job == "" || links.MatchString(job) })
+	maps.DeleteFunc(count, func(job string, _ int) bool { return job == "" || connectionJobs.MatchString(job) })
 	return count
 }
 
-// jobOf returns the outermost function of a stack that is no closure, such as "server.(*raft).run".
+// jobOf returns the outermost function of a stack that is not a closure, such as "server.(*raft).run".
 func jobOf(stack string) (job string) {
 	for line := range strings.SplitSeq(stack, "\n") {
 		arguments := strings.LastIndexByte(line, '(')
@@ -49,7 +50,7 @@ func jobOf(stack string) (job string) {
 	return job
 }
 
-// raise makes u at least as high as o.
+// raise sets each value of u to the maximum of u and o.
 func (u *usage) raise(o usage) {
 	u.heap = max(u.heap, o.heap)
 	for job, n := range o.goroutines {
@@ -57,7 +58,7 @@ func (u *usage) raise(o usage) {
 	}
 }
 
-// excess says what u holds beyond a level, or is "".
+// excess describes what u has above level, or returns "".
 func (u usage) excess(level usage) string {
 	var more []string
 	for _, job := range slices.Sorted(maps.Keys(u.goroutines)) {

@@ -9,38 +9,43 @@ import (
 	"unicode"
 )
 
+// This file follows the nodes' disks. During a run, file changes reveal when a node deliberately discards its
+// Raft state, which releases it from its earlier votes and acks. At the end, the files are compared with what
+// the node acked.
+
 // groupsDir has a directory for each of a node's groups.
 const groupsDir = "/_js_/"
 
-// Changed takes a change that a node makes to its disk, such as "mkdir" or "truncate".
+// Changed processes a change that a node makes to its disk. op is an operation such as "mkdir" or "truncate".
 func (m *Monitor) Changed(node int, op, file string) {
 	_, below, ok := strings.Cut(file, groupsDir)
 	name, below, _ := strings.Cut(below, "/")
 	g := m.group(node, cmp.Or(name, MetaGroup))
 	if m.OnMoment != nil {
-		g.tellDetail(FileChange, node, g.leader(), op+" "+kindOfFile(file))
+		g.emitDetail(FileChange, node, g.leader(), op+" "+kindOfFile(file))
 	}
 	switch r := &g.replicas[node]; {
 	case !ok:
 	case op == "mkdir" && below == "": // the node is new to the group, or had left it
 		*r = replica{lostTerm: max(r.term, r.lostTerm), lostLog: later(r.held, r.lostLog)}
-		g.tell(Join, node, g.leader())
-	case op == "mkdir" && below == "snapshots", // a log in memory begins anew
+		g.emit(Join, node, g.leader())
+	case op == "mkdir" && below == "snapshots", // an in-memory log starts empty
 		op == "unlink" && below == "meta.inf": // the node deletes the group, and may crash halfway
 		*r = replica{term: r.term, termAt: r.termAt, lostTerm: r.lostTerm, lostLog: later(r.held, r.lostLog)}
 	case op == "create" && path.Dir(below) == "snapshots":
-		g.tell(SnapshotWrite, node, g.leader())
+		g.emit(SnapshotWrite, node, g.leader())
 	case op == "truncate" && path.Ext(below) == ".blk":
-		g.tell(Truncation, node, g.leader())
+		g.emit(Truncation, node, g.leader())
 	}
 }
 
-// kindOfFile is the same for files that have the same job: "S- tav.idx", "obs o.dat" or "streams .blk".
+// kindOfFile returns a label that is shared by files with the same purpose, such as "S- tav.idx", "obs o.dat"
+// or "streams .blk".
 func kindOfFile(file string) string {
 	owners := []string{MetaGroup, "/S-", "/C-", "/obs/", "/streams/", ""}
 	owner := owners[slices.IndexFunc(owners, func(part string) bool { return strings.Contains(file, part) })]
 	name := path.Base(file)
-	if path.Ext(name) == "" { // a directory, whose name may be drawn
+	if path.Ext(name) == "" { // a directory, whose name may be random
 		name = ""
 	}
 	return strings.Trim(owner, "/") + " " + strings.Map(func(r rune) rune {
@@ -60,13 +65,14 @@ func later(a, b position) position {
 
 // A Disk has the files of a node.
 type Disk interface {
-	Files(dir string) []string // all below it
+	Files(dir string) []string // all files below dir, recursively
 	Read(file string) ([]byte, error)
 }
 
-// Inspect compares a node's files with what it has acknowledged, at the end of a run.
+// Inspect checks at the end of a run that a node's files contain the membership and the entries that it has
+// acked.
 func (m *Monitor) Inspect(node int, d Disk) {
-	if m.blind != "" || m.distrusted.has(node) {
+	if m.undecodable != "" || m.distrusted.has(node) {
 		return
 	}
 	files := map[string][]string{}
@@ -95,10 +101,12 @@ func find(files []string, name string) string {
 	return ""
 }
 
-// inspectMembers checks a node that has the whole log of the newest leader.
+// inspectMembers compares the node's peers file with the membership in the log. It applies only if the node has
+// the newest leader's whole log and all of it is committed.
 func (g *group) inspectMembers(node int, d Disk, file string) {
 	b, err := d.Read(file)
-	if last := g.reigns[g.newest].last; err != nil || g.m.lax || g.replicas[node].held != last || g.committed != last {
+	if last := g.leaderTerms[g.newest].last; err != nil || g.m.before215 ||
+		g.replicas[node].held != last || g.committed != last {
 		return
 	}
 	peers, _ := decodeMembers(b)
@@ -108,7 +116,8 @@ func (g *group) inspectMembers(node int, d Disk, file string) {
 	}
 }
 
-// inspectLog checks the entries between a node's snapshot and the last committed one that it had.
+// inspectLog checks that the node's block files contain every entry after its snapshot, up to its safe
+// position.
 func (g *group) inspectLog(node int, d Disk, files []string) {
 	var snapshot uint64
 	stored := map[uint64]appendEntry{}
@@ -138,7 +147,7 @@ func (g *group) inspectLog(node int, d Disk, files []string) {
 	}
 }
 
-// readBlock adds the entries of a block file. Each is a record without a subject:
+// readBlock adds the entries of a file store block to into, by index. Each entry is a record without a subject:
 //
 //	length(4) sequence(8) timestamp(8) 0(2) entry checksum(8)
 func readBlock(b []byte, into map[uint64]appendEntry) {

@@ -1,20 +1,26 @@
 package raft
 
+// This file checks elections: a node votes once per term and never goes back to an earlier term, a leader has a
+// quorum of votes and every committed entry, and a healthy quorum eventually elects a leader.
+
 import "slices"
 
-// maxFailedElections is how many elections in a row a healthy quorum may waste. A member with an
-// old log wastes one, and a split vote another. Both are more likely in a large group.
+// maxFailedElections returns how many consecutive elections a healthy quorum may fail to decide. An election
+// can legitimately fail because the candidate's log is stale or the vote is split, and both are more likely in
+// a large group.
 func maxFailedElections(members int) int { return max(5, 3*members-4) }
 
-// A ballot is a candidate's election, with the answers that have arrived.
+// A ballot is one candidate's election in one term, with the responses that have reached the candidate.
 type ballot struct {
-	last              position // of the candidate's log
+	last              position // the end of the candidate's log
 	answered, granted set
-	empty             set // have no log
+	empty             set // voters with an empty log
 }
 
-// claimTerm checks the term of a node's message. If it binds, the node must have stored it before.
-func (g *group) claimTerm(node int, term uint64, binds bool, at stamp) {
+// checkTerm checks that the term of a node's message is not below the node's earlier terms. binds says whether
+// the node must have persisted the term before sending, as for a granted vote but not a refusal. A node that
+// lost its stored vote may vote again in an old term, so the monitor then gives up on the group.
+func (g *group) checkTerm(node int, term uint64, binds bool, at stamp) {
 	r := &g.replicas[node]
 	switch {
 	case binds && term <= r.lostTerm:
@@ -36,10 +42,11 @@ func (g *group) cast(voter, candidate int, term uint64) bool {
 	return !voted
 }
 
+// campaigned processes a vote request, which includes the candidate's vote for itself.
 func (g *group) campaigned(candidate int, v voteRequest, at stamp) {
-	g.claimTerm(candidate, v.term, true, at)
+	g.checkTerm(candidate, v.term, true, at)
 	if r := g.replicas[candidate]; v.term > r.held.Term {
-		g.checkKept(candidate, v.last)
+		g.checkLogLength(candidate, v.last)
 	}
 	if g.cast(candidate, candidate, v.term) {
 		self := set(0).with(candidate)
@@ -48,12 +55,13 @@ func (g *group) campaigned(candidate int, v voteRequest, at stamp) {
 			b.empty = self
 		}
 		g.ballots[inTerm{v.term, candidate}] = b
-		g.tell(Campaign, candidate, g.leader())
+		g.emit(Campaign, candidate, g.leader())
 	}
 }
 
+// voted processes a vote response when it is sent.
 func (g *group) voted(voter, candidate int, v vote, at stamp) receipt {
-	g.claimTerm(voter, v.term, v.granted, at)
+	g.checkTerm(voter, v.term, v.granted, at)
 	sent := receipt{kind: forVotes, group: g.name, from: voter, to: candidate, vote: v}
 	if !v.granted {
 		return sent
@@ -64,12 +72,13 @@ func (g *group) voted(voter, candidate int, v vote, at stamp) receipt {
 			g.blame(voter, StaleVote, "had acknowledged the committed %s, and voted for %s, whose log ends with %s",
 				describe(r.safe), g.node(candidate), describe(b.last))
 		}
-		g.tell(Vote, voter, candidate)
+		g.emit(Vote, voter, candidate)
 	}
 	return sent
 }
 
-// count adds a vote that has arrived to its ballot.
+// count adds a vote that has arrived to its ballot, and checks that elections make progress. In a healthy group
+// with stable membership, an election counts as failed once a quorum has responded; elected resets the count.
 func (g *group) count(voter, candidate int, v vote) {
 	key := inTerm{v.term, candidate}
 	b, known := g.ballots[key]
@@ -86,7 +95,7 @@ func (g *group) count(voter, candidate int, v vote) {
 	g.ballots[key] = b
 	settled := c.complete() && c.changedAt <= g.committed.Index && g.forgetful() == 0
 	late := v.term < g.replicas[candidate].term // a healed link delivers the requests of many terms at once
-	if !g.m.calm || !settled || late || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
+	if !g.m.expectLeaders || !settled || late || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
 		return
 	}
 	if g.failedElections++; g.failedElections > maxFailedElections(c.members.size()) {
@@ -95,16 +104,18 @@ func (g *group) count(voter, candidate int, v vote) {
 	}
 }
 
-// elected checks a leader's first message.
-func (g *group) elected(leader int, a appendEntry) reign {
+// elected checks the election behind a leader's first message in a term, and returns the new leaderTerm.
+func (g *group) elected(leader int, a appendEntry) leaderTerm {
 	b, seen := g.ballots[inTerm{a.term, leader}]
-	r := reign{leader: leader, base: a.previous, forgetful: !seen || b.granted&g.forgetful() != 0}
+	r := leaderTerm{leader: leader, base: a.previous, forgetful: !seen || b.granted&g.forgetful() != 0}
+	// The membership is the one in the candidate's log if that can be trusted, and otherwise the one that the
+	// leader's first entry announces.
 	logged, announced := g.entries[b.last].config, config{}
 	if len(a.parts) > 0 && a.previous == b.last {
 		announced = g.entries[a.last()].config
 	}
 	c := announced
-	if seen && !g.m.lax && logged.complete() && logged.members.has(leader) {
+	if seen && !g.m.before215 && logged.complete() && logged.members.has(leader) {
 		if c = logged; announced.known() && announced.members != logged.members {
 			g.blame(leader, MembersDiffer, "took %s for the members when it was elected, but by its log they are %s",
 				g.m.list(announced.members), g.m.list(logged.members))
@@ -115,12 +126,12 @@ func (g *group) elected(leader int, a appendEntry) reign {
 			g.m.list(b.granted), g.m.list(c.members))
 	}
 	// Since 2.15 a node without a log helps to win only if all members agree.
-	if seen && !g.m.lax && c.complete() && !c.quorum(b.granted&^b.empty) && c.members&^b.granted != 0 {
+	if seen && !g.m.before215 && c.complete() && !c.quorum(b.granted&^b.empty) && c.members&^b.granted != 0 {
 		r.forgetful = g.m.distrusted != 0
 	}
 	holds := func(x replica) bool { return x.held.Index > 0 }
 	if r.forgetful && r.base.Index == 0 && !slices.ContainsFunc(g.replicas, holds) {
-		g.committed, g.committedIn = position{}, 0 // all members have lost their memory: the log begins anew
+		g.committed, g.committedIn = position{}, 0 // every member has lost its log, so the log starts over
 	}
 	if a.term > g.committedIn {
 		g.checkComplete(a.term, r, g.committed)
@@ -129,8 +140,9 @@ func (g *group) elected(leader int, a appendEntry) reign {
 	return r
 }
 
-// checkComplete checks that a leader was elected with an entry that an earlier one has committed.
-func (g *group) checkComplete(term uint64, r reign, committed position) {
+// checkComplete checks Raft's leader completeness: the leader of term must have been elected with the entry
+// that an earlier leader committed.
+func (g *group) checkComplete(term uint64, r leaderTerm, committed position) {
 	if !g.lacks(r.base, committed) {
 		return
 	}
@@ -141,9 +153,9 @@ func (g *group) checkComplete(term uint64, r reign, committed position) {
 		g.node(r.leader), term, describe(committed), describe(r.base))
 }
 
-// leader returns that of the highest term, or [Nobody].
+// leader returns the leader of the highest term that had one, or [Nobody].
 func (g *group) leader() int {
-	if r, ok := g.reigns[g.newest]; ok {
+	if r, ok := g.leaderTerms[g.newest]; ok {
 		return r.leader
 	}
 	return Nobody

@@ -8,29 +8,29 @@ import (
 	"strings"
 )
 
-// MetaGroup is the name of the group that assigns streams and consumers to the others.
+// MetaGroup is the name of the JetStream meta group, which assigns streams and consumers to the other groups.
 const MetaGroup = "_meta_"
 
-// A group is what the traffic has shown of a Raft group. It has gaps: a node sends nothing while no
-// other one listens.
+// A group is the state of a Raft group as far as the traffic has revealed it. It can have gaps, because a node
+// sends nothing while no other node is subscribed.
 type group struct {
 	groupID
 	m *Monitor
 
-	replicas []replica
-	entries  map[position]entry // of all logs
-	reigns   map[uint64]reign   // by term
-	newest   uint64             // the highest term with a leader
-	votes    map[inTerm]int     // for whom
-	ballots  map[inTerm]ballot  // by candidate
-	acked    map[inTerm]uint64  // the highest index that the leader has heard of
+	replicas    []replica             // by node
+	entries     map[position]entry    // the entries of all nodes' logs
+	leaderTerms map[uint64]leaderTerm // by term
+	newest      uint64                // the highest term with a leader
+	votes       map[inTerm]int        // the candidate that each node voted for in each term
+	ballots     map[inTerm]ballot     // by term and candidate
+	acked       map[inTerm]uint64     // the highest ack from each node that has reached the term's leader
 
-	committed   position
-	committedIn uint64 // the term of the leader that said so
+	committed   position // the highest entry that a leader has announced as committed
+	committedIn uint64   // the term of that leader
 
-	failedElections int
-	over            bool   // no rule applies any more
-	excuse          string // why, unless a rule was broken
+	failedElections int    // consecutive elections that a healthy quorum failed to decide
+	unchecked       bool   // the group is no longer checked
+	uncheckedWhy    string // why checking stopped; "" if it stopped at a violation
 }
 
 type inTerm struct {
@@ -38,50 +38,53 @@ type inTerm struct {
 	node int
 }
 
-// A replica is what a node has promised to a group.
+// A replica records what one node has promised to a group through its votes and acks.
 type replica struct {
-	term       uint64 // the highest in which it voted or led
+	term       uint64 // the highest term in which the node voted or led
 	termAt     stamp
-	held       position // the highest that it acknowledged, or sent as a leader
+	held       position // the highest entry that the node acked, or sent as leader
 	heldAt     stamp
-	safe       position // the highest committed entry that it held
+	safe       position // the highest committed entry that the node has held, and must keep
 	catchingUp bool
 
-	lostTerm uint64   // its term when it lost its votes
-	lostLog  position // what it held when it lost its log
+	lostTerm uint64   // the node's term when its stored vote was deleted
+	lostLog  position // the value of held when the node's log was deleted
 }
 
-// A reign is the term of a leader.
-type reign struct {
+// A leaderTerm describes one leader's term.
+type leaderTerm struct {
 	leader     int
-	base, last position // of its log, at its election and now
+	base, last position // the end of the leader's log at its election, and now
 	commit     uint64
-	forgetful  bool // a voter had lost entries
+	forgetful  bool // a voter may have lost entries, so the leader may lack committed ones
 }
 
 func newGroup(m *Monitor, id groupID) *group {
 	return &group{groupID: id, m: m, replicas: make([]replica, len(m.nodes)), entries: map[position]entry{},
-		reigns: map[uint64]reign{}, votes: map[inTerm]int{}, ballots: map[inTerm]ballot{}, acked: map[inTerm]uint64{}}
+		leaderTerms: map[uint64]leaderTerm{}, votes: map[inTerm]int{}, ballots: map[inTerm]ballot{},
+		acked: map[inTerm]uint64{}}
 }
 
 func (g *group) clone(m *Monitor) *group {
 	c := *g
-	c.m, c.replicas, c.entries, c.reigns = m, slices.Clone(g.replicas), maps.Clone(g.entries), maps.Clone(g.reigns)
+	c.m, c.replicas, c.entries, c.leaderTerms = m, slices.Clone(g.replicas), maps.Clone(g.entries),
+		maps.Clone(g.leaderTerms)
 	c.votes, c.ballots, c.acked = maps.Clone(g.votes), maps.Clone(g.ballots), maps.Clone(g.acked)
 	return &c
 }
 
-// violate reports a broken rule. All that follows from it would be noise.
+// violate records a violation and stops checking the group, because later violations would only be
+// consequences.
 func (g *group) violate(code, format string, args ...any) {
-	if g.over {
+	if g.unchecked {
 		return
 	}
 	text := fmt.Sprintf(format, args...)
-	g.over, g.m.violations = true, append(g.m.violations,
+	g.unchecked, g.m.violations = true, append(g.m.violations,
 		Violation{code, "In " + g.m.title(g.name) + ", " + text + ".", "in " + g.kind() + ", " + text})
 }
 
-// kind is the same for all groups of streams, and for all of consumers.
+// kind describes the group without its name: the meta group, a stream's group or a consumer's group.
 func (g *group) kind() string {
 	switch {
 	case g.name == MetaGroup:
@@ -92,16 +95,18 @@ func (g *group) kind() string {
 	return "the group of a stream"
 }
 
-// giveUp ends the rules for a group that has left what Raft assumes.
+// giveUp stops checking a group for which Raft's assumptions no longer hold. Later calls to violate have no
+// effect.
 func (g *group) giveUp(why string) {
-	if !g.over {
-		g.over, g.excuse = true, why
+	if !g.unchecked {
+		g.unchecked, g.uncheckedWhy = true, why
 	}
 }
 
 const lostState = "a member lost its log or its votes"
 
-// blame reports a broken rule, unless a fault has taken the node's data.
+// blame records a violation by node. If a fault may have destroyed the node's data, it gives up on the group
+// instead.
 func (g *group) blame(node int, code, format string, args ...any) {
 	if g.m.distrusted.has(node) {
 		g.giveUp(lostState)
@@ -122,16 +127,17 @@ func (g *group) forgetful() set {
 	return all
 }
 
-// A receipt is an answer that counts when it arrives.
+// A receipt is a vote or an ack that is in flight. It counts towards a quorum only when it arrives.
 type receipt struct {
 	kind     inboxKind // 0 for none
 	group    string
 	from, to int
 	vote     vote
 	acked    position
-	end      int // in the bytes of its connection
+	end      int // offset of the message's end in its connection's byte stream
 }
 
+// received applies a receipt whose message has arrived.
 func (g *group) received(r receipt) {
 	if r.kind == forVotes {
 		g.count(r.from, r.to, r.vote)
@@ -143,7 +149,7 @@ func (g *group) received(r receipt) {
 
 func describe(p position) string { return fmt.Sprintf("entry %d of term %d", p.Index, p.Term) }
 
-// A set has nodes, by their numbers.
+// A set is a bit set of node indexes.
 type set uint64
 
 func (s set) with(n int) set { return s | 1<<n }

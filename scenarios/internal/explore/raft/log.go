@@ -1,26 +1,31 @@
 package raft
 
+// This file reconstructs the Raft logs and the membership from the entries that leaders send. A term and an
+// index identify an entry, and each entry links to its predecessor. All logs of a group therefore form one
+// tree, in which a log is the path back from its last entry, and diverged logs are branches.
+
 import "slices"
 
-// An entry is one of a log. Entries form a tree, whose branches are the logs that have diverged.
+// An entry is a Raft log entry, reduced to its checksum, its link to the previous entry, and the membership.
 type entry struct {
 	sum          uint32
 	previousTerm uint64
-	config       config // from this entry on
+	config       config // the membership once this entry is in the log
 }
 
-// A config is the membership of a group. The zero value is one that is not known.
+// A config is the membership of a group. The zero value means that the membership is unknown.
 type config struct {
 	members   set
-	size      int    // more than the members while the meta group forms
-	forming   int    // the configured size, until the group has had so many members; then 0
+	size      int    // the cluster size for quorums; exceeds the members while the meta group forms
+	forming   int    // the configured size until the group first has that many members, then 0
 	before    set    // the members before the last change
-	changedAt uint64 // index of the last entry that added or removed one
+	changedAt uint64 // index of the last entry that added or removed a member
 }
 
 func (c config) known() bool    { return c.size > 0 }
 func (c config) complete() bool { return c.known() && c.size == c.members.size() }
 
+// quorum reports whether s is a majority. While some members are still unknown, any node counts.
 func (c config) quorum(s set) bool {
 	if c.complete() {
 		s &= c.members
@@ -28,21 +33,21 @@ func (c config) quorum(s set) bool {
 	return s.size() > c.size/2
 }
 
-// elects reports whether some votes win an election. Adding a member to a group that forms lowers its
-// size, but a candidate that has not applied that entry still counts by the configured one.
+// elects reports whether the votes win an election. Adding a member to a forming group resets its size to the
+// number of known members, but a candidate that has not applied that entry still uses the configured size.
 func (c config) elects(votes set) bool {
 	return c.quorum(votes) || c.forming > 0 && votes.size() > c.forming/2
 }
 
-// config returns that of the newest leader.
-func (g *group) config() config { return g.entries[g.reigns[g.newest].last].config }
+// config returns the membership at the end of the newest leader's log.
+func (g *group) config() config { return g.entries[g.leaderTerms[g.newest].last].config }
 
 // nodeOf returns the node with a peer ID, or [Nobody].
 func (g *group) nodeOf(peer string) int {
 	return slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
 }
 
-// members finds the nodes with some peer IDs.
+// members returns the nodes with the given peer IDs. It gives up on the group if an ID is unknown.
 func (g *group) members(peers ...string) (s set) {
 	for _, peer := range peers {
 		n := g.nodeOf(peer)
@@ -85,7 +90,7 @@ func (g *group) record(sender int, a appendEntry) bool {
 	return !known
 }
 
-// assign takes a part of an entry of the meta group.
+// assign records the stream or consumer assignment in a meta group entry, if data is one.
 func (g *group) assign(leader int, data []byte) {
 	a, ok := decodeAssignment(data)
 	if !ok {
@@ -94,12 +99,13 @@ func (g *group) assign(leader int, data []byte) {
 	if g.m.assets[a.group] = a.Asset; a.sync != "" {
 		g.m.syncs[a.sync] = a.group
 	}
-	g.tell(Assignment, leader, g.m.group(leader, a.group).leader())
+	g.emit(Assignment, leader, g.m.group(leader, a.group).leader())
 }
 
-// change adds or removes a member.
+// change returns c after the addition or removal in p. Raft allows only one uncommitted membership change at a
+// time.
 func (g *group) change(sender int, c config, p part, a appendEntry) config {
-	if c.changedAt > a.commit && !g.m.lax {
+	if c.changedAt > a.commit && !g.m.before215 {
 		g.blame(sender, TwoChanges, "changed the members in %s before the change in entry %d was committed",
 			describe(a.last()), c.changedAt)
 	}
@@ -114,7 +120,8 @@ func (g *group) change(sender int, c config, p part, a appendEntry) config {
 	return next
 }
 
-// at returns the entry with an index in the log that ends with last. It fails at a gap.
+// at returns the position of the entry at index in the log that ends with last. It returns false if the monitor
+// has not seen all entries from there to last.
 func (g *group) at(last position, index uint64) (position, bool) {
 	for {
 		e, known := g.entries[last]
@@ -125,7 +132,8 @@ func (g *group) at(last position, index uint64) (position, bool) {
 	}
 }
 
-// lacks reports whether the log that ends with last is without an entry for certain.
+// lacks reports whether the log that ends with last definitely does not contain p. It returns false if a gap
+// prevents the monitor from knowing.
 func (g *group) lacks(last, p position) bool {
 	found, known := g.at(last, p.Index)
 	return last.Index < p.Index || known && found != p

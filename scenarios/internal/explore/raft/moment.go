@@ -2,10 +2,10 @@ package raft
 
 import "fmt"
 
-// A Kind is a step of the protocol.
+// A Kind is a kind of Raft protocol event.
 type Kind string
 
-// Kinds of moments. Each comment names the node, and then its peer.
+// The kinds of [Moment]. Each comment describes Moment.Node and, after the semicolon, Moment.Peer.
 const (
 	Join             Kind = "join"              // a node that creates the group's directory; the leader
 	Campaign         Kind = "campaign"          // the candidate; the last leader
@@ -17,21 +17,21 @@ const (
 	MembershipChange Kind = "membership change" // the leader that proposes it; the node that it adds or removes
 	Assignment       Kind = "assignment"        // the meta leader; the leader of the stream or consumer that it changes
 	Transfer         Kind = "transfer"          // the leader that steps down
-	CatchUp          Kind = "catch-up"          // the follower that asks for it; the leader
-	CatchUpEntry     Kind = "catch-up entry"    // the follower that is sent one; the leader
+	CatchUp          Kind = "catch-up"          // the follower that requests a catch-up; the leader
+	CatchUpEntry     Kind = "catch-up entry"    // the follower that is sent an entry; the leader
 	SnapshotSent     Kind = "snapshot sent"     // the follower; the leader
 	CaughtUp         Kind = "caught up"         // the follower; the leader
-	StreamCatchUp    Kind = "stream catch-up"   // the replica that fetches messages; the one that serves it
-	SnapshotWrite    Kind = "snapshot write"    // a node that writes or installs one; the leader
-	Truncation       Kind = "truncation"        // a node that cuts its log; the leader
-	LogLine          Kind = "log line"          // the node that has written it; the meta leader
+	StreamCatchUp    Kind = "stream catch-up"   // the replica that fetches messages; the replica that serves them
+	SnapshotWrite    Kind = "snapshot write"    // the node that writes or installs a snapshot; the leader
+	Truncation       Kind = "truncation"        // the node that truncates its log; the leader
+	LogLine          Kind = "log line"          // the node that logged the line; the meta leader
 	FileChange       Kind = "file change"       // a node that changes any file; the leader of the file's group
 )
 
 // Nobody stands for a node that is not known.
 const Nobody = -1
 
-// A Moment is a step that a group is taking.
+// A Moment is a protocol event in a group. The explorer uses moments as triggers for faults.
 type Moment struct {
 	Kind       Kind
 	Group      string // [MetaGroup], or it begins with "S-" for a stream and "C-" for a consumer
@@ -45,16 +45,16 @@ type Moment struct {
 // An Asset is the stream or the consumer that a group replicates. The meta group has the zero value.
 type Asset struct{ Account, Stream, Consumer string }
 
-func (g *group) tell(kind Kind, node, peer int) { g.tellDetail(kind, node, peer, "") }
+func (g *group) emit(kind Kind, node, peer int) { g.emitDetail(kind, node, peer, "") }
 
-func (g *group) tellDetail(kind Kind, node, peer int, detail string) {
+func (g *group) emitDetail(kind Kind, node, peer int, detail string) {
 	if g.m.OnMoment != nil {
 		g.m.OnMoment(Moment{kind, g.name, node, peer, g.config().members.nodes(), g.m.assets[g.name], detail})
 	}
 }
 
-// States describes each group without names, terms and indexes, so that there are few different
-// ones.
+// States returns an abstract description of each group's state, in no particular order, for use as coverage. It
+// omits names, terms and indexes, so that the number of distinct states stays small.
 func (m *Monitor) States() (states []string) {
 	for _, g := range m.groups {
 		if g.config().known() {
@@ -66,13 +66,13 @@ func (m *Monitor) States() (states []string) {
 
 func (g *group) state() string {
 	const many = 3
-	c, r := g.config(), g.reigns[g.newest]
+	c, r := g.config(), g.leaderTerms[g.newest]
 	var highest uint64
 	var deposed, diverged, catchingUp int
 	for _, n := range c.members.nodes() {
 		x := g.replicas[n]
 		highest = max(highest, x.term)
-		if old, led := g.reigns[x.term]; led && old.leader == n && x.held.Term < g.newest {
+		if old, led := g.leaderTerms[x.term]; led && old.leader == n && x.held.Term < g.newest {
 			deposed++
 		}
 		if x.held.Term < g.newest && !r.base.Covers(x.held) {

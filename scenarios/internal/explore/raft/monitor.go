@@ -1,12 +1,16 @@
-// Package raft follows the Raft groups of nats-server from outside, and checks Raft's own rules. A
-// broken rule is a bug even if no client was harmed yet.
+// Package raft checks Raft's invariants on nats-server from the outside. It reconstructs the state of every Raft
+// group from a simulated cluster's traffic, logs and files. A violation is a bug even if no client has noticed it.
 //
 //	routes and gateways ── Sent, Arrived ──┐           ┌── Violations, NotExamined
 //	logs and disks ── Logged, Changed ─────┼─ Monitor ─┼── OnMoment: when to inject a fault
 //	files at the end ── Inspect ───────────┘           └── States: what is new to a search
 //
-// A node is bound by a message when it sends it. A vote or an acknowledgement counts for a quorum
-// only when it has arrived.
+// A vote or an ack is a promise from the time it is sent, even if the network drops it. It counts towards a quorum
+// only once it has arrived.
+//
+// The monitor reports only what it can be sure of. It skips a check when it has not seen the entries involved. It
+// stops checking a group when Raft's assumptions no longer hold, for example because a fault has destroyed a
+// node's log, and says so in [Monitor.NotExamined].
 package raft
 
 import (
@@ -19,57 +23,58 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// Codes of the rules.
+// The codes of the invariants, as used in [Violation.Code].
 const (
-	TwoLeaders      = "two-leaders"
-	TwoVotes        = "two-votes"
-	TermWentBack    = "term-went-back"
-	NoMajority      = "elected-without-quorum"
-	StaleVote       = "vote-for-stale-log"
-	StaleLeader     = "leader-lacks-commit"
-	EntriesDiffer   = "entries-differ"
-	CommitLost      = "commit-lost"
-	NoQuorum        = "commit-without-quorum"
-	TwoChanges      = "two-membership-changes"
-	MembersDiffer   = "members-differ"
-	ElectionStalled = "election-stalled"
+	TwoLeaders      = "two-leaders"            // two nodes led the same term
+	TwoVotes        = "two-votes"              // a node voted for two candidates in one term
+	TermWentBack    = "term-went-back"         // a node used a term below one that it had voted in
+	NoMajority      = "elected-without-quorum" // a node led without a quorum of votes
+	StaleVote       = "vote-for-stale-log"     // a node voted for a candidate that lacks a committed entry
+	StaleLeader     = "leader-lacks-commit"    // a leader was elected without a committed entry
+	EntriesDiffer   = "entries-differ"         // two different entries have the same term and index
+	CommitLost      = "commit-lost"            // a node lost a committed entry that it had acked
+	NoQuorum        = "commit-without-quorum"  // a leader committed an entry without a quorum of acks
+	TwoChanges      = "two-membership-changes" // two uncommitted membership changes overlapped
+	MembersDiffer   = "members-differ"         // a node's membership disagrees with its log
+	ElectionStalled = "election-stalled"       // a healthy quorum repeatedly failed to elect a leader
 )
 
-// A Violation is a broken rule.
+// A Violation describes a violated Raft invariant.
 type Violation struct {
 	Code string
 	Text string // one sentence
-	Rule string // the same with the kind of group in place of its name
+	Rule string // Text with the kind of group in place of the group's name
 }
 
-// A Monitor follows all groups of a topology. It must see the traffic from the first start on.
+// A Monitor tracks all Raft groups of a topology. It must see all traffic from the nodes' first start.
 type Monitor struct {
-	// OnMoment is called when a group takes a step of the protocol. A clone does not keep it.
+	// OnMoment, if not nil, is called for each protocol event. [Monitor.Clone] does not copy it.
 	OnMoment func(Moment)
 
 	nodes []node // never changes
 
-	clock      int // counts messages and connections
-	conns      map[[2]string]*conn
-	inboxes    map[string]inbox
-	groups     map[groupID]*group
-	assets     map[string]Asset  // by group
-	syncs      map[string]string // groups, by the subject on which their streams catch up
-	distrusted set
-	calm       bool   // see [Monitor.ExpectLeaders]
-	lax        bool   // a server is older than 2.15: it also changes members outside the log
-	blind      string // why the traffic cannot be read
-	violations []Violation
+	clock         int // logical time: advances with each message and each new connection
+	conns         map[[2]string]*conn
+	inboxes       map[string]inbox
+	groups        map[groupID]*group
+	assets        map[string]Asset  // by group name
+	syncs         map[string]string // group names, by the subject of their stream's catch-up requests
+	distrusted    set               // see [Monitor.Distrust]
+	expectLeaders bool              // see [Monitor.ExpectLeaders]
+	before215     bool              // a server is older than 2.15, and also changes membership outside the log
+	undecodable   string            // why the traffic cannot be decoded; "" if it can
+	violations    []Violation
 }
 
 type node struct {
-	name, peer string
-	domain     string // each has a meta group of its own
+	name, peer string // peer is the Raft peer ID
+	domain     string // each domain has its own meta group
 }
 
 type groupID struct{ domain, name string }
 
-// An inbox is a subject on which a node expects answers.
+// An inbox is a reply subject on which a node expects responses. Responses do not name their group, so the
+// monitor remembers which request each reply subject came from.
 type inbox struct {
 	kind  inboxKind
 	group string
@@ -81,8 +86,8 @@ type inboxKind uint8
 const (
 	forVotes inboxKind = iota + 1
 	forAcks
-	forEntries  // of a catch-up
-	forMessages // of a stream that catches up outside of Raft
+	forEntries  // entries of a Raft catch-up
+	forMessages // messages of a stream catch-up, which happens outside Raft
 )
 
 // New returns a monitor for nodes that have not started yet. It numbers them as the topology does.
@@ -101,7 +106,7 @@ func New(t cluster.Topology) *Monitor {
 	return m
 }
 
-// Clone returns a monitor for another run that continues from here.
+// Clone returns an independent copy of m, for a run that branches from the current state.
 func (m *Monitor) Clone() *Monitor {
 	c := *m
 	c.OnMoment, c.violations = nil, slices.Clone(m.violations)
@@ -116,24 +121,24 @@ func (m *Monitor) Clone() *Monitor {
 	return &c
 }
 
-// Distrust tells that a fault may take from a node what it has stored. The node is then not blamed
-// for what it forgets.
+// Distrust records that a fault may destroy the node's stored state. From then on, the node is not blamed for
+// forgetting a vote or an entry.
 func (m *Monitor) Distrust(node int) { m.distrusted = m.distrusted.with(node) }
 
-// ExpectLeaders tells whether the nodes that answer each other are free of faults from now on. A
-// quorum of them must then elect a leader, whatever has become of the others.
-func (m *Monitor) ExpectLeaders(calm bool) {
-	m.calm = calm
+// ExpectLeaders sets whether the nodes that can reach each other are free of faults from now on. If so, a
+// quorum of them must elect a leader, whatever has happened to the other nodes.
+func (m *Monitor) ExpectLeaders(expectLeaders bool) {
+	m.expectLeaders = expectLeaders
 	for _, g := range m.groups {
 		g.failedElections = 0
 	}
 }
 
-// Logged takes a line of a node's log. An operator may override the quorum, which only the log
-// tells.
+// Logged processes a line of a node's log. Only the log reveals that an operator has overridden a group's
+// quorum, after which Raft's guarantees no longer apply to that group.
 func (m *Monitor) Logged(node int, line string) {
 	meta := m.group(node, MetaGroup)
-	meta.tellDetail(LogLine, node, meta.leader(), line)
+	meta.emitDetail(LogLine, node, meta.leader(), line)
 	if !strings.Contains(line, "] Evicted peers") && !strings.Contains(line, "] Unsafe quorum rescue") {
 		return
 	}
@@ -144,27 +149,27 @@ func (m *Monitor) Logged(node int, line string) {
 	}
 }
 
-// Violations returns the first broken rule of each group.
+// Violations returns the first violation in each group.
 func (m *Monitor) Violations() []Violation { return m.violations }
 
-// NotExamined says what the monitor could not judge.
+// NotExamined describes what the monitor could not check.
 func (m *Monitor) NotExamined() (notes []string) {
-	if m.blind != "" {
-		return []string{"Raft's rules: " + m.blind}
+	if m.undecodable != "" {
+		return []string{"Raft's rules: " + m.undecodable}
 	}
-	if m.lax {
+	if m.before215 {
 		notes = append(notes, "Raft's rules for changes of membership: a server is older than 2.15")
 	}
 	for _, g := range m.groups {
-		if g.excuse != "" {
-			notes = append(notes, "Raft's rules for a group after "+g.excuse)
+		if g.uncheckedWhy != "" {
+			notes = append(notes, "Raft's rules for a group after "+g.uncheckedWhy)
 		}
 	}
 	slices.Sort(notes)
 	return slices.Compact(notes)
 }
 
-// group returns a node's group with that name.
+// group returns the named group in the node's domain, creating it if necessary.
 func (m *Monitor) group(node int, name string) *group {
 	id := groupID{m.nodes[node].domain, name}
 	if m.groups[id] == nil {
@@ -173,15 +178,16 @@ func (m *Monitor) group(node int, name string) *group {
 	return m.groups[id]
 }
 
-// sortedGroups has the same order in every run.
+// sortedGroups returns the groups in a deterministic order.
 func (m *Monitor) sortedGroups() []*group {
 	return slices.SortedFunc(maps.Values(m.groups), func(a, b *group) int {
 		return strings.Compare(a.name+a.domain, b.name+b.domain)
 	})
 }
 
-// handle takes a message that a node has sent. A node also forwards messages of other clusters, so
-// the sender must be the peer that the message names.
+// handle processes a message at the time when it is sent. For a vote or an ack it returns a receipt, which the
+// caller applies when the message arrives. Nodes also forward messages between clusters, so handle ignores a
+// Raft message whose sender is not the peer that it names.
 func (m *Monitor) handle(from, to int, msg message, at stamp) (r receipt) {
 	own := func(peer string) bool { return peer == m.nodes[from].peer }
 	box := m.inboxes[msg.subject]
@@ -197,7 +203,7 @@ func (m *Monitor) handle(from, to int, msg message, at stamp) (r receipt) {
 		}
 	} else if name := m.syncs[msg.subject]; name != "" {
 		m.inboxes[msg.reply] = inbox{forMessages, name, from}
-		m.group(from, name).tell(StreamCatchUp, from, to)
+		m.group(from, name).emit(StreamCatchUp, from, to)
 	}
 	if box.kind == 0 {
 		return r
@@ -212,19 +218,19 @@ func (m *Monitor) handle(from, to int, msg message, at stamp) (r receipt) {
 			return g.acknowledged(from, box.owner, a.last, at)
 		} else if ok && own(a.peer) && msg.reply != "" {
 			m.inboxes[msg.reply] = inbox{forEntries, box.group, from}
-			g.fellBehind(from, box.owner, a.last, at)
+			g.catchUpRequested(from, box.owner, a.last, at)
 		}
 	case forEntries:
 		if a, ok := decodeAppend(msg.data); ok {
-			g.caughtUp(box.owner, from, a)
+			g.catchUpSent(box.owner, from, a)
 		}
 	case forMessages:
-		g.tell(StreamCatchUp, box.owner, from)
+		g.emit(StreamCatchUp, box.owner, from)
 	}
 	return r
 }
 
-// list names some nodes: "n1, n3".
+// list formats a set of nodes, as in "n1, n3".
 func (m *Monitor) list(s set) string {
 	var names []string
 	for _, n := range s.nodes() {
@@ -236,7 +242,7 @@ func (m *Monitor) list(s set) string {
 	return strings.Join(names, ", ")
 }
 
-// title names a group for a reader.
+// title describes a group for a violation's text.
 func (m *Monitor) title(name string) string {
 	switch a := m.assets[name]; {
 	case name == MetaGroup:

@@ -5,11 +5,14 @@ import (
 	"slices"
 )
 
-// appended takes an entry or a heartbeat of a leader.
+// This file checks log replication: a term has one leader, a leader commits only entries that a quorum has
+// acked, and a node keeps the committed entries that it has acked.
+
+// appended processes a leader's AppendEntries message, which is an entry or a heartbeat.
 func (g *group) appended(leader int, a appendEntry, at stamp) {
-	g.claimTerm(leader, a.term, true, at)
-	r, reigns := g.reigns[a.term]
-	if reigns && r.leader != leader {
+	g.checkTerm(leader, a.term, true, at)
+	r, hasLeader := g.leaderTerms[a.term]
+	if hasLeader && r.leader != leader {
 		if g.m.distrusted != 0 {
 			g.giveUp(lostState)
 		}
@@ -20,7 +23,7 @@ func (g *group) appended(leader int, a appendEntry, at stamp) {
 	if len(a.parts) > 0 {
 		fresh = g.record(leader, a)
 	}
-	if !reigns {
+	if !hasLeader {
 		r = g.elected(leader, a)
 	}
 	if a.last().Covers(r.last) {
@@ -28,18 +31,20 @@ func (g *group) appended(leader int, a appendEntry, at stamp) {
 	}
 	commits := a.commit > r.commit
 	r.commit = max(r.commit, a.commit)
-	g.reigns[a.term] = r
+	g.leaderTerms[a.term] = r
 	g.hold(leader, a.last(), at)
 	if commits {
 		g.commit(a)
 	}
-	kind, peer := momentOf(a, !reigns, fresh, commits), Nobody
+	kind, peer := momentOf(a, !hasLeader, fresh, commits), Nobody
 	if kind == MembershipChange {
 		peer = g.nodeOf(string(a.parts[0].data))
 	}
-	g.tell(kind, leader, peer)
+	g.emit(kind, leader, peer)
 }
 
+// momentOf classifies an AppendEntries message, given whether it is the first of its term, carries a new entry,
+// and advances the commit index.
 func momentOf(a appendEntry, first, fresh, commits bool) Kind {
 	switch {
 	case first:
@@ -56,36 +61,36 @@ func momentOf(a appendEntry, first, fresh, commits bool) Kind {
 	return Heartbeat
 }
 
-// commit checks what a leader calls committed.
+// commit checks the commit index that a leader announces in a.
 func (g *group) commit(a appendEntry) {
 	p, known := g.at(a.previous, a.commit)
 	if !known || p.Index <= g.committed.Index && !g.lacks(g.committed, p) {
 		return
 	}
-	terms := slices.Sorted(maps.Keys(g.reigns))
-	// A leader may have inherited the commit from one that did not live to tell.
+	terms := slices.Sorted(maps.Keys(g.leaderTerms))
+	// The quorum may have formed under an earlier leader, which was deposed before it could announce the
+	// commit.
 	if !slices.ContainsFunc(terms, func(t uint64) bool { return p.Term <= t && t <= a.term && g.hadQuorum(t, p) }) {
-		r := g.reigns[a.term]
+		r := g.leaderTerms[a.term]
 		g.blame(r.leader, NoQuorum, "committed %s when it knew only %s to have it; the members are %s", describe(p),
 			g.m.list(g.holders(a.term, p.Index)), g.m.list(g.entries[r.last].config.members))
 	}
 	for _, t := range terms {
 		if t > a.term {
-			g.checkComplete(t, g.reigns[t], p)
+			g.checkComplete(t, g.leaderTerms[t], p)
 		}
 	}
 	if p.Index > g.committed.Index {
 		g.committed, g.committedIn = p, a.term
 		for n := range g.replicas {
-			g.secure(n)
+			g.advanceSafe(n)
 		}
 	}
 }
 
-// holders returns the leader of a term, and the nodes that have told it of their logs up to an
-// index.
+// holders returns the leader of term, and the nodes whose ack of index or later has reached that leader.
 func (g *group) holders(term, index uint64) set {
-	s := set(0).with(g.reigns[term].leader)
+	s := set(0).with(g.leaderTerms[term].leader)
 	for n := range g.replicas {
 		if g.acked[inTerm{term, n}] >= index {
 			s = s.with(n)
@@ -94,14 +99,14 @@ func (g *group) holders(term, index uint64) set {
 	return s
 }
 
-// hadQuorum reports whether the leader of a term may have committed p. Any membership since p
-// counts.
+// hadQuorum reports whether the leader of term may have had a quorum for p. The monitor does not know when the
+// leader counted, so a quorum of any membership since p is enough, and so is an unknown membership.
 func (g *group) hadQuorum(term uint64, p position) bool {
 	holders := g.holders(term, p.Index)
-	for last := g.reigns[term].last; last.Index >= p.Index; last.Index-- {
+	for last := g.leaderTerms[term].last; last.Index >= p.Index; last.Index-- {
 		e := g.entries[last]
 		old := config{members: e.config.before, size: e.config.before.size()}
-		byOldMembers := g.m.lax && old.known() && old.quorum(holders)
+		byOldMembers := g.m.before215 && old.known() && old.quorum(holders)
 		if !e.config.known() || e.config.quorum(holders) || byOldMembers {
 			return true
 		}
@@ -110,58 +115,60 @@ func (g *group) hadQuorum(term uint64, p position) bool {
 	return false
 }
 
-// acknowledged takes a follower's word that its log ends with last. It is void if the follower has
-// voted in a later term.
+// acknowledged processes a follower's ack of its log up to last, when the ack is sent. The ack is ignored if
+// the follower had already voted in a later term.
 func (g *group) acknowledged(follower, leader int, last position, at stamp) receipt {
 	r := &g.replicas[follower]
-	if reign, ok := g.reigns[last.Term]; !ok || reign.leader != leader || last.Term < r.term && at.after(r.termAt) {
+	if t, ok := g.leaderTerms[last.Term]; !ok || t.leader != leader || last.Term < r.term && at.after(r.termAt) {
 		return receipt{}
 	}
 	if g.hold(follower, last, at); r.catchingUp {
 		r.catchingUp = false
-		g.tell(CaughtUp, follower, leader)
+		g.emit(CaughtUp, follower, leader)
 	}
 	return receipt{kind: forAcks, group: g.name, from: follower, to: leader, acked: last}
 }
 
+// hold records that the node's log reaches at least last.
 func (g *group) hold(node int, last position, at stamp) {
 	if r := &g.replicas[node]; !r.held.Covers(last) {
 		r.held, r.heldAt = last, at
-		g.secure(node)
+		g.advanceSafe(node)
 	}
 }
 
-// secure notes that a node has all committed entries, if it has. It must keep them from then on.
-func (g *group) secure(node int) {
+// advanceSafe advances the node's safe position if the node holds all committed entries. The node must keep them
+// from then on.
+func (g *group) advanceSafe(node int) {
 	r := &g.replicas[node]
 	if r.held.Index >= g.committed.Index && (r.held.Term == g.committed.Term || r.held.Term >= g.committedIn) {
 		r.safe = g.committed
 	}
 }
 
-// checkKept checks the end of a node's log.
-func (g *group) checkKept(node int, last position) {
+// checkLogLength checks that a log ending with last is long enough to have the node's safe position.
+func (g *group) checkLogLength(node int, last position) {
 	if safe := g.replicas[node].safe; last.Index < safe.Index {
 		g.blame(node, CommitLost, "lost the committed %s, which it had acknowledged; its log ends with %s",
 			describe(safe), describe(last))
 	}
 }
 
-// fellBehind takes a follower's request for the entries after last.
-func (g *group) fellBehind(follower, leader int, last position, at stamp) {
+// catchUpRequested processes a follower's catch-up request for the entries after last.
+func (g *group) catchUpRequested(follower, leader int, last position, at stamp) {
 	if at.after(g.replicas[follower].heldAt) {
-		g.checkKept(follower, last)
+		g.checkLogLength(follower, last)
 	}
 	g.replicas[follower].catchingUp = true
-	g.tell(CatchUp, follower, leader)
+	g.emit(CatchUp, follower, leader)
 }
 
-// caughtUp takes an entry or a snapshot that a leader has sent for such a request.
-func (g *group) caughtUp(follower, leader int, a appendEntry) {
+// catchUpSent processes an entry or a snapshot that a leader sends during a catch-up.
+func (g *group) catchUpSent(follower, leader int, a appendEntry) {
 	if a.isSnapshot() {
-		g.tell(SnapshotSent, follower, leader)
+		g.emit(SnapshotSent, follower, leader)
 	} else if len(a.parts) > 0 {
 		g.record(leader, a)
-		g.tell(CatchUpEntry, follower, leader)
+		g.emit(CatchUpEntry, follower, leader)
 	}
 }

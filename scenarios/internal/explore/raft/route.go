@@ -10,13 +10,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file extracts Raft messages from the raw bytes of route and gateway connections, and tracks which of
+// them have arrived.
+
 // A conn is one direction of a route or a gateway.
 type conn struct {
-	opened        int // by the monitor's clock
+	opened        int // logical time; see Monitor.clock
 	from, to      int
-	unread        []byte
+	unread        []byte    // the beginning of an incomplete message
 	sent, arrived int       // bytes
-	underWay      []receipt // oldest first
+	inFlight      []receipt // sent but not yet arrived, oldest first
 }
 
 func (c *conn) clone() *conn {
@@ -24,27 +27,30 @@ func (c *conn) clone() *conn {
 		return nil
 	}
 	d := *c
-	d.unread, d.underWay = slices.Clone(c.unread), slices.Clone(c.underWay)
+	d.unread, d.inFlight = slices.Clone(c.unread), slices.Clone(c.inFlight)
 	return &d
 }
 
-// A stamp tells when a node has sent a message, and on which connection.
+// A stamp is the logical time at which a message was sent, and the time at which its connection was opened,
+// which also identifies the connection.
 type stamp struct{ at, opened int }
 
-// after reports whether a node has made a message after another one for certain. Its connections do
-// not keep step with each other.
+// after reports whether s, which was sent later than o, was also definitely created later. Messages can
+// overtake each other on different connections, so that is certain only if both used the same connection, or if
+// the connection of s was opened after o was sent.
 func (s stamp) after(o stamp) bool { return s.opened == o.opened || s.opened > o.at }
 
-// A message is one of the NATS protocol. It keeps only subjects that matter here.
+// A message is a NATS protocol message. subject and reply are empty unless [nextSubject] recognises them.
 type message struct {
 	subject, reply string
 	data           []byte
 }
 
-// Sent takes what a machine has written to a TCP connection. The ends are like "n1:6222".
+// Sent processes bytes that a machine has written to a TCP connection. from and to are addresses like
+// "n1:6222".
 func (m *Monitor) Sent(from, to string, data []byte) {
 	c := m.conn(from, to)
-	if c == nil || m.blind != "" {
+	if c == nil || m.undecodable != "" {
 		return
 	}
 	c.sent += len(data)
@@ -60,25 +66,26 @@ func (m *Monitor) Sent(from, to string, data []byte) {
 		m.clock++
 		if r := m.handle(c.from, c.to, msg, stamp{m.clock, c.opened}); r.kind != 0 {
 			r.end = c.sent - len(rest)
-			c.underWay = append(c.underWay, r)
+			c.inFlight = append(c.inFlight, r)
 		}
 	}
 	c.unread = append(c.unread[:0], rest...)
 }
 
-// Arrived tells that the next bytes of a connection have reached its other end.
+// Arrived records that the next size bytes of a connection have reached the receiver, and counts the votes and
+// acks that they complete.
 func (m *Monitor) Arrived(from, to string, size int) {
 	c := m.conns[[2]string{from, to}]
 	if c == nil {
 		return
 	}
-	for c.arrived += size; len(c.underWay) > 0 && c.underWay[0].end <= c.arrived; c.underWay = c.underWay[1:] {
-		r := c.underWay[0]
+	for c.arrived += size; len(c.inFlight) > 0 && c.inFlight[0].end <= c.arrived; c.inFlight = c.inFlight[1:] {
+		r := c.inFlight[0]
 		m.group(r.from, r.group).received(r)
 	}
 }
 
-// conn returns nil for the connections of clients and leaf nodes.
+// conn returns the state of a route or gateway connection, or nil for a client or leaf node connection.
 func (m *Monitor) conn(from, to string) *conn {
 	c, known := m.conns[[2]string{from, to}]
 	if known {
@@ -94,7 +101,7 @@ func (m *Monitor) conn(from, to string) *conn {
 	return c
 }
 
-// end returns the node of an address, and whether it accepts routes or gateways there.
+// end returns the node of an address, or -1, and whether the port is the route or gateway port.
 func (m *Monitor) end(address string) (n int, listens bool) {
 	name, number, _ := strings.Cut(address, ":")
 	port, _ := strconv.Atoi(number) // 0 is no such port
@@ -104,17 +111,18 @@ func (m *Monitor) end(address string) (n int, listens bool) {
 
 var (
 	crlf = []byte("\r\n")
-	// laxVersion is in the INFO of a release before 2.15.
-	laxVersion = regexp.MustCompile(`"version":"2\.(\d|1[0-4])\.`)
+	// before215Version is in the INFO of a release before 2.15.
+	before215Version = regexp.MustCompile(`"version":"2\.(\d|1[0-4])\.`)
 )
 
-// parse returns the first message of b and its length, which is 0 if it is not complete.
+// parse returns the first protocol message in b and its length. The length is 0 if the message is incomplete,
+// or if the traffic cannot be decoded, which parse then records in the monitor.
 func (m *Monitor) parse(b []byte) (msg message, n int) {
 	if len(b) > 0 && b[0] == '\n' { // the probe of a half-open fault
 		return msg, 1
 	}
 	if len(b) > 0 && (b[0] < '+' || b[0] > 'Z') {
-		m.blind = "routes or gateways are encrypted or compressed"
+		m.undecodable = "routes or gateways are encrypted or compressed"
 		return msg, 0
 	}
 	line, rest, complete := bytes.Cut(b, crlf)
@@ -124,12 +132,12 @@ func (m *Monitor) parse(b []byte) (msg message, n int) {
 	n = len(line) + len(crlf)
 	op, args, _ := bytes.Cut(line, []byte(" "))
 	if !bytes.HasSuffix(op, []byte("MSG")) {
-		m.lax = m.lax || string(op) == "INFO" && laxVersion.Match(args)
+		m.before215 = m.before215 || string(op) == "INFO" && before215Version.Match(args)
 		return msg, n
 	}
 	size, err := strconv.Atoi(string(line[bytes.LastIndexByte(line, ' ')+1:]))
 	if err != nil || size < 0 {
-		m.blind = "a route or a gateway has an unknown protocol"
+		m.undecodable = "a route or a gateway has an unknown protocol"
 		return msg, 0
 	}
 	if len(rest) < size+len(crlf) {

@@ -13,7 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// All numbers are little endian. Sizes are in bytes.
+// This file decodes nats-server's Raft messages. The layouts mirror its server/raft.go, with field sizes in
+// bytes in parentheses. A position is term(8) index(8).
+
+// All numbers are little endian.
 var le = binary.LittleEndian
 
 const peerLen = 8
@@ -70,7 +73,7 @@ func decodeAppend(b []byte) (a appendEntry, ok bool) {
 	return a, true
 }
 
-// last is the end of the sender's log.
+// last returns the position of the entry that a carries or, for a heartbeat, of the previous entry.
 func (a appendEntry) last() position {
 	if len(a.parts) == 0 {
 		return a.previous
@@ -78,7 +81,7 @@ func (a appendEntry) last() position {
 	return position{Term: a.term, Index: a.previous.Index + 1}
 }
 
-// isSnapshot reports whether a catch-up sends a snapshot in place of the entries until previous.
+// isSnapshot reports whether a is a catch-up snapshot, which replaces the entries up to a.previous.
 func (a appendEntry) isSnapshot() bool {
 	return len(a.parts) == 2 && a.parts[0].kind == partSnapshot && a.parts[1].kind == partMembers
 }
@@ -138,13 +141,13 @@ func decodeMembers(b []byte) (peers []string, size int) {
 	return peers, int(le.Uint32(b))
 }
 
-// An assignment is an entry of the meta group that gives a stream or a consumer to a group, or deletes it.
+// An assignment is a meta group entry that assigns a stream or a consumer to a Raft group, or deletes it.
 type assignment struct {
 	Asset
 	group, sync string
 }
 
-// decodeAssignment reads one byte and then JSON, which may be compressed.
+// decodeAssignment decodes an operation byte followed by JSON, which may be compressed with S2.
 func decodeAssignment(data []byte) (assignment, bool) {
 	if len(data) < 2 {
 		return assignment{}, false

@@ -1,4 +1,6 @@
-// Package variant has the topologies and settings that explored clusters draw.
+// Package variant defines the topologies and server settings from which exploration picks at random. A
+// [simulated.Variant] refers to them by name. Findings store only these names, so the meaning of a name must
+// not change.
 package variant
 
 import (
@@ -9,17 +11,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// A Shape is a topology that a cluster can draw.
+// A Shape is a named topology.
 type Shape struct {
 	Name   string
-	Weight int // large ones are rare, because each node costs processor time
+	Weight int // relative frequency; large topologies are rare because each node costs CPU time
 	cluster.Topology
 }
 
-// UsualTopology is the one that a [simulated.Variant] leaves unnamed.
+// UsualTopology is the topology of a [simulated.Variant] that names none.
 const UsualTopology = "three"
 
-// Shapes lists them, the smallest first.
+// Shapes returns all topologies, starting with the smallest.
 func Shapes() []Shape {
 	site := func(name string, first, count int) cluster.Site {
 		return cluster.Site{Name: name, Nodes: cluster.Numbered(first, count)}
@@ -39,7 +41,8 @@ func Shapes() []Shape {
 	}
 }
 
-// LayoutOf returns the topology of a variant. Without one it is a cluster of so many nodes.
+// LayoutOf returns the topology that v names or, if it names none, a single cluster with the given number of
+// nodes.
 func LayoutOf(v simulated.Variant, nodes int) cluster.Topology {
 	for _, t := range Shapes() {
 		if t.Name == v.Topology {
@@ -49,32 +52,32 @@ func LayoutOf(v simulated.Variant, nodes int) cluster.Topology {
 	return cluster.Spec{Size: nodes}.Layout()
 }
 
-// LastNode is the one that is down in the stage "lagging", and for [simulated.Variant.OneDown]. Its
-// roles depend on the seed.
+// LastNode returns the node that is down in the stage "lagging" and for [simulated.Variant.OneDown]. Which
+// groups it leads depends on the seed.
 func LastNode(t cluster.Topology) cluster.NodeID {
 	ids := t.Clusters[0].Members()
 	return ids[len(ids)-1]
 }
 
-// A Setting is a change to the configuration of plain nats-server that a cluster can draw. Findings
-// store its name, so its values must stay.
+// A Setting is a named change to the configuration of plain nats-server. Findings store only its name, so its
+// values must not change.
 type Setting struct {
 	Name    string
-	Group   string // a cluster has one setting of a group at most; "" for a group of its own
+	Group   string // settings of one group exclude each other; "" if the setting is alone
 	Since   string // the first release that has it; "" for all
-	Percent int    // of the clusters that can have it
+	Percent int    // share of the eligible clusters that get the setting
 	Needs   Need
 	values  cluster.Settings
 }
 
-// A Need is what a cluster must have for a setting.
+// A Need is a precondition that a cluster must meet to get a setting.
 type Need int
 
 // The needs of settings.
 const (
 	Nothing   Need = iota
 	Routes         // more than one node
-	Generator      // the workload jetstream alone: the others expect no refusals, and use one account
+	Generator      // the jetstream workload; the others use one account and expect no rejections
 )
 
 // Settings that other code asks for.
@@ -84,7 +87,8 @@ const (
 	SecondAccount = "second-account"
 )
 
-// Settings lists them in the order in which they are drawn.
+// Settings returns all settings in the order in which they are picked. Changing the order changes the clusters
+// that each seed generates.
 func Settings() []Setting {
 	type s = cluster.Settings
 	const kiB, key = 1 << 10, "a key that protects nothing"
@@ -116,7 +120,7 @@ func Settings() []Setting {
 	}
 }
 
-// SettingsOf returns the values of a variant's settings together; nil for none.
+// SettingsOf returns the merged configuration of v's settings, or nil if it has none.
 func SettingsOf(v simulated.Variant) (all cluster.Settings) {
 	for _, s := range Settings() {
 		if slices.Contains(v.Settings, s.Name) {
@@ -126,7 +130,7 @@ func SettingsOf(v simulated.Variant) (all cluster.Settings) {
 	return all
 }
 
-// HasGroup reports whether a variant has a setting of a group.
+// HasGroup reports whether v has any setting of the given group.
 func HasGroup(v simulated.Variant, group string) bool {
 	return slices.ContainsFunc(Settings(), func(s Setting) bool {
 		return cmp.Or(s.Group, s.Name) == group && slices.Contains(v.Settings, s.Name)
