@@ -38,8 +38,10 @@ type Absence struct {
 // Absence returns when and why an entry that is not in the read-back went missing.
 func (s *Stream) Absence(e *Entry) Absence {
 	at := cmp.Or(e.missedAt, s.Drain.At)
-	if next := e.successor; next != nil && e.Link == nil && s.hasKnownPosition(e) && s.hasKnownPosition(next) && !s.mayBeConsumed(e) {
-		return Absence{min(at, next.To), NoReason} // the sequence was reused, which no removal explains
+	next := e.successor
+	sequenceReused := next != nil && e.Link == nil && s.hasKnownPosition(e) && s.hasKnownPosition(next)
+	if sequenceReused && !s.mayBeConsumed(e) {
+		return Absence{min(at, next.To), NoReason} // no limit frees a sequence for reuse
 	}
 	return Absence{at, s.Excuse(e, at)}
 }

@@ -84,7 +84,8 @@ func (s *Stream) consumer(name string) *Consumer {
 				if s.App && s.tookEffectPromptly(change) { // the application may rely on it at once
 					effect.To = change.To
 				}
-				c.created, c.createdAfter, c.predecessorUntil = effect.To, effect.From, min(c.Configs.lastExisted(), effect.To)
+				c.createdAfter, c.created = effect.From, effect.To
+				c.predecessorUntil = min(c.Configs.lastExisted(), effect.To)
 			}
 			c.Configs.replace(effect, parseConsumer(change.After))
 		case change.Consumer == "" && change.Kind == history.ChangeRestored:
@@ -139,7 +140,8 @@ func (c *Consumer) findRenewals() {
 	for _, e := range c.Stream.History.Events {
 		if e.Kind == history.ConsumerRenewed && e.Name == c.Stream.Target+"/"+c.name {
 			heard, _ := e.Data["heard"].(float64)
-			c.Configs, c.Renewed = append(c.Configs, version[consumerConfig]{Span: span(int64(heard), e.At)}), e.At
+			c.Configs = append(c.Configs, version[consumerConfig]{Span: span(int64(heard), e.At)})
+			c.Renewed = e.At
 		}
 	}
 }
@@ -178,7 +180,8 @@ func (c *Consumer) Load() {
 	slices.SortStableFunc(c.Deliveries, func(a, b Delivered) int { return cmp.Compare(a.At, b.At) })
 	for _, d := range c.Deliveries {
 		if d.Entry != nil {
-			c.ByEntry[d.Entry], c.ByValue[d.Entry.Value] = append(c.ByEntry[d.Entry], d.Delivery), true
+			c.ByEntry[d.Entry] = append(c.ByEntry[d.Entry], d.Delivery)
+			c.ByValue[d.Entry.Value] = true
 		}
 	}
 	c.findPassed()

@@ -44,7 +44,8 @@ func (s *Stream) findRequiredCopies() {
 	connected := map[*Link]int64{}
 	for _, e := range s.Entries {
 		if o := e.Origin; e.selected && o.Kept-o.To > semantics.CopyLag {
-			e.mustBeCopied = e.mustBeCopied || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+semantics.CopyLag))
+			faultsMatterFrom := max(o.From-copyRetry, min(connected[e.Link], o.From))
+			e.mustBeCopied = e.mustBeCopied || !s.Troubled(span(faultsMatterFrom, o.To+semantics.CopyLag))
 		}
 		if at := seen[e]; at > 0 && at-e.From < semantics.CopyLag {
 			connected[e.Link] = e.From
@@ -63,7 +64,8 @@ func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
 			continue
 		}
 		if e := s.copyOf(op.Value); e != nil {
-			seen[e], ends = cmp.Or(seen[e], op.Complete), append(ends, copyEnd{e, op})
+			seen[e] = cmp.Or(seen[e], op.Complete)
+			ends = append(ends, copyEnd{e, op})
 		}
 	}
 	if len(s.Links) == 1 && len(s.Inventories) > 0 {
@@ -197,7 +199,8 @@ func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) st
 		logs, entries, stored := map[string][]semantics.Held{}, map[string][]*Entry{}, int64(0)
 		for _, e := range ordered {
 			g := group(e)
-			stored, until[e] = max(stored, e.From), s.Last.At
+			stored = max(stored, e.From)
+			until[e] = s.Last.At
 			logs[g] = append(logs[g], semantics.Held{Span: since(stored), Weight: s.weight(l, e.bytes)})
 			entries[g] = append(entries[g], e)
 		}

@@ -215,9 +215,11 @@ func (s *Stream) place(value, subject string, seq uint64, at int64) *Entry {
 				e.From, e.ttl, e.bytes, e.Op = same[0].From, same[0].ttl, same[0].bytes, same[0].Op
 			}
 		}
-		e.Seq, e.Sure, s.bySeq[placement{value, seq}] = seq, true, e
+		e.Seq, e.Sure = seq, true
+		s.bySeq[placement{value, seq}] = e
 	}
-	e.To, e.Subject = min(e.To, at), cmp.Or(e.Subject, subject)
+	e.To = min(e.To, at)
+	e.Subject = cmp.Or(e.Subject, subject)
 	return e
 }
 

@@ -74,13 +74,17 @@ func (s *Stream) findSurvivors() {
 	next, unseenAfter, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
 	for _, e := range slices.Backward(s.Entries) {
 		if e.Epoch < epoch { // the last sequence of an earlier incarnation is unknown
-			epoch, next, unseenAfter, unseenFrom = e.Epoch, 0, unseenAfter+s.maxUnseenMessages(), 0
+			epoch = e.Epoch
+			unseenAfter += s.maxUnseenMessages()
+			next, unseenFrom = 0, 0
 		}
 		if e.Seq != 0 {
 			if between(e.Seq, next) > 0 {
 				unseenFrom = e.From
 			}
-			next, unseenAfter, e.unseenFrom = e.Seq, unseenAfter+between(e.Seq, next), unseenFrom
+			unseenAfter += between(e.Seq, next)
+			next = e.Seq
+			e.unseenFrom = unseenFrom
 		}
 		e.unseenAfter = unseenAfter + between(e.minSeq, next)
 	}

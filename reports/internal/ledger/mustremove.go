@@ -47,7 +47,8 @@ func (s *Stream) Consumed(e *Entry) bool {
 	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.Consumes() && c.Retention == retention }) {
 		return false
 	}
-	acked, held := false, s.Shared || e.To > by || s.CopiedAway(e.Subject)
+	acked := false
+	held := s.Shared || e.To > by || s.CopiedAway(e.Subject)
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
 		if c.Read {

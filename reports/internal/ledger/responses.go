@@ -94,7 +94,8 @@ func (s *Stream) storedAt(seq uint64, at int64) (found *Entry) {
 func (c *Consumer) arrive(e *Entry, seq uint64, at int64) {
 	a := c.responses[e]
 	a.arrived = min(cmp.Or(a.arrived, at), at)
-	c.responses[e], c.arrivals = a, append(c.arrivals, at)
+	c.responses[e] = a
+	c.arrivals = append(c.arrivals, at)
 	c.lowest, c.highest = min(cmp.Or(c.lowest, seq), seq), max(c.highest, seq)
 }
 
@@ -102,7 +103,8 @@ func (c *Consumer) arrive(e *Entry, seq uint64, at int64) {
 func (c *Consumer) settle(e *Entry, seq uint64, acked int64) {
 	a := c.responses[e]
 	a.settled, a.acked = true, max(a.acked, acked)
-	c.responses[e], c.highestSettled = a, max(c.highestSettled, seq)
+	c.responses[e] = a
+	c.highestSettled = max(c.highestSettled, seq)
 }
 
 // fullyObserved reports whether the history has every delivery and response of the consumer's
@@ -145,7 +147,8 @@ func (s *Stream) mayBeConsumed(e *Entry) bool {
 	if !s.Configs.Ever(during, (*streamConfig).Consumes) {
 		return false
 	}
-	taken := s.trafficTruncated || s.Configs.Ever(during, func(c *streamConfig) bool { return c.Retention == semantics.Interest })
+	hasInterestRetention := func(c *streamConfig) bool { return c.Retention == semantics.Interest }
+	taken := s.trafficTruncated || s.Configs.Ever(during, hasInterestRetention)
 	for _, c := range s.Consumers {
 		if c.holdsBack(e) {
 			return false
