@@ -131,8 +131,7 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	switch {
 	case !slices.ContainsFunc(answers, func(m *nats.Msg) bool { return serverStatusCode(m) != heartbeat }):
 		return Reply{Error: NoAnswer}
-	case serverStatusCode(answers[0]) != 0, strings.Contains(subject, ".CONSUMER.MSG.NEXT."),
-		strings.Contains(subject, ".DIRECT.GET."):
+	case serverStatusCode(answers[0]) != 0, calls(subject, pullCall), calls(subject, directGetCall):
 		return Messages(answers)
 	}
 	var body struct {

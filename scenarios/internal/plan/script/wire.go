@@ -40,6 +40,26 @@ func Message(subject string, header nats.Header, data string, padding int) *nats
 	return m
 }
 
+var apiPrefix = regexp.MustCompile(`^\$JS\.([^.]+\.)??API\.`) // with or without a domain
+
+// Beginnings of the calls that [splitAPISubject] returns.
+const pullCall, getCall, directGetCall = "CONSUMER.MSG.NEXT.", "STREAM.MSG.GET.", "DIRECT.GET."
+
+// splitAPISubject splits a subject of the JetStream API into a prefix such as "$JS.API." and a call such as
+// "STREAM.INFO.ORDERS". Both are empty for any other subject.
+func splitAPISubject(subject string) (prefix, call string) {
+	if prefix = apiPrefix.FindString(subject); prefix == "" {
+		return "", ""
+	}
+	return prefix, subject[len(prefix):]
+}
+
+// calls reports whether a subject belongs to the JetStream API, and its call has the given beginning.
+func calls(subject, beginning string) bool {
+	_, call := splitAPISubject(subject)
+	return strings.HasPrefix(call, beginning)
+}
+
 // Awaits returns how long a request may take, and a function that tells whether more answers follow one.
 func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	var r struct {
@@ -47,8 +67,11 @@ func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 		Expires time.Duration
 		Last    []string `json:"multi_last"`
 	}
-	_ = json.Unmarshal(m.Data, &r) // any other request has one answer
-	endsWithStatus := strings.Contains(m.Subject, ".DIRECT.GET.") && (r.Batch > 0 || len(r.Last) > 0)
+	// Any other request has one answer. Its payload may be an application's, with fields of the same names.
+	if calls(m.Subject, pullCall) || calls(m.Subject, getCall) || calls(m.Subject, directGetCall) {
+		_ = json.Unmarshal(m.Data, &r) // the body is optional
+	}
+	endsWithStatus := calls(m.Subject, directGetCall) && (r.Batch > 0 || len(r.Last) > 0)
 	return AnswerWithin + r.Expires, func(answer *nats.Msg) bool {
 		if status := ServerStatus(answer); status != "" {
 			return status == "100"
@@ -61,7 +84,7 @@ func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 // Settles is how long the step after a request waits. Other nodes learn the subjects of a new stream or consumer
 // only after its creation is answered.
 func Settles(m *nats.Msg) time.Duration {
-	if strings.Contains(m.Subject, ".CREATE.") {
+	if _, call := splitAPISubject(m.Subject); strings.Contains(call, ".CREATE.") {
 		return 50 * time.Millisecond
 	}
 	return 0

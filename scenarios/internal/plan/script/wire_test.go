@@ -2,6 +2,7 @@ package script_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -26,6 +27,22 @@ func TestOnlyTheServersStatusEndsAPull(t *testing.T) {
 		_, more := script.Awaits(&nats.Msg{Subject: "$JS.API.CONSUMER.MSG.NEXT.S.c", Data: []byte(`{"batch":3}`)})
 		if gist, goesOn := script.Gist(&c.answer), more(&c.answer); gist != c.gist || goesOn != c.more {
 			t.Errorf("%s: the gist is %q, and more follows: %t; want %q and %t", name, gist, goesOn, c.gist, c.more)
+		}
+	}
+}
+
+func TestAnApplicationsPayloadIsNoPullRequest(t *testing.T) {
+	for subject, isPull := range map[string]bool{
+		"$JS.API.CONSUMER.MSG.NEXT.S.c":     true,
+		"$JS.hub.API.CONSUMER.MSG.NEXT.S.c": true,
+		"orders.new":                        false,
+		"$KV.conf.key":                      false,
+		"audit.CONSUMER.MSG.NEXT.S.c":       false,
+		"audit.DIRECT.GET.S":                false,
+	} {
+		within, more := script.Awaits(&nats.Msg{Subject: subject, Data: []byte(`{"batch":3,"expires":60000000000}`)})
+		if goesOn := more(&nats.Msg{}); goesOn != isPull || (within > time.Minute) != isPull {
+			t.Errorf("%s waits %v, and for a second answer: %t", subject, within, goesOn)
 		}
 	}
 }
