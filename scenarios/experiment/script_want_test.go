@@ -240,3 +240,13 @@ func TestWithinIsADeadline(t *testing.T) {
 		t.Errorf("a dropped request takes %v of 4s", got)
 	}
 }
+
+func TestAGetHasOnlyTheStoredHeaders(t *testing.T) {
+	const get = "get: {stream: S, seq: 2}"
+	checkWants(t, get, jsonAnswer(`{"message": {"subject": "s", "seq": 2}}`),
+		map[string][]string{holds: {"headers: null, seq: 2, subject: s"}})
+	// A republished message has the header "Nats-Sequence: 7" from its origin.
+	const republished = `{"message": {"subject": "s", "seq": 2, "hdrs": "TkFUUy8xLjANCk5hdHMtU2VxdWVuY2U6IDcNCg0K"}}`
+	checkWants(t, get, jsonAnswer(republished),
+		map[string][]string{holds: {"seq: 2, headers.Nats-Sequence: 7, headers.Nats-Subject: null"}})
+}

@@ -154,7 +154,9 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 		maps.Copy(header, stored)
 		header.Set(nats.JSSequence, fmt.Sprint(m.Seq))
 		header.Set(nats.JSSubject, m.Subject)
-		return Messages([]*nats.Msg{{Header: header, Data: m.Data}})
+		r := Messages([]*nats.Msg{{Header: header, Data: m.Data}})
+		r.setHeaders([]nats.Header{stored}) // the server has not sent the two headers above
+		return r
 	}
 	if !json.Valid(answers[0].Data) {
 		return Reply{body: replyNode{value: TextValue(string(answers[0].Data))}}
@@ -165,10 +167,9 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 // Messages returns a reply with the number of messages, and a list for each of their properties. A status is an
 // error only if no message came.
 func Messages(all []*nats.Msg) (r Reply) {
-	fields, headers := map[string]replyNode{}, map[string]replyNode{}
-	add := func(lists map[string]replyNode, name string, v Value) {
-		lists[name] = replyNode{items: append(lists[name].items, replyNode{value: v})}
-	}
+	fields := map[string]replyNode{}
+	var headers []nats.Header
+	add := func(name string, v Value) { fields[name] = fields[name].with(v) }
 	count, found := uint64(0), false
 	for _, m := range all {
 		if code := serverStatusCode(m); code != 0 {
@@ -181,17 +182,15 @@ func Messages(all []*nats.Msg) (r Reply) {
 		seq, _ := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64) // 0 for a message that no stream has
 		if meta, err := (&nats.Msg{Reply: m.Reply, Sub: &nats.Subscription{}}).Metadata(); err == nil {
 			seq = meta.Sequence.Stream
-			add(fields, "delivered", wholeNumber(meta.NumDelivered))
-			add(fields, "pending", wholeNumber(meta.NumPending))
+			add("delivered", wholeNumber(meta.NumDelivered))
+			add("pending", wholeNumber(meta.NumPending))
 		} else if sentToInbox(m) {
 			subject = m.Header.Get(nats.JSSubject)
 		}
-		add(fields, "seq", wholeNumber(seq))
-		add(fields, "subject", TextValue(subject))
-		add(fields, "data", TextValue(string(m.Data)))
-		for name := range m.Header {
-			add(headers, name, TextValue(m.Header.Get(name)))
-		}
+		add("seq", wholeNumber(seq))
+		add("subject", TextValue(subject))
+		add("data", TextValue(string(m.Data)))
+		headers = append(headers, m.Header)
 		count++
 		found = m.Header.Get("KV-Operation")+m.Header.Get("Nats-Marker-Reason") == ""
 	}
@@ -200,12 +199,30 @@ func Messages(all []*nats.Msg) (r Reply) {
 	}
 	fields["messages"] = replyNode{value: wholeNumber(count)}
 	fields["found"] = replyNode{value: Value{Type: TypeBool, Text: strconv.FormatBool(found)}}
-	if len(headers) > 0 {
-		names := strings.Join(slices.Sorted(maps.Keys(headers)), ", ")
-		fields["headers"] = replyNode{value: Value{Type: TypeNested, Text: "{" + names + "}"}, fields: headers}
-	}
 	r.body.fields = fields
+	r.setHeaders(headers)
 	return r
+}
+
+// setHeaders sets the field "headers" of a reply with messages, given the header of each message.
+func (r Reply) setHeaders(headers []nats.Header) {
+	lists := map[string]replyNode{}
+	for _, header := range headers {
+		for name := range header {
+			lists[name] = lists[name].with(TextValue(header.Get(name)))
+		}
+	}
+	if len(lists) == 0 {
+		delete(r.body.fields, "headers")
+		return
+	}
+	names := strings.Join(slices.Sorted(maps.Keys(lists)), ", ")
+	r.body.fields["headers"] = replyNode{value: Value{Type: TypeNested, Text: "{" + names + "}"}, fields: lists}
+}
+
+// with returns the list with one more item.
+func (n replyNode) with(v Value) replyNode {
+	return replyNode{items: append(n.items, replyNode{value: v})}
 }
 
 func wholeNumber(n uint64) Value { return Value{Type: TypeNumber, Text: strconv.FormatUint(n, 10)} }
