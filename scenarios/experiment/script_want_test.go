@@ -250,3 +250,19 @@ func TestAGetHasOnlyTheStoredHeaders(t *testing.T) {
 	checkWants(t, get, jsonAnswer(republished),
 		map[string][]string{holds: {"seq: 2, headers.Nats-Sequence: 7, headers.Nats-Subject: null"}})
 }
+
+func TestAnEmptyFetchIsNoErrorButAMissingMessageIs(t *testing.T) {
+	for code, description := range map[string]string{"404": "No Messages", "408": "Request Timeout"} {
+		checkWants(t, "fetch: c", statusAnswer(code, description),
+			map[string][]string{holds: {"error: false", "messages: 0", "error: " + code}, differs: {"error: true"}})
+	}
+	checkWants(t, "fetch: c", statusAnswer("409", "Exceeded MaxWaiting"),
+		map[string][]string{holds: {"error: true"}, differs: {"error: false", "messages: 0"}})
+
+	const get, direct = "get: {stream: S, seq: 1}", "get: {stream: S, seq: 1, direct: true}"
+	missing := map[string][]string{holds: {"error: true", "error: 404", "found: false"},
+		differs: {"error: false", "error: 400"}}
+	checkWants(t, get, jsonAnswer(`{"error": {"code": 404, "err_code": 10037, "description": "no message"}}`), missing)
+	checkWants(t, direct, statusAnswer("404", "Message Not Found"), missing)
+	checkWants(t, direct, statusAnswer("408", "Bad Request"), map[string][]string{differs: {"found: false"}})
+}

@@ -76,6 +76,9 @@ func (e Expectation) Compare(r Reply) (difference string, err error) {
 }
 
 func (e Expectation) otherOutcome(r Reply) string {
+	if r.emptyFetch {
+		return fmt.Sprintf("wanted %v, and got an empty fetch with the status %d (%s)", e, r.Code, r.Error)
+	}
 	return fmt.Sprintf("wanted %v, and got %s", e, cmp.Or(r.Problem(), "no error"))
 }
 
@@ -97,11 +100,11 @@ func (e Expectation) matchesError(r Reply) bool {
 	case e.Error == ClusterUnavailable:
 		return r.Unavailable()
 	case e.Error == AnyError:
-		return !e.MayBeElection(r) || r.LastingOutage || r.After >= LeaderWithin
+		return r.failed() && (!e.MayBeElection(r) || r.LastingOutage || r.After >= LeaderWithin)
 	case r.Error == NoAnswer:
 		return e.Error == NoAnswer
 	case notCode == nil:
-		return r.Code == code
+		return r.Code == code || r.status == code
 	}
 	// The words must begin where a word of the description does, so that "valid" does not match "invalid".
 	pattern := regexp.QuoteMeta(strings.ToValidUTF8(e.Error, "?"))
@@ -118,7 +121,7 @@ func (e Expectation) MayBeElection(r Reply) bool {
 }
 
 func (e Expectation) compareFields(r Reply) (difference string, _ error) {
-	if r.Refused() || r.Error != "" && len(e.Fields) == 0 {
+	if r.Refused() || r.failed() && len(e.Fields) == 0 {
 		return e.otherOutcome(r), nil
 	}
 	missed := Expectation{Within: e.Within}

@@ -30,7 +30,9 @@ type Reply struct {
 	// LastingOutage is set by the caller if the request was sent only once, and [OutageLasts] held afterwards.
 	LastingOutage bool
 
-	body replyNode
+	status     int  // the code that a JetStream error has besides its err_code, such as 404
+	emptyFetch bool // the server accepted a pull request, and ended it with the status in Code for lack of messages
+	body       replyNode
 }
 
 // A replyNode is a part of a reply: an object, a list or a single value.
@@ -48,8 +50,12 @@ const (
 
 // Refused is false for an error which only says that there is no message.
 func (r Reply) Refused() bool {
-	return r.Error != "" && !slices.Contains([]int{notFound, expired, noMessage}, r.Code)
+	return r.Error != "" && !r.emptyFetch && r.Code != notFound && r.Code != noMessage
 }
+
+// failed reports whether the request ended in an error for an application. A get of a missing message does, and an
+// empty fetch does not.
+func (r Reply) failed() bool { return r.Error != "" && !r.emptyFetch }
 
 // Unavailable reports whether the cluster could not answer, as during an election.
 func (r Reply) Unavailable() bool {
@@ -131,7 +137,11 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	switch {
 	case !slices.ContainsFunc(answers, func(m *nats.Msg) bool { return serverStatusCode(m) != heartbeat }):
 		return Reply{Error: NoAnswer}
-	case serverStatusCode(answers[0]) != 0, calls(subject, pullCall), calls(subject, directGetCall):
+	case calls(subject, pullCall):
+		r := Messages(answers)
+		r.emptyFetch = r.Code == notFound || r.Code == expired
+		return r
+	case serverStatusCode(answers[0]) != 0, calls(subject, directGetCall):
 		return Messages(answers)
 	}
 	var body struct {
@@ -146,6 +156,7 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	if e := body.Error; e != nil {
 		r := Messages(nil)
 		r.Code, r.Error = cmp.Or(int(e.ErrorCode), e.Code), cmp.Or(e.Description, "refused")
+		r.status = e.Code
 		return r
 	}
 	if m := body.Message; m != nil && m.Seq > 0 {
