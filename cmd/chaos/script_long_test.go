@@ -87,6 +87,37 @@ func TestOnlyALastingOutageIsTheWantedErrorOfAWrite(t *testing.T) {
 	}
 }
 
+func TestOnlyTheRecipientsOutageIsTheWantedError(t *testing.T) {
+	t.Parallel()
+	const (
+		streams = "cluster: {nodes: {n3: {tags: [x]}}}\nstreams: [{name: S, subjects: [s]}, " +
+			"{name: R1, subjects: [r], replicas: 1, placement: {tags: [x]}}]\nscript:\n"
+		killLeader = "- {request: {subject: $JS.API.STREAM.LEADER.STEPDOWN.S, body: {placement: {preferred: n3}}}, " +
+			"optional: true}\n- converge\n- kill: {target: n3, label: x}\n"
+		election, passes = "does not show that the server refuses", "PASS as-wanted"
+	)
+	for name, c := range map[string]struct {
+		steps string
+		code  int
+		says  string
+	}{
+		"an election after a restart": {"- restart: {target: all, for: 0s, then: 0s}\n" +
+			"- {publish: s, want: {error: true}}", exitInconclusive, election},
+		"another stream is offline": {killLeader + "- {publish: s, want: {error: true}}\n- heal: x",
+			exitInconclusive, election},
+		"its stream is offline": {killLeader + "- {publish: r, want: {error: true}}\n- heal: x", exitOK, passes},
+		"there is no recipient": {"- {publish: nowhere, want: {error: true}}\n" +
+			"- {publish: nowhere, async: true, want: {error: true}}\n" +
+			"- consumer: {stream: S, name: c}\n- delete-consumer: c\n- wait: 1s\n- {fetch: c, want: {error: true}}\n" +
+			"- delete-stream: R1\n- wait: 1s\n- {get: {stream: R1, seq: 1, direct: true}, want: {error: true, within: 2s}}",
+			exitOK, passes},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulateScript(t, "run", write(t, streams+c.steps, t.TempDir(), "chaos.yaml"), c.code, c.says)
+		})
+	}
+}
+
 func TestAScriptNeedsNoStream(t *testing.T) {
 	t.Parallel()
 	const core = "cluster: {size: 1}\n" +

@@ -199,10 +199,11 @@ func TestOnlyARefusalIsAnyError(t *testing.T) {
 	checkWants(t, "fetch: c", statusAnswer("409", "Leadership Change"), map[string][]string{undecided: {"error: true"}})
 	checkWants(t, "fetch: c", statusAnswer("100", "Idle Heartbeat"), map[string][]string{differs: {"messages: 0"}})
 
-	const publish, stop, heal = "{publish: s, want: {error: true}}", "stop: {target: n2, label: x}", "heal: x"
+	want := lastStep(t, "{publish: s, want: {error: true}}").Expect
 	noResponders := script.ReplyTo("s", script.WithStatus(nil, nats.ErrNoResponders))
-	checkResult(t, "no responders after a fault", lastStep(t, stop, heal, publish).Expect, noResponders, holds)
-	checkResult(t, "no responders during a fault", lastStep(t, stop, publish, heal).Expect, noResponders, undecided)
+	checkResult(t, "no responders", want, noResponders, undecided)
+	noResponders.Lasting = true
+	checkResult(t, "no responders for good", want, noResponders, holds)
 }
 
 func TestAReadWaitsOutAnElection(t *testing.T) {

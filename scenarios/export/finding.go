@@ -318,14 +318,17 @@ func (w *testWriter) request(s steps.Step) {
 	if s.Do == steps.Request && s.Line == 0 {
 		s.Got = cmp.Or(s.Got, steps.NoAnswer)
 	}
-	var header string
+	var header, stream string
+	if s.Expect != nil && s.Expect.Error == steps.AnyError {
+		stream = w.Plan.Script.StreamFor(s)
+	}
 	if len(s.Header) > 0 {
 		header = strings.ReplaceAll(fmt.Sprintf("header: %#v, ", s.Header), ":[]string{", ":{")
 	}
 	w.add("c.do(request{%s})", fieldsOf(s)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
 		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("noReply: %t", s.Do == steps.Send)+
 		field("async: %t", s.Async)+field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness)+field("ack: %q", s.Ack)+
-		wantOf(s))
+		field("stream: %q", stream)+wantOf(s))
 }
 
 // fieldsOf returns the fields that every step of a client has.
@@ -357,7 +360,6 @@ func wantOf(s steps.Step) string {
 		fields += f.GoString() + ", "
 	}
 	return code + "\nwant: &Expectation{" + field("Fields: []Field{%s}", fields) + field("Error: %q", s.Expect.Error) +
-		field("DuringFault: %t", s.Expect.DuringFault) +
 		field("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
 }
 

@@ -41,7 +41,9 @@ func answerTo(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s
 func (p *performance) ask(ctx context.Context, n int, s script.Step) {
 	began := p.r.Rec.Now()
 	if !s.Reads() || s.Async {
-		p.clients.Play(ctx, n, s, func(answers script.Answers) { p.judge(ctx, n, began, answers, 0) })
+		p.clients.Play(ctx, n, s, func(answers script.Answers) {
+			p.judge(ctx, n, began, answers, p.replyTo(ctx, n, answers))
+		})
 		return
 	}
 	if s.Expect != nil {
@@ -54,7 +56,7 @@ func (p *performance) ask(ctx context.Context, n int, s script.Step) {
 		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
 		return s.Want == "" || last.Gist() == s.Want || asked >= wantedWithin
 	})
-	p.judge(ctx, n, began, last, 0)
+	p.judge(ctx, n, began, last, last.To(s))
 }
 
 // readUntilSettled retries the n-th step, a read, until its expectation holds or its time is up.
@@ -67,24 +69,36 @@ func (p *performance) readUntilSettled(ctx context.Context, n int, began int64, 
 		s.Timeout = faults.Duration(s.Expect.Timeout(usual, asked))
 		p.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
 		after := elapsed()
-		if ctx.Err() != nil || s.Expect.Settled(answers.To(s).Arrived(after), asked) {
-			p.judge(ctx, n, began, answers, after)
+		reply := p.replyTo(ctx, n, answers).Arrived(after)
+		if ctx.Err() != nil || s.Expect.Settled(reply, asked) {
+			p.judge(ctx, n, began, answers, reply)
 			return
 		}
 		await.Sleep(ctx, s.Expect.Pause(elapsed()))
 	}
 }
 
+// replyTo reads the answers to the n-th step. If it matters for the step's want, replyTo also finds out whether their
+// error outlasts an election.
+func (p *performance) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
+	s := p.Steps[n-1]
+	reply := answers.To(s)
+	switch {
+	case s.Expect == nil || !s.Expect.MayBeElection(reply) || p.wasMissed(n):
+	case s.Reads() || s.Async: // a read is retried, and later steps would change what an async step waits for
+		reply.Lasting = p.clients.RecipientOf(s).Absent(reply)
+	default:
+		reply.Lasting = p.clients.RecipientOf(s).ErrorLasts(ctx, reply)
+	}
+	return reply
+}
+
 // judge lets no answer fail after a request that was refused: the wanted one may depend on it.
-func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers, after time.Duration) {
+func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers, reply script.Reply) {
 	s := p.Steps[n-1]
 	switch {
 	case ctx.Err() != nil, p.wasMissed(n):
 	case s.Expect != nil:
-		reply := answers.To(s).Arrived(after)
-		if !s.Reads() && !s.Async && s.Expect.MayBeElection(reply) {
-			reply.LastingOutage = p.clients.OutageLasts(ctx, s)
-		}
 		p.judgeFields(n, began, reply)
 	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
 		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})

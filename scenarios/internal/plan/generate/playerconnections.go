@@ -83,6 +83,8 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 	if c.actor, err = (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, first)); err != nil {
 		return nil, err
 	}
+	p.mu.Lock() // for RecipientOf
+	defer p.mu.Unlock()
 	p.clients[s.Client] = c
 	return c, nil
 }
@@ -169,7 +171,10 @@ func (p *Player) AwaitPlacement(ctx context.Context, s script.Step) {
 	})
 }
 
-// OutageLasts is [script.OutageLasts] for the client of a step that has been sent.
-func (p *Player) OutageLasts(ctx context.Context, s script.Step) bool {
-	return script.OutageLasts(ctx, p.clients[s.Client].conn())
+// RecipientOf returns the recipient of a step that has been sent. An async step may call it.
+func (p *Player) RecipientOf(s script.Step) script.Recipient {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return script.Recipient{Conn: p.clients[s.Client].conn(), Subject: s.Subject,
+		Stream: script.Script{Steps: p.steps}.StreamFor(s)}
 }

@@ -25,8 +25,6 @@ type Expectation struct {
 	Error string `json:"error,omitempty"`
 	// Within is the deadline for the wanted answer. A read is retried until then.
 	Within time.Duration `json:"within,omitempty"`
-	// DuringFault is set if the step wants [AnyError] while a fault is active.
-	DuringFault bool `json:"during_fault,omitempty"`
 }
 
 // A Field is a test of one part of a [Reply].
@@ -100,7 +98,7 @@ func (e Expectation) matchesError(r Reply) bool {
 	case e.Error == ClusterUnavailable:
 		return r.Unavailable()
 	case e.Error == AnyError:
-		return r.failed() && (!e.MayBeElection(r) || r.LastingOutage || r.After >= LeaderWithin)
+		return r.failed() && (!e.MayBeElection(r) || r.Lasting || r.After >= LeaderWithin)
 	case r.Error == NoAnswer:
 		return e.Error == NoAnswer
 	case notCode == nil:
@@ -114,9 +112,6 @@ func (e Expectation) matchesError(r Reply) bool {
 // MayBeElection reports whether the step wants [AnyError], and got an error that an election causes too. Such an error
 // counts only if it outlasts an election. Otherwise any request would meet its want just after a leader is killed.
 func (e Expectation) MayBeElection(r Reply) bool {
-	if r.Code == noResponders && !e.DuringFault {
-		return false // nothing listens on the subject, although the cluster has converged
-	}
 	return e.Error == AnyError && r.Unavailable()
 }
 

@@ -2,7 +2,6 @@ package script
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -27,8 +26,8 @@ type Reply struct {
 	// After is the time from a read's first attempt until this reply. The caller sets it. It stays 0 for a request
 	// that is sent only once, because that request's timeout already excludes a late reply.
 	After time.Duration
-	// LastingOutage is set by the caller if the request was sent only once, and [OutageLasts] held afterwards.
-	LastingOutage bool
+	// Lasting says that no election explains the error. The caller sets it; see [Recipient].
+	Lasting bool
 
 	status     int  // the code that a JetStream error has besides its err_code, such as 404
 	emptyFetch bool // the server accepted a pull request, and ended it with the status in Code for lack of messages
@@ -65,25 +64,6 @@ func (r Reply) Unavailable() bool {
 	}
 	return r.Error == NoAnswer ||
 		slices.Contains([]int{noResponders, unavailable, notLeader, streamOffline, consumerOffline}, r.Code)
-}
-
-// OutageLasts reports whether the cluster is unavailable to a client even after an election would have ended. It
-// waits that long, and then lists the streams, which needs the meta leader and each stream's leader.
-func OutageLasts(ctx context.Context, nc *nats.Conn) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(LeaderWithin):
-	}
-	const subject = "$JS.API.STREAM.LIST"
-	const timeout = 10 * time.Second // the meta leader waits 4 s for stream leaders
-	m, err := nc.Request(subject, nil, timeout)
-	if err != nil {
-		return true
-	}
-	var list struct{ Missing []string }
-	_ = json.Unmarshal(m.Data, &list) // then no stream is missing
-	return len(list.Missing) > 0 || ReplyTo(subject, []*nats.Msg{m}).Unavailable()
 }
 
 // Problem is the error in the server's words.

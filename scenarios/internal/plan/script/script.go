@@ -5,6 +5,7 @@
 package script
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
 // MaxSteps and maxPadding limit a script that a person has edited.
@@ -169,6 +171,24 @@ func (s Step) creates() bool {
 // Places reports whether a step may make the meta leader choose nodes for a stream.
 func (s Step) Places() bool {
 	return slices.Contains([]string{CreateStream, UpdateStream, Restore}, s.Call().API)
+}
+
+// StreamFor returns the stream that the script has last configured to store the subject of a step, or "".
+func (s Script) StreamFor(step Step) (stream string) {
+	for _, earlier := range s.Steps {
+		if earlier.Line == step.Line && earlier.Subject == step.Subject {
+			break
+		}
+		if !earlier.Places() || earlier.Account != step.Account {
+			continue
+		}
+		filters := []string{earlier.Call().Stream}                 // the server's default
+		_ = json.Unmarshal(earlier.config()["subjects"], &filters) // the key is optional
+		if subject.Overlap(filters, []string{step.Subject}) {
+			stream = earlier.Call().Stream
+		}
+	}
+	return stream
 }
 
 // Lasts reports whether a later step heals a fault.

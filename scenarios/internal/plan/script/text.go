@@ -16,7 +16,7 @@ var Wire string
 
 // Expecting has the source files of [Expectation], for exported tests.
 //
-//go:embed expect.go reply.go value.go
+//go:embed expect.go outage.go reply.go value.go
 var Expecting embed.FS
 
 // GoString returns the field as a Go literal for an exported test, without the name of its type.

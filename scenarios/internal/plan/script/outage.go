@@ -1,0 +1,180 @@
+package script
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// This file tells an election from an error that lasts.
+//
+// A timeout or "no responders" may only mean that a leader was being elected, so it does not show that the server
+// refuses a request. The request cannot be sent again, because it may change something. Instead we ask the cluster
+// about the request's recipient: the stream of a publish, the consumer of a fetch or an ack, and for other API calls
+// the meta leader and the stream or consumer that they name. An outage of any other stream does not count.
+//
+// The file is copied into exported tests, so it imports only nats.go and the standard library.
+
+// A Recipient is whatever has to answer a request.
+type Recipient struct {
+	Conn    *nats.Conn // that sent the request
+	Subject string
+	// Stream is the stream that the script has created for Subject, if any. It is used only if there is no meta leader
+	// to ask, because a stream can work without a meta leader.
+	Stream string
+}
+
+type recipientState int
+
+const (
+	recipientServes recipientState = iota
+	recipientAbsent
+	recipientUnavailable
+)
+
+// Absent reports whether r is "no responders" because the recipient does not exist.
+func (to Recipient) Absent(r Reply) bool {
+	return r.Code == noResponders && to.state(AnswerWithin) == recipientAbsent
+}
+
+// ErrorLasts reports whether the cause of r, an error that an election causes too, outlasts an election. Unless the
+// recipient is absent, ErrorLasts waits for [LeaderWithin].
+func (to Recipient) ErrorLasts(ctx context.Context, r Reply) bool {
+	if to.Absent(r) {
+		return true
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(LeaderWithin):
+	}
+	const timeout = 10 * time.Second // generous, so that a slow recipient is not taken for an unavailable one
+	state := to.state(timeout)
+	return state == recipientUnavailable || state == recipientAbsent && r.Code == noResponders
+}
+
+func (to Recipient) state(timeout time.Duration) recipientState {
+	prefix, call := splitAPISubject(to.Subject)
+	q := inquiry{nc: to.Conn, prefix: prefix, timeout: timeout}
+	if prefix == "" {
+		q.prefix = "$JS.API."
+	}
+	stream, consumer := namesInCall(call)
+	if ack, isAck := strings.CutPrefix(to.Subject, "$JS.ACK."); isAck {
+		stream, consumer = firstTwoTokens(ack)
+		return q.stateOf(stream, consumer)
+	}
+	switch {
+	case call == "":
+		return q.stateOfSubject(to.Subject, to.Stream)
+	case strings.HasPrefix(call, pullCall):
+		return q.stateOf(stream, consumer)
+	case strings.HasPrefix(call, directGetCall):
+		info, state := q.ask("STREAM.INFO."+stream, nil)
+		if state == recipientServes && !info.Config.AllowDirect {
+			return recipientAbsent
+		}
+		return state
+	}
+	if _, meta := q.ask("STREAM.NAMES", nil); meta != recipientServes || stream == "" {
+		return meta
+	}
+	// The API answers for a stream or consumer that does not exist, so its absence explains no missing answer.
+	if q.stateOf(stream, consumer) == recipientUnavailable {
+		return recipientUnavailable
+	}
+	return recipientServes
+}
+
+// namesInCall returns the stream and the consumer that a call such as "CONSUMER.MSG.NEXT.ORDERS.worker" names.
+func namesInCall(call string) (stream, consumer string) {
+	tokens := strings.Split(call, ".")
+	verbs := 2
+	if len(tokens) > 1 && slices.Contains([]string{"MSG", "LEADER", "PEER", "DURABLE"}, tokens[1]) {
+		verbs++
+	}
+	stream, consumer = firstTwoTokens(strings.Join(tokens[min(verbs, len(tokens)):], "."))
+	switch tokens[0] {
+	case "CONSUMER":
+		return stream, consumer
+	case "STREAM", "DIRECT":
+		return stream, ""
+	}
+	return "", ""
+}
+
+func firstTwoTokens(subject string) (first, second string) {
+	first, rest, _ := strings.Cut(subject, ".")
+	second, _, _ = strings.Cut(rest, ".")
+	return first, second
+}
+
+// An inquiry asks the JetStream API about a recipient. It changes nothing.
+type inquiry struct {
+	nc      *nats.Conn
+	prefix  string
+	timeout time.Duration // of each request
+}
+
+type inquiryAnswer struct {
+	Streams []string
+	Cluster *struct{ Leader string }
+	Config  struct {
+		AllowDirect bool `json:"allow_direct"`
+	}
+}
+
+// stateOfSubject returns the state of the stream that stores a subject. See [Recipient.Stream] for created.
+func (q inquiry) stateOfSubject(subject, created string) recipientState {
+	filter, _ := json.Marshal(map[string]string{"subject": subject}) //nolint:errchkjson // strings always encode
+	names, meta := q.ask("STREAM.NAMES", filter)
+	switch {
+	case meta == recipientUnavailable && created != "":
+		return q.stateOf(created, "")
+	case meta == recipientUnavailable:
+		return recipientUnavailable
+	case len(names.Streams) == 0:
+		return recipientAbsent
+	}
+	return q.stateOf(names.Streams[0], "")
+}
+
+// stateOf returns the state of a consumer, or of the stream if consumer is empty.
+func (q inquiry) stateOf(stream, consumer string) recipientState {
+	call := "STREAM.INFO." + stream
+	if consumer != "" {
+		call = "CONSUMER.INFO." + stream + "." + consumer
+	}
+	_, state := q.ask(call, nil)
+	return state
+}
+
+// ask waits for the answer of a leader. Other nodes may report an outage first, for example if they lack a meta leader.
+func (q inquiry) ask(call string, body []byte) (inquiryAnswer, recipientState) {
+	inbox, err := q.nc.SubscribeSync(q.nc.NewInbox())
+	if err != nil {
+		return inquiryAnswer{}, recipientUnavailable
+	}
+	defer func() { _ = inbox.Unsubscribe() }() // it fails only on a closed connection
+	err = q.nc.PublishRequest(q.prefix+call, inbox.Subject, body)
+	for deadline := time.Now().Add(q.timeout); err == nil; {
+		var m *nats.Msg
+		if m, err = inbox.NextMsg(time.Until(deadline)); err != nil {
+			break
+		}
+		var answer inquiryAnswer
+		_ = json.Unmarshal(m.Data, &answer) // ReplyTo reads the errors
+		switch r := ReplyTo(q.prefix+call, []*nats.Msg{m}); {
+		case r.Unavailable(), answer.Cluster != nil && answer.Cluster.Leader == "":
+		case r.Error != "":
+			return answer, recipientAbsent
+		default:
+			return answer, recipientServes
+		}
+	}
+	return inquiryAnswer{}, recipientUnavailable
+}
