@@ -30,6 +30,12 @@ func TestAStepHappensAsWrittenOrTheRunIsInconclusive(t *testing.T) {
 		"a client counts only its own messages": {onThird + "- {subscribe: a, from: n2}\n- {subscribe: a, from: n3}\n" +
 			"- publish: {subject: a, core: true}\n- wait: 1s\n- {received: a, from: n3, want: {messages: 1}}",
 			exitOK, "PASS as-wanted"},
+		"a subscriber without a connection proves nothing": {onThird + "- {subscribe: a, from: n1}\n" + killFirst +
+			"- {received: a, want: {messages: 0}}" + heal, exitInconclusive, "its subscriber has no connection"},
+		"a queue group may lose a member": {onThird + "- {subscribe: {subject: a, queue: q}, from: n1}\n" +
+			"- {subscribe: {subject: a, queue: q}, from: n2}\n" + killFirst +
+			"- {publish: {subject: a, core: true}, from: n2}\n- {received: a, want: {messages: 1, within: 2s}}" + heal,
+			exitOK, "PASS as-wanted"},
 		"a subscription does not answer": {single + "- publish: {subject: s, count: 3}\n- subscribe: s\n" +
 			"- {publish: s, want: {error: false}}", exitFail, "FAIL as-wanted"},
 		"a crash does not come in time": {single + "- crash: {target: n1, file: .blk, write: 50, within: 1s}",

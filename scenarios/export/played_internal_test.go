@@ -75,6 +75,13 @@ var writtenScripts = map[string]struct {
 - {publish: s, from: n2, optional: true}`,
 		[]string{"line 4, s, did not happen as written: the client could not send it", "line 5, s, did not happen"}},
 
+	"no-subscriber": {threeNodes + `script:
+- {publish: nowhere, want: {error: true}}
+- {subscribe: news, from: n2}
+- kill: {target: n2, label: down}
+- {received: news, want: {messages: 0}}
+- heal: down`, []string{"line 6, news, did not happen as written: its subscriber has no connection"}},
+
 	"missed": {oneNode + `script:
 - restore-stream: S
 - backup-stream: S

@@ -71,6 +71,9 @@ func (p *performance) readUntilSettled(ctx context.Context, n int, began int64, 
 		after := elapsed()
 		reply := p.replyTo(ctx, n, answers).Arrived(after)
 		if ctx.Err() != nil || s.Expect.Settled(reply, asked) {
+			if s.Do == script.Received {
+				p.miss(n, p.clients.CheckSubscribers(n, s))
+			}
 			p.judge(ctx, n, began, answers, reply)
 			return
 		}

@@ -76,6 +76,7 @@ func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, 
 func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
 	switch s.Do {
 	case script.Received:
+		p.awaitSubscriber(ctx, n, s)
 		answered(p.receivedBy(n, s))
 		return
 	case script.Unsubscribe:

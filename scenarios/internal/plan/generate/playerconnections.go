@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -125,6 +126,43 @@ func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
 	if resubscribed {
 		await.Sleep(ctx, s.Spreads())
 	}
+}
+
+// subscribersOf returns the clients of the open subscriptions that the n-th step refers to. Clients that are pinned to
+// the victim of a fault come last.
+func (p *Player) subscribersOf(n int, s script.Step) (subscribers []*connection) {
+	clients := s.Subscribers(p.steps[:n-1])
+	for _, sub := range p.subscriptions[s.Subject] {
+		if slices.Contains(clients, sub.client) {
+			subscribers = append(subscribers, p.clients[sub.client])
+		}
+	}
+	slices.SortStableFunc(subscribers, func(a, b *connection) int {
+		return cmp.Compare(p.struck[a.pinnedTo], p.struck[b.pinnedTo])
+	})
+	return subscribers
+}
+
+// awaitSubscriber waits until one of the subscribers that the n-th step refers to is connected.
+func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	for _, c := range p.subscribersOf(n, s) {
+		if c.await(ctx); c.check == answers {
+			return
+		}
+	}
+}
+
+// CheckSubscribers returns an error if the n-th step, a [script.Received] that has just been played, refers to open
+// subscriptions of which none has a connection. Their messages then say nothing about what the server delivers. One
+// connection is enough, so that a script can count the messages of a queue group that has lost a member.
+func (p *Player) CheckSubscribers(n int, s script.Step) error {
+	subscribers := p.subscribersOf(n, s)
+	if len(subscribers) == 0 || slices.ContainsFunc(subscribers, func(c *connection) bool { return c.check == answers }) {
+		return nil
+	}
+	return errors.New("its subscriber has no connection, so no message could arrive")
 }
 
 // await waits until the server answers a ping, or until ctx ends. ctx must have a deadline.
