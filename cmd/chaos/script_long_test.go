@@ -109,7 +109,8 @@ func TestOnlyTheRecipientsOutageIsTheWantedError(t *testing.T) {
 		"there is no recipient": {"- {publish: nowhere, want: {error: true}}\n" +
 			"- {publish: nowhere, async: true, want: {error: true}}\n" +
 			"- consumer: {stream: S, name: c}\n- delete-consumer: c\n- wait: 1s\n- {fetch: c, want: {error: true}}\n" +
-			"- delete-stream: R1\n- wait: 1s\n- {get: {stream: R1, seq: 1, direct: true}, want: {error: true, within: 2s}}",
+			"- delete-stream: R1\n- wait: 1s\n" +
+			"- {get: {stream: R1, seq: 1, direct: true}, want: {error: true, within: 2s}}",
 			exitOK, passes},
 	} {
 		t.Run(name, func(t *testing.T) {

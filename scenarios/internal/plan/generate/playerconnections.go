@@ -159,7 +159,8 @@ func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
 // connection is enough, so that a script can count the messages of a queue group that has lost a member.
 func (p *Player) CheckSubscribers(n int, s script.Step) error {
 	subscribers := p.subscribersOf(n, s)
-	if len(subscribers) == 0 || slices.ContainsFunc(subscribers, func(c *connection) bool { return c.check == answers }) {
+	isConnected := func(c *connection) bool { return c.check == answers }
+	if len(subscribers) == 0 || slices.ContainsFunc(subscribers, isConnected) {
 		return nil
 	}
 	return errors.New("its subscriber has no connection, so no message could arrive")
