@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 	"github.com/unibus/unibus/sut/proc"
 )
 
@@ -79,7 +80,7 @@ func (g goCommand) test(ctx context.Context, args []string, done func(packageRes
 	if err != nil {
 		return fmt.Errorf("make a folder for the tests: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(scratch) }() // an interrupted test leaves its files
+	defer func() { _ = host.RemoveAll(scratch) }() // an interrupted test leaves its files and mounts
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var stderr bytes.Buffer

@@ -20,6 +20,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -331,6 +332,9 @@ func Sweep(parent string) (int, error) {
 	old, err := filepath.Glob(filepath.Join(parent, dirPrefix+"*"))
 	errs = append(errs, err)
 	for _, dir := range old {
+		if slices.Contains(mounts(), dir) { // it is in use, and its server may not answer
+			continue
+		}
 		if info, err := os.Lstat(dir); err == nil && time.Since(info.ModTime()) > orphanAge {
 			_ = os.Remove(dir) // fails if it is in use
 		}
@@ -339,4 +343,24 @@ func Sweep(parent string) (int, error) {
 		return n, fmt.Errorf("sweep file systems: %w", err)
 	}
 	return n, nil
+}
+
+// RemoveAll is [os.RemoveAll] for a folder in which killed programs may have left mounts.
+//
+// A test that serves a mount in its own process cannot exit after a kill while one of its threads waits for that
+// mount. Anything that touches the mount then waits forever too. So RemoveAll aborts the mounts first.
+func RemoveAll(dir string) error {
+	resolved, err := filepath.EvalSymlinks(dir) // as the kernel lists it
+	if err != nil {
+		return os.RemoveAll(dir)
+	}
+	for _, mount := range mounts() {
+		if !strings.HasPrefix(mount, resolved+string(filepath.Separator)) {
+			continue
+		}
+		if err := abort(mount); err != nil {
+			return err
+		}
+	}
+	return os.RemoveAll(dir)
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -136,9 +137,27 @@ func mounts() []string {
 }
 
 // deserted reports whether a mount has no server.
+//
+// The kernel says so at once. A mount that does not answer still has a server, which may be slow or stuck. It may
+// belong to another run, so it is left alone, but the caller must not wait for it.
 func deserted(dir string) bool {
-	var s syscall.Statfs_t
-	return errors.Is(syscall.Statfs(dir, &s), syscall.ENOTCONN)
+	const timeout = time.Second
+	answer := make(chan error, 1)
+	go func() { answer <- syscall.Statfs(dir, &syscall.Statfs_t{}) }()
+	select {
+	case err := <-answer:
+		return errors.Is(err, syscall.ENOTCONN)
+	case <-time.After(timeout):
+		return false
+	}
+}
+
+// abort unmounts a mount even if its server does not answer. For root, it also fails the requests that are waiting.
+func abort(dir string) error {
+	if os.Geteuid() == root {
+		_ = syscall.Unmount(dir, syscall.MNT_FORCE) // it aborts the requests even if it then fails with EBUSY
+	}
+	return Detach(dir)
 }
 
 // attributes put the server into a process group of its own, out of reach of the terminal's Ctrl-C.

@@ -23,4 +23,6 @@ func mounts() []string { return nil }
 
 func deserted(string) bool { return false }
 
+func abort(string) error { return nil }
+
 func attributes() *syscall.SysProcAttr { return nil }
