@@ -461,12 +461,7 @@ func TestReaderThatItsProgramEnded(t *testing.T) {
 		{"it takes a lease over under a fault", "", watch("other", "shop", deletes)},
 		{"it has always written", unsure, watch("shop", "shop", deletes)},
 		{"a durable consumer", "", func(s *shopRun) { leaves(s.at(8), "ORDERS", "billing"); s.at(20).order(1) }},
-		{"a rule needs it after the fault", silent, func(s *shopRun) {
-			s.at(16).sell(2)
-			leaves(s, "ORDERS", "billing")
-			s.at(20).order(1)
-		}},
-		{"no rule needs it", unsure, func(s *shopRun) {
+		{"a durable consumer under a fault", unsure, func(s *shopRun) {
 			leaves(s.at(12), "ORDERS", "billing")
 			s.at(20).plain("orders", 1, "")
 		}},

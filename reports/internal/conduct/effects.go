@@ -60,6 +60,8 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 		fixAckAfterResult)
 	skipped := rep.proof("message-skipped", "Stored messages that the application skipped", fixKeepConsumer)
 	repeated := rep.proof("repeated-effect", "Messages whose effect happened twice", fixRedelivery)
+	stopped := rep.proof("stays-silent", "Consumers or watchers that were stopped although a rule needs them",
+		fixReadAgain)
 	early := rep.hint("ack-before-work", "Messages acknowledged before their work was done", fixAckAfterResult)
 	undone := rep.hint("no-effect", "Messages without an ack that led to nothing", lookAtGivenUp)
 	unread := rep.hint("maybe-skipped", "Stored messages that no worker finished", lookAtRemoved)
@@ -104,6 +106,9 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
 				seconds(c.first.At), rule.LeadsTo)
 		}
+	}
+	for _, evidence := range e.abandoned(skips) {
+		stopped.addEvidence(evidence)
 	}
 	if rep.Doubt = e.doubt(done); rep.Doubt != "" {
 		rep.Findings = nil

@@ -163,7 +163,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 	}
 	for _, rd := range r.readers().all {
 		first, c := rd.missed.first, consumerOf(rd.last)
-		blameless := first == nil || r.excusesSilence(rd, max(holding[c], r.pausedUntil(c)))
+		blameless := first == nil || r.excusesSilence(rd, max(holding[c], r.lastPause(c).To))
 		if !blameless {
 			how, stop := r.endingOf(rd)
 			if how == stoppedUnderFault {

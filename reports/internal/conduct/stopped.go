@@ -12,7 +12,7 @@ import (
 //
 // A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
 // gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
-// tap saw the consumer report an error right before it, or a rule of the experiment needs the reader.
+// tap saw the consumer report an error right before it. Whether a rule needs the reader is checked in needed.go.
 
 // ending says how a reader came to get no more messages.
 type ending int
@@ -41,21 +41,10 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 	if ownConsumer { // errors of other calls hardly end a watcher, so a delivery since the fault clears it
 		disturbed = r.touching(stop.Instance, 0)
 	}
-	switch {
-	case !disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)):
-		return stoppedOnPurpose, stop
-	case r.leftWorkUndone(rd):
-		return fellSilent, stop
+	if disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
+		return stoppedUnderFault, stop
 	}
-	return stoppedUnderFault, stop
-}
-
-// leftWorkUndone reports whether the effects of a rule ended with the reader. The rule says that the application
-// must go on, and the check of the rule cannot tell the unread messages from a backlog.
-func (r *Run) leftWorkUndone(rd *reader) bool {
-	missed := rd.missed.first
-	hadEffects := r.effectsOf(&message{traffic: rd.first}) > 0
-	return hadEffects && len(missed.Keys) > 0 && r.effectsOf(&message{traffic: missed}) == 0
+	return stoppedOnPurpose, stop
 }
 
 // stopOf returns the record by which a program ended a reader, or nil, and whether the stop was the reaction to an
@@ -150,15 +139,16 @@ func deletes(x *traffic, c consumer) bool {
 	return x.Kind == history.AppRequest && strings.HasSuffix(x.Subject, ".CONSUMER.DELETE."+c.stream+"."+c.name)
 }
 
-// pausedUntil returns the end of the last pause that the application requested for a consumer, or 0.
-func (r *Run) pausedUntil(c consumer) int64 {
+// lastPause returns the time span of the last pause that the application requested for a consumer. It is zero if
+// there was none. A request to resume is a pause of length zero.
+func (r *Run) lastPause(c consumer) span {
 	suffix := ".CONSUMER.PAUSE." + c.stream + "." + c.name
 	for _, x := range slices.Backward(r.of(history.AppRequest)) {
 		if strings.HasSuffix(x.Subject, suffix) {
-			return x.At + x.TTL
+			return span{From: x.At, To: x.At + x.TTL}
 		}
 	}
-	return 0
+	return span{}
 }
 
 // tookOver reports whether a program went from reading some subjects to writing them, as a standby does with a lease.

@@ -1,0 +1,120 @@
+package conduct
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// This file finds the consumers and watchers that the application stopped or paused although a rule needs them.
+//
+// For example, a worker stops its consumer at the first failed publish. The later orders stay pending, so they look
+// like a backlog, and the stop looks like that of a live view whose viewer has left. Only the rule tells them apart:
+// the reader's messages had effects, and no later cause has one. It does not matter when or how the reader was stopped.
+
+// abandoned returns evidence for each stopped or paused reader with which the effects of the rule ended.
+func (e *effects) abandoned(f *skipFinder) (found []Evidence) {
+	if e.full {
+		return nil
+	}
+	var stopped []*reader
+	running := map[readerID]*reader{}
+	for id, rd := range e.readers().all {
+		switch {
+		case rd.last.Stream == "" || !f.workers[rd.last.Instance]:
+		case e.haltOf(rd) > 0:
+			stopped = append(stopped, rd)
+		default:
+			running[id] = rd
+		}
+	}
+	for _, rd := range stopped {
+		lastEffect, left := e.lastEffectOf(rd), e.leftBy(rd)
+		if lastEffect == 0 || len(left) == 0 || e.awaitsOther(left[0], running) {
+			continue
+		}
+		if !e.hadTime(max(lastEffect, rd.last.At, f.storedAt(left[0].message)), e.end) {
+			continue
+		}
+		at := e.haltOf(rd)
+		place := Place{At: at, Instance: rd.last.Instance, Stream: rd.last.Stream}
+		found = append(found, Evidence{place, fmt.Sprintf("%s was stopped or paused at %s. None of the %d later "+
+			"messages on %s led to %s.", rd, seconds(at), len(left), e.rule.Each, e.rule.LeadsTo)})
+	}
+	return found
+}
+
+// haltOf returns when the application stopped a reader, or paused it until about the end of the run. It returns 0 if
+// the application did neither.
+func (r *Run) haltOf(rd *reader) int64 {
+	if stop, _ := r.stopOf(rd); stop != nil {
+		return stop.At
+	}
+	if pause := r.lastPause(consumerOf(rd.last)); pause.To > rd.last.At && !r.hadTime(pause.To, r.end) {
+		return pause.From
+	}
+	return 0
+}
+
+// lastEffectOf returns when the last effect of a cause that a reader received was published, or 0 if there is none.
+func (e *effects) lastEffectOf(rd *reader) (at int64) {
+	id, _ := e.readerOf(rd.last)
+	for _, x := range e.of(history.AppDeliver) {
+		value, _ := e.keyOf(x, e.rule.Each, e.rule.By)
+		c := e.chains.by[value]
+		if c == nil || c.begun == nil || len(c.effects.keys) == 0 {
+			continue
+		}
+		if receiver, _ := e.readerOf(x); receiver == id {
+			at = max(at, c.begun.At)
+		}
+	}
+	return at
+}
+
+// unreadCause is a stored cause that a stopped reader did not get to.
+type unreadCause struct {
+	message *traffic
+	chain   *chain
+}
+
+// leftBy returns the stored causes beyond a reader's last delivery, in stream order. It returns nil if any of them
+// may have had its effect, because another reader then carried on with the work.
+func (e *effects) leftBy(rd *reader) (left []unreadCause) {
+	for _, c := range e.chains.all {
+		var first *traffic // later copies of a cause need no effect of their own
+		for _, m := range c.stored {
+			selected := m.Stream == rd.last.Stream && matchesAny(rd.filters, m.Subject)
+			if selected && (first == nil || m.Seq < first.Seq) {
+				first = m
+			}
+		}
+		if first == nil || first.Seq <= rd.reached {
+			continue
+		}
+		if len(c.effects.keys) > 0 || c.unsure {
+			return nil
+		}
+		left = append(left, unreadCause{first, c})
+	}
+	slices.SortFunc(left, func(a, b unreadCause) int { return cmp.Compare(a.message.Seq, b.message.Seq) })
+	return left
+}
+
+// awaitsOther reports whether a running reader has a cause in its backlog or in progress. The stopped reader may then
+// have been a live view that was ahead of a slow worker.
+func (e *effects) awaitsOther(cause unreadCause, running map[readerID]*reader) bool {
+	m := cause.message
+	for _, rd := range running {
+		selected := rd.last.Stream == m.Stream && matchesAny(rd.filters, m.Subject)
+		if selected && rd.reached < m.Seq && (rd.durable || rd.follows()) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(cause.chain.work, func(w *work) bool {
+		id, _ := e.readerOf(w.traffic)
+		return running[id] != nil && w.next == nil && (!w.settled() || e.passedOn(w))
+	})
+}
