@@ -201,3 +201,28 @@ func TestSkippedMessageHasTheTimeOfItsFault(t *testing.T) {
 		t.Errorf("got %+v, want a failure at the kill", r)
 	}
 }
+
+func TestMessagesStoredBeforeTheFirstConsumer(t *testing.T) {
+	// startsLate stores three orders, and then receives the first and the last.
+	startsLate := func(between func(*shopRun)) func(*shopRun) {
+		return func(s *shopRun) {
+			s.Traffic, s.seqs = s.Traffic[:1], map[string]uint64{}
+			orders := []*history.Traffic{s.at(1).order(1), s.order(2), s.order(3)}
+			s.at(3).add(history.Traffic{Kind: history.AppConsumer, Stream: "ORDERS", Consumer: "billing",
+				State: &history.State{Subjects: []string{">"}, Pending: 2}})
+			s.deliver(orders[0], 1)
+			s.publish("invoices", 1, "1")
+			between(s)
+			s.deliver(orders[2], 1)
+			s.publish("invoices", 3, "3")
+			s.readBack("", 0)
+		}
+	}
+	judgeShops(t, check.AppFollows, []appCase{
+		{"a watcher leaves out a replaced message", "", startsLate(func(*shopRun) {})},
+		{"a new consumer skips the backlog", "message-skipped", startsLate(func(s *shopRun) {
+			s.at(15).restart()
+			s.recreate()
+		})},
+	})
+}

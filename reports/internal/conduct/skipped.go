@@ -37,6 +37,8 @@ type selection struct {
 	first   *traffic   // the first record of any of the consumers
 	peaks   []*traffic // the deliveries whose sequence is higher than all earlier ones
 	drained []*traffic // the consumer infos that showed no pending message
+
+	latestAtStart map[string]uint64 // each subject's last sequence before the first record; loaded on first use
 }
 
 // position is how far one consumer has read.
@@ -216,8 +218,8 @@ func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
 			subscription = cmp.Or(subscription, sel)
 		case sel.stream == m.Stream:
 			hasConsumer = true
-			selected = selected || sel.first.At < s.from || len(sel.peaks) > 0 && sel.peaks[0].Seq < m.Seq
 			s.advance(sel)
+			selected = selected || sel.first.At < s.from || f.wasInBacklog(sel, s)
 		}
 	}
 	if !hasConsumer && subscription != nil && subscription.first.At < s.from {
@@ -229,6 +231,30 @@ func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
 	}
 	s.from = max(s.from, s.lastRead)
 	return s
+}
+
+// wasInBacklog reports whether a selection had to deliver a message that was stored before the selection started.
+//
+// A consumer with the deliver policy "last_per_subject", such as a KV watcher, leaves out the messages that were
+// already replaced on their subject. The record lacks the policy, so it is assumed for a bucket, and for a consumer
+// that went past the message by itself.
+func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
+	m := s.message
+	if len(sel.peaks) == 0 || sel.peaks[0].Seq >= m.Seq {
+		return false
+	}
+	if !inBucket(m) && s.passer != nil && f.wasReplaced(s) {
+		return true
+	}
+	if sel.latestAtStart == nil {
+		sel.latestAtStart = map[string]uint64{}
+		for _, x := range f.of(history.AppPublish, history.AppDriven, history.AppStored) {
+			if x.Stream == sel.stream && f.storedAt(x) <= sel.first.At {
+				sel.latestAtStart[x.Subject] = max(sel.latestAtStart[x.Subject], x.Seq)
+			}
+		}
+	}
+	return sel.latestAtStart[m.Subject] <= m.Seq
 }
 
 // advance takes the selection's first record past the message as the passer, unless an earlier passer is known.
