@@ -226,3 +226,28 @@ func TestMessagesStoredBeforeTheFirstConsumer(t *testing.T) {
 		})},
 	})
 }
+
+func TestOtherReadersDoNotHideASkip(t *testing.T) {
+	// watched skips an order that an instance receives with core NATS. finisher publishes the invoices.
+	watched := func(watcher, finisher string) func(*shopRun) {
+		return func(s *shopRun) {
+			order := s.missesOrder()
+			s.add(history.Traffic{Kind: history.AppDeliver, Subject: "orders", Filter: "orders",
+				Keys: order.Keys}).Instance = watcher
+			s.recreate()
+			s.at(50).sell(2)
+			s.plain("ticks", 1, "")
+			for _, x := range s.Traffic {
+				if x.Subject == "invoices" {
+					x.Instance = finisher
+				}
+			}
+			s.readBack("", 0, s.caughtUp(explicitAcks))
+		}
+	}
+	judgeShops(t, check.AppFollows, []appCase{
+		{"a dashboard beside two stages", "message-skipped", watched("dashboard", "finisher")},
+		{"the first stage counts its orders", "message-skipped", watched("shop", "finisher")},
+		{"the only stage counts its orders", "message-skipped", watched("shop", "shop")},
+	})
+}

@@ -60,11 +60,12 @@ type skip struct {
 // skipFinder knows how far the application has read the streams of one rule's causes.
 type skipFinder struct {
 	*Run
-	workers    map[string]bool
-	selections groups[string, selection]
-	positions  groups[consumer, position]
-	active     []consumer // that the application still used at the end
-	deletions  map[consumer]spans
+	workers      map[string]bool
+	causeStreams map[string]bool // the streams that delivered a cause to a worker
+	selections   groups[string, selection]
+	positions    groups[consumer, position]
+	active       []consumer // that the application still used at the end
+	deletions    map[consumer]spans
 
 	readBack ReadBack
 	streams  map[string]*finalStream
@@ -79,7 +80,7 @@ type finalStream struct {
 
 func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 	f := &skipFinder{Run: e.Run, workers: e.workers(), deletions: e.consumerDeletions(), readBack: readBack,
-		streams: map[string]*finalStream{}}
+		streams: map[string]*finalStream{}, causeStreams: map[string]bool{}}
 	states := map[consumer]*history.State{} // at the time of each record, since filters can change
 	for _, x := range e.of(history.AppConsumer, history.AppDeliver, history.AppAck, history.AppRequest) {
 		c := consumerOf(x)
@@ -88,6 +89,9 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 		case x.Consumer != "":
 			states[c] = cmp.Or(x.State, states[c], e.consumers[c])
 			f.notePosition(x)
+			if x.Kind == history.AppDeliver && f.workers[x.Instance] && history.Matches(e.rule.Each, x.Subject) {
+				f.causeStreams[x.Stream] = true
+			}
 			if states[c] != nil {
 				f.noteSelection(x, states[c].Subjects)
 			}
@@ -105,7 +109,8 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 }
 
 // workers returns the instances that receive causes and publish effects. Other readers of the causes, such as a
-// dashboard, may skip what they like. If no instance does both, the work has several stages and every reader counts.
+// dashboard, may skip what they like. If no instance does both, the work has several stages. The workers are then
+// the readers that publish on other subjects, or else all readers.
 func (e *effects) workers() map[string]bool {
 	readers, workers := map[string]bool{}, map[string]bool{}
 	for _, x := range e.of(history.AppDeliver) {
@@ -113,15 +118,25 @@ func (e *effects) workers() map[string]bool {
 			readers[x.Instance] = true
 		}
 	}
+	publishers := map[string]bool{}
 	for _, x := range e.of(history.AppPublish) {
-		if readers[x.Instance] && history.Matches(e.rule.LeadsTo, x.Subject) {
+		if !readers[x.Instance] {
+			continue
+		}
+		if history.Matches(e.rule.LeadsTo, x.Subject) {
 			workers[x.Instance] = true
 		}
+		if !history.Matches(e.rule.Each, x.Subject) {
+			publishers[x.Instance] = true
+		}
 	}
-	if len(workers) == 0 {
-		return readers
+	switch {
+	case len(workers) > 0:
+		return workers
+	case len(publishers) > 0:
+		return publishers
 	}
-	return workers
+	return readers
 }
 
 // consumerDeletions returns when consumers were deleted. It has the deletions that the application requested, and
@@ -169,7 +184,7 @@ func (f *skipFinder) noteSelection(x *traffic, filters []string) {
 
 // find returns how the workers skipped a cause that had no effect, or nil if they did not.
 func (f *skipFinder) find(c *chain) *skip {
-	if slices.ContainsFunc(c.needNoAck, func(x *traffic) bool { return f.workers[x.Instance] }) {
+	if slices.ContainsFunc(c.needNoAck, f.mayBeForWork) {
 		return nil // without acks, nothing shows whether the worker lost the cause or ignored it
 	}
 	var dropped int64 // when the last worker that held the cause ended
@@ -203,6 +218,25 @@ func (f *skipFinder) find(c *chain) *skip {
 		}
 	}
 	return found
+}
+
+// mayBeForWork reports whether a delivery without an ack may be how a worker gets its causes. It is not if the workers
+// also read the subject more reliably: with a consumer instead of core NATS, or with acks. Such a delivery only feeds
+// a counter or a view, and must not hide that the consumer which does the work skipped the cause.
+func (f *skipFinder) mayBeForWork(x *traffic) bool {
+	if !f.workers[x.Instance] {
+		return false
+	}
+	for c, p := range f.positions.all {
+		state := f.consumers[c]
+		if !p.ofWorker || state == nil || !matchesAny(state.Subjects, x.Subject) || !f.causeStreams[c.stream] {
+			continue
+		}
+		if x.Stream == "" || state.AckWait > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // passedOver finds the first record, from a time on, that shows a worker past a stored message. It returns nil if
