@@ -251,3 +251,26 @@ func TestOtherReadersDoNotHideASkip(t *testing.T) {
 		{"the only stage counts its orders", "message-skipped", watched("shop", "shop")},
 	})
 }
+
+func TestSkipIsNotBlamedOnAnEarlierHarmlessFault(t *testing.T) {
+	for _, kind := range []string{"kill-app", "pause-app"} {
+		h := shopHistory(func(s *shopRun) {
+			s.Events[1].At = 25 * sec // the server is down for longer, and the shop works on
+			s.at(17).sell(2)
+			fault := history.Event{At: 18 * sec, Kind: "fault", Name: kind + "[shop]", Nodes: []string{"shop"},
+				Stage: history.StageDecided}
+			healed := fault
+			healed.At, healed.Stage = 22*sec, history.StageHealed
+			s.Events = []history.Event{s.Events[0], fault, healed, s.Events[1]}
+			if kind == "kill-app" {
+				s.at(18).restart()
+			}
+			s.at(19).order(1)
+			s.at(22).recreate()
+			s.readBack("", 0, s.caughtUp(explicitAcks))
+		})
+		if r := check.Judge(appClaim(check.AppFollows), &h); r.Verdict != check.Fail || r.Witnesses[0].At != 18*sec {
+			t.Errorf("got %+v, want a failure at the time of %s", r, kind)
+		}
+	}
+}

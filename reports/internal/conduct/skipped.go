@@ -406,23 +406,51 @@ func (f *skipFinder) final(name string) *finalStream {
 	return stream
 }
 
-// evidence describes a skip. Its time is that of the first fault on a worker or a server during the gap, so that
-// reports name this fault even if the message was stored long before it.
+// faultBehind returns the fault that most likely caused a skip, among the faults on a worker or a server during the
+// gap. A fault that ended a worker comes first. Otherwise it is the fault that began closest to the workers' last
+// delivery, because a fault under which they went on reading did them no harm.
+func (f *skipFinder) faultBehind(s *skip) (fault history.FaultRun, found bool) {
+	gap, gapStart := between(s.from-slowAck, s.passer.At+slowAck), cmp.Or(s.lastRead, s.from)
+	faults := slices.DeleteFunc(slices.Clone(history.Faults(f.history)), func(fault history.FaultRun) bool {
+		relevant := f.workerOf(fault) != "" || f.touches(fault, s.passer.Instance)
+		return !relevant || !gap.Overlaps(between(fault.Decided, fault.Until()))
+	})
+	if slices.ContainsFunc(faults, f.endedWorker) {
+		faults = slices.DeleteFunc(faults, func(fault history.FaultRun) bool { return !f.endedWorker(fault) })
+	}
+	if len(faults) == 0 {
+		return fault, false
+	}
+	distance := func(fault history.FaultRun) int64 { return max(fault.Decided-gapStart, gapStart-fault.Decided) }
+	return slices.MinFunc(faults, func(a, b history.FaultRun) int { return cmp.Compare(distance(a), distance(b)) }), true
+}
+
+// workerOf returns the first worker that a fault was injected into, or "".
+func (f *skipFinder) workerOf(fault history.FaultRun) string {
+	for _, node := range fault.Nodes {
+		if f.workers[node] {
+			return node
+		}
+	}
+	return ""
+}
+
+func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
+	worker := f.workerOf(fault)
+	return worker != "" && slices.ContainsFunc(f.lives[worker], func(l *life) bool {
+		return l.endedBy == history.ByHarness && f.endOf(l, worker) == fault.Decided
+	})
+}
+
+// evidence describes a skip. Its time is that of the fault behind the skip, so that reports name this fault even if
+// the message was stored long before it.
 func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	m := s.message
 	place := placeOf(m).at(s.from)
 	place.Instance = s.passer.Instance
-	gap := between(s.from-slowAck, s.passer.At+slowAck)
-	for _, fault := range history.Faults(f.history) {
-		worker := slices.IndexFunc(fault.Nodes, func(node string) bool { return f.workers[node] })
-		if !gap.Overlaps(between(fault.Decided, fault.Until())) || worker < 0 && !f.touches(fault, place.Instance) {
-			continue
-		}
+	if fault, found := f.faultBehind(s); found {
 		place.At = fault.Decided
-		if worker >= 0 {
-			place.Instance = fault.Nodes[worker]
-		}
-		break
+		place.Instance = cmp.Or(f.workerOf(fault), place.Instance)
 	}
 	how := fmt.Sprintf("The consumer %s of %s was past it at %s.", consumerOf(s.passer), s.passer.Instance,
 		seconds(s.passer.At))
