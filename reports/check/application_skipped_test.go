@@ -274,3 +274,25 @@ func TestSkipIsNotBlamedOnAnEarlierHarmlessFault(t *testing.T) {
 		}
 	}
 }
+
+func TestMessageThatUsedUpMaxDeliver(t *testing.T) {
+	// ends lets the shop end while it holds the last delivery of an order. It has refused the earlier ones.
+	ends := func(maxDeliver uint64, end func(*shopRun)) func(*shopRun) {
+		return func(s *shopRun) {
+			order := s.order(1)
+			for n := range maxDeliver - 1 {
+				s.say(history.SaidNak, s.deliver(order, n+1))
+			}
+			s.deliver(order, maxDeliver)
+			end(s)
+			s.at(16).sell(2)
+			config := `{"ack_policy":"explicit","max_deliver":` + strconv.FormatUint(maxDeliver, 10) + `}`
+			s.readBack("", 0, s.caughtUp(config))
+		}
+	}
+	judgeShops(t, check.AppFollows, []appCase{
+		{"a kill", "message-skipped", ends(1, (*shopRun).restart)},
+		{"a crash", "?maybe-skipped", ends(1, (*shopRun).crash)},
+		{"a kill after naks", "?maybe-skipped", ends(3, (*shopRun).restart)},
+	})
+}

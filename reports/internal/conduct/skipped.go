@@ -55,6 +55,8 @@ type skip struct {
 	from     int64    // from then on the workers could have lost the message
 	passer   *traffic // the record that shows a worker past the message
 	doubt    string   // why the skip is not proven; "" if it is
+
+	notRedelivered bool // a worker ended while it held the message, and the same consumer went on without it
 }
 
 // skipFinder knows how far the application has read the streams of one rule's causes.
@@ -188,15 +190,21 @@ func (f *skipFinder) find(c *chain) *skip {
 		return nil // without acks, nothing shows whether the worker lost the cause or ignored it
 	}
 	var dropped int64 // when the last worker that held the cause ended
+	refused := false  // a worker used up a delivery by itself, so the cause may be a poison message
 	messages := slices.Clip(c.stored)
 	for _, w := range c.work {
 		if !f.workers[w.Instance] {
 			continue
 		}
 		life := f.lifeOf(w.traffic)
+		if w.next != nil && !w.settled() && (w.answer != nil || life == f.lifeOf(w.next.traffic)) {
+			refused = true // with a nak, or by letting the ack wait pass
+			continue
+		}
 		if w.answer != nil || life.endedBy == "" {
 			return nil // the worker decided about the cause, or still holds it
 		}
+		refused = refused || life.endedBy == history.ByApplication
 		dropped = max(dropped, life.end)
 		messages = append(messages, w.traffic)
 	}
@@ -209,10 +217,11 @@ func (f *skipFinder) find(c *chain) *skip {
 		if !f.hadTime(s.passer.At, f.end) || f.isPending(s) {
 			return nil
 		}
-		if dropped > 0 && !f.wasReplaced(s) {
-			return nil // the cause used up its max_deliver
-		}
 		s.doubt = f.doubtAbout(s)
+		s.notRedelivered = dropped > 0 && !f.wasReplaced(s)
+		if s.notRedelivered && refused && s.doubt == "" {
+			s.doubt = "The workers may have given it up on purpose."
+		}
 		if found == nil || found.doubt != "" && s.doubt == "" {
 			found = s
 		}
@@ -456,6 +465,9 @@ func (f *skipFinder) evidence(s *skip, name string) Evidence {
 		seconds(s.passer.At))
 	if s.passer.Consumer == "" {
 		how = s.passer.Instance + " reads that subject with core NATS, which does not redeliver."
+	}
+	if s.notRedelivered {
+		how += " A worker had ended while it held the message, and no redelivery came; see max_deliver and ack_policy."
 	}
 	text := fmt.Sprintf("%s stored %s as #%d, and no worker finished it. %s %s", m.Stream, name, m.Seq, how, s.doubt)
 	return Evidence{place, strings.TrimSpace(text)}
