@@ -75,6 +75,11 @@ var revisions = []revision{{
 	number:   11,
 	checkers: []check.Checker{check.ConsumerDelivery{}},
 	changed:  "A consumer fails if it keeps sending new messages while a redelivery is due.",
+}, {
+	number:   12,
+	checkers: []check.Checker{check.Application{}},
+	changed: "A rule fails if its reader was stopped or paused, or if a fault used up a message's max_deliver. " +
+		"A watcher need not get the revisions that were replaced before it started.",
 }}
 
 // rulesRevision is today's [Evidence.Rules].
