@@ -245,6 +245,10 @@ var chains = map[string]struct {
 		r.fault("cut-app[till]", 24, 25, 26)
 		return results{appMistake("stays-silent", seenAt(27, "clerk", "SALES"))}
 	}},
+	"a worker is killed while a server is down": {"message-skipped", "kill-app[clerk]", func(r *tillRun) results {
+		r.fault("kill-app[clerk]", 22, 23, 24)
+		return results{appMistake("message-skipped", seenAt(22, "clerk", "SALES"))}
+	}},
 	"a fault on an instance before a panic": {"panic", "none", func(*tillRun) results {
 		return results{madeUp("panic", check.Exits{}, check.CodePanicked, seenAt(11, "", ""))}
 	}},

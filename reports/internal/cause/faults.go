@@ -23,7 +23,9 @@ func (t *timeline) exposureOf(e *event) Exposure {
 	if !f.Warning && !t.showsItsFault(f, x.At) {
 		x.At = 0
 	}
-	switch {
+	switch own := t.faultOnWorker(f, e); {
+	case own != nil:
+		x.Faults = own
 	case f.OfApp && t.wasAimedAt(e):
 		x.Faults = t.touching(e.instances, t.records(func(y *history.Traffic) bool { return y.At == e.disturbed }))
 	case !f.OfApp, e.awaitsReader():
@@ -37,6 +39,20 @@ func (t *timeline) exposureOf(e *event) Exposure {
 		}
 	}
 	return x
+}
+
+// faultOnWorker returns the fault on a worker that the check found behind a skipped message, or nil. The evidence has
+// that fault's time. Other faults that were active then did not interrupt the worker, so a report leaves them out.
+func (t *timeline) faultOnWorker(f Finding, e *event) []history.FaultRun {
+	if f.Result.Code != "message-skipped" {
+		return nil
+	}
+	for _, fault := range t.faults {
+		if fault.Decided == e.disturbed && slices.Contains(fault.Nodes, e.witness.Instance) {
+			return []history.FaultRun{fault}
+		}
+	}
+	return nil
 }
 
 // touching returns the faults on servers, on some instances, and on the message with these records.
