@@ -4,4 +4,4 @@ package backup
 
 import "os"
 
-func uncache(*os.File, int64) {}
+func dropPageCache(*os.File, int64) {}
