@@ -11,13 +11,14 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// The measurement of [Played], and its figures.
-const playing, allPlayed, missedSteps = "playing the script", "ok", "missed steps"
+// The measurement of [Played], and its figure. Stored bundles have these names, and the gate checks those bundles with
+// today's claim, so the names stay although the figure counts every kind of missed step.
+const playing, missedSteps = "requests of the scripts", "refused"
 
 // Played is the claim that keeps a script from passing without one of its steps. See [script.Script.Missed].
 func Played() reports.Claim {
 	return engine.Claim("scripts-played", "Each step that a script needs happened as written.",
-		check.Measured{Names: []string{playing}, Needs: []check.Bound{check.Exactly(allPlayed, 1)}})
+		check.Measured{Names: []string{playing}, Needs: []check.Bound{check.Exactly(missedSteps, 0)}})
 }
 
 // miss records that the n-th step did not happen as written, unless err is nil. An explorer counts such steps itself.
@@ -53,7 +54,7 @@ func (p *performance) measurePlayed() {
 	if len(lines) > shown {
 		detail += fmt.Sprintf("; and %d more", len(lines)-shown)
 	}
-	p.r.Measure(playing, detail, map[string]any{allPlayed: len(lines) == 0, missedSteps: len(lines)})
+	p.r.Measure(playing, detail, map[string]any{missedSteps: len(lines)})
 	var unsent []string
 	p.r.Rec.Last(func(h *history.History) { unsent = p.Unsent(h) })
 	if len(unsent) > 0 {
