@@ -45,31 +45,65 @@ type (
 	}
 )
 
-// UnmarshalJSON also reads the fields of release 0.7.0, which have text under "value" and "zero" instead of typed
-// values under "want" and "default".
-func (f *Field) UnmarshalJSON(encoded []byte) error {
-	type typed Field // without this method
-	var stored struct {
-		typed
-		Value *string `json:"value"`
-		Zero  string  `json:"zero"`
+// A storedField has the typed values under "want" and "default", and the same values as text under "value" and "zero".
+// Release 0.7.0 had only the text, and programs that read its plans rely on those keys.
+type storedField struct {
+	typedField
+	Value *string `json:"value"`
+	Zero  string  `json:"zero,omitempty"`
+}
+
+type typedField Field // without the methods of Field
+
+// MarshalJSON writes a [storedField].
+func (f Field) MarshalJSON() ([]byte, error) {
+	stored := storedField{typedField: typedField(f), Value: new(asText(f.Want.orAbsent()...))}
+	if f.Want == nil {
+		stored.Want = Values{}
 	}
+	if f.Default != nil {
+		stored.Zero = asText(*f.Default)
+	}
+	return json.Marshal(stored)
+}
+
+// UnmarshalJSON reads a [storedField]. Either form of a value is enough.
+func (f *Field) UnmarshalJSON(encoded []byte) error {
+	var stored storedField
 	if err := decodeStrictly(encoded, &stored); err != nil {
 		return err
 	}
-	*f = Field(stored.typed)
-	if (stored.Value == nil) == (f.Want == nil) {
+	*f = Field(stored.typedField)
+	switch {
+	case stored.Value == nil && f.Want == nil:
 		return fmt.Errorf(`the expected field %s needs either "want" or "value"`, f.Path)
-	}
-	if stored.Value != nil {
+	case f.Want == nil:
 		for item := range strings.SplitSeq(*stored.Value, ", ") {
 			f.Want = append(f.Want, valueFromText(item))
 		}
+	case stored.Value != nil && *stored.Value != asText(f.Want.orAbsent()...):
+		return fmt.Errorf(`the expected field %s has a "value" that differs from its "want": remove one`, f.Path)
 	}
-	if stored.Zero != "" {
+	if f.Default == nil && stored.Zero != "" {
 		f.Default = new(defaultFromText(stored.Zero))
 	}
 	return nil
+}
+
+// asText returns the text form of values. It undoes valueFromText and defaultFromText.
+func asText(values ...Value) string {
+	var items []string
+	for _, v := range values {
+		text := v.Text
+		switch {
+		case v.Type == TypeAbsent:
+			text = None
+		case text == "" || strings.Contains(text, ", "):
+			text = strings.ReplaceAll(strconv.Quote(text), ", ", `,\ `)
+		}
+		items = append(items, text)
+	}
+	return strings.Join(items, ", ")
 }
 
 // valueFromText converts one item of a "value". Release 0.7.0 did not store the item's type, so the item is untyped.
