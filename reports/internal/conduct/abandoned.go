@@ -8,15 +8,18 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file finds the consumers and watchers that the application stopped or paused although a rule needs them.
+// This file finds consumers and watchers that the application stopped or paused although a rule needs
+// them.
 //
-// For example, a worker stops its consumer at the first failed publish. The later orders stay pending, so they look
-// like a backlog, and the stop looks like that of a live view whose viewer has left. Only the rule tells them apart:
-// the reader's messages had effects, and no later cause has one. It does not matter when or how the reader was stopped.
+// For example, a worker stops its consumer at the first failed publish. Later orders stay pending, so
+// they look like a backlog, and the stop looks like a live view being closed. Only the rule tells the
+// cases apart: the reader's messages had effects, and no later cause has one. It does not matter when
+// or how the reader was stopped.
 
-// abandoned returns evidence for each stopped or paused reader with which the effects of the rule ended.
-func (e *effects) abandoned(f *skipFinder) (found []Evidence) {
-	if e.full {
+// abandonedReaders returns evidence for each stopped or paused reader after which the rule's effects
+// ceased.
+func (e *effects) abandonedReaders(f *skipFinder) (found []Evidence) {
+	if e.truncated {
 		return nil
 	}
 	var stopped []*reader
@@ -24,21 +27,21 @@ func (e *effects) abandoned(f *skipFinder) (found []Evidence) {
 	for id, rd := range e.readers().all {
 		switch {
 		case rd.last.Stream == "" || !f.workers[rd.last.Instance]:
-		case e.haltOf(rd) > 0:
+		case e.haltedAt(rd) > 0:
 			stopped = append(stopped, rd)
 		default:
 			running[id] = rd
 		}
 	}
 	for _, rd := range stopped {
-		lastEffect, left := e.lastEffectOf(rd), e.leftBy(rd)
-		if lastEffect == 0 || len(left) == 0 || e.awaitsOther(left[0], running) {
+		lastEffect, left := e.lastEffectOf(rd), e.causesLeftBy(rd)
+		if lastEffect == 0 || len(left) == 0 || e.awaitsOtherReader(left[0], running) {
 			continue
 		}
 		if !e.hadTime(max(lastEffect, rd.last.At, f.storedAt(left[0].message)), e.end) {
 			continue
 		}
-		at := e.haltOf(rd)
+		at := e.haltedAt(rd)
 		place := Place{At: at, Instance: rd.last.Instance, Stream: rd.last.Stream}
 		found = append(found, Evidence{place, fmt.Sprintf("%s was stopped or paused at %s. None of the %d later "+
 			"messages on %s led to %s.", rd, seconds(at), len(left), e.rule.Each, e.rule.LeadsTo)})
@@ -46,9 +49,9 @@ func (e *effects) abandoned(f *skipFinder) (found []Evidence) {
 	return found
 }
 
-// haltOf returns when the application stopped a reader, or paused it until about the end of the run. It returns 0 if
+// haltedAt returns when the application stopped a reader, or paused it until about the end of the run. It returns 0 if
 // the application did neither.
-func (r *Run) haltOf(rd *reader) int64 {
+func (r *Run) haltedAt(rd *reader) int64 {
 	if stop, _ := r.stopOf(rd); stop != nil {
 		return stop.At
 	}
@@ -58,17 +61,17 @@ func (r *Run) haltOf(rd *reader) int64 {
 	return 0
 }
 
-// lastEffectOf returns when the last effect of a cause that a reader received was published, or 0 if there is none.
+// lastEffectOf returns when the last of the causes that rd received first led to an effect, or 0.
 func (e *effects) lastEffectOf(rd *reader) (at int64) {
 	id, _ := e.readerOf(rd.last)
 	for _, x := range e.of(history.AppDeliver) {
 		value, _ := e.keyOf(x, e.rule.Each, e.rule.By)
 		c := e.chains.by[value]
-		if c == nil || c.begun == nil || len(c.effects.keys) == 0 {
+		if c == nil || c.firstEffect == nil || len(c.effects.keys) == 0 {
 			continue
 		}
 		if receiver, _ := e.readerOf(x); receiver == id {
-			at = max(at, c.begun.At)
+			at = max(at, c.firstEffect.At)
 		}
 	}
 	return at
@@ -80,9 +83,9 @@ type unreadCause struct {
 	chain   *chain
 }
 
-// leftBy returns the stored causes beyond a reader's last delivery, in stream order. It returns nil if any of them
-// may have had its effect, because another reader then carried on with the work.
-func (e *effects) leftBy(rd *reader) (left []unreadCause) {
+// causesLeftBy returns the stored causes beyond a reader's last delivery, in stream order. It returns
+// nil if any of them may have had its effect, because another reader then carried on with the work.
+func (e *effects) causesLeftBy(rd *reader) (left []unreadCause) {
 	for _, c := range e.chains.all {
 		var first *traffic // later copies of a cause need no effect of their own
 		for _, m := range c.stored {
@@ -94,7 +97,7 @@ func (e *effects) leftBy(rd *reader) (left []unreadCause) {
 		if first == nil || first.Seq <= rd.reached {
 			continue
 		}
-		if len(c.effects.keys) > 0 || c.unsure {
+		if len(c.effects.keys) > 0 || c.uncertain {
 			return nil
 		}
 		left = append(left, unreadCause{first, c})
@@ -103,18 +106,18 @@ func (e *effects) leftBy(rd *reader) (left []unreadCause) {
 	return left
 }
 
-// awaitsOther reports whether a running reader has a cause in its backlog or in progress. The stopped reader may then
-// have been a live view that was ahead of a slow worker.
-func (e *effects) awaitsOther(cause unreadCause, running map[readerID]*reader) bool {
+// awaitsOtherReader reports whether a running reader has the cause in its backlog or in progress. The
+// stopped reader may then have been a live view that was ahead of a slow worker.
+func (e *effects) awaitsOtherReader(cause unreadCause, running map[readerID]*reader) bool {
 	m := cause.message
 	for _, rd := range running {
 		selected := rd.last.Stream == m.Stream && matchesAny(rd.filters, m.Subject)
-		if selected && rd.reached < m.Seq && (rd.durable || rd.follows()) {
+		if selected && rd.reached < m.Seq && (rd.durable || rd.isContinuous()) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(cause.chain.work, func(w *work) bool {
-		id, _ := e.readerOf(w.traffic)
-		return running[id] != nil && w.next == nil && (!w.settled() || e.passedOn(w))
+	return slices.ContainsFunc(cause.chain.deliveries, func(d *delivery) bool {
+		id, _ := e.readerOf(d.traffic)
+		return running[id] != nil && d.next == nil && (!d.settled() || e.passedOn(d))
 	})
 }

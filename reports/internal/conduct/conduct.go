@@ -1,7 +1,3 @@
-// Package conduct finds the usual mistakes of NATS applications in their recorded traffic.
-//
-// Traffic does not show what a program meant. So each check keeps apart what the record proves from
-// what it only suggests, and blames no program for what it had no time to mend.
 package conduct
 
 import (
@@ -14,38 +10,41 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Report is the result of one check.
+// A Report is the result of one check.
 type Report struct {
-	Examined int    // publishes, deliveries or connections; 0 if there was nothing to judge
-	Summary  string // what holds if nothing is proven
+	Examined int    // how many messages, connections or exits were checked; 0 if none
+	Summary  string // the text to show if no finding is proven
 	Doubt    string // why the check cannot be made; "" if it can
 	Findings []*Finding
-	Untested []Evidence // what is not examined, because nothing could have shown its mistake
+	Untested []Evidence // readers that were not checked, because no message tested them
 }
 
-// Finding is one kind of mistake.
+// A Finding collects the occurrences of one kind of mistake. A report also lists the findings that
+// never occurred, with a Count of 0.
 type Finding struct {
 	Code     string
 	Proven   bool
-	What     string // as a heading for the count: "Messages stored twice"
+	What     string // the heading for the count, such as "Messages stored twice"
 	Fix      string
 	Count    int
-	Evidence []Evidence // of each occurrence
+	Evidence []Evidence // one per occurrence
 }
 
-// Evidence tells of one occurrence.
+// Evidence describes one occurrence of a mistake.
 type Evidence struct {
 	Place
 	Text string
 }
 
-// Place is the time of an occurrence, and what it concerns as far as that is known.
+// A Place says when a mistake occurred and what it concerns. Unknown fields are empty. Package cause
+// uses places to link failures to each other and to faults.
 type Place struct {
 	At               int64
 	Instance, Stream string
-	Message          string // the unique value of its request, or else the key of a rule
+	Message          string // the message's request value, or else its rule key
 }
 
+// placeOf returns the time, instance, stream and message of a record.
 func placeOf(x *traffic) Place {
 	p := Place{At: x.At, Instance: x.Instance, Stream: x.Stream}
 	if len(x.Values) > 0 {
@@ -61,20 +60,24 @@ func (p Place) at(t int64) Place {
 	return p
 }
 
-// in names the stream of a publish that none has answered.
+// in sets the stream, which the record of a publish lacks if no stream responded.
 func (p Place) in(stream string) Place {
 	p.Stream = stream
 	return p
 }
 
-const several = 5 // times are a habit
+// minPattern is how many occurrences the heuristics need before they treat a behaviour as regular.
+const minPattern = 5
 
+// proof registers a finding that fails the claim if it occurs. Tests find the calls of proof and hint
+// by name, to list the codes and to check that each fix is in fixes.go.
 func (r *Report) proof(code, what, fix string) *Finding {
 	f := r.hint(code, what, fix)
 	f.Proven = true
 	return f
 }
 
+// hint registers a finding that is only a warning.
 func (r *Report) hint(code, what, fix string) *Finding {
 	f := &Finding{Code: code, What: what, Fix: fix}
 	r.Findings = append(r.Findings, f)
@@ -83,7 +86,7 @@ func (r *Report) hint(code, what, fix string) *Finding {
 
 func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: at}, format, args...) }
 
-// addAt is for evidence that may explain another failure, or follow from one.
+// addAt records an occurrence with its full place, so that package cause can link it to other failures.
 func (f *Finding) addAt(p Place, format string, args ...any) {
 	f.addEvidence(Evidence{p, fmt.Sprintf(format, args...)})
 }
@@ -93,35 +96,35 @@ func (f *Finding) addEvidence(e Evidence) {
 	f.Evidence = append(f.Evidence, e)
 }
 
-// Times in a record are in ns.
+// Times in a history are in nanoseconds.
 const second = int64(time.Second)
 
 func seconds(t int64) string { return fmt.Sprintf("%.2f s", float64(t)/float64(second)) }
 
 type traffic = history.Traffic
 
-// Run is the traffic of a history, prepared for the checks.
+// A Run is the traffic of a history, indexed for the checks.
 type Run struct {
-	history  *history.History
-	patience int64
-	end      int64
-	full     bool // the record ends before the run did
+	history     *history.History
+	gracePeriod int64
+	end         int64
+	truncated   bool // recording stopped at history.MaxTraffic, before the end of the run
 
-	byKind    map[history.TrafficKind][]*traffic // in the order of time
-	lives     map[string][]*life                 // by instance
-	streams   map[string]*history.State
-	consumers map[consumer]*history.State
-	faults    spans
-	disturbed spans // by faults and their aftermath
-	work      []*work
-	answers   map[*traffic]*traffic // to deliveries, during faults
-	aimed     []history.FaultRun    // that struck one message; they have its time
+	byKind        map[history.TrafficKind][]*traffic // sorted by time
+	processes     map[string][]*process              // by instance
+	streams       map[string]*history.State
+	consumers     map[consumer]*history.State
+	faults        spans
+	unstable      spans // the faults, each extended by semantics.AppAftermath
+	deliveries    []*delivery
+	acksInFaults  map[*traffic]*traffic // delivery -> its ack, nak or term, if sent during a fault
+	messageFaults []history.FaultRun    // faults that hit one message; Decided is that record's time
 }
 
-// life is the time from a start of an instance to its exit.
-type life struct {
+// A process is one execution of an instance, from its start to its exit.
+type process struct {
 	start, end int64
-	endedBy    string // "" if it runs at the end
+	endedBy    string // history.ByApplication or ByHarness; "" if it still runs at the end
 }
 
 type consumer struct{ stream, name string }
@@ -130,11 +133,11 @@ func consumerOf(x *traffic) consumer { return consumer{x.Stream, x.Consumer} }
 
 func (c consumer) String() string { return c.stream + "/" + c.name }
 
-// New prepares a history. patience is the time without faults that an application gets to repeat a
-// publish, to finish its work or to reconnect.
-func New(h *history.History, patience time.Duration) *Run {
-	r := &Run{history: h, patience: int64(patience), byKind: map[history.TrafficKind][]*traffic{},
-		lives: map[string][]*life{}, streams: map[string]*history.State{}, consumers: map[consumer]*history.State{}}
+// New indexes a history for the checks. gracePeriod is the fault-free time that an application gets to
+// retry a publish, finish its work or reconnect.
+func New(h *history.History, gracePeriod time.Duration) *Run {
+	r := &Run{history: h, gracePeriod: int64(gracePeriod), byKind: map[history.TrafficKind][]*traffic{},
+		processes: map[string][]*process{}, streams: map[string]*history.State{}, consumers: map[consumer]*history.State{}}
 	for _, x := range h.Traffic {
 		r.byKind[x.Kind], r.end = append(r.byKind[x.Kind], x), max(r.end, x.At, x.Done)
 		switch {
@@ -149,24 +152,26 @@ func New(h *history.History, patience time.Duration) *Run {
 		slices.SortStableFunc(all, byTime)
 	}
 	for _, x := range slices.Concat(r.of(history.AppEnd), r.of(history.AppFull)) {
-		r.end, r.full = x.At, x.Kind == history.AppFull
+		r.end, r.truncated = x.At, x.Kind == history.AppFull
 	}
 	for _, f := range history.Faults(h) {
 		r.faults = append(r.faults, between(f.Decided, f.Until()))
-		r.disturbed = append(r.disturbed, between(f.Decided, f.Until()+semantics.AppAftermath))
+		r.unstable = append(r.unstable, between(f.Decided, f.Until()+semantics.AppAftermath))
+		// A fault on a single message is decided and takes effect at the same instant.
 		if f.InForce == f.Decided {
-			r.aimed = append(r.aimed, f)
+			r.messageFaults = append(r.messageFaults, f)
 		}
 	}
-	r.faults, r.disturbed = r.faults.Merged(), r.disturbed.Merged()
-	r.findLives()
-	r.findWork()
+	r.faults, r.unstable = r.faults.Merged(), r.unstable.Merged()
+	r.findProcesses()
+	r.findDeliveries()
 	return r
 }
 
 func byTime(a, b *traffic) int { return cmp.Compare(a.At, b.At) }
 
-// of returns the records of some kinds in the order of time.
+// of returns the records of the given kinds, sorted by time. For a single kind the slice is shared, and
+// must not be modified.
 func (r *Run) of(kinds ...history.TrafficKind) (all []*traffic) {
 	if len(kinds) == 1 {
 		return r.byKind[kinds[0]]
@@ -178,42 +183,44 @@ func (r *Run) of(kinds ...history.TrafficKind) (all []*traffic) {
 	return all
 }
 
-func (r *Run) findLives() {
+func (r *Run) findProcesses() {
 	for _, x := range r.of(history.AppStart, history.AppExit) {
 		if x.Kind == history.AppStart {
-			r.lives[x.Instance] = append(r.lives[x.Instance], &life{start: x.At, end: r.end})
+			r.processes[x.Instance] = append(r.processes[x.Instance], &process{start: x.At, end: r.end})
 			continue
 		}
-		r.ensureLife(x.Instance)
-		if l := r.lifeOf(x); x.At < r.end {
+		r.ensureProcess(x.Instance)
+		if l := r.processOf(x); x.At < r.end {
 			l.end, l.endedBy = x.At, x.By
 		}
 	}
 	for _, x := range r.history.Traffic {
-		r.ensureLife(x.Instance)
+		r.ensureProcess(x.Instance)
 	}
 }
 
-// ensureLife gives one life to a program that the harness did not start.
-func (r *Run) ensureLife(instance string) {
-	if len(r.lives[instance]) == 0 {
-		r.lives[instance] = []*life{{end: r.end}}
+// ensureProcess assumes one process for the whole run if an instance has no recorded start.
+func (r *Run) ensureProcess(instance string) {
+	if len(r.processes[instance]) == 0 {
+		r.processes[instance] = []*process{{end: r.end}}
 	}
 }
 
-// lifeOf returns the life in which x happened. Its instance must have traffic in the record.
-func (r *Run) lifeOf(x *traffic) *life {
-	lives := r.lives[x.Instance]
-	next, _ := slices.BinarySearchFunc(lives, x.At+1, func(l *life, t int64) int { return cmp.Compare(l.start, t) })
-	return lives[max(next-1, 0)]
+// processOf returns the process in which x happened. The instance of x must appear in the history.
+func (r *Run) processOf(x *traffic) *process {
+	processes := r.processes[x.Instance]
+	next, _ := slices.BinarySearchFunc(processes, x.At+1, func(l *process, t int64) int { return cmp.Compare(l.start, t) })
+	return processes[max(next-1, 0)]
 }
 
-// hadTime reports whether the patience passed in one piece, without a fault, between two times.
+// hadTime reports whether the time between from and to includes an uninterrupted fault-free grace
+// period. Checks call it before they blame the application for something that it has not done yet.
 func (r *Run) hadTime(from, to int64) bool {
-	return from <= to && r.faults.LongestGap(between(from, to)) >= r.patience
+	return from <= to && r.faults.LongestGap(between(from, to)) >= r.gracePeriod
 }
 
-// paused returns the times in which instances were frozen, and some time after them.
+// paused returns when each instance was frozen by a fault. Each span starts slowAck early, to cover
+// calls in flight, and is extended by after.
 func (r *Run) paused(after int64) spansBy {
 	times := spansBy{}
 	for _, f := range history.Faults(r.history) {
@@ -224,13 +231,13 @@ func (r *Run) paused(after int64) spansBy {
 	return times.merged()
 }
 
-// groups is a map that remembers the order of its keys, so that equal records give equal reports.
+// groups is a map that iterates in insertion order, so that a history always gives the same report.
 type groups[K comparable, V any] struct {
 	keys []K
 	by   map[K]*V
 }
 
-// at adds a zero value for a new key.
+// at returns the value for k, and inserts a zero value if k is new.
 func (g *groups[K, V]) at(k K) *V {
 	if g.by[k] == nil {
 		if g.by == nil {

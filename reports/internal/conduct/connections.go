@@ -9,19 +9,26 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// stubborn is how often a client must have dialled one dead server to show that it knows no other.
-const stubborn = 3
+// This file checks that clients reconnect, and that they keep up with their messages.
+//
+// The history does not say which connection replaces which, so each new connection of a process makes
+// up for its oldest lost one. A connection that lasted less than a second while others stayed open need
+// not be replaced.
 
-// links are the connections of one life.
-type links struct {
-	opened map[int]int64 // those that are open, and since when
-	lost   []*traffic    // lasting connections that were not replaced
-	dials  []*traffic    // that have failed since the last connect
-	most   []*traffic    // the longest such row
-	nodes  groups[string, struct{}]
+// minFailedDials is how many dials in a row must fail, in a process that only ever tried one server, to
+// show that it knows no other server.
+const minFailedDials = 3
+
+// connections tracks the connections of one process.
+type connections struct {
+	opened       map[int]int64 // open connection -> when it was opened
+	lost         []*traffic    // disconnects that no new connection has made up for
+	dials        []*traffic    // failed dials since the last connect
+	longestDials []*traffic    // the longest series of failed dials
+	nodes        groups[string, struct{}]
 }
 
-func (l *links) add(x *traffic) {
+func (l *connections) add(x *traffic) {
 	l.nodes.at(x.Node)
 	switch x.Kind {
 	case history.AppConnect:
@@ -30,8 +37,8 @@ func (l *links) add(x *traffic) {
 		}
 		l.opened[x.Conn], l.lost, l.dials = x.At, l.lost[min(len(l.lost), 1):], nil
 	case history.AppDial:
-		if l.dials = append(l.dials, x); len(l.dials) > len(l.most) {
-			l.most = l.dials
+		if l.dials = append(l.dials, x); len(l.dials) > len(l.longestDials) {
+			l.longestDials = l.dials
 		}
 	case history.AppDisconnect:
 		lasting := x.At-l.opened[x.Conn] >= second
@@ -41,35 +48,36 @@ func (l *links) add(x *traffic) {
 	}
 }
 
-// Connections finds clients that gave up, or that know only one of several servers.
+// Connections finds clients that never reconnected, or that use only one server. servers is the number
+// of servers that each instance was given.
 func (r *Run) Connections(servers int) (rep Report) {
 	gone := rep.proof("never-reconnected", "Connections that never came back", fixReconnect)
 	single := rep.proof("one-server", "Instances that know only one server", fixAllServers)
 	refused := rep.hint("server-error", "Errors that a server sent to the application", lookAtPermissions)
-	var all groups[*life, links]
+	var all groups[*process, connections]
 	broken := 0
 	for _, x := range r.of(history.AppDisconnect, history.AppDial, history.AppConnect) {
 		if x.At <= r.end {
-			all.at(r.lifeOf(x)).add(x)
+			all.at(r.processOf(x)).add(x)
 		}
 		if x.Kind == history.AppDisconnect && x.By != history.ByApplication {
 			broken++
 		}
 	}
-	for life, l := range all.all {
+	for process, l := range all.all {
 		for _, x := range l.lost {
-			if life.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.Have(r.end) {
-				gone.addAt(placeOf(x), "%s %s", disconnected(x), l.tried())
+			if process.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.Have(r.end) {
+				gone.addAt(placeOf(x), "%s %s", describeDisconnect(x), l.describeDials())
 			}
 		}
-		if servers > 1 && len(l.nodes.keys) == 1 && len(l.most) >= stubborn {
-			x := l.most[0]
+		if servers > 1 && len(l.nodes.keys) == 1 && len(l.longestDials) >= minFailedDials {
+			x := l.longestDials[0]
 			single.addAt(placeOf(x), "%s dialled %s %d times in vain from %s on, and never one of the other %d servers.",
-				x.Instance, x.Node, len(l.most), seconds(x.At), servers-1)
+				x.Instance, x.Node, len(l.longestDials), seconds(x.At), servers-1)
 		}
 	}
 	for _, x := range r.of(history.AppError) {
-		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // faults cause those
+		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // caused by faults
 		if x.By == history.ByServer && !isSlowConsumer(x) && !timedOut {
 			refused.addAt(placeOf(x), "%s to %s: %s", x.Node, x.Instance, x.Text)
 		}
@@ -79,12 +87,12 @@ func (r *Run) Connections(servers int) (rep Report) {
 	return rep
 }
 
-func disconnected(x *traffic) string {
+func describeDisconnect(x *traffic) string {
 	return fmt.Sprintf("%s lost its connection to %s at %s (%s).", x.Instance, x.Node, seconds(x.At),
 		cmp.Or(x.Fault, "closed by the server"))
 }
 
-func (l *links) tried() string {
+func (l *connections) describeDials() string {
 	if len(l.dials) == 0 {
 		return "It has not replaced it."
 	}
@@ -94,8 +102,9 @@ func (l *links) tried() string {
 
 func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Consumer") }
 
-// Pace finds slow consumers. A client library drops messages after it has read them, so only its log
-// shows that.
+// Pace finds slow consumers. A client library drops messages after it has read them from the
+// connection, so only the application's log shows those drops. Errors during and shortly after a pause
+// of the instance are ignored.
 func (r *Run) Pace() (rep Report) {
 	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow",
 		fixSlowConsumer)
@@ -114,7 +123,7 @@ func (r *Run) Pace() (rep Report) {
 		}
 	}
 	for _, rd := range r.readers().all {
-		if first := rd.missed.first; rd.durable && first != nil && rd.last.At-first.At > usualAckWait {
+		if first := rd.missed.first; rd.durable && first != nil && rd.last.At-first.At > defaultAckWait {
 			behind.addAt(placeOf(rd.last), "%s is %s behind at the end: %d messages wait.", rd, seconds(rd.last.At-first.At),
 				rd.missed.count)
 		}

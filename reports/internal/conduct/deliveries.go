@@ -7,75 +7,82 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// usualAckWait is the server's default.
-const usualAckWait = 30 * second
+// This file pairs each consumer delivery with the application's response, and checks that handlers
+// respond within the consumer's ack wait.
 
-// work is one delivery of a consumer, with what the application said about it.
-type work struct {
+// defaultAckWait is nats-server's default ack_wait.
+const defaultAckWait = 30 * second
+
+// A delivery is one delivery of a message by a consumer, with the application's response.
+type delivery struct {
 	*traffic
-	answer     *traffic // its ack, nak or term; nil for none
-	silence    span     // the longest time until then without an in-progress
-	heard      int64    // when it last said something
-	prev, next *work    // other deliveries of the message
+	answer     *traffic  // its ack, nak or term; nil for none
+	silence    span      // the longest wait for the next response, including in-progress acks
+	lastActive int64     // the time of the last response, or else of the arrival
+	prev, next *delivery // adjacent deliveries of the same message, or nil
 }
 
-func (w *work) String() string { return fmt.Sprintf("%s #%d", w.Stream, w.Seq) }
+func (d *delivery) String() string { return fmt.Sprintf("%s #%d", d.Stream, d.Seq) }
 
-func (w *work) said(word string) bool { return w.answer != nil && w.answer.Text == word }
+func (d *delivery) answeredWith(kind string) bool { return d.answer != nil && d.answer.Text == kind }
 
-// settled reports whether an ack or a term was passed on to the server.
-func (w *work) settled() bool {
-	return (w.said(history.SaidAck) || w.said(history.SaidTerm)) && w.answer.Fault == ""
+// settled reports whether the application sent an ack or a term that no fault dropped.
+func (d *delivery) settled() bool {
+	return (d.answeredWith(history.SaidAck) || d.answeredWith(history.SaidTerm)) && d.answer.Fault == ""
 }
 
-// held is the time in which the application may have worked on it.
-func (w *work) held() span {
-	if w.answer == nil {
-		return between(w.At, w.heard+usualAckWait)
+// held returns when the application may have been working on the delivery. Without an answer, the work
+// is assumed to end defaultAckWait after the last activity.
+func (d *delivery) held() span {
+	if d.answer == nil {
+		return between(d.At, d.lastActive+defaultAckWait)
 	}
-	return between(w.At, w.answer.At)
+	return between(d.At, d.answer.At)
 }
 
-func (r *Run) findWork() {
+// findDeliveries builds r.deliveries. Deliveries of one sequence are linked only if their digests
+// match, because a recreated stream reuses sequences.
+func (r *Run) findDeliveries() {
 	type message struct {
 		consumer
 		seq uint64
 	}
-	latest := map[message]*work{}
+	latest := map[message]*delivery{}
 	for _, x := range r.of(history.AppDeliver, history.AppAck) {
 		m := message{consumerOf(x), x.Seq}
-		switch w := latest[m]; {
+		switch d := latest[m]; {
 		case x.Consumer == "":
 		case x.Kind == history.AppAck:
-			w.hear(x)
+			d.noteResponse(x)
 		default:
-			latest[m] = &work{traffic: x, heard: x.At}
-			if r.work = append(r.work, latest[m]); w != nil && w.Digest == x.Digest {
-				w.next, latest[m].prev = latest[m], w
+			latest[m] = &delivery{traffic: x, lastActive: x.At}
+			if r.deliveries = append(r.deliveries, latest[m]); d != nil && d.Digest == x.Digest {
+				d.next, latest[m].prev = latest[m], d
 			}
 		}
 	}
-	r.answers = map[*traffic]*traffic{}
-	for _, w := range r.work {
-		if w.answer != nil && r.faults.Have(w.answer.At) {
-			r.answers[w.traffic] = w.answer
+	r.acksInFaults = map[*traffic]*traffic{}
+	for _, d := range r.deliveries {
+		if d.answer != nil && r.faults.Have(d.answer.At) {
+			r.acksInFaults[d.traffic] = d.answer
 		}
 	}
 }
 
-// hear gives an answer to the delivery that it is for: w, or an earlier one.
-func (w *work) hear(x *traffic) {
-	for w != nil && (w.Count != x.Count || w.answer != nil) {
-		w = w.prev
+// noteResponse attaches the response x to the unanswered delivery with the same delivery count, which
+// is d or an earlier delivery. d may be nil.
+func (d *delivery) noteResponse(x *traffic) {
+	for d != nil && (d.Count != x.Count || d.answer != nil) {
+		d = d.prev
 	}
-	if w == nil {
+	if d == nil {
 		return
 	}
-	if x.At-w.heard > w.silence.To-w.silence.From {
-		w.silence = between(w.heard, x.At)
+	if x.At-d.lastActive > d.silence.To-d.silence.From {
+		d.silence = between(d.lastActive, x.At)
 	}
-	if w.heard = x.At; x.Text != history.SaidProgress {
-		w.answer = x
+	if d.lastActive = x.At; x.Text != history.SaidProgress {
+		d.answer = x
 	}
 }
 
@@ -87,41 +94,43 @@ func (r *Run) ackWait(c consumer) int64 {
 	return 0
 }
 
-// AckWait finds work that takes longer than its consumer waits. Faults delay all work, so it must
-// happen without one, or nearly always. Work that met a fault, and is too slow even without that time, is a warning.
+// AckWait finds handlers that take longer than their consumer's ack wait. Faults delay all work, so a
+// slow delivery proves a mistake only if it happened outside unstable periods and publish waits, or if
+// nearly all of the consumer's deliveries are slow. It must also have been redelivered before its ack.
+// A delivery that overlaps an unstable period, and is too slow even without that time, is a warning.
 func (r *Run) AckWait() (rep Report) {
 	redelivered := rep.proof("ack-wait-exceeded", "Messages delivered again because their work took longer than AckWait",
 		fixAckWait)
 	late := rep.hint("ack-late", "Messages acknowledged after AckWait had passed", fixAckWait)
 	var all groups[consumer, struct {
 		acked int
-		slow  []*work
+		slow  []*delivery
 	}]
-	for _, w := range r.work {
-		if wait := r.ackWait(consumerOf(w.traffic)); wait > 0 && w.said(history.SaidAck) {
+	for _, d := range r.deliveries {
+		if wait := r.ackWait(consumerOf(d.traffic)); wait > 0 && d.answeredWith(history.SaidAck) {
 			rep.Examined++
-			c := all.at(consumerOf(w.traffic))
-			if c.acked++; w.silence.To-w.silence.From > wait {
-				c.slow = append(c.slow, w)
+			c := all.at(consumerOf(d.traffic))
+			if c.acked++; d.silence.To-d.silence.From > wait {
+				c.slow = append(c.slow, d)
 			}
 		}
 	}
-	unserved := r.unserved()
+	publishWaits := r.publishWaits()
 	for name, c := range all.all {
 		always, wait := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked), r.ackWait(name)
-		for _, w := range c.slow {
-			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", w.Instance, w,
-				seconds(w.silence.To-w.silence.From), name, seconds(wait))
+		for _, d := range c.slow {
+			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", d.Instance, d,
+				seconds(d.silence.To-d.silence.From), name, seconds(wait))
 			switch {
-			case !always && unserved[w.Instance].Overlap(w.silence):
-			case !always && r.disturbed.Overlap(w.silence):
-				if r.disturbed.Outside(w.silence.From, w.silence.To) > wait {
-					late.addAt(placeOf(w.answer), "%s", text)
+			case !always && publishWaits[d.Instance].Overlap(d.silence):
+			case !always && r.unstable.Overlap(d.silence):
+				if r.unstable.Outside(d.silence.From, d.silence.To) > wait {
+					late.addAt(placeOf(d.answer), "%s", text)
 				}
-			case w.next != nil && w.next.At < w.answer.At:
-				redelivered.addAt(placeOf(w.next.traffic), "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
+			case d.next != nil && d.next.At < d.answer.At:
+				redelivered.addAt(placeOf(d.next.traffic), "%s %s got it again at %s.", text, d.next.Instance, seconds(d.next.At))
 			default:
-				late.addAt(placeOf(w.answer), "%s", text)
+				late.addAt(placeOf(d.answer), "%s", text)
 			}
 		}
 	}
@@ -130,9 +139,9 @@ func (r *Run) AckWait() (rep Report) {
 	return rep
 }
 
-// unserved returns the times in which streams kept instances waiting. A cluster may do so long after a
-// fault.
-func (r *Run) unserved() spansBy {
+// publishWaits returns when each instance was waiting for a slow or failed publish. A cluster may be
+// slow long after a fault.
+func (r *Run) publishWaits() spansBy {
 	times, streamOf := spansBy{}, r.streamFinder()
 	for _, x := range r.of(history.AppPublish) {
 		answered := confirmed(x) || x.Conditional && x.Stream != ""
@@ -143,14 +152,15 @@ func (r *Run) unserved() spansBy {
 	return times.merged()
 }
 
+// nearlyAll reports whether some is at least 90% of all.
 func nearlyAll(some, all int) bool { return 10*some >= 9*all }
 
-// Redeliveries counts the messages that faults have kept from being acknowledged, and that are due
-// to be delivered again. What the application does with them is not known yet.
+// Redeliveries counts the messages whose response a fault dropped, and whose redelivery was still due
+// when the history ended. How the application handles them is not known yet.
 func (r *Run) Redeliveries() (due int) {
-	for _, w := range r.work {
-		if w.next == nil && w.answer != nil && w.answer.Fault != "" &&
-			r.end < w.At+max(r.ackWait(consumerOf(w.traffic)), usualAckWait)+semantics.AppAftermath {
+	for _, d := range r.deliveries {
+		if d.next == nil && d.answer != nil && d.answer.Fault != "" &&
+			r.end < d.At+max(r.ackWait(consumerOf(d.traffic)), defaultAckWait)+semantics.AppAftermath {
 			due++
 		}
 	}

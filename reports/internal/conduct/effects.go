@@ -10,20 +10,32 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// chain is the causes and effects that have one value of a rule's key.
+// This file checks a rule, such as "each message on orders.new leads to one on invoices.new with the
+// same order number".
+//
+// Causes and effects are grouped into a chain by the value of the rule's key. An effect counts as
+// repeated only if more effects certainly happened than there were causes. It counts as forgotten only
+// if the cause was acked, no effect can have happened, no later stage of a pipeline is still working on
+// it, and the grace period has passed. An effect whose publish has an unknown outcome therefore counts
+// neither way, unless a delivery or the read-back resolves it.
+//
+// skipped.go covers causes that were stored but never finished, and abandoned.go covers readers that the
+// application stopped.
+
+// A chain holds the causes and effects that share one value of a rule's key.
 type chain struct {
-	causes    groups[string, struct{}]
-	first     *traffic   // delivery of a cause; nil if none was delivered
-	stored    []*traffic // one record for each place at which a stream stored a cause
-	needNoAck []*traffic // the deliveries by core NATS, and by consumers without acks
-	work      []*work
-	effects   groups[string, *traffic] // that certainly happened
-	begun     *traffic                 // the first publish of an effect
-	unsure    bool                     // one more may have happened
+	causes      groups[string, struct{}]
+	first       *traffic   // the first delivery of a cause; nil if none was delivered
+	stored      []*traffic // one record for each stream sequence that holds a cause
+	needNoAck   []*traffic // the deliveries by core NATS, and by consumers without acks
+	deliveries  []*delivery
+	effects     groups[string, *traffic] // the effects that certainly happened, by identity
+	firstEffect *traffic                 // the first publish of an effect
+	uncertain   bool                     // a further effect may have happened
 }
 
-// keyOf returns the value by which the rule matches x. The record has only the digest of a payload, so a value that
-// is compared with one becomes a digest too.
+// keyOf reports whether the subject of x matches filter, and returns the value of its key by, or "".
+// The history has only digests of payloads, so a value that is compared with a payload is hashed too.
 func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bool) {
 	if !history.Matches(filter, x.Subject) {
 		return "", false
@@ -41,20 +53,20 @@ func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bo
 	return value, true
 }
 
-// effects has the chains of one rule.
+// effects holds the state for checking one rule.
 type effects struct {
 	*Run
 	rule       history.Rule
 	chains     groups[string, chain]
-	reached    groups[consumer, uint64] // the highest sequence of a cause
-	unfinished map[string]bool          // places of messages that will be delivered again
-	received   int                      // chains with a delivery
+	reached    groups[consumer, uint64] // the highest sequence of a cause that each consumer delivered
+	unfinished map[string]bool          // unsettled messages, keyed by [place]
+	received   int                      // the number of chains with a delivery
 	// Messages on the rule's subjects that lack its key.
 	keylessCauses, keylessEffects int
 }
 
-// Effects holds an application to a rule: each cause that it acknowledges has one effect, and it skips no cause that
-// a stream has stored.
+// Effects checks a rule: each cause that the application acks has one effect, and the application skips
+// no cause that a stream has stored.
 func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	forgotten := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
 		fixAckAfterResult)
@@ -77,7 +89,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 		name, have := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value), len(c.effects.keys)
 		acked := e.finished(c)
 		var s *skip
-		if have == 0 && !c.unsure && (acked == nil || !e.passedOn(acked)) {
+		if have == 0 && !c.uncertain && (acked == nil || !e.passedOn(acked)) {
 			s = skips.find(c)
 		}
 		if c.first == nil && s == nil && have == 0 {
@@ -94,20 +106,21 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 		case c.first == nil:
 		case have > len(c.causes.keys) && !rule.OrMore:
 			last := *c.effects.at(c.effects.keys[have-1])
-			r.addAbout(repeated, placeOf(c.first).at(c.repeatedAt(last)), deliveries(c.work...),
-				"%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject, max(len(c.work), 1))
-		case have > 0 && acked != nil && c.begun != nil && c.begun.Instance == acked.Instance && acked.answer.At < c.begun.At:
+			r.addForMessage(repeated, placeOf(c.first).at(c.repeatedAt(last)), recordsOf(c.deliveries...),
+				"%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject, max(len(c.deliveries), 1))
+		case have > 0 && acked != nil && c.firstEffect != nil && c.firstEffect.Instance == acked.Instance &&
+			acked.answer.At < c.firstEffect.At:
 			early.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.", acked.Instance,
-				name, c.begun.Subject, seconds(c.begun.At-acked.answer.At))
-		case have > 0 || c.unsure:
+				name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))
+		case have > 0 || c.uncertain:
 		case acked != nil && r.hadTime(acked.answer.At, r.end) && !e.passedOn(acked):
 			forgotten.addEvidence(e.forgotten(c, acked, name, lag))
-		case acked == nil && r.hadTime(c.first.At+usualAckWait, r.end):
+		case acked == nil && r.hadTime(c.first.At+defaultAckWait, r.end):
 			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
 				seconds(c.first.At), rule.LeadsTo)
 		}
 	}
-	for _, evidence := range e.abandoned(skips) {
+	for _, evidence := range e.abandonedReaders(skips) {
 		stopped.addEvidence(evidence)
 	}
 	if rep.Doubt = e.doubt(done); rep.Doubt != "" {
@@ -132,14 +145,17 @@ func (c *chain) subject() string {
 	return c.stored[0].Subject
 }
 
+// repeatedAt returns the time of a repeated effect. A record from the read-back does not show when it
+// was published, so the first publish of an effect stands in for it.
 func (c *chain) repeatedAt(effect *traffic) int64 {
-	if effect.Kind == history.AppStored && c.begun != nil {
-		return c.begun.At
+	if effect.Kind == history.AppStored && c.firstEffect != nil {
+		return c.firstEffect.At
 	}
 	return effect.At
 }
 
-// doubt tells of a rule that does not fit the traffic.
+// doubt returns why the rule does not seem to fit the traffic, or "". done is the number of chains with
+// an effect. A mistyped rule makes the check inconclusive instead of failing it.
 func (e *effects) doubt(done int) string {
 	finished := func(value string) bool { return e.finished(e.chains.at(value)) != nil }
 	switch rule := e.rule; {
@@ -156,6 +172,8 @@ func (e *effects) doubt(done int) string {
 	return ""
 }
 
+// findCauses creates the chains for the delivered causes. Redeliveries of a stream message are one
+// cause, whereas each core NATS delivery is a separate cause.
 func (e *effects) findCauses() {
 	for i, x := range e.of(history.AppDeliver) {
 		value, matches := e.keyOf(x, e.rule.Each, e.rule.By)
@@ -176,14 +194,14 @@ func (e *effects) findCauses() {
 		}
 	}
 	e.received = len(e.chains.keys)
-	for _, w := range e.work {
-		if w.next == nil && !w.settled() && e.ackWait(consumerOf(w.traffic)) > 0 {
-			e.unfinished[place(w.traffic)] = true
+	for _, d := range e.deliveries {
+		if d.next == nil && !d.settled() && e.ackWait(consumerOf(d.traffic)) > 0 {
+			e.unfinished[place(d.traffic)] = true
 		}
-		if value, _ := e.keyOf(w.traffic, e.rule.Each, e.rule.By); value != "" &&
-			(w.answer != nil || e.consumers[consumerOf(w.traffic)] == nil || e.ackWait(consumerOf(w.traffic)) > 0) {
-			c, reached := e.chains.at(value), e.reached.at(consumerOf(w.traffic))
-			c.work, *reached = append(c.work, w), max(*reached, w.Seq)
+		if value, _ := e.keyOf(d.traffic, e.rule.Each, e.rule.By); value != "" &&
+			(d.answer != nil || e.consumers[consumerOf(d.traffic)] == nil || e.ackWait(consumerOf(d.traffic)) > 0) {
+			c, reached := e.chains.at(value), e.reached.at(consumerOf(d.traffic))
+			c.deliveries, *reached = append(c.deliveries, d), max(*reached, d.Seq)
 		}
 	}
 }
@@ -200,8 +218,11 @@ func (e *effects) findStored() {
 	}
 }
 
+// place returns a map key for the stream and sequence of x.
 func place(x *traffic) string { return x.Stream + " " + strconv.FormatUint(x.Seq, 10) }
 
+// findEffects adds the effects to their chains. Publishes come first, so that deliveries and the
+// read-back count only for streams to which the application published effects.
 func (e *effects) findEffects() {
 	streamOf, homes := e.streamFinder(), map[string]bool{}
 	for i, x := range slices.Concat(e.of(history.AppPublish), e.of(history.AppDeliver), e.of(history.AppStored)) {
@@ -215,16 +236,18 @@ func (e *effects) findEffects() {
 		}
 		if x.Kind == history.AppPublish {
 			stream = streamOf(x)
-			c.begun, homes[stream] = cmp.Or(c.begun, x), true
-		} else if stream == "" || !homes[stream] { // a copy of one that is counted
+			c.firstEffect, homes[stream] = cmp.Or(c.firstEffect, x), true
+		} else if stream == "" || !homes[stream] { // a core delivery, or a copy in another stream
 			continue
 		}
 		switch state := e.streams[stream]; {
 		case x.Outcome == history.Failed:
+		// No stream acked this publish. If the read-back is complete and the message was stored, it is
+		// counted through its own record.
 		case x.Seq == 0 && stream != "":
-			c.unsure = c.unsure || state == nil || !state.Whole
+			c.uncertain = c.uncertain || state == nil || !state.Whole
 		case x.Seq == 0 && x.Reply && x.Outcome == history.Unknown:
-			c.unsure = true
+			c.uncertain = true
 		default:
 			effect := c.effects.at(identity(x, i))
 			*effect = cmp.Or(*effect, x)
@@ -232,7 +255,8 @@ func (e *effects) findEffects() {
 	}
 }
 
-// identity is equal for records of one effect. [Run.Duplicates] judges an id that is stored twice.
+// identity returns a key that is equal for all records of one effect. serial is used if nothing else
+// identifies x. An ID that was stored twice is one effect here, because [Run.Duplicates] checks that.
 func identity(x *traffic, serial int) string {
 	switch {
 	case inBucket(x):
@@ -245,15 +269,16 @@ func identity(x *traffic, serial int) string {
 	return strconv.Itoa(serial)
 }
 
-// finished returns the last acknowledged delivery of a cause, once no consumer has any work on it left.
-func (e *effects) finished(c *chain) (last *work) {
-	for _, w := range c.work {
+// finished returns the last acked delivery of a chain's causes. It returns nil if a cause is unsettled
+// or was terminated, or if another durable consumer has yet to reach it.
+func (e *effects) finished(c *chain) (last *delivery) {
+	for _, d := range c.deliveries {
 		switch {
-		case w.next != nil:
-		case !w.settled() || w.said(history.SaidTerm):
+		case d.next != nil:
+		case !d.settled() || d.answeredWith(history.SaidTerm):
 			return nil
-		case last == nil || w.answer.At > last.answer.At:
-			last = w
+		case last == nil || d.answer.At > last.answer.At:
+			last = d
 		}
 	}
 	for name, reached := range e.reached.all {
@@ -266,9 +291,9 @@ func (e *effects) finished(c *chain) (last *work) {
 	return last
 }
 
-// passedOn reports whether the effect may still come through a later stage: the application published
-// something while it held the cause, and a consumer has not finished that.
-func (e *effects) passedOn(cause *work) bool {
+// passedOn reports whether a later stage may still produce the effect: the instance published a message
+// while it held the cause, and a consumer has received that message but not settled it.
+func (e *effects) passedOn(cause *delivery) bool {
 	all := e.of(history.AppPublish)
 	from, _ := slices.BinarySearchFunc(all, cause.traffic, byTime)
 	to, _ := slices.BinarySearchFunc(all, cause.answer, byTime)

@@ -9,74 +9,78 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// Exit is an instance that ended by itself. It stands for the further exits of a crash loop too.
+// This file describes why an instance exited, for package cause. It decides no verdict; restarts.go
+// does that.
+
+// An Exit describes an instance that exited by itself. The exits of a crash loop form a single Exit.
 type Exit struct {
 	Evidence
 	Back    int64    // when the instance worked again, or math.MaxInt64
-	Output  []string // its last lines
-	Setback Evidence // the failed publish or lost connection that it did not get over; zero for none
-	// LastAttempt is when the instance last tried the publish of Setback; 0 if Setback is no publish.
+	Output  []string // the last lines that it logged
+	Setback Evidence // the failed publish or lost connection that it did not recover from, or zero
+	// LastAttempt is when the instance last tried the publish in Setback, or 0 if Setback is not a
+	// publish.
 	LastAttempt int64
-	// Disturbed is the time at which a fault may have struck it; 0 if the record suggests none.
+	// Disturbed is when a fault may have hit the instance, or 0 if nothing suggests that one did.
 	Disturbed int64
 	Fix       string
 }
 
-// lastLines is how much of its output an exit shows.
+// lastLines is the maximum length of Exit.Output.
 const lastLines = 5
 
-// Exits lists those of one instance in the order of time.
+// Exits returns the exits that an instance made by itself, sorted by time.
 func (r *Run) Exits(instance string) (all []Exit) {
-	var own []*traffic
+	var records []*traffic
 	for _, x := range r.history.Traffic {
 		if x.Instance == instance {
-			own = append(own, x)
+			records = append(records, x)
 		}
 	}
-	slices.SortStableFunc(own, byTime)
+	slices.SortStableFunc(records, byTime)
 	started, back := 0, int64(0)
-	for i, x := range own {
+	for i, x := range records {
 		if x.Kind == history.AppStart {
 			started = i
 		}
 		if x.Kind == history.AppExit && x.By == history.ByApplication && x.At >= back {
-			e := r.exit(own[started:i], x, own[i+1:])
+			e := r.exit(records[started:i], x, records[i+1:])
 			all, back = append(all, e), e.Back
 		}
 	}
 	return all
 }
 
-// exit describes x by the records of its life, and by the later ones of its instance.
-func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
-	e := Exit{Evidence: Evidence{Place: placeOf(x)}, Back: math.MaxInt64, Output: output(life),
+// exit describes the exit x, given the records of its process and the later records of its instance.
+func (r *Run) exit(records []*traffic, x *traffic, later []*traffic) Exit {
+	e := Exit{Evidence: Evidence{Place: placeOf(x)}, Back: math.MaxInt64, Output: output(records),
 		Fix: lookAtExit}
 	then := "never worked again"
-	if i := slices.IndexFunc(later, r.showsReturn); i >= 0 {
+	if i := slices.IndexFunc(later, r.showsRecovery); i >= 0 {
 		e.Back, then = later[i].At, "was started again"
 	}
-	e.Text = fmt.Sprintf("%s, and %s.", endedByItself(x), then)
+	e.Text = fmt.Sprintf("%s, and %s.", describeExit(x), then)
 
-	worked := r.lifeOf(x).start
-	for _, y := range life {
+	workedAt := r.processOf(x).start
+	for _, y := range records {
 		if y.IsWork() && !unansweredAt(y, x.At) {
-			worked = y.At
+			workedAt = y.At
 		}
 	}
-	switch s := setback(life, worked, x.At); {
+	switch s := findSetback(records, workedAt, x.At); {
 	case s == nil:
-		if r.disturbed.Have(x.At) && r.faults.Overlap(between(worked, x.At)) {
+		if r.unstable.Have(x.At) && r.faults.Overlap(between(workedAt, x.At)) {
 			e.Disturbed = x.At
 		}
 	case s.Kind == history.AppPublish:
-		e.Setback, e.Disturbed = Evidence{placeOf(s), published(s)}, s.At
-		e.LastAttempt = lastAttempt(s, life)
+		e.Setback, e.Disturbed = Evidence{placeOf(s), describePublish(s)}, s.At
+		e.LastAttempt = lastAttempt(s, records)
 		if s.MsgID != "" { // without an id, an equal publish after the restart may be a new message
 			e.LastAttempt = max(e.LastAttempt, lastAttempt(s, later))
 		}
 		e.Fix = fixExitAtPublish
 	default:
-		e.Setback, e.Disturbed = Evidence{placeOf(s), disconnected(s)}, s.At
+		e.Setback, e.Disturbed = Evidence{placeOf(s), describeDisconnect(s)}, s.At
 		e.Fix = fixExitAtDisconnect
 	}
 	restarted := slices.ContainsFunc(later, func(y *traffic) bool { return y.Kind == history.AppStart })
@@ -86,7 +90,7 @@ func (r *Run) exit(life []*traffic, x *traffic, later []*traffic) Exit {
 	return e
 }
 
-// lastAttempt returns the time of the last of some records that publishes the same message as x, or 0.
+// lastAttempt returns the time of the last record that publishes the same message as x, or 0.
 func lastAttempt(x *traffic, records []*traffic) int64 {
 	for _, y := range slices.Backward(records) {
 		sameMessage := y.MsgID == x.MsgID && (x.MsgID != "" || payloadOf(y) == payloadOf(x))
@@ -97,16 +101,17 @@ func lastAttempt(x *traffic, records []*traffic) int64 {
 	return 0
 }
 
-func endedByItself(x *traffic) string {
+func describeExit(x *traffic) string {
 	return fmt.Sprintf("%s ended by itself at %s (%s)", x.Instance, seconds(x.At), x.Text)
 }
 
-// showsReturn reports whether an instance is back: it gets work done, or it starts and stays. A delivery shows
-// nothing, since it may be the very message at which the instance crashes.
-func (r *Run) showsReturn(x *traffic) bool {
+// showsRecovery reports whether x shows that an instance works again: it completed some work, or it
+// started and stayed up. A delivery does not count, since it may be the message that crashes the
+// instance.
+func (r *Run) showsRecovery(x *traffic) bool {
 	switch x.Kind {
 	case history.AppStart:
-		return r.lifeOf(x).end-x.At >= semantics.AppAftermath
+		return r.processOf(x).end-x.At >= semantics.AppAftermath
 	case history.AppAck:
 		return x.Text == history.SaidAck
 	case history.AppDeliver:
@@ -115,8 +120,8 @@ func (r *Run) showsReturn(x *traffic) bool {
 	return x.IsWork()
 }
 
-func output(life []*traffic) (lines []string) {
-	for _, x := range life {
+func output(records []*traffic) (lines []string) {
+	for _, x := range records {
 		if x.Kind == history.AppLog {
 			lines = append(lines, x.Text)
 		}
@@ -124,7 +129,8 @@ func output(life []*traffic) (lines []string) {
 	return lines[max(0, len(lines)-lastLines):]
 }
 
-// unansweredAt reports whether x is a publish whose success the application had not seen by a time.
+// unansweredAt reports whether x is a publish that asked for a reply, and that the application had not
+// seen succeed by the time at.
 func unansweredAt(x *traffic, at int64) bool {
 	if x.Kind != history.AppPublish || !x.Reply {
 		return false
@@ -132,27 +138,28 @@ func unansweredAt(x *traffic, at int64) bool {
 	return !x.IsWork() || x.Fault != "" || x.Done > at
 }
 
-// setback returns the first failed publish or lost connection after the last work of a life. If other work went on
-// until the end, it returns a recent publish that was given up, or nil.
-func setback(life []*traffic, worked, end int64) *traffic {
+// findSetback returns the likely reason for an exit at end: the first failed publish or lost connection
+// since the process last completed work, at workedAt. Failing that, it returns a recent failed publish
+// that was never retried successfully, or nil.
+func findSetback(records []*traffic, workedAt, end int64) *traffic {
 	var first, givenUp *traffic
-	repeated, gotOver := map[content]bool{}, false
-	for _, x := range slices.Backward(life) {
+	repeated, recovered := map[content]bool{}, false
+	for _, x := range slices.Backward(records) {
 		recent := end-x.At <= semantics.AppAftermath
 		message := content{subject: x.Subject, key: x.MsgID, digest: payloadOf(x)}
 		inFlight := x.Outcome != history.Failed && x.Fault == "" && end-x.At < slowAck
 		switch {
 		case x.Kind == history.AppConnect:
-			gotOver = !recent
+			recovered = !recent
 		case x.Kind == history.AppDisconnect:
-			if x.By != history.ByApplication && x.At >= worked && !gotOver {
+			if x.By != history.ByApplication && x.At >= workedAt && !recovered {
 				first = x
 			}
 		case x.Kind != history.AppPublish:
 		case !unansweredAt(x, end):
 			repeated[message] = true
 		case inFlight: // the exit cut it short
-		case x.At >= worked:
+		case x.At >= workedAt:
 			first = x
 		case recent && givenUp == nil && !repeated[message]:
 			givenUp = x

@@ -1,7 +1,8 @@
 package conduct
 
-// What to change in an application or its experiment. Each alternative has an example that turns green with it, in
-// scenarios/simulated/fixes_test.go.
+// Advice on what to change in an application or its experiment. scenarios/simulated/fixes_test.go reads
+// the constants whose names start with "fix" from this file. For each piece of advice, it requires an
+// example that fails without the change and passes with it.
 const (
 	fixReconnect = "Let the client reconnect for ever: MaxReconnects(-1) in Go, max_reconnect_attempts=-1 in " +
 		"Python. Or exit with an error when the connection closes, and let a restart policy start it again."
@@ -52,7 +53,7 @@ const (
 		"each other, fetch fewer at once."
 )
 
-// Where to look, if the record does not show what to change.
+// Where to look, if the history does not show what to change.
 const (
 	lookAtPermissions = "Look at the permissions and limits of the application's user."
 	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS repeats " +

@@ -10,20 +10,27 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// slowAck is a time after which a client may have stopped waiting for an ack.
+// This file groups publishes into messages, on two levels. Attempts with the same Nats-Msg-Id on a
+// stream are one message. Messages with the same content share an equalMessages, which is how retries
+// without a stable ID are recognized.
+
+// slowAck is how long an ack may take before we assume that the client may have timed out. The checks
+// also use it as the margin for calls and messages in flight.
 const slowAck = second / 4
 
-// content is what makes two publishes look like one message: the subject, and the key of a rule or
-// else the payload.
+// content is what makes two publishes look like the same message: the stream, the subject, and a rule's
+// key or else a digest.
 type content struct {
 	stream, subject, key string
 	digest               uint64
 }
 
+// payloadOf returns the digest of the payload without the headers.
 func payloadOf(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
 
-// contentFinder returns a function that tells the content of a message. Headers count only on subjects
-// where they tell equal payloads apart. Elsewhere they may differ between attempts, as a trace id does.
+// contentFinder returns a function that computes a record's content. Headers are ignored on subject
+// families where they rarely tell equal payloads apart, because a header such as a trace ID may differ
+// between attempts.
 func (r *Run) contentFinder() func(stream string, x *traffic) content {
 	var families groups[string, struct{ plain, all int }]
 	digests := map[content]uint64{}
@@ -51,24 +58,24 @@ func (r *Run) contentFinder() func(stream string, x *traffic) content {
 	}
 }
 
-// message is all attempts with one Nats-Msg-Id, or a single publish without one.
+// A message is all publish attempts with one Nats-Msg-Id, or a single publish without an ID.
 type message struct {
-	*traffic // the first attempt
-	stream   string
-	attempts []*traffic
-	seqs     sequences // of its id
-	twins    *twins
+	*traffic      // the first attempt
+	stream        string
+	attempts      []*traffic
+	seqs          sequences // where it is known to be stored
+	equalMessages *equalMessages
 }
 
-// twins are the messages with one content, in the order of time.
-type twins struct {
-	messages  []*message
-	seqs      sequences
-	confirmed uint64 // the highest sequence whose ack the application got
-	unrefused bool   // some attempt may have been stored
+// equalMessages holds the messages that have the same content, sorted by time.
+type equalMessages struct {
+	messages    []*message
+	seqs        sequences
+	confirmed   uint64 // the highest sequence whose ack the application got
+	mayBeStored bool   // some attempt may have been stored
 }
 
-// sequences are those at which something is known to be stored.
+// sequences is a sorted set of stream sequences.
 type sequences []uint64
 
 func (s *sequences) add(seq uint64) {
@@ -77,7 +84,7 @@ func (s *sequences) add(seq uint64) {
 	}
 }
 
-// String names the first two.
+// String formats the first two sequences. The set must not be empty.
 func (s sequences) String() string {
 	text := fmt.Sprintf("#%d", s[0])
 	if len(s) > 1 {
@@ -88,18 +95,20 @@ func (s sequences) String() string {
 
 func (m *message) last() *traffic { return m.attempts[len(m.attempts)-1] }
 
-// confirmed reports whether an ack was passed on to the application.
+// confirmed reports whether any attempt was confirmed.
 func (m *message) confirmed() bool { return slices.ContainsFunc(m.attempts, confirmed) }
 
+// confirmed reports whether a publish succeeded and no fault dropped its ack.
 func confirmed(x *traffic) bool { return x.Outcome == history.OK && x.Fault == "" }
 
-// inBucket reports whether a publish sets a value. Doing that twice is doing it once.
+// inBucket reports whether x is on a subject of a KV or object store, where a repeated write is
+// harmless.
 func inBucket(x *traffic) bool {
 	return strings.Contains(x.Subject, "$KV.") || strings.Contains(x.Subject, "$O.")
 }
 
-// named is such as "orders.new (order 17)".
-func named(x *traffic) string {
+// label identifies a message in a report, as in "orders.new (order 17)".
+func label(x *traffic) string {
 	switch {
 	case len(x.Keys) > 0:
 		return fmt.Sprintf("%s (%s %s)", x.Subject, x.Keys[0].By, x.Keys[0].Value)
@@ -111,8 +120,8 @@ func named(x *traffic) string {
 	return x.Subject
 }
 
-// published tells of an attempt, and what the application saw of it.
-func published(x *traffic) string {
+// describePublish returns a sentence about a publish attempt and its outcome.
+func describePublish(x *traffic) string {
 	fate := "no ack came"
 	switch {
 	case !x.Reply:
@@ -124,10 +133,11 @@ func published(x *traffic) string {
 	case x.Outcome == history.OK:
 		fate = "the ack took " + seconds(x.Done-x.At)
 	}
-	return fmt.Sprintf("%s published %s at %s, and %s.", x.Instance, named(x), seconds(x.At), fate)
+	return fmt.Sprintf("%s published %s at %s, and %s.", x.Instance, label(x), seconds(x.At), fate)
 }
 
-// streamFinder returns a function that names the stream which a publish is for, or "".
+// streamFinder returns a function that gives the stream that a publish is addressed to, or "". For an
+// unanswered publish it uses other responses on the subject, and then the streams' subjects.
 func (r *Run) streamFinder() func(*traffic) string {
 	answered := map[string]string{}
 	for _, x := range r.of(history.AppPublish) {
@@ -149,11 +159,12 @@ func (r *Run) streamFinder() func(*traffic) string {
 	}
 }
 
-// messages lists what was published to streams. A conditional publish is left out: its condition
-// decides whether it is stored, and a refusal is an answer.
+// messages returns the messages published to streams, in order of their first attempts. It leaves out
+// publishes that expect a last sequence or belong to a batch, because a refusal is a normal outcome for
+// them.
 func (r *Run) messages() (all []*message) {
 	type id struct{ stream, id string }
-	var byContent groups[content, twins]
+	var byContent groups[content, equalMessages]
 	byID, streamOf, contentOf := map[id]*message{}, r.streamFinder(), r.contentFinder()
 	for _, x := range r.of(history.AppPublish) {
 		stream := streamOf(x)
@@ -162,17 +173,17 @@ func (r *Run) messages() (all []*message) {
 		}
 		m := byID[id{stream, x.MsgID}]
 		if m == nil {
-			m = &message{traffic: x, stream: stream, twins: byContent.at(contentOf(stream, x))}
-			if all, m.twins.messages = append(all, m), append(m.twins.messages, m); x.MsgID != "" {
+			m = &message{traffic: x, stream: stream, equalMessages: byContent.at(contentOf(stream, x))}
+			if all, m.equalMessages.messages = append(all, m), append(m.equalMessages.messages, m); x.MsgID != "" {
 				byID[id{stream, x.MsgID}] = m
 			}
 		}
 		m.attempts = append(m.attempts, x)
 		m.seqs.add(x.Seq)
-		if m.twins.seqs.add(x.Seq); confirmed(x) {
-			m.twins.confirmed = max(m.twins.confirmed, x.Seq)
+		if m.equalMessages.seqs.add(x.Seq); confirmed(x) {
+			m.equalMessages.confirmed = max(m.equalMessages.confirmed, x.Seq)
 		}
-		m.twins.unrefused = m.twins.unrefused || x.Outcome != history.Failed
+		m.equalMessages.mayBeStored = m.equalMessages.mayBeStored || x.Outcome != history.Failed
 	}
 	for _, x := range slices.Concat(r.of(history.AppDeliver), r.of(history.AppStored)) {
 		if m := byID[id{x.Stream, x.MsgID}]; m != nil {

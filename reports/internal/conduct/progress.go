@@ -8,11 +8,15 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Works finds an application that had nothing to do under the faults, or that stopped getting it done.
+// This file checks that the application makes progress. An idle application would pass every other
+// check, so a run in which it did no work from the first fault on is inconclusive.
+
+// Works checks that the instances did some work from the first fault on, and finds consumers and
+// publishers that stopped making progress.
 func (r *Run) Works(instances []string) (rep Report) {
 	own := func(x *traffic) bool { return slices.Contains(instances, x.Instance) }
 	var since int64
-	if len(r.faults) > 0 && !r.full {
+	if len(r.faults) > 0 && !r.truncated {
 		since = r.faults[0].From
 	}
 	for _, x := range r.history.Traffic {
@@ -35,41 +39,44 @@ func (r *Run) Works(instances []string) (rep Report) {
 		rep.Doubt = "No application was tested: none has connected to NATS. The lines 'Not examined', or the logs in " +
 			"the report's folder, say why."
 	}
-	if !r.full {
-		r.unfinished(&rep, own)
-		r.hanging(&rep, own)
+	if !r.truncated {
+		r.findStalledConsumers(&rep, own)
+		r.findHungPublishers(&rep, own)
 	}
-	r.handledTwice(&rep, own)
+	r.findHandledTwice(&rep, own)
 	return rep
 }
 
-// unfinished finds consumers that got messages until the end, and finished none from some time on.
-func (r *Run) unfinished(rep *Report, own func(*traffic) bool) {
+// findStalledConsumers finds consumers that, after their last ack, rejected several deliveries or let
+// them expire. If a consumer has acked anything, its redeliveries do not count, so that one poison
+// message does not look like a stall.
+func (r *Run) findStalledConsumers(rep *Report, own func(*traffic) bool) {
 	f := rep.proof("finishes-nothing", "Consumers that finish no message", lookAtHandler)
-	for c, works := range byConsumer(r.work).all {
+	for c, deliveries := range byConsumer(r.deliveries).all {
 		if r.ackWait(c) == 0 {
 			continue
 		}
-		var acked int64
-		for _, w := range *works {
-			if w.said(history.SaidAck) {
-				acked = max(acked, w.answer.At)
+		var lastAckAt int64
+		for _, d := range *deliveries {
+			if d.answeredWith(history.SaidAck) {
+				lastAckAt = max(lastAckAt, d.answer.At)
 			}
 		}
-		refused := slices.DeleteFunc(slices.Clone(*works), func(w *work) bool {
-			stillOpen := w.answer == nil && w.next == nil
-			leftOver := acked > 0 && w.prev != nil // a redelivery, to a consumer that has finished others
-			return w.At <= acked || stillOpen || !own(w.traffic) || leftOver
+		refused := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool {
+			stillOpen := d.answer == nil && d.next == nil
+			leftOver := lastAckAt > 0 && d.prev != nil // a redelivery, to a consumer that has finished others
+			return d.At <= lastAckAt || stillOpen || !own(d.traffic) || leftOver
 		})
-		if len(refused) >= several && r.hadTime(refused[0].At, r.end) {
+		if len(refused) >= minPattern && r.hadTime(refused[0].At, r.end) {
 			f.addAt(placeOf(refused[0].traffic), "The consumer %s of %s acknowledged nothing from %s on. It refused %d "+
 				"deliveries, or let them expire.", c, refused[0].Instance, seconds(refused[0].At), len(refused))
 		}
 	}
 }
 
-// hanging finds subjects whose steady publishes end for good with one that got no answer.
-func (r *Run) hanging(rep *Report, own func(*traffic) bool) {
+// findHungPublishers finds subject families whose regular publishes end with an unanswered one,
+// although the process keeps running. That is how a publish without a timeout looks.
+func (r *Run) findHungPublishers(rep *Report, own func(*traffic) bool) {
 	f := rep.proof("publisher-hangs", "Publishers that stop at a lost ack", fixTimeout)
 	var families groups[string, []*traffic]
 	for _, x := range r.of(history.AppPublish) {
@@ -82,32 +89,34 @@ func (r *Run) hanging(rep *Report, own func(*traffic) bool) {
 		first, last := (*all)[0], (*all)[len(*all)-1]
 		unanswered := last.Reply && (last.Fault != "" || last.Outcome == history.Unknown)
 		usualPause := (last.At - first.At) / int64(len(*all))
-		if unanswered && len(*all) >= several && last.At-first.At >= second && r.lifeOf(last).endedBy == "" &&
-			r.hadTime(last.At+several*usualPause, r.end) {
+		if unanswered && len(*all) >= minPattern && last.At-first.At >= second && r.processOf(last).endedBy == "" &&
+			r.hadTime(last.At+minPattern*usualPause, r.end) {
 			f.addAt(placeOf(last), "%s It had published %d times on %s, and never did again.",
-				published(last), len(*all), family)
+				describePublish(last), len(*all), family)
 		}
 	}
 }
 
-// handledTwice names messages that were acknowledged twice, where nothing shows what their work did.
-func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
+// findHandledTwice warns of acked messages that were delivered again: either their consumer was
+// deleted, or they were acked twice and the history does not show their effects.
+func (r *Run) findHandledTwice(rep *Report, own func(*traffic) bool) {
 	replayed := rep.hint("consumer-deleted", "Acknowledged messages that came again, because their consumer was deleted",
 		fixBind)
 	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen", fixAddVerify)
 	deleted := r.consumerDeletions()
-	for c, works := range byConsumer(r.work).all {
+	for c, deliveries := range byConsumer(r.deliveries).all {
 		gone := deleted[c]
-		seen := len(r.of(history.AppEffect)) > 0 || nearlyAll(causing(*works, r.of(history.AppPublish)), len(*works))
-		for _, w := range *works {
+		seen := len(r.of(history.AppEffect)) > 0 ||
+			nearlyAll(countPublishing(*deliveries, r.of(history.AppPublish)), len(*deliveries))
+		for _, d := range *deliveries {
 			switch {
-			case w.prev == nil || !w.prev.said(history.SaidAck) || !own(w.traffic):
-			case w.Count == 1 && gone.Overlap(between(w.prev.At, w.At)):
-				replayed.addAt(placeOf(w.traffic), "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
-					w.prev.Instance, w, seconds(w.prev.answer.At), c, seconds(w.At))
-			case w.said(history.SaidAck) && !seen && len(w.Keys) == 0:
-				r.addAbout(unseen, placeOf(w.traffic), deliveries(w.prev), "%s acknowledged %s as %s at %s, and again at %s.",
-					w.Instance, named(w.traffic), w, seconds(w.prev.answer.At), seconds(w.answer.At))
+			case d.prev == nil || !d.prev.answeredWith(history.SaidAck) || !own(d.traffic):
+			case d.Count == 1 && gone.Overlap(between(d.prev.At, d.At)):
+				replayed.addAt(placeOf(d.traffic), "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
+					d.prev.Instance, d, seconds(d.prev.answer.At), c, seconds(d.At))
+			case d.answeredWith(history.SaidAck) && !seen && len(d.Keys) == 0:
+				r.addForMessage(unseen, placeOf(d.traffic), recordsOf(d.prev), "%s acknowledged %s as %s at %s, and again at %s.",
+					d.Instance, label(d.traffic), d, seconds(d.prev.answer.At), seconds(d.answer.At))
 			}
 		}
 	}

@@ -9,23 +9,33 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// readerID is the same across reconnects, and for the consumers that a watcher replaces one by one.
+// This file finds readers that receive nothing more after a fault.
+//
+// Silence is a mistake only if there was something to receive. The check lists the messages that were
+// published for a reader after its last delivery, and requires that a grace period passed after the
+// first of them. Silence that began around a fault fails the claim, and other silence is a warning.
+// stopped.go excuses readers that the application stopped on purpose. A reader that never received a
+// message is not checked.
+
+// A readerID identifies a reader across reconnects, and across the ephemeral consumers that a watcher
+// creates one after another.
 type readerID struct {
-	life          *life // nil where instances share the messages
+	process       *process // nil where instances share the messages
 	stream, name  string
 	filter, queue string
 }
 
-// reader is a subscription, a queue group, a durable consumer or a watcher.
+// A reader is a subscription, a queue group, a durable consumer, or a series of ephemeral consumers
+// such as a watcher.
 type reader struct {
 	durable     bool
 	filters     []string
-	first, last *traffic // deliveries
+	first, last *traffic // its first and last deliveries
 	reached     uint64
 	latest      *traffic // the first delivery of its latest consumer
-	lasted      bool     // one consumer delivered for a while
-	renewals    int      // of its consumer before the first fault
-	missed      struct { // messages for it after the last one that it got
+	lasted      bool     // one of its consumers delivered for at least a second
+	renewals    int      // how often its consumer was replaced before the first fault
+	missed      struct { // messages published for it after the last one that it received
 		first, last *traffic
 		count       int
 	}
@@ -44,7 +54,8 @@ func (rd *reader) String() string {
 	}
 }
 
-// readers lists those that ever got a message, and that are not unsubscribed.
+// readers returns the readers that received a message. It leaves out subscriptions that were
+// unsubscribed, and readers that belong to a process that has ended.
 func (r *Run) readers() *groups[readerID, reader] {
 	all := &groups[readerID, reader]{}
 	for _, x := range r.of(history.AppDeliver) {
@@ -71,17 +82,19 @@ func (r *Run) readers() *groups[readerID, reader] {
 		}
 	}
 	all.keys = slices.DeleteFunc(all.keys, func(id readerID) bool {
-		return all.by[id].filters == nil || id.life != nil && id.life.endedBy != ""
+		return all.by[id].filters == nil || id.process != nil && id.process.endedBy != ""
 	})
 	writes := r.writes()
 	for _, rd := range all.all {
-		if rd.durable || rd.follows() {
+		if rd.durable || rd.isContinuous() {
 			rd.findMissed(writes)
 		}
 	}
 	return all
 }
 
+// readerOf returns the reader that x belongs to, and its subject filters. filters is nil if the reader
+// is unknown.
 func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 	switch state := r.consumers[consumerOf(x)]; {
 	case x.Stream == "" && x.Filter == "", x.Stream != "" && state == nil:
@@ -89,20 +102,24 @@ func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 	case x.Queue != "":
 		return readerID{filter: x.Filter, queue: x.Queue}, []string{x.Filter}
 	case x.Stream == "":
-		return readerID{life: r.lifeOf(x), filter: x.Filter}, []string{x.Filter}
+		return readerID{process: r.processOf(x), filter: x.Filter}, []string{x.Filter}
 	case state.Durable:
 		return readerID{stream: x.Stream, name: x.Consumer}, state.Subjects
 	default:
-		return readerID{life: r.lifeOf(x), stream: x.Stream, filter: strings.Join(state.Subjects, " ")}, state.Subjects
+		return readerID{process: r.processOf(x), stream: x.Stream, filter: strings.Join(state.Subjects, " ")}, state.Subjects
 	}
 }
 
-// follows is false for one that read what was there, and was done, such as a listing of keys.
-func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.lasted || rd.renewals >= several }
+// isContinuous reports whether a reader waits for new messages, unlike a one-off read such as a listing
+// of keys.
+func (rd *reader) isContinuous() bool {
+	return rd.last.Stream == "" || rd.lasted || rd.renewals >= minPattern
+}
 
-// writes lists what applications, drivers and test clients have published, in the order of time.
+// writes returns the publishes of the application, drivers and test clients, sorted by time. It leaves
+// out duplicates, publishes hit by a fault, and those too close to the end to be delivered.
 func (r *Run) writes() []*traffic {
-	all := r.of(history.AppPublish, history.AppDriven) // of several kinds, so a copy
+	all := r.of(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
 	for i := range r.history.Ops {
 		switch op := &r.history.Ops[i]; {
 		case op.Outcome != history.OK:
@@ -121,6 +138,8 @@ func (r *Run) writes() []*traffic {
 	})
 }
 
+// findMissed fills in rd.missed. A durable consumer also misses its backlog, which may have been
+// published before its last delivery.
 func (rd *reader) findMissed(writes []*traffic) {
 	for _, x := range slices.Backward(writes) {
 		later := x.At > rd.last.At
@@ -138,9 +157,9 @@ func (rd *reader) findMissed(writes []*traffic) {
 	}
 }
 
-// Readers finds subscriptions, consumers and watchers that get nothing after the cluster has
-// recovered, although messages for them were published. With mustReceive, it vouches only for those that
-// got a message after the last fault.
+// Readers finds subscriptions, consumers and watchers that receive nothing after the cluster has
+// recovered, although messages were published for them. With mustReceive, a reader that is not at fault
+// counts as checked only if it received a message after the last fault.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
 	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault",
 		fixReadAgain)
@@ -148,17 +167,17 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		fixReadAgain)
 	stopped := rep.hint("stopped-under-fault", "Consumers or watchers that the application stopped during a fault",
 		lookAtStop)
-	if r.full {
+	if r.truncated {
 		return rep
 	}
 	pulled, holding := map[consumer]int64{}, map[consumer]int64{}
 	for _, x := range r.of(history.AppRequest) {
 		pulled[consumerOf(x)] = x.At
 	}
-	for _, w := range r.work { // it works through what it has fetched, or waits for a redelivery
-		c := consumerOf(w.traffic)
-		if holding[c] = max(holding[c], w.heard); w.next == nil && !w.settled() && pulled[c] > r.end-usualAckWait {
-			holding[c] = max(holding[c], w.heard+r.ackWait(c))
+	for _, d := range r.deliveries { // a consumer may be busy with fetched messages, or await a redelivery
+		c := consumerOf(d.traffic)
+		if holding[c] = max(holding[c], d.lastActive); d.next == nil && !d.settled() && pulled[c] > r.end-defaultAckWait {
+			holding[c] = max(holding[c], d.lastActive+r.ackWait(c))
 		}
 	}
 	for _, rd := range r.readers().all {
@@ -175,7 +194,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			blameless = how == stoppedOnPurpose
 		}
 		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
-			if rd.durable || rd.follows() {
+			if rd.durable || rd.isContinuous() {
 				rep.Untested = append(rep.Untested, Evidence{placeOf(rd.last),
 					fmt.Sprintf("%s after the last fault: no message showed whether it still works.", rd)})
 			}
@@ -190,7 +209,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		if c.stream != "" && pulled[c] > 0 {
 			text += " Its last pull was at " + seconds(pulled[c]) + "."
 		}
-		if at := max(rd.last.At, first.At); r.disturbed.Overlap(between(rd.last.At, at)) {
+		if at := max(rd.last.At, first.At); r.unstable.Overlap(between(rd.last.At, at)) {
 			silent.addAt(placeOf(rd.last).at(r.silencedAt(rd.last, at)), "%s", text)
 		} else {
 			ended.addAt(placeOf(rd.last).at(at), "%s", text)
@@ -200,8 +219,8 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 	return rep
 }
 
-// silencedAt is when a reader lost its connection between its last delivery and the first message that it missed.
-// If it kept the connection, it is the time of that message.
+// silencedAt returns when a reader lost its connection between its last delivery and the time missed.
+// It returns missed if the reader kept its connection.
 func (r *Run) silencedAt(last *traffic, missed int64) int64 {
 	for _, x := range r.of(history.AppDisconnect) {
 		if x.Instance == last.Instance && x.Conn == last.Conn && between(last.At, missed).Has(x.At) {
@@ -211,14 +230,14 @@ func (r *Run) silencedAt(last *traffic, missed int64) int64 {
 	return missed
 }
 
-// excusesSilence reports whether a reader is not to blame for the messages that it missed. Earlier ones
-// kept it busy until a time.
+// excusesSilence reports whether a reader is not to blame for the messages that it missed. It was
+// paused, or busy with earlier messages, until busyUntil.
 func (r *Run) excusesSilence(rd *reader, busyUntil int64) bool {
-	if r.lifeOf(rd.last).endedBy == history.ByApplication && len(r.lives[rd.last.Instance]) == 1 {
-		return true // its program has ended by itself, for good
+	if r.processOf(rd.last).endedBy == history.ByApplication && len(r.processes[rd.last.Instance]) == 1 {
+		return true // its program exited by itself and was not restarted
 	}
 	if !r.hadTime(max(rd.missed.first.At, rd.last.At, busyUntil), r.end) {
 		return true
 	}
-	return rd.last.Stream == "" && r.disturbed.Have(rd.missed.last.At) // core NATS loses those
+	return rd.last.Stream == "" && r.unstable.Have(rd.missed.last.At) // core NATS may drop messages around a fault
 }

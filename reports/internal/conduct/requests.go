@@ -10,19 +10,28 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// request is the attempts of drivers with one unique value.
+// This file checks the application end to end, by the requests that it accepted.
+//
+// Each request carries a unique value, which the tap looks for in messages, and which a verify command
+// prints once for each effect, such as a database row. An accepted request must have its effect. A
+// request that failed may have one or not. Each attempt may have an effect of its own, so an effect is
+// repeated only if the value is printed more often than the request was sent.
+
+// A request is all attempts to call the application with one unique value.
 type request struct {
 	first, accepted *history.Op // accepted is nil if none was
 	attempts        uint64
 }
 
-// requests are the work that the application was given.
+// requests indexes the calls that gave the application its work.
 type requests struct {
 	byValue groups[string, request]
-	pending spans // in which one was under way
-	failing spans // the same, of those that failed
+	pending spans // when a request was in progress
+	failing spans // when a request that did not succeed was in progress
 }
 
+// requests collects the calls made by drivers, and those reported by programs that do not connect to
+// NATS. A program reports a call only once it knows the outcome, so the start is moved back.
 func (r *Run) requests() (all requests) {
 	connects := map[string]bool{}
 	for _, x := range r.of(history.AppConnect) {
@@ -53,8 +62,9 @@ func (r *Run) requests() (all requests) {
 	return all
 }
 
-// driven returns the families that were published to only while a request was under way, before the faults.
-func (r *Run) driven(all requests, messages []*message) map[string]bool {
+// drivenFamilies returns the subject families that, before the first fault, were published to only
+// while a request was in progress.
+func (r *Run) drivenFamilies(all requests, messages []*message) map[string]bool {
 	early := slices.DeleteFunc(slices.Clone(messages), func(m *message) bool {
 		return len(r.faults) > 0 && m.At >= r.faults[0].From
 	})
@@ -62,7 +72,7 @@ func (r *Run) driven(all requests, messages []*message) map[string]bool {
 	for _, m := range early {
 		times[m.Instance] = all.pending
 	}
-	return within(early, times)
+	return familiesWithin(early, times)
 }
 
 // accepted returns a successful request whose value x carries, or nil.
@@ -75,25 +85,26 @@ func (all requests) accepted(x *traffic) *history.Op {
 	return nil
 }
 
-// refused reports whether x is for requests that were promised nothing.
+// refused reports whether x carries request values, but none of an accepted request.
 func (all requests) refused(x *traffic) bool { return len(x.Values) > 0 && all.accepted(x) == nil }
 
-// tell is a further sentence about a lost message.
-func (all requests) tell(x *traffic) string {
+// acceptanceNote returns a sentence to append if x belongs to an accepted request, or "".
+func (all requests) acceptanceNote(x *traffic) string {
 	if op := all.accepted(x); op != nil {
-		return " " + answered(op)
+		return " " + describeAnswer(op)
 	}
 	return ""
 }
 
-func answered(op *history.Op) string {
+func describeAnswer(op *history.Op) string {
 	if op.Outcome != history.OK {
 		return fmt.Sprintf("%s failed at %s: %s.", op.Key, seconds(op.Complete), op.Err)
 	}
 	return fmt.Sprintf("%s was accepted at %s.", op.Key, seconds(op.Complete))
 }
 
-// carriers returns the publishes and deliveries of each unique value, without the request that brought it.
+// carriers returns the publishes and deliveries that carry each request value, sorted by time. It
+// leaves out the NATS request that first brought the value to the application.
 func (r *Run) carriers() map[string][]*traffic {
 	by, answered := map[string][]*traffic{}, map[Place]bool{}
 	for _, x := range r.of(history.AppRespond) {
@@ -110,10 +121,11 @@ func (r *Run) carriers() map[string][]*traffic {
 	return by
 }
 
-// unsent finds accepted requests whose message never left the client. A driver is judged if each of its
-// requests before the first fault led to a stored message.
-func (r *Run) unsent(f *Finding, all requests) {
-	if len(all.byValue.keys) == 0 || len(r.faults) == 0 || r.full {
+// findUnsent finds accepted requests whose message never left the client. Not every request has to
+// publish something, so a driver is checked only if it made several requests before the first fault and
+// each led to a stored message.
+func (r *Run) findUnsent(f *Finding, all requests) {
+	if len(all.byValue.keys) == 0 || len(r.faults) == 0 || r.truncated {
 		return
 	}
 	var drivers groups[string, struct {
@@ -143,14 +155,15 @@ func (r *Run) unsent(f *Finding, all requests) {
 	}
 	for _, d := range drivers.all {
 		for _, op := range d.unsent {
-			if d.early >= several && d.stored == d.early {
-				f.addAt(Place{At: op.Complete, Message: op.Value}, "No message has the value %s. %s", op.Value, answered(op))
+			if d.early >= minPattern && d.stored == d.early {
+				f.addAt(Place{At: op.Complete, Message: op.Value}, "No message has the value %s. %s", op.Value, describeAnswer(op))
 			}
 		}
 	}
 }
 
-// lagsBefore returns the longest time from an answer to its message, by driver. An outbox may take seconds.
+// lagsBefore returns, for each driver, the longest time from accepting a request to its first message,
+// among the messages before end. An outbox may take seconds.
 func (all requests) lagsBefore(end int64, carriers map[string][]*traffic) map[string]int64 {
 	lags := map[string]int64{}
 	for value, q := range all.byValue.all {
@@ -161,14 +174,14 @@ func (all requests) lagsBefore(end int64, carriers map[string][]*traffic) map[st
 	return lags
 }
 
-// story tells of a request and its first messages.
-func story(op *history.Op, carriers []*traffic) string {
-	parts := []string{answered(op)}
-	for _, x := range carriers[:min(len(carriers), several)] {
+// describeRequest describes a request's outcome and the first messages that carried its value.
+func describeRequest(op *history.Op, carriers []*traffic) string {
+	parts := []string{describeAnswer(op)}
+	for _, x := range carriers[:min(len(carriers), minPattern)] {
 		plain := *x
 		plain.Values, plain.MsgID = nil, ""
 		if x.Kind == history.AppPublish {
-			parts = append(parts, published(&plain))
+			parts = append(parts, describePublish(&plain))
 		} else if x.Stream != "" {
 			parts = append(parts, fmt.Sprintf("%s got %s #%d at %s.", x.Instance, x.Stream, x.Seq, seconds(x.At)))
 		}
@@ -176,7 +189,7 @@ func story(op *history.Op, carriers []*traffic) string {
 	return strings.Join(parts, " ")
 }
 
-// Expect says how often a command must print the value of an accepted request.
+// Expect says how often a verify command must print the value of an accepted request.
 type Expect string
 
 // With the zero value only the command's exit code counts.
@@ -185,7 +198,8 @@ const (
 	AtLeastOnce Expect = "at-least-once"
 )
 
-// Verified compares what a user's command has printed with the requests of one driver, or of all for "".
+// Verified compares the output of a verify command with the requests of a driver, or of all drivers if
+// driver is "".
 func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", lookAtVerify)
 	var end *traffic
@@ -210,23 +224,25 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 		rep.Doubt = command + " printed no value of a request. Either no request had its effect, or the command does " +
 			"not list them: then write 'expect: exit-0'."
 	default:
-		r.account(&rep, printed, driver, expect)
+		r.compareEffects(&rep, printed, driver, expect)
 	}
 	return rep
 }
 
-func (r *Run) account(rep *Report, printed map[string]uint64, driver string, expect Expect) {
+// compareEffects reports missing and repeated effects. printed is how often the command printed each
+// value.
+func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver string, expect Expect) {
 	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
 	twice := rep.proof("effect-repeated", "Requests whose effect happened twice", fixIdempotent)
 	all, carriers, refused := r.requests(), r.carriers(), 0
 	lastFinished := r.lastFinished(printed, carriers)
-	tell := func(f *Finding, op *history.Op, what string) {
+	report := func(f *Finding, op *history.Op, what string) {
 		xs := carriers[op.Value]
 		place := lastSeen(op, xs)
 		if f == missing && len(xs) > 0 && xs[len(xs)-1].Kind == history.AppDeliver {
 			place.At = r.lostAt(xs[len(xs)-1], lastFinished)
 		}
-		r.addAbout(f, place, xs, "%s %s %s", op.Value, what, story(op, xs))
+		r.addForMessage(f, place, xs, "%s %s %s", op.Value, what, describeRequest(op, xs))
 	}
 	rep.Examined = 0
 	for value, q := range all.byValue.all {
@@ -234,7 +250,7 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 			continue
 		}
 		if printed[value] > q.attempts && expect != AtLeastOnce {
-			tell(twice, q.first, fmt.Sprintf("is there %d times.", printed[value]))
+			report(twice, q.first, fmt.Sprintf("is there %d times.", printed[value]))
 		}
 		if q.accepted == nil {
 			refused++
@@ -245,14 +261,15 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 			if missing.Fix == "" {
 				missing.Fix = all.fixForMissing(carriers, q.accepted)
 			}
-			tell(missing, q.accepted, "is not there.")
+			report(missing, q.accepted, "is not there.")
 		}
 	}
 	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
 		strings.ReplaceAll(string(expect), "-", " "), refused)
 }
 
-// lastSeen is where the trail of a request ends. A message that was stored is with its stream, and with no instance.
+// lastSeen returns where a request's value was last seen. If that is an acked publish, the place has no
+// instance, because the publisher has done its part.
 func lastSeen(op *history.Op, carriers []*traffic) Place {
 	p := Place{At: op.Invoke, Message: op.Value}
 	if len(carriers) == 0 {
@@ -266,8 +283,8 @@ func lastSeen(op *history.Op, carriers []*traffic) Place {
 	return p
 }
 
-// publishesShow reports whether the record has the publishes that the requests of a driver lead to.
-func (all requests) publishesShow(driver string, carriers map[string][]*traffic) bool {
+// publishesRecorded reports whether any request of the driver first appears in a recorded publish.
+func (all requests) publishesRecorded(driver string, carriers map[string][]*traffic) bool {
 	for value, q := range all.byValue.all {
 		if xs := carriers[value]; q.first.Client == driver && len(xs) > 0 && xs[0].Kind == history.AppPublish {
 			return true
@@ -276,12 +293,12 @@ func (all requests) publishesShow(driver string, carriers map[string][]*traffic)
 	return false
 }
 
-// fixForMissing goes by the last message that had the value.
+// fixForMissing chooses the advice for a missing effect by where the request's value was last seen.
 func (all requests) fixForMissing(carriers map[string][]*traffic, op *history.Op) string {
 	switch xs := carriers[op.Value]; {
 	case len(carriers) == 0: // the messages do not show their values
 		return fixAcceptLast + " " + fixAckAfterCommit
-	case len(xs) == 0 && all.publishesShow(op.Client, carriers): // so this one was never sent
+	case len(xs) == 0 && all.publishesRecorded(op.Client, carriers): // so this one was never sent
 		return fixAcceptLast
 	case len(xs) == 0:
 		return fixAcceptLast + " " + fixDurable

@@ -8,11 +8,15 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// longestTimeout is how long a program may wait for something that a fault has taken, before it gives up.
+// This file checks exits with an error. Exiting during a fault and being restarted is a valid way to
+// recover, so such an exit is only a warning if the instance then works again.
+
+// longestTimeout is the longest time that a program is assumed to wait for a response that a fault
+// dropped, before it exits.
 const longestTimeout = 60 * second
 
-// Restarts finds instances with more exits with an error than are allowed. An exit under a fault does not count, if
-// a restart and new work follow.
+// Restarts finds instances that exited with an error more than allowed times. An exit does not count if
+// a fault explains it and the instance worked again afterwards.
 func (r *Run) Restarts(allowed int) (rep Report) {
 	failed := rep.proof("out-of-bounds", "Exits with an error that had no fault before them, or no work after them", "")
 	restarted := rep.hint("exited-under-fault", "Exits under a fault, after which the instance worked again",
@@ -20,25 +24,25 @@ func (r *Run) Restarts(allowed int) (rep Report) {
 	var exits groups[string, []*traffic]
 	for _, x := range r.of(history.AppExit) {
 		if x.Outcome == history.Failed {
-			own := exits.at(x.Instance)
-			*own = append(*own, x)
+			failures := exits.at(x.Instance)
+			*failures = append(*failures, x)
 			rep.Examined++
 		}
 	}
-	for instance, own := range exits.all {
+	for instance, failures := range exits.all {
 		var counted []*traffic
-		worked := r.timesOfWork(instance)
-		for _, x := range *own {
-			next, _ := slices.BinarySearch(worked, x.At)
-			if next == len(worked) || !r.underFault(x, worked[:next]) {
+		workedAt := r.timesOfWork(instance)
+		for _, x := range *failures {
+			next, _ := slices.BinarySearch(workedAt, x.At)
+			if next == len(workedAt) || !r.underFault(x, workedAt[:next]) {
 				counted = append(counted, x)
 				continue
 			}
-			restarted.addAt(placeOf(x), "%s, and worked again at %s.", endedByItself(x), seconds(worked[next]))
+			restarted.addAt(placeOf(x), "%s, and worked again at %s.", describeExit(x), seconds(workedAt[next]))
 		}
 		if len(counted) > allowed {
 			for _, x := range counted {
-				failed.addAt(placeOf(x), "%s.", endedByItself(x))
+				failed.addAt(placeOf(x), "%s.", describeExit(x))
 			}
 		}
 	}
@@ -47,16 +51,16 @@ func (r *Run) Restarts(allowed int) (rep Report) {
 	return rep
 }
 
-// timesOfWork returns when an instance got something done, in order. A delivery counts only in a life that does not
-// end by itself: it may be the very message at which the instance crashes.
+// timesOfWork returns the sorted times at which an instance made progress. A delivery counts only if
+// the process did not exit by itself, since it may be the message that crashed the process.
 func (r *Run) timesOfWork(instance string) (times []int64) {
 	for _, x := range r.history.Traffic {
 		if x.Instance != instance || x.Kind == history.AppStart {
 			continue
 		}
-		life := r.lifeOf(x)
-		survived := x.Kind == history.AppDeliver && life.endedBy != history.ByApplication
-		if x.At < life.end && (survived || r.showsReturn(x)) {
+		process := r.processOf(x)
+		survived := x.Kind == history.AppDeliver && process.endedBy != history.ByApplication
+		if x.At < process.end && (survived || r.showsRecovery(x)) {
 			times = append(times, x.At)
 		}
 	}
@@ -64,17 +68,18 @@ func (r *Run) timesOfWork(instance string) (times []int64) {
 	return times
 }
 
-// underFault reports whether a fault explains an exit, after work at some times. A fault that is long over, or that
-// is on another instance, does so only if the work stopped at it.
-func (r *Run) underFault(exit *traffic, worked []int64) bool {
-	if r.touching(exit.Instance, semantics.AppAftermath).Have(exit.At) {
+// underFault reports whether a fault explains an exit. workedAt has the earlier times at which the
+// instance made progress. A fault that ended long before, or that was on another instance, explains the
+// exit only if the instance has made no progress since.
+func (r *Run) underFault(exit *traffic, workedAt []int64) bool {
+	if r.faultTimesFor(exit.Instance, semantics.AppAftermath).Have(exit.At) {
 		return true
 	}
 	idle := between(exit.At-longestTimeout, exit.At)
-	if len(worked) > 0 {
-		idle.From = max(idle.From, worked[len(worked)-1])
+	if len(workedAt) > 0 {
+		idle.From = max(idle.From, workedAt[len(workedAt)-1])
 	}
-	if r.touching(exit.Instance, 0).Overlap(idle) {
+	if r.faultTimesFor(exit.Instance, 0).Overlap(idle) {
 		return true
 	}
 	return slices.ContainsFunc(history.Faults(r.history), func(f history.FaultRun) bool {

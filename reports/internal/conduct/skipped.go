@@ -34,7 +34,7 @@ type ReadBack func(stream string) *ledger.Stream
 type selection struct {
 	stream  string
 	filters []string
-	first   *traffic   // the first record of any of the consumers
+	first   *traffic   // the earliest record of any of the consumers
 	peaks   []*traffic // the deliveries whose sequence is higher than all earlier ones
 	drained []*traffic // the consumer infos that showed no pending message
 
@@ -45,16 +45,16 @@ type selection struct {
 type position struct {
 	ofWorker            bool
 	first, last         *traffic // the application's first and last records of the consumer
-	firstSeq, latestSeq uint64   // of its deliveries, without redeliveries; 0 for none
+	firstSeq, latestSeq uint64   // delivered sequences, ignoring redeliveries; 0 for none
 }
 
 // skip is a stored cause that the workers moved past without finishing it.
 type skip struct {
-	message  *traffic // its publish, its delivery, or its record in the read-back
-	lastRead int64    // when the workers received the preceding message
-	from     int64    // from then on the workers could have lost the message
-	passer   *traffic // the record that shows a worker past the message
-	doubt    string   // why the skip is not proven; "" if it is
+	message   *traffic // its publish, its delivery, or its record in the read-back
+	lastRead  int64    // when the workers received the preceding message
+	from      int64    // the earliest time at which the workers can have lost the message
+	movedPast *traffic // the record that shows a worker past the message
+	doubt     string   // why the skip is not proven; "" if it is
 
 	notRedelivered bool // a worker ended while it held the message, and the same consumer went on without it
 }
@@ -66,7 +66,7 @@ type skipFinder struct {
 	causeStreams map[string]bool // the streams that delivered a cause to a worker
 	selections   groups[string, selection]
 	positions    groups[consumer, position]
-	active       []consumer // that the application still used at the end
+	active       []consumer // the consumers that the application still used at the end
 	deletions    map[consumer]spans
 
 	readBack ReadBack
@@ -102,7 +102,7 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 		}
 	}
 	for c, p := range f.positions.all {
-		awaitsItsTurn := states[c] != nil && states[c].Durable && f.lifeOf(p.last).endedBy == ""
+		awaitsItsTurn := states[c] != nil && states[c].Durable && f.processOf(p.last).endedBy == ""
 		if awaitsItsTurn || !f.hadTime(p.last.At, f.end) {
 			f.active = append(f.active, c)
 		}
@@ -192,29 +192,29 @@ func (f *skipFinder) find(c *chain) *skip {
 	var dropped int64 // when the last worker that held the cause ended
 	refused := false  // a worker used up a delivery by itself, so the cause may be a poison message
 	messages := slices.Clip(c.stored)
-	for _, w := range c.work {
-		if !f.workers[w.Instance] {
+	for _, d := range c.deliveries {
+		if !f.workers[d.Instance] {
 			continue
 		}
-		life := f.lifeOf(w.traffic)
-		if w.next != nil && !w.settled() && (w.answer != nil || life == f.lifeOf(w.next.traffic)) {
+		process := f.processOf(d.traffic)
+		if d.next != nil && !d.settled() && (d.answer != nil || process == f.processOf(d.next.traffic)) {
 			refused = true // with a nak, or by letting the ack wait pass
 			continue
 		}
-		if w.answer != nil || life.endedBy == "" {
+		if d.answer != nil || process.endedBy == "" {
 			return nil // the worker decided about the cause, or still holds it
 		}
-		refused = refused || life.endedBy == history.ByApplication
-		dropped = max(dropped, life.end)
-		messages = append(messages, w.traffic)
+		refused = refused || process.endedBy == history.ByApplication
+		dropped = max(dropped, process.end)
+		messages = append(messages, d.traffic)
 	}
 	var found *skip
 	for _, m := range messages { // a cause can be stored twice, or in a stream and its mirror
-		s := f.passedOver(m, dropped)
+		s := f.findMovePast(m, dropped)
 		if s == nil {
 			continue
 		}
-		if !f.hadTime(s.passer.At, f.end) || f.isPending(s) {
+		if !f.hadTime(s.movedPast.At, f.end) || f.isPending(s) {
 			return nil
 		}
 		s.doubt = f.doubtAbout(s)
@@ -229,9 +229,10 @@ func (f *skipFinder) find(c *chain) *skip {
 	return found
 }
 
-// mayBeForWork reports whether a delivery without an ack may be how a worker gets its causes. It is not if the workers
-// also read the subject more reliably: with a consumer instead of core NATS, or with acks. Such a delivery only feeds
-// a counter or a view, and must not hide that the consumer which does the work skipped the cause.
+// mayBeForWork reports whether x, a delivery that needs no ack, may be how a worker receives its
+// causes. That is ruled out if the workers also read the subject more reliably: with a consumer instead
+// of core NATS, or with acks. Then x is taken to feed a counter or a view, and must not hide a skip by
+// the consumer that does the work.
 func (f *skipFinder) mayBeForWork(x *traffic) bool {
 	if !f.workers[x.Instance] {
 		return false
@@ -248,9 +249,9 @@ func (f *skipFinder) mayBeForWork(x *traffic) bool {
 	return true
 }
 
-// passedOver finds the first record, from a time on, that shows a worker past a stored message. It returns nil if
-// there is none, or if the message was stored before any worker selected its subject.
-func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
+// findMovePast finds the first record after notBefore that shows a worker past the stored message m. It
+// returns nil if there is none, or if no worker had to receive m.
+func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
 	s := &skip{message: m, from: max(f.storedAt(m), notBefore)}
 	var subscription *selection
 	hasConsumer, selected := false, false
@@ -266,10 +267,10 @@ func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
 		}
 	}
 	if !hasConsumer && subscription != nil && subscription.first.At < s.from {
-		s.passer = &traffic{At: s.from, Instance: subscription.first.Instance} // a subscription has no backlog
+		s.movedPast = &traffic{At: s.from, Instance: subscription.first.Instance} // a subscription has no backlog
 		return s
 	}
-	if !selected || s.passer == nil {
+	if !selected || s.movedPast == nil {
 		return nil
 	}
 	s.from = max(s.from, s.lastRead)
@@ -279,14 +280,14 @@ func (f *skipFinder) passedOver(m *traffic, notBefore int64) *skip {
 // wasInBacklog reports whether a selection had to deliver a message that was stored before the selection started.
 //
 // A consumer with the deliver policy "last_per_subject", such as a KV watcher, leaves out the messages that were
-// already replaced on their subject. The record lacks the policy, so it is assumed for a bucket, and for a consumer
+// already replaced on their subject. The history lacks the policy, so it is assumed for a bucket, and for a consumer
 // that went past the message by itself.
 func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 	m := s.message
 	if len(sel.peaks) == 0 || sel.peaks[0].Seq >= m.Seq {
 		return false
 	}
-	if !inBucket(m) && s.passer != nil && f.wasReplaced(s) {
+	if !inBucket(m) && s.movedPast != nil && f.wasReplaced(s) {
 		return true
 	}
 	if sel.latestAtStart == nil {
@@ -300,7 +301,8 @@ func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 	return sel.latestAtStart[m.Subject] <= m.Seq
 }
 
-// advance takes the selection's first record past the message as the passer, unless an earlier passer is known.
+// advance sets s.movedPast to the selection's first record past the message, unless an earlier record
+// is already known.
 func (s *skip) advance(sel *selection) {
 	next := sort.Search(len(sel.peaks), func(i int) bool { return sel.peaks[i].Seq > s.message.Seq })
 	lastRead := min(sel.first.At, s.from)
@@ -310,8 +312,8 @@ func (s *skip) advance(sel *selection) {
 	from := max(s.from, lastRead) + 1
 	for _, records := range [][]*traffic{sel.peaks[next:], sel.drained} {
 		i := sort.Search(len(records), func(i int) bool { return records[i].At >= from })
-		if i < len(records) && (s.passer == nil || records[i].At < s.passer.At) {
-			s.passer = records[i]
+		if i < len(records) && (s.movedPast == nil || records[i].At < s.movedPast.At) {
+			s.movedPast = records[i]
 			s.lastRead = lastRead
 		}
 	}
@@ -332,12 +334,12 @@ func (f *skipFinder) storedAt(m *traffic) int64 {
 // rule that out: a delivery that was lost on its way is redelivered only after the ack wait.
 func (f *skipFinder) isPending(s *skip) bool {
 	m, stream := s.message, f.final(s.message.Stream)
-	for _, c := range append(slices.Clip(f.active), consumerOf(s.passer)) {
+	for _, c := range append(slices.Clip(f.active), consumerOf(s.movedPast)) {
 		p, state := f.positions.by[c], f.consumers[c]
 		if c.stream != m.Stream || state == nil || !matchesAny(state.Subjects, m.Subject) {
 			continue
 		}
-		if 0 < p.latestSeq && p.latestSeq < m.Seq && p.last.At > s.passer.At && !f.wasDeleted(c, s) {
+		if 0 < p.latestSeq && p.latestSeq < m.Seq && p.last.At > s.movedPast.At && !f.wasDeleted(c, s) {
 			return true // it has a backlog
 		}
 		if stream == nil || !p.ofWorker {
@@ -351,7 +353,7 @@ func (f *skipFinder) isPending(s *skip) bool {
 		}
 		// The consumer ended with the application, so only the time tells whether a redelivery was still to come.
 		sentIt := 0 < p.firstSeq && p.firstSeq <= m.Seq
-		if sentIt && state.AckWait > 0 && !f.hadTime(s.passer.At+state.AckWait, f.end) {
+		if sentIt && state.AckWait > 0 && !f.hadTime(s.movedPast.At+state.AckWait, f.end) {
 			return true
 		}
 	}
@@ -360,12 +362,12 @@ func (f *skipFinder) isPending(s *skip) bool {
 
 // wasDeleted reports whether a consumer was deleted during the gap in which the workers skipped a message.
 func (f *skipFinder) wasDeleted(c consumer, s *skip) bool {
-	return f.deletions[c].Overlap(between(s.lastRead-slowAck, s.passer.At+slowAck))
+	return f.deletions[c].Overlap(between(s.lastRead-slowAck, s.movedPast.At+slowAck))
 }
 
 // wasReplaced reports whether the consumer that is past the message was created after the workers' earlier consumer.
 func (f *skipFinder) wasReplaced(s *skip) bool {
-	c := consumerOf(s.passer)
+	c := consumerOf(s.movedPast)
 	p := f.positions.by[c]
 	return p != nil && (p.first.At > s.lastRead || f.wasDeleted(c, s))
 }
@@ -374,16 +376,16 @@ func (f *skipFinder) wasReplaced(s *skip) bool {
 func (f *skipFinder) doubtAbout(s *skip) string {
 	name := s.message.Stream
 	stream := f.final(name)
-	if stream == nil || f.full {
+	if stream == nil || f.truncated {
 		return "Whether it will still be delivered is unknown."
 	}
 	// An interest stream removes a message when no consumer wants it, which is a result of the skip.
 	entry := stream.entries[s.message.Seq]
-	removedLater := entry != nil && entry.Kept > s.passer.At && (stream.interest || entry.Kept < semantics.Forever)
+	removedLater := entry != nil && entry.Kept > s.movedPast.At && (stream.interest || entry.Kept < semantics.Forever)
 	if !removedLater && (entry == nil || !entry.Present) {
 		return name + " may have removed or lost it before then."
 	}
-	if final, exists := stream.consumers[s.passer.Consumer]; exists && !f.wasReplaced(s) && redeliversAll(final) {
+	if final, exists := stream.consumers[s.movedPast.Consumer]; exists && !f.wasReplaced(s) && redeliversAll(final) {
 		return "The server should have redelivered it."
 	}
 	return ""
@@ -419,9 +421,9 @@ func (f *skipFinder) final(name string) *finalStream {
 // gap. A fault that ended a worker comes first. Otherwise it is the fault that began closest to the workers' last
 // delivery, because a fault under which they went on reading did them no harm.
 func (f *skipFinder) faultBehind(s *skip) (fault history.FaultRun, found bool) {
-	gap, gapStart := between(s.from-slowAck, s.passer.At+slowAck), cmp.Or(s.lastRead, s.from)
+	gap, gapStart := between(s.from-slowAck, s.movedPast.At+slowAck), cmp.Or(s.lastRead, s.from)
 	faults := slices.DeleteFunc(slices.Clone(history.Faults(f.history)), func(fault history.FaultRun) bool {
-		relevant := f.workerOf(fault) != "" || f.touches(fault, s.passer.Instance)
+		relevant := f.workerOf(fault) != "" || f.affects(fault, s.movedPast.Instance)
 		return !relevant || !gap.Overlaps(between(fault.Decided, fault.Until()))
 	})
 	if slices.ContainsFunc(faults, f.endedWorker) {
@@ -446,7 +448,7 @@ func (f *skipFinder) workerOf(fault history.FaultRun) string {
 
 func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 	worker := f.workerOf(fault)
-	return worker != "" && slices.ContainsFunc(f.lives[worker], func(l *life) bool {
+	return worker != "" && slices.ContainsFunc(f.processes[worker], func(l *process) bool {
 		return l.endedBy == history.ByHarness && f.endOf(l, worker) == fault.Decided
 	})
 }
@@ -456,15 +458,15 @@ func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	m := s.message
 	place := placeOf(m).at(s.from)
-	place.Instance = s.passer.Instance
+	place.Instance = s.movedPast.Instance
 	if fault, found := f.faultBehind(s); found {
 		place.At = fault.Decided
 		place.Instance = cmp.Or(f.workerOf(fault), place.Instance)
 	}
-	how := fmt.Sprintf("The consumer %s of %s was past it at %s.", consumerOf(s.passer), s.passer.Instance,
-		seconds(s.passer.At))
-	if s.passer.Consumer == "" {
-		how = s.passer.Instance + " reads that subject with core NATS, which does not redeliver."
+	how := fmt.Sprintf("The consumer %s of %s was past it at %s.", consumerOf(s.movedPast), s.movedPast.Instance,
+		seconds(s.movedPast.At))
+	if s.movedPast.Consumer == "" {
+		how = s.movedPast.Instance + " reads that subject with core NATS, which does not redeliver."
 	}
 	if s.notRedelivered {
 		how += " A worker had ended while it held the message, and no redelivery came; see max_deliver and ack_policy."

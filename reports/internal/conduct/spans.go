@@ -9,7 +9,7 @@ type (
 
 func between(from, to int64) span { return semantics.Between(from, to) }
 
-// spansBy are spans of each instance.
+// spansBy maps an instance to time spans.
 type spansBy map[string]spans
 
 func (by spansBy) add(instance string, s span) { by[instance] = append(by[instance], s) }

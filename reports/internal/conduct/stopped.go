@@ -12,13 +12,13 @@ import (
 //
 // A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
 // gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
-// tap saw the consumer report an error right before it. Whether a rule needs the reader is checked in needed.go.
+// tap saw the consumer report an error right before it. Whether a rule needs the reader is checked in abandoned.go.
 
 // ending says how a reader came to get no more messages.
 type ending int
 
 const (
-	fellSilent        ending = iota // it was not stopped, or its stop is no excuse
+	fellSilent        ending = iota // it was not stopped, or the stop does not excuse its silence
 	stoppedUnderFault               // the fault may or may not have been the reason
 	stoppedOnPurpose
 )
@@ -34,24 +34,24 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 		return stoppedOnPurpose, stop
 	}
 	// A working reader also misses messages during a fault, and until its client has recovered.
-	disturbed := r.touching(stop.Instance, semantics.AppAftermath)
-	if atError || disturbed.Outside(max(rd.last.At, rd.missed.first.At), stop.At) > semantics.AppLastMessages {
+	unstable := r.faultTimesFor(stop.Instance, semantics.AppAftermath)
+	if atError || unstable.Outside(max(rd.last.At, rd.missed.first.At), stop.At) > semantics.AppLastMessages {
 		return fellSilent, stop
 	}
-	if ownConsumer { // errors of other calls hardly end a watcher, so a delivery since the fault clears it
-		disturbed = r.touching(stop.Instance, 0)
+	if ownConsumer { // unrelated errors rarely end a watcher, so a delivery since the fault excuses it
+		unstable = r.faultTimesFor(stop.Instance, 0)
 	}
-	if disturbed.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
+	if unstable.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
 		return stoppedUnderFault, stop
 	}
 	return stoppedOnPurpose, stop
 }
 
-// stopOf returns the record by which a program ended a reader, or nil, and whether the stop was the reaction to an
-// error of the consumer. An attempt to read on undoes a stop.
+// stopOf returns the record with which the application stopped a reader, or nil. atError is true if the
+// stop followed an error from the consumer. A later pull or a replacement consumer cancels a stop.
 func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 	id, _ := r.readerOf(rd.last)
-	current, life := consumerOf(rd.last), r.lifeOf(rd.last)
+	current, process := consumerOf(rd.last), r.processOf(rd.last)
 	closing := r.closingOf(rd.last)
 	ordered := r.isOrderedPullConsumer(rd)
 	replace := func(name string) {
@@ -61,17 +61,17 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 		}
 	}
 	for _, x := range r.of(history.AppConsumer, history.AppRequest, history.AppUnsubscribe, history.AppDisconnect) {
-		// A delivery may cross the stop, and a fault may hold both up.
+		// A delivery may still be in flight at the stop, and a fault may delay it.
 		if x.At >= r.end || r.faults.Outside(x.At, rd.last.At) > slowAck {
 			continue
 		}
-		own, ofCurrent := r.lifeOf(x) == life, x.Consumer != "" && consumerOf(x) == current
+		sameProcess, ofCurrent := r.processOf(x) == process, x.Consumer != "" && consumerOf(x) == current
 		unsubscribes := x.Kind == history.AppUnsubscribe && ofCurrent
 		name, recreates := rd.recreatedBy(x)
 		switch {
 		case x.Kind == history.AppRequest && ofCurrent: // a pull
 			stop = nil
-		case !own || life.endedBy != "":
+		case !sameProcess || process.endedBy != "":
 		case recreates && x.At > rd.last.At:
 			replace(name)
 		case x.Kind == history.AppConsumer && !ofCurrent:
@@ -90,10 +90,10 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 // across reconnects. A client library closes a connection that a fault has made stale, so during a fault a close
 // counts only if no new connection follows.
 func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
-	conn, life, reconnecting := delivery.Conn, r.lifeOf(delivery), false
+	conn, process, reconnecting := delivery.Conn, r.processOf(delivery), false
 	for _, x := range r.of(history.AppConnect, history.AppDisconnect) {
 		switch {
-		case r.lifeOf(x) != life:
+		case r.processOf(x) != process:
 		case x.Kind == history.AppConnect:
 			if reconnecting {
 				conn, closing, reconnecting = x.Conn, nil, false
@@ -101,7 +101,7 @@ func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
 		case x.Conn != conn:
 		case x.By == history.ByApplication:
 			closing = x
-			reconnecting = r.touching(x.Instance, 0).Have(x.At)
+			reconnecting = r.faultTimesFor(x.Instance, 0).Have(x.At)
 		default:
 			reconnecting = true
 		}
@@ -158,6 +158,6 @@ func (r *Run) tookOver(rd *reader, stop *traffic) bool {
 			return x.Instance == stop.Instance && during.Has(x.At) && x.Seq > 0 && matchesAny(rd.filters, x.Subject)
 		})
 	}
-	handover := between(stop.At-second, stop.At+semantics.AppAftermath) // it may write first, and stop then
+	handover := between(stop.At-second, stop.At+semantics.AppAftermath) // it may write before it stops reading
 	return wrote(handover) && !wrote(between(rd.latest.At, handover.From))
 }
