@@ -1,11 +1,35 @@
-// Package cause finds what went wrong first in a failed run.
+// Package cause groups the failures of a run by their root cause, so that a report can lead with the
+// failure to fix first. [Trace] is the entry point.
 //
-//	failed claims ──┐
-//	warnings ───────┼─> events in the order of time ─> which explains which ─> chains, the gravest first
-//	exits of apps ──┘          (events.go)                 (rules.go)
+// # Problem
 //
-// Time alone links nothing: an event explains another only if both concern the same stream, instance or
-// message. The same holds for faults (faults.go). No verdict depends on this package.
+// One defect often fails several claims. For example, a worker exits at a failed publish and is not
+// restarted. Its consumer falls silent, and accepted requests have no effect. Three claims fail, but
+// there is only one thing to fix.
+//
+// # Approach
+//
+//   - Each witness of a failed claim or warning becomes an event, and so does each exit of an instance
+//     that a failure concerns (events.go).
+//   - Each event is linked to the earliest event that explains it (rules.go).
+//   - A failure is a consequence only if all of its events are explained. It then joins the [Chain] of
+//     its first event's root. Otherwise it starts a chain.
+//   - Each root gets an [Exposure]: the faults that a report may name for it (faults.go).
+//
+// # Terms
+//
+// A finding is a failed claim, which is also called a failure, or a warning. A witness is one piece of
+// a finding's evidence. A message is identified by its request value or rule key, and its trail is its
+// publishes, deliveries and acks. Package conduct defines the terms for applications.
+//
+// # Invariants
+//
+// The links are heuristics, so no verdict may depend on this package. It only orders and groups
+// failures, and each failure is in exactly one chain.
+//
+// Closeness in time is not enough for a link. Both events must concern the same stream, instance or
+// message, unless one concerns the whole cluster or the whole application. An event explains only
+// events of a later kind, which rules out cycles.
 package cause
 
 import (
@@ -17,41 +41,45 @@ import (
 	"github.com/unibus/unibus/reports/internal/conduct"
 )
 
-// Ids of the claims about the lives of an application's instances.
+// IDs of the claims about the lifecycle of an application's instances.
 const (
 	ClaimExits    = "app-exits"
 	ClaimRecovers = "app-recovers"
 )
 
-// Finding is a claim that failed, or a warning of a claim.
+// A Finding is a failed claim, or a claim's warning.
 type Finding struct {
 	ID      string
 	OfApp   bool
-	Warning bool // it may explain a failure, and needs no explanation
+	Warning bool // a warning may explain a failure, but is not listed in Chain.Failures
 	Spec    check.Spec
 	Result  check.Result
 	Harm    check.Harm
 }
 
-// Chain is an event that no other one explains, with the failures that go back to it. Indexes are those of the
-// findings that [Trace] got.
+// A Chain is a root event with the failures that it explains. Its indexes refer to the findings passed
+// to [Trace].
 type Chain struct {
-	// The first of Failures tells of the event. Its consequences follow in the order of time.
+	// Failures starts with the failure that reports the root event, if there is one. The consequences
+	// follow, sorted by time.
 	Failures []int
-	Exit     *conduct.Exit // the event, if it is one
-	// Otherwise the event is this witness of this finding, which is the first failure or a warning.
+	Exit     *conduct.Exit // the root event, if that is an exit
+	// If Exit is nil, the root event is Witness, which belongs to Finding. That finding is the first
+	// failure or a warning.
 	Finding int
 	Witness check.Witness
-	// Unexplained is the first evidence that keeps the first failure from being a consequence; zero for none.
+	// Unexplained is set if another event explains the first failure only in part. It is that failure's
+	// first witness without a cause.
 	Unexplained check.Witness
 	Exposure    Exposure
 
 	root *event
-	harm check.Harm // the gravest of its failures
+	harm check.Harm // the most severe harm among its failures; lower is worse
 }
 
-// Trace puts each failure into one chain. The chain with the gravest harm comes first, and of equal ones the
-// earliest. Otherwise the failures keep their order. It also returns the exposure of each warning, by its index.
+// Trace puts each failure into exactly one chain. Chains are sorted by the severity of their harm, then
+// with lost streams first, and then by time. Trace also returns the exposure of each warning, keyed by
+// its index in findings.
 func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map[int]Exposure) {
 	if len(findings) == 0 {
 		return nil, nil
@@ -60,7 +88,7 @@ func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map
 	t.link()
 	for i, f := range findings {
 		if f.Warning {
-			warnings[i] = t.exposureOf(t.shown[i][0])
+			warnings[i] = t.exposureOf(t.byFinding[i][0])
 			continue
 		}
 		root, harm := t.rootOf(i), harmOf(f)
@@ -72,13 +100,13 @@ func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map
 	}
 	for _, c := range chains {
 		slices.SortStableFunc(c.Failures, func(i, j int) int {
-			a, b := t.shown[i][0], t.shown[j][0]
+			a, b := t.byFinding[i][0], t.byFinding[j][0]
 			return cmp.Or(trueFirst(a == c.root, b == c.root), byTime(a, b))
 		})
 	}
 	slices.SortStableFunc(chains, func(a, b Chain) int {
-		wholeStream := trueFirst(a.root.kind == streamLost, b.root.kind == streamLost) // is more than some messages
-		return cmp.Or(cmp.Compare(a.harm, b.harm), wholeStream, cmp.Compare(t.turnOf(a.root), t.turnOf(b.root)))
+		wholeStream := trueFirst(a.root.kind == streamLost, b.root.kind == streamLost) // worse than losing messages
+		return cmp.Or(cmp.Compare(a.harm, b.harm), wholeStream, cmp.Compare(t.sortTime(a.root), t.sortTime(b.root)))
 	})
 	return chains, warnings
 }
@@ -92,15 +120,17 @@ func (t *timeline) newChain(root *event, harm check.Harm) Chain {
 	return c
 }
 
-// turnOf orders chains by time. A failure that another one explains in part comes after it.
-func (t *timeline) turnOf(root *event) int64 {
+// sortTime returns the time by which a chain is sorted. A failure that another event explains in part
+// sorts after that event's chain.
+func (t *timeline) sortTime(root *event) int64 {
 	if root.cause == nil {
 		return root.at
 	}
-	return max(root.at, min(t.turnOf(t.origin(root.cause)), never-1)+1)
+	return max(root.at, min(t.sortTime(t.origin(root.cause)), never-1)+1)
 }
 
-// harmOf knows that an application which is down is an outage. Its code only says that a figure is out of bounds.
+// harmOf returns a finding's harm. An application that is down counts as an outage, although the code
+// of such a finding only says that a limit was exceeded.
 func harmOf(f Finding) check.Harm {
 	if f.ID == ClaimExits || f.ID == ClaimRecovers {
 		return check.HarmOutage
@@ -108,17 +138,17 @@ func harmOf(f Finding) check.Harm {
 	return f.Harm
 }
 
-// rootOf returns the event that a failure goes back to. A failure is a consequence only if all of its evidence is
-// explained. Otherwise it needs a fix of its own.
+// rootOf returns the root event of a failure's chain. A failure with any unexplained evidence needs a
+// separate fix, so it is its own root.
 func (t *timeline) rootOf(failure int) *event {
-	first := t.shown[failure][0]
+	first := t.byFinding[failure][0]
 	if t.unexplained(failure) != nil {
 		return first
 	}
 	return t.origin(first.cause)
 }
 
-// origin returns the root of the chain that has a cause.
+// origin returns the root of the chain that cause belongs to.
 func (t *timeline) origin(cause *event) *event {
 	switch {
 	case t.isFailure(cause):
@@ -131,7 +161,7 @@ func (t *timeline) origin(cause *event) *event {
 
 // unexplained returns the first event of a failure that has no cause, or nil.
 func (t *timeline) unexplained(failure int) *event {
-	for _, e := range t.shown[failure] {
+	for _, e := range t.byFinding[failure] {
 		if e.cause == nil {
 			return e
 		}
@@ -139,7 +169,8 @@ func (t *timeline) unexplained(failure int) *event {
 	return nil
 }
 
-// link gives each event the earliest one that explains it. What is proven comes before a warning.
+// link sets the cause of each event to the earliest event that explains it. Failures and exits take
+// precedence over warnings.
 func (t *timeline) link() {
 	lasting, byMessage := t.candidates()
 	for _, e := range t.events {
@@ -155,8 +186,9 @@ func (t *timeline) isBetter(cause, other *event) bool {
 	return other == nil || cmp.Or(trueFirst(!t.isWarning(cause), !t.isWarning(other)), byTime(cause, other)) < 0
 }
 
-// candidates returns the events that may explain others. A record can have as many events as operations. So of
-// those that differ only in their time, the first stands for all.
+// candidates returns the events that may explain others. Events that can only explain the fate of their
+// own message are in byMessage. A history can have as many events as operations, so among events that
+// differ only in time, only the first is kept. All exits are kept.
 func (t *timeline) candidates() (lasting []*event, byMessage map[string][]*event) {
 	type subject struct {
 		finding                   int

@@ -14,36 +14,39 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file turns findings and exits into events, each with a time and with the instances, streams and
+// message that it concerns.
+
 const never = math.MaxInt64
 
-// event is one thing that went wrong: a witness of a finding, or an exit.
+// An event is one thing that went wrong: a witness of a finding, or an instance's exit.
 type event struct {
 	kind      kind
-	at        int64          // when it was seen; never if the record does not say
-	lasts     semantics.Span // in which it may have had consequences
-	disturbed int64          // see [Exposure.At]
+	at        int64          // when it was observed; never if that is unknown
+	active    semantics.Span // when it can have had consequences
+	exposedAt int64          // see [Exposure.At]
 
-	// What it concerns, as far as that is known.
+	// What the event concerns; empty if unknown.
 	instances, streams []string
 	message            string
 
 	exit    *conduct.Exit
-	finding int // its index, unless the event is an exit
+	finding int // index into timeline.findings; unused for an exit
 	witness check.Witness
 
-	cause *event // nil if none explains it
+	cause *event // the event that explains this one, or nil
 }
 
-// timeline is what a failed run saw.
+// A timeline holds the events of a run, and what is needed to link them.
 type timeline struct {
-	history  *history.History
-	faults   []history.FaultRun
-	findings []Finding
-	flows    flows
-	streams  map[string]*ledger.Stream // by target
-	events   []*event                  // in the order of time
-	shown    [][]*event                // by each finding: at least one, in the order of its evidence
-	unsentAt map[occurrence]bool       // the events of the kind unsent
+	history   *history.History
+	faults    []history.FaultRun
+	findings  []Finding
+	flows     flows
+	streams   map[string]*ledger.Stream // by target
+	events    []*event                  // sorted by time
+	byFinding [][]*event                // at least one event per finding, in the order of its evidence
+	unsentAt  map[occurrence]bool       // the events of kind unsent
 }
 
 // occurrence identifies an event by its finding and its time.
@@ -54,19 +57,19 @@ type occurrence struct {
 
 func newTimeline(h *history.History, findings []Finding) *timeline {
 	t := &timeline{history: h, faults: history.Faults(h), findings: findings, flows: flowsOf(h),
-		streams: ledger.New(h).Streams, shown: make([][]*event, len(findings))}
+		streams: ledger.New(h).Streams, byFinding: make([][]*event, len(findings))}
 	for i, f := range findings {
 		streams := t.namesOf(streamsOf(f.Spec))
 		for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
 			if w.At > 0 {
-				t.shown[i] = append(t.shown[i], t.witnessed(i, streams, w))
+				t.byFinding[i] = append(t.byFinding[i], t.newEvent(i, streams, w))
 			}
 		}
-		if len(t.shown[i]) == 0 {
-			t.shown[i] = []*event{t.witnessed(i, streams, check.Witness{})}
+		if len(t.byFinding[i]) == 0 {
+			t.byFinding[i] = []*event{t.newEvent(i, streams, check.Witness{})}
 		}
 	}
-	t.events = slices.Concat(t.shown...)
+	t.events = slices.Concat(t.byFinding...)
 	t.unsentAt = map[occurrence]bool{}
 	for _, e := range t.events {
 		if e.kind == unsent {
@@ -76,7 +79,7 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 	exits := t.exits()
 	for i, f := range findings {
 		if f.ID == ClaimExits && !f.Warning {
-			t.shown[i] = countedExits(t.shown[i], exits)
+			t.byFinding[i] = countedExits(t.byFinding[i], exits)
 		}
 	}
 	t.events = append(t.events, exits...)
@@ -87,23 +90,25 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 func (t *timeline) isFailure(e *event) bool { return e.exit == nil && !t.findings[e.finding].Warning }
 func (t *timeline) isWarning(e *event) bool { return e.exit == nil && t.findings[e.finding].Warning }
 
-// witnessed makes an event of a finding whose claim names these streams.
-func (t *timeline) witnessed(finding int, streams []string, w check.Witness) *event {
+// newEvent returns the event for a finding's witness. streams are the streams that its claim names.
+func (t *timeline) newEvent(finding int, streams []string, w check.Witness) *event {
 	f := t.findings[finding]
 	e := &event{kind: kindOf(f), at: cmp.Or(w.At, never), finding: finding, witness: w, message: w.Message,
-		instances: t.instancesOf(f, w), disturbed: w.At}
-	e.lasts = semantics.Between(e.at, never)
+		instances: t.instancesOf(f, w), exposedAt: w.At}
+	e.active = semantics.Between(e.at, never)
 	if !f.OfApp {
 		e.streams = streams
 	} else if w.Stream != "" {
 		e.streams = []string{w.Stream}
 	}
 	if e.kind == streamLost {
-		e.lasts.From = t.lostFrom(f, e.at)
+		e.active.From = t.lostFrom(f, e.at)
 	}
 	return e
 }
 
+// instancesOf returns the instances that a witness concerns. If the witness of a lifecycle claim names
+// none, they are looked up in the history by its time.
 func (t *timeline) instancesOf(f Finding, w check.Witness) (names []string) {
 	switch {
 	case w.Instance != "":
@@ -136,8 +141,8 @@ func streamsOf(s check.Spec) []string {
 	return slices.DeleteFunc(all, func(name string) bool { return name == "" })
 }
 
-// namesOf returns the names by which traffic knows some targets. The messages of an application have a target of
-// their own.
+// namesOf translates targets into the stream names that traffic records use. The two differ for the
+// application's streams.
 func (t *timeline) namesOf(targets []string) (names []string) {
 	for _, target := range targets {
 		if s := t.streams[target]; s != nil && s.App {
@@ -148,7 +153,8 @@ func (t *timeline) namesOf(targets []string) (names []string) {
 	return names
 }
 
-// exits returns those of the instances that some failure concerns. The end of a job or a driver explains nothing.
+// exits returns an event for each exit of an instance that some failure concerns. Other exits, such as
+// that of a finished job, explain nothing.
 func (t *timeline) exits() (all []*event) {
 	var names []string
 	for _, e := range t.events {
@@ -160,18 +166,19 @@ func (t *timeline) exits() (all []*event) {
 	run := conduct.New(t.history, 0)
 	for _, name := range slices.Compact(names) {
 		for _, x := range run.Exits(name) {
-			all = append(all, &event{kind: exited, at: x.At, lasts: semantics.Between(cmp.Or(x.Setback.At, x.At), x.Back),
-				disturbed: x.Disturbed, instances: []string{name}, exit: &x})
+			all = append(all, &event{kind: exited, at: x.At, active: semantics.Between(cmp.Or(x.Setback.At, x.At), x.Back),
+				exposedAt: x.Disturbed, instances: []string{name}, exit: &x})
 		}
 	}
 	return all
 }
 
-// countedExits replaces the witnesses of [ClaimExits], which are the first failure of each instance, with the exits
-// from then on. Those that were for good come first.
+// countedExits returns the exits that replace the witnesses of [ClaimExits]: the exits from which a
+// witness's instance had not yet recovered at the witness's time, and its later exits. Permanent exits
+// come first. If there are none, it returns the witnesses.
 func countedExits(witnesses, exits []*event) (counted []*event) {
 	for _, x := range exits {
-		if slices.ContainsFunc(witnesses, func(w *event) bool { return sameInstance(x, w) && w.at < x.lasts.To }) {
+		if slices.ContainsFunc(witnesses, func(w *event) bool { return sameInstance(x, w) && w.at < x.active.To }) {
 			counted = append(counted, x)
 		}
 	}
@@ -179,15 +186,15 @@ func countedExits(witnesses, exits []*event) (counted []*event) {
 		return witnesses
 	}
 	slices.SortStableFunc(counted, func(a, b *event) int {
-		return cmp.Or(trueFirst(a.forGood(), b.forGood()), byTime(a, b))
+		return cmp.Or(trueFirst(a.isPermanent(), b.isPermanent()), byTime(a, b))
 	})
 	return counted
 }
 
-func (e *event) forGood() bool { return e.lasts.To == never }
+func (e *event) isPermanent() bool { return e.active.To == never }
 
-// lostFrom is the earliest time at which a stream may have vanished: at the first suspect, or else at the last
-// fault before the stream was missed.
+// lostFrom estimates when a stream vanished, given when it was found missing. It returns the start of
+// the first fault that the checker suspects, or else of the last fault before missed.
 func (t *timeline) lostFrom(f Finding, missed int64) int64 {
 	from := missed
 	for _, fault := range t.faults {
@@ -202,16 +209,17 @@ func (t *timeline) lostFrom(f Finding, missed int64) int64 {
 	return from
 }
 
-// showsItsFault reports whether the time of some evidence says which fault led to it.
-func (t *timeline) showsItsFault(f Finding, at int64) bool {
-	if slices.Contains(needNoFault, f.Result.Code) {
+// timePointsToFault reports whether the time of a finding's evidence can identify the fault behind it.
+func (t *timeline) timePointsToFault(f Finding, at int64) bool {
+	if slices.Contains(faultIndependentCodes, f.Result.Code) {
 		return false
 	}
 	afterFaults := !slices.ContainsFunc(t.faults, func(x history.FaultRun) bool { return at <= x.Until() })
 	return !afterFaults || !t.isInspection(f, at)
 }
 
-// isInspection reports whether evidence has the time at which the test looked, and not that of the harm.
+// isInspection reports whether at is the time at which the test inspected the cluster, rather than the
+// time at which the harm was done.
 func (t *timeline) isInspection(f Finding, at int64) bool {
 	h := t.history
 	described := func(e history.Event) bool {

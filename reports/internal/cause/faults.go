@@ -8,69 +8,79 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file decides which faults a report may name for an event.
+//
+// Faults overlap, so the time alone would blame unrelated ones, such as the kill of a dashboard for an
+// order that a worker lost. Faults on servers are candidates by default. A fault on an instance is a
+// candidate only if that instance may be involved, or if the fault hit the event's message.
+
 // Exposure says which faults a report may name for an event.
 type Exposure struct {
-	Faults []history.FaultRun // that touched its instance, its message or a server
-	At     int64              // the time at which to look among them; 0 if the record ties none to the event
+	Faults []history.FaultRun // the faults that affected the event's instances, its message or a server
+	At     int64              // the time at which to look for an active fault; 0 if none is implicated
 }
 
+// exposureOf returns the candidate faults for e. If e names no instance and its message has no trail,
+// the request was never published, and the driver's usual senders are taken to be involved.
 func (t *timeline) exposureOf(e *event) Exposure {
 	if e.exit != nil {
 		return t.exposureOfExit(e.exit)
 	}
 	f, trail := t.findings[e.finding], t.trailOf(e.message)
-	x := Exposure{Faults: t.faults, At: e.disturbed}
-	if !f.Warning && !t.showsItsFault(f, x.At) {
+	x := Exposure{Faults: t.faults, At: e.exposedAt}
+	if !f.Warning && !t.timePointsToFault(f, x.At) {
 		x.At = 0
 	}
-	switch own := t.faultOnWorker(f, e); {
-	case own != nil:
-		x.Faults = own
-	case f.OfApp && t.wasAimedAt(e):
-		x.Faults = t.touching(e.instances, t.records(func(y *history.Traffic) bool { return y.At == e.disturbed }))
+	switch workerFault := t.faultOnWorker(f, e); {
+	case workerFault != nil:
+		x.Faults = workerFault
+	case f.OfApp && t.hitByMessageFault(e):
+		x.Faults = t.faultsAffecting(e.instances, t.records(func(y *history.Traffic) bool { return y.At == e.exposedAt }))
 	case !f.OfApp, e.awaitsReader():
-		x.Faults = t.touching(t.flows.readers(e.streams), trail)
+		x.Faults = t.faultsAffecting(t.flows.readers(e.streams), trail)
 	case len(e.instances) > 0:
-		x.Faults = t.touching(slices.Concat(e.instances, t.involved(e, trail)), trail)
+		x.Faults = t.faultsAffecting(slices.Concat(e.instances, t.involved(e, trail)), trail)
 	case len(trail) == 0:
 		if senders, overtaken := t.sendersOf(e.message); len(senders) > 0 {
-			x.Faults = t.touching(senders, nil)
-			x.At = t.whileQueued(x, senders, overtaken)
+			x.Faults = t.faultsAffecting(senders, nil)
+			x.At = t.queuedFaultTime(x, senders, overtaken)
 		}
 	}
 	return x
 }
 
-// faultOnWorker returns the fault on a worker that the check found behind a skipped message, or nil. The evidence has
-// that fault's time. Other faults that were active then did not interrupt the worker, so a report leaves them out.
+// faultOnWorker returns the fault on a worker that package conduct found behind a skipped message, or
+// nil. The evidence has that fault's time. Other faults that were active then did not interrupt the
+// worker, so a report leaves them out.
 func (t *timeline) faultOnWorker(f Finding, e *event) []history.FaultRun {
 	if f.Result.Code != "message-skipped" {
 		return nil
 	}
 	for _, fault := range t.faults {
-		if fault.Decided == e.disturbed && slices.Contains(fault.Nodes, e.witness.Instance) {
+		if fault.Decided == e.exposedAt && slices.Contains(fault.Nodes, e.witness.Instance) {
 			return []history.FaultRun{fault}
 		}
 	}
 	return nil
 }
 
-// touching returns the faults on servers, on some instances, and on the message with these records.
-func (t *timeline) touching(instances []string, trail []*history.Traffic) []history.FaultRun {
+// faultsAffecting returns the faults on servers, on the given instances, or on a record in trail.
+func (t *timeline) faultsAffecting(instances []string, trail []*history.Traffic) []history.FaultRun {
 	concerned := func(name string) bool { return !t.flows.instances[name] || slices.Contains(instances, name) }
 	return slices.DeleteFunc(slices.Clone(t.faults), func(f history.FaultRun) bool {
 		if len(f.Nodes) == 0 || slices.ContainsFunc(f.Nodes, concerned) {
 			return false
 		}
-		return !slices.ContainsFunc(trail, func(x *history.Traffic) bool { return struck(f, x) })
+		return !slices.ContainsFunc(trail, func(x *history.Traffic) bool { return hitRecord(f, x) })
 	})
 }
 
-func struck(f history.FaultRun, x *history.Traffic) bool {
+// hitRecord reports whether f hit the record x. A fault on a single message has that record's time.
+func hitRecord(f history.FaultRun, x *history.Traffic) bool {
 	return f.Decided == x.At && slices.Contains(f.Nodes, x.Instance)
 }
 
-// involved returns the instances whose faults may have touched the message of e, beside its own.
+// involved returns further instances whose faults may have affected the message of e.
 func (t *timeline) involved(e *event, trail []*history.Traffic) []string {
 	switch {
 	case e.kind == effectRepeated && len(trail) == 0:
@@ -78,15 +88,16 @@ func (t *timeline) involved(e *event, trail []*history.Traffic) []string {
 	case e.kind == effectRepeated:
 		return repeaters(trail)
 	case e.kind == effectMissing && len(trail) > 0:
-		last := slices.MaxFunc(trail, inOrder)
-		if last.Kind == history.AppPublish && !last.Reply { // nothing tells at which end it was lost
+		last := slices.MaxFunc(trail, byRecordTime)
+		if last.Kind == history.AppPublish && !last.Reply { // the sender or a subscriber may have lost it
 			return t.flows.subscribers(last.Family())
 		}
 	}
 	return nil
 }
 
-// repeaters returns the instances at the hops that a message took more than once.
+// repeaters returns the instances that took part in a publish, delivery or ack that occurs more than
+// once in a trail.
 func repeaters(trail []*history.Traffic) (names []string) {
 	type hop struct {
 		kind              history.TrafficKind
@@ -105,20 +116,22 @@ func repeaters(trail []*history.Traffic) (names []string) {
 	return names
 }
 
-// whileQueued corrects the time for a request that was never sent, which is that of its answer. If the senders
-// still worked, it waited in a queue of theirs. Its fault is then the next one before it was overtaken.
-func (t *timeline) whileQueued(x Exposure, senders []string, overtaken int64) int64 {
-	calmFrom := int64(0)
+// queuedFaultTime returns the exposure time for a request that was accepted at x.At but never
+// published. If the senders were still publishing, the request may have waited in their queue until the
+// next fault. That fault's time is returned, provided that it came soon, and before a later request
+// overtook this one. Otherwise the result is x.At.
+func (t *timeline) queuedFaultTime(x Exposure, senders []string, overtaken int64) int64 {
+	stableFrom := int64(0)
 	for _, f := range x.Faults {
 		if f.Decided <= x.At {
-			calmFrom = max(calmFrom, f.Until())
+			stableFrom = max(stableFrom, f.Until())
 			continue
 		}
 		worked := slices.ContainsFunc(t.history.Traffic, func(y *history.Traffic) bool {
-			between := calmFrom < y.At && y.At <= f.Decided
+			between := stableFrom < y.At && y.At <= f.Decided
 			return between && y.Kind == history.AppPublish && slices.Contains(senders, y.Instance)
 		})
-		if worked && calmFrom < x.At && f.Decided <= min(overtaken, x.At+semantics.AppAftermath) {
+		if worked && stableFrom < x.At && f.Decided <= min(overtaken, x.At+semantics.AppAftermath) {
 			return f.Decided
 		}
 		break
@@ -126,9 +139,12 @@ func (t *timeline) whileQueued(x Exposure, senders []string, overtaken int64) in
 	return x.At
 }
 
+// exposureOfExit returns the candidate faults for an exit. In order of preference, the time is that of
+// its setback, of a dropped ack right before it, or of a fault that hit an earlier copy of the message
+// that the instance was handling.
 func (t *timeline) exposureOfExit(exit *conduct.Exit) Exposure {
-	own := []string{exit.Instance}
-	x := Exposure{Faults: t.touching(own, nil), At: exit.Disturbed}
+	instances := []string{exit.Instance}
+	x := Exposure{Faults: t.faultsAffecting(instances, nil), At: exit.Disturbed}
 	if exit.Setback.At > 0 {
 		return x
 	}
@@ -139,8 +155,8 @@ func (t *timeline) exposureOfExit(exit *conduct.Exit) Exposure {
 	}
 	trail := t.earlierCopies(held)
 	for _, f := range slices.Backward(t.faults) {
-		if slices.ContainsFunc(trail, func(y *history.Traffic) bool { return struck(f, y) }) {
-			return Exposure{Faults: t.touching(own, trail), At: f.Decided}
+		if slices.ContainsFunc(trail, func(y *history.Traffic) bool { return hitRecord(f, y) }) {
+			return Exposure{Faults: t.faultsAffecting(instances, trail), At: f.Decided}
 		}
 	}
 	since := exit.At - semantics.AppAftermath
@@ -148,13 +164,13 @@ func (t *timeline) exposureOfExit(exit *conduct.Exit) Exposure {
 		since = done.At
 	}
 	if !slices.ContainsFunc(x.Faults, func(f history.FaultRun) bool { return f.Decided <= x.At && since <= f.Until() }) {
-		x.At = 0 // it had got over its own faults
+		x.At = 0 // the instance had recovered from the faults that affected it
 	}
 	return x
 }
 
-// lastWork returns what an instance finished last before it ended, and a message that it got at the very end and did
-// not finish. Each is nil unless it is recent.
+// lastWork returns the last work that an instance finished shortly before its exit, and an unfinished
+// message that it received right before the exit. Either may be nil.
 func (t *timeline) lastWork(exit *conduct.Exit) (done, held *history.Traffic) {
 	recent := t.records(func(x *history.Traffic) bool {
 		return x.Instance == exit.Instance && exit.At-semantics.AppAftermath <= x.At && x.At <= exit.At
@@ -162,7 +178,7 @@ func (t *timeline) lastWork(exit *conduct.Exit) (done, held *history.Traffic) {
 	for _, x := range recent {
 		switch {
 		case x.Kind == history.AppDeliver:
-			if exit.At-x.At <= headStart {
+			if exit.At-x.At <= maxLead {
 				held = x
 			}
 		case x.Kind == history.AppAck, x.IsWork():

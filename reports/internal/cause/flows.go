@@ -6,13 +6,17 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// flow is the messages of one instance on a family of subjects. Core NATS has no stream.
+// This file infers from the traffic which instances use which streams, and which instances depend on
+// each other.
+
+// A flow is the messages that one instance sends or receives on a subject family. stream and consumer
+// are empty for core NATS.
 type flow struct{ instance, stream, family, consumer string }
 
-// flows say which instances depend on which streams, and on each other.
+// flows is the set of all flows in a history.
 type flows struct {
 	sent, received map[flow]bool
-	instances      map[string]bool // all, also those without messages
+	instances      map[string]bool // every instance, even if it has no flow
 }
 
 func flowsOf(h *history.History) flows {
@@ -29,32 +33,34 @@ func flowsOf(h *history.History) flows {
 	return all
 }
 
-// use reports whether one of some instances writes or reads one of some streams. No instances means all.
+// use reports whether any of the instances writes or reads any of the streams. An empty list of
+// instances matches every instance.
 func (all flows) use(instances, streams []string) bool {
-	return touch(all.sent, instances, streams) || touch(all.received, instances, streams)
+	return anyFlow(all.sent, instances, streams) || anyFlow(all.received, instances, streams)
 }
 
-func touch(some map[flow]bool, instances, streams []string) bool {
+// anyFlow is like [flows.use] for a single set of flows.
+func anyFlow(some map[flow]bool, instances, streams []string) bool {
 	for f := range some {
-		meant := len(instances) == 0 || slices.Contains(instances, f.instance)
-		if meant && shareStream(streams, []string{f.stream}) {
+		selected := len(instances) == 0 || slices.Contains(instances, f.instance)
+		if selected && shareStream(streams, []string{f.stream}) {
 			return true
 		}
 	}
 	return false
 }
 
-// readers returns the instances that read one of some streams.
+// readers returns the instances that read any of the streams.
 func (all flows) readers(streams []string) (names []string) {
 	for name := range all.instances {
-		if touch(all.received, []string{name}, streams) {
+		if anyFlow(all.received, []string{name}, streams) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// subscribers returns the instances that get a family of subjects.
+// subscribers returns the instances that receive messages on a subject family.
 func (all flows) subscribers(family string) (names []string) {
 	for f := range all.received {
 		if f.family == family {
@@ -64,7 +70,7 @@ func (all flows) subscribers(family string) (names []string) {
 	return names
 }
 
-// peers returns the instances that share a consumer with one of these.
+// peers returns the instances that read from the same consumer as any of the given instances.
 func (all flows) peers(instances []string) (names []string) {
 	for f := range all.received {
 		shares := func(name string) bool { return all.received[flow{name, f.stream, f.family, f.consumer}] }
@@ -75,7 +81,7 @@ func (all flows) peers(instances []string) (names []string) {
 	return names
 }
 
-// feed reports whether one of the senders publishes what one of the receivers gets.
+// feed reports whether any sender publishes to a subject family that any receiver reads.
 func (all flows) feed(senders, receivers []string) bool {
 	families := map[string]bool{}
 	for f := range all.sent {
@@ -91,7 +97,8 @@ func (all flows) feed(senders, receivers []string) bool {
 	return false
 }
 
-// shareStream knows that claims name a bucket, and traffic names its stream.
+// shareStream reports whether a and b have a stream in common. A bucket matches its stream, because
+// claims name the bucket and traffic names the stream.
 func shareStream(a, b []string) bool {
 	holds := func(streams []string) func(string) bool {
 		return func(target string) bool {

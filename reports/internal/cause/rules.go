@@ -8,39 +8,47 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// kind is the part that an event can play. It explains only later kinds, so no chain is a circle.
+// This file decides whether one event explains another.
+//
+// Each finding has a kind, which follows from its code. For example, a publish that was never retried
+// (unsent) explains a missing database row (effectMissing) if both concern the same request. A code
+// that is not listed in kinds explains nothing.
+
+// A kind classifies an event. An event can only explain events of a later kind, so the order of the
+// constants matters, and rules out cycles.
 type kind int
 
 const (
 	serverCrashed kind = iota
-	streamLost         // it vanished, or began again
-	storedLost         // a stream lacks messages that it had acknowledged
-	clusterFailed      // in any other way
+	streamLost         // a stream vanished or was reset
+	ackedLost          // a stream lacks messages that it had acked
+	clusterFailed      // any other failure of the cluster
 
-	exited       // an instance ended by itself
-	disconnected // for good
+	exited       // an instance exited by itself
+	disconnected // a client never reconnected
 	stuck        // a reader or a publisher stopped for good
 	unsent       // a message never reached its stream
-	undone       // a stream acknowledged a message, and the application dropped or skipped it
+	dropped      // a stream acknowledged a message, and the application dropped or skipped it
 	repeated     // a message was stored or delivered again
 	effectMissing
 	effectRepeated
-	unserved  // the application did not serve, or does not work at the end
-	appFailed // in any other way
+	unavailable // the application did not serve, or does not work at the end
+	appFailed   // any other failure of the application
 )
 
-// ofOneMessage reports whether an event explains only what became of its own message.
-func (k kind) ofOneMessage() bool { return k == unsent || k == undone || k == repeated }
+// ofOneMessage reports whether events of kind k can only explain events about the same message.
+func (k kind) ofOneMessage() bool { return k == unsent || k == dropped || k == repeated }
 
+// kinds maps the codes of findings to their kinds.
 var kinds = map[string]kind{
 	check.CodePanicked: serverCrashed, check.CodeExited: serverCrashed,
 	check.CodeStreamGone: streamLost, check.CodeStreamReset: streamLost,
-	check.CodeAckedMissing: storedLost, check.CodeExpiredEarly: storedLost,
+	check.CodeAckedMissing: ackedLost, check.CodeExpiredEarly: ackedLost,
 
 	"never-reconnected": disconnected,
 	"stays-silent":      stuck, "finishes-nothing": stuck, "publisher-hangs": stuck,
 	"publish-lost": unsent, "accepted-not-sent": unsent,
-	"acked-without-work": undone, "message-skipped": undone, "id-collision": undone,
+	"acked-without-work": dropped, "message-skipped": dropped, "id-collision": dropped,
 	"retry-without-id": repeated, "retry-with-new-id": repeated, "retry-after-window": repeated,
 	"ack-wait-exceeded": repeated,
 	"effect-missing":    effectMissing,
@@ -48,16 +56,18 @@ var kinds = map[string]kind{
 
 	// Warnings:
 	"stopped-reading": stuck, "stopped-under-fault": stuck,
-	"publish-not-repeated": unsent, "id-with-other-content": undone,
+	"publish-not-repeated": unsent, "id-with-other-content": dropped,
 	"maybe-stored-twice": repeated, "id-forgotten": repeated, "consumer-deleted": repeated,
 }
 
-// bySequence are the failures of consumers and copies that a sequence which is given out again can lead to.
-var bySequence = []string{check.CodeNotDelivered, check.CodeSkipped, check.CodeRedelivered, check.CodeDelivDiffers,
-	check.CodeOutOfOrder, check.CodeBehind, check.CodeSilent}
+// sequenceReuseCodes are the failures of consumers, mirrors and sources that can result when a stream
+// reuses sequences.
+var sequenceReuseCodes = []string{check.CodeNotDelivered, check.CodeSkipped, check.CodeRedelivered,
+	check.CodeDelivDiffers, check.CodeOutOfOrder, check.CodeBehind, check.CodeSilent}
 
-// needNoFault are the failures whose time says nothing about a fault: a slow program, and a command at the end.
-var needNoFault = []string{"ack-wait-exceeded", "slow-consumer", "verify-failed"}
+// faultIndependentCodes are the failures whose time says nothing about a fault: those of a slow
+// program, and of a verify command, which runs after the faults.
+var faultIndependentCodes = []string{"ack-wait-exceeded", "slow-consumer", "verify-failed"}
 
 func kindOf(f Finding) kind {
 	switch k, known := kinds[f.Result.Code]; {
@@ -66,20 +76,21 @@ func kindOf(f Finding) kind {
 	case !f.OfApp:
 		return clusterFailed
 	case f.ID == ClaimRecovers, f.Spec.Checker == check.Availability{}.Name():
-		return unserved
+		return unavailable
 	}
 	return appFailed
 }
 
-// headStart is how long the evidence of a consequence may precede its cause. It is often the last success, or a
-// message that was under way.
-const headStart = int64(time.Second)
+// maxLead is how long the evidence of a consequence may precede its cause. That evidence is often the
+// last success, or a message that was in flight.
+const maxLead = int64(time.Second)
 
-// during reports whether e happened while a cause lasted.
+// during reports whether e happened while cause was active.
 func (e *event) during(cause *event) bool {
-	return cause.lasts.From-headStart <= e.at && e.at <= cause.lasts.To
+	return cause.active.From-maxLead <= e.at && e.at <= cause.active.To
 }
 
+// explains reports whether e can be a consequence of cause. The caller checks the order of their kinds.
 func (t *timeline) explains(cause, e *event) bool {
 	if t.isWarning(cause) && !t.confirms(e, cause) {
 		return false
@@ -88,12 +99,12 @@ func (t *timeline) explains(cause, e *event) bool {
 	case serverCrashed:
 		return e.during(cause) && t.isClusterOutage(e)
 	case streamLost:
-		return t.lacksStream(cause, e)
-	case storedLost:
+		return t.followsStreamLoss(cause, e)
+	case ackedLost:
 		return e.awaitsReader() && e.during(cause) && shareStream(cause.streams, e.streams)
 	case exited, disconnected, stuck:
-		return e.during(cause) && t.lacksInstance(cause, e)
-	case unsent, undone:
+		return e.during(cause) && t.followsInstanceDown(cause, e)
+	case unsent, dropped:
 		return e.kind == effectMissing && sameMessage(cause, e)
 	case repeated:
 		return e.kind == effectRepeated && sameMessage(cause, e)
@@ -101,15 +112,15 @@ func (t *timeline) explains(cause, e *event) bool {
 	return false
 }
 
-// confirms reports whether e is the very harm that a warning suggests. A warning proves none, so it explains less than
-// a failure of its kind.
+// confirms reports whether e is a failure that shows the very harm that a warning suggests. A warning
+// proves no harm, so it explains less than a failure of the same kind.
 func (t *timeline) confirms(e, warning *event) bool {
 	if !t.isFailure(e) {
 		return false
 	}
 	switch f := t.findings[e.finding]; warning.kind {
-	case streamLost: // it took no message, but its readers are ahead of it
-		ofReader := slices.Contains(bySequence, f.Result.Code) || f.Spec.Checker == check.DeliveryGap{}.Name()
+	case streamLost: // no message was lost, but readers are now ahead of the stream
+		ofReader := slices.Contains(sequenceReuseCodes, f.Result.Code) || f.Spec.Checker == check.DeliveryGap{}.Name()
 		ofInstance := e.kind == stuck || e.awaitsReader()
 		return (ofReader || ofInstance) && e.during(warning) && shareStream(warning.streams, e.streams)
 	case stuck:
@@ -128,72 +139,75 @@ func (t *timeline) isClusterOutage(e *event) bool {
 	return harm == check.HarmOutage || harm == check.HarmSlow
 }
 
-// lacksStream reports whether e follows from the loss of a whole stream.
-func (t *timeline) lacksStream(lost, e *event) bool {
+// followsStreamLoss reports whether e follows from the loss of a whole stream.
+func (t *timeline) followsStreamLoss(lost, e *event) bool {
 	onStream := shareStream(lost.streams, e.streams)
 	switch e.kind {
-	case storedLost, clusterFailed:
-		datedByItsWrite := t.findings[e.finding].Harm.ToData()
-		return onStream && (datedByItsWrite || e.during(lost))
+	case ackedLost, clusterFailed:
+		hasWriteTime := t.findings[e.finding].Harm.ToData()
+		return onStream && (hasWriteTime || e.during(lost))
 	case exited:
-		return t.outlived(lost, e) && !t.wasAimedAt(e) && t.flows.use(e.instances, lost.streams)
-	case stuck, unsent, undone, effectMissing, unserved:
+		return t.outlived(lost, e) && !t.hitByMessageFault(e) && t.flows.use(e.instances, lost.streams)
+	case stuck, unsent, dropped, effectMissing, unavailable:
 		if onStream && e.awaitsReader() {
-			return true // its message went with the stream
+			return true // its message was lost with the stream
 		}
 		if !e.during(lost) {
 			return false
 		}
-		if t.findings[lost.finding].Result.Code == check.CodeStreamReset && t.wasAimedAt(e) {
-			return false // the stream was there again
+		if t.findings[lost.finding].Result.Code == check.CodeStreamReset && t.hitByMessageFault(e) {
+			return false // the stream existed again by then
 		}
 		return onStream || len(e.streams) == 0 && t.flows.use(e.instances, lost.streams)
 	}
 	return false
 }
 
-// outlived reports whether an instance survived the fault that took a stream. Otherwise it never missed the stream.
+// outlived reports whether an instance survived the fault that destroyed a stream. If it did not, the
+// missing stream cannot be why it exited.
 func (t *timeline) outlived(lost, exit *event) bool {
-	i := slices.IndexFunc(t.faults, func(f history.FaultRun) bool { return f.Decided == lost.lasts.From })
+	i := slices.IndexFunc(t.faults, func(f history.FaultRun) bool { return f.Decided == lost.active.From })
 	if i < 0 {
 		return exit.at >= lost.at
 	}
 	return exit.at >= max(t.faults[i].InForce, t.faults[i].Healing)
 }
 
-// wasAimedAt reports whether a fault struck the very message of e.
-func (t *timeline) wasAimedAt(e *event) bool {
+// hitByMessageFault reports whether a fault on a single message hit at the exposure time of e.
+func (t *timeline) hitByMessageFault(e *event) bool {
 	return slices.ContainsFunc(t.faults, func(f history.FaultRun) bool {
-		return f.Decided == e.disturbed && f.InForce == e.disturbed
+		return f.Decided == e.exposedAt && f.InForce == e.exposedAt
 	})
 }
 
-// lacksInstance reports whether e follows from an instance that does not do its work.
-func (t *timeline) lacksInstance(down, e *event) bool {
-	own, ofWholeApp := sameInstance(down, e), len(e.instances) == 0
+// followsInstanceDown reports whether e follows from down: an instance that exited, stayed disconnected
+// or got stuck.
+func (t *timeline) followsInstanceDown(down, e *event) bool {
+	ofSameInstance, ofWholeApp := sameInstance(down, e), len(e.instances) == 0
 	switch {
-	case e.kind == unserved:
-		return own || ofWholeApp || t.flows.feed(down.instances, e.instances)
+	case e.kind == unavailable:
+		return ofSameInstance || ofWholeApp || t.flows.feed(down.instances, e.instances)
 	case e.kind == unsent && down.kind == exited:
 		// The report leads with the publish at which the instance ended, so that publish must be among the lost ones.
 		// It may just as well have been stored, and have lost only its ack.
 		endedAtLoss := t.unsentAt[occurrence{e.finding, down.exit.LastAttempt}]
-		return own && endedAtLoss && e.at >= down.lasts.From // it had gone on after earlier ones
+		return ofSameInstance && endedAtLoss && e.at >= down.active.From // the instance survived any earlier losses
 	case e.kind == unsent:
-		return down.kind == disconnected && (own || ofWholeApp)
-	case !down.forGood(): // an application must make up for a restart
+		return down.kind == disconnected && (ofSameInstance || ofWholeApp)
+	case !down.isPermanent(): // a restart does not excuse the failures below
 		return false
 	case e.kind == stuck:
-		return own
+		return ofSameInstance
 	case e.awaitsReader():
-		return touch(t.flows.received, down.instances, e.streams)
+		return anyFlow(t.flows.received, down.instances, e.streams)
 	case e.kind == effectMissing:
-		return !t.wasAimedAt(e) && (own || ofWholeApp)
+		return !t.hitByMessageFault(e) && (ofSameInstance || ofWholeApp)
 	}
 	return false
 }
 
-// awaitsReader reports whether an effect is missing because no instance got its stored message.
+// awaitsReader reports whether e is an effect that is missing because no instance received its stored
+// message.
 func (e *event) awaitsReader() bool {
 	return e.kind == effectMissing && len(e.streams) > 0 && len(e.instances) == 0
 }

@@ -7,22 +7,23 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file follows one message through the traffic. Each function reads all of it, so none is for every witness.
+// This file follows one message through the traffic. Each function scans all the traffic, so they are
+// too slow to call for every witness.
 
-// records returns some of the traffic, in the order of time.
+// records returns the traffic that wanted accepts, sorted by time.
 func (t *timeline) records(wanted func(*history.Traffic) bool) (all []*history.Traffic) {
 	for _, x := range t.history.Traffic {
 		if wanted(x) {
 			all = append(all, x)
 		}
 	}
-	slices.SortStableFunc(all, inOrder)
+	slices.SortStableFunc(all, byRecordTime)
 	return all
 }
 
-func inOrder(a, b *history.Traffic) int { return cmp.Compare(a.At, b.At) }
+func byRecordTime(a, b *history.Traffic) int { return cmp.Compare(a.At, b.At) }
 
-// trailOf returns the records of the messages with a unique value, or with the key of a rule.
+// trailOf returns the trail of the messages that carry the given request value or rule key.
 func (t *timeline) trailOf(message string) []*history.Traffic {
 	if message == "" {
 		return nil
@@ -33,7 +34,8 @@ func (t *timeline) trailOf(message string) []*history.Traffic {
 	})
 }
 
-// trail returns some publishes and deliveries, with the acks for them.
+// trail returns the publishes and deliveries that wanted accepts, followed by the acks for their
+// sequences.
 func (t *timeline) trail(wanted func(*history.Traffic) bool) []*history.Traffic {
 	all := t.records(func(x *history.Traffic) bool {
 		return (x.Kind == history.AppPublish || x.Kind == history.AppDeliver) && wanted(x)
@@ -50,8 +52,9 @@ func (t *timeline) trail(wanted func(*history.Traffic) bool) []*history.Traffic 
 	return append(all, acks...)
 }
 
-// earlierCopies returns the trail of a delivery that repeats one earlier delivery of its consumer, and otherwise nil.
-// Content that came more often does not tell messages apart.
+// earlierCopies returns the trail of the earlier messages with the same content as delivery, if its
+// consumer had delivered that content exactly once before. Otherwise it returns nil, because content
+// that recurs more often does not identify a message.
 func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
 	if delivery == nil {
 		return nil
@@ -71,8 +74,9 @@ func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
 	return trail
 }
 
-// sendersOf returns the instances that should have published a request: those that were the first to publish others
-// of its driver. overtaken is when they published a later one, or never.
+// sendersOf returns the instances that should have published the request with this value, which are
+// those that first published other requests from the same driver. overtaken is when they first
+// published a later request, or never.
 func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
 	ops := t.history.Ops
 	i := slices.IndexFunc(ops, func(op history.Op) bool { return op.Kind == history.Call && op.Value == value })
