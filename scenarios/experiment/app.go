@@ -56,7 +56,7 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 		Failures: f.Checks.AppFailures, Skip: f.Checks.AppSkip, Unjudged: f.Checks.Unjudged,
 		Start: spelling.WithoutDays(f.Checks.AppStart), Recovery: spelling.WithoutDays(f.Checks.AppRecovery),
 		LongestGap: faults.Duration(f.Checks.LongestAppGap), LongestUnhealthy: faults.Duration(f.Checks.LongestUnhealthy),
-	}, Compose: f.project(p), Certificates: f.certificates, MapsUsers: f.mapsUsers}
+	}, Compose: f.composeConfig(p), Certificates: f.certificates, MapsUsers: f.mapsUsers}
 	none := len(all) == 0 && c.Compose == nil
 	for i, r := range f.Follows {
 		switch err := tap.CheckRule(r.rule()); {
@@ -76,7 +76,7 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 			return c
 		}
 	}
-	f.addWork(p, c, top)
+	f.addSetupDriveVerify(p, c, top)
 	if none {
 		return nil
 	}

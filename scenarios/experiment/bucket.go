@@ -11,13 +11,13 @@ import (
 
 // Kinds of buckets.
 const (
-	keyValue    = "key-value"
-	objectStore = "object-store"
+	kindKeyValue    = "key-value"
+	kindObjectStore = "object-store"
 )
 
 var bucketSettings = reflect.TypeFor[workload.BucketConfig]()
 
-// bucket is a file, or the settings of a key-value bucket or an object store.
+// bucket is an entry of 'buckets': a key-value bucket or an object store, given as settings or as a file name.
 type bucket struct {
 	Line     int    // in the file
 	File     string `yaml:"file,scalar" doc:"NACK resources, or from 'nats stream info KV_NAME --json'"`
@@ -31,41 +31,42 @@ type bucket struct {
 
 func (*bucket) variants() (string, []variant) { return "", []variant{{keys: bucketSettings}} }
 
-// streamOf returns a bucket as an entry of 'streams'.
-func (f *File) streamOf(b bucket) (s Stream, err error) {
+// bucketAsStream converts an entry of 'buckets' to an entry of 'streams' for the bucket's backing stream.
+func (f *File) bucketAsStream(b bucket) (s Stream, err error) {
 	s = Stream{Line: b.Line, File: b.File, Replicas: b.Replicas, Account: b.Account, Cluster: b.Cluster}
 	if b.File == "" {
-		settings := object{"num_replicas": min(cluster.DefaultSize, f.sizeOf(b.Cluster))}
+		settings := object{"num_replicas": min(cluster.DefaultSize, f.initialClusterSize(b.Cluster))}
 		overlay(settings, b.args, object{"bucket": b.Name})
-		s.args, err = bucketStream(b.Kind, settings)
+		s.args, err = bucketStreamSettings(b.Kind, settings)
 	} else if b.Name != "" || b.Kind != "" || len(b.args) > 0 {
 		err = errors.New("a bucket from a file takes only 'replicas', 'account' and 'cluster'")
 	}
 	return s, err
 }
 
+// addBucket adds the backing stream of a bucket that the file defines.
 func (o *objectFile) addBucket(kind string, settings object, d dialect) error {
 	settings, err := d.translate(settings, bucketSettings)
 	if err != nil {
 		return err
 	}
-	settings, err = bucketStream(kind, settings)
+	settings, err = bucketStreamSettings(kind, settings)
 	o.streams = append(o.streams, settings)
 	return err
 }
 
-// bucketStream returns the settings of the stream that holds a bucket.
-func bucketStream(kind string, settings object) (object, error) {
-	external(settings)
+// bucketStreamSettings converts a bucket's settings to the settings of its backing stream.
+func bucketStreamSettings(kind string, settings object) (object, error) {
+	expandDomains(settings)
 	var config workload.BucketConfig
-	b, _ := json.Marshal(settings) // plain values
+	b, _ := json.Marshal(settings) // cannot fail: decoded values
 	if err := json.Unmarshal(b, &config); err != nil {
 		return nil, err
 	}
-	stream := config.KeyValue
-	if kind == objectStore {
-		stream = config.ObjectStore
+	toStreamConfig := config.KeyValue
+	if kind == kindObjectStore {
+		toStreamConfig = config.ObjectStore
 	}
-	c, err := stream()
+	c, err := toStreamConfig()
 	return asObject(c), err
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// certificate is one that the servers show in production.
+// certificate is an entry of 'cluster.certificates': a TLS certificate that the user's servers present in
+// production, and that the application therefore expects.
 type certificate struct {
 	Line int    // in the file
 	Cert string `yaml:"cert_file" need:"true" doc:"as PEM"`
@@ -19,45 +20,48 @@ type certificate struct {
 	CA   string `yaml:"ca_file" doc:"its authority"`
 }
 
-func (c certificate) read(dir string) (own app.Certificate, err error) {
+// read loads the PEM files, whose names are relative to dir, and checks that the key matches the certificate.
+func (c certificate) read(dir string) (loaded app.Certificate, err error) {
 	read := func(name string) []byte {
-		content, unread := spelling.ReadFile(relative(dir, name), maxFileBytes)
-		err = errors.Join(err, unread)
+		content, readErr := spelling.ReadFile(relative(dir, name), maxFileBytes)
+		err = errors.Join(err, readErr)
 		return content
 	}
-	own.Cert, own.Key = read(c.Cert), read(c.Key)
-	own.CA = own.Cert // it may have signed itself
+	loaded.Cert, loaded.Key = read(c.Cert), read(c.Key)
+	loaded.CA = loaded.Cert // without ca_file, assume that it is self-signed
 	if c.CA != "" {
-		own.CA = read(c.CA)
+		loaded.CA = read(c.CA)
 	}
 	if err == nil {
-		_, err = tls.X509KeyPair(own.Cert, own.Key)
+		_, err = tls.X509KeyPair(loaded.Cert, loaded.Key)
 	}
-	return own, err
+	return loaded, err
 }
 
-// readCertificates takes those that the file names, or else that of the configuration if this machine has it.
+// readCertificates loads the certificates in 'cluster.certificates'. If there are none, it falls back to the
+// certificate in the server configuration's tls block, and ignores errors because those files may exist only in
+// production. It also records whether the tls block sets verify_and_map.
 func (f *File) readCertificates(p *Problems) {
 	for _, c := range f.Cluster.Certificates {
-		own, err := c.read(f.Dir)
+		loaded, err := c.read(f.Dir)
 		if err != nil {
 			p.at(c.Line, "certificates: %v", err)
 		}
-		f.certificates = append(f.certificates, own)
+		f.certificates = append(f.certificates, loaded)
 	}
-	n := f.usualNode()
+	n := f.defaultNode()
 	if n.Config == "" || f.Settings == nil || !f.Settings.TLS() {
 		return
 	}
-	parsed, _ := natsconf.Source{File: f.path(n.Config), Env: n.Env}.Parse() // it was read before
-	written := &cluster.ServerConfig{Settings: parsed.Settings}
-	block, _ := parsed.Settings["tls"].(cluster.Settings)
-	f.mapsUsers = block["verify_and_map"] == true
-	c := certificate{Cert: setting(written, "tls", "cert_file"), Key: setting(written, "tls", "key_file"),
-		CA: setting(written, "tls", "ca_file")}
+	parsed, _ := natsconf.Source{File: f.path(n.Config), Env: n.Env}.Parse() // readCluster has reported errors
+	original := &cluster.ServerConfig{Settings: parsed.Settings}
+	tlsBlock, _ := parsed.Settings["tls"].(cluster.Settings)
+	f.mapsUsers = tlsBlock["verify_and_map"] == true
+	c := certificate{Cert: configString(original, "tls", "cert_file"), Key: configString(original, "tls", "key_file"),
+		CA: configString(original, "tls", "ca_file")}
 	for _, dir := range []string{f.Dir, filepath.Dir(f.path(n.Config))} {
-		if own, err := c.read(dir); err == nil && len(f.certificates) == 0 {
-			f.certificates = append(f.certificates, own)
+		if loaded, err := c.read(dir); err == nil && len(f.certificates) == 0 {
+			f.certificates = append(f.certificates, loaded)
 		}
 	}
 }

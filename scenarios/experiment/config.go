@@ -18,17 +18,18 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// readCluster reads the configurations and the credentials.
+// readCluster applies the defaults of 'cluster', validates the server names, and reads the server
+// configurations and credentials.
 func (f *File) readCluster(p *Problems) {
 	c := &f.Cluster
 	c.Size, c.Server = cmp.Or(c.Size, cluster.DefaultSize), cmp.Or(c.Server, program.LatestServer)
 	f.checkServer(p, c.Line, c.Server)
-	switch plain, usual := kindOf(f.Server()) == cluster.NATSServer, f.usualNode(); {
-	case !plain && usual.configured():
+	switch isNATSServer, defaults := serverKind(f.Server()) == cluster.NATSServer, f.defaultNode(); {
+	case !isNATSServer && defaults.configured():
 		p.at(c.Line, "%s writes its own configuration: remove 'config', 'env' and 'args', or test nats-server", c.Server)
-	case usual.configured():
-		f.Settings = f.readConfig(p, usual, cmp.Or(usual.Account, c.Account))
-	case plain:
+	case defaults.configured():
+		f.Settings = f.readConfig(p, defaults, cmp.Or(defaults.Account, c.Account))
+	case isNATSServer:
 		f.Settings = plan.Unconfigured()
 	}
 	if len(p.List) > 0 {
@@ -36,10 +37,10 @@ func (f *File) readCluster(p *Problems) {
 	}
 	f.Account = cluster.Spec{Config: f.Settings}.Account()
 	f.readLogins(p)
-	if c.Account != "" && f.account(c.Account) != f.Account {
+	if c.Account != "" && f.resolveAccount(c.Account) != f.Account {
 		f.LeftOut = append(f.LeftOut, "the account "+c.Account+" is left out: test clients work in "+f.Account)
 	}
-	for _, n := range f.nodeSettings() {
+	for _, n := range f.nodeOverrides() {
 		f.checkServer(p, n.Line, n.Server)
 		if !n.configured() && n.Account != "" {
 			p.at(n.Line, "'account' chooses one of the accounts of a 'config' beside it, and there is none")
@@ -57,60 +58,64 @@ func (f *File) readCluster(p *Problems) {
 	}
 }
 
-// note adds a sentence to LeftOut, once.
-func (f *File) note(sentence string) {
+// noteLeftOut adds a sentence to f.LeftOut, unless the sentence is already there.
+func (f *File) noteLeftOut(sentence string) {
 	if !slices.Contains(f.LeftOut, sentence) {
 		f.LeftOut = append(f.LeftOut, sentence)
 	}
 }
 
-// noteOverrides names the settings that the topology decides for a cluster.
+// noteOverrides tells the user which settings in the server configurations of cluster s are ignored or replaced
+// because the experiment's topology determines them.
 func (f *File) noteOverrides(s cluster.Site) {
-	of := cmp.Or(s.Name, "the cluster")
+	clusterName := cmp.Or(s.Name, "the cluster")
 	for _, n := range s.Nodes {
 		c := cmp.Or(n.Config, f.Settings, plan.Unconfigured())
 		if n.Config != nil && c.Settings["jetstream"] != nil && !s.HasJetStream() {
-			f.note("the JetStream of " + of + " is left out: a leaf needs a domain of its own for it")
+			f.noteLeftOut("the JetStream of " + clusterName + " is left out: a leaf needs a domain of its own for it")
 		}
 		if len(n.Tags) > 0 && c.Settings["server_tags"] != nil {
-			f.note("'tags' replace the server_tags of the configuration")
+			f.noteLeftOut("'tags' replace the server_tags of the configuration")
 		}
-		if domain := setting(c, "jetstream", "domain"); domain != "" && s.Domain != "" && domain != s.Domain {
-			f.note("jetstream.domain of " + of + " is " + s.Domain + " instead of " + domain)
+		if domain := configString(c, "jetstream", "domain"); domain != "" && s.Domain != "" && domain != s.Domain {
+			f.noteLeftOut("jetstream.domain of " + clusterName + " is " + s.Domain + " instead of " + domain)
 		}
 		if len(s.Nodes) == 1 && c.Settings["cluster"] != nil && (s.LeafOf != "" || len(f.Cluster.Gateways) == 0) {
-			f.note("cluster is left out on " + string(n.ID) + ": it is a single node")
-		} else if name := setting(c, "cluster", "name"); name != "" && s.Name != "" && name != s.Name {
-			f.note("cluster.name is " + s.Name + " instead of " + name)
+			f.noteLeftOut("cluster is left out on " + string(n.ID) + ": it is a single node")
+		} else if name := configString(c, "cluster", "name"); name != "" && s.Name != "" && name != s.Name {
+			f.noteLeftOut("cluster.name is " + s.Name + " instead of " + name)
 		}
 	}
 }
 
-// usualNode has the configuration of nodes without one of their own. That is the first node's if all
-// nodes of the first cluster have their own, because the cluster's may then be incomplete.
-func (f *File) usualNode() node {
+// defaultNode returns the settings from which the default server configuration, f.Settings, is read. Normally
+// these are the settings under 'cluster'. If every node of the first cluster overrides them, they may be
+// incomplete by themselves, so n1's settings are used.
+func (f *File) defaultNode() node {
 	c := f.Cluster
 	nodes := cluster.Numbered(1, c.Size)
 	if slices.ContainsFunc(nodes, func(n cluster.NodeSpec) bool { return !c.Nodes[string(n.ID)].configured() }) {
-		return c.node()
+		return c.inheritedSettings()
 	}
-	return c.node().with(c.Nodes["n1"])
+	return c.inheritedSettings().overriddenBy(c.Nodes["n1"])
 }
 
-// nodeSettings lists all that the file says about further clusters and single nodes.
-func (f *File) nodeSettings() (all []node) {
+// nodeOverrides returns the node settings of every entry in 'gateways', 'leafs' and 'nodes'.
+func (f *File) nodeOverrides() (overrides []node) {
 	for _, s := range f.Cluster.Gateways {
-		all = append(all, s.node)
+		overrides = append(overrides, s.node)
 	}
 	for _, l := range f.Cluster.Leafs {
-		all = append(all, l.node)
+		overrides = append(overrides, l.node)
 	}
 	for _, name := range slices.Sorted(maps.Keys(f.Cluster.Nodes)) {
-		all = append(all, f.Cluster.Nodes[name])
+		overrides = append(overrides, f.Cluster.Nodes[name])
 	}
-	return all
+	return overrides
 }
 
+// readConfig reads n's server configuration and adapts it to the test. The test clients will use the given
+// account.
 func (f *File) readConfig(p *Problems, n node, account string) *cluster.ServerConfig {
 	source := natsconf.Source{Env: n.Env, Args: n.Args, Dir: f.Dir, Leaf: n.leaf, Account: account,
 		Server: strings.TrimPrefix(n.Server, string(cluster.NATSServer)+"@")}
@@ -125,12 +130,14 @@ func (f *File) readConfig(p *Problems, n node, account string) *cluster.ServerCo
 		p.at(n.Line, "%v", err)
 	}
 	for _, note := range notes {
-		f.note(note)
+		f.noteLeftOut(note)
 	}
 	return c
 }
 
-// readNodeConfig takes the usual account if the configuration has it.
+// readNodeConfig reads the server configuration of a single node. Unless n names an account, it first tries the
+// experiment's default account, and discards the problems of that attempt because this configuration need not
+// define that account.
 func (f *File) readNodeConfig(p *Problems, n node) *cluster.ServerConfig {
 	var c *cluster.ServerConfig
 	if n.Account == "" {
@@ -145,7 +152,8 @@ func (f *File) readNodeConfig(p *Problems, n node) *cluster.ServerConfig {
 	return c
 }
 
-// readLogins finds the accounts of further credentials.
+// readLogins reads the credentials files in 'accounts' and 'system_credentials', and records which account each
+// belongs to. These keys apply only in operator mode, where servers identify an account by its public key.
 func (f *File) readLogins(p *Problems) {
 	c := f.Cluster
 	if f.Settings == nil || f.Settings.Credentials == "" {
@@ -158,7 +166,7 @@ func (f *File) readLogins(p *Problems) {
 		return
 	}
 	f.accounts, f.Settings.Logins = map[string]string{}, map[string]string{}
-	login := func(file string) string {
+	addLogin := func(file string) string {
 		account, err := natsconf.AccountOf(f.path(file))
 		if err != nil {
 			p.at(c.Line, "%v", err)
@@ -167,7 +175,7 @@ func (f *File) readLogins(p *Problems) {
 		return account
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Accounts)) {
-		f.accounts[name] = login(c.Accounts[name])
+		f.accounts[name] = addLogin(c.Accounts[name])
 	}
 	if c.Account != "" && f.accounts[c.Account] == "" {
 		f.accounts[c.Account] = f.Account
@@ -175,39 +183,42 @@ func (f *File) readLogins(p *Problems) {
 	if c.SystemCredentials == "" {
 		return
 	}
-	if account := login(c.SystemCredentials); account != "" && account != f.Settings.System {
+	if account := addLogin(c.SystemCredentials); account != "" && account != f.Settings.System {
 		p.at(c.Line, "%s is a user of %s, which is not the system account", c.SystemCredentials, account)
 	}
 }
 
-// account is the name that nodes have for an account of the file.
-func (f *File) account(name string) string { return cmp.Or(f.accounts[name], name) }
+// resolveAccount translates an account name in the experiment to the name that the servers use. In operator
+// mode that is the account's public key; otherwise the two names are the same.
+func (f *File) resolveAccount(name string) string { return cmp.Or(f.accounts[name], name) }
 
-// Server is what the nodes run, with a path that does not depend on the working directory.
-func (f *File) Server() string { return f.server(f.Cluster.Server) }
+// Server returns the server that the nodes run: a release, a commit or an absolute path, for example.
+func (f *File) Server() string { return f.resolveServer(f.Cluster.Server) }
 
-func (f *File) server(name string) string {
+// resolveServer makes name absolute if it contains a path separator, and otherwise returns it unchanged.
+func (f *File) resolveServer(name string) string {
 	if strings.ContainsAny(name, "/"+string(filepath.Separator)) {
 		return f.path(name)
 	}
 	return name
 }
 
-// kindOf is the program that a name of a server stands for.
-func kindOf(server string) cluster.Kind {
+// serverKind returns the program that a server name selects. The default is nats-server.
+func serverKind(server string) cluster.Kind {
 	if kind, _, err := program.Parse(server); err == nil {
 		return kind
 	}
 	return cluster.NATSServer
 }
 
-// checkServer refuses a name that is no release, no commit and no path.
+// checkServer reports a problem unless name is empty, a known program, a release, a commit hash or an existing
+// path.
 func (f *File) checkServer(p *Problems, line int, name string) {
-	_, _, unknown := program.Parse(name)
-	_, _, noRelease := program.Parse(string(cluster.NATSServer) + "@" + name)
-	_, noPath := os.Stat(f.server(name))
+	_, _, programErr := program.Parse(name)
+	_, _, releaseErr := program.Parse(string(cluster.NATSServer) + "@" + name)
+	_, pathErr := os.Stat(f.resolveServer(name))
 	switch {
-	case name == "" || unknown == nil || noRelease == nil || noPath == nil || matches(`^[0-9a-f]{7,40}$`, name):
+	case name == "" || programErr == nil || releaseErr == nil || pathErr == nil || matches(`^[0-9a-f]{7,40}$`, name):
 	case matches(`^[0-9]+\.[0-9]+\.[0-9]+`, name):
 		p.at(line, "there is no server %q; did you mean %q?", name, "v"+name)
 	default:
@@ -216,8 +227,9 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 	}
 }
 
-// AskServers lets other releases and forks check their configurations, which [Read] cannot do for
-// them. server replaces that of the file unless it is "". It may build programs, and tells log of that.
+// AskServers has other releases and forks of nats-server validate their configurations, which [Read] cannot do
+// for them. A non-empty server overrides the file's server. AskServers may build programs, and reports that to
+// log. Unless ctx has ended, an error is of type [*Problems].
 func (f *File) AskServers(ctx context.Context, server string, log io.Writer) error {
 	spec := cluster.Spec{Config: f.Settings, Topology: f.topology(&Problems{})}
 	err := launch.AskServers(ctx, spec, cmp.Or(server, f.Server()), log)
@@ -227,9 +239,10 @@ func (f *File) AskServers(ctx context.Context, server string, log io.Writer) err
 	return &Problems{File: f.Source, List: []Problem{{Line: f.Cluster.Line, Text: err.Error()}}}
 }
 
-// checkStorage refuses streams of the user that the configuration has no place for.
+// checkStorage reports streams that the server configuration would reject: a file stream without file storage,
+// or a stream without max_bytes in an account that requires it.
 func (f *File) checkStorage(p *Problems) {
-	if f.Settings == nil || len(f.configs) > 0 { // other nodes may have one
+	if f.Settings == nil || len(f.configs) > 0 { // a node with its own configuration may accept the stream
 		return
 	}
 	for i, o := range f.Objects {
@@ -243,21 +256,23 @@ func (f *File) checkStorage(p *Problems) {
 	}
 }
 
-// configFile is the path of a configuration that a step reloads.
+// configFile is the path of a server configuration that a step reloads. It is a distinct type so that
+// readReloads can find such paths among a step's arguments.
 type configFile string
 
-// readReloads replaces each configFile by its settings. Variables and flags outlast a reload.
+// readReloads replaces each configFile argument of a step with the settings in that file. The file is read with
+// the node's environment variables and flags, because a reload does not change them.
 func (f *File) readReloads(p *Problems) {
 	_, nodes := f.layout(&Problems{})
-	for _, x := range f.Faults {
-		for key, value := range x.args {
+	for _, fault := range f.Faults {
+		for key, value := range fault.args {
 			if path, ok := value.(configFile); ok {
-				n, ok := nodes[cluster.NodeID(x.Target)]
+				n, ok := nodes[cluster.NodeID(fault.Target)]
 				if !ok {
-					n = f.usualNode()
+					n = f.defaultNode()
 				}
-				c := cmp.Or(f.readNodeConfig(p, n.with(node{Line: x.Line, Config: string(path)})), plan.Unconfigured())
-				if x.args[key] = c.Settings; !f.hasLinksOf(c) {
+				c := cmp.Or(f.readNodeConfig(p, n.overriddenBy(node{Line: fault.Line, Config: string(path)})), plan.Unconfigured())
+				if fault.args[key] = c.Settings; !f.anyNodeStartsWithLinksOf(c) {
 					f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
 						" are left out: a reload takes those with 'set'")
 				}
@@ -266,10 +281,12 @@ func (f *File) readReloads(p *Problems) {
 	}
 }
 
-// hasLinksOf reports whether some node begins with the same settings of gateways and leaf links.
-func (f *File) hasLinksOf(c *cluster.ServerConfig) bool {
-	same := func(o *cluster.ServerConfig) bool {
-		return o != nil && reflect.DeepEqual(o.Gateway, c.Gateway) && reflect.DeepEqual(o.Leafnodes, c.Leafnodes)
+// anyNodeStartsWithLinksOf reports whether some node's initial configuration has the same gateway and leafnodes
+// blocks as c.
+func (f *File) anyNodeStartsWithLinksOf(c *cluster.ServerConfig) bool {
+	same := func(initial *cluster.ServerConfig) bool {
+		return initial != nil && reflect.DeepEqual(initial.Gateway, c.Gateway) &&
+			reflect.DeepEqual(initial.Leafnodes, c.Leafnodes)
 	}
 	return same(f.Settings) || slices.ContainsFunc(slices.Collect(maps.Values(f.configs)), same)
 }

@@ -28,7 +28,7 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 	n = cmp.Or(n.Alias, n)
 	kind := v.Kind()
 	switch {
-	case p.scripted && n.Kind == yaml.ScalarNode && p.isAmbiguous(n, scalarType(v.Type()), f.name):
+	case p.hasScript && n.Kind == yaml.ScalarNode && p.rejectAmbiguous(n, scalarType(v.Type()), f.name):
 		return nil
 	case n.Tag == "!!null" || len(p.List) >= maxProblems:
 		return nil
@@ -139,7 +139,7 @@ func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
 	values := object{}
 	p.pairs(n, f.name, func(key, value *yaml.Node) {
 		item := reflect.New(v.Type().Elem()).Elem()
-		if p.scripted && f.name == "headers" && value.Tag == "!!null" && value.Value != "" {
+		if p.hasScript && f.name == "headers" && value.Tag == "!!null" && value.Value != "" {
 			p.add(value, `the header %s is null: write "" for an empty header, or put text in quotes`, key.Value)
 		}
 		values[key.Value] = p.decode(value, item, field{name: key.Value, foreign: f.foreign})
@@ -175,7 +175,7 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 	}
 	values, others := object{}, &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	p.pairs(n, name, func(key, value *yaml.Node) {
-		if f, ok := find(own, key.Value); ok {
+		if f, ok := findField(own, key.Value); ok {
 			values[f.name] = p.decode(value, v.FieldByIndex(f.index), f)
 		} else {
 			others.Content = append(others.Content, key, value)
@@ -190,7 +190,7 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 		return values
 	}
 	for pair := range slices.Chunk(others.Content, 2) {
-		p.add(pair[0], "%s has no key %q%s", name, pair[0].Value, otherKey(pair[0].Value, own))
+		p.add(pair[0], "%s has no key %q%s", name, pair[0].Value, unknownKeyHint(pair[0].Value, own))
 	}
 	return values
 }
@@ -219,7 +219,7 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 	}
 	own, added, args := fields(reflect.TypeOf(e).Elem()), fields(all[at].keys), object{}
 	p.pairs(n, name, func(key, value *yaml.Node) {
-		f, ok := find(added, key.Value)
+		f, ok := findField(added, key.Value)
 		if f.name == "set" {
 			f.settings = all[at].settings
 		}
@@ -240,14 +240,14 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 func elsewhere(key string, all []variant, own, added []field) string {
 	var owners []string
 	for _, v := range all {
-		if _, ok := find(fields(v.keys), key); ok {
+		if _, ok := findField(fields(v.keys), key); ok {
 			owners = append(owners, v.name)
 		}
 	}
 	if len(owners) == 0 {
-		return otherKey(key, slices.Concat(own, added))
+		return unknownKeyHint(key, slices.Concat(own, added))
 	}
-	s := ": it belongs to " + strings.Join(owners[:min(len(owners), maxWords)], ", ")
+	s := ": it belongs to " + strings.Join(owners[:min(len(owners), maxListedWords)], ", ")
 	if len(added) > 0 {
 		s += "; this one takes " + strings.Join(names(added), ", ")
 	}
@@ -261,9 +261,9 @@ func readsItself(t reflect.Type) bool {
 }
 
 func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
-	p.rename(n, f.words)
-	if vocabulary, ok := vocabularyOf(f.words); ok && !vocabulary.knows(n.Value) {
-		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.instead(n.Value))
+	p.replaceOldName(n, f.words)
+	if vocabulary, ok := vocabularyOf(f.words); ok && !vocabulary.accepts(n.Value) {
+		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.hint(n.Value))
 		return nil
 	}
 	value, want := scalar(n.Value, v.Type(), f.foreign)

@@ -15,58 +15,62 @@ import (
 )
 
 const (
-	ownStream   = "CHAOS" // of a file without 'load'
-	manyStreams = 10      // with more, each client makes one operation a second
-	leastBytes  = 128     // of a test message that has only its id and its headers
+	defaultStream      = "CHAOS" // the stream that test clients write to if the file has no 'load'
+	maxFullRateStreams = 10      // with more streams, each added client makes one operation per second
+	minMessageBytes    = 128     // the size of a test message that has only its ID and headers
 )
 
-// addDefaultLoad adds writers of each stream and bucket to those of ownStream, and names the others.
+// addDefaultLoad completes the load of a file that has no 'load'. On entry, f.Load holds only the publishers of
+// defaultStream. It appends writers for each of the user's streams and buckets, and adds a note for each that
+// it has to skip. It adds no writers if the experiment has an application, which would receive the test
+// messages.
 func (f *File) addDefaultLoad(*Problems) {
 	if f.App != nil || len(f.Apps) > 0 || f.Compose != nil {
 		if len(f.Objects) > 0 {
 			f.remark("test clients write only to %s, because your application would get their messages; "+
-				"'load' changes that", ownStream)
+				"'load' changes that", defaultStream)
 		}
 		return
 	}
-	written := map[string]bool{}
+	hasWriter := map[string]bool{}
 	for i, o := range f.Objects {
-		if o.StreamConfig == nil || o.Stream == ownStream || len(o.Origins()) > 0 && len(o.Subjects) == 0 {
-			continue // a copy gets the messages of its origins
+		if o.StreamConfig == nil || o.Stream == defaultStream || len(o.Origins()) > 0 && len(o.Subjects) == 0 {
+			continue // not a stream that needs writers; mirrors and sources are fed by their origins
 		}
-		switch l, err := writersOf(o); {
+		switch l, err := defaultWriters(o); {
 		case err != nil:
-			f.unwritten(o.Stream, err)
-		case written[o.Stream]:
-			f.unwritten("a second "+o.Stream, errors.New("the record could not tell them apart: rename one"))
+			f.noteNoWriter(o.Stream, err)
+		case hasWriter[o.Stream]:
+			f.noteNoWriter("a second "+o.Stream, errors.New("the record could not tell them apart: rename one"))
 		case len(f.Load) == plan.MaxWorkloads:
-			f.unwritten(o.Stream, errors.New("the run has as many workloads as it can take"))
+			f.noteNoWriter(o.Stream, errors.New("the run has as many workloads as it can take"))
 		default:
-			l.Line, written[o.Stream] = f.lines[i], true
+			l.Line, hasWriter[o.Stream] = f.lines[i], true
 			f.Load = append(f.Load, l)
 		}
 	}
-	for i := 1; i < len(f.Load) && len(written) > manyStreams; i++ {
+	for i := 1; i < len(f.Load) && len(hasWriter) > maxFullRateStreams; i++ {
 		f.Load[i].Rate = 1
 	}
-	f.dropRefusedLoad()
-	if len(f.Load) > 1 && slices.ContainsFunc(f.Objects, f.displacesOwnStream) {
+	f.dropInvalidWriters()
+	if len(f.Load) > 1 && slices.ContainsFunc(f.Objects, f.conflictsWithDefaultStream) {
 		f.Load = f.Load[1:]
 	}
 }
 
-func (f *File) unwritten(name string, why error) {
+func (f *File) noteNoWriter(name string, why error) {
 	f.remark("no test client writes to %s: %v", name, why)
 }
 
-// writersOf returns the clients that suit a stream, or why none do.
-func writersOf(o workload.Object) (Load, error) {
+// defaultWriters returns the workload that suits stream o, or an error that says why test clients cannot write
+// to it.
+func defaultWriters(o workload.Object) (Load, error) {
 	l := Load{Do: load.Publish, To: o.Stream, Account: o.Account, Clients: cluster.DefaultSize}
 	limit := int(o.StreamConfig.MaxMsgSize)
 	switch _, bucket, _ := strings.Cut(o.Stream, "_"); {
 	case o.StreamConfig.Sealed:
 		return l, errors.New("it is sealed")
-	case limit > 0 && limit < leastBytes:
+	case limit > 0 && limit < minMessageBytes:
 		return l, errors.New("a test message would exceed its limit of size")
 	case o.Stream == "KV_"+bucket && slices.Contains(o.Subjects, "$KV."+bucket+".>"):
 		if len(o.Origins()) > 0 {
@@ -77,26 +81,30 @@ func writersOf(o workload.Object) (Load, error) {
 		l.Do, l.To = load.Objects, bucket
 	case slices.ContainsFunc(o.Subjects, func(s string) bool { return strings.HasPrefix(s, "$") }):
 		return l, errors.New("NATS reserves subjects that begin with $")
-	case limit > 0 && limit < leastBytes+traffic.PayloadBytes:
+	case limit > 0 && limit < minMessageBytes+traffic.PayloadBytes:
 		l.Size = 1
 	}
 	return l, o.Refuses(nil, l.Size, false)
 }
 
-// dropRefusedLoad removes the added writers that the plan cannot take: they are no mistake of the user's.
-func (f *File) dropRefusedLoad() {
+// dropInvalidWriters removes the added writers that fail the plan's validation. The user did not ask for them,
+// so they cause a note and not an error. It iterates backwards so that a deletion does not shift the remaining
+// indexes.
+func (f *File) dropInvalidWriters() {
 	mistakes, _ := errors.AsType[plan.Mistakes](f.Plan().Check())
 	for _, m := range slices.Backward(mistakes) {
-		if refusal, ok := errors.AsType[*load.Error](m.Err); ok && 0 < m.Index && m.Index < len(f.Load) {
-			f.unwritten(refusal.Spec.Stream(), refusal.Err)
+		if loadErr, ok := errors.AsType[*load.Error](m.Err); ok && 0 < m.Index && m.Index < len(f.Load) {
+			f.noteNoWriter(loadErr.Spec.Stream(), loadErr.Err)
 			f.Load = slices.Delete(f.Load, m.Index, m.Index+1)
 		}
 	}
 }
 
-// displacesOwnStream reports whether ownStream cannot be created beside an object.
-func (f *File) displacesOwnStream(o workload.Object) bool {
+// conflictsWithDefaultStream reports whether o's subjects overlap those of defaultStream in the same account
+// and cluster, so that the server would refuse to create both. It returns false if the user defines a stream
+// named defaultStream.
+func (f *File) conflictsWithDefaultStream(o workload.Object) bool {
 	return cmp.Or(o.Account, f.Account) == f.Account && o.Cluster == "" &&
-		subject.Overlap(o.Subjects, []string{strings.ToLower(ownStream) + ".>"}) &&
-		f.streamNamed(ownStream, "", "").StreamConfig == nil
+		subject.Overlap(o.Subjects, []string{strings.ToLower(defaultStream) + ".>"}) &&
+		f.streamNamed(defaultStream, "", "").StreamConfig == nil
 }

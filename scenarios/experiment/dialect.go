@@ -13,55 +13,64 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// dialect is how a file spells the settings of the JetStream API.
+// This file translates the settings in a file of streams or consumers to the keys and values of the JetStream API.
+// For example, "maxAge: 1h" in a NACK resource becomes max_age in nanoseconds.
+//
+// An unknown key may be a typo, or a setting from a newer release. Ignoring a typo would test a configuration that
+// the user did not intend, so a key that resembles a known key is an error, unless a server wrote the file.
+
+// A dialect describes how an object file spells JetStream settings.
 type dialect struct {
-	file       *objectFile
-	nack       bool // keys have the names of NACK resources
-	fromServer bool // an unknown key is a setting of a newer release, and no typo
+	file       *objectFile // receives notes about ignored settings
+	nack       bool        // keys are spelled as in NACK resources
+	fromServer bool        // a server wrote the file, so an unknown key is a newer setting and not a typo
 }
 
-// translate returns settings as the JSON of a struct has them.
+// translate converts settings to the JSON keys and values of the struct type t. Keys are matched without regard
+// to case, and null and empty values are dropped. It stops after maxListedWords errors.
 func (d dialect) translate(settings object, t reflect.Type) (object, error) {
 	if d.nack {
-		nestExternal(settings)
+		nestNACKExternal(settings)
 	}
 	out, known := object{}, fields(t)
-	var mistakes []error
+	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		at := slices.IndexFunc(known, func(f field) bool { return strings.EqualFold(d.spell(f.name, t), key) })
+		index := slices.IndexFunc(known, func(f field) bool { return strings.EqualFold(d.spell(f.name, t), key) })
 		var err error
 		text, _ := settings[key].(string)
 		switch value := settings[key]; {
-		case at < 0:
-			err = d.unknown(key, value, t)
-		case hasUnit(known[at].name, text):
-			out[known[at].name], err = spelling.ParseSize(text)
+		case index < 0:
+			err = d.handleUnknownKey(key, value, t)
+		case hasUnit(known[index].name, text):
+			out[known[index].name], err = spelling.ParseSize(text)
 		case value != nil && value != "":
-			out[known[at].name], err = d.value(key, value, known[at].typ)
+			out[known[index].name], err = d.translateValue(key, value, known[index].typ)
 		}
 		if err != nil {
-			mistakes = append(mistakes, err)
+			errs = append(errs, err)
 		}
-		if len(mistakes) == maxWords {
+		if len(errs) == maxListedWords {
 			break
 		}
 	}
-	return out, errors.Join(mistakes...)
+	return out, errors.Join(errs...)
 }
 
-func (d dialect) spell(key string, in reflect.Type) string {
+// spell returns the dialect's spelling of a JSON key of structType.
+func (d dialect) spell(key string, structType reflect.Type) string {
 	if d.nack {
-		return nackName(key, in)
+		return nackName(key, structType)
 	}
 	return key
 }
 
-// unknown refuses a key that stands for a known one. Any other key is left out, with a note.
-func (d dialect) unknown(key string, value any, t reflect.Type) error {
+// handleUnknownKey returns an error if key looks like a misspelling of a key of t, or if the file has too many
+// unknown keys. Otherwise the key is ignored, with a note unless its value is zero or empty.
+func (d dialect) handleUnknownKey(key string, value any, t reflect.Type) error {
 	if len(d.file.notes) >= maxProblems {
 		return fmt.Errorf("it has more than %d unknown settings, such as %q", maxProblems, key)
 	}
-	if meant := intended(key, t); meant != "" && !d.fromServer {
+	if meant := intendedKey(key, t); meant != "" && !d.fromServer {
 		return fmt.Errorf("there is no setting %q; did you mean %q?", key, d.spell(meant, t))
 	}
 	if !slices.Contains([]string{"<nil>", "false", "0", "", "map[]", "[]"}, fmt.Sprint(value)) {
@@ -70,18 +79,19 @@ func (d dialect) unknown(key string, value any, t reflect.Type) error {
 	return nil
 }
 
-// intended returns the key of a struct that a misspelt one stands for, or "".
-func intended(key string, t reflect.Type) string {
-	bare := strings.NewReplacer("_", "", "-", "", " ", "", "messages", "msgs")
+// intendedKey returns the JSON key of struct type t that a misspelled key probably means, or "".
+func intendedKey(key string, t reflect.Type) string {
+	normalizer := strings.NewReplacer("_", "", "-", "", " ", "", "messages", "msgs")
 	spellings := map[string]string{}
 	for _, name := range names(fields(t)) {
-		spellings[bare.Replace(name)], spellings[strings.ToLower(nackName(name, t))] = name, name
+		spellings[normalizer.Replace(name)], spellings[strings.ToLower(nackName(name, t))] = name, name
 	}
-	key = bare.Replace(strings.ToLower(key))
+	key = normalizer.Replace(strings.ToLower(key))
 	return cmp.Or(spellings[key], spellings[closest(key, slices.Sorted(maps.Keys(spellings)))])
 }
 
-func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error) {
+// translateValue converts the value of one setting to the JSON form of type t, and checks that it decodes as t.
+func (d dialect) translateValue(key string, value any, t reflect.Type) (_ any, err error) {
 	if t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -92,7 +102,7 @@ func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error)
 		}
 	case []any:
 		for i := 0; t.Kind() == reflect.Slice && i < len(v) && err == nil; i++ {
-			v[i], err = d.value(key, v[i], t.Elem())
+			v[i], err = d.translateValue(key, v[i], t.Elem())
 		}
 	case string:
 		duration, err := spelling.ParseDuration(v)
@@ -103,20 +113,20 @@ func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error)
 			return at, nil
 		}
 	}
-	if b, _ := json.Marshal(value); err == nil { // a plain value
-		if wrong := json.Unmarshal(b, reflect.New(t).Interface()); wrong != nil {
-			err = fmt.Errorf("%s cannot be %.60s: %s", key, b, expected(t, wrong))
+	if b, _ := json.Marshal(value); err == nil {
+		if decodeErr := json.Unmarshal(b, reflect.New(t).Interface()); decodeErr != nil {
+			err = fmt.Errorf("%s cannot be %.60s: %s", key, b, describeExpected(t, decodeErr))
 		}
 	}
 	return value, err
 }
 
-// expected says what a type takes.
-func expected(t reflect.Type, refusal error) string {
+// describeExpected describes the values that type t accepts, for an error message.
+func describeExpected(t reflect.Type, decodeErr error) string {
 	switch kind := t.Kind(); {
 	case t == timeType:
 	case readsItself(t):
-		return refusal.Error()
+		return decodeErr.Error()
 	case kind == reflect.Slice:
 		return "it is a list"
 	case kind == reflect.Struct || kind == reflect.Map:

@@ -16,33 +16,35 @@ import (
 )
 
 var (
-	reference = regexp.MustCompile(`\$\{(\w+)\}`)
-	// bareName is a line with which Compose takes a variable from the environment.
+	variableRef = regexp.MustCompile(`\$\{(\w+)\}`)
+	// bareName matches a line with a name but no value, which tells Compose to take the variable from the
+	// environment. godotenv may reject such a line.
 	bareName = regexp.MustCompile(`(?m)^\w+[ \t]*$`)
-	// address matches the variables that lead an application to the test. A user's file may have the
-	// same names for real servers.
-	address = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT|URL)_\w+)$`)
+	// testAddressVariable matches the variables through which the harness points an application at the test
+	// cluster. They are never substituted, because the user's .env file may define the same names for real servers.
+	testAddressVariable = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT|URL)_\w+)$`)
 )
 
-// applyEnvFiles replaces each ${NAME} in 'env' and 'args' that a file in 'env_file' defines.
+// applyEnvFiles replaces each ${NAME} under an 'env' or 'args' key with its value from the files in 'env_file'.
+// It modifies the YAML tree before that is decoded, and leaves references to undefined variables unchanged.
 func (p *Problems) applyEnvFiles(doc *yaml.Node) {
 	if doc.Kind != yaml.MappingNode {
 		return
 	}
 	for pair := range slices.Chunk(doc.Content, 2) {
 		if pair[0].Value == "env_file" {
-			if err := substitute(doc, p.readEnvFiles(pair[1]), false, new(spelling.Expansion)); err != nil {
+			if err := substituteVariables(doc, p.readEnvFiles(pair[1]), false, new(spelling.Expansion)); err != nil {
 				p.add(pair[1], "env_file: %v", err)
 			}
 		}
 	}
 }
 
-// readEnvFiles reads a list of .env files. Later ones win.
+// readEnvFiles returns the variables in a list of .env files. Later files override earlier ones.
 func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	var files []string
 	p.decode(list, reflect.ValueOf(&files).Elem(), field{name: "env_file"})
-	all := map[string]string{}
+	merged := map[string]string{}
 	for _, name := range files {
 		text, err := spelling.ReadEnvFile(relative(p.dir, name), nil)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -54,23 +56,26 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 		if err != nil {
 			variables, err = godotenv.UnmarshalBytes(bareName.ReplaceAll(text, nil))
 		}
-		if err != nil { // it quotes the line, which may be secret
+		if err != nil { // err is not shown, because it quotes the line, which may hold a secret
 			p.add(list, "env_file: %s has a line that is not NAME=value", name)
 		}
-		maps.Copy(all, variables)
+		maps.Copy(merged, variables)
 	}
-	return all
+	return merged
 }
 
-func substitute(n *yaml.Node, variables map[string]string, inside bool, budget *spelling.Expansion) error {
+// substituteVariables walks the tree at n and expands the references below 'env' and 'args' keys. budget limits
+// the total size of the expansions.
+func substituteVariables(n *yaml.Node, variables map[string]string, inEnvOrArgs bool,
+	budget *spelling.Expansion) error {
 	n = cmp.Or(n.Alias, n)
-	if inside {
+	if inEnvOrArgs {
 		if err := budget.Add(n.Value, variables); err != nil {
 			return err
 		}
-		n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string {
-			name := reference.FindStringSubmatch(ref)[1]
-			if value, ok := variables[name]; ok && !address.MatchString(name) {
+		n.Value = variableRef.ReplaceAllStringFunc(n.Value, func(ref string) string {
+			name := variableRef.FindStringSubmatch(ref)[1]
+			if value, ok := variables[name]; ok && !testAddressVariable.MatchString(name) {
 				return value
 			}
 			return ref
@@ -81,7 +86,7 @@ func substitute(n *yaml.Node, variables map[string]string, inside bool, budget *
 		if n.Kind == yaml.MappingNode && i%2 == 1 {
 			key = n.Content[i-1].Value
 		}
-		if err := substitute(child, variables, inside || key == "env" || key == "args", budget); err != nil {
+		if err := substituteVariables(child, variables, inEnvOrArgs || key == "env" || key == "args", budget); err != nil {
 			return err
 		}
 	}

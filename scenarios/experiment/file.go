@@ -1,10 +1,3 @@
-// Package experiment makes a plan of a file, so that people can test their own deployment of
-// nats-server: their build, configuration, streams and application.
-//
-//	chaos.yaml ── Read ──> File ── Plan ──> plan ──> engine.Scenario
-//
-// The types below are the file's format. Workloads, faults, streams and consumers add the keys of
-// their own definitions. [Read] and [Schema] both derive from them.
 package experiment
 
 import (

@@ -11,45 +11,45 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// field is one key of a mapping.
+// A field describes one key of a YAML mapping. It is derived from the tags of a struct field.
 type field struct {
-	name, doc, words    string
-	need, scalar, count bool   // see [File]
-	single              bool   // the same
-	file                string // what a parameter takes from the file that it names: text, path or config
-	account             bool   // it names an account
-	foreign             bool   // it is of a definition or of the JetStream API
-	index               []int
+	name, doc, words    string // the key, its description, and the name of its vocabulary
+	need, scalar, count bool   // tags and options that [File] explains
+	single              bool   // see [File]
+	file                string // if the value names a file, what to take from it: text, path or config
+	account             bool   // the value names an account
+	foreign             bool   // the key has a "json" tag: it belongs to a fault, a workload or the JetStream API
+	index               []int  // for reflect.Value.FieldByIndex
 	typ                 reflect.Type
-	settings            reflect.Type // those of the JetStream API that a 'set' changes, or nil
+	settings            reflect.Type // for a 'set' key, the JetStream configuration that it changes; otherwise nil
 }
 
-// fields lists the keys of a type: those with a tag "yaml" in this package, and with "json" in
-// others.
+// fields returns the keys of struct type t, which may be nil. A key's name comes from its "yaml" tag, which
+// this package's types have, or else from its "json" tag.
 func fields(t reflect.Type) (all []field) {
 	if t == nil {
 		return nil
 	}
 	for _, f := range reflect.VisibleFields(t) {
-		tag, own := f.Tag.Lookup("yaml")
-		if !own {
+		tag, hasYAMLTag := f.Tag.Lookup("yaml")
+		if !hasYAMLTag {
 			tag = f.Tag.Get("json")
 		}
 		name, option, _ := strings.Cut(tag, ",")
-		if name == "-" && f.Name == "Domain" { // of a mirror or a source, see [external]
+		if name == "-" && f.Name == "Domain" { // a mirror's or source's domain; see [expandDomains]
 			name = "domain"
 		}
 		if name != "" && name != "-" {
 			all = append(all, field{name: name, doc: f.Tag.Get("doc"), words: f.Tag.Get("words"),
 				need: f.Tag.Get("need") != "", scalar: option == "scalar", count: option == "count",
 				single: option == "single",
-				file:   f.Tag.Get("file"), account: f.Tag.Get("account") != "", foreign: !own, index: f.Index, typ: f.Type})
+				file:   f.Tag.Get("file"), account: f.Tag.Get("account") != "", foreign: !hasYAMLTag, index: f.Index, typ: f.Type})
 		}
 	}
 	return all
 }
 
-func find(all []field, name string) (field, bool) {
+func findField(all []field, name string) (field, bool) {
 	if at := slices.IndexFunc(all, func(f field) bool { return f.name == name }); at >= 0 {
 		return all[at], true
 	}
@@ -63,30 +63,32 @@ func names(all []field) (names []string) {
 	return names
 }
 
-// extensible is a mapping to which a definition adds keys.
+// An extensible is a mapping that accepts further keys, which depend on its variant. For example, an entry of
+// 'faults' has the keys of [Fault] and also the parameters of the fault that it names.
 type extensible interface {
-	// variants returns the key that chooses the definition, and all definitions. If there is only one,
-	// the key and its name are "".
+	// variants returns the key that selects the variant, and all variants. If there is only one variant, both the
+	// key and the variant's name are "".
 	variants() (by string, all []variant)
+	// set stores the decoded values; see [arguments].
 	set(args, own object)
 }
 
-// variant is one definition.
+// A variant is one form of an extensible mapping, such as a particular fault or workload.
 type variant struct {
 	name, doc string
-	keys      reflect.Type // a struct; nil for none
-	settings  reflect.Type // see [field]
+	keys      reflect.Type // the struct that defines the further keys; nil if there are none
+	settings  reflect.Type // the JetStream configuration that a 'set' key changes, or nil
 }
 
-// arguments are the values of the keys that a definition adds, as JSON has them.
+// arguments is embedded in each extensible type, and holds the decoded values in their JSON form.
 type arguments struct {
-	args object
-	own  object // those of the mapping's own keys; it tells a zero from a key that is left out
+	args object // the keys that the variant adds
+	own  object // the struct's own keys, so that an explicit zero can be told from an omitted key
 }
 
 func (a *arguments) set(args, own object) { a.args, a.own = args, own }
 
-// The settings of the JetStream API.
+// The struct types of the JetStream API's stream and consumer configurations.
 var (
 	streamSettings   = reflect.TypeOf(workload.Object{}.StreamConfig).Elem()
 	consumerSettings = reflect.TypeOf(workload.Object{}.ConsumerConfig).Elem()
@@ -102,7 +104,9 @@ func (*Load) variants() (by string, all []variant) {
 	return "do", all
 }
 
-func (*Fault) variants() (string, []variant) { return "fault", append(faultVariants(), ownVerbs()...) }
+func (*Fault) variants() (string, []variant) {
+	return "fault", append(faultVariants(), engineVariants()...)
+}
 
 func faultVariants() (all []variant) {
 	for _, d := range faults.Definitions() {
@@ -119,8 +123,9 @@ func faultVariants() (all []variant) {
 	return all
 }
 
-// ownVerbs are the steps of the engine.
-func ownVerbs() []variant {
+// engineVariants returns the entries of 'faults' that are not faults but steps of the engine, such as wait and
+// heal.
+func engineVariants() []variant {
 	return []variant{
 		{name: verb.Wait, doc: "does nothing for a time"},
 		{name: verb.WaitOps, doc: "waits for more operations, or for more writes to a stream",

@@ -10,8 +10,8 @@ import (
 // nackGroup is the API group of NACK, the JetStream controller for Kubernetes.
 const nackGroup = "jetstream.nats.io/"
 
-// nackNames has the settings whose names in NACK are not those of the API in camel case. Some
-// differ in one struct only.
+// nackNames maps a JetStream API key to its name in NACK, where that is not simply the key in camel case. An
+// entry of the form "Type.key" applies only within that struct type.
 var nackNames = map[string]string{
 	"allow_atomic":             "allowAtomicPublish",
 	"allow_rollup_hdrs":        "allowRollup",
@@ -28,36 +28,39 @@ var nackNames = map[string]string{
 	"RePublish.headers_only":   "headers_only",
 }
 
-// nackDeliverPolicies has those whose names differ in the API.
+// nackDeliverPolicies maps NACK's deliver policies to their JetStream API names, where the two differ.
 var nackDeliverPolicies = map[string]string{
 	"byStartSequence": "by_start_sequence", "byStartTime": "by_start_time", "lastPerSubject": "last_per_subject",
 }
 
-// nackControls tell the controller how to connect, and what it may change.
-var nackControls = []string{
+// nackControllerKeys are not JetStream settings: they tell the controller how to connect and what it may
+// change.
+var nackControllerKeys = []string{
 	"account", "creds", "jsDomain", "nkey", "preventDelete", "preventUpdate", "servers", "tls", "tlsFirst",
 }
 
-func nackName(key string, in reflect.Type) string {
+// nackName returns NACK's name for a JSON key of structType.
+func nackName(key string, structType reflect.Type) string {
 	words := strings.Split(key, "_")
 	for i := 1; i < len(words); i++ {
 		words[i] = strings.ToUpper(words[i][:1]) + words[i][1:]
 	}
-	return cmp.Or(nackNames[in.Name()+"."+key], nackNames[key], strings.Join(words, ""))
+	return cmp.Or(nackNames[structType.Name()+"."+key], nackNames[key], strings.Join(words, ""))
 }
 
-// addResource takes a resource of Kubernetes. It skips those that are not NACK's.
+// addResource adds the stream, consumer or bucket that a Kubernetes resource defines. It ignores resources
+// outside NACK's API group.
 func (o *objectFile) addResource(doc object) (err error) {
 	if !strings.HasPrefix(fmt.Sprint(doc["apiVersion"]), nackGroup) {
 		return nil
 	}
 	metadata, _ := doc["metadata"].(object)
 	spec, ok := doc["spec"].(object)
-	what := fmt.Sprintf("the %v %v", doc["kind"], cmp.Or(metadata["name"], "without a name"))
+	description := fmt.Sprintf("the %v %v", doc["kind"], cmp.Or(metadata["name"], "without a name"))
 	if !ok {
-		return fmt.Errorf("%s has no spec", what)
+		return fmt.Errorf("%s has no spec", description)
 	}
-	for _, key := range nackControls {
+	for _, key := range nackControllerKeys {
 		if name, _ := spec[key].(string); name != "" && (key == "account" || key == "jsDomain") {
 			o.note("'%s: %s' is left out: 'account' and 'cluster' in the experiment choose the place", key, name)
 		}
@@ -65,19 +68,19 @@ func (o *objectFile) addResource(doc object) (err error) {
 	}
 	switch d := (dialect{file: o, nack: true}); doc["kind"] {
 	case "Stream":
-		o.nackDefault(spec, "storage", "memory")
+		o.applyNACKDefault(spec, "storage", "memory")
 		err = o.addStream(spec, d)
 	case "Consumer":
 		err = o.addConsumerResource(spec, d)
 	case "KeyValue":
-		err = o.addBucket(keyValue, spec, d)
+		err = o.addBucket(kindKeyValue, spec, d)
 	case "ObjectStore":
-		err = o.addBucket(objectStore, spec, d)
+		err = o.addBucket(kindObjectStore, spec, d)
 	default:
-		o.note("%s is left out", what)
+		o.note("%s is left out", description)
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", what, err)
+		return fmt.Errorf("%s: %w", description, err)
 	}
 	return nil
 }
@@ -85,7 +88,7 @@ func (o *objectFile) addResource(doc object) (err error) {
 func (o *objectFile) addConsumerResource(spec object, d dialect) error {
 	stream, _ := spec["streamName"].(string)
 	delete(spec, "streamName")
-	if o.nackDefault(spec, "ackPolicy", "none"); spec["ackPolicy"] != "none" && spec["ackWait"] == nil {
+	if o.applyNACKDefault(spec, "ackPolicy", "none"); spec["ackPolicy"] != "none" && spec["ackWait"] == nil {
 		o.note("without ackWait a consumer has the server's default here, and not NACK's of 1ns")
 	}
 	if policy, ok := nackDeliverPolicies[fmt.Sprint(spec["deliverPolicy"])]; ok {
@@ -97,16 +100,18 @@ func (o *objectFile) addConsumerResource(spec object, d dialect) error {
 	return o.addConsumer(stream, spec, d)
 }
 
-// nackDefault applies a default of NACK that differs from that of the nats command.
-func (o *objectFile) nackDefault(spec object, key, value string) {
+// applyNACKDefault sets key to NACK's default if spec omits it. It adds a note, because that default differs
+// from the nats command's.
+func (o *objectFile) applyNACKDefault(spec object, key, value string) {
 	if spec[key] == nil {
 		spec[key] = value
 		o.note("a resource without %s has NACK's default, %q", key, value)
 	}
 }
 
-// nestExternal moves the prefixes of a mirror or source to where the API has them.
-func nestExternal(source object) {
+// nestNACKExternal moves NACK's externalApiPrefix and externalDeliverPrefix of a mirror or source into the
+// "external" object that the JetStream API expects.
+func nestNACKExternal(source object) {
 	if api := source["externalApiPrefix"]; api != nil && api != "" {
 		source["external"] = object{"api": api, "deliver": source["externalDeliverPrefix"]}
 		delete(source, "externalDeliverPrefix")

@@ -13,21 +13,22 @@ import (
 var errNoObjects = errors.New("it has no stream, consumer or bucket: use the JSON of 'nats stream info --json' or " +
 	"'nats consumer info --json', or NACK resources")
 
-// objectFile is what a file says about streams, consumers and buckets. A bucket is its stream.
+// An objectFile holds the definitions in a file that an entry of 'streams', 'consumers' or 'buckets' names:
+// output of the nats command, plain settings, or NACK resources. A bucket is represented by its backing stream.
 type objectFile struct {
-	streams   []object // settings of the JetStream API
-	consumers []consumerOf
-	notes     []string
+	streams   []object // the settings of each stream, with JetStream API keys
+	consumers []consumerDefinition
+	notes     []string // tell the user about ignored settings and applied defaults
 }
 
-// consumerOf is a consumer's settings, and the name of its stream if the file has that.
-type consumerOf struct {
+// A consumerDefinition holds a consumer's settings and, if the file states it, the name of its stream.
+type consumerDefinition struct {
 	stream   string
 	settings object
 }
 
-// parseObjectFile reads JSON or YAML. Settings that fit both kinds are those of a stream, unless
-// consumers are expected.
+// parseObjectFile parses an object file in JSON or YAML. Settings that could describe either a stream or a
+// consumer are taken as a consumer's if expectConsumers is set, and otherwise as a stream's.
 func parseObjectFile(path string, content []byte, expectConsumers bool) (*objectFile, error) {
 	parse := yamlValues
 	if strings.HasSuffix(strings.ToLower(path), ".json") || json.Valid(content) {
@@ -47,6 +48,8 @@ func parseObjectFile(path string, content []byte, expectConsumers bool) (*object
 	return o, nil
 }
 
+// jsonValues parses a sequence of JSON values. Numbers stay json.Number, so that 64-bit integers keep all
+// digits.
 func jsonValues(content []byte) (values []any, err error) {
 	d := json.NewDecoder(bytes.NewReader(content))
 	for d.UseNumber(); ; {
@@ -66,8 +69,9 @@ func jsonValues(content []byte) (values []any, err error) {
 	}
 }
 
+// yamlValues returns one value for each YAML document in content.
 func yamlValues(content []byte) ([]any, error) {
-	docs, err := documents(content)
+	docs, err := parseDocuments(content)
 	values, p := []any{}, &Problems{}
 	for _, doc := range docs {
 		values = append(values, p.decodeAny(doc.Content[0], field{}))
@@ -78,7 +82,7 @@ func yamlValues(content []byte) ([]any, error) {
 	return values, err
 }
 
-// add takes one definition, or a list of them.
+// add adds one definition or a list of definitions.
 func (o *objectFile) add(value any, expectConsumers bool) error {
 	if list, ok := value.([]any); ok {
 		for _, item := range list {
@@ -95,14 +99,15 @@ func (o *objectFile) add(value any, expectConsumers bool) error {
 		return fmt.Errorf("it exceeds the limit of %d streams and consumers", maxEntries)
 	case doc["apiVersion"] == nil:
 		return o.addExport(doc, expectConsumers)
-	case doc["items"] != nil: // of 'kubectl get'
+	case doc["items"] != nil: // a list, as 'kubectl get' prints it
 		return o.add(doc["items"], expectConsumers)
 	default:
 		return o.addResource(doc)
 	}
 }
 
-// addExport takes an answer of the JetStream API, or the configuration in it.
+// addExport adds a stream info or consumer info response of the JetStream API, or a bare configuration. The
+// format does not state the kind of object, so that is inferred from characteristic keys.
 func (o *objectFile) addExport(doc object, expectConsumers bool) (err error) {
 	stream, _ := doc["stream_name"].(string)
 	delete(doc, "stream_name")
@@ -114,7 +119,7 @@ func (o *objectFile) addExport(doc object, expectConsumers bool) (err error) {
 	}
 	switch {
 	case settings["bucket"] != nil:
-		return o.addBucket(keyValue, settings, d)
+		return o.addBucket(kindKeyValue, settings, d)
 	case stream != "" || settings["durable_name"] != nil || expectConsumers && settings["retention"] == nil:
 		return o.addConsumer(stream, settings, d)
 	}
@@ -129,7 +134,7 @@ func (o *objectFile) addStream(settings object, d dialect) error {
 
 func (o *objectFile) addConsumer(stream string, settings object, d dialect) error {
 	settings, err := d.translate(settings, consumerSettings)
-	o.consumers = append(o.consumers, consumerOf{stream, settings})
+	o.consumers = append(o.consumers, consumerDefinition{stream, settings})
 	return err
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// readObjects fills f.Objects with the file's streams, buckets and consumers, and f.lines with their line
+// numbers. Exact duplicates are dropped. A consumer's account and cluster default to its stream's.
 func (f *File) readObjects(p *Problems) {
 	add := func(line int, o workload.Object, err error) {
 		if err != nil {
@@ -26,28 +28,28 @@ func (f *File) readObjects(p *Problems) {
 			f.Objects, f.lines = append(f.Objects, o), append(f.lines, line)
 		}
 	}
-	streams, consumers := f.entries(p)
+	streams, consumers := f.expandEntries(p)
 	for _, s := range streams {
-		o, err := f.stream(s)
-		o.Account, o.Cluster = f.account(s.Account), s.Cluster
+		o, err := f.streamObject(s)
+		o.Account, o.Cluster = f.resolveAccount(s.Account), s.Cluster
 		add(s.Line, o, err)
 	}
 	for i, c := range consumers {
-		o, err := f.consumer(c, i)
-		if s, ok := f.implied(o.Stream); ok && err == nil {
-			stream, err := f.stream(s)
-			stream.Account = f.account(s.Account)
+		o, err := f.consumerObject(c, i)
+		if s, ok := f.impliedStream(o.Stream); ok && err == nil {
+			stream, err := f.streamObject(s)
+			stream.Account = f.resolveAccount(s.Account)
 			add(s.Line, stream, err)
 		}
-		of := f.streamNamed(o.Stream, f.account(c.Account), c.Cluster)
-		o.Account, o.Cluster = cmp.Or(f.account(c.Account), of.Account), cmp.Or(c.Cluster, of.Cluster)
+		parent := f.streamNamed(o.Stream, f.resolveAccount(c.Account), c.Cluster)
+		o.Account, o.Cluster = cmp.Or(f.resolveAccount(c.Account), parent.Account), cmp.Or(c.Cluster, parent.Cluster)
 		add(c.Line, o, err)
 	}
 }
 
-// implied returns the stream that publishers would create, if 'streams' lacks it. Its consumers
-// need it before the publishers start.
-func (f *File) implied(name string) (Stream, bool) {
+// impliedStream returns the named stream if the file does not define it but a publishing workload would create
+// it. Such a stream must be created up front, because its consumers are created before the publishers start.
+func (f *File) impliedStream(name string) (Stream, bool) {
 	at := slices.IndexFunc(f.Load, func(l Load) bool {
 		return l.To == name && (l.Do == load.Publish || l.Do == load.Fill)
 	})
@@ -62,14 +64,15 @@ func (f *File) implied(name string) (Stream, bool) {
 	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args: args}}, true
 }
 
-// streamNamed returns the stream that a name means, or the zero Object. "" stands for any account
-// or cluster, and the usual account goes first.
+// streamNamed returns the stream with the given name, or the zero Object. An empty account or site matches any.
+// If several streams match, the stream in the default account is preferred.
 func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 	for _, o := range f.Objects {
-		in := cmp.Or(o.Account, f.Account)
+		streamAccount := cmp.Or(o.Account, f.Account)
 		switch {
-		case o.StreamConfig == nil || o.Stream != name || cmp.Or(account, in) != in || cmp.Or(site, o.Cluster) != o.Cluster:
-		case in == f.Account:
+		case o.StreamConfig == nil || o.Stream != name || cmp.Or(account, streamAccount) != streamAccount ||
+			cmp.Or(site, o.Cluster) != o.Cluster:
+		case streamAccount == f.Account:
 			return o
 		case found.StreamConfig == nil:
 			found = o
@@ -78,10 +81,11 @@ func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 	return found
 }
 
-func (f *File) stream(s Stream) (workload.Object, error) {
+// streamObject converts an entry of 'streams' to an Object. The caller sets the account and cluster.
+func (f *File) streamObject(s Stream) (workload.Object, error) {
 	settings := object{}
 	if s.File == "" {
-		settings["num_replicas"] = min(cluster.DefaultSize, f.sizeOf(s.Cluster))
+		settings["num_replicas"] = min(cluster.DefaultSize, f.initialClusterSize(s.Cluster))
 	}
 	overlay(settings, s.args, object{"name": s.Name, "subjects": s.Subjects, "num_replicas": s.Replicas,
 		"retention": s.Retention, "storage": s.Storage})
@@ -92,13 +96,16 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 	if settings["name"] == nil {
 		return workload.Object{}, errors.New(`streams needs the key "name" or "file"`)
 	}
-	external(settings)
-	b, _ := json.Marshal(settings) // plain values
+	expandDomains(settings)
+	b, _ := json.Marshal(settings) // cannot fail: decoded values
 	return workload.ReadStream(b)
 }
 
-// consumer returns the i-th one. The name of an entry makes it durable, unless durable_name is "".
-func (f *File) consumer(c Exported, i int) (workload.Object, error) {
+// consumerObject converts an entry of 'consumers' to an Object. The caller sets the account and cluster.
+//
+// The entry's 'name' makes the consumer durable, unless durable_name is explicitly "". An ephemeral consumer
+// without a name gets one that is derived from its index i.
+func (f *File) consumerObject(c Exported, i int) (workload.Object, error) {
 	switch {
 	case c.Stream == "" && c.File != "":
 		return workload.Object{}, fmt.Errorf(`%s lacks the stream of a consumer: add "stream" to its entry in consumers`,
@@ -108,34 +115,35 @@ func (f *File) consumer(c Exported, i int) (workload.Object, error) {
 	}
 	settings := maps.Clone(c.args)
 	name, _ := settings["name"].(string)
-	durable, stated := settings["durable_name"].(string)
-	if durable == "" && (stated || c.Name == "") {
+	durable, hasDurableKey := settings["durable_name"].(string)
+	if durable == "" && (hasDurableKey || c.Name == "") {
 		settings["name"] = cmp.Or(c.Name, name, fmt.Sprint("ephemeral-", i+1))
 		f.remark("the consumer %s/%s is ephemeral: it has no durable name", c.Stream, settings["name"])
 	} else {
-		if !stated && (c.File != "" || settings["inactive_threshold"] != nil) {
+		if !hasDurableKey && (c.File != "" || settings["inactive_threshold"] != nil) {
 			f.remark(`'name' makes the consumer %s/%s durable; for an ephemeral one add durable_name: ""`, c.Stream, c.Name)
 		}
 		settings["name"], settings["durable_name"] = "", cmp.Or(c.Name, durable)
 	}
-	b, _ := json.Marshal(object{"stream_name": c.Stream, "config": settings}) // plain values
+	b, _ := json.Marshal(object{"stream_name": c.Stream, "config": settings}) // cannot fail: decoded values
 	return workload.ReadConsumer(b)
 }
 
-// overlay copies arguments into settings, and then those of its own keys that have a value.
-func overlay(settings, args, own object) {
+// overlay copies args into settings, and then the non-zero values of overrides.
+func overlay(settings, args, overrides object) {
 	maps.Copy(settings, args)
-	for key, value := range own {
+	for key, value := range overrides {
 		if !reflect.ValueOf(value).IsZero() {
 			settings[key] = value
 		}
 	}
 }
 
-// asObject returns the keys of a configuration. Numbers keep all their digits.
+// asObject returns the JSON keys and values of config. The values stay raw JSON, because converting them to
+// float64 would round large integers.
 func asObject(config any) object {
 	var raw map[string]json.RawMessage
-	b, _ := json.Marshal(config) // it was read from JSON
+	b, _ := json.Marshal(config) // cannot fail: it was decoded from JSON
 	_ = json.Unmarshal(b, &raw)
 	settings := object{}
 	for key, value := range raw {
@@ -144,52 +152,55 @@ func asObject(config any) object {
 	return settings
 }
 
-// sizeOf is the number of nodes of a cluster at the start.
-func (f *File) sizeOf(name string) int {
+// initialClusterSize returns the number of nodes that the named cluster starts with, or cluster.size if the
+// name is unknown.
+func (f *File) initialClusterSize(name string) int {
 	if s, ok := f.topology(&Problems{}).Site(name); ok {
 		return len(s.Members())
 	}
 	return f.Cluster.Size
 }
 
-// entries returns one entry for each stream, bucket and consumer, with the settings of its file. A
-// file with both streams and consumers needs to stand in only one of the lists.
-func (f *File) entries(p *Problems) (streams []Stream, consumers []Exported) {
+// expandEntries returns one entry for each stream, bucket and consumer, replacing an entry that names a file
+// with the definitions in that file. A file that defines both streams and consumers needs to be listed only
+// once.
+func (f *File) expandEntries(p *Problems) (streams []Stream, consumers []Exported) {
 	listed := slices.Clone(f.Streams)
 	for _, b := range f.Buckets {
-		if s, err := f.streamOf(b); err != nil {
+		if s, err := f.bucketAsStream(b); err != nil {
 			p.at(b.Line, "%v", err)
 		} else {
 			listed = append(listed, s)
 		}
 	}
-	full := func() bool { return len(streams)+len(consumers) > maxEntries } // the plan is refused
+	full := func() bool { return len(streams)+len(consumers) > maxEntries } // too many for a plan
 	for i := 0; i < len(listed) && !full(); i++ {
 		s := listed[i]
-		file := f.objectFile(p, s.Line, s.File, false)
-		streams = append(streams, s.with(file)...)
+		file := f.readObjectFile(p, s.Line, s.File, false)
+		streams = append(streams, s.expand(file)...)
 		if !slices.ContainsFunc(f.Consumers, func(c Exported) bool { return c.File == s.File }) {
-			same := Exported{Line: s.Line, File: s.File, Account: s.Account, Cluster: s.Cluster}
-			consumers = append(consumers, same.with(file)...)
+			implicit := Exported{Line: s.Line, File: s.File, Account: s.Account, Cluster: s.Cluster}
+			consumers = append(consumers, implicit.expand(file)...)
 		}
 	}
 	for i := 0; i < len(f.Consumers) && !full(); i++ {
 		c := f.Consumers[i]
-		file := f.objectFile(p, c.Line, c.File, true)
-		consumers = append(consumers, c.with(file)...)
+		file := f.readObjectFile(p, c.Line, c.File, true)
+		consumers = append(consumers, c.expand(file)...)
 		if !slices.ContainsFunc(listed, func(s Stream) bool { return s.File == c.File }) {
-			same := Stream{Line: c.Line, File: c.File, Account: c.Account, Cluster: c.Cluster}
-			streams = append(streams, same.with(file)...)
+			implicit := Stream{Line: c.Line, File: c.File, Account: c.Account, Cluster: c.Cluster}
+			streams = append(streams, implicit.expand(file)...)
 		}
 	}
 	return streams, consumers
 }
 
-// objectFile reads the file of an entry. Without one it returns a definition that sets nothing.
-func (f *File) objectFile(p *Problems, line int, name string, ofConsumers bool) *objectFile {
+// readObjectFile reads the file that an entry names. If name is empty, it returns a single empty definition, so
+// that the entry expands to itself. After a problem it returns no definitions.
+func (f *File) readObjectFile(p *Problems, line int, name string, expectConsumers bool) *objectFile {
 	switch {
-	case name == "" && ofConsumers:
-		return &objectFile{consumers: []consumerOf{{settings: object{}}}}
+	case name == "" && expectConsumers:
+		return &objectFile{consumers: []consumerDefinition{{settings: object{}}}}
 	case name == "":
 		return &objectFile{streams: []object{{}}}
 	}
@@ -198,7 +209,7 @@ func (f *File) objectFile(p *Problems, line int, name string, ofConsumers bool) 
 		p.at(line, "%v", err)
 		return &objectFile{}
 	}
-	file, err := parseObjectFile(name, content, ofConsumers)
+	file, err := parseObjectFile(name, content, expectConsumers)
 	if err != nil {
 		for mistake := range strings.SplitSeq(err.Error(), "\n") {
 			p.at(line, "%s: %s", name, mistake)
@@ -213,45 +224,45 @@ func (f *File) objectFile(p *Problems, line int, name string, ofConsumers bool) 
 	return file
 }
 
-// with returns the entry once for each stream of a file. Its own settings win.
-func (s Stream) with(file *objectFile) (all []Stream) {
+// expand returns a copy of s for each stream in file. The settings in s override the file's.
+func (s Stream) expand(file *objectFile) (entries []Stream) {
 	for _, settings := range file.streams {
 		maps.Copy(settings, s.args)
-		one := s
-		one.args = settings
-		all = append(all, one)
+		entry := s
+		entry.args = settings
+		entries = append(entries, entry)
 	}
-	return all
+	return entries
 }
 
-// with returns the entry once for each consumer of a file. Its own settings win.
-func (c Exported) with(file *objectFile) (all []Exported) {
-	for _, from := range file.consumers {
-		maps.Copy(from.settings, c.args)
-		one := c
-		one.args, one.Stream = from.settings, cmp.Or(c.Stream, from.stream)
-		all = append(all, one)
+// expand returns a copy of c for each consumer in file. The settings in c override the file's.
+func (c Exported) expand(file *objectFile) (entries []Exported) {
+	for _, definition := range file.consumers {
+		maps.Copy(definition.settings, c.args)
+		entry := c
+		entry.args, entry.Stream = definition.settings, cmp.Or(c.Stream, definition.stream)
+		entries = append(entries, entry)
 	}
-	return all
+	return entries
 }
 
-// ParseObjects returns the streams and consumers in the text of a file that 'streams' can name.
-// The name of a consumer's stream may be missing.
+// ParseObjects returns the streams and consumers in text, which is the content of a file that 'streams' can
+// name. A consumer's Stream is empty if the file does not state it.
 func ParseObjects(name string, text []byte) (objects []workload.Object, err error) {
 	file, err := parseObjectFile(name, text, false)
 	if err != nil {
 		return nil, err
 	}
-	for _, s := range (Stream{File: name}).with(file) {
-		o, wrong := new(File).stream(s)
-		objects, err = append(objects, o), cmp.Or(err, wrong)
+	for _, s := range (Stream{File: name}).expand(file) {
+		o, objectErr := new(File).streamObject(s)
+		objects, err = append(objects, o), cmp.Or(err, objectErr)
 	}
-	for i, c := range (Exported{File: name}).with(file) {
-		named := c.Stream
-		c.Stream = cmp.Or(named, "unknown")
-		o, wrong := new(File).consumer(c, i)
-		o.Stream = named
-		objects, err = append(objects, o), cmp.Or(err, wrong)
+	for i, c := range (Exported{File: name}).expand(file) {
+		streamName := c.Stream
+		c.Stream = cmp.Or(streamName, "unknown")
+		o, objectErr := new(File).consumerObject(c, i)
+		o.Stream = streamName
+		objects, err = append(objects, o), cmp.Or(err, objectErr)
 	}
 	return objects, err
 }

@@ -10,21 +10,22 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/load"
 )
 
-// rename replaces the former name of a fault or a workload.
-func (p *Problems) rename(n *yaml.Node, words string) {
-	if d, ok := load.Lookup(n.Value); ok && words == "load" {
+// replaceOldName replaces the former name of a fault or workload in n with its current name.
+func (p *Problems) replaceOldName(n *yaml.Node, vocabularyName string) {
+	if d, ok := load.Lookup(n.Value); ok && vocabularyName == "load" {
 		n.Value = d.Name
 	}
-	if words == "fault" || words == "step" {
-		p.renameFault(n)
+	if vocabularyName == "fault" || vocabularyName == "step" {
+		p.replaceOldFaultName(n)
 	}
 }
 
-// releasedLoads took the keys rate, clients, size and repeat even if they had no use for them.
-var releasedLoads = []string{"publish", "key-value", "ordered-consumer", "watch", "work-queue", "append"}
+// lenientWorkloads accepted the keys rate, clients, size and repeat in earlier releases, even if they ignored
+// them. So that existing files keep working, an unused key causes a note for these workloads and not an error.
+var lenientWorkloads = []string{"publish", "key-value", "ordered-consumer", "watch", "work-queue", "append"}
 
-// renameFault replaces the former name of a fault, and notes it.
-func (p *Problems) renameFault(n *yaml.Node) {
+// replaceOldFaultName replaces the former name of a fault, and adds a note for the user.
+func (p *Problems) replaceOldFaultName(n *yaml.Node) {
 	d, ok := faults.Lookup(n.Value)
 	if !ok || d.Name == n.Value {
 		return

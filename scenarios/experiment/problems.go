@@ -9,45 +9,48 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// maxProblems is how many mistakes of a file are reported.
+// maxProblems limits the number of problems that are reported for one file.
 const maxProblems = 100
 
-// Problem is one mistake in a file.
+// A Problem is one mistake in an experiment file.
 type Problem struct {
 	Line int
 	Text string
 }
 
-// Problems are all mistakes of a file, in the order of their lines.
+// Problems is an error that lists the mistakes in an experiment file, sorted by line. While a file is being
+// read, it also holds the decoder's state, so that decoding can continue after a mistake.
 type Problems struct {
 	File string
 	List []Problem
 
-	dir     string   // that names of files are relative to
-	renamed []string // notes about former names, which are no mistakes
+	dir     string   // file names in the experiment are relative to this directory
+	renamed []string // notes about former fault names, which are still accepted
 
-	scripted bool // the file has a script, so ambiguous values are refused
+	hasScript bool // if set, ambiguous values are rejected; see script_values.go
 }
 
-// Error has one line for each mistake: "chaos.yaml:7: ...".
+// Error returns one line for each problem, in the form "chaos.yaml:7: ...".
 func (p *Problems) Error() string {
 	var lines []string
-	for _, one := range p.List {
-		lines = append(lines, fmt.Sprintf("%s:%d: %s", p.File, one.Line, one.Text))
+	for _, problem := range p.List {
+		lines = append(lines, fmt.Sprintf("%s:%d: %s", p.File, problem.Line, problem.Text))
 	}
 	return strings.Join(lines, "\n")
 }
 
+// add records a problem at n's line.
 func (p *Problems) add(n *yaml.Node, format string, args ...any) { p.at(n.Line, format, args...) }
 
+// at records a problem at a line, unless it is a duplicate or the list is full.
 func (p *Problems) at(line int, format string, args ...any) {
-	one := Problem{max(line, 1), fmt.Sprintf(format, args...)}
-	if len(p.List) < maxProblems && !slices.Contains(p.List, one) {
-		p.List = append(p.List, one)
+	problem := Problem{max(line, 1), fmt.Sprintf(format, args...)}
+	if len(p.List) < maxProblems && !slices.Contains(p.List, problem) {
+		p.List = append(p.List, problem)
 	}
 }
 
-// err is nil without a mistake.
+// err sorts the problems and returns p, or returns nil if there are none.
 func (p *Problems) err() error {
 	if len(p.List) == 0 {
 		return nil

@@ -22,7 +22,7 @@ type project struct {
 	Outside  bool     `yaml:"outside" doc:"the services may reach this machine and the internet"`
 }
 
-// driver gives work to the application.
+// driver is an entry of 'drive': a source of requests that give the application work to do.
 type driver struct {
 	Line    int               // in the file
 	Run     string            `yaml:"run,scalar" doc:"a program such as k6, or with ${ID} a command for each request"`
@@ -37,7 +37,8 @@ type driver struct {
 	Name    string            `yaml:"name" words:"name" doc:"in reports"`
 }
 
-// setupStep is one request that precedes that work.
+// setupStep is an entry of 'setup': a request or command that runs once before the drivers start, such as a
+// login.
 type setupStep struct {
 	Line    int               // in the file
 	Run     string            `yaml:"run,scalar" doc:"a command line for sh"`
@@ -52,7 +53,8 @@ type setupStep struct {
 	Name    string            `yaml:"name" words:"name" doc:"in reports"`
 }
 
-// verifier looks at the effects of that work.
+// verifier is an entry of 'verify': a command that inspects the effects of the drivers' requests at the end of
+// the run.
 type verifier struct {
 	Line   int    // in the file
 	Run    string `yaml:"run,scalar" need:"true" doc:"a command line for sh that prints the unique values"`
@@ -62,27 +64,30 @@ type verifier struct {
 	Name   string `yaml:"name" words:"name" doc:"in reports"`
 }
 
-func (f *File) project(p *Problems) *app.Compose {
-	x := f.Compose
-	if x == nil {
+// composeConfig converts 'compose' and checks that its files exist. It returns nil if the key is absent.
+func (f *File) composeConfig(p *Problems) *app.Compose {
+	entry := f.Compose
+	if entry == nil {
 		return nil
 	}
-	c := &app.Compose{Profiles: x.Profiles, NATS: x.NATS, Without: x.Without, Allow: x.Allow, Outside: x.Outside}
-	names := x.Files
-	if x.File != "" || len(names) == 0 {
-		names = append([]string{x.File}, names...)
+	c := &app.Compose{Profiles: entry.Profiles, NATS: entry.NATS, Without: entry.Without, Allow: entry.Allow,
+		Outside: entry.Outside}
+	names := entry.Files
+	if entry.File != "" || len(names) == 0 {
+		names = append([]string{entry.File}, names...)
 	}
 	for _, name := range names {
 		c.Files = append(c.Files, f.path(name))
 		if _, err := os.Stat(f.path(name)); err != nil {
-			p.at(x.Line, "compose: %v", err)
+			p.at(entry.Line, "compose: %v", err)
 		}
 	}
 	return c
 }
 
-// addWork adds the setup, the drivers and the commands that verify, up to the first with a mistake.
-func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
+// addSetupDriveVerify adds the entries of 'setup', 'drive' and 'verify' to c. It validates c after each entry,
+// so that an error can be attributed to that entry's line, and stops at the first error.
+func (f *File) addSetupDriveVerify(p *Problems, c *app.Config, top cluster.Topology) {
 	valid := func(line int) bool {
 		err := c.Check(top)
 		if err != nil {

@@ -29,7 +29,7 @@ func (f *File) Plan() plan.Plan {
 func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	made := plan.Plan{
 		Format: plan.Format, Name: f.Name, Command: plan.RunCommand(f.Source),
-		Server: f.Server(), Kind: kindOf(f.Server()), FileSystem: cluster.FileSystem(f.Cluster.FileSystem),
+		Server: f.Server(), Kind: serverKind(f.Server()), FileSystem: cluster.FileSystem(f.Cluster.FileSystem),
 		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut,
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),
@@ -56,7 +56,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 		specs, lines = f.steps(p, made.Topology)
 		made.Steps = specs
 	} else {
-		made.Script, made.Objects = f.script(p, made.Topology), nil
+		made.Script, made.Objects = f.compileScript(p, made.Topology), nil
 		specs, lines = made.Script.Faults(), linesOfFaults(made.Script)
 	}
 	for i, s := range specs {
@@ -88,7 +88,8 @@ func (f *File) workload(l Load) load.Spec {
 	args := l.commonOptions()
 	maps.DeleteFunc(args, func(key string, _ any) bool { return !slices.Contains(names(fields(d.Params)), key) })
 	maps.Copy(args, l.args)
-	s := load.Spec{Do: l.Do, To: l.To, Account: f.account(l.Account), From: l.From, Args: f.encode(args, d.Params)}
+	s := load.Spec{Do: l.Do, To: l.To, Account: f.resolveAccount(l.Account), From: l.From,
+		Args: f.encodeArgs(args, d.Params)}
 	s.Account = cmp.Or(s.Account, f.streamNamed(s.Stream(), "", "").Account)
 	return s
 }
@@ -107,7 +108,7 @@ func (f *File) noteUnusedOptions(p *Problems) {
 		for _, key := range slices.Sorted(maps.Keys(l.commonOptions())) {
 			switch has := names(fields(d.Params)); {
 			case slices.Contains(has, key):
-			case slices.Contains(releasedLoads, l.Do):
+			case slices.Contains(lenientWorkloads, l.Do):
 				f.LeftOut = append(f.LeftOut, fmt.Sprintf("'%s' of %s to %s is left out: it has no such option", key, l.Do, l.To))
 			default:
 				p.at(l.Line, "%s has no key %q; it takes %s", l.Do, key, cmp.Or(strings.Join(has, ", "), "none"))

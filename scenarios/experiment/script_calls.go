@@ -17,10 +17,16 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// A call is the arguments of a step that a client takes. It adds at least one step, or fails.
+// This file defines the calls of a script that publish and read messages. Each call is a struct whose tags define
+// its keys, and whose compile method translates it to NATS protocol operations. For example, "put: colour" becomes
+// a request to $KV.BUCKET.colour. The calls that manage streams and consumers are in script_objects.go.
+
+// A call holds the arguments of a script entry that a client performs. Its compile method adds at least one
+// step to the compiler's output, or returns an error.
 type call interface{ compile(c *compiler) error }
 
-var calls = map[string]reflect.Type{
+// callTypes maps the verb of each call to the struct that its arguments are decoded into.
+var callTypes = map[string]reflect.Type{
 	"publish":     reflect.TypeFor[publish](),
 	"put":         reflect.TypeFor[put](),
 	"delete":      reflect.TypeFor[deleteKey](),
@@ -47,21 +53,23 @@ var calls = map[string]reflect.Type{
 	"restore-stream":  reflect.TypeFor[restoreStream](),
 }
 
-// api returns a request to the JetStream API about STREAM or STREAM/consumer. It leaves out the zeros of its body.
-func api(name, target string, body object) script.Step {
+// apiRequest returns a step that calls the named JetStream API endpoint for target, which is STREAM or
+// STREAM/consumer. Zero values are omitted from the body.
+func apiRequest(name, target string, body object) script.Step {
 	s, given := script.Step{Subject: "$JS.API." + name + "." + strings.Replace(target, "/", ".", 1)}, object{}
 	if overlay(given, nil, body); len(given) > 0 {
-		text, _ := json.Marshal(given) // plain values
+		text, _ := json.Marshal(given) // cannot fail: decoded values
 		s.Data = string(text)
 	}
 	return s
 }
 
-// isZero reports whether a key is given as 0. Such a key must not silently get the meaning of an absent key.
-func isZero[T int | time.Duration](value *T) bool { return value != nil && *value == 0 }
+// isExplicitZero reports whether an optional key is present with the value 0. Callers reject such a value,
+// because it would otherwise silently behave like an omitted key.
+func isExplicitZero[T int | time.Duration](value *T) bool { return value != nil && *value == 0 }
 
-// messages has the keys that publishes and puts share.
-type messages struct {
+// messageOptions holds the keys that publish, put and delete share.
+type messageOptions struct {
 	Count   *int              `yaml:"count" doc:"so many, one after the other; ${N} is the number of each, from 1"`
 	Size    *int              `yaml:"size" doc:"bytes of each; dots come before the data"`
 	TTL     string            `yaml:"ttl" doc:"the header Nats-TTL"`
@@ -72,27 +80,30 @@ type messages struct {
 // that it is sent or read, and no proof can be written if the history exceeds 512 MiB.
 const maxPayloadBytes = 64 << 20
 
-// send gives each message a payload of its own, unless there is data.
-func (m messages) send(c *compiler, do script.Kind, subject string, data *payload, own map[string]string) error {
+// send adds one step for each of the m.Count messages, replacing ${N} with the message's number. If data is
+// nil, each message gets a unique payload such as "m-12". headers holds the headers that the call itself sets;
+// send modifies it.
+func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data *payload,
+	headers map[string]string) error {
 	count := *cmp.Or(m.Count, new(1))
 	if count < 1 || count > script.MaxSteps {
 		return fmt.Errorf("count is 1 to %d", script.MaxSteps)
 	}
-	own["Nats-TTL"] = m.TTL
-	maps.DeleteFunc(own, func(_, value string) bool { return value == "" })
+	headers["Nats-TTL"] = m.TTL
+	maps.DeleteFunc(headers, func(_, value string) bool { return value == "" })
 	for _, name := range slices.Sorted(maps.Keys(m.Headers)) {
-		if value, set := own[name]; set && value != m.Headers[name] {
+		if value, set := headers[name]; set && value != m.Headers[name] {
 			return fmt.Errorf("this step sets the header %s to %q already: remove that header from 'headers'",
 				name, value)
 		}
 	}
-	maps.Copy(own, m.Headers)
+	maps.Copy(headers, m.Headers)
 	for n := range count {
-		number := strings.NewReplacer("${N}", strconv.Itoa(n+1)).Replace
-		s := script.Step{Do: do, Subject: number(subject), Header: map[string][]string{},
-			Data: number(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
-		for name, value := range own {
-			s.Header[number(name)] = []string{number(value)}
+		expandCounter := strings.NewReplacer("${N}", strconv.Itoa(n+1)).Replace
+		s := script.Step{Do: kind, Subject: expandCounter(subject), Header: map[string][]string{},
+			Data: expandCounter(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
+		for name, value := range headers {
+			s.Header[expandCounter(name)] = []string{expandCounter(value)}
 		}
 		if c.payloadBytes += len(s.Data); c.payloadBytes > maxPayloadBytes {
 			return fmt.Errorf("the payloads of a script have up to %d MiB in all, because the proof records them: make "+
@@ -115,7 +126,7 @@ type publish struct {
 	Data    *payload `yaml:"data" doc:"the payload; default: one that no other message has"`
 	ID      string   `yaml:"id" doc:"the header Nats-Msg-Id"`
 	Core    bool     `yaml:"core" doc:"ask for no ack"`
-	messages
+	messageOptions
 }
 
 func (p *publish) compile(c *compiler) error {
@@ -126,15 +137,16 @@ func (p *publish) compile(c *compiler) error {
 	return p.send(c, do, p.Subject, p.Data, map[string]string{"Nats-Msg-Id": p.ID})
 }
 
-// A change is one of a key.
-type change struct {
+// keyWrite holds the keys that put and delete share.
+type keyWrite struct {
 	Key      string `yaml:"key,scalar" need:"true" doc:"in the bucket"`
 	Bucket   string `yaml:"bucket" doc:"default: the only one"`
 	Revision *int   `yaml:"revision" doc:"that the key must have; 0 for none"`
-	messages
+	messageOptions
 }
 
-func (k change) write(c *compiler, value *payload, header map[string]string) error {
+// write adds the publishes that write value to the key, as a key-value client would send them.
+func (k keyWrite) write(c *compiler, value *payload, header map[string]string) error {
 	name, err := c.bucketNamed(k.Bucket)
 	if err != nil {
 		return err
@@ -148,14 +160,14 @@ func (k change) write(c *compiler, value *payload, header map[string]string) err
 func keySubject(bucket, key string) string { return "$KV." + bucket + "." + key }
 
 type put struct {
-	change
+	keyWrite
 	Value *payload `yaml:"value" doc:"default: one that no other put has"`
 }
 
 func (p *put) compile(c *compiler) error { return p.write(c, p.Value, map[string]string{}) }
 
 type deleteKey struct {
-	change
+	keyWrite
 	Purge bool `yaml:"purge" doc:"also remove its history"`
 }
 
@@ -178,7 +190,7 @@ type get struct {
 func (g *get) compile(c *compiler) error {
 	stream, subject, name := g.Stream, g.Subject, script.Get
 	switch {
-	case isZero(g.Seq):
+	case isExplicitZero(g.Seq):
 		return errors.New("seq cannot be 0: sequences begin at 1; for the last message, leave 'seq' out")
 	case g.Key != "" && g.Stream+g.Subject == "":
 		bucket, err := c.bucketNamed(g.Bucket)
@@ -193,13 +205,14 @@ func (g *get) compile(c *compiler) error {
 		name = script.DirectGet
 	}
 	if g.Seq != nil {
-		return c.ask(name, stream, object{"seq": *g.Seq, "next_by_subj": subject})
+		return c.sendStreamRequest(name, stream, object{"seq": *g.Seq, "next_by_subj": subject})
 	}
-	return c.ask(name, stream, object{"last_by_subj": subject})
+	return c.sendStreamRequest(name, stream, object{"last_by_subj": subject})
 }
 
-// acks are the payloads of the words of 'ack'.
-var acks = map[string]string{"false": "", "true": "+ACK", "nak": "-NAK", "term": "+TERM", "progress": "+WPI"}
+// ackPayloads maps each value of the key 'ack' to the payload of the acknowledgement. "" means that none is
+// sent.
+var ackPayloads = map[string]string{"false": "", "true": "+ACK", "nak": "-NAK", "term": "+TERM", "progress": "+WPI"}
 
 type fetch struct {
 	Consumer string         `yaml:"consumer,scalar" need:"true" doc:"its name, or STREAM/name"`
@@ -213,9 +226,9 @@ type fetch struct {
 
 func (f *fetch) compile(c *compiler) error {
 	switch {
-	case isZero(f.Batch):
+	case isExplicitZero(f.Batch):
 		return errors.New("batch cannot be 0: a fetch asks for at least 1 message")
-	case isZero(f.Expires) && !f.NoWait:
+	case isExplicitZero(f.Expires) && !f.NoWait:
 		return errors.New("expires cannot be 0s, because the fetch might never end: give a longer time, or write " +
 			"'no_wait: true' to take only the messages that are there")
 	}
@@ -226,9 +239,9 @@ func (f *fetch) compile(c *compiler) error {
 	} else if !f.NoWait {
 		expires = 2 * time.Second
 	}
-	s := api(script.Pull, target, object{"batch": *cmp.Or(f.Batch, new(1)), "max_bytes": f.MaxBytes,
+	s := apiRequest(script.Pull, target, object{"batch": *cmp.Or(f.Batch, new(1)), "max_bytes": f.MaxBytes,
 		"expires": expires, "no_wait": f.NoWait, "group": f.Group})
-	s.Ack = acks[f.Ack]
+	s.Ack = ackPayloads[f.Ack]
 	c.send(s)
 	return err
 }
@@ -241,7 +254,7 @@ type ack struct {
 }
 
 func (a *ack) compile(c *compiler) error {
-	data := acks[cmp.Or(a.As, "true")]
+	data := ackPayloads[cmp.Or(a.As, "true")]
 	switch {
 	case len(a.Seq) == 0 || data == "":
 		return errors.New("this step would send nothing")
@@ -268,7 +281,7 @@ type subscribe struct {
 }
 
 func (s *subscribe) compile(c *compiler) error {
-	c.send(script.Step{Do: script.Subscribe, Subject: s.Subject, Queue: s.Queue, Ack: acks[s.Ack]})
+	c.send(script.Step{Do: script.Subscribe, Subject: s.Subject, Queue: s.Queue, Ack: ackPayloads[s.Ack]})
 	return nil
 }
 
@@ -277,25 +290,27 @@ type (
 	unsubscribe struct{ subscription }
 )
 
-func (r *received) compile(c *compiler) error    { return r.use(c, script.Received) }
-func (u *unsubscribe) compile(c *compiler) error { return u.use(c, script.Unsubscribe) }
+func (r *received) compile(c *compiler) error    { return r.addStep(c, script.Received) }
+func (u *unsubscribe) compile(c *compiler) error { return u.addStep(c, script.Unsubscribe) }
 
-func (s subscription) use(c *compiler, do script.Kind) error {
+// addStep adds a step that refers to the subscription, which an earlier step must have created.
+func (s subscription) addStep(c *compiler, kind script.Kind) error {
 	subscribes := func(o script.Step) bool { return o.Do == script.Subscribe && o.Subject == s.Subject }
 	if !slices.ContainsFunc(c.out, subscribes) {
 		return fmt.Errorf("no earlier step subscribes to %s", s.Subject)
 	}
-	c.send(script.Step{Do: do, Subject: s.Subject})
+	c.send(script.Step{Do: kind, Subject: s.Subject})
 	return nil
 }
 
+// request is the call that sends an arbitrary request.
 type request struct {
 	Subject string            `yaml:"subject,scalar" need:"true" doc:"such as $JS.API.STREAM.NAMES"`
 	Body    object            `yaml:"body" doc:"sent as JSON"`
 	Data    payload           `yaml:"data" doc:"sent as it is"`
 	Headers map[string]string `yaml:"headers" doc:"of the request"`
 
-	body *yaml.Node // in the place of Body: its keys depend on the subject
+	body *yaml.Node // decoded in compile because its keys depend on the subject; Body serves only the schema
 }
 
 func (r *request) compile(c *compiler) error {
@@ -305,9 +320,9 @@ func (r *request) compile(c *compiler) error {
 			return errors.New("a request has 'body' or 'data', not both")
 		}
 		form := cmp.Or(script.FormOf(s.Call().API).Request, reflect.TypeFor[object]())
-		text, _ := json.Marshal(c.problems.decode(r.body, reflect.New(form).Elem(), field{name: "body"})) // plain values
+		text, _ := json.Marshal(c.problems.decode(r.body, reflect.New(form).Elem(), field{name: "body"})) // cannot fail
 		s.Data = string(text)
 	}
-	c.noteRequest(s.Call())
-	return messages{Headers: r.Headers}.send(c, s.Do, s.Subject, new(payload(s.Data)), map[string]string{})
+	c.trackRawRequest(s.Call())
+	return messageOptions{Headers: r.Headers}.send(c, s.Do, s.Subject, new(payload(s.Data)), map[string]string{})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// This file has the steps of a script that create, describe, change and delete streams and consumers.
+// This file defines the calls of a script that create, describe, update and delete streams and consumers.
 
 const bucketPrefix = "KV_"
 
@@ -25,7 +25,7 @@ func (s *Stream) compile(c *compiler) error {
 	if s.File != "" {
 		return errFileInStep
 	}
-	o, err := c.stream(*s)
+	o, err := c.streamObject(*s)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,7 @@ func (s *Stream) compile(c *compiler) error {
 }
 
 func (b *bucket) compile(c *compiler) error {
-	s, err := c.streamOf(*b)
+	s, err := c.bucketAsStream(*b)
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,8 @@ func (e *Exported) compile(c *compiler) error {
 	if e.File != "" {
 		return errFileInStep
 	}
-	o, err := new(File).consumer(*e, len(c.out)) // a plan is made several times, and must not repeat remarks
+	// Use a scratch File: the plan is built several times, and each build would add the same notes again.
+	o, err := new(File).consumerObject(*e, len(c.out))
 	if err != nil {
 		return err
 	}
@@ -53,8 +54,8 @@ func (e *Exported) compile(c *compiler) error {
 	return c.create(o, e.args)
 }
 
-// argumentsOf returns the settings of an object that stand in the file itself.
-func (f *File) argumentsOf(o workload.Object) object {
+// inlineSettings returns the JetStream settings that the experiment file itself states for o, or nil.
+func (f *File) inlineSettings(o workload.Object) object {
 	for _, s := range f.Streams {
 		if o.StreamConfig != nil && s.Name == o.Stream {
 			return s.args
@@ -68,7 +69,7 @@ func (f *File) argumentsOf(o workload.Object) object {
 	return nil
 }
 
-// create takes the metadata from args, because an Object has none.
+// create adds the request that creates o. The metadata comes from args, because an Object has none.
 func (c *compiler) create(o workload.Object, args object) error {
 	c.entry.Account = cmp.Or(o.Account, c.entry.Account)
 	if o.Cluster != "" {
@@ -90,150 +91,165 @@ func (c *compiler) create(o workload.Object, args object) error {
 	return nil
 }
 
-// configure sends all settings. A consumer has one call for its creation and its edits.
-func (c *compiler) configure(ofStream, target string, settings object) {
-	c.settings[target] = settings
-	s := api(ofStream, target, settings)
+// configure adds a request that sends the complete settings of a stream or consumer. streamAPI is the endpoint
+// to use if target is a stream; a consumer is created and updated through the same endpoint.
+func (c *compiler) configure(streamAPI, target string, settings object) {
+	c.lastSent[target] = settings
+	s := apiRequest(streamAPI, target, settings)
 	if stream, _, isConsumer := strings.Cut(target, "/"); isConsumer {
-		s = api(script.CreateConsumer, target, object{"stream_name": stream, "config": settings})
+		s = apiRequest(script.CreateConsumer, target, object{"stream_name": stream, "config": settings})
 	}
 	s.Do = script.Request
 	c.send(s.WithoutDefaults())
 }
 
-// noteRequest lets later steps name what the step 'request' creates. They cannot edit it.
-func (c *compiler) noteRequest(call history.APICall) {
+// trackRawRequest records a stream or consumer that a 'request' step creates or updates, so that later steps
+// can name it. Its settings are unknown, so later steps cannot edit it.
+func (c *compiler) trackRawRequest(call history.APICall) {
 	if slices.Contains([]string{script.CreateStream, script.UpdateStream, script.CreateConsumer, script.CreateDurable},
 		call.API) {
 		target := strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")
-		c.settings[target] = nil
+		c.lastSent[target] = nil
 		c.trackConfiguration(target, &configuration{})
 	}
 }
 
-// known keeps a misspelt name from passing as an object that is rightly absent.
-func (c *compiler) known(target string) error {
-	if _, ok := c.settings[target]; ok {
+// checkKnown returns an error unless an earlier step creates target. Without this check, a step with a
+// misspelled name would satisfy a 'want' that expects the object to be absent.
+func (c *compiler) checkKnown(target string) error {
+	if _, ok := c.lastSent[target]; ok {
 		return nil
 	}
 	return fmt.Errorf("the file has not created %q so far, only: %s", target,
-		cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.settings)), ", "), script.None))
+		cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.lastSent)), ", "), script.None))
 }
 
-// only returns the one object that fits.
-func (c *compiler) only(fits func(target string) bool) (target string, ok bool) {
-	found := slices.DeleteFunc(slices.Collect(maps.Keys(c.settings)), func(t string) bool { return !fits(t) })
+// findUnique returns a known target that matches, or "", and reports whether there is exactly one.
+func (c *compiler) findUnique(match func(target string) bool) (target string, ok bool) {
+	found := slices.DeleteFunc(slices.Collect(maps.Keys(c.lastSent)), func(t string) bool { return !match(t) })
 	return cmp.Or(found...), len(found) == 1
 }
 
-// objectNamed prefers a stream to a consumer.
+// objectNamed resolves name to STREAM or STREAM/consumer. If both a stream and a consumer have that name, the
+// stream wins.
 func (c *compiler) objectNamed(name string) (string, error) {
-	if c.known(name) == nil {
+	if c.checkKnown(name) == nil {
 		return name, nil
 	}
 	return c.consumerNamed(name)
 }
 
-// consumerNamed returns STREAM/consumer.
+// consumerNamed resolves name to STREAM/consumer. The stream may be omitted if the consumer's name is unique.
 func (c *compiler) consumerNamed(name string) (string, error) {
 	if strings.Contains(name, "/") {
-		return name, c.known(name)
+		return name, c.checkKnown(name)
 	}
-	switch target, ok := c.only(func(t string) bool { return strings.HasSuffix(t, "/"+name) }); {
+	switch target, ok := c.findUnique(func(t string) bool { return strings.HasSuffix(t, "/"+name) }); {
 	case ok:
 		return target, nil
 	case target != "":
 		return "", fmt.Errorf("several streams have that consumer: write STREAM/%s", name)
 	}
-	return "", cmp.Or(c.known(name), fmt.Errorf("%s is a stream, not a consumer", name))
+	return "", cmp.Or(c.checkKnown(name), fmt.Errorf("%s is a stream, not a consumer", name))
 }
 
+// bucketNamed checks that the named key-value bucket is known. An empty name resolves to the only bucket.
 func (c *compiler) bucketNamed(name string) (string, error) {
 	if name != "" {
-		return name, c.known(bucketPrefix + name)
+		return name, c.checkKnown(bucketPrefix + name)
 	}
-	stream, ok := c.only(func(t string) bool { return strings.HasPrefix(t, bucketPrefix) && !strings.Contains(t, "/") })
+	stream, ok := c.findUnique(func(t string) bool {
+		return strings.HasPrefix(t, bucketPrefix) && !strings.Contains(t, "/")
+	})
 	if !ok {
 		return "", errors.New("the file has created no bucket so far, or several: name one with 'bucket'")
 	}
 	return strings.TrimPrefix(stream, bucketPrefix), nil
 }
 
-// ask adds a request about a stream.
-func (c *compiler) ask(name, stream string, body object) error {
-	c.send(api(name, stream, body))
-	return c.known(stream)
+// sendStreamRequest adds a JetStream API request about a stream.
+func (c *compiler) sendStreamRequest(endpoint, stream string, body object) error {
+	c.send(apiRequest(endpoint, stream, body))
+	return c.checkKnown(stream)
 }
 
-func (c *compiler) askConsumer(name, consumer string, body object) error {
+// sendConsumerRequest adds a JetStream API request about a consumer.
+func (c *compiler) sendConsumerRequest(endpoint, consumer string, body object) error {
 	target, err := c.consumerNamed(consumer)
-	c.send(api(name, target, body))
+	c.send(apiRequest(endpoint, target, body))
 	return err
 }
 
-type aimed struct {
+// targetArg is embedded in the calls that operate on one stream or consumer.
+type targetArg struct {
 	Target string `yaml:"target,scalar" need:"true" doc:"the stream, or the consumer"`
 }
 
 type (
-	info           struct{ aimed }
-	deleteStream   struct{ aimed }
-	deleteConsumer struct{ aimed }
-	backupStream   struct{ aimed }
-	restoreStream  struct{ aimed }
+	info           struct{ targetArg }
+	deleteStream   struct{ targetArg }
+	deleteConsumer struct{ targetArg }
+	backupStream   struct{ targetArg }
+	restoreStream  struct{ targetArg }
 )
 
 func (i *info) compile(c *compiler) error {
-	if c.known(i.Target) == nil && !strings.Contains(i.Target, "/") {
-		return c.ask(script.StreamInfo, i.Target, object{"subjects_filter": ">", "deleted_details": true})
+	if c.checkKnown(i.Target) == nil && !strings.Contains(i.Target, "/") {
+		return c.sendStreamRequest(script.StreamInfo, i.Target, object{"subjects_filter": ">", "deleted_details": true})
 	}
-	return c.askConsumer(script.ConsumerInfo, i.Target, nil)
+	return c.sendConsumerRequest(script.ConsumerInfo, i.Target, nil)
 }
 
-func (d *deleteStream) compile(c *compiler) error  { return c.ask(script.DeleteStream, d.Target, nil) }
-func (b *backupStream) compile(c *compiler) error  { return c.ask(script.Snapshot, b.Target, nil) }
-func (r *restoreStream) compile(c *compiler) error { return c.ask(script.Restore, r.Target, nil) }
+func (d *deleteStream) compile(c *compiler) error {
+	return c.sendStreamRequest(script.DeleteStream, d.Target, nil)
+}
+func (b *backupStream) compile(c *compiler) error {
+	return c.sendStreamRequest(script.Snapshot, b.Target, nil)
+}
+func (r *restoreStream) compile(c *compiler) error {
+	return c.sendStreamRequest(script.Restore, r.Target, nil)
+}
 
 func (d *deleteConsumer) compile(c *compiler) error {
-	return c.askConsumer(script.DeleteConsumer, d.Target, nil)
+	return c.sendConsumerRequest(script.DeleteConsumer, d.Target, nil)
 }
 
 type purge struct {
-	aimed
+	targetArg
 	Subject string `yaml:"subject" doc:"purge only this subject, which may have wildcards"`
 	Keep    int    `yaml:"keep" doc:"keep so many of the newest messages"`
 	Seq     *int   `yaml:"seq" doc:"purge up to this sequence, and keep that message"`
 }
 
 func (p *purge) compile(c *compiler) error {
-	if isZero(p.Seq) {
+	if isExplicitZero(p.Seq) {
 		return errors.New("seq cannot be 0: sequences begin at 1; to purge all messages, leave 'seq' out")
 	}
-	return c.ask(script.Purge, p.Target, object{"filter": p.Subject, "keep": p.Keep, "seq": p.Seq})
+	return c.sendStreamRequest(script.Purge, p.Target, object{"filter": p.Subject, "keep": p.Keep, "seq": p.Seq})
 }
 
 type deleteMessage struct {
-	aimed
+	targetArg
 	Seq     int  `yaml:"seq" need:"true" doc:"the message's sequence"`
 	NoErase bool `yaml:"no_erase" doc:"do not overwrite the message in its file"`
 }
 
 func (d *deleteMessage) compile(c *compiler) error {
-	return c.ask(script.DeleteMessage, d.Target, object{"seq": d.Seq, "no_erase": d.NoErase})
+	return c.sendStreamRequest(script.DeleteMessage, d.Target, object{"seq": d.Seq, "no_erase": d.NoErase})
 }
 
 type pauseConsumer struct {
-	aimed
+	targetArg
 	Pause time.Duration `yaml:"pause" need:"true" doc:"until the server resumes the consumer"`
 }
 
 func (p *pauseConsumer) compile(c *compiler) error {
-	return c.askConsumer(script.PauseConsumer, p.Target, object{"pause_until": fmt.Sprintf("{now+%v}", p.Pause)})
+	return c.sendConsumerRequest(script.PauseConsumer, p.Target, object{"pause_until": fmt.Sprintf("{now+%v}", p.Pause)})
 }
 
 // An edit changes some settings of a stream or consumer. See script_settings.go for the other settings.
 type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
-	aimed
+	targetArg
 	Set Settings `yaml:"set" need:"true" doc:"the settings that change, with the keys of the JetStream API"`
 	arguments
 }
@@ -246,7 +262,7 @@ func (e *edit[Settings]) apply(c *compiler, target string) error {
 	if err != nil {
 		return err
 	}
-	if stream, consumer := c.locate(target); c.tracked.streams[stream][consumer] != nil {
+	if stream, consumer := c.splitTarget(target); c.tracked.streams[stream][consumer] != nil {
 		c.trackConfiguration(target, &configuration{settings: settings})
 	}
 	c.configure(script.UpdateStream, target, settings)

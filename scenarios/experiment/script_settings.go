@@ -21,16 +21,17 @@ import (
 // Sometimes they do not. After an optional edit of max_msgs, the stream has the old or the new limit. We call such a
 // setting uncertain. A later edit must name each uncertain setting, or the file is refused.
 
-// A configuration is what the reader knows about the settings of a stream or consumer. A nil *configuration means that
-// the object does not exist. Configurations are never changed, so that backups can share them.
+// A configuration is what the compiler knows about the settings of a stream or consumer. A nil *configuration
+// means that the object does not exist. Configurations are immutable, so that backups can share them.
 type configuration struct {
 	settings  object         // nil if the step 'request' has chosen them
 	uncertain map[string]int // for each uncertain setting, the line that made it uncertain
 }
 
-// either returns what is known about an object that has one of two configurations, depending on the step in line. If
-// the object may not exist, only the other case matters to an edit.
-func either(a, b *configuration, line int) *configuration {
+// mergeAlternatives returns what is known about an object that has configuration a or b, depending on whether
+// the step at line took effect. Settings that differ become uncertain. If the object does not exist in one
+// alternative, only the other matters to an edit.
+func mergeAlternatives(a, b *configuration, line int) *configuration {
 	switch {
 	case a == nil:
 		return b
@@ -42,7 +43,7 @@ func either(a, b *configuration, line int) *configuration {
 	uncertain := map[string]int{}
 	for _, settings := range []object{a.settings, b.settings} {
 		for key := range settings {
-			inA, _ := json.Marshal(a.settings[key]) // plain values
+			inA, _ := json.Marshal(a.settings[key]) // cannot fail: decoded values
 			inB, _ := json.Marshal(b.settings[key])
 			if !bytes.Equal(inA, inB) {
 				uncertain[key] = line
@@ -73,7 +74,7 @@ func (c *configuration) edited(target string, changes object) (object, error) {
 	settings := maps.Clone(c.settings)
 	maps.Copy(settings, changes)
 	maps.DeleteFunc(settings, func(key string, _ any) bool { return settings[key] == nil })
-	external(settings)
+	expandDomains(settings)
 	return settings, nil
 }
 
@@ -113,7 +114,7 @@ func (c *compiler) effect() effect {
 	case script.NoAnswer, script.ClusterUnavailable: // a request that times out can still take effect
 		return perhapsApplied
 	case script.AnyError:
-		if c.duringFault() { // a lasting timeout meets this want too
+		if c.duringFault() { // a persistent timeout also satisfies {error: true}
 			return perhapsApplied
 		}
 	}
@@ -146,26 +147,28 @@ func (c *compiler) stateAfter(before, after streamState) streamState {
 		maps.Copy(merged, before)
 		for name, config := range after {
 			if config != before[name] {
-				merged[name] = either(before[name], config, c.entry.Line)
+				merged[name] = mergeAlternatives(before[name], config, c.entry.Line)
 			}
 		}
 		return merged
 	}
 }
 
-// locate splits STREAM or STREAM/consumer, in the account of the current entry.
-func (c *compiler) locate(target string) (stream streamKey, consumer string) {
+// splitTarget splits STREAM or STREAM/consumer into the stream's key, in the current entry's account, and the
+// consumer name.
+func (c *compiler) splitTarget(target string) (stream streamKey, consumer string) {
 	name, consumer, _ := strings.Cut(target, "/")
-	account := c.account(c.entry.Account)
+	account := c.resolveAccount(c.entry.Account)
 	if account == c.Account {
 		account = ""
 	}
 	return streamKey{account, name}, consumer
 }
 
-// trackConfiguration notes that the current entry asks for a configuration, or with nil for a deletion.
+// trackConfiguration records that the current entry requests config for target. A nil config requests its
+// deletion.
 func (c *compiler) trackConfiguration(target string, config *configuration) {
-	stream, consumer := c.locate(target)
+	stream, consumer := c.splitTarget(target)
 	before, after := c.tracked.streams[stream], streamState{}
 	if config != nil || consumer != "" { // a deleted stream loses its consumers too
 		maps.Copy(after, before)
@@ -174,10 +177,11 @@ func (c *compiler) trackConfiguration(target string, config *configuration) {
 	c.tracked.streams[stream] = c.stateAfter(before, after)
 }
 
-// track notes how a step changes configurations, unless the step sends settings itself.
+// track records the effect of a deletion, backup, restore or move. Steps that send settings are tracked where
+// they are compiled.
 func (c *compiler) track(s script.Step) {
 	call := s.Call()
-	stream, _ := c.locate(call.Stream)
+	stream, _ := c.splitTarget(call.Stream)
 	streams, backups := c.tracked.streams, c.tracked.backups
 	switch {
 	case call.API == script.DeleteStream:
@@ -195,7 +199,7 @@ func (c *compiler) track(s script.Step) {
 
 // trackMove makes a stream's placement uncertain, because a move can replace it.
 func (c *compiler) trackMove(name string) {
-	stream, _ := c.locate(name)
+	stream, _ := c.splitTarget(name)
 	before := c.tracked.streams[stream][""]
 	if before == nil {
 		return
@@ -207,10 +211,10 @@ func (c *compiler) trackMove(name string) {
 
 // settingsForEdit returns all settings that an edit of STREAM or STREAM/consumer must send to apply changes.
 func (c *compiler) settingsForEdit(target string, changes object) (object, error) {
-	if err := c.known(target); err != nil {
+	if err := c.checkKnown(target); err != nil {
 		return nil, err
 	}
-	stream, consumer := c.locate(target)
+	stream, consumer := c.splitTarget(target)
 	state := c.tracked.streams[stream]
 	if config := state[consumer]; config != nil {
 		return config.edited(target, changes)
@@ -220,5 +224,5 @@ func (c *compiler) settingsForEdit(target string, changes object) (object, error
 			target)
 	}
 	// The stream does not exist, so the server refuses the edit whatever it sends.
-	return (&configuration{settings: c.settings[target]}).edited(target, changes)
+	return (&configuration{settings: c.lastSent[target]}).edited(target, changes)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file reads the single values of a script: those that a step sends, and those that it wants.
+// This file decodes the scalars in a script: the values that a step sends, and the values that it expects.
 //
 // The type of the field decides how a word is read, not YAML's guess: "data: 007" is three characters, and
 // "max_age: 1h" is a duration. A spelling that a reader could understand in two ways is refused.
@@ -27,17 +27,18 @@ type payload string
 
 var payloadType = reflect.TypeFor[payload]()
 
+// isQuoted reports whether n is explicitly text: quoted, a block scalar, or tagged !!str.
 func isQuoted(n *yaml.Node) bool {
 	const styles = yaml.SingleQuotedStyle | yaml.DoubleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
 	return n.Style&styles != 0 || n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str"
 }
 
-// isAmbiguous reports a problem and returns true if a scalar of a script does not clearly denote one value of type t.
-// t is nil if the type is unknown.
-func (p *Problems) isAmbiguous(n *yaml.Node, t reflect.Type, name string) bool {
+// rejectAmbiguous records a problem and returns true if a scalar in a script does not clearly denote one value
+// of type t. t is nil if the type is unknown.
+func (p *Problems) rejectAmbiguous(n *yaml.Node, t reflect.Type, name string) bool {
 	isText := t != nil && t.Kind() == reflect.String
-	decimal, notDecimal := strconv.ParseInt(n.Value, 10, 64)
-	octal, notOctal := strconv.ParseInt(n.Value, 0, 64)
+	decimal, decimalErr := strconv.ParseInt(n.Value, 10, 64)
+	octal, octalErr := strconv.ParseInt(n.Value, 0, 64)
 	switch {
 	case n.Tag == "!!binary" && t != payloadType:
 		p.add(n, "%s cannot be !!binary: only a message's data or value can", name)
@@ -45,7 +46,7 @@ func (p *Problems) isAmbiguous(n *yaml.Node, t reflect.Type, name string) bool {
 		p.add(n, "%s begins with %s, which YAML reads as a tag: put the text in quotes", name, n.Tag)
 	case n.Tag == "!!null" && t == payloadType:
 		p.add(n, `%s is null: write "" for an empty payload, put text in quotes, or leave the key out`, name)
-	case isText || isQuoted(n) || notDecimal != nil || notOctal != nil || decimal == octal:
+	case isText || isQuoted(n) || decimalErr != nil || octalErr != nil || decimal == octal:
 		return false
 	default:
 		p.add(n, "%s cannot be %s, which YAML reads as octal: write %d or %d, or put text in quotes", name, n.Value,
@@ -65,23 +66,24 @@ func (p *Problems) decodeBinary(n *yaml.Node, name string) string {
 	return string(data)
 }
 
-// refuseCounter reports each "${N}" in a part of a step where it would not be replaced. n may be nil.
-func (p *Problems) refuseCounter(n *yaml.Node) {
+// rejectCounter reports each "${N}" in a part of a step where it would not be replaced. n may be nil.
+func (p *Problems) rejectCounter(n *yaml.Node) {
 	if n == nil {
 		return
 	}
 	if strings.Contains(n.Value, "${N}") {
 		p.add(n, "${N} is replaced only in the messages of publish, put and delete: in %.40q, write the number", n.Value)
 	}
-	p.refuseCounter(n.Alias)
+	p.rejectCounter(n.Alias)
 	for _, child := range n.Content {
-		p.refuseCounter(child)
+		p.rejectCounter(child)
 	}
 }
 
+// placeholder matches the start of the placeholders that are expanded in payloads: ${N} and {now+2s}.
 var placeholder = regexp.MustCompile(`\$\{N\}|\{now[+-]`)
 
-// decodeBinaryPayload returns the bytes that a step sends.
+// decodeBinaryPayload decodes a !!binary payload, and rejects bytes that happen to look like a placeholder.
 func (p *Problems) decodeBinaryPayload(n *yaml.Node, name string) string {
 	data := p.decodeBinary(n, name)
 	if found := placeholder.FindString(data); found != "" {
@@ -90,8 +92,9 @@ func (p *Problems) decodeBinaryPayload(n *yaml.Node, name string) string {
 	return data
 }
 
-// wantedValue reads one value for a field, or for an item of a list. t is its type, or nil if the type is unknown.
-func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, at place) script.Value {
+// decodeWantedValue decodes the expected value of a field or list item. t is its type, or nil if the type is
+// unknown.
+func (p *Problems) decodeWantedValue(n *yaml.Node, t reflect.Type, at responseField) script.Value {
 	if t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
@@ -102,7 +105,7 @@ func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, at place) script.Va
 	case n.Kind != yaml.ScalarNode || n.Tag == "!!null":
 		p.add(n, "%s needs a single value", at.name)
 		return script.Value{}
-	case p.isAmbiguous(n, t, at.name):
+	case p.rejectAmbiguous(n, t, at.name):
 		return script.Value{}
 	case n.Tag == "!!binary":
 		return script.TextValue(p.decodeBinary(n, at.name))
@@ -121,9 +124,9 @@ func (p *Problems) wantedValue(n *yaml.Node, t reflect.Type, at place) script.Va
 	return typedValue(value)
 }
 
-// typedValue returns a Go value as an answer would have it.
+// typedValue converts a Go value to the form in which it is compared with a response.
 func typedValue(v reflect.Value) script.Value {
-	encoded, _ := json.Marshal(v.Interface()) // a plain value
+	encoded, _ := json.Marshal(v.Interface()) // cannot fail: a decoded value
 	value := script.JSONValue(encoded)
 	switch v.Type() {
 	case durationType:
@@ -134,7 +137,8 @@ func typedValue(v reflect.Value) script.Value {
 	return value
 }
 
-// untypedValue reads a value for a field whose type only the answer will show.
+// untypedValue decodes the expected value of a field whose type is unknown until the response arrives. An
+// unquoted value keeps each interpretation that it allows: text, number and time.
 func (p *Problems) untypedValue(n *yaml.Node, name string) script.Value {
 	if isQuoted(n) {
 		return script.TextValue(n.Value)
@@ -149,8 +153,8 @@ func (p *Problems) untypedValue(n *yaml.Node, name string) script.Value {
 	return value
 }
 
-// numberOf returns in decimal what a word means as a number: a duration in nanoseconds, and a size in bytes. It
-// returns "" for any other word.
+// numberOf returns the numeric value of word in decimal, or "" if it has none. A duration is converted to
+// nanoseconds and a size to bytes. If name is the key of a size, word is never read as a duration.
 func numberOf(word, name string) string {
 	if (script.Value{Type: script.TypeNumber, Text: word}).Rat() != nil {
 		return word

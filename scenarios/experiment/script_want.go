@@ -14,10 +14,21 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
+// This file decodes 'want', the response that a script step expects. Nested keys and dotted paths are flattened
+// into a list of assertions, so these two are equivalent:
+//
+//	want: {state: {messages: {at_least: 3}}}
+//	want: {state.messages: {at_least: 3}}
+//
+// Each path is resolved against the Go type of the response. That catches a misspelled field before the run, and
+// determines how the expected value is parsed. The JetStream API omits many fields that are zero, so an assertion
+// also carries the value that an omitted field stands for.
+
 var messageFields = reflect.TypeFor[script.MessageFields]()
 
-// answerOf returns the type that has the fields of a step's answer, or nil if only the run can tell them.
-func answerOf(c call, s script.Step) reflect.Type {
+// responseType returns the type that describes the response to step s, or nil if its fields are unknown before
+// the run.
+func responseType(c call, s script.Step) reflect.Type {
 	switch _, raw := c.(*request); {
 	case s.Do == script.Received:
 		return messageFields
@@ -27,6 +38,7 @@ func answerOf(c call, s script.Step) reflect.Type {
 	return script.FormOf(s.Call().API).Answer
 }
 
+// wantsError reports whether want, which may be nil, has an 'error' key with a value other than false.
 func wantsError(want *yaml.Node) bool {
 	if want == nil {
 		return false
@@ -35,21 +47,22 @@ func wantsError(want *yaml.Node) bool {
 	return e != nil && !strings.EqualFold(e.Value, "false")
 }
 
-func (p *Problems) decodeWant(n *yaml.Node, answer reflect.Type) *script.Expectation {
-	e, before := &script.Expectation{}, len(p.List)
+// decodeWant decodes a 'want'. response is the type of the step's response, or nil if that is unknown.
+func (p *Problems) decodeWant(n *yaml.Node, response reflect.Type) *script.Expectation {
+	e, problemsBefore := &script.Expectation{}, len(p.List)
 	rest, within := cutKey(n, "within")
 	if within != nil && p.decode(within, reflect.ValueOf(&e.Within).Elem(), field{name: "within"}) == nil &&
 		!p.has(within.Line) {
 		p.add(within, "within needs a duration such as 10s")
 	}
-	rest, refusal := cutKey(rest, "error")
+	rest, errorNode := cutKey(rest, "error")
 	if wantsError(n) {
-		e.Error = p.wantedError(refusal)
+		e.Error = p.decodeWantedError(errorNode)
 	}
-	e.Fields = p.wantedIn(rest, place{typ: answer, ofMessages: answer == messageFields})
+	e.Fields = p.decodeAssertions(rest, responseField{typ: response, ofMessages: response == messageFields})
 	switch {
-	case len(p.List) > before:
-	case refusal == nil && len(e.Fields) == 0:
+	case len(p.List) > problemsBefore:
+	case errorNode == nil && len(e.Fields) == 0:
 		p.add(n, "want names no field; for any answer but an error, write {error: false}")
 	case e.Error != "" && len(e.Fields) > 0:
 		p.add(n, "an answer with an error has no other fields")
@@ -66,37 +79,39 @@ var (
 	yesOrNo = []string{"yes", "off", "not", "non", "nil", "null", "none", "any", "error", "no error", "success"}
 )
 
-// wantedError reads the value of the key "error", unless that value is false.
-func (p *Problems) wantedError(n *yaml.Node) string {
+// decodeWantedError decodes a value of 'error' other than false: true, an error code, or part of an error
+// description.
+func (p *Problems) decodeWantedError(n *yaml.Node) string {
 	text := strings.ToLower(strings.TrimSpace(n.Value))
 	isCode := errorCode.MatchString(text)
 	isText := errorText.MatchString(text) && numberOf(text, "") == "" && !slices.Contains(yesOrNo, text)
-	if !p.isAmbiguous(n, reflect.TypeFor[string](), "error") && !isCode && !isText {
+	if !p.rejectAmbiguous(n, reflect.TypeFor[string](), "error") && !isCode && !isText {
 		p.add(n, "error cannot be %q: write true for any error, false for no error, a code such as 10071, or words "+
 			"of its description such as \"not found\"", n.Value)
 	}
 	return text
 }
 
-// A place is a field of an answer.
-type place struct {
-	path, name string
-	in         string       // see [script.Field]
+// A responseField is a position within a response: the whole response if path is empty, and otherwise a field.
+type responseField struct {
+	path, name string       // such as "state.messages" and "messages"
+	in         string       // see [script.Field.In]
 	typ        reflect.Type // nil if it is unknown
-	ofMessages bool         // the answer is a list of messages
-	inOptional bool         // the field is inside an object or a list that an answer may lack
+	ofMessages bool         // the response is a list of messages
+	inOptional bool         // the field is inside an object or list that a response may lack
 	isEntry    bool         // the field is an entry of a map, such as a header
 }
 
-// wantedIn reads a mapping of further fields, or of tests.
-func (p *Problems) wantedIn(n *yaml.Node, at place) (all []script.Field) {
+// decodeAssertions decodes a mapping whose keys are paths below at, or the comparisons at_least, at_most and
+// not.
+func (p *Problems) decodeAssertions(n *yaml.Node, at responseField) (assertions []script.Field) {
 	p.pairs(n, "want", func(key, value *yaml.Node) {
 		value = cmp.Or(value.Alias, value)
 		// The keys of a map are the application's names, so quotes set them apart from "not" and "count".
 		isName := at.is(reflect.Map) && isQuoted(key)
 		isTest := slices.Contains([]string{script.AtLeast, script.AtMost, script.Not}, key.Value)
 		if at.path != "" && isTest && !isName {
-			all = append(all, p.wanted(value, at, key.Value))
+			assertions = append(assertions, p.decodeAssertion(value, at, key.Value))
 			return
 		}
 		switch next, err := at.follow(key.Value); {
@@ -106,17 +121,17 @@ func (p *Problems) wantedIn(n *yaml.Node, at place) (all []script.Field) {
 			p.add(key, `%s may mean a number of entries, or the entry called count: for the entry write {%s: {"count": `+
 				`...}}; the number of a stream's subjects is num_subjects`, next.path, strings.TrimSuffix(next.path, ".count"))
 		case value.Kind == yaml.MappingNode && len(value.Content) > 0:
-			all = append(all, p.wantedIn(value, next)...)
+			assertions = append(assertions, p.decodeAssertions(value, next)...)
 		default:
-			all = append(all, p.wanted(value, next, ""))
+			assertions = append(assertions, p.decodeAssertion(value, next, ""))
 		}
 	})
-	return all
+	return assertions
 }
 
-// wanted reads one test of a field.
-func (p *Problems) wanted(n *yaml.Node, at place, test string) script.Field {
-	f := script.Field{Path: at.path, Test: test, In: at.in, Default: at.omitted(), Want: script.Values{}}
+// decodeAssertion decodes one assertion about a field. test is the comparison, or "" for equality.
+func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) script.Field {
+	f := script.Field{Path: at.path, Test: test, In: at.in, Default: at.valueIfOmitted(), Want: script.Values{}}
 	if at.name == "bytes" {
 		at.name = "size" // so that it may have a unit
 	}
@@ -132,14 +147,14 @@ func (p *Problems) wanted(n *yaml.Node, at place, test string) script.Field {
 		items = n.Content
 	}
 	for _, item := range items {
-		f.Want = append(f.Want, p.wantedValue(cmp.Or(item.Alias, item), itemType, at))
+		f.Want = append(f.Want, p.decodeWantedValue(cmp.Or(item.Alias, item), itemType, at))
 	}
 	return f
 }
 
 // wantsAbsent reports whether n says that a field is absent. "null" says so, and "none" does unless it could be text.
-func (p *Problems) wantsAbsent(n *yaml.Node, at place) bool {
-	omitted := at.omitted()
+func (p *Problems) wantsAbsent(n *yaml.Node, at responseField) bool {
+	omitted := at.valueIfOmitted()
 	mayBeAbsent := omitted == nil || omitted.Type == script.TypeAbsent || at.inOptional
 	if n.Tag == "!!null" && n.Value != "" {
 		if !mayBeAbsent {
@@ -152,41 +167,44 @@ func (p *Problems) wantsAbsent(n *yaml.Node, at place) bool {
 	}
 	isTextList := at.typ == reflect.TypeFor[[]string]()
 	if isQuoted(n) {
-		return !isTextList && at.hasNoZero()
+		return !isTextList && at.absentIfOmitted()
 	}
 	if at.is(reflect.String) || isTextList && at.ofMessages {
 		p.add(n, `%s cannot be none, which may mean two things: write null for no value, or "none" for that text`, at.name)
 		return true
 	}
-	return at.hasNoZero()
+	return at.absentIfOmitted()
 }
 
-func (at place) is(kind reflect.Kind) bool { return at.typ != nil && at.typ.Kind() == kind }
+func (at responseField) is(kind reflect.Kind) bool { return at.typ != nil && at.typ.Kind() == kind }
 
-// hasNoZero reports whether the field is a list, an object or a time. Such a field is absent if the server omits it.
-func (at place) hasNoZero() bool {
+// absentIfOmitted reports whether the field is a list, an object, a time or a pointer. If the server omits such
+// a field, it counts as absent and not as zero.
+func (at responseField) absentIfOmitted() bool {
 	return slices.ContainsFunc([]reflect.Kind{reflect.Slice, reflect.Map, reflect.Struct, reflect.Pointer}, at.is)
 }
 
-// omitted returns the value for [script.Field.Default].
-func (at place) omitted() *script.Value {
+// valueIfOmitted returns the value that the field has if the server omits it, for [script.Field.Default]. It
+// returns nil if the field's type is unknown.
+func (at responseField) valueIfOmitted() *script.Value {
 	switch {
 	case at.typ == nil:
 		return nil
-	case at.hasNoZero(), at.isEntry && at.is(reflect.String): // the server does not omit empty metadata
+	case at.absentIfOmitted(), at.isEntry && at.is(reflect.String): // the server does not omit empty metadata
 		return &script.Value{}
 	}
 	return new(typedValue(reflect.Zero(at.typ)))
 }
 
-// follow goes along a path such as "sources.0.lag". The key of a map may have dots.
-func (at place) follow(path string) (place, error) {
+// follow returns the field at a path below at, such as "sources.0.lag". Within a map, the whole remaining path
+// is the key, because keys such as subjects contain dots.
+func (at responseField) follow(path string) (responseField, error) {
 	t := at.typ
 	if at.is(reflect.Pointer) {
 		t, at.inOptional = t.Elem(), true
 	}
 	name, rest, _ := strings.Cut(path, ".")
-	_, noIndex := strconv.ParseUint(name, 10, 16)
+	_, indexErr := strconv.ParseUint(name, 10, 16)
 	switch isList := at.is(reflect.Slice) && !at.ofMessages; {
 	case path == "" || strings.HasSuffix(path, "."):
 		return at, fmt.Errorf("%q lacks the name of a field", path)
@@ -199,16 +217,16 @@ func (at place) follow(path string) (place, error) {
 		at.typ, at.isEntry = t.Elem(), true
 	case isList && name == "count":
 		at.typ = reflect.TypeFor[int]()
-	case isList && noIndex == nil:
+	case isList && indexErr == nil:
 		at.typ, at.in, at.inOptional = t.Elem(), joinPath(at.path, name), true
 	case isList:
 		return at, fmt.Errorf("%s is a list: write %[1]s.0.%s for its first item, or %[1]s.count", at.path, path)
 	case t.Kind() != reflect.Struct:
 		return at, fmt.Errorf("%s takes a value, or at_least, at_most or not; it has no field %q", at.path, name)
 	default:
-		f, ok := find(fields(t), name)
+		f, ok := findField(fields(t), name)
 		if !ok {
-			return at.followShort(t, name, path)
+			return at.followShorthand(t, name, path)
 		}
 		at.typ, at.in = f.typ, at.path
 	}
@@ -222,13 +240,14 @@ func isWildcard(token string) bool { return token == "*" || token == ">" }
 
 func joinPath(object, field string) string { return strings.TrimPrefix(object+"."+field, ".") }
 
-// followShort knows the words of buckets, and the fields of a stream's state without "state.".
-func (at place) followShort(t reflect.Type, name, path string) (place, error) {
+// followShorthand resolves a name that is not a field of t. "value" and "revision" are key-value terms for
+// "data" and "seq", and the prefix "state." may be omitted. Any other name is an error.
+func (at responseField) followShorthand(t reflect.Type, name, path string) (responseField, error) {
 	keys := fields(t)
-	if f, ok := find(keys, map[string]string{"value": "data", "revision": "seq"}[path]); ok {
+	if f, ok := findField(keys, map[string]string{"value": "data", "revision": "seq"}[path]); ok {
 		return at.follow(f.name)
 	}
-	if state, ok := find(keys, "state"); ok {
+	if state, ok := findField(keys, "state"); ok {
 		if keys = append(keys, fields(state.typ)...); slices.Contains(names(keys), name) {
 			return at.follow("state." + path)
 		}

@@ -9,24 +9,26 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// decodeSet reads the settings that a step changes as they are read in 'streams' and 'consumers'.
-// The step itself checks those that are single values, and their names.
+// decodeSet decodes the 'set' of a step that updates a stream or consumer. Lists, mappings and sizes with a
+// unit are decoded as in 'streams' and 'consumers'. Other scalars and unknown keys are passed on for the step
+// to validate.
 func (p *Problems) decodeSet(n *yaml.Node, set field) any {
 	values := object{}
 	p.pairs(n, set.name, func(key, value *yaml.Node) {
-		f, known := find(fields(set.settings), key.Value)
+		f, known := findField(fields(set.settings), key.Value)
 		if value.Tag == "!!str" && hasUnit(f.name, value.Value) || known && value.Kind != yaml.ScalarNode {
 			values[key.Value] = p.decode(value, reflect.New(f.typ).Elem(), f)
 		} else {
 			values[key.Value] = p.decode(value, reflect.New(reflect.TypeFor[any]()).Elem(), field{name: key.Value})
 		}
 	})
-	external(values)
+	expandDomains(values)
 	return values
 }
 
-// external says the domains of a stream's mirror and sources as the JetStream API does.
-func external(settings object) {
+// expandDomains replaces the 'domain' shorthand in a stream's mirror and sources with the external API prefix
+// that the JetStream API expects.
+func expandDomains(settings object) {
 	sources, _ := settings["sources"].([]any)
 	for _, source := range append(sources, settings["mirror"]) {
 		source, _ := source.(object)
@@ -37,11 +39,13 @@ func external(settings object) {
 	}
 }
 
+// isSize reports whether key holds a number of bytes.
 func isSize(key string) bool {
 	return slices.Contains([]string{"size", "max_bytes", "max_msg_size", "max_value_size"}, key)
 }
 
-// hasUnit reports whether a word must be read as a size. A plain number need not: -1 means no limit.
+// hasUnit reports whether word is a size with a unit, such as 10MB. Plain numbers bypass the size parser, so
+// that -1 can mean "no limit".
 func hasUnit(key, word string) bool {
 	return isSize(key) && strings.ContainsFunc(word, unicode.IsLetter)
 }

@@ -11,19 +11,21 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// defaultHub names the first of several clusters.
+// defaultHub is the default name of the first cluster if there are gateways or leafs.
 const defaultHub = "hub"
 
-// topology returns the clusters, with the nodes that steps add. The nodes of clusters are n1, n2
-// and so on. A leaf node has the name of its leaf, and those of a leaf cluster are NAME-1, NAME-2
-// and so on.
+// topology returns the experiment's clusters, with each node's configuration, tags and build. It includes the
+// spare nodes that steps add later.
+//
+// The nodes of the first cluster and its gateways are named n1, n2 and so on. A single leaf node is named after
+// its leaf, and the nodes of a leaf cluster are NAME-1, NAME-2 and so on.
 func (f *File) topology(p *Problems) cluster.Topology {
 	top, nodes := f.layout(p)
 	for _, s := range top.Clusters {
 		for i, spec := range s.Nodes {
 			n := nodes[spec.ID]
 			s.Nodes[i].Config, s.Nodes[i].Tags = f.configs[spec.ID], n.Tags
-			if server := f.server(n.Server); server != f.Server() {
+			if server := f.resolveServer(n.Server); server != f.Server() {
 				s.Nodes[i].Build = server
 			}
 		}
@@ -31,15 +33,16 @@ func (f *File) topology(p *Problems) cluster.Topology {
 	return top
 }
 
-// layout returns the bare topology, and all that the file says about each node.
+// layout returns the topology without configurations, tags and builds, and the effective settings of each node.
+// A node inherits from 'cluster', then from its entry in 'gateways' or 'leafs', then from its entry in 'nodes'.
 func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	c := f.Cluster
 	if len(c.Gateways)+len(c.Leafs) > 0 {
-		c.Name = cmp.Or(c.Name, setting(f.Settings, "cluster", "name"), defaultHub)
-		c.Domain = cmp.Or(c.Domain, setting(f.Settings, "jetstream", "domain"))
+		c.Name = cmp.Or(c.Name, configString(f.Settings, "cluster", "name"), defaultHub)
+		c.Domain = cmp.Or(c.Domain, configString(f.Settings, "jetstream", "domain"))
 	}
 	first := site{Name: c.Name, Size: c.Size, node: node{Line: c.Line, Tags: c.Tags}}
-	top, settings := cluster.Topology{DNS: c.DNS}, []node(nil) // of each cluster
+	top, settings := cluster.Topology{DNS: c.DNS}, []node(nil) // settings[i] is for top.Clusters[i]
 	for _, s := range append([]site{first}, c.Gateways...) {
 		if s.Name == "" && len(c.Gateways) > 0 {
 			p.at(s.Line, "a cluster in 'gateways' needs a name")
@@ -49,9 +52,9 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 		settings = append(settings, s.node)
 	}
 	for i, l := range c.Leafs {
-		s := l.cluster(i, first.Name)
-		if own := setting(f.configs[s.Nodes[0].ID], "jetstream", "domain"); own != c.Domain {
-			s.Domain = cmp.Or(s.Domain, own)
+		s := l.toSite(i, first.Name)
+		if configuredDomain := configString(f.configs[s.Nodes[0].ID], "jetstream", "domain"); configuredDomain != c.Domain {
+			s.Domain = cmp.Or(s.Domain, configuredDomain)
 		}
 		top.Clusters = append(top.Clusters, s)
 		settings = append(settings, l.node)
@@ -61,10 +64,10 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	}
 	nodes := map[cluster.NodeID]node{}
 	for i, s := range top.Clusters {
-		common := c.node().with(settings[i])
+		common := c.inheritedSettings().overriddenBy(settings[i])
 		common.leaf = s.LeafOf != ""
 		for _, n := range s.Nodes {
-			nodes[n.ID] = common.with(c.Nodes[string(n.ID)])
+			nodes[n.ID] = common.overriddenBy(c.Nodes[string(n.ID)])
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
@@ -76,8 +79,8 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	return top, nodes
 }
 
-// setting returns a word from a block of a configuration, or "".
-func setting(c *cluster.ServerConfig, block, key string) string {
+// configString returns the string at block.key in a server configuration, or "". c may be nil.
+func configString(c *cluster.ServerConfig, block, key string) string {
 	if c == nil {
 		return ""
 	}
@@ -86,8 +89,8 @@ func setting(c *cluster.ServerConfig, block, key string) string {
 	return word
 }
 
-// cluster returns the leaf with this index in the list.
-func (l leaf) cluster(index int, hub string) cluster.Site {
+// toSite returns the cluster that l describes. index is l's position in 'leafs', and hub is the default hub.
+func (l leaf) toSite(index int, hub string) cluster.Site {
 	s := cluster.Site{Name: cmp.Or(l.Name, fmt.Sprintf("leaf%d", index+1)), LeafOf: cmp.Or(l.Hub, hub), Domain: l.Domain}
 	if l.Size <= 1 {
 		s.Nodes = []cluster.NodeSpec{{ID: cluster.NodeID(s.Name)}}
@@ -99,32 +102,35 @@ func (l leaf) cluster(index int, hub string) cluster.Site {
 	return s
 }
 
-// node is what all nodes inherit.
-func (c Cluster) node() node {
+// inheritedSettings returns the settings that all nodes inherit.
+func (c Cluster) inheritedSettings() node {
 	return node{Line: c.Line, Server: c.Server, Config: c.Config, Env: c.Env, Args: c.Args}
 }
 
+// configured reports whether n has a configuration file, environment variables or command-line arguments.
 func (n node) configured() bool { return n.Config != "" || len(n.Env) > 0 || n.Args != nil }
 
-// with returns n with what the file says about a part of its nodes. Tags and variables add up.
-func (n node) with(part node) node {
-	n.Server, n.Config = cmp.Or(part.Server, n.Server), cmp.Or(part.Config, n.Config)
-	n.Tags, n.Env = slices.Concat(n.Tags, part.Tags), maps.Collect(maps.All(n.Env))
-	maps.Copy(n.Env, part.Env)
-	if part.Args != nil {
-		n.Args = part.Args
+// overriddenBy returns n with more specific settings applied. Tags and environment variables are merged; other
+// values are replaced. A new configuration file resets the account.
+func (n node) overriddenBy(override node) node {
+	n.Server, n.Config = cmp.Or(override.Server, n.Server), cmp.Or(override.Config, n.Config)
+	n.Tags, n.Env = slices.Concat(n.Tags, override.Tags), maps.Collect(maps.All(n.Env))
+	maps.Copy(n.Env, override.Env)
+	if override.Args != nil {
+		n.Args = override.Args
 	}
-	if part.Config != "" || part.Account != "" {
-		n.Account = part.Account
+	if override.Config != "" || override.Account != "" {
+		n.Account = override.Account
 	}
-	if part.configured() {
-		n.Line, n.own = part.Line, true
+	if override.configured() {
+		n.Line, n.own = override.Line, true
 	}
 	return n
 }
 
-// joining returns the target of a step that adds nodes: "n4", or "n7 n8 in west".
-func (x Fault) joining() (t faults.Target, ok bool) {
+// joiningNodes parses x's target as nodes that join a cluster, such as "n4" or "n7 n8 in west". It reports
+// whether x is a step that adds such nodes.
+func (x Fault) joiningNodes() (t faults.Target, ok bool) {
 	nodes, site, _ := strings.Cut(x.Target, " in ")
 	for _, name := range strings.Fields(nodes) {
 		t.Nodes = append(t.Nodes, cluster.NodeID(name))
@@ -134,8 +140,9 @@ func (x Fault) joining() (t faults.Target, ok bool) {
 	return t, ok && len(d.Requires(t, nil).Nodes) > 0
 }
 
+// addSpares adds the nodes that step x will add to top, as spare nodes.
 func addSpares(p *Problems, top *cluster.Topology, x Fault) {
-	t, ok := x.joining()
+	t, ok := x.joiningNodes()
 	if !ok {
 		return
 	}
@@ -145,7 +152,7 @@ func addSpares(p *Problems, top *cluster.Topology, x Fault) {
 	}
 	for _, id := range t.Nodes {
 		if _, known := top.Node(id); known || at < 0 {
-			continue // the step is checked later
+			continue // an invalid target is reported when the step is validated
 		}
 		top.Clusters[at].Nodes = append(top.Clusters[at].Nodes, cluster.NodeSpec{ID: id, Spare: true})
 		if len(top.Clusters[at].Nodes) > cluster.MaxClusterSize {

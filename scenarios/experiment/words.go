@@ -17,35 +17,35 @@ const (
 	durationPattern = spelling.DurationPattern
 	converged       = "converged"
 	anyLoss         = "any"
-	maxWords        = 9  // that a message lists
-	maxKeys         = 24 // the same; only streams and consumers have more
+	maxListedWords  = 9  // the most alternatives that an error message lists
+	maxListedKeys   = 24 // the most keys that an error message lists; only streams and consumers have more
 )
 
-// vocabulary is the allowed words of a tag "words".
+// A vocabulary is the set of values that a key accepts. A struct field selects one with its "words" tag.
 type vocabulary struct {
-	words   []string
-	pattern string // of what is no fixed word
-	listed  string // the command that lists the words, if they are many
+	words       []string
+	pattern     string // a regular expression for further values, or ""
+	listCommand string // lists the words, if they are too many for a message
 }
 
-// vocabularyOf returns the one that a tag names.
+// vocabularyOf returns the vocabulary that a "words" tag names.
 func vocabularyOf(tag string) (v vocabulary, ok bool) {
 	switch tag {
 	case "load":
 		_, all := new(Load).variants()
-		return namesOf(all, "chaos list --workloads"), true
+		return variantVocabulary(all, "chaos list --workloads"), true
 	case "step":
 		_, all := new(Fault).variants()
-		return namesOf(all, "chaos list --faults"), true
+		return variantVocabulary(all, "chaos list --faults"), true
 	case "fault":
-		return namesOf(faultVariants(), "chaos list --faults"), true
+		return variantVocabulary(faultVariants(), "chaos list --faults"), true
 	}
 	v, ok = map[string]vocabulary{
 		"name":      {pattern: `^[a-z0-9][a-z0-9-]*$`},
-		"size":      upTo(cluster.MaxClusterSize),
-		"replicas":  upTo(5),
+		"size":      numbersUpTo(cluster.MaxClusterSize),
+		"replicas":  numbersUpTo(5),
 		"retention": {words: []string{"limits", "interest", "workqueue"}},
-		"bucket":    {words: []string{keyValue, objectStore}},
+		"bucket":    {words: []string{kindKeyValue, kindObjectStore}},
 		"storage":   {words: []string{"file", "memory"}},
 		"disk":      {words: []string{string(cluster.Journaled), string(cluster.POSIX)}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
@@ -53,28 +53,29 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},
 		"traffic":   {words: app.TrafficClaimIDs()},
 		"expect":    {words: []string{app.Once, app.AtLeastOnce, app.ExitZero}},
-		"ack":       {words: slices.Sorted(maps.Keys(acks))},
+		"ack":       {words: slices.Sorted(maps.Keys(ackPayloads))},
 		"lost":      {words: []string{"0", anyLoss}},
 	}[tag]
 	return v, ok
 }
 
-func namesOf(all []variant, listed string) vocabulary {
-	v := vocabulary{listed: listed}
+func variantVocabulary(all []variant, listCommand string) vocabulary {
+	v := vocabulary{listCommand: listCommand}
 	for _, one := range all {
 		v.words = append(v.words, one.name)
 	}
 	return v
 }
 
-func upTo(n int) (v vocabulary) {
+func numbersUpTo(n int) (v vocabulary) {
 	for i := range n {
 		v.words = append(v.words, strconv.Itoa(i+1))
 	}
 	return v
 }
 
-func (v vocabulary) knows(s string) bool {
+// accepts reports whether s is in the vocabulary. A duration must parse as well as match the pattern.
+func (v vocabulary) accepts(s string) bool {
 	if _, err := spelling.ParseDuration(s); err != nil && v.pattern == durationPattern {
 		return slices.Contains(v.words, s)
 	}
@@ -83,8 +84,8 @@ func (v vocabulary) knows(s string) bool {
 
 func matches(pattern, s string) bool { return regexp.MustCompile(pattern).MatchString(s) }
 
-// instead tells what is allowed in the place of a word.
-func (v vocabulary) instead(word string) string {
+// hint returns the end of an error message that tells the user what to write in place of word.
+func (v vocabulary) hint(word string) string {
 	switch {
 	case len(v.words) == 0:
 		return ": use a-z, 0-9 and -"
@@ -94,13 +95,14 @@ func (v vocabulary) instead(word string) string {
 		return suggest(word, v.words)
 	case v.pattern == durationPattern:
 		return "; use a duration such as 10s, or " + strings.Join(v.words, ", ")
-	case len(v.words) > maxWords:
-		return fmt.Sprintf("; '%s' lists them", v.listed)
+	case len(v.words) > maxListedWords:
+		return fmt.Sprintf("; '%s' lists them", v.listCommand)
 	}
 	return "; use " + strings.Join(v.words, ", ")
 }
 
-// synonyms are what NATS, its tools and other test tools call the keys and words of a file.
+// synonyms maps a key or value of an experiment to the space-separated terms that NATS and other tools use for
+// it. Synonyms are only used for suggestions, and are not accepted in a file.
 var synonyms = map[string]string{
 	"server":       "version release build image",
 	"size":         "nodes servers count",
@@ -126,7 +128,7 @@ var synonyms = map[string]string{
 	"peer-remove":  "remove-node remove-peer",
 }
 
-// suggest names the closest word, if there is one.
+// suggest returns a "did you mean" suffix for an error message, or "" if none of words is close to word.
 func suggest(word string, words []string) string {
 	if like := closest(word, words); like != "" {
 		return fmt.Sprintf("; did you mean %q?", like)
@@ -134,24 +136,25 @@ func suggest(word string, words []string) string {
 	return ""
 }
 
-// closest returns the word that has this synonym, or else the most similar one, or "".
+// closest returns the element of words that has word as a synonym, or else the most similarly spelled one, or
+// "".
 func closest(word string, words []string) string {
-	like := slices.DeleteFunc(slices.Clone(words), func(w string) bool {
+	candidates := slices.DeleteFunc(slices.Clone(words), func(w string) bool {
 		return !slices.Contains(strings.Fields(synonyms[w]), word)
 	})
-	if like = append(like, spelling.Similar(word, words)...); len(like) > 0 {
-		return like[0]
+	if candidates = append(candidates, spelling.Similar(word, words)...); len(candidates) > 0 {
+		return candidates[0]
 	}
 	return ""
 }
 
-// otherKey leads from an unknown key to the right one.
-func otherKey(key string, keys []field) string {
+// unknownKeyHint returns the end of the error message for an unknown key: a suggestion, or the valid keys.
+func unknownKeyHint(key string, keys []field) string {
 	if like := suggest(key, names(keys)); like != "" {
 		return like
 	}
 	known := slices.Compact(slices.Sorted(slices.Values(names(keys))))
-	if len(known) > maxKeys {
+	if len(known) > maxListedKeys {
 		return "; it takes the settings of the JetStream API, which 'chaos init --schema' lists"
 	}
 	return "; its keys are " + strings.Join(known, ", ")

@@ -12,21 +12,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Limits of files.
+// Limits on the size of input files.
 const (
 	maxFileBytes = 4 << 20
-	maxEntries   = 2000    // of one list or mapping
-	maxValues    = 500_000 // of one file, with its aliases expanded
+	maxEntries   = 2000    // in one list or mapping
+	maxValues    = 500_000 // in one file, with its aliases expanded
 )
 
-// documents parses YAML, and resolves its merge keys. It leaves out empty documents.
-func documents(content []byte) (docs []*yaml.Node, err error) {
+// parseDocuments parses the YAML documents in content, enforces the limits above, and resolves merge keys. It
+// omits empty documents.
+func parseDocuments(content []byte) (docs []*yaml.Node, err error) {
 	for i, line := range bytes.Split(content, []byte("\n")) {
 		if !utf8.Valid(line) {
 			return nil, fmt.Errorf("yaml: line %d: the text is not UTF-8: save the file in that encoding", i+1)
 		}
 	}
-	e := expansion{open: map[*yaml.Node]bool{}}
+	e := aliasWalker{ancestors: map[*yaml.Node]bool{}}
 	for d := yaml.NewDecoder(bytes.NewReader(content)); ; {
 		doc := &yaml.Node{}
 		switch err := d.Decode(doc); {
@@ -46,42 +47,44 @@ func documents(content []byte) (docs []*yaml.Node, err error) {
 	}
 }
 
-// expansion follows the aliases of a file, within the limits.
-type expansion struct {
-	values int
-	open   map[*yaml.Node]bool // the ancestors of the visited node
+// An aliasWalker traverses YAML as if its aliases were expanded. It rejects cycles and excessive expansion, so
+// that later code can follow aliases without checking for either.
+type aliasWalker struct {
+	values    int                 // the number of nodes visited so far
+	ancestors map[*yaml.Node]bool // of the node that is being visited
 }
 
-func (e *expansion) visit(n *yaml.Node) error {
+// visit checks the tree at n, and resolves its merge keys from the bottom up.
+func (e *aliasWalker) visit(n *yaml.Node) error {
 	n = cmp.Or(n.Alias, n)
 	entries := len(n.Content)
 	if n.Kind == yaml.MappingNode {
 		entries /= 2
 	}
 	switch e.values++; {
-	case e.open[n]:
+	case e.ancestors[n]:
 		return fmt.Errorf("yaml: line %d: the anchor %q contains itself", n.Line, n.Anchor)
 	case entries > maxEntries:
 		return fmt.Errorf("yaml: line %d: %d entries begin here, and the limit is %d", n.Line, entries, maxEntries)
 	case e.values > maxValues:
 		return fmt.Errorf("yaml: line %d: with its aliases the file exceeds the limit of %d values", n.Line, maxValues)
 	}
-	e.open[n] = true
-	defer delete(e.open, n)
+	e.ancestors[n] = true
+	defer delete(e.ancestors, n)
 	for _, child := range n.Content {
 		if err := e.visit(child); err != nil {
 			return err
 		}
 	}
 	if n.Kind == yaml.MappingNode {
-		return merge(n)
+		return resolveMergeKeys(n)
 	}
 	return nil
 }
 
-// merge replaces the key "<<" of a mapping by the keys that it stands for. The mapping's own keys
-// win, and then those of earlier sources.
-func merge(n *yaml.Node) error {
+// resolveMergeKeys replaces the merge key "<<" in mapping n with the entries that it refers to. The mapping's
+// own keys take precedence, followed by the keys of earlier sources.
+func resolveMergeKeys(n *yaml.Node) error {
 	var pairs, sources []*yaml.Node
 	has := map[string]bool{}
 	for pair := range slices.Chunk(n.Content, 2) {

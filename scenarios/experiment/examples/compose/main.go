@@ -1,11 +1,11 @@
-// Command compose takes orders over HTTP, and stores them in PostgreSQL by way of a stream. It knows
-// nothing of the test. SHOP_BUG gives it one of the usual mistakes:
+// Command compose takes orders over HTTP, and stores them in PostgreSQL by way of a stream. It has no
+// code that is specific to chaos. SHOP_BUG enables one of these common bugs:
 //
 //	row-twice    the worker inserts a row for each delivery
 //	ack-first    the worker acknowledges before it inserts
 //	hide-errors  the API accepts an order whose publish has failed
 //
-// With SHOP_PASSWORD an order needs the token of a login.
+// With SHOP_PASSWORD an order requires the token that POST /login returns.
 package main
 
 import (
@@ -33,7 +33,7 @@ const (
 var (
 	bug      = os.Getenv("SHOP_BUG")
 	password = os.Getenv("SHOP_PASSWORD")
-	token    = fmt.Sprintf("%x", sha256.Sum256([]byte(password))) // stands for a session that outlives a restart
+	token    = fmt.Sprintf("%x", sha256.Sum256([]byte(password))) // a session token that survives restarts
 )
 
 type shop struct {
@@ -90,7 +90,7 @@ func login(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "wrong password", http.StatusUnauthorized)
 		return
 	}
-	log.Print("issued the token ", token) // careless, and common
+	log.Print("issued the token ", token) // deliberately careless: applications often log secrets
 	_, _ = fmt.Fprintf(w, `{"token": %q}`, token)
 }
 
@@ -119,7 +119,7 @@ func (s shop) work(ctx context.Context) error {
 	}
 	consuming, err := consumer.Consume(func(m jetstream.Msg) {
 		if err := s.store(ctx, m); err != nil {
-			log.Print(err) // the message comes again
+			log.Print(err) // an unacknowledged message is redelivered
 		}
 	})
 	if err != nil {
@@ -129,6 +129,7 @@ func (s shop) work(ctx context.Context) error {
 	return errors.New("the consumer has ended")
 }
 
+// store inserts the order and then acks it. The unique column makes the insert idempotent under redelivery.
 func (s shop) store(ctx context.Context, m jetstream.Msg) error {
 	insert := "insert into orders values ($1, $1) on conflict do nothing"
 	switch bug {

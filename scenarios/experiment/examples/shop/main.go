@@ -1,9 +1,9 @@
-// Shop is an ordinary NATS application. It has no code for chaos.
+// Shop is an ordinary NATS application. It has no code that is specific to chaos.
 //
 //	checkout ── orders.new ──> ORDERS ──> billing ── invoices.new ──> INVOICES
 //	    └────── views.page ──> analytics
 //
-// It is correct unless SHOP_BUG names one of the mistakes below.
+// It is correct unless SHOP_BUG names one of the bugs below.
 package main
 
 import (
@@ -28,7 +28,7 @@ var bugs = []string{
 }
 
 const (
-	timeout = 2 * time.Second // of a request
+	timeout = 2 * time.Second // for one request
 	ackWait = 5 * time.Second
 )
 
@@ -103,11 +103,11 @@ func (s *shop) setUp(ctx context.Context) (jetstream.Consumer, error) {
 	return s.js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: ackWait})
 }
 
-// retry reports whether an attempt succeeded before ctx ended.
+// retry calls attempt, each time with a timeout, until it succeeds or ctx ends. It reports whether it succeeded.
 func retry(ctx context.Context, what string, attempt func(context.Context) error) bool {
 	for ; ctx.Err() == nil; sleep(ctx, timeout/4) {
-		bounded, cancel := context.WithTimeout(ctx, timeout)
-		err := attempt(bounded)
+		attemptCtx, cancel := context.WithTimeout(ctx, timeout)
+		err := attempt(attemptCtx)
 		if cancel(); err == nil {
 			return true
 		}
@@ -116,7 +116,7 @@ func retry(ctx context.Context, what string, attempt func(context.Context) error
 	return false
 }
 
-// sleep reports whether ctx goes on.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():

@@ -12,12 +12,12 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// checkout takes four orders a second.
+// checkout publishes up to four orders per second.
 func (s *shop) checkout(ctx context.Context) {
 	for sleep(ctx, time.Second/4) {
 		id := rand.Text()[:8]
 		order := fmt.Appendf(nil, `{"order": %q, "cents": 1999}`, id)
-		_ = s.nc.Publish("views.page", []byte("checkout")) // a lost one does no harm
+		_ = s.nc.Publish("views.page", []byte("checkout")) // a lost page view does no harm
 		switch s.bug {
 		case "publish-lost":
 			_, _ = s.js.PublishAsync("orders.new", order, jetstream.WithMsgID(id))
@@ -54,6 +54,8 @@ func (s *shop) billing(ctx context.Context, orders jetstream.Consumer) {
 	}
 }
 
+// bill publishes an order's invoice and then acks the order. The invoice's message ID is derived from the order,
+// so that the stream discards the duplicate if the order is redelivered.
 func (s *shop) bill(ctx context.Context, m jetstream.Msg) {
 	var order struct{ Order string }
 	if json.Unmarshal(m.Data(), &order) != nil {
@@ -70,7 +72,7 @@ func (s *shop) bill(ctx context.Context, m jetstream.Msg) {
 		sleep(ctx, ackWait+time.Second)
 	}
 	if s.store(ctx, "invoices.new", fmt.Appendf(nil, `{"order": %q}`, order.Order), jetstream.WithMsgID(id)) {
-		_ = m.Ack() // without it the order comes again
+		_ = m.Ack() // if the ack is lost, the order is redelivered
 	}
 }
 
@@ -86,7 +88,7 @@ func (s *shop) analytics(ctx context.Context) error {
 		}
 	})
 	if err == nil && s.bug == "slow-consumer" {
-		err = sub.SetPendingLimits(20, -1) // with the default of 500,000 it takes two days
+		err = sub.SetPendingLimits(20, -1) // the default limit would take far too long to reach
 	}
 	return err
 }
