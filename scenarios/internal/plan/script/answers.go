@@ -6,10 +6,10 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// Answers are what a player has got for one step.
+// Answers holds the messages that a client received in response to one step.
 type Answers []*nats.Msg
 
-// To reads them as those of a step.
+// To parses the answers as the reply to step s.
 func (a Answers) To(s Step) Reply {
 	if s.Do == Received {
 		return Messages(a)
@@ -23,7 +23,8 @@ func (r Reply) Arrived(after time.Duration) Reply {
 	return r
 }
 
-// Gist is that of the record, in which "no responders" is no answer.
+// Gist returns the [Gist] of the answers. It treats "no responders" as [NoAnswer], to match the history, which records
+// that status as an error and not as an answer.
 func (a Answers) Gist() string {
 	if Messages(a).Code == noResponders {
 		return NoAnswer

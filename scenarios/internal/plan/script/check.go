@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// A StepError is why one step cannot run.
+// A StepError explains why a step is invalid. Number counts from 1, and Line is [Step.Line].
 type StepError struct {
 	Number, Line int
 	Err          error
@@ -22,14 +22,14 @@ func (e *StepError) Error() string {
 
 func (e *StepError) Unwrap() error { return e.Err }
 
-// Check returns why a script cannot run on a topology.
+// Check returns an error if the script cannot run on topology t. An error in a step is a [*StepError].
 func (s Script) Check(t cluster.Topology) error {
 	if n := len(s.Steps); n == 0 || n+len(s.Audit) > MaxSteps {
 		return fmt.Errorf("a script has 1 to %d steps", MaxSteps)
 	}
-	inForce := map[string]bool{}
+	active := map[string]bool{}
 	for i, step := range slices.Concat(s.Steps, s.Audit) {
-		if err := step.check(t, inForce); err != nil {
+		if err := step.check(t, active); err != nil {
 			return &StepError{i + 1, step.Line, err}
 		}
 		if err := s.checkSubscribed(i, step); err != nil {
@@ -39,7 +39,9 @@ func (s Script) Check(t cluster.Topology) error {
 	return nil
 }
 
-func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
+// check validates one step. active has an entry for each fault label used so far, which is true until the fault is
+// healed; check updates it.
+func (s Step) check(t cluster.Topology, active map[string]bool) error {
 	if err := s.checkWant(); err != nil {
 		return err
 	}
@@ -65,28 +67,30 @@ func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
 		}
 	case Fault:
 		d, known := faults.Lookup(s.Fault.Verb)
-		if _, taken := inForce[label]; !known || taken || label == "" {
+		if _, taken := active[label]; !known || taken || label == "" {
 			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own", s.Fault.Verb)
 		}
 		if s.Fault.At != nil || s.Fault.For != 0 || s.Fault.Of != "" {
 			return errors.New("a fault in a script has no 'at', 'for' or 'of': use the steps wait and heal")
 		}
-		inForce[label] = !d.Has(faults.Instant)
+		active[label] = !d.Has(faults.Instant)
 		return d.Check(s.Fault.Target, s.Fault.Args, t)
 	case Heal:
-		if !inForce[label] {
+		if !active[label] {
 			return fmt.Errorf("no fault with the label %q is in force", label)
 		}
-		inForce[label] = false
+		active[label] = false
 	default:
 		return fmt.Errorf("%q is no kind of step", s.Do)
 	}
 	return nil
 }
 
+// wantedTypes are the types that a wanted value may have. [TypeNested] occurs only in answers.
 var wantedTypes = []ValueType{TypeAbsent, TypeBool, TypeNumber, TypeDuration, TypeTime, TypeText, TypeBinary,
 	TypeUntyped}
 
+// checkWant validates the step's Want and Expect.
 func (s Step) checkWant() error {
 	transfers := s.Call().API == Snapshot || s.Call().API == Restore
 	hasAnswer := s.Do == Request && s.Reply == "" && !transfers
@@ -108,8 +112,8 @@ func (s Step) checkWant() error {
 		if slices.ContainsFunc(f.Want, func(v Value) bool { return !slices.Contains(wantedTypes, v.Type) }) {
 			return fmt.Errorf("%s wants a value of an unknown type; the types are %q", f.Path, wantedTypes)
 		}
-		bounds := (f.Test == AtLeast || f.Test == AtMost) && len(f.Want) == 1 && f.Want[0].Rat() != nil
-		if f.Test != "" && f.Test != Not && !bounds {
+		isLimit := (f.Test == AtLeast || f.Test == AtMost) && len(f.Want) == 1 && f.Want[0].Rat() != nil
+		if f.Test != "" && f.Test != Not && !isLimit {
 			return fmt.Errorf("%s cannot be %s %s: at_least and at_most take a number", f.Path, f.Test, f.Want)
 		}
 	}

@@ -15,29 +15,37 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// An object is the body of a request.
-type object map[string]json.RawMessage
+// This file has the basic transformations that shrinking and mutation are built from: editing the configuration in a
+// request, and removing steps while keeping the remaining steps consistent.
+//
+// Removing a publish lowers the stream sequence of every later message. For example, if the publish of sequence 2 is
+// removed, an ack of sequence 2 must be removed too, and an ack of sequence 3 must become an ack of sequence 2.
 
-// parse returns nil for anything but an object in JSON.
-func parse(text string) (o object) {
+// A jsonObject is a request body or a configuration, with its values left undecoded.
+type jsonObject map[string]json.RawMessage
+
+// parseObject returns nil if text is not a JSON object.
+func parseObject(text string) (o jsonObject) {
 	if json.Unmarshal([]byte(text), &o) != nil {
 		return nil
 	}
 	return o
 }
 
-func (o object) String() string {
-	b, _ := json.Marshal(o) // its values were JSON
+// String encodes the object as JSON, leaving the wildcard ">" unescaped.
+func (o jsonObject) String() string {
+	b, _ := json.Marshal(o) // cannot fail: the values are valid JSON
 	return strings.ReplaceAll(string(b), `\u003e`, ">")
 }
 
-func (o object) without(keys ...string) object {
+// without deletes keys from o, in place, and returns o.
+func (o jsonObject) without(keys ...string) jsonObject {
 	maps.DeleteFunc(o, func(key string, _ json.RawMessage) bool { return slices.Contains(keys, key) })
 	return o
 }
 
-// withoutZeros leaves out what nats.go writes for options that are not set.
-func (o object) withoutZeros() object {
+// withoutZeros deletes, in place, the values that nats.go sends for options that are not set.
+func (o jsonObject) withoutZeros() jsonObject {
 	unset := map[string]string{"retention": `"limits"`, "discard": `"old"`, "compression": `"none"`,
 		"replay_policy": `"instant"`}
 	maps.DeleteFunc(o, func(key string, value json.RawMessage) bool {
@@ -46,25 +54,26 @@ func (o object) withoutZeros() object {
 	return o
 }
 
-// config returns that of the stream or consumer that a step creates or updates, or nil.
-func (s Step) config() object {
+// config returns a copy of the stream or consumer configuration that the step sends, or nil if it sends none.
+func (s Step) config() jsonObject {
 	switch s.Call().API {
 	case CreateStream, UpdateStream:
-		return parse(s.Data)
+		return parseObject(s.Data)
 	case CreateConsumer:
-		return parse(string(parse(s.Data)["config"]))
+		return parseObject(string(parseObject(s.Data)["config"]))
 	}
 	return nil
 }
 
-// WithoutDefaults shortens the configuration that a step sends.
-func (s Step) WithoutDefaults() Step { return s.withConfig(object.withoutZeros) }
+// WithoutDefaults returns the step with unset options removed from its configuration.
+func (s Step) WithoutDefaults() Step { return s.withConfig(jsonObject.withoutZeros) }
 
-func (s Step) withConfig(change func(object) object) Step {
+// withConfig returns the step with change applied to its configuration, if it has one.
+func (s Step) withConfig(change func(jsonObject) jsonObject) Step {
 	switch config := s.config(); {
 	case config == nil:
 	case s.Call().API == CreateConsumer:
-		body := parse(s.Data)
+		body := parseObject(s.Data)
 		body["config"] = json.RawMessage(change(config).String())
 		s.Data = body.String()
 	default:
@@ -73,13 +82,14 @@ func (s Step) withConfig(change func(object) object) Step {
 	return s
 }
 
-// mapValues returns a copy of a header, without the values that become "".
-func mapValues(header map[string][]string, change func(key, value string) string) map[string][]string {
+// mapHeader returns a copy of header with change applied to each value. If change turns a non-empty value into "", the
+// value is dropped.
+func mapHeader(header map[string][]string, change func(key, value string) string) map[string][]string {
 	changed := map[string][]string{}
 	for key, values := range header {
 		for _, value := range values {
-			if now := change(key, value); now != "" || value == "" {
-				changed[key] = append(changed[key], now)
+			if newValue := change(key, value); newValue != "" || value == "" {
+				changed[key] = append(changed[key], newValue)
 			}
 		}
 	}
@@ -89,8 +99,8 @@ func mapValues(header map[string][]string, change func(key, value string) string
 	return changed
 }
 
-// each returns a copy of the steps, with a change to each.
-func each(steps []Step, change func(*Step)) []Step {
+// mapSteps returns a copy of steps with change applied to each step.
+func mapSteps(steps []Step, change func(*Step)) []Step {
 	steps = slices.Clone(steps)
 	for i := range steps {
 		change(&steps[i])
@@ -98,104 +108,111 @@ func each(steps []Step, change func(*Step)) []Step {
 	return steps
 }
 
-// without leaves out some steps. The others go on naming the same messages, whose sequences are now lower.
-// The requests to a stream or consumer go with its creation: each would wait for an answer in vain.
-func without(steps []Step, gone func(i int) bool) (left []Step) {
-	removed := map[string][]uint64{} // by stream
+// removeSteps returns steps without the steps for which drop is true. It renumbers stream sequences, so that the
+// remaining steps refer to the same messages as before, and removes acks and deletions of removed messages.
+//
+// Removing the creation of a stream or consumer also removes the requests to it, which could otherwise only wait for
+// their timeouts.
+func removeSteps(steps []Step, drop func(i int) bool) (kept []Step) {
+	removed := map[string][]uint64{} // the sequences of removed publishes, by stream
 	type asset struct{ stream, consumer string }
-	created, lacking := map[asset]bool{}, map[asset]bool{}
+	created, missing := map[asset]bool{}, map[asset]bool{}
 	for i, s := range steps {
 		call := s.Call()
-		own := asset{s.Stream, call.Consumer}
+		target := asset{s.Stream, call.Consumer}
 		if s.creates() {
-			created[own] = created[own] || !gone(i)
-			lacking[own] = !created[own]
+			created[target] = created[target] || !drop(i)
+			missing[target] = !created[target]
 		}
 		switch api := call.API; {
-		case gone(i), lacking[own], lacking[asset{stream: s.Stream}]:
+		case drop(i), missing[target], missing[asset{stream: s.Stream}]:
 			if api == Publish && s.Seq > 0 {
 				removed[s.Stream] = append(removed[s.Stream], s.Seq)
 			}
-		case slices.Contains(removed[s.Stream], s.removes()):
+		case slices.Contains(removed[s.Stream], s.removedSeq()):
 		case api == DeleteStream:
 			delete(removed, s.Stream)
-			left = append(left, s)
+			kept = append(kept, s)
 		default:
-			left = append(left, s.renumbered(removed[s.Stream]))
+			kept = append(kept, s.renumbered(removed[s.Stream]))
 		}
 	}
-	return left
+	return kept
 }
 
-// removes returns the sequence that a step acknowledges or deletes, or 0.
-func (s Step) removes() (seq uint64) {
+// removedSeq returns the stream sequence that the step acks or deletes, or 0.
+func (s Step) removedSeq() (seq uint64) {
 	switch s.Call().API {
 	case Ack:
 		seq = s.Seq
 	case DeleteMessage:
-		_ = json.Unmarshal(parse(s.Data)["seq"], &seq) // an invalid request deletes nothing
+		_ = json.Unmarshal(parseObject(s.Data)["seq"], &seq) // an invalid request deletes nothing
 	}
 	return seq
 }
 
 var sequenceField = regexp.MustCompile(`"(seq|opt_start_seq|up_to_seq)":\d+`)
 
+// renumbered returns the step with its stream sequences adjusted for the removal of the given sequences.
 func (s Step) renumbered(removed []uint64) Step {
 	if len(removed) == 0 {
 		return s
 	}
-	// A start moves on to the next message that is left, and an expectation back to the one before.
-	next := func(seq uint64) uint64 {
+	// A reference to a removed message becomes a reference to the next remaining message. The expected-last-sequence
+	// headers below are the exception: they move back to the previous remaining message.
+	renumber := func(seq uint64) uint64 {
 		return seq - min(seq, uint64(len(slices.DeleteFunc(slices.Clone(removed), func(r uint64) bool { return r >= seq }))))
 	}
-	s.Seq = next(s.Seq)
+	s.Seq = renumber(s.Seq)
 	s.Data = sequenceField.ReplaceAllStringFunc(s.Data, func(field string) string {
 		name, value, _ := strings.Cut(field, ":")
-		seq, _ := strconv.ParseUint(value, 10, 64) // the largest one if it is out of range
-		return fmt.Sprint(name, ":", next(seq))
+		seq, _ := strconv.ParseUint(value, 10, 64) // returns the maximum if the value is out of range
+		return fmt.Sprint(name, ":", renumber(seq))
 	})
-	s.Header = mapValues(s.Header, func(key, value string) string {
+	s.Header = mapHeader(s.Header, func(key, value string) string {
 		seq, err := strconv.ParseUint(value, 10, 63)
 		if err != nil || key != nats.ExpectedLastSeqHdr && key != nats.ExpectedLastSubjSeqHdr {
 			return value
 		}
-		return fmt.Sprint(max(1, next(seq+1)) - 1)
+		return fmt.Sprint(max(1, renumber(seq+1)) - 1)
 	})
 	return s
 }
 
-// tidy joins waits, and leaves out steps that do nothing.
-func tidy(steps []Step) (left []Step) {
-	begun := map[string]bool{}
+// tidy merges adjacent waits and drops steps that have no effect: empty or leading waits, leading or repeated Converge
+// steps, and heals of faults that were removed.
+func tidy(steps []Step) (kept []Step) {
+	injected := map[string]bool{}
 	for _, s := range steps {
 		last := &Step{Do: Converge}
-		if len(left) > 0 {
-			last = &left[len(left)-1]
+		if len(kept) > 0 {
+			last = &kept[len(kept)-1]
 		}
 		switch {
 		case s.Do == Wait && last.Do == Wait:
 			last.For += s.For
-		case s.Do == Wait && (s.For == 0 || len(left) == 0), s.Do == Converge && last.Do == Converge,
-			s.Do == Heal && !begun[s.Fault.Label]:
+		case s.Do == Wait && (s.For == 0 || len(kept) == 0), s.Do == Converge && last.Do == Converge,
+			s.Do == Heal && !injected[s.Fault.Label]:
 		default:
-			left, begun[s.Fault.Label] = append(left, s), true
+			kept, injected[s.Fault.Label] = append(kept, s), true
 		}
 	}
-	return left
+	return kept
 }
 
-// On returns the steps for a topology with fewer nodes.
+// On returns the script's steps adapted to t, a topology with fewer nodes. It removes references to missing nodes, caps
+// replica counts at the cluster size, and drops faults that are invalid on t.
 func (s Script) On(t cluster.Topology) []Step {
 	size := len(t.Members())
 	lacks := func(id cluster.NodeID) bool { _, exists := t.Node(id); return !exists }
-	steps := each(s.Steps, func(step *Step) {
-		step.Node = labelIf(!lacks(cluster.NodeID(step.Node)), step.Node)
+	steps := mapSteps(s.Steps, func(step *Step) {
+		step.Node = stringIf(!lacks(cluster.NodeID(step.Node)), step.Node)
 		if step.Do == Fault && size == 1 {
 			step.Fault.Target = faults.Target{Role: faults.RoleAll}
-		} else if left := slices.DeleteFunc(slices.Clone(step.Fault.Target.Nodes), lacks); len(left) > 0 {
-			step.Fault.Target.Nodes = left
+		} else if kept := slices.DeleteFunc(slices.Clone(step.Fault.Target.Nodes), lacks); len(kept) > 0 {
+			step.Fault.Target.Nodes = kept
 		}
-		*step = step.withConfig(func(o object) object {
+		*step = step.withConfig(func(o jsonObject) jsonObject {
 			if n, _ := strconv.Atoi(string(o["num_replicas"])); n > size {
 				o["num_replicas"] = json.RawMessage(strconv.Itoa(size))
 			}

@@ -11,7 +11,7 @@ func (s Step) SameEntry(other Step) bool {
 	return s.Written() && s.Line == other.Line && s.Entry == other.Entry
 }
 
-// Entries groups the steps that come from one entry of an experiment. Any other step is alone.
+// Entries groups the steps by the experiment entry that they come from. Each recorded step is a group by itself.
 func (s Script) Entries() (all [][]Step) {
 	for i, step := range s.Steps {
 		if i == 0 || !step.SameEntry(s.Steps[i-1]) {
@@ -22,7 +22,7 @@ func (s Script) Entries() (all [][]Step) {
 	return all
 }
 
-// Sum describes one of the script's entries.
+// Sum returns a one-line summary of an element of [Script.Entries].
 func (s Script) Sum(entry []Step) string {
 	if entry[0].Subject == "" || len(entry) == 1 {
 		return s.Describe(entry[0])
@@ -30,8 +30,9 @@ func (s Script) Sum(entry []Step) string {
 	return fmt.Sprintf("%d requests, the last: %s", len(entry), s.Describe(entry[len(entry)-1]))
 }
 
-// Lacks reports whether a part of a script names a stream or a consumer that only the whole creates, or keeps
-// an edit without the earlier edits that it depends on.
+// Lacks reports whether s, a subset of the steps of whole, is missing a step that it depends on. That is the case if s
+// uses a stream or consumer that only whole creates, or keeps a configuration update without an earlier update of the
+// same object.
 func (s Script) Lacks(whole Script) bool {
 	created := func(in Script, stream, consumer string) bool {
 		return slices.ContainsFunc(in.Steps, func(o Step) bool {
@@ -41,21 +42,21 @@ func (s Script) Lacks(whole Script) bool {
 	lacks := func(stream, consumer string) bool {
 		return stream != "" && created(whole, stream, consumer) && !created(s, stream, consumer)
 	}
-	return s.lacksEdit(whole) || slices.ContainsFunc(s.Steps, func(step Step) bool {
+	return s.lacksEarlierUpdate(whole) || slices.ContainsFunc(s.Steps, func(step Step) bool {
 		call, t := step.Call(), step.Fault.Target
 		return lacks(call.Stream, "") || lacks(call.Stream, call.Consumer) || lacks(t.Stream, t.Consumer)
 	})
 }
 
-// lacksEdit reports whether a part of a script has an edit, but not an earlier edit of the same stream or consumer. A
-// written edit also sends the settings of the earlier edits. Removing one of them would therefore only seem to work:
-// the plan would still fail, but not the experiment file without that line.
-func (s Script) lacksEdit(whole Script) bool {
-	removed := map[string]bool{} // by the subject of the edit
+// lacksEarlierUpdate reports whether s keeps a configuration update but omits an earlier update of the same stream or
+// consumer. A written update also sends the settings of all earlier updates. Removing an earlier update would therefore
+// only seem to work: the plan would still fail, but the experiment file without that line might not.
+func (s Script) lacksEarlierUpdate(whole Script) bool {
+	removed := map[string]bool{} // by the subject of the update
 	for _, step := range whole.Steps {
-		edits := step.Call().API == UpdateStream || step.Call().API == CreateConsumer
+		isUpdate := step.Call().API == UpdateStream || step.Call().API == CreateConsumer
 		switch {
-		case !edits || !step.Written():
+		case !isUpdate || !step.Written():
 		case !slices.ContainsFunc(s.Steps, step.SameEntry):
 			if step.Expect == nil || step.Expect.Error == "" {
 				removed[step.Subject] = true

@@ -17,17 +17,17 @@ import (
 //
 // The file is copied into exported tests, so it imports only the standard library.
 
-// An Expectation is what the author of a script says about the answer to one step.
+// An Expectation describes the answer that one step must get.
 type Expectation struct {
 	Fields []Field `json:"fields,omitempty"`
-	// Error is a code, words of a description, [AnyError], [NoAnswer] or [ClusterUnavailable]. If Error is empty, the
-	// request must succeed.
+	// Error is the wanted error: a code, words from the error's description, [AnyError], [NoAnswer] or
+	// [ClusterUnavailable]. If Error is empty, the request must succeed.
 	Error string `json:"error,omitempty"`
 	// Within is the deadline for the wanted answer. A read is retried until then.
 	Within time.Duration `json:"within,omitempty"`
 }
 
-// A Field is a test of one part of a [Reply].
+// A Field is a test of the part of a [Reply] at Path, such as "state.messages".
 type Field struct {
 	Path string `json:"path"`
 	Test string `json:"test,omitempty"` // AtLeast, AtMost, Not, or "" for equality
@@ -55,8 +55,8 @@ const (
 // LeaderWithin is how long a read is retried while the cluster cannot answer it.
 const LeaderWithin = 20 * time.Second
 
-// Compare says how a reply differs from the expectation, or returns "" if the expectation holds. It returns an error
-// if the reply can decide neither.
+// Compare describes how r differs from the expectation, or returns "" if the expectation holds. It returns an error if
+// r shows neither, for example because a field name is misspelt.
 func (e Expectation) Compare(r Reply) (difference string, err error) {
 	if e.Error != "" {
 		difference, err = e.compareError(r)
@@ -66,13 +66,14 @@ func (e Expectation) Compare(r Reply) (difference string, err error) {
 	if difference != "" || err != nil {
 		return difference, err
 	}
-	// Silence has no arrival time, so wanted silence cannot be late.
+	// If the wanted result is a timeout, there is no arrival time that could be late.
 	if e.Within > 0 && r.After > e.Within && r.Error != NoAnswer {
 		return fmt.Sprintf("wanted %v, and got that only after %v", e, r.After.Round(time.Millisecond)), nil
 	}
 	return "", nil
 }
 
+// otherOutcome describes a reply whose error, or lack of an error, is not the wanted outcome.
 func (e Expectation) otherOutcome(r Reply) string {
 	if r.emptyFetch {
 		return fmt.Sprintf("wanted %v, and got an empty fetch with the status %d (%s)", e, r.Code, r.Error)
@@ -93,7 +94,7 @@ func (e Expectation) compareError(r Reply) (difference string, _ error) {
 }
 
 func (e Expectation) matchesError(r Reply) bool {
-	code, notCode := strconv.Atoi(e.Error)
+	code, parseErr := strconv.Atoi(e.Error)
 	switch {
 	case e.Error == ClusterUnavailable:
 		return r.Unavailable()
@@ -101,7 +102,7 @@ func (e Expectation) matchesError(r Reply) bool {
 		return r.failed() && (!e.MayBeElection(r) || r.Lasting || r.After >= LeaderWithin)
 	case r.Error == NoAnswer:
 		return e.Error == NoAnswer
-	case notCode == nil:
+	case parseErr == nil:
 		return r.Code == code || r.status == code
 	}
 	// The words must begin where a word of the description does, so that "valid" does not match "invalid".
@@ -109,8 +110,9 @@ func (e Expectation) matchesError(r Reply) bool {
 	return regexp.MustCompile(`(?i)(^|\b|\W)` + pattern).MatchString(r.Error)
 }
 
-// MayBeElection reports whether the step wants [AnyError], and got an error that an election causes too. Such an error
-// counts only if it outlasts an election. Otherwise any request would meet its want just after a leader is killed.
+// MayBeElection reports whether the step wants [AnyError] and r is an error that a leader election can also cause. Such
+// an error counts only if it outlasts an election. Otherwise any request sent just after a leader is killed would
+// satisfy the expectation.
 func (e Expectation) MayBeElection(r Reply) bool {
 	return e.Error == AnyError && r.Unavailable()
 }
@@ -178,7 +180,7 @@ func (f Field) checkTypes(values Values) error {
 	return nil
 }
 
-// holds applies the field's test. Equality is about a whole list, and the other tests are about each item.
+// holds applies the field's test. Equality compares the list as a whole; the other tests must hold for every item.
 func (f Field) holds(values Values) bool {
 	if f.Test == "" {
 		return slices.EqualFunc(f.Want.orAbsent(), values, equalValues)
@@ -191,6 +193,7 @@ func equalValues(want, got Value) bool {
 	return equal
 }
 
+// excludes reports whether a single item fails a Not, AtLeast or AtMost test.
 func (f Field) excludes(got Value) bool {
 	wanted := f.Want.orAbsent()
 	if f.Test == Not {
@@ -206,7 +209,7 @@ func (f Field) excludes(got Value) bool {
 	return number.Cmp(limit) > 0
 }
 
-// print shows the answer's numbers as durations if the script wants a duration.
+// print formats values from the answer. It shows numbers as durations if the wanted value is a duration.
 func (f Field) print(values Values) string {
 	values = slices.Clone(values)
 	for i, v := range values {
@@ -245,12 +248,12 @@ func (e Expectation) Pause(elapsed time.Duration) time.Duration {
 // a request during an election, and waiting for that request must not use up all the time until the deadline.
 func (e Expectation) Timeout(usual, elapsed time.Duration) time.Duration {
 	if e.Within == 0 || e.Error == NoAnswer || e.Error == ClusterUnavailable {
-		return usual // a shorter timeout would make wanted silence easier to get
+		return usual // a shorter timeout could itself cause the wanted error
 	}
 	return min(usual, max(time.Second, (e.Within-elapsed)/2))
 }
 
-// String is such as "{state.messages: 0} within 10s".
+// String formats the expectation, for example as "{state.messages: 0} within 10s".
 func (e Expectation) String() string {
 	var parts []string
 	for _, f := range e.Fields {

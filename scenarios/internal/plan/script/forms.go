@@ -7,19 +7,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A Form has the fields of a call, so that a misspelt one is refused before the run. A type is nil if it is unknown.
+// A Form describes the request and response bodies of a JetStream API call as Go types, so that a misspelt field in an
+// experiment file can be rejected before the run. A type is nil if it is unknown.
 type Form struct{ Request, Answer reflect.Type }
 
 type (
-	// StreamConfig is for packages that may import no client.
+	// StreamConfig is an alias for use by packages that must not import the NATS client.
 	StreamConfig = jetstream.StreamConfig
-	// ConsumerConfig is for them too.
+	// ConsumerConfig is an alias for use by packages that must not import the NATS client.
 	ConsumerConfig = jetstream.ConsumerConfig
 	// PubAck is the answer to a publish.
 	PubAck = jetstream.PubAck
 )
 
-// FormOf returns that of a call of the JetStream API.
+// FormOf returns the Form of a JetStream API call such as [StreamInfo], or the zero Form for an unknown call.
 func FormOf(api string) Form {
 	switch api {
 	case CreateStream, UpdateStream:
@@ -56,10 +57,10 @@ func form[Request, Answer any](Request, Answer) Form {
 	return Form{reflect.TypeFor[Request](), reflect.TypeFor[Answer]()}
 }
 
-// MessageFields are those of [Messages].
+// MessageFields lists the fields of a [Reply] that [Messages] builds.
 type MessageFields struct {
 	Messages  int                 `json:"messages"`
-	Found     bool                `json:"found"` // the last one is no marker of a deletion
+	Found     bool                `json:"found"` // there is a message, and the last is not a delete marker
 	Seq       []uint64            `json:"seq"`
 	Subject   []string            `json:"subject"`
 	Data      []string            `json:"data"`
@@ -68,7 +69,7 @@ type MessageFields struct {
 	Pending   []int               `json:"pending"`
 }
 
-// nats.go does not export these.
+// Request and response bodies for which nats.go exports no type.
 type (
 	infoRequest struct {
 		Offset   int    `json:"offset"`

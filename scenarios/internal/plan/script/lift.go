@@ -18,66 +18,76 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// auditMark begins the reading back, in a history.
+// This file converts a recorded history into a script ([Lift]), and annotates a script with the answers that it got in
+// a run ([Script.Answered]).
+//
+// A history has concurrent operations with start and end times, whereas a script is sequential. Operations are
+// therefore sorted by start time, the gaps between them become Wait steps, and a request that overlapped the next step
+// becomes Async.
+
+// auditMark is the mark in a history at which the final audit begins.
 const auditMark = "audit"
 
-// A timed step has its place in a history.
-type timed struct {
+// A timedStep is a step with its start and end times, in nanoseconds on the history's clock.
+type timedStep struct {
 	Step
 
 	From, To int64
 }
 
-// Lift makes a script of the requests in a history, of the restarts and waits of the harness, and of some
-// faults whose times count from a moment of that history. It has no steps if no request was recorded.
+// Lift builds a script from the requests in h, the harness's own restarts and waits for convergence, and the injected
+// faults. Each injected fault must have At set, relative to the history time since. The script has no steps if h has no
+// recorded request.
 func Lift(h *history.History, injected []engine.StepSpec, since int64) Script {
-	all := requests(h, nil, func(*history.Op) bool { return true })
+	all := requestSteps(h, nil, func(*history.Op) bool { return true })
 	if len(all) == 0 {
 		return Script{}
 	}
 	first := all[0].From
-	for i, f := range slices.Concat(inTurn(injected), restarts(h, since)) {
+	for i, f := range slices.Concat(trimOverlaps(injected), harnessRestarts(h, since)) {
 		from, to := since+int64(*f.At), since+int64(*f.At+f.For)
 		f.Label, f.At, f.For, first = fmt.Sprint("f", i+1), nil, 0, min(first, from)
 		d, _ := faults.Lookup(f.Verb)
-		all = append(all, timed{Step{Do: Fault, Fault: f, Async: d.Has(faults.Instant)}, from, from})
+		all = append(all, timedStep{Step{Do: Fault, Fault: f, Async: d.Has(faults.Instant)}, from, from})
 		if !d.Has(faults.Instant) {
-			all = append(all, timed{Step{Do: Heal, Fault: engine.StepSpec{Label: f.Label}}, to, to})
+			all = append(all, timedStep{Step{Do: Heal, Fault: engine.StepSpec{Label: f.Label}}, to, to})
 		}
 	}
 	for _, e := range h.Events {
 		if c, is := e.Convergence(); is && e.At > first {
-			all = append(all, timed{Step{Do: Converge}, e.At, e.At})
-			if !c.OK { // the run has failed by now
-				all = slices.DeleteFunc(all, func(t timed) bool { return t.From >= e.At })
+			all = append(all, timedStep{Step{Do: Converge}, e.At, e.At})
+			if !c.OK { // the run has already failed, so later steps are not needed
+				all = slices.DeleteFunc(all, func(t timedStep) bool { return t.From >= e.At })
 				break
 			}
 		}
 	}
-	return Script{Steps: tidy(inOrder(all))}
+	return Script{Steps: tidy(sequence(all))}
 }
 
-// inTurn ends a fault that holds a process when the next such fault hits it. An explorer lets them overlap, but
-// the catalogue stops only a daemon that runs.
-func inTurn(all []engine.StepSpec) []engine.StepSpec {
-	holds := func(f engine.StepSpec) bool { return endsProcess(f) || f.Verb == "pause" }
+// trimOverlaps returns the faults sorted by start time. If a fault stops or pauses a node that an earlier fault still
+// has stopped or paused, the earlier fault is shortened to end at that moment. The explorer lets such faults overlap,
+// but the fault catalogue can only stop a daemon that is running.
+func trimOverlaps(all []engine.StepSpec) []engine.StepSpec {
+	suspends := func(f engine.StepSpec) bool { return endsProcess(f) || f.Verb == "pause" }
 	all = slices.Clone(all)
 	slices.SortStableFunc(all, func(a, b engine.StepSpec) int { return cmp.Compare(*a.At, *b.At) })
 	for i, f := range all {
 		hit := func(id cluster.NodeID) bool { return slices.Contains(f.Target.Nodes, id) }
 		for k, earlier := range all[:i] {
-			left := *earlier.At + earlier.For - *f.At
-			if left > 0 && holds(earlier) && holds(f) && slices.ContainsFunc(earlier.Target.Nodes, hit) {
-				all[k].For -= left
+			overlap := *earlier.At + earlier.For - *f.At
+			if overlap > 0 && suspends(earlier) && suspends(f) && slices.ContainsFunc(earlier.Target.Nodes, hit) {
+				all[k].For -= overlap
 			}
 		}
 	}
 	return all
 }
 
-// inOrder keeps the pace of steps, and lets those overlap that did.
-func inOrder(all []timed) (steps []Step) {
-	slices.SortStableFunc(all, func(a, b timed) int { return cmp.Compare(a.From, b.From) })
+// sequence sorts steps by start time, and inserts waits that reproduce the recorded timing. A request becomes Async if
+// it got no answer or was still in flight when the next step started.
+func sequence(all []timedStep) (steps []Step) {
+	slices.SortStableFunc(all, func(a, b timedStep) int { return cmp.Compare(a.From, b.From) })
 	for i, t := range all {
 		next := t.To
 		if i+1 < len(all) {
@@ -94,14 +104,15 @@ func inOrder(all []timed) (steps []Step) {
 	return steps
 }
 
-// restarts returns as faults the stops that the harness itself has made. Each lasts until its next start.
-func restarts(h *history.History, since int64) (all []engine.StepSpec) {
+// harnessRestarts returns, as faults, the node stops that the harness performed itself. Each fault lasts until the next
+// node start. Times are relative to since.
+func harnessRestarts(h *history.History, since int64) (all []engine.StepSpec) {
 	verbs := map[string]string{"stopped with SIGKILL": "kill", "stopped with SIGTERM": "stop"}
 	var down *engine.StepSpec
 	for _, e := range h.Events {
 		at, verb := faults.Duration(e.At-since), verbs[e.Name]
 		if e.Data[history.DataUnprobed] == "power-failure" && e.Stage == history.StageInForce {
-			verb = "power-failure" // an injected one has parameters
+			verb = "power-failure" // not an injected power failure, which has parameters
 		}
 		switch {
 		case verb != "":
@@ -117,37 +128,42 @@ func restarts(h *history.History, since int64) (all []engine.StepSpec) {
 	return all
 }
 
-// requests returns the wanted operations that may have reached a server.
-func requests(h *history.History, witnesses []int64, wanted func(*history.Op) bool) (all []timed) {
-	owners := map[string]string{} // streams by their subjects
+// requestSteps converts the selected operations of h into steps, and marks those whose ID is in witnesses. It skips
+// requests that cannot have reached a server, unless they are witnesses.
+func requestSteps(h *history.History, witnesses []int64, selected func(*history.Op) bool) (all []timedStep) {
+	streamBySubject := map[string]string{} // stream names, by configured subject
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		if op.Wire == nil || op.Kind == history.Received || !wanted(op) {
+		if op.Wire == nil || op.Kind == history.Received || !selected(op) {
 			continue
 		}
 		s := stepOf(op, h.Start)
 		s.Witness = slices.Contains(witnesses, op.ID)
 		unsent := op.Outcome == history.Failed && len(op.Wire.Answers) == 0 && !s.Witness
-		if api := s.Call().API; unsent || api == "FC" || api == "SNAPSHOT.RESTORE" { // a player sends these by itself
+		// The player sends flow control responses and the chunks of a restore by itself.
+		if api := s.Call().API; unsent || api == "FC" || api == "SNAPSHOT.RESTORE" {
 			continue
 		}
 		var subjects []string
 		_ = json.Unmarshal(s.config()["subjects"], &subjects) // most steps have none
 		for _, subject := range subjects {
-			owners[subject] = cmp.Or(owners[subject], s.Stream)
+			streamBySubject[subject] = cmp.Or(streamBySubject[subject], s.Stream)
 		}
-		for _, subject := range slices.Sorted(maps.Keys(owners)) {
+		for _, subject := range slices.Sorted(maps.Keys(streamBySubject)) {
 			if s.Stream == "" && history.Matches(subject, s.Subject) {
-				s.Stream = owners[subject]
+				s.Stream = streamBySubject[subject]
 			}
 		}
-		all = append(all, timed{s, op.Invoke, max(op.Invoke, op.Complete)})
+		all = append(all, timedStep{s, op.Invoke, max(op.Invoke, op.Complete)})
 	}
 	return all
 }
 
 var absoluteTime = regexp.MustCompile(`2\d{3}-\d\d-\d\dT[\d:.]+Z`)
 
+// stepOf converts a recorded operation into a step. start is the wall-clock time at which the history begins. To make
+// the step repeatable, timestamps become offsets such as "{now+2s}", and an ack's subject is reduced to its consumer
+// and stream sequence.
 func stepOf(op *history.Op, start time.Time) Step {
 	relative := func(text string) string {
 		return absoluteTime.ReplaceAllStringFunc(text, func(match string) string {
@@ -162,7 +178,7 @@ func stepOf(op *history.Op, start time.Time) Step {
 	w := op.Wire
 	s := Step{Do: Request, Client: Client{op.Node, w.Account}, Subject: op.Key, Reply: w.Reply, Data: relative(w.Data),
 		Padding: w.Padding}
-	s.Header = mapValues(w.Header, func(_, value string) string { return relative(value) })
+	s.Header = mapHeader(w.Header, func(_, value string) string { return relative(value) })
 	switch {
 	case op.Kind == history.Subscribe:
 		s.Do, s.Queue = Subscribe, op.Value
@@ -176,16 +192,16 @@ func stepOf(op *history.Op, start time.Time) Step {
 	}
 	switch s.Stream = s.Call().Stream; s.Call().API {
 	case Snapshot:
-		s.Data = parse(s.Data).without("deliver_subject").String()
+		s.Data = parseObject(s.Data).without("deliver_subject").String()
 	case Restore:
 		s.Data = ""
 	}
-	return s.WithoutDefaults().answered(op)
+	return s.WithoutDefaults().withAnswer(op)
 }
 
-// answered notes what an operation got.
-func (s Step) answered(op *history.Op) Step {
-	if s.Do != Request || s.acksWith(op) {
+// withAnswer returns the step with Got, and for a publish also Seq, set from op.
+func (s Step) withAnswer(op *history.Op) Step {
+	if s.Do != Request || s.isAutoAck(op) {
 		return s
 	}
 	answers := answersOf(op)
@@ -204,39 +220,42 @@ func answersOf(op *history.Op) (answers []*nats.Msg) {
 	return answers
 }
 
-// Answered returns the script with what it got in a run. There, the Prev of a request is the number of its
-// step. witnesses are the operations that a violation names.
+// Answered returns a copy of the script annotated with the results of h, which must be a run of this script: it sets
+// each step's Got and Witness, and the script's Audit and Unseen. witnesses are the IDs of the operations that a
+// checker cited as evidence.
+//
+// In such a run, a request's [history.Op.Prev] is the number of its step.
 func (s Script) Answered(h *history.History, witnesses []int64) Script {
 	steps := slices.Clone(s.Steps)
 	for i := range steps {
 		steps[i].Got, steps[i].Witness = "", false
 	}
-	last, unseen := int64(0), false
+	lastWitnessAt, unseen := int64(0), false
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		named := slices.Contains(witnesses, op.ID)
-		if named {
-			last, unseen = max(last, op.Invoke), unseen || op.Kind == history.Received
+		isWitness := slices.Contains(witnesses, op.ID)
+		if isWitness {
+			lastWitnessAt, unseen = max(lastWitnessAt, op.Invoke), unseen || op.Kind == history.Received
 		}
 		if n := int(op.Prev); op.Kind == history.Sent && n > 0 && n <= len(steps) {
-			steps[n-1] = steps[n-1].answered(op)
-			steps[n-1].Witness = steps[n-1].Witness || named
+			steps[n-1] = steps[n-1].withAnswer(op)
+			steps[n-1].Witness = steps[n-1].Witness || isWitness
 		}
 	}
 	began, audited := h.Mark(auditMark)
-	audit := requests(h, witnesses, func(op *history.Op) bool {
-		return audited && op.Invoke >= began && op.Invoke <= last
+	audit := requestSteps(h, witnesses, func(op *history.Op) bool {
+		return audited && op.Invoke >= began && op.Invoke <= lastWitnessAt
 	})
-	audit = slices.DeleteFunc(audit, func(t timed) bool { return t.Reads() && !t.Witness })
+	audit = slices.DeleteFunc(audit, func(t timedStep) bool { return t.Reads() && !t.Witness })
 	for i := range audit {
 		audit[i].Node = ""
 	}
-	return Script{Steps: steps, Unseen: unseen, Audit: each(inOrder(audit), func(s *Step) { s.Async = false })}
+	return Script{Steps: steps, Unseen: unseen, Audit: mapSteps(sequence(audit), func(s *Step) { s.Async = false })}
 }
 
-// Unanswered returns only what a player needs.
+// Unanswered returns a script with only the steps of s, without the annotations that [Script.Answered] adds.
 func (s Script) Unanswered() Script {
-	return Script{Steps: each(s.Steps, func(step *Step) {
+	return Script{Steps: mapSteps(s.Steps, func(step *Step) {
 		step.Got, step.Witness = "", false
 		if step.Call().API != Ack {
 			step.Seq = 0

@@ -17,9 +17,11 @@ import (
 // 'want: {seq: 2}' nor satisfy 'want: {error: true}'. Later steps depend on earlier steps, so their answers cannot fail
 // the run either. The run is inconclusive instead.
 //
-// The history has the evidence for each step. A request is an operation whose Prev is the step's number. Whoever
-// cannot carry out a step for a reason that no operation shows, such as a fault that never struck, adds a [MissEvent].
+// The history has the evidence for each step. A request is an operation whose Prev is the step's number. Code that
+// cannot carry out a step for a reason that no operation shows, such as a fault that never took effect, adds a
+// [MissEvent].
 
+// dataMissedStep is the key of the step's number in the data of a [MissEvent].
 const dataMissedStep = "missed_step"
 
 // Values of [history.Op.Err] for a request that was sent. Any other error means that the client refused to send it.
@@ -29,7 +31,7 @@ const (
 	opDisconnected = "disconnected"
 )
 
-// MissEvent returns the note which says that the n-th step, counted from 1, did not happen as written.
+// MissEvent returns a history event that records that the n-th step, counted from 1, did not happen as written.
 func MissEvent(n int, why error) history.Event {
 	return history.Event{Kind: "note", Name: "a step did not happen as written", Detail: why.Error(),
 		Data: map[string]any{dataMissedStep: float64(n)}}
@@ -37,7 +39,7 @@ func MissEvent(n int, why error) history.Event {
 
 // Missed describes each step that has been missed so far, except for the steps that the script allows to fail.
 func (s Script) Missed(h *history.History) []string {
-	problems := s.problems(h, func(n int) bool { return !s.Steps[n-1].mayFail() })
+	problems := s.missReasons(h, func(n int) bool { return !s.Steps[n-1].mayFail() })
 	denials := history.Refusals(h)
 	for i, step := range s.Steps {
 		if denial := step.denialIn(denials); denial != "" {
@@ -55,11 +57,11 @@ func (s Script) Missed(h *history.History) []string {
 
 // WasMissed reports whether the n-th step was missed, in which case it has no answer to compare with its want.
 func (s Script) WasMissed(h *history.History, n int) bool {
-	return len(s.problems(h, func(other int) bool { return other == n && !s.Steps[n-1].mayFail() })) > 0
+	return len(s.missReasons(h, func(other int) bool { return other == n && !s.Steps[n-1].mayFail() })) > 0
 }
 
-// Unsent returns the places of the optional steps whose client never sent them. They cannot make a run inconclusive,
-// but a reader must not take them for tested.
+// Unsent returns the positions ([Step.Place]) of the optional written steps that the client never sent. Such steps do
+// not make a run inconclusive, but the report must not suggest that they were tested.
 func (s Script) Unsent(h *history.History) (places []string) {
 	for i := range h.Ops {
 		op := &h.Ops[i]
@@ -70,14 +72,14 @@ func (s Script) Unsent(h *history.History) (places []string) {
 	return slices.Compact(places)
 }
 
-// problems returns why steps were missed, by their number. It looks only at the selected steps.
-func (s Script) problems(h *history.History, selected func(n int) bool) map[int]string {
+// missReasons returns why each of the selected steps was missed, keyed by step number.
+func (s Script) missReasons(h *history.History, selected func(n int) bool) map[int]string {
 	problems := map[int]string{}
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		// Of a repeated read, the last attempt counts.
+		// For a retried read the last attempt counts. For any other step the first problem does.
 		if n := s.numberOf(op); n > 0 && selected(n) && (problems[n] == "" || s.Steps[n-1].Reads()) {
-			problems[n] = s.Steps[n-1].problemOf(op)
+			problems[n] = s.Steps[n-1].missReason(op)
 		}
 	}
 	for i := range h.Events {
@@ -99,22 +101,24 @@ func (s Script) numberOf(op *history.Op) int {
 	return n
 }
 
+// neverSent reports whether op failed in the client, before it was sent.
 func neverSent(op *history.Op) bool {
 	return op.Outcome != history.OK && len(op.Wire.Answers) == 0 &&
 		!slices.Contains([]string{opTimeout, opNoResponders, opDisconnected}, op.Err)
 }
 
-// problemOf returns why an operation of the step has not done its work, or "".
-func (s Step) problemOf(op *history.Op) string {
-	judged := s.Wants() && !s.acksWith(op)
+// missReason returns why op, one of the step's operations, makes the step count as missed, or "" if it does not. An
+// error from the server is no reason if the step has a want, because the want decides about that error.
+func (s Step) missReason(op *history.Op) string {
+	checkedByWant := s.Wants() && !s.isAutoAck(op)
 	switch {
-	case !judged && !s.Written() && op.Outcome == history.Unknown:
+	case !checkedByWant && !s.Written() && op.Outcome == history.Unknown:
 		return "" // the model allows for a recorded request that may have taken effect
 	case neverSent(op):
 		return "the client could not send it (" + op.Err + ")"
 	case op.Err == opDisconnected && !s.wantsSilence(op):
 		return "the connection broke before the answer was complete"
-	case judged:
+	case checkedByWant:
 		return ""
 	case len(op.Wire.Answers) == 0:
 		return op.Err
@@ -128,7 +132,7 @@ func (s Step) problemOf(op *history.Op) string {
 // wantsSilence reports whether the operation got no answer and the step wants just that, as for a request that is
 // meant to crash its node.
 func (s Step) wantsSilence(op *history.Op) bool {
-	if len(op.Wire.Answers) > 0 || s.acksWith(op) {
+	if len(op.Wire.Answers) > 0 || s.isAutoAck(op) {
 		return false
 	}
 	if s.Expect == nil {
@@ -138,8 +142,8 @@ func (s Step) wantsSilence(op *history.Op) bool {
 	return difference == "" && err == nil
 }
 
-// denialIn finds the permission or the limit that has stopped a written step. The server reports these apart from any
-// answer, and names at most the subject.
+// denialIn returns the server's permission or subscription-limit error that blocked this written step, or "". The
+// server sends these errors asynchronously and not as a reply, so they can be matched at best by subject.
 func (s Step) denialIn(all []history.Refusal) string {
 	if !s.Written() || s.Subject == "" || s.Wants() || s.mayFail() {
 		return ""
@@ -153,10 +157,11 @@ func (s Step) denialIn(all []history.Refusal) string {
 	return ""
 }
 
-// acksWith reports whether an operation is one of [Step.Ack].
-func (s Step) acksWith(op *history.Op) bool { return s.Ack != "" && ParseDelivery(op.Key).Seq > 0 }
+// isAutoAck reports whether op is an ack sent because of [Step.Ack], as opposed to the step's own request.
+func (s Step) isAutoAck(op *history.Op) bool { return s.Ack != "" && ParseDelivery(op.Key).Seq > 0 }
 
-// mayFail is also true of a read whose answer was the bug: a correct server gives another.
+// mayFail reports whether the step is allowed to fail: it is optional, it also failed in the recorded run, or it is a
+// read whose recorded answer showed the bug, so that a correct server answers differently.
 func (s Step) mayFail() bool {
 	failedBefore := s.refused() || s.Got == NoAnswer || strings.HasPrefix(s.Got, onlyStatus)
 	return s.Optional || failedBefore || s.Witness && s.Reads()

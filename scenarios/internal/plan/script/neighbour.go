@@ -14,10 +14,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// sideBySide neighbours share the faults of one run. A restart costs far more than a few more streams.
-const sideBySide = 16
+// This file mutates a script. A neighbour is a copy of a script with a few random changes, such as another stream
+// setting, an added mirror or a leader stepdown. The explorer runs neighbours of known scripts to find related bugs.
 
-// What a neighbour may add to a configuration. The limits suit the few messages of a script.
+// neighboursPerRun is the number of neighbours that share one cluster and its faults. A restart costs far more than a
+// few extra streams.
+const neighboursPerRun = 16
+
+// Settings that a mutation may add to a configuration. The limits are low, because a script has few messages.
 var (
 	streamSettings = []string{
 		`{"max_msgs":3}`, `{"max_bytes":200}`, `{"max_msgs_per_subject":1}`, `{"max_age":8000000000}`,
@@ -32,31 +36,33 @@ var (
 	retentions = []string{`{"retention":"workqueue"}`, `{"retention":"interest"}`, `{"retention":"limits"}`}
 )
 
-// Neighbours returns a script that plays several copies of s, each with a few things changed. The copies have the
-// same faults, on these nodes. Each subject of s must begin with the name of its stream.
+// Neighbours returns a script that runs several randomly mutated copies of s in parallel. The copies use separate
+// streams but share their faults, whose victims are picked from nodes. Each subject in s must begin with the name of
+// its stream.
 func (s Script) Neighbours(rng *rand.Rand, nodes []cluster.NodeID) Script {
 	shared := &neighbour{rng: rng, nodes: nodes}
-	// After a change, other answers may be right, and a healing too.
-	shared.Steps = each(s.Unanswered().Steps, func(step *Step) {
+	// After a mutation, other answers may be correct and a resync may be legitimate, so drop Want and the Intact steps.
+	shared.Steps = mapSteps(s.Unanswered().Steps, func(step *Step) {
 		step.Want = ""
-		if step.Fault.Target.Stream != "" { // or each copy would need a fault of its own
-			step.Fault.Target = shared.oneNode()
+		if step.Fault.Target.Stream != "" { // a fault that targets a stream cannot be shared by the copies
+			step.Fault.Target = shared.randomNode()
 		}
 	})
 	shared.Steps = slices.DeleteFunc(shared.Steps, func(step Step) bool { return step.Do == Intact })
-	shared.change(rng.IntN(3), shared.nodeAway, shared.restart)
+	shared.mutate(rng.IntN(3), shared.addOutage, shared.addRestart)
 	var copies []Script
-	for i := range sideBySide {
+	for i := range neighboursPerRun {
 		n := &neighbour{Script: Script{Steps: slices.Clone(shared.Steps)}, rng: rng}
-		n.change(1+rng.IntN(3), n.setting, n.edit, n.retention, n.consumer, n.copy, n.leader, n.publish)
-		n.handOver()
-		n.Steps = each(n.Steps, func(step *Step) { step.Stream = step.streamName() })
+		n.mutate(1+rng.IntN(3), n.addStreamSetting, n.addStreamUpdate, n.changeRetention, n.changeConsumer,
+			n.addMirrorOrSource, n.addStepdown, n.addPublishes)
+		n.leadAfterHeal()
+		n.Steps = mapSteps(n.Steps, func(step *Step) { step.Stream = step.streamName() })
 		copies = append(copies, n.Prefixed(string(rune('A'+i))))
 	}
 	return Together(copies...)
 }
 
-// A neighbour is a script that is being changed.
+// A neighbour is a script that is being mutated.
 type neighbour struct {
 	Script
 
@@ -64,108 +70,114 @@ type neighbour struct {
 	nodes []cluster.NodeID
 }
 
-func (n *neighbour) change(times int, ways ...func()) {
+// mutate applies a randomly picked mutation, the given number of times.
+func (n *neighbour) mutate(times int, mutations ...func()) {
 	for range times {
-		oneOf(n.rng, ways...)()
+		oneOf(n.rng, mutations...)()
 	}
 }
 
-// nodeAway lets a node miss some steps.
-func (n *neighbour) nodeAway() {
-	from := n.after(0)
+// addOutage makes one node unavailable for a random range of steps. It does nothing if another fault is active at the
+// start of the range.
+func (n *neighbour) addOutage() {
+	from := n.randomIndexAfter(0)
 	rest := Script{Steps: n.Steps[from:]}
 	if slices.ContainsFunc(n.Steps[:from], func(s Step) bool { return s.Do == Fault && rest.Lasts(s.Fault.Label) }) {
-		return // without a quorum, each request would wait for its timeout
+		return // a second fault could cost the quorum, and every request would time out
 	}
-	until := n.after(from - 1)
+	until := n.randomIndexAfter(from - 1)
 	if next := slices.IndexFunc(n.Steps[from:until], func(s Step) bool { return s.Do == Fault }); next >= 0 {
 		until = from + next
 	}
-	away := n.fault(oneOf(n.rng, "stop", "kill", "pause", "isolate"), n.oneNode())
-	n.insert(until, n.pause(), Step{Do: Heal, Fault: engine.StepSpec{Label: away.Fault.Label}}, Step{Do: Converge})
-	n.insert(from, away, wait(2*time.Second)) // for the elections
+	away := n.fault(oneOf(n.rng, "stop", "kill", "pause", "isolate"), n.randomNode())
+	n.insert(until, n.randomWait(), Step{Do: Heal, Fault: engine.StepSpec{Label: away.Fault.Label}}, Step{Do: Converge})
+	n.insert(from, away, wait(2*time.Second)) // leave time for elections
 }
 
-// restart adds one, or replaces one of the script.
-func (n *neighbour) restart() {
+// addRestart inserts a restart, or replaces a fault that has no Heal step with a restart.
+func (n *neighbour) addRestart() {
 	step := n.fault(oneOf(n.rng, "stop", "kill", "power-failure"),
-		oneOf(n.rng, n.oneNode(), faults.Target{Role: faults.RoleAll}))
+		oneOf(n.rng, n.randomNode(), faults.Target{Role: faults.RoleAll}))
 	old := slices.IndexFunc(n.Steps, func(s Step) bool { return s.Do == Fault && !n.Lasts(s.Fault.Label) })
 	if old >= 0 && n.rng.IntN(2) == 0 {
 		step.Fault.Label = n.Steps[old].Fault.Label
 		n.Steps[old] = step
 		return
 	}
-	n.insert(n.after(0), n.pause(), step)
+	n.insert(n.randomIndexAfter(0), n.randomWait(), step)
 }
 
-// setting gives a stream one more, from its creation on.
-func (n *neighbour) setting() {
-	name, _ := n.stream()
-	set(n.Steps, name, "", oneOf(n.rng, streamSettings...))
+// addStreamSetting adds a setting to a stream, starting at its creation.
+func (n *neighbour) addStreamSetting() {
+	name, _ := n.randomStream()
+	mergeSettings(n.Steps, name, "", oneOf(n.rng, streamSettings...))
 }
 
-// edit adds a setting to a stream that exists, or takes one away.
-func (n *neighbour) edit() {
-	name, created := n.stream()
-	at, config := n.after(created), ""
+// addStreamUpdate inserts a stream update that adds or removes a setting. To remove a setting, it adds the setting to
+// the configurations before the update.
+func (n *neighbour) addStreamUpdate() {
+	name, created := n.randomStream()
+	at, config := n.randomIndexAfter(created), ""
 	for _, s := range n.Steps[:at] {
 		if s.configures(name, "") {
 			config = s.Data
 		}
 	}
-	n.insert(at, request(UpdateStream, name, config))
-	set(oneOf(n.rng, n.Steps[:at], n.Steps[at:]), name, "", oneOf(n.rng, streamSettings...))
+	n.insert(at, apiRequest(UpdateStream, name, config))
+	mergeSettings(oneOf(n.rng, n.Steps[:at], n.Steps[at:]), name, "", oneOf(n.rng, streamSettings...))
 }
 
-func (n *neighbour) retention() {
-	name, created := n.stream()
-	set(n.Steps, name, "", oneOf(n.rng, retentions...))
-	n.consumerOf(name, created)
+// changeRetention sets a stream's retention policy, and makes sure that the stream has a consumer.
+func (n *neighbour) changeRetention() {
+	name, created := n.randomStream()
+	mergeSettings(n.Steps, name, "", oneOf(n.rng, retentions...))
+	n.ensureConsumer(name, created)
 }
 
-// consumer gives one another setting, or lets it take some messages and acknowledge one.
-func (n *neighbour) consumer() {
-	stream, created := n.stream()
-	name, created := n.consumerOf(stream, created)
+// changeConsumer either adds a setting to a consumer, or inserts a fetch and an ack.
+func (n *neighbour) changeConsumer() {
+	stream, created := n.randomStream()
+	name, created := n.ensureConsumer(stream, created)
 	if n.rng.IntN(2) == 0 {
-		set(n.Steps, stream, name, oneOf(n.rng, consumerSettings...))
+		mergeSettings(n.Steps, stream, name, oneOf(n.rng, consumerSettings...))
 		return
 	}
-	n.insert(n.after(created), pull(stream+"."+name),
-		Step{Do: Request, Subject: "$JS.ACK." + stream + "." + name, Data: "+ACK", Seq: 1 + n.rng.Uint64N(batch)})
+	n.insert(n.randomIndexAfter(created), pull(stream+"."+name),
+		Step{Do: Request, Subject: "$JS.ACK." + stream + "." + name, Data: "+ACK", Seq: 1 + n.rng.Uint64N(pullBatch)})
 }
 
-// copy adds a stream that mirrors or sources another.
-func (n *neighbour) copy() {
-	origin, name := n.Streams()[0], n.fresh("M") // the model does not know copies of copies
+// addMirrorOrSource adds a stream that mirrors or sources the script's first stream.
+func (n *neighbour) addMirrorOrSource() {
+	origin, name := n.Streams()[0], n.uniqueName("M") // the model does not support chains of mirrors or sources
 	from := fmt.Sprintf(oneOf(n.rng, `"mirror":{"name":%q}`, `"sources":[{"name":%q}]`), origin)
-	n.insert(n.after(n.creation(origin)), request(CreateStream, name,
+	n.insert(n.randomIndexAfter(n.creationIndex(origin)), apiRequest(CreateStream, name,
 		fmt.Sprintf(`{"name":%q,"storage":"file","num_replicas":3,%s}`, name, from)))
 }
 
-// leader makes that of a stream or consumer step down.
-func (n *neighbour) leader() {
-	name, created := n.stream()
-	step := request("STREAM.LEADER.STEPDOWN", name, "")
+// addStepdown makes a stream leader or a consumer leader step down.
+func (n *neighbour) addStepdown() {
+	name, created := n.randomStream()
+	step := apiRequest("STREAM.LEADER.STEPDOWN", name, "")
 	if n.rng.IntN(2) == 0 {
 		var consumer string
-		consumer, created = n.consumerOf(name, created)
-		step = request("CONSUMER.LEADER.STEPDOWN", name+"."+consumer, "")
+		consumer, created = n.ensureConsumer(name, created)
+		step = apiRequest("CONSUMER.LEADER.STEPDOWN", name+"."+consumer, "")
 	}
-	n.insert(n.after(created), step, wait(time.Second))
+	n.insert(n.randomIndexAfter(created), step, wait(time.Second))
 }
 
-func (n *neighbour) publish() {
-	name := n.Streams()[0] // a copy has no subjects
-	at := n.after(n.creation(name))
+// addPublishes inserts one to three publishes.
+func (n *neighbour) addPublishes() {
+	name := n.Streams()[0] // an added mirror or sourcing stream has no subjects
+	at := n.randomIndexAfter(n.creationIndex(name))
 	for range 1 + n.rng.IntN(3) {
-		n.insert(at, Step{Do: Request, Subject: name + oneOf(n.rng, ".a", ".b"), Data: n.fresh("more-")})
+		n.insert(at, Step{Do: Request, Subject: name + oneOf(n.rng, ".a", ".b"), Data: n.uniqueName("more-")})
 	}
 }
 
-// handOver lets each node that returns lead a consumer, and deliver before a comparison can heal its replica.
-func (n *neighbour) handOver() {
+// leadAfterHeal asks each node that returns from a fault to become the leader of the latest consumer, and then fetches
+// from the consumer. The node thus delivers messages before a replica comparison can resync its replica.
+func (n *neighbour) leadAfterHeal() {
 	var steps []Step
 	away, consumer := map[string][]cluster.NodeID{}, ""
 	for _, s := range n.Steps {
@@ -176,7 +188,7 @@ func (n *neighbour) handOver() {
 		case s.Do == Fault:
 			away[s.Fault.Label] = s.Fault.Target.Nodes
 		case s.Do == Heal && consumer != "" && len(nodes) > 0:
-			lead := request("CONSUMER.LEADER.STEPDOWN", consumer, fmt.Sprintf(`{"placement":{"preferred":%q}}`, nodes[0]))
+			lead := apiRequest("CONSUMER.LEADER.STEPDOWN", consumer, fmt.Sprintf(`{"placement":{"preferred":%q}}`, nodes[0]))
 			take := pull(consumer)
 			lead.Async, take.Async = true, true
 			steps = append(steps, wait(time.Second), lead, wait(time.Second/2), take, wait(time.Second/2))
@@ -185,56 +197,60 @@ func (n *neighbour) handOver() {
 	n.Steps = steps
 }
 
-// stream draws one, and returns the step that creates it.
-func (n *neighbour) stream() (name string, created int) {
+// randomStream picks a stream, and returns its name and the index of the step that creates it.
+func (n *neighbour) randomStream() (name string, created int) {
 	name = oneOf(n.rng, n.Streams()...)
-	return name, n.creation(name)
+	return name, n.creationIndex(name)
 }
 
-// consumerOf returns the first consumer of a stream, and the step that creates it. It adds one if there is none.
-func (n *neighbour) consumerOf(stream string, streamCreated int) (name string, created int) {
+// ensureConsumer returns the stream's first consumer and the index of the step that creates it. It adds a consumer if
+// the stream has none.
+func (n *neighbour) ensureConsumer(stream string, streamCreated int) (name string, created int) {
 	for i, s := range n.Steps {
 		if call := s.Call(); call.API == CreateConsumer && call.Stream == stream {
 			return call.Consumer, i
 		}
 	}
-	name = n.fresh("C")
-	n.insert(streamCreated+1, request(CreateConsumer, stream+"."+name, fmt.Sprintf(`{"stream_name":%q,"config":{`+
+	name = n.uniqueName("C")
+	n.insert(streamCreated+1, apiRequest(CreateConsumer, stream+"."+name, fmt.Sprintf(`{"stream_name":%q,"config":{`+
 		`"durable_name":%q,"description":%[2]q,"ack_policy":"explicit","deliver_policy":"all","ack_wait":1000000000}}`,
 		stream, name)))
 	return name, streamCreated + 1
 }
 
-func (n *neighbour) creation(stream string) int {
+// creationIndex returns the index of the first step that configures stream.
+func (n *neighbour) creationIndex(stream string) int {
 	return slices.IndexFunc(n.Steps, func(s Step) bool { return s.configures(stream, "") })
 }
 
-// after draws a place behind a step.
-func (n *neighbour) after(step int) int { return step + 1 + n.rng.IntN(len(n.Steps)-step) }
+// randomIndexAfter picks an insertion index greater than step.
+func (n *neighbour) randomIndexAfter(step int) int { return step + 1 + n.rng.IntN(len(n.Steps)-step) }
 
 func (n *neighbour) insert(at int, steps ...Step) { n.Steps = slices.Insert(n.Steps, at, steps...) }
 
-// fresh returns a name for the next step that is inserted.
-func (n *neighbour) fresh(prefix string) string { return fmt.Sprint(prefix, len(n.Steps)) }
+// uniqueName returns a name for the next inserted step. It is unique because the script only grows.
+func (n *neighbour) uniqueName(prefix string) string { return fmt.Sprint(prefix, len(n.Steps)) }
 
 func (n *neighbour) fault(verb string, on faults.Target) Step {
-	return Step{Do: Fault, Fault: engine.StepSpec{Verb: verb, Label: n.fresh("near-"), Target: on}}
+	return Step{Do: Fault, Fault: engine.StepSpec{Verb: verb, Label: n.uniqueName("near-"), Target: on}}
 }
 
-func (n *neighbour) oneNode() faults.Target {
+func (n *neighbour) randomNode() faults.Target {
 	return faults.Target{Nodes: []cluster.NodeID{oneOf(n.rng, n.nodes...)}}
 }
 
-// pause is at times long enough for an expiry, and rarely for the server's periodic syncs and snapshots.
-func (n *neighbour) pause() Step {
+// randomWait returns a wait that is sometimes long enough for messages to expire, and occasionally long enough for the
+// server's periodic syncs and snapshots.
+func (n *neighbour) randomWait() Step {
 	return wait(time.Second * oneOf[time.Duration](n.rng, 0, 0, 0, 1, 1, 10, 10, 10, 10, 150))
 }
 
-// set changes each configuration of a stream, or of its consumer if that is not "".
-func set(steps []Step, stream, consumer, settings string) {
+// mergeSettings merges a JSON object into every configuration that steps send for stream, or for its consumer if
+// consumer is not "". It modifies steps in place.
+func mergeSettings(steps []Step, stream, consumer, settings string) {
 	for i, s := range steps {
 		if s.configures(stream, consumer) {
-			steps[i] = s.withConfig(func(o object) object { maps.Copy(o, parse(settings)); return o })
+			steps[i] = s.withConfig(func(o jsonObject) jsonObject { maps.Copy(o, parseObject(settings)); return o })
 		}
 	}
 }
@@ -243,20 +259,21 @@ func (s Step) configures(stream, consumer string) bool {
 	return s.config() != nil && s.Call().Stream == stream && s.Call().Consumer == consumer
 }
 
+// streamName returns the step's stream. For a publish it relies on the subject starting with the stream name.
 func (s Step) streamName() string {
 	first, _, _ := strings.Cut(s.Subject, ".")
 	return cmp.Or(s.Stream, s.Call().Stream, first)
 }
 
-func request(api, of, body string) Step {
+func apiRequest(api, of, body string) Step {
 	return Step{Do: Request, Subject: "$JS.API." + api + "." + of, Data: body}
 }
 
-// batch is how many messages a pull asks for.
-const batch = 3
+// pullBatch is the number of messages that an inserted pull request asks for.
+const pullBatch = 3
 
 func pull(consumer string) Step {
-	return request("CONSUMER.MSG.NEXT", consumer, fmt.Sprintf(`{"batch":%d,"expires":100000000}`, batch))
+	return apiRequest("CONSUMER.MSG.NEXT", consumer, fmt.Sprintf(`{"batch":%d,"expires":100000000}`, pullBatch))
 }
 
 func wait(d time.Duration) Step { return Step{Do: Wait, For: faults.Duration(d)} }

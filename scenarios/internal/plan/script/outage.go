@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// This file tells an election from an error that lasts.
+// This file distinguishes a brief outage during a leader election from a lasting error.
 //
 // A timeout or "no responders" may only mean that a leader was being elected, so it does not show that the server
 // refuses a request. The request cannot be sent again, because it may change something. Instead we ask the cluster
@@ -19,9 +19,9 @@ import (
 //
 // The file is copied into exported tests, so it imports only nats.go and the standard library.
 
-// A Recipient is whatever has to answer a request.
+// A Recipient is the stream, consumer or meta leader that has to answer a request on Subject.
 type Recipient struct {
-	Conn    *nats.Conn // that sent the request
+	Conn    *nats.Conn // the connection that sent the request
 	Subject string
 	// Stream is the stream that the script has created for Subject, if any. It is used only if there is no meta leader
 	// to ask, because a stream can work without a meta leader.
@@ -41,8 +41,9 @@ func (to Recipient) Absent(r Reply) bool {
 	return r.Code == noResponders && to.state(AnswerWithin) == recipientAbsent
 }
 
-// ErrorLasts reports whether the cause of r, an error that an election causes too, outlasts an election. Unless the
-// recipient is absent, ErrorLasts waits for [LeaderWithin].
+// ErrorLasts reports whether the cause of r outlasts a leader election. r must be an error that an election can also
+// cause. Unless the recipient does not exist, ErrorLasts blocks for [LeaderWithin] and then asks about the recipient
+// again.
 func (to Recipient) ErrorLasts(ctx context.Context, r Reply) bool {
 	if to.Absent(r) {
 		return true
@@ -57,6 +58,7 @@ func (to Recipient) ErrorLasts(ctx context.Context, r Reply) bool {
 	return state == recipientUnavailable || state == recipientAbsent && r.Code == noResponders
 }
 
+// state asks the cluster whether the recipient exists and has a leader. timeout applies to each request.
 func (to Recipient) state(timeout time.Duration) recipientState {
 	prefix, call := splitAPISubject(to.Subject)
 	q := inquiry{nc: to.Conn, prefix: prefix, timeout: timeout}
@@ -113,7 +115,7 @@ func firstTwoTokens(subject string) (first, second string) {
 	return first, second
 }
 
-// An inquiry asks the JetStream API about a recipient. It changes nothing.
+// An inquiry sends read-only JetStream API requests about a recipient.
 type inquiry struct {
 	nc      *nats.Conn
 	prefix  string
@@ -153,7 +155,8 @@ func (q inquiry) stateOf(stream, consumer string) recipientState {
 	return state
 }
 
-// ask waits for the answer of a leader. Other nodes may report an outage first, for example if they lack a meta leader.
+// ask sends an API request and waits for a leader's answer. It ignores answers that report an outage, because other
+// nodes may send those first, for example if they know no meta leader.
 func (q inquiry) ask(call string, body []byte) (inquiryAnswer, recipientState) {
 	inbox, err := q.nc.SubscribeSync(q.nc.NewInbox())
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 // This file turns the messages that answer a request into a Reply: an error, or a tree of typed values.
 // It is copied into exported tests, so it imports only nats.go and the standard library.
 
-// A Reply is what came back for one request.
+// A Reply is the parsed result of one request.
 type Reply struct {
 	Code  int    // the err_code of a JetStream error, or a status code
 	Error string // the error's description, [NoAnswer] after a timeout, or "" after a success
@@ -26,7 +26,7 @@ type Reply struct {
 	// After is the time from a read's first attempt until this reply. The caller sets it. It stays 0 for a request
 	// that is sent only once, because that request's timeout already excludes a late reply.
 	After time.Duration
-	// Lasting says that no election explains the error. The caller sets it; see [Recipient].
+	// Lasting is true if the error cannot be explained by a leader election. The caller sets it; see [Recipient].
 	Lasting bool
 
 	status     int  // the code that a JetStream error has besides its err_code, such as 404
@@ -47,7 +47,8 @@ const (
 	noMessage                                 = 10037
 )
 
-// Refused is false for an error which only says that there is no message.
+// Refused reports whether the request failed, including by timeout. An error that only means "no message" does not
+// count.
 func (r Reply) Refused() bool {
 	return r.Error != "" && !r.emptyFetch && r.Code != notFound && r.Code != noMessage
 }
@@ -66,7 +67,7 @@ func (r Reply) Unavailable() bool {
 		slices.Contains([]int{noResponders, unavailable, notLeader, streamOffline, consumerOffline}, r.Code)
 }
 
-// Problem is the error in the server's words.
+// Problem formats the reply's error with its code, or returns "" after a success.
 func (r Reply) Problem() string {
 	if r.Code == 0 {
 		return r.Error
@@ -74,7 +75,8 @@ func (r Reply) Problem() string {
 	return fmt.Sprintf("error %d (%s)", r.Code, r.Error)
 }
 
-// WithStatus adds the answer that nats.go has turned into an error.
+// WithStatus appends a 503 status message to answers if err is [nats.ErrNoResponders]. nats.go converts that message
+// into an error, but [ReplyTo] needs the message.
 func WithStatus(answers []*nats.Msg, err error) []*nats.Msg {
 	if errors.Is(err, nats.ErrNoResponders) {
 		return append(answers, &nats.Msg{Header: nats.Header{"Status": {strconv.Itoa(noResponders)}}})
@@ -106,12 +108,14 @@ func serverStatusCode(m *nats.Msg) int {
 	return code
 }
 
-// sentToInbox is also true without a subject, because the history omits the subjects of inboxes.
+// sentToInbox reports whether m was addressed to an inbox. An empty subject counts, because the history omits inbox
+// subjects.
 func sentToInbox(m *nats.Msg) bool {
 	return m.Subject == "" || strings.HasPrefix(m.Subject, nats.InboxPrefix)
 }
 
-// ReplyTo reads the answers to a request on a subject.
+// ReplyTo parses the messages that answered a request on subject. Pull requests and gets yield the fields of
+// [Messages]; other requests yield the fields of their JSON response.
 func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	const heartbeat = 100
 	switch {
@@ -155,8 +159,9 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	return Reply{body: parseReplyNode(answers[0].Data)}
 }
 
-// Messages returns a reply with the number of messages, and a list for each of their properties. A status is an
-// error only if no message came.
+// Messages builds a reply from delivered messages. The reply has the number of messages, and for each property (seq,
+// subject, data and so on) a list of the messages' values. An error status becomes the reply's error only if no message
+// arrived.
 func Messages(all []*nats.Msg) (r Reply) {
 	fields := map[string]replyNode{}
 	var headers []nats.Header
@@ -211,7 +216,7 @@ func (r Reply) setHeaders(headers []nats.Header) {
 	r.body.fields["headers"] = replyNode{value: Value{Type: TypeNested, Text: "{" + names + "}"}, fields: lists}
 }
 
-// with returns the list with one more item.
+// with returns the list n with v appended.
 func (n replyNode) with(v Value) replyNode {
 	return replyNode{items: append(n.items, replyNode{value: v})}
 }

@@ -1,7 +1,3 @@
-// Package script has a failure as a short list of requests and faults. It needs no seed, so it runs on every
-// backend, and outlives a change of the harness.
-//
-//	history ── Lift ──> hundreds of steps ── Shrink ──> a few ──> plan, or a Go test
 package script
 
 import (
@@ -17,85 +13,93 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
-// MaxSteps and maxPadding limit a script that a person has edited.
+// Limits that Check enforces, since users may edit scripts.
 const (
+	// MaxSteps is the maximum number of steps in a script, including its Audit.
 	MaxSteps   = 20_000
 	maxPadding = 8 << 20
 	maxWait    = faults.Duration(10 * time.Minute)
 )
 
-// A Script begins on an empty cluster. After its steps the cluster must converge, and is read back.
+// A Script is a list of steps that starts on an empty cluster. After the last step the cluster must converge, and the
+// harness audits it by reading back what it stores.
 type Script struct {
 	Steps []Step `json:"steps"`
-	// Audit is what the reading back did until the failure showed. It is a record, and is not played.
+	// Audit holds the requests that the final audit sent, up to the point at which the failure showed. It only
+	// documents the failure; the harness does not run these steps.
 	Audit []Step `json:"audit,omitempty"`
-	// Unseen says that the failure shows in messages to a subscription, which no step has.
+	// Unseen is true if the failure showed in messages delivered to a subscription, which no step's Got records.
 	Unseen bool `json:"unseen,omitempty"`
-	// Prompt says that no replica can miss an ack. The cluster then gets no more time to converge for that.
+	// Prompt disables the extra time to converge that a script normally gets if [Script.Consumed] is true. That time
+	// lets a replica that has missed an ack catch up, so set Prompt only if no replica can miss an ack.
 	Prompt bool `json:"prompt,omitempty"`
 }
 
 // A Kind is what a step does.
 type Kind string
 
-// The kinds of steps.
+// The kinds of steps. A Request waits for an answer.
 const (
 	Request     Kind = "request"
-	Send        Kind = "send" // a message that gets no answer
+	Send        Kind = "send" // publishes without waiting for an answer
 	Subscribe   Kind = "subscribe"
 	Unsubscribe Kind = "unsubscribe"
-	Received    Kind = "received" // its answer is what the subscriptions of Subject have got so far
+	Received    Kind = "received" // its answer is the messages that subscriptions to Subject have received so far
 	Wait        Kind = "wait"
-	Converge    Kind = "converge" // does nothing while a fault is in force
-	// Intact wants that no node of membershipd has healed its replica of Stream since it started. A healing would
-	// hide the bug that made the replica differ.
+	Converge    Kind = "converge" // does nothing while a fault is active
+	// Intact checks that no membershipd node has resynced its replica of Stream since the node started. A resync would
+	// hide the bug that made the replica diverge.
 	Intact Kind = "intact"
-	// Fault lasts until the Heal with its label. Without one it ends at once, and the cluster must converge.
+	// Fault injects a fault or performs an operator action. A fault stays active until the Heal step with the same
+	// label. If there is no such step, the fault is healed immediately and followed by a Converge.
 	Fault Kind = "fault"
 	Heal  Kind = "heal"
 )
 
-// A Step is one line of a script.
+// A Step is one request, wait or fault of a script. Do determines which of the other fields apply.
 type Step struct {
 	Do    Kind            `json:"do"`
-	For   faults.Duration `json:"for,omitempty"`   // of a Wait
-	Fault engine.StepSpec `json:"fault,omitzero"`  // a Heal has only its label
+	For   faults.Duration `json:"for,omitempty"`   // the duration of a Wait
+	Fault engine.StepSpec `json:"fault,omitzero"`  // for a Fault; a Heal sets only the label
 	Async bool            `json:"async,omitempty"` // the next step does not wait for this one
-	Line  int             `json:"line,omitempty"`  // in the experiment that it comes from
-	// Entry counts the earlier entries that begin in the same Line, as in an experiment that is one line of JSON.
+	Line  int             `json:"line,omitempty"`  // the line in the experiment file, or 0 for a recorded step
+	// Entry is the index of the step's entry among the entries that start on Line. It matters when several entries
+	// share a line, as in an experiment file that is a single line of JSON.
 	Entry int `json:"entry,omitempty"`
 
 	Client
-	// Subject is $JS.ACK.STREAM.CONSUMER for an ack of the latest delivery of Seq.
+	// Subject is the subject to publish or subscribe to. To ack the latest delivery of the stream sequence Seq, use the
+	// short form $JS.ACK.STREAM.CONSUMER.
 	Subject string              `json:"subject,omitempty"`
 	Queue   string              `json:"queue,omitempty"`
-	Reply   string              `json:"reply,omitempty"` // in a fast batch: what follows the inbox
+	Reply   string              `json:"reply,omitempty"` // in a fast batch, the reply subject after the inbox
 	Header  map[string][]string `json:"header,omitempty"`
-	Data    string              `json:"data,omitempty"`    // "{now+2s}" is a time, also in a header
-	Padding int                 `json:"padding,omitempty"` // dots before Data
-	Stream  string              `json:"stream,omitempty"`  // that the step is about
-	Seq     uint64              `json:"seq,omitempty"`     // that an ack is for, or that a publish got
-	Ack     string              `json:"ack,omitempty"`     // answers each delivery to a pull or a subscription
+	Data    string              `json:"data,omitempty"`    // the payload; see [Message] for "{now+2s}"
+	Padding int                 `json:"padding,omitempty"` // the number of dots to put before Data
+	Stream  string              `json:"stream,omitempty"`  // the stream that the step concerns
+	Seq     uint64              `json:"seq,omitempty"`     // the stream sequence to ack, or that a publish got
+	Ack     string              `json:"ack,omitempty"`     // the response to each message that is delivered
 
-	Timeout  faults.Duration `json:"timeout,omitempty"`  // in the place of [AnswerWithin]
+	Timeout  faults.Duration `json:"timeout,omitempty"`  // overrides [AnswerWithin]
 	Optional bool            `json:"optional,omitempty"` // later steps do not depend on its success
 
-	// Want is the [Gist] that a request must get, where the model allows others too. A read is repeated until it does.
+	// Want is the [Gist] that the request's answer must have, even if the model would allow other answers. A read is
+	// retried until it gets this answer or times out.
 	Want string `json:"want,omitempty"`
-	// Expect is the same for single fields.
+	// Expect is an alternative to Want that tests individual fields or the error.
 	Expect *Expectation `json:"expect,omitempty"`
 
 	Got     string `json:"got,omitempty"`     // the [Gist] of the answers in the run that failed
-	Witness bool   `json:"witness,omitempty"` // the violation names this request
+	Witness bool   `json:"witness,omitempty"` // the checker cited this request as evidence of the failure
 }
 
-// A Client is one connection.
+// A Client identifies one connection. Steps with equal Clients share the connection.
 type Client struct {
-	Node    string `json:"node,omitempty"`    // see [Step.Pinned]; "" for the first one
-	Account string `json:"account,omitempty"` // "" for the usual one
+	Node    string `json:"node,omitempty"`    // see [Step.Pinned]; "" for the first node
+	Account string `json:"account,omitempty"` // "" for the default account
 }
 
-// Calls of the JetStream API that a script must know.
+// Values of [history.APICall.API] that scripts treat specially. All but Publish and Ack are JetStream API calls.
 const (
 	Publish        = "PUBLISH"
 	Ack            = "ACK"
@@ -103,7 +107,7 @@ const (
 	UpdateStream   = "STREAM.UPDATE"
 	DeleteStream   = "STREAM.DELETE"
 	Snapshot       = "STREAM.SNAPSHOT"
-	Restore        = "STREAM.RESTORE" // of the stream's latest snapshot
+	Restore        = "STREAM.RESTORE" // restores the stream's latest snapshot
 	DeleteMessage  = "STREAM.MSG.DELETE"
 	CreateConsumer = "CONSUMER.CREATE"
 	CreateDurable  = "CONSUMER.DURABLE.CREATE"
@@ -117,7 +121,7 @@ const (
 	DirectGet      = "DIRECT.GET"
 )
 
-// Call reads the subject of a request. Any other step has none.
+// Call parses the subject of a Request or Send step. It returns the zero value for other steps.
 func (s Step) Call() history.APICall {
 	if s.Do != Request && s.Do != Send {
 		return history.APICall{}
@@ -125,7 +129,7 @@ func (s Step) Call() history.APICall {
 	return history.ParseAPICall(s.Subject)
 }
 
-// Reads reports whether a step asks without changing anything.
+// Reads reports whether the step is read-only, and therefore safe to retry.
 func (s Step) Reads() bool {
 	return s.Do == Received || slices.Contains([]string{"INFO", StreamInfo, "STREAM.NAMES", "STREAM.LIST", Get, DirectGet,
 		ConsumerInfo, "CONSUMER.NAMES", "CONSUMER.LIST"}, s.Call().API)
@@ -141,7 +145,8 @@ func (s Step) Written() bool { return s.Line > 0 }
 // Pinned reports whether the step's client may connect only to its Node. A recorded client only starts there.
 func (s Step) Pinned() bool { return s.Written() && s.Node != "" }
 
-// Spreads is how long the step after a subscription waits until other nodes know of it. A finding has its own pace.
+// Spreads returns how long to wait after a Subscribe step, so that the subscription can propagate to the other nodes.
+// It is 0 for a recorded step, whose script already contains the recorded waits.
 func (s Step) Spreads() time.Duration {
 	if !s.Written() {
 		return 0
@@ -149,7 +154,8 @@ func (s Step) Spreads() time.Duration {
 	return 200 * time.Millisecond
 }
 
-// Place tells a reader where the n-th step stands.
+// Place describes the step's position for use in messages, such as "line 7" or "step 3". n is the step's number,
+// counted from 1.
 func (s Step) Place(n int) string {
 	if s.Entry > 0 {
 		return fmt.Sprintf("line %d, entry %d", s.Line, s.Entry+1)
@@ -160,20 +166,21 @@ func (s Step) Place(n int) string {
 	return fmt.Sprint("step ", n)
 }
 
-// refused reports whether the server has answered with an error.
+// refused reports whether the step's recorded answer is a JetStream error.
 func (s Step) refused() bool { return strings.HasPrefix(s.Got, refusal) }
 
-// creates reports whether a step may make a stream or a consumer.
+// creates reports whether the step may create a stream or a consumer.
 func (s Step) creates() bool {
 	return slices.Contains([]string{CreateStream, CreateConsumer, Restore}, s.Call().API)
 }
 
-// Places reports whether a step may make the meta leader choose nodes for a stream.
+// Places reports whether the step may cause the meta leader to choose nodes for a stream.
 func (s Step) Places() bool {
 	return slices.Contains([]string{CreateStream, UpdateStream, Restore}, s.Call().API)
 }
 
-// StreamFor returns the stream that the script has last configured to store the subject of a step, or "".
+// StreamFor returns the stream that was most recently configured, before step, with subjects that match the step's
+// subject. It returns "" if there is no such stream.
 func (s Script) StreamFor(step Step) (stream string) {
 	for _, earlier := range s.Steps {
 		if earlier.Line == step.Line && earlier.Subject == step.Subject {
@@ -191,12 +198,12 @@ func (s Script) StreamFor(step Step) (stream string) {
 	return stream
 }
 
-// Lasts reports whether a later step heals a fault.
+// Lasts reports whether the script has a Heal step for the fault with the given label.
 func (s Script) Lasts(label string) bool {
 	return slices.ContainsFunc(s.Steps, func(o Step) bool { return o.Do == Heal && o.Fault.Label == label })
 }
 
-// Faults lists the faults and operator actions.
+// Faults returns the script's faults and operator actions, in order.
 func (s Script) Faults() (all []engine.StepSpec) {
 	for _, step := range s.Steps {
 		if step.Do == Fault {
@@ -206,7 +213,8 @@ func (s Script) Faults() (all []engine.StepSpec) {
 	return all
 }
 
-// Consumed reports whether a stream removes what its consumers have acknowledged.
+// Consumed reports whether the script configures a stream with interest or work-queue retention, in which acks remove
+// messages.
 func (s Script) Consumed() bool {
 	return slices.ContainsFunc(s.Steps, func(step Step) bool {
 		retention, set := step.config()["retention"]

@@ -11,34 +11,43 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Ahead limits the runs that begin before their turn. Each needs memory, and may be in vain.
+// This file minimizes a failing script by delta debugging: it removes or simplifies part of the script, runs the
+// result, and keeps the change if the failure remains.
+//
+// Each candidate costs a cluster run, so the coarse changes come first: whole streams, faults and consumers, then
+// ranges of requests. Single steps and options are tried only once the script is short.
+
+// Ahead is the maximum number of candidates to run speculatively, in parallel with the current candidate. Each run
+// needs memory, and is wasted if the current candidate is accepted.
 const Ahead = 3
 
-// A Try runs steps. If they fail as wanted, it returns them as [Script.Answered] does, and otherwise nil. Then
-// the next steps are likely to follow.
+// A Try runs a candidate. If the candidate reproduces the failure, Try returns its steps annotated as by
+// [Script.Answered]; otherwise it returns nil. next lists the candidates that will probably follow if this one is
+// rejected, which Try may start early.
 type Try func(steps []Step, next ...[]Step) ([]Step, error)
 
-// Shrink makes one pass over failing steps. It removes streams, kinds of requests, single steps and options,
-// and simplifies the rest. With more effort, from 1 on, it removes smaller parts of a long script. After an
-// error it returns the smallest steps so far.
+// Shrink makes one pass over a failing script, and returns the smallest steps that still fail. It removes streams,
+// kinds of requests, single steps and options, and simplifies what remains. effort is at least 1; a higher effort tries
+// to remove smaller parts of a long script. If try returns an error, Shrink returns it together with the best result so
+// far.
 func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
-	const fewParts, detailed = 8, 40
-	s := &shrinker{steps: steps, try: try, parts: fewParts * effort}
-	s.removeGroups(func(_ int, step Step) string { return step.idle() })
+	const chunksPerEffort, shortScriptSteps = 8, 40
+	s := &shrinker{steps: steps, try: try, maxChunks: chunksPerEffort * effort}
+	s.removeGroups(func(_ int, step Step) string { return step.noEffectReason() })
 	s.removeGroups(func(_ int, step Step) string { return step.Stream })
 	s.removeGroups(func(_ int, step Step) string { return step.Fault.Label })
 	s.removeGroups(func(_ int, step Step) string { return step.Call().Consumer })
 	s.removeEach(func(step Step) bool { return step.Subject != "" && !step.creates() })
-	s.simplifyPace()
-	s.removeGroups(func(_ int, step Step) string { return labelIf(!step.creates(), step.Call().API) })
+	s.simplifyTiming()
+	s.removeGroups(func(_ int, step Step) string { return stringIf(!step.creates(), step.Call().API) })
 	s.simplifyFaults()
 	s.lowerLimits()
-	if len(s.steps) > detailed*effort {
+	if len(s.steps) > shortScriptSteps*effort {
 		return s.steps, s.err
 	}
-	s.parts = MaxSteps
+	s.maxChunks = MaxSteps
 	s.removeEach(func(step Step) bool { return step.Do != Wait })
-	s.simplifyPace()
+	s.simplifyTiming()
 	s.removeEach(func(step Step) bool { return step.Do == Wait })
 	s.foldUpdates()
 	s.removeOptions()
@@ -46,8 +55,9 @@ func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
 	return s.steps, s.err
 }
 
-// idle says why a step has probably changed no stream, or is "".
-func (s Step) idle() string {
+// noEffectReason returns why the step has probably not changed any stream, or "" if it may have or is a witness. Steps
+// with the same reason are removed together.
+func (s Step) noEffectReason() string {
 	switch {
 	case s.Witness || s.Do != Request && s.Do != Send:
 		return ""
@@ -56,25 +66,28 @@ func (s Step) idle() string {
 	case s.refused():
 		return "is refused"
 	}
-	return labelIf(s.Stream == "" && s.Call().API == Publish, "is core NATS")
+	return stringIf(s.Stream == "" && s.Call().API == Publish, "is core NATS")
 }
 
+// A shrinker holds the state of one [Shrink] pass. steps is the smallest failing script so far.
 type shrinker struct {
-	steps []Step
-	try   Try
-	parts int   // into which a list is split at most
-	err   error // ends all tries
+	steps     []Step
+	try       Try
+	maxChunks int   // the maximum number of chunks into which reduce splits a list
+	err       error // the first error from try; no candidate runs after it
 }
 
-func labelIf(condition bool, label string) string {
+// stringIf returns label if condition is true, and "" otherwise.
+func stringIf(condition bool, label string) string {
 	if condition {
 		return label
 	}
 	return ""
 }
 
-// keep goes on with other steps, if they fail too.
-func (s *shrinker) keep(steps []Step, next ...[]Step) bool {
+// attempt runs a candidate and, if it reproduces the failure, makes it the current script. It reports whether it did
+// so. See [Try] for next.
+func (s *shrinker) attempt(steps []Step, next ...[]Step) bool {
 	steps = tidy(steps)
 	if s.err != nil || len(steps) == 0 || reflect.DeepEqual(steps, s.steps) {
 		return false
@@ -86,29 +99,31 @@ func (s *shrinker) keep(steps []Step, next ...[]Step) bool {
 	return steps != nil
 }
 
-// reduce finds few of the names that are enough. with returns the steps that have only some of them.
-func (s *shrinker) reduce(names []string, with func(kept map[string]bool) []Step) {
+// reduce removes as many of the named parts of the script as it can. It tries to remove all names at once, then halves,
+// quarters and so on, down to single names or until there would be more than s.maxChunks chunks. build returns the
+// candidate that has only the kept names. The name "" is always kept.
+func (s *shrinker) reduce(names []string, build func(kept map[string]bool) []Step) {
 	seen := map[string]bool{"": true}
 	var distinct []string
-	for _, name := range slices.Backward(names) { // late steps depend on early ones
+	for _, name := range slices.Backward(names) { // remove late steps first, since they depend on early steps
 		if !seen[name] {
 			distinct, seen[name] = append(distinct, name), true
 		}
 	}
-	lacking := func(from, size int) []Step {
+	withoutChunk := func(from, size int) []Step {
 		kept := map[string]bool{"": true}
 		for i, name := range distinct {
 			kept[name] = i < from || i >= from+size
 		}
-		return tidy(with(kept))
+		return tidy(build(kept))
 	}
-	for size := len(distinct); size > 0 && len(distinct) <= size*s.parts; size = min(size-1, (size+1)/2) {
+	for size := len(distinct); size > 0 && len(distinct) <= size*s.maxChunks; size = min(size-1, (size+1)/2) {
 		for from := 0; from < len(distinct) && s.err == nil; {
 			var next [][]Step
 			for at := from + size; at < len(distinct) && len(next) < Ahead; at += size {
-				next = append(next, lacking(at, size))
+				next = append(next, withoutChunk(at, size))
 			}
-			if s.keep(lacking(from, size), next...) {
+			if s.attempt(withoutChunk(from, size), next...) {
 				distinct = slices.Delete(distinct, from, min(from+size, len(distinct)))
 			} else {
 				from += size
@@ -117,62 +132,64 @@ func (s *shrinker) reduce(names []string, with func(kept map[string]bool) []Step
 	}
 }
 
-// removeEach removes ranges of the steps that may go.
-func (s *shrinker) removeEach(may func(Step) bool) {
-	s.removeGroups(func(i int, step Step) string { return labelIf(may(step), strconv.Itoa(i)) })
+// removeEach tries to remove ranges of the steps for which removable is true.
+func (s *shrinker) removeEach(removable func(Step) bool) {
+	s.removeGroups(func(i int, step Step) string { return stringIf(removable(step), strconv.Itoa(i)) })
 }
 
-// removeGroups removes the steps of a group together. Those of the group "" stay.
+// removeGroups tries to remove groups of steps. group returns a step's group, or "" if the step must stay.
 func (s *shrinker) removeGroups(group func(int, Step) string) {
 	all, groups := s.steps, make([]string, len(s.steps))
 	for i, step := range all {
 		groups[i] = group(i, step)
 	}
 	s.reduce(groups, func(kept map[string]bool) []Step {
-		return without(all, func(i int) bool { return !kept[groups[i]] })
+		return removeSteps(all, func(i int) bool { return !kept[groups[i]] })
 	})
 }
 
-// essential are the options that name an object, or whose default differs between clients and the server.
-var essential = []string{"name", "durable_name", "description", "subjects", "storage", "ack_policy", "deliver_policy"}
+// essentialOptions are never removed. They identify a stream or consumer, or their default differs between clients and
+// the server.
+var essentialOptions = []string{"name", "durable_name", "description", "subjects", "storage", "ack_policy",
+	"deliver_policy"}
 
-// removeOptions removes an option or a header from all steps at once.
+// removeOptions tries to remove each configuration option and header, from all steps at once.
 func (s *shrinker) removeOptions() {
 	all, names := s.steps, []string{}
 	for _, step := range all {
-		names = slices.AppendSeq(slices.AppendSeq(names, maps.Keys(step.config().without(essential...))),
+		names = slices.AppendSeq(slices.AppendSeq(names, maps.Keys(step.config().without(essentialOptions...))),
 			maps.Keys(step.Header))
 	}
 	slices.Sort(names)
 	s.reduce(names, func(kept map[string]bool) []Step {
-		gone := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return kept[name] })
-		return each(all, func(step *Step) {
-			*step = step.withConfig(func(o object) object { return o.without(gone...) })
-			step.Header = mapValues(step.Header, func(key, value string) string { return labelIf(kept[key], value) })
+		removed := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return kept[name] })
+		return mapSteps(all, func(step *Step) {
+			*step = step.withConfig(func(o jsonObject) jsonObject { return o.without(removed...) })
+			step.Header = mapHeader(step.Header, func(key, value string) string { return stringIf(kept[key], value) })
 		})
 	})
 }
 
-// lowerLimits lets fewer messages fill a stream.
+// lowerLimits halves stream limits for as long as the failure remains, so that fewer publishes reach the limit.
 func (s *shrinker) lowerLimits() {
 	for _, limit := range []string{"max_msgs", "max_bytes", "max_msgs_per_subject"} {
-		halve := func(o object) object {
+		halve := func(o jsonObject) jsonObject {
 			if n, _ := strconv.Atoi(string(o[limit])); n > 1 {
 				o[limit] = []byte(strconv.Itoa(n / 2))
 			}
 			return o
 		}
 		for lowered := true; lowered; {
-			lowered = s.keep(each(s.steps, func(step *Step) { *step = step.withConfig(halve) }))
+			lowered = s.attempt(mapSteps(s.steps, func(step *Step) { *step = step.withConfig(halve) }))
 		}
 	}
 }
 
-// foldUpdates creates a stream with the options that it got later.
+// foldUpdates tries to remove each stream update by creating the stream with the updated configuration.
 func (s *shrinker) foldUpdates() {
 	for i := 0; i < len(s.steps); i++ {
 		if update := s.steps[i]; update.Call().API == UpdateStream {
-			s.keep(each(slices.Delete(slices.Clone(s.steps), i, i+1), func(step *Step) {
+			s.attempt(mapSteps(slices.Delete(slices.Clone(s.steps), i, i+1), func(step *Step) {
 				if step.Call().API == CreateStream && step.Stream == update.Stream {
 					step.Data = update.Data
 				}
@@ -181,31 +198,34 @@ func (s *shrinker) foldUpdates() {
 	}
 }
 
-// simplifyPace aims at one client that sends one request after the other.
-func (s *shrinker) simplifyPace() {
-	s.keep(each(s.steps, func(step *Step) { step.Node = "" }))
-	s.keep(each(s.steps, func(step *Step) { step.Async = false }))
+// simplifyTiming tries to make the script a sequence of synchronous requests from one client, with few and short waits.
+func (s *shrinker) simplifyTiming() {
+	s.attempt(mapSteps(s.steps, func(step *Step) { step.Node = "" }))
+	s.attempt(mapSteps(s.steps, func(step *Step) { step.Async = false }))
 	for _, limit := range []faults.Duration{maxWait, faults.Duration(time.Second), faults.Duration(time.Second / 10)} {
-		if s.keep(without(s.steps, func(i int) bool { return s.steps[i].Do == Wait && s.steps[i].For < limit })) {
+		if s.attempt(removeSteps(s.steps,
+			func(i int) bool { return s.steps[i].Do == Wait && s.steps[i].For < limit })) {
 			break
 		}
 	}
-	s.keep(brisk(s.steps))
+	s.attempt(capWaits(s.steps))
 }
 
-// simplifyFaults aims at faults that any test can make, and that do not depend on which node leads.
+// simplifyFaults tries to heal each fault immediately, to replace it with a signal that any test can send, and to
+// target a role instead of named nodes, so that the script does not depend on which node is the leader.
 func (s *shrinker) simplifyFaults() {
-	const most = 6 // of more faults, the next pass removes some
+	const maxFaults = 6 // if there are more faults, leave it to the next pass to remove some
 	all := Script{Steps: s.steps}.Faults()
-	for _, f := range all[:min(most, len(all))] {
+	for _, f := range all[:min(maxFaults, len(all))] {
 		change := func(edit func(*engine.StepSpec)) bool {
-			return s.keep(each(s.steps, func(step *Step) {
+			return s.attempt(mapSteps(s.steps, func(step *Step) {
 				if step.Do == Fault && step.Fault.Label == f.Label {
 					edit(&step.Fault)
 				}
 			}))
 		}
-		s.keep(without(s.steps, func(i int) bool { return s.steps[i].Do == Heal && s.steps[i].Fault.Label == f.Label }))
+		s.attempt(removeSteps(s.steps,
+			func(i int) bool { return s.steps[i].Do == Heal && s.steps[i].Fault.Label == f.Label }))
 		signals := []string{"kill", "stop", "pause"}
 		for _, verb := range signals {
 			if slices.Contains(signals, f.Verb) || change(func(f *engine.StepSpec) { f.Verb, f.Args = verb, nil }) {
@@ -220,7 +240,8 @@ func (s *shrinker) simplifyFaults() {
 	}
 }
 
-// roles are all nodes, and those of the last stream that is created.
+// roles returns the targets to try for a fault: all nodes, and the leader and a follower of the stream that is created
+// last.
 func (s *shrinker) roles() []faults.Target {
 	all := []faults.Target{{Role: faults.RoleAll}}
 	for _, step := range slices.Backward(s.steps) {
@@ -232,14 +253,14 @@ func (s *shrinker) roles() []faults.Target {
 	return all
 }
 
-// simplifyEach aims at small messages, and at round waits.
+// simplifyEach tries to remove padding, to make individual steps synchronous, and to round waits.
 func (s *shrinker) simplifyEach() {
-	s.keep(each(s.steps, func(step *Step) { step.Padding = 0 }))
+	s.attempt(mapSteps(s.steps, func(step *Step) { step.Padding = 0 }))
 	for i := 0; i < len(s.steps); i++ {
 		change := func(edit func(*Step)) bool {
 			steps := slices.Clone(s.steps)
 			edit(&steps[i])
-			return s.keep(steps)
+			return s.attempt(steps)
 		}
 		change(func(step *Step) { step.Async = false })
 		for _, ms := range []time.Duration{100, 1000, 3000, 15_000} {

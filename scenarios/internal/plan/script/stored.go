@@ -9,7 +9,8 @@ import (
 	"unicode/utf8"
 )
 
-// This file has the parts of a script's JSON form that differ from its form in memory.
+// This file implements the JSON encoding of a script where it differs from the in-memory form: binary payloads, and the
+// text form of wanted values.
 
 // MarshalJSON writes a payload that is not UTF-8 in base64, under the key "binary". As a JSON string the payload
 // would have its invalid bytes replaced.
@@ -131,7 +132,8 @@ func defaultFromText(zero string) Value {
 	return TextValue(zero)
 }
 
-// decodeStrictly refuses unknown keys. The decoder of a plan does too, but its setting does not reach UnmarshalJSON.
+// decodeStrictly decodes JSON and rejects unknown keys. The plan's decoder rejects them too, but encoding/json does not
+// pass that setting on to UnmarshalJSON methods.
 func decodeStrictly[T any](encoded []byte, into *T) error {
 	d := json.NewDecoder(bytes.NewReader(encoded))
 	d.DisallowUnknownFields()

@@ -27,7 +27,8 @@ func (s Step) Subscribers(earlier []Step) (clients []Client) {
 	return clients
 }
 
-// checkSubscribed refuses a written step, at index i, that refers to no subscription.
+// checkSubscribed returns an error if step, at index i, is a written Received or Unsubscribe step that matches no
+// earlier subscription.
 func (s Script) checkSubscribed(i int, step Step) error {
 	refers := step.Do == Received || step.Do == Unsubscribe
 	if !refers || !step.Written() || i >= len(s.Steps) || len(step.Subscribers(s.Steps[:i])) > 0 {

@@ -17,7 +17,7 @@ import (
 
 var digits = regexp.MustCompile(`\d+`)
 
-// Symptom says in which way a reply fails the expectation: with which error, with which wrong fields, or by being late.
+// Symptom classifies how r fails the expectation: by its error, by the fields that are wrong, or by arriving too late.
 func (e Expectation) Symptom(r Reply) string {
 	if r.Error != "" {
 		// One code can have several descriptions, and a description can contain a sequence or a node's name.
@@ -35,7 +35,8 @@ func (e Expectation) Symptom(r Reply) string {
 	return cmp.Or(strings.Join(wrong, ", "), "too late")
 }
 
-// deviation says in which direction values miss the field's test. It tells a loss from a duplicate.
+// deviation describes the direction in which values fail the field's test. The direction distinguishes a lost message
+// from a duplicate.
 func (f Field) deviation(values Values) string {
 	want := f.Want.orAbsent()
 	switch {
@@ -59,7 +60,8 @@ func (f Field) deviation(values Values) string {
 	return "is too high"
 }
 
-// SymptomOfGist is [Expectation.Symptom] for a step that wants a [Gist], and got another.
+// SymptomOfGist is the equivalent of [Expectation.Symptom] for a step whose [Step.Want] failed. got is the actual
+// [Gist].
 func SymptomOfGist(got string) string {
 	if got == NoAnswer || strings.HasPrefix(got, refusal) || strings.HasPrefix(got, onlyStatus) {
 		return got

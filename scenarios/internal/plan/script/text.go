@@ -14,7 +14,7 @@ import (
 //go:embed wire.go
 var Wire string
 
-// Expecting has the source files of [Expectation], for exported tests.
+// Expecting holds the source files of [Expectation], for exported tests.
 //
 //go:embed expect.go outage.go reply.go value.go
 var Expecting embed.FS
@@ -25,23 +25,23 @@ func (f Field) GoString() string {
 		if v.Type == TypeAbsent {
 			return "{}"
 		}
-		meanings := labelIf(v.Number != "", fmt.Sprintf(", Number: %q", v.Number)) +
-			labelIf(v.Time != "", fmt.Sprintf(", Time: %q", v.Time))
+		meanings := stringIf(v.Number != "", fmt.Sprintf(", Number: %q", v.Number)) +
+			stringIf(v.Time != "", fmt.Sprintf(", Time: %q", v.Time))
 		return fmt.Sprintf("{Type: %q, Text: %q%s}", v.Type, v.Text, meanings)
 	}
 	var wanted []string
 	for _, v := range f.Want {
 		wanted = append(wanted, literal(v))
 	}
-	code := fmt.Sprintf("Path: %q", f.Path) + labelIf(f.Test != "", fmt.Sprintf(", Test: %q", f.Test)) +
+	code := fmt.Sprintf("Path: %q", f.Path) + stringIf(f.Test != "", fmt.Sprintf(", Test: %q", f.Test)) +
 		", Want: Values{" + strings.Join(wanted, ", ") + "}"
 	if f.Default != nil {
-		code += ", Default: &Value" + literal(*f.Default) + labelIf(f.In != "", fmt.Sprintf(", In: %q", f.In))
+		code += ", Default: &Value" + literal(*f.Default) + stringIf(f.In != "", fmt.Sprintf(", In: %q", f.In))
 	}
 	return "{" + code + "}"
 }
 
-// Lines has one line for each step, and for each request of the audit that shows the failure.
+// Lines formats the script for a report: one line for each step, followed by the audit requests that show the failure.
 func (s Script) Lines() (lines []string) {
 	for i, step := range s.Steps {
 		place := fmt.Sprintf("%4d", i+1)
@@ -58,7 +58,8 @@ func (s Script) Lines() (lines []string) {
 	return lines
 }
 
-// Describe returns the line of one of the script's steps.
+// Describe formats one of the script's steps as a single line. A trailing "&" marks an async step, and "->" precedes
+// the recorded answer.
 func (s Script) Describe(step Step) string {
 	f := step.Fault
 	words := []string{string(step.Do), step.Subject, step.Queue}
@@ -68,21 +69,21 @@ func (s Script) Describe(step Step) string {
 	case Intact:
 		words = append(words, step.Stream)
 	case Fault:
-		words = []string{f.Verb, parse(string(f.Args)).plain(), "on", cmp.Or(f.Target.String(), "meta"),
-			labelIf(!s.Lasts(f.Label) && !step.Async, "and recover")}
+		words = []string{f.Verb, parseObject(string(f.Args)).summary(), "on", cmp.Or(f.Target.String(), "meta"),
+			stringIf(!s.Lasts(f.Label) && !step.Async, "and recover")}
 	case Heal:
-		for _, begun := range s.Faults() {
-			words = append(words, labelIf(begun.Label == f.Label, begun.String()))
+		for _, fault := range s.Faults() {
+			words = append(words, stringIf(fault.Label == f.Label, fault.String()))
 		}
 	case Request, Send:
-		words = step.request()
+		words = step.requestWords()
 	case Converge, Subscribe, Unsubscribe, Received:
 	}
-	words = append(words, labelIf(step.Ack != "", "and "+step.Ack))
-	words = append(words, labelIf(step.Account != "", "in "+step.Account), labelIf(step.Node != "", "at "+step.Node),
-		labelIf(step.Async, "&"))
-	if plain := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
-		(!plain || step.refused()) {
+	words = append(words, stringIf(step.Ack != "", "and "+step.Ack))
+	words = append(words, stringIf(step.Account != "", "in "+step.Account), stringIf(step.Node != "", "at "+step.Node),
+		stringIf(step.Async, "&"))
+	if routineConfig := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
+		(!routineConfig || step.refused()) {
 		words = append(words, "->", step.Got)
 	}
 	if step.Expect != nil {
@@ -91,47 +92,49 @@ func (s Script) Describe(step Step) string {
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }
 
-func (s Step) request() []string {
+// requestWords returns the words that describe a Request or Send step.
+func (s Step) requestWords() []string {
 	call := s.Call()
 	name := strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")
 	switch {
 	case call.API == Ack:
 		return []string{cmp.Or(s.Data, "+ACK"), name, fmt.Sprint("message ", s.Seq)}
 	case s.config() != nil:
-		return []string{call.API, name, s.config().without("name", "description").plain()}
+		return []string{call.API, name, s.config().without("name", "description").summary()}
 	case call.API != Publish:
-		return []string{call.API, name, call.Rest, cmp.Or(parse(s.Data).plain(), strings.TrimPrefix(s.Data, "{}"))}
+		return []string{call.API, name, call.Rest, cmp.Or(parseObject(s.Data).summary(), strings.TrimPrefix(s.Data, "{}"))}
 	}
-	words := []string{"publish", s.Subject, labelIf(s.Padding > 0, fmt.Sprint(s.Padding+len(s.Data), " bytes")),
-		labelIf(s.Line > 0, fmt.Sprintf("%.40q", s.Data)), labelIf(s.Reply != "", "in a fast batch")}
+	words := []string{"publish", s.Subject, stringIf(s.Padding > 0, fmt.Sprint(s.Padding+len(s.Data), " bytes")),
+		stringIf(s.Line > 0, fmt.Sprintf("%.40q", s.Data)), stringIf(s.Reply != "", "in a fast batch")}
 	for _, key := range slices.Sorted(maps.Keys(s.Header)) {
 		words = append(words, "["+key+":", strings.Join(s.Header[key], ", ")+"]")
 	}
 	return words
 }
 
-// plain is "(max_msgs: 1, storage: file)", or "" for an empty object.
-func (o object) plain() string {
+// summary formats the object like "(max_msgs: 1, storage: file)". It returns "" for an empty object.
+func (o jsonObject) summary() string {
 	var parts []string
 	for _, key := range slices.Sorted(maps.Keys(o)) {
 		parts = append(parts, key+": "+strings.NewReplacer(`"`, "", `\u003e`, ">").Replace(string(o[key])))
 	}
-	return labelIf(len(o) > 0, "("+strings.Join(parts, ", ")+")")
+	return stringIf(len(o) > 0, "("+strings.Join(parts, ", ")+")")
 }
 
-// Shape is the same for scripts that differ only in names, numbers and waits.
+// Shape returns a fingerprint that is equal for scripts that differ only in names, numbers and waits. The explorer uses
+// it to recognize duplicate findings.
 func (s Script) Shape() string {
 	var shape strings.Builder
 	for _, step := range s.Steps {
 		body := step.config()
 		if body == nil {
-			body = parse(step.Data)
+			body = parseObject(step.Data)
 		}
 		for _, key := range []string{"storage", "retention", "ack_policy", "deliver_policy"} {
 			shape.Write(body[key])
 		}
 		if step.Do != Wait && step.Do != Converge {
-			_, _ = fmt.Fprintln(&shape, step.Do, step.Call().API, step.Fault.Verb, labelIf(step.Call().API == Ack, step.Data),
+			_, _ = fmt.Fprintln(&shape, step.Do, step.Call().API, step.Fault.Verb, stringIf(step.Call().API == Ack, step.Data),
 				slices.Sorted(maps.Keys(body)), slices.Sorted(maps.Keys(step.Header)))
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Streams lists those that a script creates.
+// This file combines several scripts into one, so that they can share a cluster and its slow restarts.
+
+// Streams returns the names of the streams that the script creates, in order.
 func (s Script) Streams() (names []string) {
 	for _, step := range s.Steps {
 		if call := step.Call(); call.API == CreateStream && !slices.Contains(names, call.Stream) {
@@ -23,29 +25,31 @@ func (s Script) Streams() (names []string) {
 
 var word = regexp.MustCompile(`[\w-]+`)
 
-// Prefixed returns the script with other names of streams and other payloads, so that it can share a cluster. Each
-// of its subjects must contain the name of one of its streams.
+// Prefixed returns a copy of the script with prefix added to its stream names, payloads and batch IDs, so that it can
+// share a cluster with other scripts. Stream names are replaced wherever they occur as a word. Each subject must
+// therefore contain the name of one of the script's streams, or it would not become unique.
 func (s Script) Prefixed(prefix string) Script {
 	streams := s.Streams()
 	rename := func(text string) string {
 		return word.ReplaceAllStringFunc(text, func(w string) string {
-			return labelIf(slices.Contains(streams, w), prefix) + w
+			return stringIf(slices.Contains(streams, w), prefix) + w
 		})
 	}
-	return Script{Steps: each(s.Steps, func(step *Step) {
+	return Script{Steps: mapSteps(s.Steps, func(step *Step) {
 		if step.Call().API == Publish && step.Data != "" {
-			step.Data = prefix + step.Data // the model knows a message by its payload
+			step.Data = prefix + step.Data // the model identifies a message by its payload
 		}
 		step.Subject, step.Data, step.Stream = rename(step.Subject), rename(step.Data), rename(step.Stream)
-		step.Header = mapValues(step.Header, func(key, value string) string {
-			return labelIf(key == "Nats-Batch-Id", prefix) + rename(value) // and a batch by its id
+		step.Header = mapHeader(step.Header, func(key, value string) string {
+			return stringIf(key == "Nats-Batch-Id", prefix) + rename(value) // and a batch by its ID
 		})
 		step.Fault.Target.Stream, step.Want = rename(step.Fault.Target.Stream), rename(step.Want)
 	})}
 }
 
-// Together makes one script of several that use different streams. Scripts with the same faults run side by side, and
-// reach each fault at the same moment. The others follow. No wait gets shorter.
+// Together merges scripts that use disjoint streams. Scripts with the same faults run in parallel and reach each fault
+// at the same moment. Scripts with different faults run one after another. No wait gets shorter. Here a and b share a
+// kill, and c follows:
 //
 //	a:  create ── wait 5s ── publish ─┐      ┌─ get
 //	b:             create ── wait 1s ─┴ kill ┘
@@ -64,7 +68,7 @@ func Together(scripts ...Script) (joined Script) {
 	}
 	for i, g := range groups {
 		for n, shared := range g.shared {
-			shared.Fault.Label += labelIf(shared.Do != Converge, fmt.Sprint("-of-", i+1))
+			shared.Fault.Label += stringIf(shared.Do != Converge, fmt.Sprint("-of-", i+1))
 			joined.Steps = append(append(joined.Steps, interleave(g.phases[n])...), shared)
 		}
 		joined.Steps = append(joined.Steps, interleave(g.phases[len(g.shared)])...)
@@ -72,12 +76,14 @@ func Together(scripts ...Script) (joined Script) {
 	return joined
 }
 
-// A group is scripts with the same faults.
+// A group is a set of scripts with the same Fault, Heal and Converge steps.
 type group struct {
-	shared []Step     // act on the whole cluster
-	phases [][][]Step // the steps of each script before each shared one, and after the last
+	shared []Step     // the Fault, Heal and Converge steps, which affect the whole cluster
+	phases [][][]Step // phases[i][k] is script k's steps before shared[i]; the last phase follows them all
 }
 
+// groupOf returns a group that contains only s. It renumbers the fault labels, so that scripts whose faults differ only
+// in their labels compare equal.
 func groupOf(s Script) (g group) {
 	begin := 0
 	for i, step := range s.Steps {
@@ -85,7 +91,7 @@ func groupOf(s Script) (g group) {
 			continue
 		}
 		first := slices.IndexFunc(s.Faults(), func(f engine.StepSpec) bool { return f.Label == step.Fault.Label })
-		step.Fault.Label = labelIf(first >= 0, fmt.Sprint("f", first+1))
+		step.Fault.Label = stringIf(first >= 0, fmt.Sprint("f", first+1))
 		g.shared, g.phases, begin = append(g.shared, step), append(g.phases, [][]Step{s.Steps[begin:i]}), i+1
 	}
 	g.phases = append(g.phases, [][]Step{s.Steps[begin:]})
@@ -94,32 +100,33 @@ func groupOf(s Script) (g group) {
 
 func (g group) sameFaults(o group) bool { return reflect.DeepEqual(g.shared, o.shared) }
 
-// interleave merges lists of steps so that all end at the same moment.
+// interleave merges lists of steps so that all lists end at the same moment, assuming that only waits take time.
+// Aligning the ends preserves each step's distance from the fault that follows.
 func interleave(lists [][]Step) (merged []Step) {
-	type due struct {
-		step Step
-		left faults.Duration // of the waits from this step on
+	type scheduled struct {
+		step      Step
+		remaining faults.Duration // the sum of the waits from this step to the end of its list
 	}
-	var all []due
+	var all []scheduled
 	for _, steps := range lists {
-		var left faults.Duration
+		var remaining faults.Duration
 		for _, step := range steps {
-			left += step.For
+			remaining += step.For
 		}
 		for _, step := range steps {
-			all, left = append(all, due{step, left}), left-step.For
+			all, remaining = append(all, scheduled{step, remaining}), remaining-step.For
 		}
 	}
-	slices.SortStableFunc(all, func(a, b due) int { return cmp.Compare(b.left, a.left) })
+	slices.SortStableFunc(all, func(a, b scheduled) int { return cmp.Compare(b.remaining, a.remaining) })
 	for i, d := range all {
 		if d.step.Do != Wait {
 			merged = append(merged, d.step)
 		}
 		if i+1 < len(all) {
-			d.left -= all[i+1].left
+			d.remaining -= all[i+1].remaining
 		}
-		if d.left > 0 {
-			merged = append(merged, Step{Do: Wait, For: d.left})
+		if d.remaining > 0 {
+			merged = append(merged, Step{Do: Wait, For: d.remaining})
 		}
 	}
 	return merged

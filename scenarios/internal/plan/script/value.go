@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 )
 
-// This file defines the values that a script wants and that an answer has, and when two values are equal.
+// This file defines the typed values that expectations and replies are made of, and how they are compared.
 // It is copied into exported tests, so it imports only the standard library.
 
 // A ValueType says how to read [Value.Text]. The zero ValueType is that of an absent value.
@@ -23,7 +23,7 @@ const (
 	TypeAbsent   ValueType = ""
 	TypeBool     ValueType = "bool"
 	TypeNumber   ValueType = "number"   // in decimal, with all its digits
-	TypeDuration ValueType = "duration" // in nanoseconds, as the JetStream API has it
+	TypeDuration ValueType = "duration" // in nanoseconds, as in the JetStream API
 	TypeTime     ValueType = "time"     // in RFC 3339
 	TypeText     ValueType = "text"
 	TypeBinary   ValueType = "binary" // bytes that are not UTF-8, in base64
@@ -76,8 +76,8 @@ func JSONValue(encoded []byte) Value {
 // decimalNumber limits the exponent, so that a payload cannot make exact arithmetic arbitrarily slow.
 var decimalNumber = regexp.MustCompile(`^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d{1,3})?$`)
 
-// Rat returns the value as an exact number, or nil. A float64 would round sequence numbers above 2^53.
-// Text that spells a number has one too, so that a limit can apply to a payload or a header.
+// Rat returns the value as an exact number, or nil if it is not numeric. A float64 would round sequence numbers above
+// 2^53. Text that spells a number counts as numeric, so that a limit can apply to a payload or a header.
 func (v Value) Rat() *big.Rat {
 	digits := v.Text
 	if v.Type == TypeUntyped {

@@ -12,14 +12,16 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// This file also goes into exported tests, so it imports only nats.go.
+// This file builds a step's request, decides how many answers to wait for, and summarizes the answers.
+// It is copied into exported tests, so it imports only nats.go and the standard library.
 
-// AnswerWithin is how long a client waits for an answer, beyond the expiry of a pull.
+// AnswerWithin is the default request timeout. A pull request's expiry is added to it.
 const AnswerWithin = 2 * time.Second
 
 var relativeTime = regexp.MustCompile(`\{now([+-][^{}]+)\}`)
 
-// Message builds one. It replaces each "{now+2s}" by that time, and puts dots before the data.
+// Message builds the message for a step. In the payload and the header values, it replaces a placeholder such as
+// "{now+2s}" with that time in RFC 3339. It prefixes the payload with padding dots.
 func Message(subject string, header nats.Header, data string, padding int) *nats.Msg {
 	expand := func(text string) string {
 		return relativeTime.ReplaceAllStringFunc(text, func(match string) string {
@@ -42,7 +44,7 @@ func Message(subject string, header nats.Header, data string, padding int) *nats
 
 var apiPrefix = regexp.MustCompile(`^\$JS\.([^.]+\.)??API\.`) // with or without a domain
 
-// Beginnings of the calls that [splitAPISubject] returns.
+// Prefixes of the calls that [splitAPISubject] returns.
 const pullCall, getCall, directGetCall = "CONSUMER.MSG.NEXT.", "STREAM.MSG.GET.", "DIRECT.GET."
 
 // splitAPISubject splits a subject of the JetStream API into a prefix such as "$JS.API." and a call such as
@@ -60,7 +62,8 @@ func calls(subject, beginning string) bool {
 	return strings.HasPrefix(call, beginning)
 }
 
-// Awaits returns how long a request may take, and a function that tells whether more answers follow one.
+// Awaits returns the timeout for the request m, and a function that reports whether more answers will follow. Call the
+// function exactly once for each answer, because it counts the messages of a batch.
 func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	var r struct {
 		Batch   int
@@ -74,15 +77,15 @@ func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	endsWithStatus := calls(m.Subject, directGetCall) && (r.Batch > 0 || len(r.Last) > 0)
 	return AnswerWithin + r.Expires, func(answer *nats.Msg) bool {
 		if status := ServerStatus(answer); status != "" {
-			return status == "100"
+			return status == "100" // a heartbeat; any other status ends the request
 		}
 		r.Batch--
 		return r.Batch > 0 || endsWithStatus
 	}
 }
 
-// Settles is how long the step after a request waits. Other nodes learn the subjects of a new stream or consumer
-// only after its creation is answered.
+// Settles returns how long to wait after the request m before the next step. Other nodes may learn the subjects of a
+// new stream or consumer only after its creation has been answered.
 func Settles(m *nats.Msg) time.Duration {
 	if _, call := splitAPISubject(m.Subject); strings.Contains(call, ".CREATE.") {
 		return 50 * time.Millisecond
@@ -90,13 +93,13 @@ func Settles(m *nats.Msg) time.Duration {
 	return 0
 }
 
-// A Delivery is what the reply subject of a consumer's message says.
+// A Delivery identifies a message that a consumer has delivered.
 type Delivery struct {
 	Consumer string // $JS.ACK.STREAM.CONSUMER
-	Seq      uint64 // in the stream
+	Seq      uint64 // the stream sequence
 }
 
-// ParseDelivery returns the zero value for any other subject.
+// ParseDelivery parses the reply subject of a consumer's message. It returns the zero value for any other subject.
 func ParseDelivery(reply string) Delivery {
 	meta, err := (&nats.Msg{Reply: reply, Sub: &nats.Subscription{}}).Metadata()
 	if err != nil {
@@ -105,13 +108,14 @@ func ParseDelivery(reply string) Delivery {
 	return Delivery{"$JS.ACK." + meta.Stream + "." + meta.Consumer, meta.Sequence.Stream}
 }
 
-// NoAnswer is the Gist of none.
+// NoAnswer is the [Gist] of a request that got no answer.
 const NoAnswer = "no answer"
 
-// These begin the Gist of an error, and of a status.
+// Prefixes of the [Gist] of a JetStream error and of a status message.
 const refusal, onlyStatus = "error ", "status "
 
-// Gist is what answers say, without times and names of nodes.
+// Gist summarizes answers in one line, such as "stored as 3" or "error 10071". It omits timestamps and node names, so
+// that the answers of different runs can be compared. Scripts store gists, so the wording must not change.
 func Gist(answers ...*nats.Msg) string {
 	var parts []string
 	for _, m := range answers {
@@ -130,6 +134,8 @@ func Gist(answers ...*nats.Msg) string {
 	return cmp.Or(strings.Join(parts, ", "), NoAnswer)
 }
 
+// gistOfJSON summarizes a JetStream API response or a publish ack. It infers the kind of response from the fields that
+// are present.
 func gistOfJSON(data []byte) string {
 	type position struct {
 		Seq uint64 `json:"stream_seq"`
