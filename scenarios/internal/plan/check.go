@@ -23,13 +23,20 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// maxReplicas is the limit of nats-server.
+// This file validates a plan before anything starts. An invalid plan would otherwise fail minutes into a run, possibly
+// in a way that looks like a bug in the server.
+//
+// Validation collects as many mistakes as it can, but proceeds in stages: size limits, the topology, objects and
+// workloads, and finally steps. Each stage relies on the earlier stages, so it runs only if they found nothing that it
+// depends on.
+
+// maxReplicas is the highest replica count that nats-server accepts.
 const maxReplicas = 5
 
-// Part is a key of a plan.
+// A Part is a top-level key of a plan. It locates a [Mistake].
 type Part string
 
-// Parts that can have mistakes.
+// The parts in which mistakes are reported.
 const (
 	InName      Part = "name"
 	InTopology  Part = "topology"
@@ -43,11 +50,11 @@ const (
 // Mistake is one reason why a plan cannot run.
 type Mistake struct {
 	Part  Part
-	Index int // in the part, if that is a list
+	Index int // the index within Part, if Part is a list
 	Err   error
 }
 
-// Mistakes has one line for each mistake: "steps[2]: ...".
+// Mistakes is an error that prints one line for each mistake, such as "steps[2]: ...".
 type Mistakes []Mistake
 
 func (ms Mistakes) Error() string {
@@ -62,20 +69,21 @@ func (ms Mistakes) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// add takes nil, and joined errors. Those of workloads and steps know their own index.
+// add appends err as a mistake, unless err is nil. A joined error becomes one mistake for each of its errors. Workload
+// and step errors carry their own location, which overrides part and index.
 func (ms *Mistakes) add(part Part, index int, err error) {
-	var ofLoad *load.Error
-	var ofStep *engine.StepError
+	var loadErr *load.Error
+	var stepErr *engine.StepError
 	switch joined, ok := err.(interface{ Unwrap() []error }); { //nolint:errorlint // only the outermost one
 	case err == nil:
 	case ok:
 		for _, one := range joined.Unwrap() {
 			ms.add(part, index, one)
 		}
-	case errors.As(err, &ofLoad):
-		*ms = append(*ms, Mistake{InWorkloads, ofLoad.Index, err})
-	case errors.As(err, &ofStep):
-		*ms = append(*ms, Mistake{InSteps, ofStep.Index, ofStep.Err})
+	case errors.As(err, &loadErr):
+		*ms = append(*ms, Mistake{InWorkloads, loadErr.Index, err})
+	case errors.As(err, &stepErr):
+		*ms = append(*ms, Mistake{InSteps, stepErr.Index, stepErr.Err})
 	default:
 		*ms = append(*ms, Mistake{part, index, err})
 	}
@@ -88,10 +96,12 @@ func (ms Mistakes) err() error {
 	return ms
 }
 
-// validName keeps a bundle inside its folder, and control characters out of the terminal.
+// validName matches plan names. The name becomes a report's folder and is printed, so it must not be able to escape the
+// parent folder or contain control characters.
 var validName = regexp.MustCompile(`^[^./\\\pC][^/\\\pC]*$`)
 
-// Check returns why the plan cannot run, as [Mistakes] unless it is incomplete. It starts nothing.
+// Check returns an error if the plan cannot run. The error is of type [Mistakes], unless parts of the plan were
+// withheld or the error is in its script. Check starts nothing.
 func (p Plan) Check() error {
 	if len(p.Withheld) > 0 {
 		return fmt.Errorf("the plan was printed without %s: run the file or the scenario that it was printed from",
@@ -107,7 +117,7 @@ func (p Plan) Check() error {
 	ms.add(InTopology, 0, p.FileSystem.Check())
 	ms.add(InTopology, 0, failover.Check(time.Duration(p.FailoverAfter)))
 	if err := p.checkTopology(); err != nil {
-		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
+		return append(ms, Mistake{InTopology, 0, err}) // all remaining checks depend on the topology
 	}
 	if p.Script != nil {
 		return cmp.Or(ms.err(), p.checkScript())
@@ -134,9 +144,9 @@ func (p Plan) Check() error {
 	}
 	p.checkCycles(&ms)
 	if len(ms) > 0 {
-		return ms // steps aim at streams
+		return ms // the steps cannot be checked without valid streams and consumers
 	}
-	p.Steps = p.aimed(objects)
+	p.Steps = p.qualifiedSteps(objects)
 	p.checkSteps(&ms, objects)
 	if p.Random != nil {
 		ms.add(InRandom, 0, p.checkRandom(loads))
@@ -170,8 +180,8 @@ func (p Plan) checkTopology() error {
 	return cmp.Or(checkConfined(p.Settings), launch.Supports(kind, top))
 }
 
-// checkConfined refuses settings that would lead out of the test. Only a plan that was written by
-// hand can have them: [natsconf.Read] removes them.
+// checkConfined rejects settings that could make a server reach addresses or paths outside the test. Only a
+// hand-written plan can have them, because [natsconf.Read] removes them.
 func checkConfined(settings cluster.Settings) error {
 	allowed, others := natsconf.Confine(settings)
 	for _, link := range []string{"gateway", "leafnodes"} {
@@ -186,7 +196,7 @@ func checkConfined(settings cluster.Settings) error {
 	return nil
 }
 
-// checkAccount returns why test clients cannot work in an account.
+// checkAccount returns an error if test clients cannot use the named account. "" is the default account.
 func (p Plan) checkAccount(name string) error {
 	added, _ := p.Settings["accounts"].(cluster.Settings)
 	known := slices.AppendSeq([]string{p.account()}, maps.Keys(added))
@@ -200,13 +210,14 @@ func (p Plan) checkAccount(name string) error {
 	case p.Config != nil && p.Config.Credentials != "":
 		return fmt.Errorf("there are no credentials for the account %s: add them to cluster.accounts", name)
 	}
-	return unknown("account", name, known)
+	return unknownNameError("account", name, known)
 }
 
-// unknown is such as `there is no stream ORDER; did you mean "ORDERS"?`.
-func unknown(what, name string, known []string) error {
+// unknownNameError reports that name is not among known, with a suggestion if possible. For example: `there is no
+// stream ORDER; did you mean "ORDERS"?`.
+func unknownNameError(what, name string, known []string) error {
 	known = distinct(known)
-	for _, other := range known { // Similar takes names in lower case
+	for _, other := range known { // Similar expects lower-case candidates
 		if len(spelling.Similar(name, []string{strings.ToLower(other)})) > 0 {
 			return fmt.Errorf("there is no %s %s; did you mean %q?", what, name, other)
 		}
@@ -217,10 +228,11 @@ func unknown(what, name string, known []string) error {
 	return fmt.Errorf("there is no %s %s; use %s", what, name, strings.Join(known, ", "))
 }
 
+// checkObject validates p.Objects[i]. objects are all streams and consumers that will exist.
 func (p Plan) checkObject(i int, objects []planner.Object) error {
 	o, top := p.Objects[i], p.Layout()
 	site, ok := top.Site(o.Cluster)
-	_, size := home(top, o.Cluster)
+	_, size := jetStreamHome(top, o.Cluster)
 	switch {
 	case (o.StreamConfig == nil) == (o.ConsumerConfig == nil):
 		return errors.New("it needs the configuration of either a stream or a consumer")
@@ -229,7 +241,7 @@ func (p Plan) checkObject(i int, objects []planner.Object) error {
 		for _, c := range top.Clusters {
 			names = append(names, c.Name)
 		}
-		return unknown("cluster", o.Cluster, names)
+		return unknownNameError("cluster", o.Cluster, names)
 	case o.Cluster != "" && !site.HasJetStream():
 		return fmt.Errorf("%s has no JetStream: give the leaf a domain", o.Cluster)
 	case o.Replicas > maxReplicas:
@@ -237,29 +249,30 @@ func (p Plan) checkObject(i int, objects []planner.Object) error {
 	case o.Replicas > size:
 		return fmt.Errorf("%s has %d replicas, and the cluster %d nodes: change 'size'", o.Stream, o.Replicas, size)
 	case slices.ContainsFunc(p.Objects[:i], func(x workload.Object) bool { return p.identity(x) == p.identity(o) }):
-		return fmt.Errorf("%s is there twice", nameOf(o))
+		return fmt.Errorf("%s is there twice", objectPath(o))
 	case o.ConsumerConfig != nil:
 		return cmp.Or(p.checkAccount(o.Account), checkStream(faults.Target{Stream: o.Stream, Account: o.Account}, objects))
 	}
 	return p.checkAccount(o.Account)
 }
 
-// identity is the same for two objects that cannot both exist.
+// identity returns the account, JetStream domain and name of o. Two objects with the same identity cannot both exist.
 func (p Plan) identity(o workload.Object) [3]string {
-	domain, _ := home(p.Layout(), o.Cluster)
-	return [3]string{cmp.Or(o.Account, p.account()), domain, nameOf(o)}
+	domain, _ := jetStreamHome(p.Layout(), o.Cluster)
+	return [3]string{cmp.Or(o.Account, p.account()), domain, objectPath(o)}
 }
 
-// nameOf is STREAM or STREAM/consumer.
-func nameOf(o workload.Object) string {
+// objectPath returns "STREAM" for a stream, and "STREAM/consumer" for a consumer.
+func objectPath(o workload.Object) string {
 	if o.ConsumerConfig != nil {
 		return o.Stream + "/" + load.ConsumerName(o)
 	}
 	return o.Stream
 }
 
+// checkStream returns an error if the stream that t names is not among objects.
 func checkStream(t faults.Target, objects []planner.Object) error {
-	if len(matching(t, objects)) > 0 {
+	if len(matchingStreams(t, objects)) > 0 {
 		return nil
 	}
 	var names []string
@@ -271,7 +284,7 @@ func checkStream(t faults.Target, objects []planner.Object) error {
 			names = append(names, o.Stream)
 		}
 	}
-	return unknown("stream", t.Stream, names)
+	return unknownNameError("stream", t.Stream, names)
 }
 
 func (p Plan) checkRandom(loads load.Set) error {
@@ -283,20 +296,20 @@ func (p Plan) checkRandom(loads load.Set) error {
 			return err
 		}
 	}
-	return p.space(p.ServerKind(), loads).Check()
+	return p.randomSpace(p.ServerKind(), loads).Check()
 }
 
-// Playable returns the [Mistakes] of a plan on a backend: the steps and rates that it cannot play.
-// advise says which backend has all of the capabilities.
+// Playable returns [Mistakes] if the named backend, which has the capabilities in have, cannot run the plan's steps or
+// sustain its rates. advise returns the advice to print for a step that needs the given capabilities.
 func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
 	var ms Mistakes
-	for i, s := range p.possible() {
+	for i, s := range p.possibleSteps() {
 		part := InSteps
 		if p.Script == nil && i >= len(p.Steps) {
 			part = InRandom
 		}
-		if why := have.Missing(needs(s)...); why != "" {
-			advice := advise(needs(s))
+		if why := have.Missing(neededCapabilities(s)...); why != "" {
+			advice := advise(neededCapabilities(s))
 			if have.Missing(cluster.CapAddresses) == why {
 				advice += ", or set 'keep_address: true'"
 			}

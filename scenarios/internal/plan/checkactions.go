@@ -14,9 +14,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// checkRoom returns an error if no cluster has the nodes that a step asks for a stream or a
-// consumer. Nodes that join later count.
-func (p Plan) checkRoom(s engine.StepSpec) error {
+// This file validates operator actions against the rest of the plan. A fault's own definition sees only its parameters
+// and the topology, so it cannot tell, for example, that an earlier step has deleted its stream.
+
+// checkPlacement returns an error if a step asks for more replicas than any eligible cluster has nodes, or for a
+// placement tag that no node has. Nodes that join later count too.
+func (p Plan) checkPlacement(s engine.StepSpec) error {
 	var args struct {
 		Tags []string
 		Set  struct {
@@ -44,7 +47,8 @@ func (p Plan) checkRoom(s engine.StepSpec) error {
 	return p.checkTags(slices.Concat(args.Tags, args.Set.Placement.Tags))
 }
 
-// checkTags returns an error for a tag that no node has. A configuration or a reload may give any.
+// checkTags returns an error for a placement tag that no node has. It accepts every tag if the user's configuration or
+// a reload step may assign tags.
 func (p Plan) checkTags(tags []string) error {
 	if slices.ContainsFunc(p.Steps, func(s engine.StepSpec) bool { return s.Verb == reload }) ||
 		slices.ContainsFunc(p.configs(), func(c *cluster.ServerConfig) bool { return c.Settings["server_tags"] != nil }) {
@@ -52,7 +56,7 @@ func (p Plan) checkTags(tags []string) error {
 	}
 	for _, tag := range tags {
 		if !strings.HasPrefix(tag, "!") && !slices.ContainsFunc(p.Layout().Nodes(), func(n cluster.NodeSpec) bool {
-			return slices.ContainsFunc(n.Tags, func(own string) bool { return strings.EqualFold(own, tag) })
+			return slices.ContainsFunc(n.Tags, func(nodeTag string) bool { return strings.EqualFold(nodeTag, tag) })
 		}) {
 			return fmt.Errorf("no node has the tag %s: add it to the 'tags' of a cluster or of single nodes", tag)
 		}
@@ -60,8 +64,8 @@ func (p Plan) checkTags(tags []string) error {
 	return nil
 }
 
-// checkRemoved returns an error if peer-remove names an unknown stream, or leaves no node.
-func (p Plan) checkRemoved(s engine.StepSpec, objects []planner.Object) error {
+// checkPeerRemove returns an error if a peer-remove step names an unknown stream or removes all nodes.
+func (p Plan) checkPeerRemove(s engine.StepSpec, objects []planner.Object) error {
 	var args struct{ Stream string }
 	_ = json.Unmarshal(s.Args, &args) // the step's definition reports wrong parameters
 	switch t := s.Target; {
@@ -74,13 +78,14 @@ func (p Plan) checkRemoved(s engine.StepSpec, objects []planner.Object) error {
 	return nil
 }
 
-// checkNotDeleted returns an error if a step aims at a stream that an earlier one has deleted.
+// checkNotDeleted returns an error if step i targets a stream that an earlier step has deleted and no step has
+// restored. It makes an exception if the plan has an application, which may create the stream again.
 func (p Plan) checkNotDeleted(i int) error {
 	s, deleted := p.Steps[i], false
 	if !slices.ContainsFunc(p.Steps, func(x engine.StepSpec) bool { return x.Verb == deleteStream }) {
 		return nil
 	}
-	for _, x := range p.earlier(i) {
+	for _, x := range p.stepsBefore(i) {
 		t := s.Target
 		if t.Consumer = ""; x.Target.Group() == t.Group() {
 			deleted = x.Verb == deleteStream || deleted && !requires(x).Backup

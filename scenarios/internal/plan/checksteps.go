@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
-// Verbs with rules that only the whole plan can check.
+// Verbs whose validity depends on other parts of the plan.
 const (
 	createConsumer = "create-consumer"
 	backupStream   = "backup-stream"
@@ -25,12 +25,13 @@ const (
 	reload         = "reload"
 )
 
+// checkSteps adds the mistakes in the plan's steps to ms.
 func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 	before, top := len(*ms), p.Layout()
 	for i := range p.Steps {
 		ms.add(InSteps, i, p.checkStep(i, objects, top))
 	}
-	if len(*ms) == before { // it would repeat them
+	if len(*ms) == before { // otherwise Compile would report the same mistakes again
 		_, err := engine.Compile(p.Steps)
 		ms.add(InSteps, 0, err)
 	}
@@ -45,12 +46,12 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 		_, err := p.App.Select(s.Target.App)
 		return err
 	case ok:
-		return cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, top), p.checkRequired(s),
-			p.checkOrder(i, top), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects), p.checkNotDeleted(i))
+		return cmp.Or(p.checkNames(i, objects), d.Check(p.targetOf(i), s.Args, top), p.checkRequired(s),
+			p.checkOrder(i, top), checkReload(s), p.checkPlacement(s), p.checkPeerRemove(s, objects), p.checkNotDeleted(i))
 	case s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark):
 		return fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label)
 	case s.Verb == verb.WaitOps:
-		return p.checkWritten(s.Target.Stream)
+		return p.checkHasWriter(s.Target.Stream)
 	case s.Verb == verb.KillAll || s.Verb == verb.StopAll:
 		return p.checkFollowed(i, verb.Start)
 	case s.Verb == verb.PauseClients:
@@ -59,35 +60,37 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 	return p.checkNames(i, objects)
 }
 
-// checkFollowed refuses a step that nothing undoes: the claims would blame the cluster for it.
-func (p Plan) checkFollowed(i int, by string) error {
-	if slices.ContainsFunc(p.Steps[i:], func(s engine.StepSpec) bool { return s.Verb == by }) {
+// checkFollowed returns an error unless a step with the verb undoVerb follows step i. Without that step the run could
+// not recover, and the claims would blame the cluster.
+func (p Plan) checkFollowed(i int, undoVerb string) error {
+	if slices.ContainsFunc(p.Steps[i:], func(s engine.StepSpec) bool { return s.Verb == undoVerb }) {
 		return nil
 	}
-	return fmt.Errorf("%s needs a later %s, or the run cannot recover", p.Steps[i].Verb, by)
+	return fmt.Errorf("%s needs a later %s, or the run cannot recover", p.Steps[i].Verb, undoVerb)
 }
 
-// checkWritten refuses a wait for writes that no client makes.
-func (p Plan) checkWritten(stream string) error {
+// checkHasWriter returns an error if no workload writes to stream, because a wait for its writes would never end.
+func (p Plan) checkHasWriter(stream string) error {
 	if stream == "" || slices.ContainsFunc(p.Workloads, func(w load.Spec) bool { return w.To == stream }) {
 		return nil
 	}
 	return fmt.Errorf("no test client writes to %s, so the wait would never end", stream)
 }
 
-// aimOf is the target of a step. One that names an earlier step has the nodes of that one.
-func (p Plan) aimOf(i int) faults.Target {
+// targetOf returns the target of step i. A step that refers to an earlier step with Of inherits that step's target.
+func (p Plan) targetOf(i int) faults.Target {
 	s := p.Steps[i]
 	at := slices.IndexFunc(p.Steps[:i], func(x engine.StepSpec) bool { return s.Of != "" && x.Label == s.Of })
 	if at < 0 {
 		return s.Target
 	}
-	return p.aimOf(at)
+	return p.targetOf(at)
 }
 
-// earlier lists the steps that begin before one.
-func (p Plan) earlier(i int) (steps []engine.StepSpec) {
-	first, last := i, i // of its time line
+// stepsBefore returns the steps that start before step i. Steps normally run in list order, but consecutive steps that
+// have an At time form a timeline, within which they start in order of At.
+func (p Plan) stepsBefore(i int) (steps []engine.StepSpec) {
+	first, last := i, i // the bounds of the timeline that contains step i
 	for at := p.Steps[i].At; at != nil && first > 0 && p.Steps[first-1].At != nil; {
 		first--
 	}
@@ -103,8 +106,8 @@ func (p Plan) earlier(i int) (steps []engine.StepSpec) {
 	return steps
 }
 
-// checkNames returns an error if a step aims at an account, a stream or a consumer that does not
-// exist. An application may create any stream or consumer.
+// checkNames returns an error if step i targets an account, stream or consumer that does not exist. If the plan has an
+// application, only the account is checked, because the application may create any stream or consumer.
 func (p Plan) checkNames(i int, objects []planner.Object) error {
 	s := p.Steps[i]
 	t := s.Target
@@ -123,18 +126,19 @@ func (p Plan) checkNames(i int, objects []planner.Object) error {
 			known = append(known, o.Stream+"/"+o.Consumer)
 		}
 	}
-	for _, x := range p.earlier(i) {
+	for _, x := range p.stepsBefore(i) {
 		if x.Verb == createConsumer {
 			known = append(known, x.Target.Stream+"/"+x.Target.Consumer)
 		}
 	}
 	if name := t.Stream + "/" + t.Consumer; !slices.Contains(known, name) {
-		return unknown("consumer", name, known)
+		return unknownNameError("consumer", name, known)
 	}
 	return nil
 }
 
-// checkRequired returns an error if the server or its configuration cannot take a step.
+// checkRequired returns an error if a step needs another kind of server, or access to the system account that the
+// configuration does not provide.
 func (p Plan) checkRequired(s engine.StepSpec) error {
 	r, c, kind := requires(s), p.Config, p.ServerKind()
 	switch {
@@ -151,13 +155,14 @@ func (p Plan) checkRequired(s engine.StepSpec) error {
 	return nil
 }
 
-// checkOrder returns an error if a step needs one that does not come before it.
+// checkOrder returns an error if step i lacks a prerequisite: a restore needs an earlier backup, a member can be added
+// again only after a peer-remove, and a spare node must be added before it is targeted.
 func (p Plan) checkOrder(i int, top cluster.Topology) error {
 	s := p.Steps[i]
 	if r := requires(s); !r.Backup && len(r.Nodes) == 0 && checkJoined(s.Target.Nodes, nil, top) == nil {
 		return nil
 	}
-	earlier := p.earlier(i)
+	earlier := p.stepsBefore(i)
 	if requires(s).Backup && !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool {
 		return x.Verb == backupStream && x.Target.Group() == s.Target.Group()
 	}) {
@@ -176,7 +181,7 @@ func (p Plan) checkOrder(i int, top cluster.Topology) error {
 	return checkJoined(s.Target.Nodes, joined, top)
 }
 
-// checkReload refuses settings that belong to the test.
+// checkReload rejects a reload step that changes settings which the harness controls.
 func checkReload(s engine.StepSpec) error {
 	var args struct{ Set, Config cluster.Settings }
 	if s.Verb != reload || json.Unmarshal(s.Args, &args) != nil {
@@ -185,6 +190,7 @@ func checkReload(s engine.StepSpec) error {
 	return cmp.Or(natsconf.CheckChanges(args.Set), checkConfined(args.Config))
 }
 
+// checkJoined returns an error if ids contains a spare node that is not in joined.
 func checkJoined(ids, joined []cluster.NodeID, top cluster.Topology) error {
 	for _, id := range ids {
 		if n, _ := top.Node(id); n.Spare && !slices.Contains(joined, id) {

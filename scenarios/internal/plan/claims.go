@@ -17,13 +17,15 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/promise"
 )
 
-// density is the share of the usual operations that claims demand: users may choose low rates.
-const density = 0.1
+// This file builds the claims for a plan with workloads. For a plan with a script, see [Scripted].
 
-// Window is the time of the steps, and the time after them in which clients recover.
+// trafficShare scales the number of operations that claims require. It is low because users may choose low rates.
+const trafficShare = 0.1
+
+// Window returns the part of a run that claims examine: the steps, and the time after them in which clients recover.
 func Window() check.Window { return engine.Window(firstMark, lastMark) }
 
-// WithoutProject leaves out a Compose project, which no simulation can run.
+// WithoutProject returns the plan without its application if that is a Compose project, which cannot be simulated.
 func (p Plan) WithoutProject() Plan {
 	if p.App != nil && p.App.Compose != nil {
 		p.App, p.LacksApp = nil, true
@@ -31,7 +33,8 @@ func (p Plan) WithoutProject() Plan {
 	return p
 }
 
-// AppClaims are those on the user's applications. One that was left out gets a claim that cannot pass.
+// AppClaims returns the claims about the user's application. If the application was left out, AppClaims returns a claim
+// that cannot pass, so that the run is not mistaken for a test of the application.
 func (p Plan) AppClaims(r *engine.Run, w check.Window) []reports.Claim {
 	switch {
 	case p.App != nil:
@@ -43,8 +46,9 @@ func (p Plan) AppClaims(r *engine.Run, w check.Window) []reports.Claim {
 	return nil
 }
 
+// claims returns all claims for run r. The plan's random steps must already be resolved; see [Plan.Drawn].
 func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
-	loads, _ := p.loads(r.Plan.Kind) // the steps report it
+	loads, _ := p.loads(r.Plan.Kind) // buildSteps reports this error
 	cs = p.AppClaims(r, Window())
 	if !p.Checks.AllowLoss {
 		r.TestEachObject(p.Checks.Unjudged...)
@@ -59,20 +63,20 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 			refused = append(refused, l.To)
 			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", l.To, why))
 		} else {
-			cs = append(cs, p.writesGoOn(l.To))
+			cs = append(cs, p.writeGapClaim(l.To))
 		}
 	}
-	cs = append(append(cs, p.recovers(r)), p.dataClaims(r, loads)...)
-	if len(p.actions()) > 0 || p.aims() {
+	cs = append(append(cs, p.recoveryClaim(r)), p.dataClaims(r, loads)...)
+	if len(p.actions()) > 0 || p.injectsAppFaults() {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
 	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })
 	return promise.UnlessRefused(r, Numbered(append(cs, p.enoughTraffic(served))))
 }
 
-// DataClaims are about what the cluster stores and delivers, whatever the faults were.
+// DataClaims returns only the claims about what the cluster stores and delivers, which hold whatever the faults were.
 func (p Plan) DataClaims(r *engine.Run) []reports.Claim {
-	loads, _ := p.loads(r.Plan.Kind) // the steps report it
+	loads, _ := p.loads(r.Plan.Kind) // buildSteps reports this error
 	p.Checks.LongestDeliveryGap = 0
 	return promise.UnlessRefused(r, Numbered(p.dataClaims(r, loads)))
 }
@@ -85,18 +89,18 @@ func (p Plan) dataClaims(r *engine.Run, loads load.Set) []reports.Claim {
 	return cs
 }
 
-// LeftOutByLoad says what the workloads of a plan cannot do on the user's streams.
+// LeftOutByLoad returns a sentence for each thing that the plan's workloads cannot do on the user's streams.
 func LeftOutByLoad(p Plan) (sentences []string) {
-	loads, _ := p.loads(p.ServerKind()) // Check reports it
+	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	for _, l := range loads {
 		sentences = append(sentences, l.LeftOut...)
 	}
 	return sentences
 }
 
-// ReadBack lists the streams and buckets whose content test clients compare with what they wrote.
+// ReadBack returns the streams and buckets that test clients read back and compare with what they wrote.
 func (p Plan) ReadBack() []string {
-	loads, _ := p.loads(p.ServerKind()) // Check reports it
+	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	return readBack(loads)
 }
 
@@ -109,38 +113,41 @@ func readBack(loads load.Set) (targets []string) {
 	return targets
 }
 
-func (p Plan) writesGoOn(stream string) reports.Claim {
+// writeGapClaim returns the claim that publishes to stream never stall for longer than the allowed gap.
+func (p Plan) writeGapClaim(stream string) reports.Claim {
 	return engine.Claim("write-gap", fmt.Sprintf("Writes to %s go on: the longest time without an "+
 		"acknowledged publish is below %v.", stream, p.writeGap()),
 		check.Availability{Window: Window(), Kinds: []string{string(history.Publish)}, Targets: []string{stream},
 			MaxGapSeconds: p.writeGap().Seconds(), MinOK: 10})
 }
 
-func (p Plan) recovers(r *engine.Run) reports.Claim {
+// recoveryClaim returns the engine's convergence claim with the plan's recovery deadline.
+func (p Plan) recoveryClaim(r *engine.Run) reports.Claim {
 	var c check.Converged
-	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // they were written from one
+	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // cannot fail: Params is an encoded check.Converged
 	c.MaxSeconds = p.recovery().Seconds()
 	return engine.Claim("recovery", fmt.Sprintf("After each fault all nodes are healthy and all replicas agree within %v.",
 		p.recovery()), c)
 }
 
-// enoughTraffic demands operations in each part of the run that the plan has.
+// enoughTraffic returns the claim that clients performed enough operations before, during and after the faults for the
+// other claims to be meaningful.
 func (p Plan) enoughTraffic(loads load.Set) reports.Claim {
 	want := check.Preconditions{Drained: readBack(loads)}
-	if !continuous(loads) {
+	if !hasContinuousWriter(loads) {
 		return engine.EnoughTraffic(want)
 	}
 	if want.MinOps = 100; len(p.actions()) > 0 && !p.FaultsFirst {
 		want.MinBefore, want.MinAfter = 50, 20
-		if p.faultMeetsClients() {
+		if p.hasFaultUnderLoad() {
 			want.MinDuring = 10
 		}
 	}
 	return engine.EnoughTraffic(want)
 }
 
-// faultMeetsClients reports whether a step that is in force for a time begins while the clients run.
-func (p Plan) faultMeetsClients() bool {
+// hasFaultUnderLoad reports whether a fault that has a duration starts while the clients are not paused.
+func (p Plan) hasFaultUnderLoad() bool {
 	paused := false
 	for _, s := range p.Steps {
 		paused = s.Verb == verb.PauseClients || paused && s.Verb != verb.ResumeClients
@@ -151,11 +158,11 @@ func (p Plan) faultMeetsClients() bool {
 	return false
 }
 
-// Numbered tells claims with the same id apart, as for two streams. All demand as much traffic as
-// users may choose.
+// Numbered makes duplicate claim IDs unique, as when two streams each have the same claim. It also lowers, in place,
+// the number of operations that each claim requires, because users may choose low rates.
 func Numbered(cs []reports.Claim) []reports.Claim {
 	for i := range cs {
-		cs[i].Spec = cs[i].Spec.Sparser(density)
+		cs[i].Spec = cs[i].Spec.Sparser(trafficShare)
 	}
 	return load.Numbered(cs)
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// RunCommand is what a reader types to run a file.
+// RunCommand returns the command line that runs a plan or experiment file.
 func RunCommand(file string) string { return "chaos run -f " + Quoted(file) }
 
-// Quoted returns a user's text as one word for a shell.
+// Quoted quotes s as a single shell word.
 func Quoted(s string) string { return text.ShellWord(s) }
 
+// command returns the command line that reproduces a run of the plan with the given settings.
 func (p Plan) command(set engine.Settings) string {
 	c := fmt.Sprintf("%s --seed %d", p.Command, set.Seed)
 	if set.Build.Race {

@@ -7,7 +7,8 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// checkCycles refuses the first stream that copies its own messages, directly or through others.
+// checkCycles reports the first stream that would mirror or source its own messages, directly or through other streams.
+// It adds the streams to a graph one at a time, so the mistake points at the stream that closes the cycle.
 func (p Plan) checkCycles(ms *Mistakes) {
 	origins := map[[3]string][][3]string{}
 	for i, o := range p.Objects {
@@ -16,9 +17,9 @@ func (p Plan) checkCycles(ms *Mistakes) {
 		seen := map[[3]string]bool{}
 		var leadsBack func([3]string) bool
 		leadsBack = func(id [3]string) bool {
-			again := seen[id]
+			visited := seen[id]
 			seen[id] = true
-			return id == self || !again && slices.ContainsFunc(origins[id], leadsBack)
+			return id == self || !visited && slices.ContainsFunc(origins[id], leadsBack)
 		}
 		if at := slices.IndexFunc(origins[self], leadsBack); at >= 0 {
 			ms.add(InObjects, i, fmt.Errorf("%s would copy its own messages from %s: remove a mirror or a source of "+
@@ -28,8 +29,8 @@ func (p Plan) checkCycles(ms *Mistakes) {
 	}
 }
 
-// origins lists the identities of the streams that one copies. It leaves out sources with a filter or in
-// another domain: nats-server lets those form a cycle.
+// origins returns the identities of the streams that o mirrors or sources. It omits sources that have a filter or a
+// subject transform, or that are external, because nats-server allows those to form a cycle.
 func (p Plan) origins(o workload.Object) (ids [][3]string) {
 	c, self := o.StreamConfig, p.identity(o)
 	if c == nil {

@@ -15,7 +15,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// ServerKind is the kind of build that the plan is for, or "" for any.
+// This file derives what a plan only implies: the server kind, the full topology, the accounts and builds in use, and
+// the streams and consumers that steps can target.
+
+// ServerKind returns the kind of server that the plan requires, or "" if any kind will do.
 func (p Plan) ServerKind() cluster.Kind {
 	switch name := cluster.Kind(filepath.Base(p.Server)); {
 	case p.Kind != "":
@@ -28,9 +31,10 @@ func (p Plan) ServerKind() cluster.Kind {
 	return ""
 }
 
-// account is the usual one of the clients, as nodes name it.
+// account returns the name, in the server's configuration, of the clients' default account.
 func (p Plan) account() string { return cluster.Spec{Config: p.Config}.Account() }
 
+// verbs returns the verbs to pick from. r may be nil.
 func (r *Random) verbs() []string {
 	switch {
 	case r == nil:
@@ -41,24 +45,25 @@ func (r *Random) verbs() []string {
 	return []string{"kill", "stop", "pause", "restart"}
 }
 
-// given lists the steps, or the faults of the script.
-func (p Plan) given() []engine.StepSpec {
+// explicitSteps returns the plan's steps, or the faults of its script. It excludes random steps.
+func (p Plan) explicitSteps() []engine.StepSpec {
 	if p.Script != nil {
 		return p.Script.Faults()
 	}
 	return slices.Clone(p.Steps)
 }
 
-// possible lists the steps, and then one of each verb that may be drawn.
-func (p Plan) possible() []engine.StepSpec {
-	all := p.given()
+// possibleSteps returns the explicit steps, followed by a placeholder step for each verb that may be picked at random.
+func (p Plan) possibleSteps() []engine.StepSpec {
+	all := p.explicitSteps()
 	for _, verb := range p.Random.verbs() {
 		all = append(all, engine.StepSpec{Verb: verb})
 	}
 	return all
 }
 
-// requires is zero for the engine's own verbs.
+// requires returns what a step requires of the server and of earlier steps. The result is zero for the engine's own
+// verbs, which are not in the fault catalogue.
 func requires(s engine.StepSpec) faults.Requirements {
 	if d, ok := faults.Lookup(s.Verb); ok {
 		return d.Requires(s.Target, s.Args)
@@ -66,8 +71,8 @@ func requires(s engine.StepSpec) faults.Requirements {
 	return faults.Requirements{}
 }
 
-// needs lists what a backend must be able to do for a step.
-func needs(s engine.StepSpec) []cluster.Capability {
+// neededCapabilities returns the backend capabilities that a step needs.
+func neededCapabilities(s engine.StepSpec) []cluster.Capability {
 	if d, ok := faults.Lookup(s.Verb); ok {
 		if all := d.NeedsFor(s.Target, s.Args); len(all) > 0 || s.Target.String() != "" {
 			return all
@@ -77,10 +82,10 @@ func needs(s engine.StepSpec) []cluster.Capability {
 	return nil
 }
 
-// Layout is the topology with what the steps require: spare nodes that they add, and DNS.
+// Layout returns the topology extended with what the steps require: spare nodes for them to add, and DNS.
 func (p Plan) Layout() cluster.Topology {
-	t := clone(cluster.Spec{Topology: p.Topology}.Layout())
-	for _, s := range p.possible() {
+	t := cloneTopology(cluster.Spec{Topology: p.Topology}.Layout())
+	for _, s := range p.possibleSteps() {
 		r := requires(s)
 		t.DNS = t.DNS || r.DNS
 		at := max(0, slices.IndexFunc(t.Clusters, func(c cluster.Site) bool { return c.Name == s.Target.Cluster }))
@@ -93,7 +98,8 @@ func (p Plan) Layout() cluster.Topology {
 	return t
 }
 
-func clone(t cluster.Topology) cluster.Topology {
+// cloneTopology copies t deeply enough that its sites and nodes can be modified.
+func cloneTopology(t cluster.Topology) cluster.Topology {
 	t.Clusters = slices.Clone(t.Clusters)
 	for i := range t.Clusters {
 		t.Clusters[i].Nodes = slices.Clone(t.Clusters[i].Nodes)
@@ -101,18 +107,18 @@ func clone(t cluster.Topology) cluster.Topology {
 	return t
 }
 
-// builds lists the builds that nodes and steps name.
+// builds returns the builds that nodes and steps refer to.
 func (p Plan) builds() (all []string) {
 	for _, n := range p.Topology.Nodes() {
 		all = append(all, n.Build)
 	}
-	for _, s := range p.given() {
+	for _, s := range p.explicitSteps() {
 		all = append(all, requires(s).Builds...)
 	}
 	return distinct(all)
 }
 
-// accounts lists those besides the usual one in which clients or steps work.
+// accounts returns the accounts, other than the default account, that objects, workloads or script steps use.
 func (p Plan) accounts(loads load.Set) (all []string) {
 	for _, o := range p.Objects {
 		all = append(all, o.Account)
@@ -128,13 +134,13 @@ func (p Plan) accounts(loads load.Set) (all []string) {
 	return slices.DeleteFunc(distinct(all), func(name string) bool { return name == p.account() })
 }
 
-// distinct sorts words, and drops repeated and empty ones.
+// distinct returns words sorted, without duplicates and empty strings.
 func distinct[S ~string](words []S) []S {
 	words = slices.Compact(slices.Sorted(slices.Values(words)))
 	return slices.DeleteFunc(words, func(s S) bool { return s == "" })
 }
 
-// loads makes new clients.
+// loads instantiates the plan's workloads. Every call creates new clients.
 func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
 	return load.Make(p.workloads(), load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
 		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, Stated: true})
@@ -152,8 +158,8 @@ func (p Plan) promises() promise.Promises {
 		FailedPublishes: p.Checks.FailedPublishes, CopiesComplete: p.Checks.CopiesComplete}
 }
 
-// targets lists the streams and consumers that exist once the clients have started. Each has its
-// account, and the domain of a leaf.
+// targets returns the streams and consumers that exist once the clients have started, each with its account and, if it
+// is on a leaf, its JetStream domain.
 func (p Plan) targets(loads load.Set) (all []planner.Object) {
 	top := p.Layout()
 	add := func(name, account, place string, replicas int) {
@@ -164,7 +170,7 @@ func (p Plan) targets(loads load.Set) (all []planner.Object) {
 			t.Domain, replicas = all[at].Domain, cmp.Or(replicas, all[at].Replicas)
 		} else {
 			var size int
-			t.Domain, size = home(top, place)
+			t.Domain, size = jetStreamHome(top, place)
 			replicas = cmp.Or(replicas, min(cluster.DefaultSize, size))
 		}
 		if !slices.ContainsFunc(all, func(o planner.Object) bool { return o.Group() == t.Group() }) {
@@ -172,7 +178,7 @@ func (p Plan) targets(loads load.Set) (all []planner.Object) {
 		}
 	}
 	for _, o := range p.Objects {
-		add(nameOf(o), o.Account, o.Cluster, o.Replicas)
+		add(objectPath(o), o.Account, o.Cluster, o.Replicas)
 	}
 	for _, l := range loads {
 		for _, name := range l.Creates {
@@ -184,9 +190,10 @@ func (p Plan) targets(loads load.Set) (all []planner.Object) {
 	return all
 }
 
-// home returns where clients at a cluster or a node create their streams: the domain of a leaf or
-// "", and the number of its nodes.
-func home(top cluster.Topology, place string) (domain string, size int) {
+// jetStreamHome returns where a client that is connected to place, a cluster or a node, creates its streams: the
+// JetStream domain, which is "" except on a leaf, and the number of nodes in that cluster. A leaf without JetStream
+// uses the cluster that it is attached to.
+func jetStreamHome(top cluster.Topology, place string) (domain string, size int) {
 	site, ok := top.Site(place)
 	if !ok {
 		site, ok = top.SiteOf(cluster.NodeID(place))
@@ -203,8 +210,8 @@ func home(top cluster.Topology, place string) (domain string, size int) {
 	return site.Domain, len(site.Members())
 }
 
-// matching lists those of the objects that a target may mean.
-func matching(t faults.Target, objects []planner.Object) []planner.Object {
+// matchingStreams returns the streams among objects that t may refer to.
+func matchingStreams(t faults.Target, objects []planner.Object) []planner.Object {
 	return slices.DeleteFunc(slices.Clone(objects), func(o planner.Object) bool {
 		otherAccount := t.Account != "" && o.Account != t.Account
 		otherDomain := (t.Domain != "" || t.Cluster != "") && o.Domain != t.Domain
@@ -212,13 +219,13 @@ func matching(t faults.Target, objects []planner.Object) []planner.Object {
 	})
 }
 
-// aimed gives the account and the domain of its stream to each step that does not name them. Of
-// several streams with one name, a step means the first one in the usual account.
-func (p Plan) aimed(objects []planner.Object) []engine.StepSpec {
+// qualifiedSteps returns the steps with the account and domain of their target stream filled in. If several streams
+// match, a step refers to the first match in the default account, or else to the first match.
+func (p Plan) qualifiedSteps(objects []planner.Object) []engine.StepSpec {
 	steps := slices.Clone(p.Steps)
 	for i := range steps {
 		t := &steps[i].Target
-		found := matching(*t, objects)
+		found := matchingStreams(*t, objects)
 		if len(found) == 0 {
 			continue
 		}
@@ -230,12 +237,13 @@ func (p Plan) aimed(objects []planner.Object) []engine.StepSpec {
 	return steps
 }
 
-func (p Plan) space(kind cluster.Kind, loads load.Set) planner.Space {
+// randomSpace returns the choices from which the planner picks random steps.
+func (p Plan) randomSpace(kind cluster.Kind, loads load.Set) planner.Space {
 	return planner.Space{Topology: p.Layout(), Server: kind, Verbs: p.Random.verbs(), Objects: p.targets(loads),
 		Apps: p.Instances(), Converge: true}
 }
 
-// Instances names those of all applications.
+// Instances returns the names of all application instances.
 func (p Plan) Instances() (names []string) {
 	if p.App != nil {
 		names, _ = p.App.Select("") // this target is always valid
@@ -243,14 +251,15 @@ func (p Plan) Instances() (names []string) {
 	return names
 }
 
-// Drawn returns the plan of one run: random steps are drawn, and every target is complete.
+// Drawn returns the plan for one particular run, with the random steps picked from the run's seed and every target
+// fully qualified.
 func (p Plan) Drawn(run *engine.Plan) Plan {
-	loads, _ := p.loads(run.Kind) // Check reports it
-	p.Topology, p.Steps = p.Layout(), p.aimed(p.targets(loads))
+	loads, _ := p.loads(run.Kind) // Check has reported any error
+	p.Topology, p.Steps = p.Layout(), p.qualifiedSteps(p.targets(loads))
 	if p.Random != nil {
-		drawn := p.space(run.Kind, loads).Sequence(run.Seed, time.Duration(p.Random.For))
+		drawn := p.randomSpace(run.Kind, loads).Sequence(run.Seed, time.Duration(p.Random.For))
 		for i := range drawn {
-			drawn[i].Number += len(p.Steps) // labels have the number, and no two may be equal
+			drawn[i].Number += len(p.Steps) // labels contain the number, and must be unique
 		}
 		p.Steps = append(p.Steps, drawn.Steps()...)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// figureSymptom holds [script.Expectation.Symptom] in the measurement of a want that failed.
+// figureSymptom is the key of the [script.Expectation.Symptom] in the measurement of a failed want.
 const figureSymptom = "symptom"
 
 // A FailedWant is a step that did not get its wanted answer.
@@ -23,8 +23,8 @@ func FailedWants(sc script.Script, h *history.History) (failed []FailedWant) {
 		if e.Kind != check.KindMeasured {
 			continue
 		}
-		gist, _ := e.Data[wanted].(string)
-		got, _ := e.Data[answered].(string)
+		gist, _ := e.Data[figureWant].(string)
+		got, _ := e.Data[figureGot].(string)
 		switch {
 		case e.Data[check.FigureFailed] == 1.0:
 			symptoms[want{e.Name, gist}], _ = e.Data[figureSymptom].(string)
@@ -36,11 +36,11 @@ func FailedWants(sc script.Script, h *history.History) (failed []FailedWant) {
 		var w want
 		switch {
 		case s.Expect != nil:
-			w = want{measurement: wantIn + s.Place(i+1)}
+			w = want{measurement: expectPrefix + s.Place(i+1)}
 		case s.Want != "":
-			w = want{answerTo(s), s.Want}
+			w = want{wantMeasurement(s), s.Want}
 		case s.Do == script.Intact:
-			w = want{answerTo(s), "no healing"}
+			w = want{wantMeasurement(s), "no healing"}
 		default:
 			continue
 		}

@@ -17,7 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// JSON returns the plan with all its secrets, as [Parse] reads it.
+// JSON encodes the plan in the form that [Parse] reads. The result includes secrets; see [Plan.Public].
 func (p Plan) JSON() ([]byte, error) {
 	p.Format = Format
 	b, err := json.Marshal(p)
@@ -27,8 +27,7 @@ func (p Plan) JSON() ([]byte, error) {
 	return b, nil
 }
 
-// Parse reads a plan from JSON. It refuses keys that it does not know. It does not call
-// [Plan.Check].
+// Parse decodes a plan from JSON, and rejects unknown keys. It does not call [Plan.Check].
 func Parse(content []byte) (p Plan, err error) {
 	var head struct {
 		Format string `json:"format"`
@@ -54,7 +53,8 @@ func Parse(content []byte) (p Plan, err error) {
 
 var timeSetting = regexp.MustCompile(`("(?:opt_start_time|pause_until)"\s*:\s*")([^"]+)`)
 
-// withStrictTimes writes the times of streams and consumers as the types of nats.go demand.
+// withStrictTimes rewrites the times in stream and consumer configurations to RFC 3339, the only format that the types
+// of nats.go can decode.
 func withStrictTimes(content []byte) []byte {
 	return timeSetting.ReplaceAllFunc(content, func(setting []byte) []byte {
 		m := timeSetting.FindSubmatch(setting)
@@ -66,15 +66,15 @@ func withStrictTimes(content []byte) []byte {
 	})
 }
 
-// Files reads the credentials that the plan names, by their paths. A harness in the simulation
-// needs a copy of them.
+// Files reads the credentials and other files that the plan refers to, and returns their contents by path. A harness
+// that runs inside the simulation needs a copy of them.
 func (p Plan) Files() (map[string][]byte, error) {
 	var paths []string
 	for _, c := range p.configs() {
 		paths = append(slices.AppendSeq(paths, maps.Values(c.Logins)), c.Credentials)
 	}
-	for _, s := range p.given() {
-		paths = append(paths, pathsOf(s)...)
+	for _, s := range p.explicitSteps() {
+		paths = append(paths, filesReadBy(s)...)
 	}
 	files := map[string][]byte{}
 	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return path == "" }) {
@@ -101,10 +101,10 @@ func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
 	return content, files, err
 }
 
-// Public returns the plan without what may be secret: configurations, and parameters that come from
-// files. Withheld names them.
+// Public returns a copy of the plan without anything that may be secret: server configurations, step parameters that
+// come from files, and the application. [Plan.Withheld] names what was removed.
 func (p Plan) Public() Plan {
-	p.Format, p.Topology, p.Steps = Format, clone(p.Topology), slices.Clone(p.Steps)
+	p.Format, p.Topology, p.Steps = Format, cloneTopology(p.Topology), slices.Clone(p.Steps)
 	withhold := func(what string) {
 		if !slices.Contains(p.Withheld, what) {
 			p.Withheld = append(slices.Clip(p.Withheld), what)
@@ -145,16 +145,17 @@ func (p Plan) Public() Plan {
 	return p
 }
 
-// Unconfigured is the configuration of a user who has none: nats-server's defaults.
+// Unconfigured returns the configuration for a user who supplies none: nats-server's defaults.
 func Unconfigured() *cluster.ServerConfig {
 	return &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
 }
 
-// pathsOf lists the files that a step reads while it runs.
-func pathsOf(s engine.StepSpec) (paths []string) {
+// filesReadBy returns the paths of the files that a step reads while it runs. They are the parameters tagged
+// `file:"path"`.
+func filesReadBy(s engine.StepSpec) (paths []string) {
 	d, _ := faults.Lookup(s.Verb)
 	var args map[string]json.RawMessage
-	if d.Params == nil || json.Unmarshal(s.Args, &args) != nil { // Check reports it
+	if d.Params == nil || json.Unmarshal(s.Args, &args) != nil { // Check reports invalid parameters
 		return nil
 	}
 	for _, f := range reflect.VisibleFields(d.Params) {
@@ -167,7 +168,7 @@ func pathsOf(s engine.StepSpec) (paths []string) {
 	return paths
 }
 
-// configs lists the user's configurations: the common one, and those of single nodes.
+// configs returns the user's server configurations: the shared configuration and any per-node configurations.
 func (p Plan) configs() (all []*cluster.ServerConfig) {
 	if p.Config != nil {
 		all = append(all, p.Config)

@@ -11,17 +11,18 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Limits of a plan. Workloads, faults and steps limit their own parameters.
+// Size limits of a plan. Workloads, faults and steps enforce the limits of their own parameters.
 const (
-	MaxBytes     = 16 << 20 // of a file with a plan
+	MaxBytes     = 16 << 20 // the size of a plan file
 	maxObjects   = 2000
 	MaxWorkloads = 200
 	maxSteps     = 20_000
 	maxDuration  = 24 * time.Hour
-	maxBound     = 1_000_000 * time.Hour // of a check: a very long one turns it off
+	maxThreshold = 1_000_000 * time.Hour // for a duration in Checks; huge, so that users can disable a check
 )
 
-// checkLimits is quick for a plan of any size.
+// checkLimits rejects oversized and malformed plans. It runs before the other checks, and is fast for a plan of any
+// size.
 func (p Plan) checkLimits() error {
 	var ms Mistakes
 	count := func(part Part, what string, n, limit int) {
@@ -39,7 +40,7 @@ func (p Plan) checkLimits() error {
 		ms.add(InRandom, 0, checkDuration(p.Random.For, maxDuration))
 	}
 	ms.add(InChecks, 0, checkDuration(max(p.Checks.LongestWriteGap, p.Checks.LongestDeliveryGap, p.Checks.Recovery),
-		maxBound))
+		maxThreshold))
 	return ms.err()
 }
 
@@ -50,10 +51,10 @@ func checkDuration(d faults.Duration, limit time.Duration) error {
 	return nil
 }
 
-// objectName matches the names that nats-server takes for streams and consumers.
+// objectName matches the stream and consumer names that nats-server accepts.
 var objectName = regexp.MustCompile(`^[^\s.*>/\\]{1,255}$`)
 
-// checkWellFormed refuses what all other checks take for granted.
+// checkWellFormed rejects invalid names and nil sources, which the other checks assume cannot occur.
 func checkWellFormed(o workload.Object) error {
 	names := []string{o.Stream}
 	if o.ConsumerConfig != nil && load.ConsumerName(o) != "" {

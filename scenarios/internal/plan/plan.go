@@ -1,11 +1,3 @@
-// Package plan has a run as one value that can be written as JSON. Front ends make a plan, and
-// package engine runs it.
-//
-//	catalogue   chaos.yaml   natstest   planner   finding
-//	    └───────────┴───────────┼──────────┴─────────┘
-//	          plan = topology + workloads + steps + seed
-//	                            │
-//	                         engine ──> history ──> checkers ──> report
 package plan
 
 import (
@@ -18,29 +10,29 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Format names the layout of a plan in JSON.
+// Format identifies the version of a plan's JSON encoding.
 const Format = "unibus-plan/1"
 
-// Plan is a run. Only Name, Topology and Workloads are required.
+// A Plan describes one run. Only Name, Topology and either Workloads or Script are required.
 type Plan struct {
 	Format  string  `json:"format"`
 	Name    string  `json:"name"`
-	Family  string  `json:"family,omitempty"`  // "" is "experiment"
-	Doc     string  `json:"doc,omitempty"`     // one sentence; "" is made from the topology and the steps
-	Command string  `json:"command,omitempty"` // that runs it again, without --seed; "" for none
-	Seed    *uint64 `json:"seed,omitempty"`    // nil leaves it to the run
+	Family  string  `json:"family,omitempty"`  // defaults to "experiment"
+	Doc     string  `json:"doc,omitempty"`     // one sentence; defaults to a summary of topology and steps
+	Command string  `json:"command,omitempty"` // reruns the plan, without --seed; may be empty
+	Seed    *uint64 `json:"seed,omitempty"`    // if nil, the run chooses the seed
 
-	// Server is what nodes without a build of their own run: "membershipd", or a release, a commit, a
-	// program or a source folder of nats-server. "" is the build under test, whatever its kind.
+	// Server is the build for nodes that do not name their own: "membershipd", or a release, commit, executable or
+	// source folder of nats-server. If Server is empty, nodes run the build under test, whatever its kind.
 	Server   string                `json:"server,omitempty"`
-	Kind     cluster.Kind          `json:"kind,omitempty"`   // "" if Server tells it
-	Mutant   string                `json:"mutant,omitempty"` // a seeded bug of membershipd
+	Kind     cluster.Kind          `json:"kind,omitempty"`   // overrides the kind that Server implies
+	Mutant   string                `json:"mutant,omitempty"` // a deliberate bug to build into membershipd
 	Sync     string                `json:"sync,omitempty"`   // see [engine.Scenario]
 	Topology cluster.Topology      `json:"topology"`
-	Config   *cluster.ServerConfig `json:"config,omitempty"` // a user's own; it may contain secrets
-	// Settings are merged into the configuration of plain nats-server. Printed plans show them.
+	Config   *cluster.ServerConfig `json:"config,omitempty"` // the user's configuration; may contain secrets
+	// Settings are merged into the configuration of plain nats-server. Unlike Config, they appear in printed plans.
 	Settings cluster.Settings `json:"settings,omitempty"`
-	// FileSystem decides what a power failure takes.
+	// FileSystem determines which data a power failure loses.
 	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 	// FailoverAfter is membershipd's --failover-after; 0 leaves the default.
 	FailoverAfter faults.Duration `json:"failover_after,omitempty"`
@@ -49,38 +41,40 @@ type Plan struct {
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
 	Random    *Random           `json:"random,omitempty"`
-	// Script takes the place of objects, workloads and steps.
+	// Script, if set, replaces Objects, Workloads and Steps.
 	Script *script.Script `json:"script,omitempty"`
-	// FaultsFirst begins the steps at the first start: no cluster has formed, and no client runs.
+	// FaultsFirst runs the steps right after the nodes first start, before the cluster has formed and before any client
+	// runs.
 	FaultsFirst bool   `json:"faults_first,omitempty"`
 	Checks      Checks `json:"checks,omitzero"`
 
-	// LeftOut are sentences about parts of the user's input that the run does not apply. The verdict
-	// names them as not examined.
+	// LeftOut has a sentence for each part of the user's input that the run does not apply. The report lists these
+	// parts as not checked.
 	LeftOut []string `json:"left_out,omitempty"`
-	// Withheld names what a printed plan lacks, such as a configuration with secrets. Such a plan can
-	// be read, but not run.
+	// Withheld names the parts that were omitted when the plan was printed, such as a configuration with secrets. A
+	// plan with withheld parts can be read but not run.
 	Withheld []string `json:"withheld,omitempty"`
 
-	App *app.Config `json:"app,omitempty"` // the user's own programs; nil for none
-	// LacksApp makes a run inconclusive at best: the user's file has an application that it cannot start.
+	App *app.Config `json:"app,omitempty"` // the user's application under test, or nil
+	// LacksApp is true if the user's file has an application that this run cannot start. The run is then inconclusive
+	// at best.
 	LacksApp bool `json:"lacks_app,omitempty"`
 }
 
-// Random is steps that the seed draws. They follow the others.
+// Random asks for steps that are picked at random from the run's seed. They run after [Plan.Steps].
 type Random struct {
-	For   faults.Duration `json:"for"`             // about how long they go on
-	Verbs []string        `json:"verbs,omitempty"` // nil for kill, stop, pause and restart
+	For   faults.Duration `json:"for"`             // the approximate total duration
+	Verbs []string        `json:"verbs,omitempty"` // defaults to kill, stop, pause and restart
 }
 
-// Checks are bounds. A zero value means the default.
+// Checks holds the thresholds and options of the plan's claims. A zero value selects the default.
 type Checks struct {
 	AllowLoss       bool            `json:"allow_loss,omitempty"`
 	LongestWriteGap faults.Duration `json:"longest_write_gap,omitempty"`
 	Recovery        faults.Duration `json:"recovery,omitempty"`
-	FailedPublishes *int            `json:"failed_publishes,omitempty"` // nil counts them without a bound
+	FailedPublishes *int            `json:"failed_publishes,omitempty"` // if nil, they are counted but not limited
 	CopiesComplete  []string        `json:"copies_complete,omitempty"`  // mirrors and streams with sources
 
-	LongestDeliveryGap faults.Duration `json:"longest_delivery_gap,omitempty"` // 0 measures it without a bound
-	Unjudged           []string        `json:"unjudged,omitempty"`             // objects whose losses need not show
+	LongestDeliveryGap faults.Duration `json:"longest_delivery_gap,omitempty"` // if 0, it is measured but not limited
+	Unjudged           []string        `json:"unjudged,omitempty"`             // see [engine.Run.TestEachObject]
 }

@@ -11,40 +11,47 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// The measurement of [Played], and its figure. Stored bundles have these names, and the gate checks those bundles with
-// today's claim, so the names stay although the figure counts every kind of missed step.
-const playing, missedSteps = "requests of the scripts", "refused"
+// This file records the steps of a script that did not happen as written, which are called missed. A missed step makes
+// the run inconclusive, because a script that skipped a step has not tested what its author meant.
+// [script.Script.Missed] decides which steps count.
 
-// Played is the claim that keeps a script from passing without one of its steps. See [script.Script.Missed].
+// The name of the measurement behind [Played], and the key of its count. The key counts every kind of missed step, not
+// only refusals. Both strings must stay, because the gate checks stored bundles against the current claim.
+const playedMeasurement, figureMissed = "requests of the scripts", "refused"
+
+// Played returns the claim that every required step of a script happened as written. See [script.Script.Missed].
 func Played() reports.Claim {
 	return engine.Claim("scripts-played", "Each step that a script needs happened as written.",
-		check.Measured{Names: []string{playing}, Needs: []check.Bound{check.Exactly(missedSteps, 0)}})
+		check.Measured{Names: []string{playedMeasurement}, Needs: []check.Bound{check.Exactly(figureMissed, 0)}})
 }
 
-// miss records that the n-th step did not happen as written, unless err is nil. An explorer counts such steps itself.
-func (p *performance) miss(n int, err error) {
+// recordMiss records that the n-th step did not happen as written, unless err is nil. It records nothing during an
+// exploration, which counts such steps itself.
+func (p *scriptRun) recordMiss(n int, err error) {
 	if err != nil && !p.r.Scenario.OutsideFaults {
 		p.r.Rec.Event(script.MissEvent(n, err))
 	}
 }
 
 // wasMissed reports whether the n-th step did not happen as written.
-func (p *performance) wasMissed(n int) (missed bool) {
+func (p *scriptRun) wasMissed(n int) (missed bool) {
 	p.r.Rec.Last(func(h *history.History) { missed = p.WasMissed(h, n) })
 	return missed
 }
 
-// anyMissed reports whether a step has been missed so far. A wrong answer may then be the consequence.
-func (p *performance) anyMissed() bool { return len(p.missed()) > 0 }
+// anyMissed reports whether any step has been missed so far, in which case a wrong answer may only be a consequence.
+func (p *scriptRun) anyMissed() bool { return len(p.missed()) > 0 }
 
-func (p *performance) missed() (lines []string) {
+// missed describes the steps that have been missed so far. It first waits for the latest fault's probe, which may add
+// one.
+func (p *scriptRun) missed() (lines []string) {
 	p.awaitProbe()
 	p.r.Rec.Last(func(h *history.History) { lines = p.Missed(h) })
 	return lines
 }
 
-// measurePlayed makes the measurement of [Played], after the last step has ended.
-func (p *performance) measurePlayed() {
+// measurePlayed records the measurement that [Played] checks. Call it after the last step has ended.
+func (p *scriptRun) measurePlayed() {
 	const shown = 3
 	lines := p.missed()
 	if p.r.Scenario.OutsideFaults {
@@ -54,7 +61,7 @@ func (p *performance) measurePlayed() {
 	if len(lines) > shown {
 		detail += fmt.Sprintf("; and %d more", len(lines)-shown)
 	}
-	p.r.Measure(playing, detail, map[string]any{missedSteps: len(lines)})
+	p.r.Measure(playedMeasurement, detail, map[string]any{figureMissed: len(lines)})
 	var unsent []string
 	p.r.Rec.Last(func(h *history.History) { unsent = p.Unsent(h) })
 	if len(unsent) > 0 {

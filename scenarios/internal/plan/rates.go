@@ -5,16 +5,17 @@ import (
 	"strings"
 )
 
-// What the stated rates of a simulated run may add up to. Each program has 4 GiB of memory there, and
-// its garbage may take four fifths of that.
+// Limits on the total load that the configured rates may produce in a simulated run. Each simulated program has 4 GiB
+// of memory, of which garbage may take four fifths.
 const (
-	maxSimulatedOps   = 400_000 // three nodes read about so many back in time
+	maxSimulatedOps   = 400_000 // about as many as can be read back from three nodes before the deadline
 	maxSimulatedBytes = 512 << 20
 )
 
-// CheckSimulatedRates returns [Mistakes] if the simulation cannot hold what the clients of a valid plan write.
+// CheckSimulatedRates returns [Mistakes] if the plan's clients would write more than the simulation can hold. The plan
+// must be valid.
 func (p Plan) CheckSimulatedRates() error {
-	seconds, share := float64(p.seconds()), 0.0
+	seconds, share := float64(p.estimatedSeconds()), 0.0
 	for i, s := range p.Workloads {
 		ops, bytes := s.PerSecond()
 		share += seconds * max(ops/maxSimulatedOps, bytes/maxSimulatedBytes)
@@ -27,7 +28,7 @@ func (p Plan) CheckSimulatedRates() error {
 	return nil
 }
 
-// Thinned names the workloads whose default rates the simulation lowers, or is "".
+// Thinned returns a comma-separated list of the workloads whose default rates are lowered in the simulation.
 func (p Plan) Thinned() string {
 	var names []string
 	for _, s := range p.Workloads {

@@ -20,41 +20,42 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Marks enclose the faults and the time after them, in which clients recover.
+// The history marks that delimit [Window].
 const (
 	firstMark = "faults"
 	lastMark  = "faults-end"
 )
 
 const (
-	// Default bounds. A split vote repeats an election of up to 9 s.
+	// Default thresholds. The write gap allows for two elections of up to 9s each, as after a split vote.
 	defaultWriteGap = 25 * time.Second
 	defaultRecovery = time.Minute
 
-	steadyWithin = 15 * time.Second // for the operations that show a steady state; slow clients do fewer
-	aimLength    = 30 * time.Second
-	baseSeconds  = 60 // start, steady state before and after the faults, evidence
-	faultSeconds = 10 // until the cluster has converged
+	steadyTimeout = 15 * time.Second // the longest wait in awaitSteadyState
+	appFaultsTime = 30 * time.Second // estimated time for the default application faults
+	baseSeconds   = 60               // estimated time for startup, steady states and verification
+	faultSeconds  = 10               // estimated time to converge after each fault
 )
 
-// Scenario returns the plan for package engine. The plan must have passed [Plan.Check].
+// Scenario converts the plan into a scenario that package engine can run. The plan must have passed [Plan.Check].
+// Unless the plan has a script, the run has these phases:
 //
-//	start ── converge ── clients ── steps ── converge ── rest ── read back ── converge
-//	                             └────── window of the claims ──┘
+//	start ── converge ── clients ── steps ── converge ── recovery ── read back ── converge
+//	                             └───────────── Window ────────────┘
 func (p Plan) Scenario() engine.Scenario {
 	caps := []cluster.Capability{cluster.CapLifecycle}
-	for _, s := range p.possible() {
-		caps = append(caps, needs(s)...)
+	for _, s := range p.possibleSteps() {
+		caps = append(caps, neededCapabilities(s)...)
 	}
-	loads, _ := p.loads(p.ServerKind()) // Check reports it
+	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	s := engine.Scenario{
 		Name: p.Name, Family: cmp.Or(p.Family, "experiment"), Doc: cmp.Or(p.Doc, p.Shape()+": "+p.Story()),
-		Seconds: p.seconds(), Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
+		Seconds: p.estimatedSeconds(), Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
 		Topology: p.Layout(), Size: len(p.Layout().Members()), Builds: p.builds(), Accounts: p.accounts(loads),
 		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
 		Recovery: p.recovery(), ServerSettings: p.Settings, FileSystem: p.FileSystem,
 		FailoverAfter: time.Duration(p.FailoverAfter),
-		Steps:         func(run *engine.Plan) []engine.Step { return p.Drawn(run).steps(run.Kind) },
+		Steps:         func(run *engine.Plan) []engine.Step { return p.Drawn(run).buildSteps(run.Kind) },
 		Claims:        func(r *engine.Run) []reports.Claim { return p.Drawn(r.Plan).claims(r) },
 	}
 	for _, l := range loads {
@@ -65,12 +66,13 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	if p.Script != nil {
 		s.Replicas = min(s.Size, cluster.DefaultSize)
-		return Scripted(s, p.Script, p.keepScript())
+		return Scripted(s, p.Script, p.saveScriptStep())
 	}
 	return s
 }
 
-func (p Plan) aims() bool { return p.App != nil && p.App.Aim }
+// injectsAppFaults reports whether the run injects the default application faults.
+func (p Plan) injectsAppFaults() bool { return p.App != nil && p.App.Aim }
 
 func (p Plan) recovery() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.Recovery), defaultRecovery)
@@ -80,14 +82,15 @@ func (p Plan) writeGap() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.LongestWriteGap), defaultWriteGap)
 }
 
-// rest is how long clients go on after the last step. It is longer than the allowed gap, so that a
-// stream which never takes a write again exceeds it.
-func (p Plan) rest() time.Duration { return max(p.writeGap(), defaultWriteGap) + time.Second }
+// cooldown returns how long the clients keep running after the last step. It exceeds the allowed write gap, so that a
+// stream which never accepts another write fails the claim.
+func (p Plan) cooldown() time.Duration { return max(p.writeGap(), defaultWriteGap) + time.Second }
 
-func (p Plan) seconds() int {
+// estimatedSeconds estimates the duration of a run.
+func (p Plan) estimatedSeconds() int {
 	var length time.Duration
-	if p.aims() {
-		length = aimLength
+	if p.injectsAppFaults() {
+		length = appFaultsTime
 	}
 	if p.Random != nil {
 		length += time.Duration(p.Random.For)
@@ -101,7 +104,7 @@ func (p Plan) seconds() int {
 	return baseSeconds + int(length.Seconds()) + faultSeconds*len(p.actions())
 }
 
-// actions are the steps that are faults or operator actions.
+// actions returns the steps that are faults or operator actions.
 func (p Plan) actions() []engine.StepSpec {
 	return slices.DeleteFunc(slices.Clone(p.Steps), func(s engine.StepSpec) bool {
 		_, ok := faults.Lookup(s.Verb)
@@ -109,7 +112,7 @@ func (p Plan) actions() []engine.StepSpec {
 	})
 }
 
-// Shape describes the topology: "3 nodes", or "4 nodes (east: n1 n2 n3; shop: leaf of east)".
+// Shape summarizes the topology, for example as "3 nodes" or "4 nodes (east: n1 n2 n3; shop: leaf of east)".
 func (p Plan) Shape() string {
 	top := p.Layout()
 	n := len(top.Members())
@@ -118,14 +121,14 @@ func (p Plan) Shape() string {
 	}
 	var sites []string
 	for _, c := range top.Clusters {
-		var is []string
+		var details []string
 		if nodes := strings.Join(cluster.Names(c.Members()), " "); nodes != c.Name {
-			is = append(is, nodes)
+			details = append(details, nodes)
 		}
 		if c.LeafOf != "" {
-			is = append(is, "leaf of "+c.LeafOf)
+			details = append(details, "leaf of "+c.LeafOf)
 		}
-		sites = append(sites, c.Name+": "+strings.Join(is, ", "))
+		sites = append(sites, c.Name+": "+strings.Join(details, ", "))
 	}
 	if len(sites) == 1 {
 		return fmt.Sprintf("%d nodes", n)
@@ -133,13 +136,13 @@ func (p Plan) Shape() string {
 	return fmt.Sprintf("%d nodes (%s)", n, strings.Join(sites, "; "))
 }
 
-// Story describes the steps: "kill on leader of ORDERS, random faults for 1m0s".
+// Story summarizes the steps, for example as "kill on leader of ORDERS, random faults for 1m0s".
 func (p Plan) Story() string {
 	if p.Script != nil {
 		return fmt.Sprintf("a script of %d steps", len(p.Script.Steps))
 	}
 	var what []string
-	if p.aims() {
+	if p.injectsAppFaults() {
 		what = append(what, "faults at the application's weak moments")
 	}
 	for _, s := range p.actions() {
@@ -151,28 +154,30 @@ func (p Plan) Story() string {
 	return cmp.Or(strings.Join(slices.Compact(what), ", "), "no faults")
 }
 
-// Clients returns new clients: those that create the objects, the workloads, and the observers.
+// Clients returns new clients for one run: the clients that create the objects, the workloads, and the observers.
 func (p Plan) Clients(kind cluster.Kind) []workload.Workload {
 	clients, _ := p.Work(kind)
 	return clients
 }
 
-// Work is [Plan.Clients], and also returns the workloads among them.
+// Work is like [Plan.Clients], but also returns the workloads that the clients belong to.
 func (p Plan) Work(kind cluster.Kind) ([]workload.Workload, load.Set) {
-	loads, _ := p.loads(kind) // Check reports it
+	loads, _ := p.loads(kind) // Check has reported any error
 	return p.promises().Clients(loads.Clients()), loads
 }
 
-// Targets lists the streams and consumers that steps can aim at.
+// Targets returns the streams and consumers that steps can target.
 func (p Plan) Targets(kind cluster.Kind) []planner.Object {
-	loads, _ := p.loads(kind) // Check reports it
+	loads, _ := p.loads(kind) // Check has reported any error
 	return p.targets(loads)
 }
 
-func (p Plan) steps(kind cluster.Kind) []engine.Step {
-	loads, invalid := p.loads(kind)
-	own, err := engine.Compile(p.Steps)
-	if err := errors.Join(invalid, err); err != nil {
+// buildSteps returns all engine steps of a run: the plan's own steps, surrounded by setup and verification. If the plan
+// is invalid, it returns a single step that fails with the reason.
+func (p Plan) buildSteps(kind cluster.Kind) []engine.Step {
+	loads, loadErr := p.loads(kind)
+	planSteps, err := engine.Compile(p.Steps)
+	if err := errors.Join(loadErr, err); err != nil {
 		return []engine.Step{engine.Do("check the plan", func(context.Context, *engine.Run) error { return err })}
 	}
 	clients := p.promises().Clients(loads.Clients())
@@ -189,23 +194,25 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 	}
 	var early []engine.Step
 	if p.FaultsFirst {
-		early, own = own, nil
+		early, planSteps = planSteps, nil
 	}
-	rest := engine.Hold("every client recovers", p.rest())
-	if len(own) == 0 && !p.aims() {
-		rest = engine.Hold("the clients work", p.rest())
+	cooldown := engine.Hold("every client recovers", p.cooldown())
+	if len(planSteps) == 0 && !p.injectsAppFaults() {
+		cooldown = engine.Hold("the clients work", p.cooldown())
 	} else {
-		own = append(own, engine.Converge("after the last fault"), steady(traffic.OpsBetween, loads))
+		planSteps = append(planSteps, engine.Converge("after the last fault"), awaitSteadyState(traffic.OpsBetween, loads))
 	}
 	return slices.Concat(
 		[]engine.Step{engine.StartAll()}, early, []engine.Step{engine.Converge("first start"), engine.StartLoad(clients...)},
-		loads.Begin(), []engine.Step{steady(opsBefore, loads)}, before,
-		[]engine.Step{engine.Mark(firstMark)}, own, watch, []engine.Step{rest}, after, []engine.Step{engine.Mark(lastMark)},
+		loads.Begin(), []engine.Step{awaitSteadyState(opsBefore, loads)}, before,
+		[]engine.Step{engine.Mark(firstMark)}, planSteps, watch, []engine.Step{cooldown}, after,
+		[]engine.Step{engine.Mark(lastMark)},
 		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
 }
 
-// opsBeforeDamage is prime, and so is the simulation's tenth of it. In a file with a round number of equal messages,
-// each round position is the start of a record. A node notices damage there by itself, which tests little.
+// opsBeforeDamage is the number of operations to wait for before a fault that loses data. It is prime, and so is the
+// tenth of it that the simulation uses. If a file held a round number of equally sized messages, every round fraction
+// of the file would be the start of a record. A node detects damage there by itself, which would test little.
 const opsBeforeDamage = 229
 
 func losesData(s engine.StepSpec) bool {
@@ -213,13 +220,13 @@ func losesData(s engine.StepSpec) bool {
 	return ok && d.Has(faults.LosesData)
 }
 
-// steady waits for n more operations. The steps go on without them: claims say whether the clients
-// were served.
-func steady(n int64, loads load.Set) engine.Step {
-	if !continuous(loads) {
+// awaitSteadyState returns a step that waits for n more client operations. The run continues even if they do not
+// complete in time, because it is up to the claims to decide whether the clients were served.
+func awaitSteadyState(n int64, loads load.Set) engine.Step {
+	if !hasContinuousWriter(loads) {
 		return engine.Hold("the clients go on", time.Second)
 	}
-	step := engine.MoreOpsWithin(n, steadyWithin)
+	step := engine.MoreOpsWithin(n, steadyTimeout)
 	wait := step.Do
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		if err := wait(ctx, r); !errors.Is(err, engine.ErrClusterFailed) {
@@ -230,7 +237,7 @@ func steady(n int64, loads load.Set) engine.Step {
 	return step
 }
 
-// continuous reports whether some clients write until they are stopped.
-func continuous(loads load.Set) bool {
+// hasContinuousWriter reports whether any workload keeps writing until it is stopped.
+func hasContinuousWriter(loads load.Set) bool {
 	return slices.ContainsFunc(loads, func(l load.Load) bool { return l.Writes != "" })
 }

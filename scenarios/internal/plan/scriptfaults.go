@@ -19,40 +19,42 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file takes the faults and operator actions of a script, and records those that did not strike.
+// This file runs the faults and operator actions of a script, and records any that did not take effect.
 //
-// The fault's own probe confirms each written fault. The probe runs in the background, because it may take seconds and
-// the next request is often meant to follow the fault at once. The next fault or heal does wait for the probe, since
-// it would change what the probe sees. Recorded faults have no probe: a finding depends on its exact timing.
+// A fault from an experiment file is confirmed by its probe, which checks that the fault is really active. The probe
+// runs in the background, because it may take seconds and the next request is often meant to follow the fault at once.
+// The next fault or heal does wait for the probe, since it would change what the probe sees. Faults that were recorded
+// from a run are not probed, because reproducing a failure depends on exact timing.
 
 // The probe's limits are the defaults of [faults.Limits].
-const seenWithin, probeTimeout, probePause = 5 * time.Second, 10 * time.Second, 50 * time.Millisecond
+const probeDeadline, probeTimeout, probeInterval = 5 * time.Second, 10 * time.Second, 50 * time.Millisecond
 
-// dataHeldAlready is set in the events of an operator action that had nothing to change.
+// dataHeldAlready is a key in the event data of an operator action that had nothing to change.
 const dataHeldAlready = "held_already"
 
-// A runningProbe looks for one fault in the background.
+// A runningProbe is a background check that a fault is active.
 type runningProbe struct {
-	awaited atomic.Bool // the script needs the result
+	awaited atomic.Bool // set once the script is blocked on the result
 	done    chan struct{}
 }
 
 func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.Written() }
 
-// fault takes the n-th step. The script goes on if the cluster cannot take it, as with the kill of a node that is down.
-func (p *performance) fault(ctx context.Context, n int, s script.Step) error {
+// runFault takes the n-th step, a fault or an operator action. If the step is impossible, such as killing a node that
+// is already down, runFault records it as missed and the script continues.
+func (p *scriptRun) runFault(ctx context.Context, n int, s script.Step) error {
 	p.awaitProbe()
 	d, _ := faults.Lookup(s.Fault.Verb)
 	if d.Has(faults.Instant) {
-		p.actions.Go(func() { p.miss(n, p.act(ctx, s)) })
+		p.actions.Go(func() { p.recordMiss(n, p.runAction(ctx, s)) })
 		if s.Async {
 			return nil
 		}
 		p.actions.Wait()
 	} else {
-		p.miss(n, notTaken(p.r, s.Fault, p.inject(ctx, d, n, s)))
+		p.recordMiss(n, noteNotTaken(p.r, s.Fault, p.inject(ctx, d, n, s)))
 	}
-	p.disturb()
+	p.notifyClients()
 	if p.Lasts(s.Fault.Label) {
 		return nil
 	}
@@ -62,8 +64,9 @@ func (p *performance) fault(ctx context.Context, n int, s script.Step) error {
 	return p.converge(ctx)
 }
 
-// act performs an operator action, which has a probe of its own.
-func (p *performance) act(ctx context.Context, s script.Step) error {
+// runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a written
+// step, it is an error if the action had nothing to change.
+func (p *scriptRun) runAction(ctx context.Context, s script.Step) error {
 	if err := TryStep(ctx, p.r, s.Fault); err != nil || !s.Written() {
 		return err
 	}
@@ -79,13 +82,13 @@ func (p *performance) act(ctx context.Context, s script.Step) error {
 	return nil
 }
 
-// inject begins the fault of the n-th step.
-func (p *performance) inject(ctx context.Context, d faults.Definition, n int, s script.Step) error {
+// inject starts the fault of the n-th step and, for a written step, its probe.
+func (p *scriptRun) inject(ctx context.Context, d faults.Definition, n int, s script.Step) error {
 	f, err := p.makeFault(ctx, d, s.Fault)
 	if err != nil {
 		return err
 	}
-	p.inForce[s.Fault.Label] = f // also after an error: it may have hit some victims, and the checkers must know
+	p.active[s.Fault.Label] = f // even if Inject fails, since it may have hit some victims
 	p.record(s, f, history.StageDecided, "")
 	err = f.Inject(ctx, p.r.Cluster)
 	if err == nil {
@@ -101,13 +104,14 @@ func (p *performance) inject(ctx context.Context, d faults.Definition, n int, s 
 		p.latestProbe.Store(running)
 		go func() {
 			defer close(running.done)
-			p.miss(n, p.probe(ctx, s, f, &running.awaited))
+			p.recordMiss(n, p.probe(ctx, s, f, &running.awaited))
 		}()
 	}
 	return err
 }
 
-func (p *performance) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
+// makeFault selects the fault's victims and constructs the fault.
+func (p *scriptRun) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
 	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
 	if call.Target.Stream != "" {
 		call.Target.Account = cmp.Or(s.Target.Account, p.r.Env.Account())
@@ -121,8 +125,8 @@ func (p *performance) makeFault(ctx context.Context, d faults.Definition, s engi
 	return d.Make(call)
 }
 
-// overdue returns an error for a fault that waits for a trigger, such as a crash at a certain write, if the trigger did
-// not come in time. A probe cannot tell that: it takes a trap that is still set for the fault.
+// overdue returns an error if f waits for a trigger, such as a crash at a certain write, and the trigger did not occur
+// in time. A probe cannot detect this, because it reports a fault that is merely armed as active.
 func overdue(f faults.Fault) error {
 	if trap, ok := f.(interface{ Overdue() error }); ok {
 		return trap.Overdue()
@@ -130,13 +134,14 @@ func overdue(f faults.Fault) error {
 	return nil
 }
 
-// probe records whether the fault is active, and returns an error if it is not. It keeps looking for as long as
-// nothing waits for it: a CPU limit, for example, shows only once later steps make the daemon busy.
-func (p *performance) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
+// probe records whether the fault is active, and returns an error if it is not. It keeps polling for as long as the
+// script is not waiting for the result: a CPU limit, for example, becomes visible only once later steps make the daemon
+// busy.
+func (p *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
 	var seen faults.Observation
 	var err error
-	deadline := time.Now().Add(seenWithin)
-	await.Until(ctx, probePause, func() bool {
+	deadline := time.Now().Add(probeDeadline)
+	await.Until(ctx, probeInterval, func() bool {
 		limited, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
 		seen, err = f.InForce(limited, p.r.Cluster)
@@ -157,15 +162,16 @@ func (p *performance) probe(ctx context.Context, s script.Step, f faults.Fault, 
 }
 
 // awaitProbe returns when the probe of the latest fault has recorded its result.
-func (p *performance) awaitProbe() {
+func (p *scriptRun) awaitProbe() {
 	if running := p.latestProbe.Load(); running != nil {
 		running.awaited.Store(true)
 		<-running.done
 	}
 }
 
-func (p *performance) heal(ctx context.Context, label string) error {
-	f := p.inForce[label]
+// heal ends the fault with the given label, if it is active.
+func (p *scriptRun) heal(ctx context.Context, label string) error {
+	f := p.active[label]
 	if f == nil {
 		return nil
 	}
@@ -174,18 +180,18 @@ func (p *performance) heal(ctx context.Context, label string) error {
 	p.record(p.Steps[i], f, history.StageHealing, "")
 	err := f.Heal(ctx, p.r.Cluster)
 	p.record(p.Steps[i], f, history.StageHealed, "")
-	p.miss(i+1, overdue(f))
-	delete(p.inForce, label)
-	p.disturb()
+	p.recordMiss(i+1, overdue(f))
+	delete(p.active, label)
+	p.notifyClients()
 	return err
 }
 
-// disturb tells the clients that their connections may have broken, and which nodes the active faults hit.
-func (p *performance) disturb() {
+// notifyClients tells the clients that their connections may have broken, and which nodes the active faults affect.
+func (p *scriptRun) notifyClients() {
 	p.justConverged = false
 	struck := map[string]generate.Strike{}
 	for _, spec := range p.Faults() {
-		f := p.inForce[spec.Label]
+		f := p.active[spec.Label]
 		if f == nil {
 			continue
 		}
@@ -201,7 +207,7 @@ func (p *performance) disturb() {
 }
 
 // record adds a stage of the fault of step s to the history.
-func (p *performance) record(s script.Step, f faults.Fault, stage history.Stage, detail string) {
+func (p *scriptRun) record(s script.Step, f faults.Fault, stage history.Stage, detail string) {
 	e := history.Event{Name: s.Fault.Label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
 		Detail: detail, Data: map[string]any{}}
 	if !s.Written() {

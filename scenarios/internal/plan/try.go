@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// WatchMove is how long the harness watches a move. The clients' traffic meanwhile is expensive, and
-	// the wait for convergence sees a move that never ends.
+	// WatchMove limits how long the harness waits for a stream to move. Client traffic during the wait is expensive,
+	// and a move that never finishes is caught later by the wait for convergence.
 	WatchMove = 15 * time.Second
-	// DataNotTaken has the verb of a step that was not taken, in a note of the history.
+	// DataNotTaken is the key under which a history note holds the verb of a step that could not be taken.
 	DataNotTaken = "not_taken"
 )
 
-// TryStep takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
-// The history then has the error too, and the totals of an exploration count it.
+// TryStep takes one step that may turn out to be impossible: other faults may prevent it, or prevent its probe from
+// confirming it. In that case TryStep returns the error and also notes it in the history, where an exploration counts
+// it. An error after the fault has started is only noted.
 func TryStep(ctx context.Context, r *engine.Run, spec engine.StepSpec) error {
 	if spec.Verb == "move-stream" || spec.Verb == "peer-remove" && spec.Target.Stream != "" {
 		var cancel context.CancelFunc
@@ -31,10 +32,11 @@ func TryStep(ctx context.Context, r *engine.Run, spec engine.StepSpec) error {
 			return nil
 		}
 	}
-	return notTaken(r, spec, err)
+	return noteNotTaken(r, spec, err)
 }
 
-func notTaken(r *engine.Run, spec engine.StepSpec, err error) error {
+// noteNotTaken adds a note to the history if err is not nil, and returns err.
+func noteNotTaken(r *engine.Run, spec engine.StepSpec, err error) error {
 	if err != nil {
 		r.Rec.Event(history.Event{Kind: "note", Name: "a step was not taken", Detail: spec.String() + ": " + err.Error(),
 			Data: map[string]any{DataNotTaken: spec.Verb}})

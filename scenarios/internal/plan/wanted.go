@@ -17,32 +17,39 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// A source or a new leader may need some seconds until a read gets its wanted answer.
-const wantedWithin, askEvery = 20 * time.Second, 500 * time.Millisecond
+// This file runs the client steps of a script, and compares their answers with what the script wants.
+//
+// Each comparison is recorded in the history as a measurement, which the claims at the end of this file check. Only
+// reads are retried, because repeating any other request could change the result. Once a step has been missed (see
+// played.go), a wrong answer no longer fails the run, because it may be a consequence of the missed step.
 
-// Figures of the measurement of an answer.
-const answered, wanted = "the answer", "the wanted one"
+// A read with a [script.Step.Want] is retried, because a source or a new leader may take seconds to catch up.
+const wantTimeout, retryInterval = 20 * time.Second, 500 * time.Millisecond
 
-// Other measurements, and their figures.
+// Keys in the measurement of a [script.Step.Want] or a [script.Intact] step.
+const figureGot, figureWant = "the answer", "the wanted one"
+
+// Names in the measurement of a [script.Step.Expect].
 const (
-	wantIn = "the step in "
-	judged = "ok"
+	expectPrefix     = "the step in " // followed by the step's position
+	figureConclusive = "ok"           // false if a missed step may explain the wrong answer
 )
 
-// The claims about [script.Step.Want] and [script.Step.Expect].
+// The IDs of the claims about [script.Step.Want] and [script.Step.Expect].
 const claimAnswers, claimFields = "wanted-answers", "as-wanted"
 
-// IsWant reports whether a claim is about the answers that a script wants.
+// IsWant reports whether the claim with the given ID is about the answers that a script wants.
 func IsWant(claim string) bool { return claim == claimAnswers || claim == claimFields }
 
-func answerTo(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
+// wantMeasurement returns the name of the measurement for a step with a Want, or for an Intact step.
+func wantMeasurement(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
-// ask takes the n-th step, which is one of a client. It repeats only a read.
-func (p *performance) ask(ctx context.Context, n int, s script.Step) {
+// runClientStep takes the n-th step, which a client performs, and checks its answer.
+func (p *scriptRun) runClientStep(ctx context.Context, n int, s script.Step) {
 	began := p.r.Rec.Now()
 	if !s.Reads() || s.Async {
 		p.clients.Play(ctx, n, s, func(answers script.Answers) {
-			p.judge(ctx, n, began, answers, p.replyTo(ctx, n, answers))
+			p.checkAnswer(ctx, n, began, answers, p.replyTo(ctx, n, answers))
 		})
 		return
 	}
@@ -51,44 +58,46 @@ func (p *performance) ask(ctx context.Context, n int, s script.Step) {
 		return
 	}
 	var last script.Answers
-	await.Until(ctx, askEvery, func() bool {
+	await.Until(ctx, retryInterval, func() bool {
 		asked := time.Duration(p.r.Rec.Now() - began)
 		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
-		return s.Want == "" || last.Gist() == s.Want || asked >= wantedWithin
+		return s.Want == "" || last.Gist() == s.Want || asked >= wantTimeout
 	})
-	p.judge(ctx, n, began, last, last.To(s))
+	p.checkAnswer(ctx, n, began, last, last.To(s))
 }
 
 // readUntilSettled retries the n-th step, a read, until its expectation holds or its time is up.
-func (p *performance) readUntilSettled(ctx context.Context, n int, began int64, s script.Step) {
+func (p *scriptRun) readUntilSettled(ctx context.Context, n int, began int64, s script.Step) {
 	elapsed := func() time.Duration { return time.Duration(p.r.Rec.Now() - began) }
-	usual := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
+	baseTimeout := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
 	for {
 		var answers script.Answers
 		asked := elapsed()
-		s.Timeout = faults.Duration(s.Expect.Timeout(usual, asked))
+		s.Timeout = faults.Duration(s.Expect.Timeout(baseTimeout, asked))
 		p.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
 		after := elapsed()
 		reply := p.replyTo(ctx, n, answers).Arrived(after)
 		if ctx.Err() != nil || s.Expect.Settled(reply, asked) {
 			if s.Do == script.Received {
-				p.miss(n, p.clients.CheckSubscribers(n, s))
+				p.recordMiss(n, p.clients.CheckSubscribers(n, s))
 			}
-			p.judge(ctx, n, began, answers, reply)
+			p.checkAnswer(ctx, n, began, answers, reply)
 			return
 		}
 		await.Sleep(ctx, s.Expect.Pause(elapsed()))
 	}
 }
 
-// replyTo reads the answers to the n-th step. If it matters for the step's want, replyTo also finds out whether their
-// error outlasts an election.
-func (p *performance) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
+// replyTo parses the answers to the n-th step. If the step's want depends on it, replyTo also finds out whether the
+// error outlasts a leader election.
+func (p *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
 	s := p.Steps[n-1]
 	reply := answers.To(s)
 	switch {
 	case s.Expect == nil || !s.Expect.MayBeElection(reply) || p.wasMissed(n):
-	case s.Reads() || s.Async: // a read is retried, and later steps would change what an async step waits for
+	case s.Reads() || s.Async:
+		// Do not wait out an election. A read is retried anyway, and while an async step waited, later steps would
+		// change the cluster's state.
 		reply.Lasting = p.clients.RecipientOf(s).Absent(reply)
 	default:
 		reply.Lasting = p.clients.RecipientOf(s).ErrorLasts(ctx, reply)
@@ -96,46 +105,50 @@ func (p *performance) replyTo(ctx context.Context, n int, answers script.Answers
 	return reply
 }
 
-// judge lets no answer fail after a request that was refused: the wanted one may depend on it.
-func (p *performance) judge(ctx context.Context, n int, began int64, answers script.Answers, reply script.Reply) {
+// checkAnswer records whether the n-th step got its wanted answer. It records nothing for a missed step, and does not
+// count a wrong answer as a failure if any step was missed. began is the step's start on the history's clock.
+func (p *scriptRun) checkAnswer(ctx context.Context, n int, began int64, answers script.Answers, reply script.Reply) {
 	s := p.Steps[n-1]
 	switch {
 	case ctx.Err() != nil, p.wasMissed(n):
 	case s.Expect != nil:
-		p.judgeFields(n, began, reply)
+		p.checkExpectation(n, began, reply)
 	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
-		p.r.Measure(answerTo(s), "", map[string]any{answered: answers.Gist(), wanted: s.Want})
+		p.r.Measure(wantMeasurement(s), "", map[string]any{figureGot: answers.Gist(), figureWant: s.Want})
 	}
 }
 
-func (p *performance) judgeFields(n int, began int64, r script.Reply) {
+// checkExpectation is checkAnswer for a step with an Expect. If the reply cannot be compared with the expectation, the
+// step counts as missed.
+func (p *scriptRun) checkExpectation(n int, began int64, r script.Reply) {
 	s := p.Steps[n-1]
 	difference, err := s.Expect.Compare(r)
 	if err != nil {
-		p.miss(n, err)
+		p.recordMiss(n, err)
 		return
 	}
-	unfounded := difference != "" && p.anyMissed()
-	if unfounded {
+	inconclusive := difference != "" && p.anyMissed()
+	if inconclusive {
 		difference += ", but that may follow from a step that did not happen as written"
 	}
-	figures := map[string]any{check.FigureFailed: difference != "" && !unfounded, judged: !unfounded}
+	figures := map[string]any{check.FigureFailed: difference != "" && !inconclusive, figureConclusive: !inconclusive}
 	if difference != "" {
 		figures[figureSymptom] = s.Expect.Symptom(r)
 	}
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
 		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
 	}
-	p.r.Measure(wantIn+s.Place(n), difference, figures)
+	p.r.Measure(expectPrefix+s.Place(n), difference, figures)
 }
 
-// lookForHealings takes a [script.Intact] step. It records nothing if a node cannot tell.
-func (p *performance) lookForHealings(ctx context.Context, s script.Step) {
+// checkIntact takes a [script.Intact] step. If it finds no resync but some node's status is unavailable or truncated,
+// it records nothing, so that the claim cannot pass.
+func (p *scriptRun) checkIntact(ctx context.Context, s script.Step) {
 	const none = "no healing"
 	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, p.r.Env.Account()), s.Stream)
-	ctx, cancel := context.WithTimeout(ctx, wantedWithin)
+	ctx, cancel := context.WithTimeout(ctx, wantTimeout)
 	defer cancel()
-	var healed []string
+	var resyncs []string
 	complete := true
 	for _, n := range p.r.Env.Nodes() {
 		var status health.Status
@@ -146,21 +159,22 @@ func (p *performance) lookForHealings(ctx context.Context, s script.Step) {
 		complete = complete && list.Count == len(list.First)
 		for _, line := range list.First {
 			if how, ok := strings.CutPrefix(line, prefix); ok {
-				healed = append(healed, fmt.Sprintf("a healing on %s, which %s", n.ID(), how))
+				resyncs = append(resyncs, fmt.Sprintf("a healing on %s, which %s", n.ID(), how))
 			}
 		}
 	}
-	if complete || len(healed) > 0 {
-		p.r.Measure(answerTo(s), "", map[string]any{answered: cmp.Or(strings.Join(healed, "; "), none), wanted: none})
+	if complete || len(resyncs) > 0 {
+		p.r.Measure(wantMeasurement(s), "",
+			map[string]any{figureGot: cmp.Or(strings.Join(resyncs, "; "), none), figureWant: none})
 	}
 }
 
 // WantedAnswers returns the claim about [script.Step.Want] and [script.Intact], if the script has such steps.
 func WantedAnswers(id string, sc script.Script) []reports.Claim {
-	c := check.Measured{Same: [][2]string{{answered, wanted}}}
+	c := check.Measured{Same: [][2]string{{figureGot, figureWant}}}
 	for _, s := range sc.Steps {
 		if s.Want != "" || s.Do == script.Intact {
-			c.Names, c.Min = append(c.Names, answerTo(s)), c.Min+1
+			c.Names, c.Min = append(c.Names, wantMeasurement(s)), c.Min+1
 		}
 	}
 	if c.Min == 0 {
@@ -169,9 +183,9 @@ func WantedAnswers(id string, sc script.Script) []reports.Claim {
 	return []reports.Claim{engine.Claim(id, "Each read of the script gets the answer that it wants.", c)}
 }
 
-// wantedFields returns the claim about [script.Step.Expect], if the script has such steps.
-func wantedFields(sc script.Script) []reports.Claim {
-	c := check.Measured{Names: []string{wantIn}, Needs: []check.Bound{check.Exactly(judged, 1)},
+// expectationClaims returns the claim about [script.Step.Expect], if the script has such steps.
+func expectationClaims(sc script.Script) []reports.Claim {
+	c := check.Measured{Names: []string{expectPrefix}, Needs: []check.Bound{check.Exactly(figureConclusive, 1)},
 		Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
 	for _, s := range sc.Steps {
 		if s.Expect != nil {
