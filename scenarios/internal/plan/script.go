@@ -25,8 +25,8 @@ import (
 )
 
 // This file runs a script on a cluster. It takes the steps in order, heals any fault that is still active, waits for
-// the cluster to converge, and reads back what it stores. See scriptfaults.go for fault steps, wanted.go for client
-// steps and their wants, and played.go for steps that did not happen as written.
+// the cluster to converge, and reads back what it stores. See scriptfaults.go for fault steps, scriptwants.go for
+// client steps and their wants, and scriptmissed.go for steps that did not happen as written.
 
 // ReadWithin is the timeout for reading everything back. A mirror may wait 40s for its origin, and a work queue may
 // take minutes to remove acked messages.

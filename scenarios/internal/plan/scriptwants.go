@@ -21,7 +21,7 @@ import (
 //
 // Each comparison is recorded in the history as a measurement, which the claims at the end of this file check. Only
 // reads are retried, because repeating any other request could change the result. Once a step has been missed (see
-// played.go), a wrong answer no longer fails the run, because it may be a consequence of the missed step.
+// scriptmissed.go), a wrong answer no longer fails the run, because it may be a consequence of the missed step.
 
 // A read with a [script.Step.Want] is retried, because a source or a new leader may take seconds to catch up.
 const wantTimeout, retryInterval = 20 * time.Second, 500 * time.Millisecond
