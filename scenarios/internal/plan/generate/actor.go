@@ -15,71 +15,73 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// answerWithin is how long an actor waits for the answer to a request.
-const answerWithin = 2 * time.Second
+// requestTimeout is how long an actor waits for a reply by default.
+const requestTimeout = 2 * time.Second
 
-// An actor is one client with its own random numbers. Its methods record all that it sends and
-// receives.
+// An actor is a client with its own source of random numbers. The methods in this file record everything that they
+// send and receive in the history. Its random numbers are not safe for concurrent use; see [actor.fork].
 type actor struct {
 	*world
-	env    *workload.Env // in its own scope
+	env    *workload.Env // scoped to this actor's site and account, unlike world.env
 	client *workload.Client
 	rand   *rand.Rand
 	focus  *focus // nil outside a collision
-	step   uint64 // of a script, from 1; 0 outside of one
-	// timeout takes the place of answerWithin for a step of a script.
+	step   uint64 // number of the script step being run, from 1; 0 outside a script
+	// timeout overrides requestTimeout for a script step, unless it is zero.
 	timeout time.Duration
 }
 
-func (a *actor) answerTimeout() time.Duration { return cmp.Or(a.timeout, answerWithin) }
+func (a *actor) answerTimeout() time.Duration { return cmp.Or(a.timeout, requestTimeout) }
 
-// connect returns one more actor, at the i-th node of a scope. It does only what its caller asks for.
+// connect returns a new actor that is connected to the i-th node of scope. The actor runs no random operations by
+// itself, and is closed with the workload.
 func (a *actor) connect(ctx context.Context, scope workload.Scope, i int) (*actor, error) {
 	e := a.env.In(scope)
 	c, err := e.Connect(ctx, e.Label("guest"), i)
 	if err != nil {
 		return nil, err
 	}
-	guest := &actor{world: a.world, env: e, client: c, rand: c.RandFor(c.Name)}
+	extra := &actor{world: a.world, env: e, client: c, rand: c.RandFor(c.Name)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.guests = append(a.guests, guest)
-	return guest, nil
+	a.extraActors = append(a.extraActors, extra)
+	return extra, nil
 }
 
-// fork returns an actor for another goroutine.
+// fork returns an actor that uses client c and new random numbers seeded from a's, for use in another goroutine.
 func (a *actor) fork(c *workload.Client) *actor {
 	return &actor{world: a.world, env: a.env, client: c, rand: rand.New(rand.NewPCG(a.rand.Uint64(), 0))}
 }
 
 func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
 
-// op begins the record of an operation.
+// op returns the history entry for an operation on m. The caller records it with the client's Do method.
 func (a *actor) op(kind history.Kind, m *nats.Msg) *history.Op {
 	return &history.Op{Kind: kind, Target: Target, Key: m.Subject, Prev: a.step,
-		Wire: &history.Wire{Account: a.env.Scope().Account, Message: content(m)}}
+		Wire: &history.Wire{Account: a.env.Scope().Account, Message: recordedContent(m)}}
 }
 
-// request returns the first answer, or nil.
+// request sends m and returns the first reply, or nil if the request failed.
 func (a *actor) request(ctx context.Context, m *nats.Msg) (answer *nats.Msg) {
 	op := a.op(history.Sent, m)
 	a.client.Do(ctx, op, a.answerTimeout(), func(ctx context.Context) (err error) {
 		if answer, err = a.conn().RequestMsgWithContext(ctx, m); err == nil {
-			op.Wire.Answers = []history.Message{a.arrived(answer)}
+			op.Wire.Answers = []history.Message{a.recordedReply(answer)}
 		}
 		return err
 	})
 	return answer
 }
 
-// pipeline sends requests in order without waiting for answers. It returns those, or nil for each.
+// pipeline sends the requests in order, without waiting for one reply before it sends the next request. It returns
+// the reply to each request, or nil where none arrived.
 func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg {
 	answers := make([]*nats.Msg, len(requests))
 	var wg sync.WaitGroup
 	for i, m := range requests {
 		sent := make(chan struct{})
 		wg.Go(func() {
-			_ = a.exchange(ctx, m, answerWithin, func() { close(sent) }, func(answer *nats.Msg) bool {
+			_ = a.exchange(ctx, m, requestTimeout, func() { close(sent) }, func(answer *nats.Msg) bool {
 				answers[i] = answer
 				return false
 			})
@@ -90,12 +92,14 @@ func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg 
 	return answers
 }
 
-// gather sends a request that has several answers. It passes each to more, until that returns false.
+// gather sends a request that may have several replies. It passes each reply to more, until more returns false or
+// the timeout expires.
 func (a *actor) gather(ctx context.Context, m *nats.Msg, within time.Duration, more func(*nats.Msg) bool) {
 	_ = a.exchange(ctx, m, within, func() {}, more)
 }
 
-// exchange is gather, and calls sent once the request is on its way or has failed. The record has its error too.
+// exchange is like gather, but calls sent once the request has been published or has failed, and returns the error
+// that it records.
 func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration, sent func(),
 	more func(*nats.Msg) bool) (failure error) {
 	op := a.op(history.Sent, m)
@@ -109,7 +113,7 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 		for sent(); err == nil; {
 			var answer *nats.Msg
 			if answer, err = sub.NextMsgWithContext(ctx); err == nil {
-				if op.Wire.Answers = append(op.Wire.Answers, a.arrived(answer)); !more(answer) {
+				if op.Wire.Answers = append(op.Wire.Answers, a.recordedReply(answer)); !more(answer) {
 					break
 				}
 			}
@@ -120,7 +124,7 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 	return failure
 }
 
-// send publishes a message that has no answer.
+// send publishes m and flushes the connection, without waiting for a reply.
 func (a *actor) send(ctx context.Context, m *nats.Msg) {
 	a.client.Do(ctx, a.op(history.Sent, m), a.answerTimeout(), func(ctx context.Context) error {
 		if err := a.conn().PublishMsg(m); err != nil {
@@ -130,7 +134,8 @@ func (a *actor) send(ctx context.Context, m *nats.Msg) {
 	})
 }
 
-// subscribe calls handle with each message, one at a time, until unsubscribe is called.
+// subscribe calls handle with each message on subject, one at a time, until unsubscribe is called. The history
+// entries of the messages and of the unsubscribe refer to the subscription through their Prev field.
 func (a *actor) subscribe(ctx context.Context, subject, queue string, handle func(*nats.Msg)) (
 	unsubscribe func(context.Context)) {
 	var sub *nats.Subscription
@@ -141,7 +146,7 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 		sub, err = a.conn().QueueSubscribe(subject, queue, func(m *nats.Msg) {
 			got := a.op(history.Received, m)
 			got.Prev, got.Wire.Reply = id, m.Reply
-			a.client.Do(ctx, got, answerWithin, func(context.Context) error { return nil })
+			a.client.Do(ctx, got, requestTimeout, func(context.Context) error { return nil })
 			handle(m)
 		})
 		if err != nil {
@@ -152,7 +157,7 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 	return func(ctx context.Context) {
 		end := a.op(history.Unsubscribe, &nats.Msg{Subject: subject})
 		end.Prev = uint64(op.ID)
-		a.client.Do(ctx, end, answerWithin, func(ctx context.Context) error {
+		a.client.Do(ctx, end, requestTimeout, func(ctx context.Context) error {
 			if err := sub.Unsubscribe(); err != nil {
 				return err
 			}
@@ -161,23 +166,26 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 	}
 }
 
-// arrived is the record of an answer.
-func (a *actor) arrived(m *nats.Msg) history.Message {
-	r := content(m)
+// recordedReply converts a reply to its form in the history. It omits the subject if that is an inbox.
+func (a *actor) recordedReply(m *nats.Msg) history.Message {
+	r := recordedContent(m)
 	if r.At, r.Reply = a.env.Recorder.Now(), m.Reply; !strings.HasPrefix(m.Subject, nats.InboxPrefix) {
 		r.Subject = m.Subject
 	}
 	return r
 }
 
-// padded returns a payload that ends with id, and has about size bytes.
+// padded returns a payload of about size bytes that ends with id. The padding is a multiple of three bytes, so that
+// it encodes to whole base64 groups, which recordedContent can remove.
 func padded(id string, size int) []byte {
 	return append(bytes.Repeat([]byte{history.Pad}, max(0, size-len(id))/3*3), id...)
 }
 
-// content is the record of headers and payload.
-func content(m *nats.Msg) history.Message {
-	const storedData, threePads = `"data":"`, "Li4u" // in base64
+// recordedContent converts m's headers and payload to their form in the history, which stores only the length of any
+// padding. The padding is either at the start of the payload or, in a STREAM.MSG.GET reply, at the start of the
+// stored message's base64 "data" field.
+func recordedContent(m *nats.Msg) history.Message {
+	const storedData, threePads = `"data":"`, "Li4u" // "Li4u" is three pad bytes in base64
 	data := bytes.TrimLeft(m.Data, string(history.Pad))
 	r := history.Message{Header: m.Header, Data: string(data), Padding: len(m.Data) - len(data)}
 	if head, rest, found := strings.Cut(r.Data, storedData+threePads); found {

@@ -13,7 +13,7 @@ func adminFeatures() []Feature {
 		// Rare, because replicas of v2.15.3 differ once one has replayed such a purge.
 		{Name: "purge_keep", Doc: "purges keep the newest messages", Weight: 0.3, Needs: []string{"purge"}},
 		{Name: "delete_msg", Doc: "messages are deleted or erased, alone or in runs", Weight: 4},
-		// Rare, because v2.15.3 carries out such a refused deletion when it replays its Raft log.
+		// Rare, because v2.15.3 applies such a rejected deletion when it replays its Raft log.
 		{Name: "delete_ahead", Doc: "deletions name sequences that do not exist yet", Weight: 0.3,
 			Needs: []string{"delete_msg"}},
 		{Name: "edit", Doc: "updates set and unset the options of the run", Weight: 4},
@@ -28,32 +28,33 @@ func adminOperations() []operation {
 		{name: "purge", feature: "purge", weight: 4, do: onStream(stream.shared, (*actor).purge)},
 		{name: "delete messages", feature: "delete_msg", weight: 10,
 			do: onStream(stream.shared, func(a *actor, ctx context.Context, s stream) {
-				a.deleteRun(ctx, s, among[uint64](a, 1, 1, 1, 1, 2, 8))
+				a.deleteRange(ctx, s, oneOf[uint64](a, 1, 1, 1, 1, 2, 8))
 			})},
-		{name: "edit", feature: "edit", weight: 4, do: onStream(stream.shared, (*actor).editStream)},
+		{name: "edit", feature: "edit", weight: 4, do: onStream(stream.shared, (*actor).updateRandomOption)},
 		{name: "seal", feature: "seal", weight: 1, do: onStream(stream.plain, (*actor).seal)},
 		{name: "create stream", weight: 2, do: func(ctx context.Context, a *actor) { a.replenish(ctx) }},
 		{name: "delete stream", feature: "delete_stream", weight: 1,
-			do: onStream(stream.disposable, func(a *actor, ctx context.Context, s stream) {
+			do: onStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
 				_ = a.deleteStream(ctx, s.Name)
 				a.replenish(ctx)
 			})},
-		{name: "recreate", feature: "recreate", weight: 1, do: onStream(stream.disposable, (*actor).recreate)},
+		{name: "recreate", feature: "recreate", weight: 1, do: onStream(stream.deletable, (*actor).recreate)},
 	}
 }
 
 func (a *actor) purge(ctx context.Context, s stream) {
-	r := jetstream.StreamPurgeRequest{Subject: among(a, "", a.subject(s), a.filter(s))}
-	if a.on("purge_keep") && a.oneIn(2) {
-		r.Keep = among[uint64](a, 1, 2, 10)
+	r := jetstream.StreamPurgeRequest{Subject: oneOf(a, "", a.subject(s), a.filter(s))}
+	if a.enabled("purge_keep") && a.oneIn(2) {
+		r.Keep = oneOf[uint64](a, 1, 2, 10)
 	} else if a.oneIn(2) {
 		r.Sequence = a.sequence(s)
 	}
 	_ = a.api(ctx, "STREAM.PURGE."+s.Name, encode(r))
 }
 
-// deleteRun deletes n messages in a row, forwards or backwards.
-func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
+// deleteRange deletes up to n consecutive sequences, in ascending or descending order. It skips sequences past the
+// end of the stream unless "delete_ahead" is enabled.
+func (a *actor) deleteRange(ctx context.Context, s stream, n uint64) {
 	first, noErase, backwards := a.sequence(s), !a.oneIn(3), a.oneIn(2)
 	if n > 1 && s.last >= n {
 		first = min(first, s.last-n+1)
@@ -62,7 +63,7 @@ func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
 		if backwards {
 			i = n - 1 - i
 		}
-		if first+i > s.last && !a.on("delete_ahead") {
+		if first+i > s.last && !a.enabled("delete_ahead") {
 			continue
 		}
 		if transient(a.deleteMessage(ctx, s, first+i, noErase)) {
@@ -79,9 +80,9 @@ func (a *actor) deleteMessage(ctx context.Context, s stream, seq uint64, noErase
 	return a.api(ctx, "STREAM.MSG.DELETE."+s.Name, encode(request{seq, noErase}))
 }
 
-// editStream sets or unsets one option, and lets the other areas change theirs.
-func (a *actor) editStream(ctx context.Context, s stream) {
-	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return o.fixed || !a.on(o.Name) })
+// updateRandomOption updates s, setting or unsetting one enabled option. Other areas may adjust the update.
+func (a *actor) updateRandomOption(ctx context.Context, s stream) {
+	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return o.fixed || !a.enabled(o.Name) })
 	if s.Description = a.id(); len(options) > 0 {
 		if o := pick(a.rand, options); o.unset != nil && a.oneIn(3) {
 			o.unset(&s.StreamConfig)
@@ -90,33 +91,34 @@ func (a *actor) editStream(ctx context.Context, s stream) {
 		}
 	}
 	for _, area := range a.areas {
-		if area.edit != nil {
-			area.edit(a, &s.StreamConfig)
+		if area.onUpdateConfig != nil {
+			area.onUpdateConfig(a, &s.StreamConfig)
 		}
 	}
 	_ = a.update(ctx, s.StreamConfig)
 }
 
-// seal leaves one stream that takes messages.
+// seal seals s, unless at most one stream is still writable.
 func (a *actor) seal(ctx context.Context, s stream) {
-	if a.count(stream.open) > 1 {
+	if a.count(stream.writable) > 1 {
 		s.Sealed = true
 		_ = a.update(ctx, s.StreamConfig)
 	}
 }
 
-// replenish creates a stream if fewer take messages than at the start.
+// replenish creates a stream if fewer streams are writable than at the start, unless too many sealed ones have piled
+// up.
 func (a *actor) replenish(ctx context.Context) {
-	const mostSealed = 2
-	if a.count(stream.open) < a.initial && a.count(stream.plain) < a.initial+mostSealed {
-		_ = a.createDrawn(ctx, stream{StreamConfig: a.drawStream()})
+	const maxSealed = 2
+	if a.count(stream.writable) < a.initialStreams && a.count(stream.plain) < a.initialStreams+maxSealed {
+		_ = a.createWithBlockSize(ctx, stream{StreamConfig: a.randomStreamConfig()})
 	}
 }
 
-// deleteStream keeps the belief in a stream whose fate is unknown.
+// deleteStream deletes a stream. If the outcome is unknown, the stream stays in the cache.
 func (a *actor) deleteStream(ctx context.Context, name string) error {
 	err := a.api(ctx, "STREAM.DELETE."+name, nil)
-	if err == nil || code(err) == jetstream.JSErrCodeStreamNotFound {
+	if err == nil || errorCode(err) == jetstream.JSErrCodeStreamNotFound {
 		a.forget(name)
 	}
 	for _, area := range a.areas {
@@ -127,14 +129,14 @@ func (a *actor) deleteStream(ctx context.Context, name string) error {
 	return err
 }
 
-// recreate goes on whatever became of the deletion. Without one, the creation repeats an earlier one
-// or conflicts with it.
+// recreate usually deletes s, and then creates a stream with the same name whether or not the deletion succeeded. If
+// s still exists, the request tests a repeated or conflicting creation.
 func (a *actor) recreate(ctx context.Context, s stream) {
 	if !a.oneIn(4) {
 		_ = a.deleteStream(ctx, s.Name)
 	}
 	if s.Sealed = false; s.plain() && len(s.Sources) == 0 && a.oneIn(2) {
-		_ = a.createDrawn(ctx, stream{StreamConfig: a.drawNamed(s.Name)})
+		_ = a.createWithBlockSize(ctx, stream{StreamConfig: a.randomConfigNamed(s.Name)})
 		return
 	}
 	_ = a.create(ctx, s)

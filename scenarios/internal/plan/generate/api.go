@@ -17,7 +17,8 @@ import (
 // errNoAnswer stands for a timeout, a lost connection and "no responders".
 var errNoAnswer = errors.New("no answer")
 
-// apiMsg is a request to the JetStream API of the actor's domain, given "STREAM.INFO.S1".
+// apiMsg returns a request to the JetStream API in the actor's domain. subject has no prefix, as in
+// "STREAM.INFO.S1".
 func (a *actor) apiMsg(subject string, body []byte) *nats.Msg {
 	prefix := jetstream.DefaultAPIPrefix
 	if domain := a.env.Scope().Domain; domain != "" {
@@ -31,13 +32,13 @@ func call[Answer any](ctx context.Context, a *actor, subject string, body []byte
 	return decode[Answer](a.request(ctx, a.apiMsg(subject, body)))
 }
 
-// api is [call] for those who need no more than the error.
+// api is like [call], for callers that need only the error.
 func (a *actor) api(ctx context.Context, subject string, body []byte) error {
 	_, err := call[struct{}](ctx, a, subject, body)
 	return err
 }
 
-// encode returns a request in JSON. One that has no such form becomes an invalid request.
+// encode returns r as JSON. If r cannot be encoded, it returns the error text, which makes the request invalid.
 func encode[Request any](r Request) []byte {
 	body, err := json.Marshal(r)
 	if err != nil {
@@ -46,7 +47,8 @@ func encode[Request any](r Request) []byte {
 	return body
 }
 
-// decode reads an answer in JSON. A refusal is a *jetstream.APIError.
+// decode parses a JSON reply. It returns errNoAnswer if m is nil, and a *jetstream.APIError if the server rejected
+// the request.
 func decode[Answer any](m *nats.Msg) (answer Answer, err error) {
 	if m == nil {
 		return answer, errNoAnswer
@@ -62,8 +64,8 @@ func decode[Answer any](m *nats.Msg) (answer Answer, err error) {
 	return answer, err
 }
 
-// code is that of a refusal, or 0.
-func code(err error) jetstream.ErrorCode {
+// errorCode returns the JetStream error code in err, or 0 if there is none.
+func errorCode(err error) jetstream.ErrorCode {
 	var refusal *jetstream.APIError
 	if errors.As(err, &refusal) {
 		return refusal.ErrorCode
@@ -71,7 +73,7 @@ func code(err error) jetstream.ErrorCode {
 	return 0
 }
 
-// transient reports whether the cluster may soon answer differently.
+// transient reports whether err is a missing reply or a temporary rejection, so that a retry may succeed.
 func transient(err error) bool {
 	const (
 		unavailable, notLeader, noPeers = 10008, 10009, 10005
@@ -88,18 +90,19 @@ func transient(err error) bool {
 	return refusal.Code == http.StatusTooManyRequests
 }
 
-// insist repeats an attempt while its error is transient, for a bounded time. Once that has been in
-// vain, later calls make only a few attempts: the cluster has had its time.
-func (a *actor) insist(ctx context.Context, attempt func() error) error {
-	const patience, attempts, longestPause = 30 * time.Second, 3, 2 * time.Second
+// retry calls attempt with exponential backoff while its error is transient, for about 30 seconds. After any call
+// has given up, later calls make only three attempts, so that an unavailable cluster does not cost the full timeout
+// for every request.
+func (a *actor) retry(ctx context.Context, attempt func() error) error {
+	const timeout, attempts, longestPause = 30 * time.Second, 3, 2 * time.Second
 	began, pause := time.Now(), 50*time.Millisecond
 	for n := 1; ; n++ {
 		err := attempt()
 		if !transient(err) {
 			return err
 		}
-		if n >= attempts && (a.gaveUp.Load() || time.Since(began) > patience) || !await.Sleep(ctx, pause) {
-			a.gaveUp.Store(true)
+		if n >= attempts && (a.retriesExhausted.Load() || time.Since(began) > timeout) || !await.Sleep(ctx, pause) {
+			a.retriesExhausted.Store(true)
 			return err
 		}
 		pause = min(2*pause, longestPause)

@@ -12,27 +12,32 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file audits streams after the faults have ended. The audit checks nothing by itself. It makes the reads and
+// writes that put each stream's final state into the history, where the checker finds it.
+
 const (
-	// scanned is how many messages of a stream the audit reads at most. Its info lists the others.
-	scanned = 150
-	// queried is how many subjects of a stream the audit looks up.
-	queried = 6
-	// repeated is how many ids of messages the audit publishes again to a stream.
-	repeated = 10
+	// auditMessages is about how many messages the audit reads from a stream. For the others, the stream info shows
+	// which sequences exist.
+	auditMessages = 150
+	// auditSubjects is the number of subjects per stream whose last message the audit looks up.
+	auditSubjects = 6
+	// auditMsgIDs is the number of recent message IDs per stream that the audit publishes again.
+	auditMsgIDs = 10
 )
 
+// beginAudit waits for requests in flight, marks the start of the audit in the history, and restores full retries.
 func (w *world) beginAudit(ctx context.Context) {
-	await.Sleep(ctx, inFlight)
+	await.Sleep(ctx, inFlightWait)
 	w.env.Recorder.Mark("audit")
-	w.gaveUp.Store(false)
+	w.retriesExhausted.Store(false)
 }
 
 // auditStreams reads back every stream that may exist.
 func auditStreams(ctx context.Context, a *actor) error {
 	for _, list := range []string{"STREAM.NAMES", "INFO"} {
-		_ = a.insist(ctx, func() error { return a.api(ctx, list, nil) })
+		_ = a.retry(ctx, func() error { return a.api(ctx, list, nil) })
 	}
-	for _, name := range a.everyName() {
+	for _, name := range a.allStreamNames() {
 		a.auditStream(ctx, name)
 	}
 	return nil
@@ -44,26 +49,27 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 		info, err = a.info(ctx, name, details{Deleted: true, Subjects: ">"})
 		return err
 	}
-	if a.insist(ctx, describe) != nil {
+	if a.retry(ctx, describe) != nil {
 		return
 	}
 	a.scan(ctx, name, info.State)
 	subjects := slices.Sorted(maps.Keys(info.State.Subjects))
-	for _, i := range a.rand.Perm(len(subjects))[:min(len(subjects), queried)] {
-		_, _ = a.getPatiently(ctx, name, query{LastFor: subjects[i]})
+	for _, i := range a.rand.Perm(len(subjects))[:min(len(subjects), auditSubjects)] {
+		_, _ = a.getWithRetry(ctx, name, query{LastFor: subjects[i]})
 	}
 	s, known := a.stream(name)
 	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck && !a.scripted {
-		a.writeTo(ctx, s)
+		a.auditWrites(ctx, s)
 	}
-	_ = a.insist(ctx, describe) // it shows that no marker or copy has displaced a message since the first
+	_ = a.retry(ctx, describe) // shows whether a delete marker or a sourced message displaced a message meanwhile
 }
 
-// writeTo publishes once, and then with each condition. A change of leader can leave the state behind
-// these checks wrong, and during the faults no refusal proves that.
-func (a *actor) writeTo(ctx context.Context, s stream) {
+// auditWrites publishes a plain message, then messages with expected sequences and with recently used message IDs. A
+// leader change can corrupt the state behind the server's checks of these headers, and a rejection during the faults
+// would not prove that.
+func (a *actor) auditWrites(ctx context.Context, s stream) {
 	write := func(subject string, header nats.Header) (ack jetstream.PubAck, err error) {
-		err = a.insist(ctx, func() (err error) {
+		err = a.retry(ctx, func() (err error) {
 			ack, err = a.publish(ctx, &nats.Msg{Subject: subject, Header: header, Data: []byte(a.id())})
 			return err
 		})
@@ -75,9 +81,9 @@ func (a *actor) writeTo(ctx context.Context, s stream) {
 		return
 	}
 	_, _ = write(a.subject(s), expecting(jetstream.ExpectedLastSeqHeader, ack.Sequence))
-	for range queried / 2 {
+	for range auditSubjects / 2 {
 		subject := a.subject(s)
-		last, _ := a.getPatiently(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
+		last, _ := a.getWithRetry(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
 		_, _ = write(subject, expecting(jetstream.ExpectedLastSubjSeqHeader, last))
 	}
 	for _, id := range s.ids {
@@ -85,15 +91,15 @@ func (a *actor) writeTo(ctx context.Context, s stream) {
 	}
 }
 
-// scan reads from one message to the next until the stream ends. It skips the middle of a long one.
+// scan reads a stream's messages in order. In a long stream it skips the middle.
 func (a *actor) scan(ctx context.Context, name string, state jetstream.StreamState) {
-	const head = scanned / 3
+	const head = auditMessages / 3
 	next := uint64(1)
-	for n := 0; n <= 2*scanned; n++ { // schedules and sources may add messages for ever
-		if n == head && state.Msgs > scanned {
-			next = max(next, state.LastSeq-(scanned-head))
+	for n := 0; n <= 2*auditMessages; n++ { // schedules and sources may add messages for ever
+		if n == head && state.Msgs > auditMessages {
+			next = max(next, state.LastSeq-(auditMessages-head))
 		}
-		found, err := a.getPatiently(ctx, name, query{Seq: next, NextFor: ">"})
+		found, err := a.getWithRetry(ctx, name, query{Seq: next, NextFor: ">"})
 		if err != nil {
 			return
 		}
@@ -101,8 +107,8 @@ func (a *actor) scan(ctx context.Context, name string, state jetstream.StreamSta
 	}
 }
 
-func (a *actor) getPatiently(ctx context.Context, name string, q query) (seq uint64, err error) {
-	err = a.insist(ctx, func() (err error) {
+func (a *actor) getWithRetry(ctx context.Context, name string, q query) (seq uint64, err error) {
+	err = a.retry(ctx, func() (err error) {
 		seq, err = a.get(ctx, name, q)
 		return err
 	})

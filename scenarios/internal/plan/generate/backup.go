@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// backup is the snapshot of a stream. Its exported fields are the request that restores it.
+// backup is a stream snapshot. Its exported fields form the body of the STREAM.RESTORE request.
 type backup struct {
 	Config json.RawMessage `json:"config"`
 	State  json.RawMessage `json:"state"`
@@ -30,15 +30,15 @@ func backupFeatures() []Feature {
 func backupOperations() []operation {
 	return []operation{
 		{name: "snapshot", feature: "snapshot", weight: 2,
-			do: onStream(every, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
+			do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
 		{name: "restore", feature: "restore", weight: 1,
-			do: onStream(stream.disposable, func(a *actor, ctx context.Context, s stream) {
+			do: onStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
 				b, ok := a.snapshot(ctx, s)
 				if !ok {
 					return
 				}
 				if err := a.deleteStream(ctx, s.Name); err == nil {
-					_ = a.restore(ctx, s, b, 0) // the model allows a restore that breaks off
+					_ = a.restore(ctx, s, b, 0) // the model allows an interrupted restore
 				}
 			})},
 	}
@@ -52,11 +52,12 @@ type snapshotRequest struct {
 }
 
 func (a *actor) snapshot(ctx context.Context, s stream) (backup, bool) {
-	b, err := a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), among(a, 0, 1024), a.oneIn(2)})
+	b, err := a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), oneOf(a, 0, 1024), a.oneIn(2)})
 	return b, err == nil
 }
 
-// download returns an error unless the backup is complete. The record does not have the chunks.
+// download takes a snapshot of a stream, and returns an error unless it is complete. The request is recorded in the
+// history, but the chunks are not.
 func (a *actor) download(ctx context.Context, name string, r snapshotRequest) (backup, error) {
 	sub, err := a.conn().SubscribeSync(a.conn().NewInbox())
 	if err != nil {
@@ -102,7 +103,7 @@ func (a *actor) restore(ctx context.Context, s stream, b backup, routeWait time.
 		routeWait = 0 // from now on, "no responders" means that the server has given up the restore
 	}
 	_, err = decode[struct{}](a.request(ctx, &nats.Msg{Subject: upload.To}))
-	a.concludeCreation(ctx, s, err)
+	a.afterCreate(ctx, s, err)
 	return err
 }
 

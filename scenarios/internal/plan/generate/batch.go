@@ -16,6 +16,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// batchArea covers atomic batches, which are stored completely or not at all, and fast batches, which use flow
+// control.
 func batchArea() area {
 	atomics := []string{"atomic"}
 	takesAtomic := func(s stream) bool { return s.plain() && s.AllowAtomicPublish }
@@ -33,24 +35,28 @@ func batchArea() area {
 		},
 		operations: []operation{
 			{"atomic batch", "atomic", 12, onStream(takesAtomic, func(a *actor, ctx context.Context, s stream) {
-				const mostInBatch = 1000
-				size := among(a, 1, 2, 2, 3, 3, 5, 12)
-				if a.on("atomic_large") && a.oneIn(200) {
-					large.Do(func() { size = mostInBatch + a.rand.IntN(2) })
+				const maxBatchSize = 1000
+				size := oneOf(a, 1, 2, 2, 3, 3, 5, 12)
+				if a.enabled("atomic_large") && a.oneIn(200) {
+					large.Do(func() { size = maxBatchSize + a.rand.IntN(2) })
 				}
-				a.sendBatch(ctx, a.drawBatch(s, size))
+				a.sendBatch(ctx, a.randomBatch(s, size))
 			})},
 			{"fast batch", "batched", 8,
 				onStream(func(s stream) bool { return s.plain() && s.AllowBatchPublish }, (*actor).fastBatch)},
 		},
-		shape: func(a *actor, c *config) { c.AllowAtomicPublish, c.AllowBatchPublish = a.on("atomic"), a.on("batched") },
-		edit: func(a *actor, c *config) { // to turn them off abandons the open batches
-			c.AllowAtomicPublish, c.AllowBatchPublish = a.uses("atomic"), a.uses("batched")
+		onNewConfig: func(a *actor, c *config) {
+			c.AllowAtomicPublish, c.AllowBatchPublish = a.enabled("atomic"), a.enabled("batched")
+		},
+		onUpdateConfig: func(a *actor, c *config) { // disabling batches abandons the open ones
+			c.AllowAtomicPublish, c.AllowBatchPublish = a.mayUse("atomic"), a.mayUse("batched")
 		},
 	}
 }
 
-func (a *actor) drawBatch(s stream, size int) (batch []*nats.Msg) {
+// randomBatch returns the messages of an atomic batch. With "atomic_broken" one message may be missing, which leaves
+// a gap or a batch without a commit.
+func (a *actor) randomBatch(s stream, size int) (batch []*nats.Msg) {
 	id := a.id()
 	for i := range size {
 		m := a.message(s)
@@ -58,28 +64,27 @@ func (a *actor) drawBatch(s stream, size int) (batch []*nats.Msg) {
 		m.Header.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
 		batch = append(batch, m)
 	}
-	if a.on("atomic_conditions") {
+	if a.enabled("atomic_conditions") {
 		a.addCondition(s, batch)
 	}
 	commit := batch[size-1].Header
-	if commit.Set("Nats-Batch-Commit", "1"); a.on("atomic_eob") && a.oneIn(3) {
+	if commit.Set("Nats-Batch-Commit", "1"); a.enabled("atomic_eob") && a.oneIn(3) {
 		commit.Set("Nats-Batch-Commit", "eob")
 	}
-	if i := a.rand.IntN(size); a.on("atomic_broken") && a.oneIn(5) {
+	if i := a.rand.IntN(size); a.enabled("atomic_broken") && a.oneIn(5) {
 		batch = slices.Delete(batch, i, i+1)
 	}
 	return batch
 }
 
-// addCondition may add a header for which the server must check the whole batch before it stores
-// any.
+// addCondition may add a header that the server must check before it stores any message of the batch.
 func (a *actor) addCondition(s stream, batch []*nats.Msg) {
 	last, anywhere := strconv.FormatUint(s.last, 10), pick(a.rand, batch).Header
 	switch a.rand.IntN(6) {
 	case 0:
 		batch[0].Header.Set(jetstream.ExpectedLastSeqHeader, last)
 	case 1:
-		anywhere.Set(jetstream.ExpectedLastSubjSeqHeader, among(a, "0", last))
+		anywhere.Set(jetstream.ExpectedLastSubjSeqHeader, oneOf(a, "0", last))
 	case 2:
 		anywhere.Set(jetstream.MsgIDHeader, fmt.Sprint("batch-", a.rand.IntN(30)))
 	case 3:
@@ -89,20 +94,22 @@ func (a *actor) addCondition(s stream, batch []*nats.Msg) {
 	}
 }
 
-// sendBatch sometimes pauses, so that other batches and changes of the leader come in between.
+// sendBatch publishes an atomic batch. It sometimes pauses halfway, so that other batches or a leader change can
+// intervene.
 func (a *actor) sendBatch(ctx context.Context, batch []*nats.Msg) {
 	if half := len(batch) / 2; a.oneIn(3) {
 		a.pipeline(ctx, batch[:half])
-		await.Sleep(ctx, among[time.Duration](a, 1, 20, 300)*time.Millisecond)
+		await.Sleep(ctx, oneOf[time.Duration](a, 1, 20, 300)*time.Millisecond)
 		batch = batch[half:]
 	}
 	if answers := a.pipeline(ctx, batch); len(answers) > 0 {
-		_, _ = a.acknowledged(answers[len(answers)-1])
+		_, _ = a.handlePubAck(answers[len(answers)-1])
 	}
 }
 
-// fastBatch publishes one that fails at a gap. Its last message is recorded with the final ack, and
-// without those of flow control.
+// fastBatch publishes a fast batch in the gap mode "fail". Each reply subject carries the flow control setting, the
+// gap mode, the position in the batch and the operation. The final ack is recorded as the reply to the last message;
+// flow control acks are not recorded.
 func (a *actor) fastBatch(ctx context.Context, s stream) {
 	const start, add, commit = 0, 1, 2
 	prefix := a.conn().NewInbox() + "." + a.id()
@@ -111,7 +118,7 @@ func (a *actor) fastBatch(ctx context.Context, s stream) {
 		return // the connection is closed
 	}
 	defer func() { _ = control.Unsubscribe() }()
-	size, flow := among(a, 1, 2, 4, 8, 16), among(a, 1, 3, 10)
+	size, flow := oneOf(a, 1, 2, 4, 8, 16), oneOf(a, 1, 3, 10)
 	for i, step := 1, start; i <= size; i, step = i+1, add {
 		if i == size {
 			step = commit
@@ -122,11 +129,12 @@ func (a *actor) fastBatch(ctx context.Context, s stream) {
 	}
 }
 
-// sendFast publishes one message of a fast batch. reply is what follows the inbox in its reply subject.
+// sendFast publishes one message of a fast batch, and waits for the final ack on control if the message commits the
+// batch. reply is the part of m's reply subject after the inbox.
 func (a *actor) sendFast(ctx context.Context, m *nats.Msg, reply string, control *nats.Subscription, commits bool) {
 	op := a.op(history.Sent, m)
 	op.Wire.Reply = reply
-	a.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
+	a.client.Do(ctx, op, requestTimeout, func(ctx context.Context) error {
 		if err := a.conn().PublishMsg(m); err != nil || !commits {
 			return err
 		}
@@ -134,6 +142,7 @@ func (a *actor) sendFast(ctx context.Context, m *nats.Msg, reply string, control
 	})
 }
 
+// awaitFinalAck adds a fast batch's final ack to op. It skips the control messages, which have a "type" field.
 func (a *actor) awaitFinalAck(ctx context.Context, control *nats.Subscription, op *history.Op) error {
 	for {
 		answer, err := control.NextMsgWithContext(ctx)
@@ -141,8 +150,8 @@ func (a *actor) awaitFinalAck(ctx context.Context, control *nats.Subscription, o
 			return fmt.Errorf("no final ack: %v", err) //nolint:errorlint // "no responders" may mean an earlier message
 		}
 		if !strings.Contains(string(answer.Data), `"type":`) {
-			op.Wire.Answers = []history.Message{a.arrived(answer)}
-			_, _ = a.acknowledged(answer)
+			op.Wire.Answers = []history.Message{a.recordedReply(answer)}
+			_, _ = a.handlePubAck(answer)
 			return nil
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// bucketArea uses key-value buckets (ADR-8) and object stores (ADR-20) as the streams that they
-// are. The rules for streams judge them.
+// bucketArea covers key-value buckets (ADR-8) and object stores (ADR-20). It accesses their underlying streams
+// directly, so the checker's rules for streams apply to them.
 func bucketArea() area {
 	return area{
 		features: []Feature{
@@ -25,7 +25,7 @@ func bucketArea() area {
 			{"write key", "kv", 30, onStream(isBucket, (*actor).writeKey)},
 			{"compact bucket", "kv", 1, onStream(isBucket, func(a *actor, ctx context.Context, s stream) {
 				var keep uint64
-				if a.uses("purge_keep") {
+				if a.mayUse("purge_keep") {
 					keep = 1
 				}
 				a.purgeSubject(ctx, s, a.key(s), keep)
@@ -33,62 +33,64 @@ func bucketArea() area {
 			{"write object", "objects", 8, onStream(isObjectStore, (*actor).writeObject)},
 		},
 		setup: func(ctx context.Context, a *actor) error {
-			if a.on("kv") {
-				a.establishBucket(ctx, a.drawBucket())
+			if a.enabled("kv") {
+				a.createBucket(ctx, a.randomBucket())
 			}
-			if a.on("objects") {
-				s := a.drawStore("OBJ_")
+			if a.enabled("objects") {
+				s := a.randomStore("OBJ_")
 				bucket := "$O." + strings.TrimPrefix(s.Name, "OBJ_")
 				s.Subjects = []string{bucket + ".C.>", bucket + ".M.>"}
-				a.establishBucket(ctx, s)
+				a.createBucket(ctx, s)
 			}
 			return ctx.Err()
 		},
 	}
 }
 
-// establishBucket gives a bucket small blocks only with churn. With "blocks" alone, that would change the requests
-// of stored findings.
-func (a *actor) establishBucket(ctx context.Context, s stream) {
-	if !a.on(churn) {
-		a.establish(ctx, s)
+// createBucket creates the stream of a bucket or an object store. It asks for small blocks only if churn is enabled,
+// because doing so for "blocks" alone would change the requests of stored findings.
+func (a *actor) createBucket(ctx context.Context, s stream) {
+	if !a.enabled(churn) {
+		a.createWithRetry(ctx, s)
 		return
 	}
-	_ = a.insist(ctx, func() error { return a.createDrawn(ctx, s) }) // a limit may refuse it
+	_ = a.retry(ctx, func() error { return a.createWithBlockSize(ctx, s) }) // a limit may refuse it
 }
 
 func isBucket(s stream) bool { return strings.HasPrefix(s.Name, "KV_") }
 
 func isObjectStore(s stream) bool { return strings.HasPrefix(s.Name, "OBJ_") }
 
-func (a *actor) drawStore(prefix string) stream {
-	s := a.ownStream(prefix + "B")
+// randomStore returns a private stream with the options that buckets and object stores have in common.
+func (a *actor) randomStore(prefix string) stream {
+	s := a.privateStream(prefix + "B")
 	s.Discard, s.AllowRollup, s.AllowDirect = jetstream.DiscardNew, true, true
 	return s
 }
 
-func (a *actor) drawBucket() stream {
-	s := a.drawStore("KV_")
+func (a *actor) randomBucket() stream {
+	s := a.randomStore("KV_")
 	s.Subjects = []string{"$KV." + strings.TrimPrefix(s.Name, "KV_") + ".>"}
-	s.DenyDelete, s.MaxMsgsPerSubject = true, among[int64](a, 1, 1, 2, 10)
-	if a.on(churn) {
+	s.DenyDelete, s.MaxMsgsPerSubject = true, oneOf[int64](a, 1, 1, 2, 10)
+	if a.enabled(churn) {
 		s.MaxMsgsPerSubject = a.churnLimit()
 	}
-	if a.on("kv_ttl") {
-		s.AllowMsgTTL, s.SubjectDeleteMarkerTTL, s.MaxAge = true, time.Second, among(a, 0, 3*time.Second)
+	if a.enabled("kv_ttl") {
+		s.AllowMsgTTL, s.SubjectDeleteMarkerTTL, s.MaxAge = true, time.Second, oneOf(a, 0, 3*time.Second)
 	}
 	return s
 }
 
+// key picks the subject of a key in bucket s.
 func (a *actor) key(s stream) string {
 	if a.picksHot() {
 		return subjectOf(s, hotKey)
 	}
-	return strings.TrimSuffix(s.Subjects[0], ">") + choose(a, []string{"a.1", "a.2", "b.1", "c.1"})
+	return strings.TrimSuffix(s.Subjects[0], ">") + pickTarget(a, []string{"a.1", "a.2", "b.1", "c.1"})
 }
 
-// latest returns the last message of a subject. The sequence is 0 if there is none, or no answer.
-func (a *actor) latest(ctx context.Context, s stream, subject string) (seq uint64, data []byte) {
+// lastMessage returns the last message on a subject. The sequence is 0 if there is none or the request failed.
+func (a *actor) lastMessage(ctx context.Context, s stream, subject string) (seq uint64, data []byte) {
 	got, _ := call[struct {
 		Message struct {
 			Seq  uint64
@@ -98,7 +100,8 @@ func (a *actor) latest(ctx context.Context, s stream, subject string) (seq uint6
 	return got.Message.Seq, got.Message.Data
 }
 
-// writeKey gives deletes a payload too, so that the model can tell them apart.
+// writeKey puts, deletes or purges a key, sometimes with an expected revision. Delete and purge markers get a unique
+// payload too, so that the model can tell them apart.
 func (a *actor) writeKey(ctx context.Context, s stream) {
 	m := &nats.Msg{Subject: a.key(s), Header: nats.Header{}, Data: a.payload()}
 	switch a.rand.IntN(6) {
@@ -109,28 +112,28 @@ func (a *actor) writeKey(ctx context.Context, s stream) {
 		m.Header.Set(jetstream.MsgRollup, jetstream.MsgRollupSubject)
 	}
 	if a.oneIn(2) { // an update, or a create
-		revision, _ := a.latest(ctx, s, m.Subject)
+		revision, _ := a.lastMessage(ctx, s, m.Subject)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(revision, 10))
 	}
 	if s.AllowMsgTTL && a.oneIn(3) {
-		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "2s"))
+		m.Header.Set(jetstream.MsgTTLHeader, oneOf(a, "1s", "2s"))
 	}
 	_, _ = a.publish(ctx, m)
 }
 
-// writeObject stores chunks, replaces the description of the object, and purges the old chunks. An
-// object without chunks is a deleted one.
+// writeObject stores an object's chunks, replaces its metadata message, and purges the previous version's chunks. An
+// object without chunks stands for a deleted object.
 func (a *actor) writeObject(ctx context.Context, s stream) {
 	type description struct {
 		NUID   string `json:"nuid"`
 		Chunks int    `json:"chunks"`
 	}
 	chunksOf := func(d description) string { return strings.TrimSuffix(s.Subjects[0], ">") + d.NUID }
-	name := strings.TrimSuffix(s.Subjects[1], ">") + choose(a, []string{"1", "2", "3"})
+	name := strings.TrimSuffix(s.Subjects[1], ">") + pickTarget(a, []string{"1", "2", "3"})
 	var old description
-	_, data := a.latest(ctx, s, name)
+	_, data := a.lastMessage(ctx, s, name)
 	replaces := json.Unmarshal(data, &old) == nil
-	now := description{a.id(), among(a, 0, 1, 2, 5)}
+	now := description{a.id(), oneOf(a, 0, 1, 2, 5)}
 	var chunks []*nats.Msg
 	for i := range now.Chunks {
 		chunks = append(chunks, &nats.Msg{Subject: chunksOf(now), Data: padded(fmt.Sprint(now.NUID, "/", i), 3000)})

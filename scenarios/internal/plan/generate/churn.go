@@ -28,7 +28,7 @@ import (
 // churn is the name of the feature.
 const churn = "churn"
 
-// hotKey ends the hot subject of every stream and bucket.
+// hotKey is the suffix of the hot subject of every stream and bucket.
 const hotKey = "a.1"
 
 func churnArea() area {
@@ -39,17 +39,17 @@ func churnArea() area {
 		features: []Feature{{Name: churn, Weight: 4, Needs: []string{"blocks"},
 			Doc: "one subject is overwritten all the time, and others are written once and later removed"}},
 		operations: []operation{
-			{"write cold subject", churn, 4, onStream(stream.takesChurn, write)},
-			{"remove cold subject", churn, 12, onStream(stream.takesChurn, remove)},
+			{"write cold subject", churn, 4, onStream(stream.acceptsChurn, write)},
+			{"remove cold subject", churn, 12, onStream(stream.acceptsChurn, remove)},
 		},
-		shape: shapeForChurn, setup: cold.setUp, deleted: cold.forget,
+		onNewConfig: shapeForChurn, setup: cold.setUp, deleted: cold.forget,
 	}
 }
 
 // shapeForChurn lets a stream overwrite and roll up messages. Half of the streams get one replica: then no Raft log
 // repeats a removal after a crash, and no peer corrects the store.
 func shapeForChurn(a *actor, c *config) {
-	if !a.on(churn) {
+	if !a.enabled(churn) {
 		return
 	}
 	c.MaxMsgsPerSubject = cmp.Or(c.MaxMsgsPerSubject, a.churnLimit())
@@ -59,14 +59,14 @@ func shapeForChurn(a *actor, c *config) {
 	}
 }
 
-func (s stream) takesChurn() bool { return s.plain() || isBucket(s) }
+func (s stream) acceptsChurn() bool { return s.plain() || isBucket(s) }
 
-// churnLimit draws max_msgs_per_subject. It has room for a cold subject's messages and their rollup. A lower limit
+// churnLimit picks a max_msgs_per_subject with room for a cold subject's messages and their rollup. A lower limit
 // would evict those messages before the rollup removes them.
-func (a *actor) churnLimit() int64 { return among[int64](a, 3, 5) }
+func (a *actor) churnLimit() int64 { return oneOf[int64](a, 3, 5) }
 
 // picksHot decides whether a request goes to the hot subject.
-func (a *actor) picksHot() bool { return a.on(churn) && !a.oneIn(16) }
+func (a *actor) picksHot() bool { return a.enabled(churn) && !a.oneIn(16) }
 
 // subjectOf fills the wildcard of a stream's first subject with a key such as "a.1".
 func subjectOf(s stream, key string) string {
@@ -79,7 +79,8 @@ func (a *actor) newSubject(s stream, kind string) string {
 	return subjectOf(s, "a."+kind+strconv.FormatUint(a.serial.Add(1), 10))
 }
 
-// overwriteHot writes about so many bytes to the hot subject, in more messages than any churnLimit keeps.
+// overwriteHot writes about the given number of bytes to the hot subject, in more messages than any churnLimit
+// keeps.
 func (a *actor) overwriteHot(ctx context.Context, s stream, bytes int) {
 	messages := make([]*nats.Msg, 6)
 	for i := range messages {
@@ -88,9 +89,10 @@ func (a *actor) overwriteHot(ctx context.Context, s stream, bytes int) {
 	a.publishAll(ctx, messages)
 }
 
-// settle writes messages that stay. In most streams they outweigh all that a run removes, because membershipd
-// compacts a store within seconds once half of it is garbage. The other streams test that compaction.
-func (a *actor) settle(ctx context.Context, s stream) {
+// writeSettled writes the messages that are never removed. In most streams they outweigh everything that a run
+// removes, because membershipd compacts a store within seconds once half of it is garbage. The other streams test
+// that compaction.
+func (a *actor) writeSettled(ctx context.Context, s stream) {
 	const large, count = 250_000, 4
 	sizes := []int{0}
 	if s.MaxBytes <= 0 && s.Storage == jetstream.FileStorage && !a.oneIn(4) {
@@ -116,14 +118,14 @@ type coldSubjects struct {
 // setUp gives a few streams their settled subjects and their first cold subjects. That cannot wait for the run: a
 // stream whose max_bytes was lifted writes large blocks after its first restart.
 func (c *coldSubjects) setUp(ctx context.Context, a *actor) error {
-	const mostStreams, coldAtStart = 4, 16
-	if !a.on(churn) {
+	const maxStreams, coldAtStart = 4, 16
+	if !a.enabled(churn) {
 		return nil
 	}
-	await.Sleep(ctx, inFlight) // until the model is sure that createDrawn has lifted a bucket's limit
-	streams := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !s.takesChurn() })
-	for _, i := range a.rand.Perm(len(streams))[:min(len(streams), mostStreams)] {
-		a.settle(ctx, streams[i])
+	await.Sleep(ctx, inFlightWait) // so the model knows that createWithBlockSize has removed a bucket's max_bytes
+	streams := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !s.acceptsChurn() })
+	for _, i := range a.rand.Perm(len(streams))[:min(len(streams), maxStreams)] {
+		a.writeSettled(ctx, streams[i])
 		for range coldAtStart {
 			c.write(ctx, a, streams[i])
 		}
@@ -137,9 +139,9 @@ func (c *coldSubjects) write(ctx context.Context, a *actor, s stream) {
 	subject := coldSubject{name: a.newSubject(s, "cold")}
 	size := 0
 	if s.MaxBytes <= 0 { // a few large messages would reach the limit
-		size = among(a, 0, 20_000, 20_000)
+		size = oneOf(a, 0, 20_000, 20_000)
 	}
-	count := among(a, 1, 2, 2, 2) // the server reports the removal of one message and of several in different ways
+	count := oneOf(a, 1, 2, 2, 2) // the server reports the removal of one message and of several in different ways
 	for range count {
 		if ack, err := a.publish(ctx, &nats.Msg{Subject: subject.name, Data: padded(a.id(), size/count)}); err == nil {
 			subject.sequences = append(subject.sequences, ack.Sequence)

@@ -8,30 +8,31 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// focus makes the actors of a collision work on the same objects.
+// focus makes the actors of a collision pick the same stream and the same objects within it.
 type focus struct {
 	stream string
-	index  int // see choose
+	index  int // see pickTarget
 }
 
-// collide has two or three clients start an operation on one stream or consumer, at nearly the same
-// instant. Each kind of operation is as likely as any other: the rare ones have the races.
+// collide starts two or three operations on the same stream or consumer within at most 30 ms, each from a random
+// client. It ignores the operations' weights, so that rare operations, which are the most prone to races, collide as
+// often as common ones.
 func (a *actor) collide(ctx context.Context, operations []operation) {
-	s, _ := a.anyStream(every)
+	s, _ := a.anyStream(everyStream)
 	common := &focus{stream: s.Name, index: a.rand.Int()}
-	within := among(a, 1, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond, 30*time.Millisecond)
+	within := oneOf(a, 1, 100*time.Microsecond, time.Millisecond, 5*time.Millisecond, 30*time.Millisecond)
 	op := pick(a.rand, operations)
 	var wg sync.WaitGroup
 	for range 2 + a.rand.IntN(2) {
-		rival := a.fork(pick(a.rand, a.actors).client)
-		rival.focus = common
-		if !a.oneIn(4) { // otherwise the operation meets itself
+		racer := a.fork(pick(a.rand, a.actors).client)
+		racer.focus = common
+		if !a.oneIn(4) { // otherwise the operation races with itself
 			op = pick(a.rand, operations)
 		}
 		do, delay := op.do, time.Duration(a.rand.Int64N(int64(within)))
 		wg.Go(func() {
 			if await.Sleep(ctx, delay) {
-				do(ctx, rival)
+				do(ctx, racer)
 			}
 		})
 	}

@@ -10,27 +10,28 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// mostConsumers is how many the actors keep on one stream.
-const mostConsumers = 4
+// maxConsumers is the number of consumers on a stream at which the actors stop adding more.
+const maxConsumers = 4
 
-// consumers is the area of consumers, with the state of one run.
+// consumers is the state of the consumer area during one run.
 type consumers struct {
 	mu  sync.Mutex
-	all []*consumer // that may ever have existed
+	all []*consumer // every consumer that may ever have existed
 }
 
-// consumer is what the actors believe about one. Its name stays when it is created again.
+// consumer is the actors' cached view of a consumer, with the deliveries that they have yet to acknowledge. The same
+// value is reused if the consumer is deleted and created again under its name.
 type consumer struct {
 	stream, name string
 
-	mu            sync.Mutex
-	config        jetstream.ConsumerConfig
-	gone          bool
-	held          []string                // the ack subjects of deliveries without an answer, the oldest first
-	latest        string                  // the ack subject of the last delivery
-	deliveries    int                     // so far
-	pin           string                  // that the server gave to the actors
-	subscriptions []func(context.Context) // each ends one
+	mu             sync.Mutex
+	config         jetstream.ConsumerConfig
+	gone           bool
+	unacked        []string                // ack subjects of unacknowledged deliveries, oldest first
+	lastAckSubject string                  // of the most recent delivery
+	deliveries     int                     // number of deliveries received
+	pin            string                  // the Nats-Pin-Id that the server last assigned
+	subscriptions  []func(context.Context) // the unsubscribe function of each push subscription
 }
 
 func consumerArea() area {
@@ -43,7 +44,7 @@ func consumerArea() area {
 			{"acknowledge", "consumers", 10, cs.onConsumer((*actor).acknowledge)},
 			{"consumer_info", "consumers", 6, cs.onConsumer((*actor).inspectConsumer)},
 			{"consumer_list", "consumers", 1, cs.onConsumer((*actor).listConsumers)},
-			{"consumer_create", "consumers", 2, onStream(stream.keepsUnwanted, add)},
+			{"consumer_create", "consumers", 2, onStream(stream.storesWithoutInterest, add)},
 			{"consumer_create_more", "consumer_delete", 4, onStream(stream.shared, add)},
 			{"consumer_delete", "consumer_delete", 3, cs.onConsumer((*actor).deleteConsumer)},
 			{"consumer_recreate", "consumer_recreate", 3, cs.onConsumer((*actor).recreateConsumer)},
@@ -62,21 +63,23 @@ func consumerArea() area {
 	}
 }
 
-// keepsUnwanted reports whether a shared stream stores messages that no consumer wants. The
-// replicas of other streams diverge if a new consumer races with a publish: a known bug, which most
-// runs avoid.
-func (s stream) keepsUnwanted() bool { return s.shared() && s.Retention != jetstream.InterestPolicy }
+// storesWithoutInterest reports whether s is shared and stores messages even if no consumer is interested in them.
+// On an interest stream, a known bug makes the replicas diverge if a new consumer races with a publish, so most runs
+// add no consumers to such streams after setup.
+func (s stream) storesWithoutInterest() bool {
+	return s.shared() && s.Retention != jetstream.InterestPolicy
+}
 
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {
-		for n := among(a, 1, 1, 2, 3); n > 0 && s.shared() && a.on("consumers"); n-- {
+		for n := oneOf(a, 1, 1, 2, 3); n > 0 && s.shared() && a.enabled("consumers"); n-- {
 			cs.add(ctx, a, s)
 		}
 	}
 	return ctx.Err()
 }
 
-// list returns the consumers that fit. It calls fits with the consumer's lock.
+// list returns the consumers for which fits returns true. It holds the consumer's lock while it calls fits.
 func (cs *consumers) list(fits func(*consumer) bool) []*consumer {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -87,16 +90,17 @@ func (cs *consumers) list(fits func(*consumer) bool) []*consumer {
 	})
 }
 
+// of returns the stream's consumers that are not known to be gone.
 func (cs *consumers) of(stream string) []*consumer {
 	return cs.list(func(c *consumer) bool { return c.stream == stream && !c.gone })
 }
 
-// onConsumer makes an operation of a method that works on one consumer.
+// onConsumer returns an operation that calls do with a random consumer, or does nothing if there is none.
 func (cs *consumers) onConsumer(do func(*actor, context.Context, *consumer)) func(context.Context, *actor) {
 	return func(ctx context.Context, a *actor) {
 		if s, ok := a.anyStream(func(s stream) bool { return len(cs.of(s.Name)) > 0 }); ok {
 			if all := cs.of(s.Name); len(all) > 0 {
-				do(a, ctx, choose(a, all))
+				do(a, ctx, pickTarget(a, all))
 			}
 		}
 	}
@@ -110,36 +114,38 @@ func (cs *consumers) streamDeleted(name string) {
 
 // add creates a consumer with a new name.
 func (cs *consumers) add(ctx context.Context, a *actor, s stream) {
-	if len(cs.of(s.Name)) >= mostConsumers {
+	if len(cs.of(s.Name)) >= maxConsumers {
 		return
 	}
 	c := &consumer{stream: s.Name, name: a.newName("C")}
-	c.config = a.drawConsumer(s, c.name)
+	c.config = a.randomConsumerConfig(s, c.name)
 	cs.mu.Lock()
 	cs.all = append(cs.all, c) // from now on other actors race with its creation
 	cs.mu.Unlock()
-	if err := a.putConsumer(ctx, c, "create", c.believed()); err != nil && !transient(err) {
+	if err := a.putConsumer(ctx, c, "create", c.cachedConfig()); err != nil && !transient(err) {
 		c.change(func() { c.gone = true })
 	}
 }
 
+// change calls f with c.mu held. It is used for reads too.
 func (c *consumer) change(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
-func (c *consumer) believed() (cfg jetstream.ConsumerConfig) {
+func (c *consumer) cachedConfig() (cfg jetstream.ConsumerConfig) {
 	c.change(func() { cfg = c.config })
 	return cfg
 }
 
-// subject is that of a request about the consumer, given "INFO".
+// subject returns the API subject for a request about c, such as CONSUMER.INFO.S1.C1 for the verb "INFO".
 func (c *consumer) subject(verb string) string {
 	return "CONSUMER." + verb + "." + c.stream + "." + c.name
 }
 
-// putConsumer creates or updates one. A unique description tells its configurations apart.
+// putConsumer creates or updates c, depending on action. Each request has a unique description, so that the history
+// shows which configuration took effect.
 func (a *actor) putConsumer(ctx context.Context, c *consumer, action string, cfg jetstream.ConsumerConfig) error {
 	cfg.Description = a.id()
 	err := a.api(ctx, c.subject("CREATE"), encode(consumerRequest{c.stream, cfg, action}))
@@ -155,6 +161,7 @@ type consumerRequest struct {
 	Action string                   `json:"action"`
 }
 
+// consumerInfo requests c's info, and updates the cache from the reply.
 func (a *actor) consumerInfo(ctx context.Context, c *consumer) (jetstream.ConsumerInfo, error) {
 	info, err := call[jetstream.ConsumerInfo](ctx, a, c.subject("INFO"), nil)
 	switch {
@@ -166,12 +173,12 @@ func (a *actor) consumerInfo(ctx context.Context, c *consumer) (jetstream.Consum
 	return info, err
 }
 
-// The record has the outcomes that the following operations ignore.
+// The following operations ignore errors, because the checker finds each outcome in the history.
 
 func (a *actor) inspectConsumer(ctx context.Context, c *consumer) { _, _ = a.consumerInfo(ctx, c) }
 
 func (a *actor) listConsumers(ctx context.Context, c *consumer) {
-	_ = a.api(ctx, among(a, "CONSUMER.NAMES.", "CONSUMER.LIST.")+c.stream, nil)
+	_ = a.api(ctx, oneOf(a, "CONSUMER.NAMES.", "CONSUMER.LIST.")+c.stream, nil)
 }
 
 func (a *actor) deleteConsumer(ctx context.Context, c *consumer) {
@@ -184,20 +191,20 @@ func (a *actor) deleteConsumer(ctx context.Context, c *consumer) {
 func (a *actor) recreateConsumer(ctx context.Context, c *consumer) {
 	if s, ok := a.stream(c.stream); ok {
 		a.deleteConsumer(ctx, c)
-		_ = a.putConsumer(ctx, c, "create", a.drawConsumer(s, c.name))
+		_ = a.putConsumer(ctx, c, "create", a.randomConsumerConfig(s, c.name))
 	}
 }
 
 func (a *actor) updateConsumer(ctx context.Context, c *consumer) {
 	if s, ok := a.stream(c.stream); ok {
-		_ = a.putConsumer(ctx, c, "update", a.editConsumer(s, c.believed()))
+		_ = a.putConsumer(ctx, c, "update", a.randomConsumerUpdate(s, c.cachedConfig()))
 	}
 }
 
 func (a *actor) scaleConsumer(ctx context.Context, c *consumer) {
 	if s, ok := a.stream(c.stream); ok {
-		cfg := c.believed()
-		cfg.Replicas = among(a, 0, 1, s.Replicas, 1+a.rand.IntN(max(1, s.Replicas)))
+		cfg := c.cachedConfig()
+		cfg.Replicas = oneOf(a, 0, 1, s.Replicas, 1+a.rand.IntN(max(1, s.Replicas)))
 		_ = a.putConsumer(ctx, c, "update", cfg)
 	}
 }
@@ -206,26 +213,26 @@ func (a *actor) stepDownConsumer(ctx context.Context, c *consumer) {
 	_ = a.api(ctx, c.subject("LEADER.STEPDOWN"), nil)
 }
 
-// evacuateConsumer moves one away from its leader's node.
+// evacuateConsumer moves c off its leader's node.
 func (a *actor) evacuateConsumer(ctx context.Context, c *consumer) {
 	if info, err := a.consumerInfo(ctx, c); err == nil && info.Cluster != nil {
 		_ = a.api(ctx, c.subject("PEER.EVACUATE"), encode(map[string]string{"peer": info.Cluster.Leader}))
 	}
 }
 
-// pauseConsumer pauses one for a moment or until the audit, or resumes it.
+// pauseConsumer pauses c briefly or until the audit, or resumes it.
 func (a *actor) pauseConsumer(ctx context.Context, c *consumer) {
 	var body []byte
-	if d := among(a, 0, 0, 300*time.Millisecond, 2*time.Second, 24*time.Hour); d > 0 {
+	if d := oneOf(a, 0, 0, 300*time.Millisecond, 2*time.Second, 24*time.Hour); d > 0 {
 		body = encode(map[string]time.Time{"pause_until": time.Now().Add(d).UTC()})
 	}
 	_ = a.api(ctx, c.subject("PAUSE"), body)
 }
 
-// resetConsumer moves one back to its ack floor, or to any sequence.
+// resetConsumer resets c to its ack floor or to a random sequence.
 func (a *actor) resetConsumer(ctx context.Context, c *consumer) {
 	if s, ok := a.stream(c.stream); ok {
-		_ = a.api(ctx, c.subject("RESET"), among(a, nil, encode(map[string]uint64{"seq": a.sequence(s)})))
+		_ = a.api(ctx, c.subject("RESET"), oneOf(a, nil, encode(map[string]uint64{"seq": a.sequence(s)})))
 	}
 }
 
@@ -233,24 +240,24 @@ func (a *actor) unpinConsumer(ctx context.Context, c *consumer) {
 	_ = a.api(ctx, c.subject("UNPIN"), encode(map[string]string{"group": priorityGroup}))
 }
 
-// misuseConsumer sends a request that must leave the consumer as it is.
+// misuseConsumer sends an invalid pull, creation or update, which must not change the consumer's configuration.
 func (a *actor) misuseConsumer(ctx context.Context, c *consumer) {
-	cfg := c.believed()
+	cfg := c.cachedConfig()
 	if a.oneIn(2) {
-		a.pull(ctx, c, among(a, pullRequest{Batch: -1, NoWait: true}, pullRequest{Expires: 1, Heartbeat: time.Hour},
+		a.pull(ctx, c, oneOf(a, pullRequest{Batch: -1, NoWait: true}, pullRequest{Expires: 1, Heartbeat: time.Hour},
 			pullRequest{Group: "unknown", ID: "unknown", NoWait: true}, pullRequest{MaxBytes: 1, NoWait: true}))
 		return
 	}
 	if s, ok := a.stream(c.stream); ok && a.oneIn(3) { // the name is taken
-		_ = a.putConsumer(ctx, c, "create", a.drawConsumer(s, c.name))
+		_ = a.putConsumer(ctx, c, "create", a.randomConsumerConfig(s, c.name))
 		return
 	}
-	among(a,
+	oneOf(a,
 		func() { cfg.FilterSubject, cfg.FilterSubjects = "", []string{c.stream + ".>", c.stream + ".a.>"} },
 		func() { cfg.FilterSubject, cfg.FilterSubjects = c.stream+"..a", nil },
 		func() { cfg.MaxDeliver, cfg.BackOff = 1, []time.Duration{1, 2, 3} },
 		func() { cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverNewPolicy, 1 },
-		func() { cfg.Replicas = among(a, -1, 99) },
+		func() { cfg.Replicas = oneOf(a, -1, 99) },
 		func() { cfg.DeliverSubject = "push.*" },
 		func() { cfg.Durable = "other" },
 	)()

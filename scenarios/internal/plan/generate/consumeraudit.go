@@ -14,16 +14,17 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// The pace of the audit of a consumer.
+// Timing and batch size for draining a consumer in the audit.
 const (
-	auditPull  = 200 * time.Millisecond // the expiry of a pull
-	auditBatch = 100
-	auditLost  = 2 * time.Second  // without a delivery: none is on its way, and flow control has been answered
-	auditStall = 12 * time.Second // without a delivery: longer than any wait that the actors draw
-	auditLimit = 40 * time.Second // for a consumer that never runs dry
+	auditPullExpiry = 200 * time.Millisecond // the expiry of a pull
+	auditBatch      = 100
+	auditLostAfter  = 2 * time.Second  // idle time after which no delivery or flow control reply is in flight
+	auditStallAfter = 12 * time.Second // idle time that exceeds every ack wait and backoff in use
+	auditLimit      = 40 * time.Second // total time, for a consumer that keeps delivering
 )
 
-// audit describes every consumer, and then takes all that each still has.
+// audit drains every consumer that still exists. It then waits for interest and work queue streams to remove the
+// acknowledged messages, and reads the other streams with new consumers.
 func (cs *consumers) audit(ctx context.Context, a *actor) error {
 	all := cs.list(func(*consumer) bool { return true })
 	for _, c := range all {
@@ -35,40 +36,41 @@ func (cs *consumers) audit(ctx context.Context, a *actor) error {
 		}
 	}
 	for _, s := range a.allStreams() {
-		if !s.shared() || !a.on("consumers") {
+		if !s.shared() || !a.enabled("consumers") {
 			continue
 		}
-		_ = a.insist(ctx, func() error { return a.api(ctx, "CONSUMER.NAMES."+s.Name, nil) })
+		_ = a.retry(ctx, func() error { return a.api(ctx, "CONSUMER.NAMES."+s.Name, nil) })
 		if s.Retention != jetstream.LimitsPolicy {
 			a.awaitRemovals(ctx, s)
 		} else if !a.scripted {
-			a.readAfresh(ctx, s)
+			a.readWithNewConsumers(ctx, s)
 		}
 	}
 	return ctx.Err()
 }
 
-// describeConsumer reports whether the consumer exists, and has answered.
+// describeConsumer requests c's info with retries, and reports whether that succeeded.
 func (a *actor) describeConsumer(ctx context.Context, c *consumer) bool {
-	return a.insist(ctx, func() error {
+	return a.retry(ctx, func() error {
 		_, err := a.consumerInfo(ctx, c)
 		return err
 	}) == nil
 }
 
-// drainConsumer acknowledges all deliveries, until nothing is pending or the consumer stalls.
+// drainConsumer resumes c if it is paused, and acknowledges its deliveries until nothing is pending, the consumer
+// stalls, or auditLimit is reached.
 func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
 	defer c.unsubscribe(ctx)
-	if c.believed().PauseUntil != nil {
-		_ = a.insist(ctx, func() error { return a.api(ctx, c.subject("PAUSE"), nil) })
+	if c.cachedConfig().PauseUntil != nil {
+		_ = a.retry(ctx, func() error { return a.api(ctx, c.subject("PAUSE"), nil) })
 	}
 	began := time.Now()
 	for progress := began; ctx.Err() == nil; {
-		delivered := a.takeMore(ctx, c)
+		delivered := a.fetchAndAck(ctx, c)
 		if delivered {
 			progress = time.Now()
 		}
-		over := time.Since(progress) > auditStall || time.Since(began) > auditLimit
+		over := time.Since(progress) > auditStallAfter || time.Since(began) > auditLimit
 		if delivered && !over {
 			continue
 		}
@@ -76,37 +78,38 @@ func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
 		if over || !transient(err) && info.NumPending == 0 && info.NumAckPending == 0 {
 			return
 		}
-		if err == nil && time.Since(progress) > auditLost && c.needsReset(info) {
+		if err == nil && time.Since(progress) > auditLostAfter && c.needsReset(info) {
 			_ = a.api(ctx, c.subject("RESET"), nil) // the next round tries again
 		}
-		await.Sleep(ctx, auditPull+time.Since(progress)/4)
+		await.Sleep(ctx, auditPullExpiry+time.Since(progress)/4)
 	}
 }
 
-// needsReset reports whether the actors have missed the last delivery of a consumer with the ack policy
-// flow_control. It never redelivers: its client must move it back to its ack floor, as a source does.
+// needsReset reports whether the actors missed the last delivery of a consumer with the flow_control ack policy.
+// Such a consumer never redelivers, so its client must reset it to its ack floor, as a sourcing stream does.
 func (c *consumer) needsReset(info jetstream.ConsumerInfo) (missed bool) {
 	c.change(func() {
-		inStream, inConsumer, _ := sequences(c.latest)
-		missed = inStream != fmt.Sprint(info.Delivered.Stream) || inConsumer != fmt.Sprint(info.Delivered.Consumer)
+		streamSeq, consumerSeq, _ := parseAckSubject(c.lastAckSubject)
+		missed = streamSeq != fmt.Sprint(info.Delivered.Stream) || consumerSeq != fmt.Sprint(info.Delivered.Consumer)
 	})
 	return missed && info.NumAckPending > 0 && info.Config.AckPolicy == jetstream.AckFlowControlPolicy
 }
 
-// takeMore acknowledges what is held or comes at once, and reports whether anything came.
-func (a *actor) takeMore(ctx context.Context, c *consumer) bool {
+// fetchAndAck fetches the messages that are available now, acknowledges the unacknowledged deliveries, and reports
+// whether any new delivery arrived.
+func (a *actor) fetchAndAck(ctx context.Context, c *consumer) bool {
 	var before, after int
 	c.change(func() { before = c.deliveries })
-	if cfg := c.believed(); cfg.DeliverSubject == "" {
-		r := c.plainPull(min(auditBatch, cmp.Or(max(cfg.MaxAckPending, 0), auditBatch)), auditPull)
+	if cfg := c.cachedConfig(); cfg.DeliverSubject == "" {
+		r := c.plainPull(min(auditBatch, cmp.Or(max(cfg.MaxAckPending, 0), auditBatch)), auditPullExpiry)
 		r.NoWait = true
 		a.pull(ctx, c, r)
 	} else {
 		a.listen(ctx, c)
-		await.Sleep(ctx, auditPull/10)
+		await.Sleep(ctx, auditPullExpiry/10)
 	}
-	for _, subject := range lastDeliveries(c.take(math.MaxInt)) {
-		if !a.confirm(ctx, &nats.Msg{Subject: subject}) {
+	for _, subject := range lastDeliveries(c.takeUnacked(math.MaxInt)) {
+		if !a.doubleAck(ctx, &nats.Msg{Subject: subject}) {
 			break
 		}
 	}
@@ -114,12 +117,12 @@ func (a *actor) takeMore(ctx context.Context, c *consumer) bool {
 	return after > before
 }
 
-// lastDeliveries keeps the last ack subject of each message. A push consumer with a short ack wait
-// leaves more redeliveries than the audit has time to confirm.
+// lastDeliveries keeps only the last ack subject for each stream sequence. A push consumer with a short ack wait
+// produces more redeliveries than the audit has time to acknowledge.
 func lastDeliveries(subjects []string) (last []string) {
 	seen := map[string]bool{}
 	for _, subject := range slices.Backward(subjects) {
-		if seq, _, ok := sequences(subject); !ok || !seen[seq] {
+		if seq, _, ok := parseAckSubject(subject); !ok || !seen[seq] {
 			seen[seq], last = true, append(last, subject)
 		}
 	}
@@ -127,19 +130,20 @@ func lastDeliveries(subjects []string) (last []string) {
 	return last
 }
 
-// readAfresh compares the server's indexes with the stream: new consumers count what their filters
-// and starts select, and deliver the first of it.
-func (a *actor) readAfresh(ctx context.Context, s stream) {
+// readWithNewConsumers creates a few temporary consumers with random filters and deliver policies, and records their
+// pending counts and first deliveries. The checker can then tell whether the server's indexes agree with the
+// stream's messages.
+func (a *actor) readWithNewConsumers(ctx context.Context, s stream) {
 	for range 3 {
 		c := &consumer{stream: s.Name, name: a.newName("C")}
 		cfg := jetstream.ConsumerConfig{Name: c.name, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true}
-		if a.since(v210) && a.oneIn(4) {
-			a.drawSeveralFilters(s, &cfg)
+		if a.versionAtLeast(v210) && a.oneIn(4) {
+			a.setSeveralFilters(s, &cfg)
 		} else if !a.oneIn(4) {
-			a.drawFilters(s, &cfg)
+			a.setFilters(s, &cfg)
 		}
 		if !a.oneIn(3) {
-			a.drawStart(s, &cfg)
+			a.setDeliverPolicy(s, &cfg)
 		}
 		if a.putConsumer(ctx, c, "create", cfg) == nil {
 			a.pull(ctx, c, pullRequest{Batch: 20, NoWait: true})
@@ -149,9 +153,9 @@ func (a *actor) readAfresh(ctx context.Context, s stream) {
 	}
 }
 
-// awaitRemovals gives a stream time to remove what its consumers have acknowledged.
+// awaitRemovals gives s a few seconds to remove acknowledged messages. It returns early if the stream is empty.
 func (a *actor) awaitRemovals(ctx context.Context, s stream) {
-	for pause := auditPull; pause < auditStall/4; pause *= 2 {
+	for pause := auditPullExpiry; pause < auditStallAfter/4; pause *= 2 {
 		info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
 		if !transient(err) && info.State.Msgs == 0 || !await.Sleep(ctx, pause) {
 			return

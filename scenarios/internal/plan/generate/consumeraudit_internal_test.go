@@ -17,10 +17,10 @@ func TestTheAuditAcknowledgesAMessageOnce(t *testing.T) {
 func TestTheAuditResetsOnlyAfterALostDelivery(t *testing.T) {
 	const byFlow = jetstream.AckFlowControlPolicy
 	for name, tc := range map[string]struct {
-		latest  string
-		policy  jetstream.AckPolicy
-		pending int
-		want    bool
+		lastAckSubject string
+		policy         jetstream.AckPolicy
+		pending        int
+		want           bool
 	}{
 		"lost":               {"$JS.ACK.S.C.1.55.17.100.1", byFlow, 1, true},
 		"all lost":           {"", byFlow, 1, true},
@@ -31,7 +31,7 @@ func TestTheAuditResetsOnlyAfterALostDelivery(t *testing.T) {
 	} {
 		info := jetstream.ConsumerInfo{Config: jetstream.ConsumerConfig{AckPolicy: tc.policy}, NumAckPending: tc.pending,
 			Delivered: jetstream.SequenceInfo{Stream: 56, Consumer: 18}}
-		if got := (&consumer{latest: tc.latest}).needsReset(info); got != tc.want {
+		if got := (&consumer{lastAckSubject: tc.lastAckSubject}).needsReset(info); got != tc.want {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
 	}

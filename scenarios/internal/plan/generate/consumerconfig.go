@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
-// priorityGroup is the one group that a consumer can have.
+// priorityGroup is the name of the only priority group of any consumer that has a priority policy.
 const priorityGroup = "jobs"
 
 func consumerFeatures() []Feature {
@@ -60,70 +60,70 @@ func consumerFeatures() []Feature {
 	return append(all, Feature{Name: "consumers", Doc: "create consumers, pull and acknowledge", Weight: 8})
 }
 
-// drawConsumer draws a configuration that the stream should accept.
-func (a *actor) drawConsumer(s stream, name string) jetstream.ConsumerConfig {
-	cfg := jetstream.ConsumerConfig{Name: name, Durable: name, MemoryStorage: a.uses("mem_storage")}
-	if a.uses("ephemeral") {
+// randomConsumerConfig returns a random consumer configuration that s should accept.
+func (a *actor) randomConsumerConfig(s stream, name string) jetstream.ConsumerConfig {
+	cfg := jetstream.ConsumerConfig{Name: name, Durable: name, MemoryStorage: a.mayUse("mem_storage")}
+	if a.mayUse("ephemeral") {
 		cfg.Durable = ""
 	}
-	if a.uses("inactive_threshold") {
-		cfg.InactiveThreshold = among(a, 200*time.Millisecond, 2*time.Second, time.Minute)
+	if a.mayUse("inactive_threshold") {
+		cfg.InactiveThreshold = oneOf(a, 200*time.Millisecond, 2*time.Second, time.Minute)
 	}
-	if a.uses("consumer_replicas") && s.Retention == jetstream.LimitsPolicy {
+	if a.mayUse("consumer_replicas") && s.Retention == jetstream.LimitsPolicy {
 		cfg.Replicas = 1 + a.rand.IntN(max(1, s.Replicas))
 	}
-	if a.uses("replay_original") {
+	if a.mayUse("replay_original") {
 		cfg.ReplayPolicy = jetstream.ReplayOriginalPolicy
 	}
-	if a.on("pause") && a.oneIn(4) {
+	if a.enabled("pause") && a.oneIn(4) {
 		until := time.Now().Add(time.Second).UTC()
 		cfg.PauseUntil = &until
 	}
-	if a.uses("filter_subject") || a.uses("filter_subjects") {
-		a.drawFilters(s, &cfg)
+	if a.mayUse("filter_subject") || a.mayUse("filter_subjects") {
+		a.setFilters(s, &cfg)
 	}
 	if s.Retention != jetstream.WorkQueuePolicy {
-		if a.uses("deliver_policy") {
-			a.drawStart(s, &cfg)
+		if a.mayUse("deliver_policy") {
+			a.setDeliverPolicy(s, &cfg)
 		}
-		if a.uses("ack_all") {
+		if a.mayUse("ack_all") {
 			cfg.AckPolicy = jetstream.AckAllPolicy
-		} else if a.uses("ack_none") {
+		} else if a.mayUse("ack_none") {
 			cfg.AckPolicy = jetstream.AckNonePolicy
 		}
 	}
-	if a.uses("push") {
-		a.drawPush(&cfg)
+	if a.mayUse("push") {
+		a.setPushOptions(&cfg)
 	} else {
-		a.drawPull(&cfg)
+		a.setPullOptions(&cfg)
 	}
-	a.drawConsumerLimits(&cfg)
+	a.setUpdatableOptions(&cfg)
 	return cfg
 }
 
-// editConsumer changes what an update may change.
-func (a *actor) editConsumer(s stream, cfg jetstream.ConsumerConfig) jetstream.ConsumerConfig {
-	if !a.uses("consumer_refilter") {
-		a.drawConsumerLimits(&cfg)
+// randomConsumerUpdate returns cfg with either new filters or new values for the other updatable options.
+func (a *actor) randomConsumerUpdate(s stream, cfg jetstream.ConsumerConfig) jetstream.ConsumerConfig {
+	if !a.mayUse("consumer_refilter") {
+		a.setUpdatableOptions(&cfg)
 	} else if cfg.FilterSubject, cfg.FilterSubjects = "", nil; !a.oneIn(4) {
-		a.drawFilters(s, &cfg)
+		a.setFilters(s, &cfg)
 	}
 	return cfg
 }
 
-// drawFilters draws one filter, or several.
-func (a *actor) drawFilters(s stream, cfg *jetstream.ConsumerConfig) {
-	if !a.uses("filter_subjects") {
+// setFilters gives cfg one or more random filters.
+func (a *actor) setFilters(s stream, cfg *jetstream.ConsumerConfig) {
+	if !a.mayUse("filter_subjects") {
 		cfg.FilterSubject = a.filter(s)
 		return
 	}
-	a.drawSeveralFilters(s, cfg)
+	a.setSeveralFilters(s, cfg)
 }
 
-// drawSeveralFilters draws some of which none covers another.
-func (a *actor) drawSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
-	for range among(a, 2, 3, 5) {
-		f := among(a, a.filter, a.subject)(s)
+// setSeveralFilters gives cfg random filters, none of which is a subset of another.
+func (a *actor) setSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
+	for range oneOf(a, 2, 3, 5) {
+		f := oneOf(a, a.filter, a.subject)(s)
 		if !slices.ContainsFunc(cfg.FilterSubjects, func(g string) bool {
 			return subject.Covers(f, g) || subject.Covers(g, f)
 		}) {
@@ -132,43 +132,43 @@ func (a *actor) drawSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
 	}
 }
 
-func (a *actor) drawStart(s stream, cfg *jetstream.ConsumerConfig) {
-	cfg.DeliverPolicy = among(a, jetstream.DeliverLastPolicy, jetstream.DeliverNewPolicy,
+func (a *actor) setDeliverPolicy(s stream, cfg *jetstream.ConsumerConfig) {
+	cfg.DeliverPolicy = oneOf(a, jetstream.DeliverLastPolicy, jetstream.DeliverNewPolicy,
 		jetstream.DeliverByStartSequencePolicy, jetstream.DeliverByStartTimePolicy, jetstream.DeliverLastPerSubjectPolicy)
 	switch policy := cfg.DeliverPolicy; {
 	case policy == jetstream.DeliverByStartSequencePolicy:
 		cfg.OptStartSeq = a.sequence(s)
 	case policy == jetstream.DeliverByStartTimePolicy:
-		start := time.Now().Add(-time.Duration(a.rand.Int64N(int64(among(a, time.Second, 30*time.Second))))).UTC()
+		start := time.Now().Add(-time.Duration(a.rand.Int64N(int64(oneOf(a, time.Second, 30*time.Second))))).UTC()
 		cfg.OptStartTime = &start
 	case policy == jetstream.DeliverLastPerSubjectPolicy && cfg.FilterSubject == "" && cfg.FilterSubjects == nil:
 		cfg.FilterSubject = ">"
 	}
 }
 
-func (a *actor) drawPush(cfg *jetstream.ConsumerConfig) {
+func (a *actor) setPushOptions(cfg *jetstream.ConsumerConfig) {
 	cfg.DeliverSubject = "push." + a.id()
 	switch {
-	case a.uses("ack_flow_control"):
+	case a.mayUse("ack_flow_control"):
 		cfg.AckPolicy, cfg.FlowControl, cfg.IdleHeartbeat = jetstream.AckFlowControlPolicy, true, time.Second
-	case a.uses("deliver_group"):
+	case a.mayUse("deliver_group"):
 		cfg.DeliverGroup = "workers"
-	case a.uses("flow_control"):
-		cfg.FlowControl, cfg.IdleHeartbeat, cfg.RateLimit = !a.oneIn(4), time.Second, among[uint64](a, 0, 50e6)
+	case a.mayUse("flow_control"):
+		cfg.FlowControl, cfg.IdleHeartbeat, cfg.RateLimit = !a.oneIn(4), time.Second, oneOf[uint64](a, 0, 50e6)
 	}
 }
 
-func (a *actor) drawPull(cfg *jetstream.ConsumerConfig) {
-	if a.uses("pull_limits") {
-		cfg.MaxWaiting, cfg.MaxRequestBatch = among(a, 1, 2), among(a, 0, 5)
-		cfg.MaxRequestExpires, cfg.MaxRequestMaxBytes = among(a, 0, auditPull), among(a, 0, 1<<12)
+func (a *actor) setPullOptions(cfg *jetstream.ConsumerConfig) {
+	if a.mayUse("pull_limits") {
+		cfg.MaxWaiting, cfg.MaxRequestBatch = oneOf(a, 1, 2), oneOf(a, 0, 5)
+		cfg.MaxRequestExpires, cfg.MaxRequestMaxBytes = oneOf(a, 0, auditPullExpiry), oneOf(a, 0, 1<<12)
 	}
 	switch {
-	case a.uses("pinned_client"):
-		cfg.PriorityPolicy, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, among(a, 200*time.Millisecond, time.Second)
-	case a.uses("overflow"):
+	case a.mayUse("pinned_client"):
+		cfg.PriorityPolicy, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, oneOf(a, 200*time.Millisecond, time.Second)
+	case a.mayUse("overflow"):
 		cfg.PriorityPolicy = jetstream.PriorityPolicyOverflow
-	case a.uses("prioritized"):
+	case a.mayUse("prioritized"):
 		cfg.PriorityPolicy = jetstream.PriorityPolicyPrioritized
 	default:
 		return
@@ -176,24 +176,24 @@ func (a *actor) drawPull(cfg *jetstream.ConsumerConfig) {
 	cfg.PriorityGroups = []string{priorityGroup}
 }
 
-// drawConsumerLimits draws the options that an update may change. No wait is long, so that the
-// audit can sit it out.
-func (a *actor) drawConsumerLimits(cfg *jetstream.ConsumerConfig) {
-	cfg.HeadersOnly = a.uses("headers_only")
-	if a.uses("consumer_metadata") {
-		cfg.Metadata, cfg.SampleFrequency = map[string]string{"owner": a.id()}, among(a, "50%", "100")
+// setUpdatableOptions picks the options that an update may change. Ack waits and backoffs are short, so that the
+// audit can wait for every redelivery.
+func (a *actor) setUpdatableOptions(cfg *jetstream.ConsumerConfig) {
+	cfg.HeadersOnly = a.mayUse("headers_only")
+	if a.mayUse("consumer_metadata") {
+		cfg.Metadata, cfg.SampleFrequency = map[string]string{"owner": a.id()}, oneOf(a, "50%", "100")
 	}
-	if cfg.AckPolicy != jetstream.AckNonePolicy && a.uses("max_ack_pending") {
-		cfg.MaxAckPending = among(a, 1, 3, 10)
+	if cfg.AckPolicy != jetstream.AckNonePolicy && a.mayUse("max_ack_pending") {
+		cfg.MaxAckPending = oneOf(a, 1, 3, 10)
 	}
 	if cfg.AckPolicy == jetstream.AckNonePolicy || cfg.AckPolicy == jetstream.AckFlowControlPolicy {
 		return
 	}
-	cfg.AckWait, cfg.BackOff, cfg.MaxDeliver = among(a, 300*time.Millisecond, time.Second, 2*time.Second), nil, -1
-	if a.uses("backoff") {
+	cfg.AckWait, cfg.BackOff, cfg.MaxDeliver = oneOf(a, 300*time.Millisecond, time.Second, 2*time.Second), nil, -1
+	if a.mayUse("backoff") {
 		cfg.BackOff, cfg.MaxDeliver = []time.Duration{cfg.AckWait, cfg.AckWait + time.Second}, 100
 	}
-	if a.uses("max_deliver") {
-		cfg.MaxDeliver = len(cfg.BackOff) + among(a, 1, 2, 3)
+	if a.mayUse("max_deliver") {
+		cfg.MaxDeliver = len(cfg.BackOff) + oneOf(a, 1, 2, 3)
 	}
 }

@@ -13,10 +13,11 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// deliveryPatience is how long an actor waits for the confirmation of an ack, or beyond the expiry
-// of a pull. It is short, so that a consumer without a leader holds up no actor for long.
-const deliveryPatience = 500 * time.Millisecond
+// deliveryTimeout is how long an actor waits for an ack's confirmation, or beyond a pull's expiry. It is short, so
+// that a consumer without a leader does not block an actor for long.
+const deliveryTimeout = 500 * time.Millisecond
 
+// pullRequest is the request body of CONSUMER.MSG.NEXT.
 type pullRequest struct {
 	Batch         int           `json:"batch"`
 	Expires       time.Duration `json:"expires,omitempty"`
@@ -30,22 +31,23 @@ type pullRequest struct {
 	Priority      int           `json:"priority,omitempty"`
 }
 
-// consume gets some messages, and mostly answers them.
+// consume pulls from a pull consumer, or subscribes to or occasionally unsubscribes from a push consumer. It then
+// usually acknowledges some deliveries.
 func (a *actor) consume(ctx context.Context, c *consumer) {
-	switch cfg := c.believed(); {
+	switch cfg := c.cachedConfig(); {
 	case cfg.DeliverSubject == "":
-		a.pull(ctx, c, a.drawPullRequest(c))
+		a.pull(ctx, c, a.randomPullRequest(c))
 	case a.oneIn(20):
 		c.unsubscribe(ctx)
 	default:
 		a.listen(ctx, c)
 	}
-	if !a.on("no_answer") || !a.oneIn(3) {
+	if !a.enabled("no_answer") || !a.oneIn(3) {
 		a.acknowledge(ctx, c)
 	}
 }
 
-// plainPull is a request that the consumer should serve.
+// plainPull returns a pull request that fits the consumer's batch limit, priority group and pin.
 func (c *consumer) plainPull(batch int, expires time.Duration) (r pullRequest) {
 	c.change(func() {
 		r = pullRequest{Batch: min(batch, cmp.Or(c.config.MaxRequestBatch, batch)), Expires: expires}
@@ -59,30 +61,31 @@ func (c *consumer) plainPull(batch int, expires time.Duration) (r pullRequest) {
 	return r
 }
 
-func (a *actor) drawPullRequest(c *consumer) pullRequest {
-	r := c.plainPull(among(a, 1, 1, 3, 10), among[time.Duration](a, 10, 10, 30, 150)*time.Millisecond)
+func (a *actor) randomPullRequest(c *consumer) pullRequest {
+	r := c.plainPull(oneOf(a, 1, 1, 3, 10), oneOf[time.Duration](a, 10, 10, 30, 150)*time.Millisecond)
 	if r.NoWait = a.oneIn(2); r.NoWait && !a.oneIn(4) {
 		r.Expires = 0
 	}
-	if a.uses("pull_max_bytes") {
-		r.MaxBytes, r.Heartbeat = among(a, 200, 1<<10, 1<<16), r.Expires/3
+	if a.mayUse("pull_max_bytes") {
+		r.MaxBytes, r.Heartbeat = oneOf(a, 200, 1<<10, 1<<16), r.Expires/3
 	}
 	if a.oneIn(2) {
-		switch c.believed().PriorityPolicy {
+		switch c.cachedConfig().PriorityPolicy {
 		case jetstream.PriorityPolicyOverflow:
-			r.MinPending, r.MinAckPending = among(a, 0, 2, 10), among(a, 0, 0, 2)
+			r.MinPending, r.MinAckPending = oneOf(a, 0, 2, 10), oneOf(a, 0, 0, 2)
 		case jetstream.PriorityPolicyPrioritized:
 			r.Priority = a.rand.IntN(10)
 		default:
-			r.ID = "" // as another client
+			r.ID = "" // act as a client that is not pinned
 		}
 	}
 	return r
 }
 
-// pull holds the messages of one request.
+// pull sends a pull request and adds the messages that arrive to c's deliveries. Any status other than a heartbeat
+// (100) ends the pull. Status 423 means that the pin ID is no longer valid.
 func (a *actor) pull(ctx context.Context, c *consumer, r pullRequest) {
-	a.gather(ctx, a.apiMsg(c.subject("MSG.NEXT"), encode(r)), r.Expires+deliveryPatience, func(m *nats.Msg) bool {
+	a.gather(ctx, a.apiMsg(c.subject("MSG.NEXT"), encode(r)), r.Expires+deliveryTimeout, func(m *nats.Msg) bool {
 		status := script.ServerStatus(m)
 		if pin := m.Header.Get("Nats-Pin-Id"); pin != "" || status == "423" {
 			c.change(func() { c.pin = pin })
@@ -90,42 +93,44 @@ func (a *actor) pull(ctx context.Context, c *consumer, r pullRequest) {
 		if status != "" {
 			return status == "100"
 		}
-		c.hold(m)
+		c.addDelivery(m)
 		r.Batch--
 		return r.Batch > 0
 	})
 }
 
-func (c *consumer) hold(m *nats.Msg) {
+// addDelivery notes a delivery, and keeps its ack subject if the ack policy requires the client to send an ack.
+func (c *consumer) addDelivery(m *nats.Msg) {
 	c.change(func() {
-		c.latest, c.deliveries = m.Reply, c.deliveries+1
+		c.lastAckSubject, c.deliveries = m.Reply, c.deliveries+1
 		if p := c.config.AckPolicy; p == jetstream.AckExplicitPolicy || p == jetstream.AckAllPolicy {
-			c.held = append(c.held, m.Reply)
+			c.unacked = append(c.unacked, m.Reply)
 		}
 	})
 }
 
-// take removes up to n of the deliveries that are held, the oldest first.
-func (c *consumer) take(n int) (taken []string) {
+// takeUnacked removes and returns the ack subjects of up to n unacknowledged deliveries, oldest first.
+func (c *consumer) takeUnacked(n int) (taken []string) {
 	c.change(func() {
-		n = min(n, len(c.held))
-		taken, c.held = slices.Clone(c.held[:n]), c.held[n:]
+		n = min(n, len(c.unacked))
+		taken, c.unacked = slices.Clone(c.unacked[:n]), c.unacked[n:]
 	})
 	return taken
 }
 
-// listen subscribes to a push consumer, unless it has enough subscribers.
+// listen subscribes to a push consumer, unless it already has a subscriber, or two if it has a deliver group. The
+// subscription answers flow control and lasts until ctx ends.
 func (a *actor) listen(ctx context.Context, c *consumer) {
-	cfg, subscribers := c.believed(), 0
+	cfg, subscribers := c.cachedConfig(), 0
 	c.change(func() { subscribers = len(c.subscriptions) })
 	if subscribers > 1 || subscribers > 0 && cfg.DeliverGroup == "" {
 		return
 	}
 	end := a.subscribe(ctx, cfg.DeliverSubject, cfg.DeliverGroup, func(m *nats.Msg) {
 		if script.ServerStatus(m) == "" {
-			c.hold(m)
+			c.addDelivery(m)
 		} else if to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); to != "" {
-			a.send(ctx, &nats.Msg{Subject: to, Header: c.position()})
+			a.send(ctx, &nats.Msg{Subject: to, Header: c.flowControlHeader()})
 		}
 	})
 	c.change(func() { c.subscriptions = append(c.subscriptions, end) })
@@ -133,18 +138,19 @@ func (a *actor) listen(ctx context.Context, c *consumer) {
 	context.AfterFunc(ctx, func() { c.unsubscribe(context.WithoutCancel(ctx)) })
 }
 
-// position names the last delivery in an answer to flow control.
-func (c *consumer) position() (h nats.Header) {
+// flowControlHeader returns the headers that identify the last delivery in a flow control reply.
+func (c *consumer) flowControlHeader() (h nats.Header) {
 	c.change(func() {
-		if inStream, inConsumer, ok := sequences(c.latest); ok {
-			h = nats.Header{"Nats-Last-Stream": {inStream}, "Nats-Last-Consumer": {inConsumer}}
+		if streamSeq, consumerSeq, ok := parseAckSubject(c.lastAckSubject); ok {
+			h = nats.Header{"Nats-Last-Stream": {streamSeq}, "Nats-Last-Consumer": {consumerSeq}}
 		}
 	})
 	return h
 }
 
-// sequences reads an ack subject, which ends with the two sequences, a timestamp and the number pending.
-func sequences(subject string) (inStream, inConsumer string, ok bool) {
+// parseAckSubject returns the stream and consumer sequences in an ack subject, whose last four tokens are those two
+// sequences, a timestamp and the pending count.
+func parseAckSubject(subject string) (streamSeq, consumerSeq string, ok bool) {
 	t := strings.Split(subject, ".")
 	if len(t) <= 4 {
 		return "", "", false
@@ -160,37 +166,39 @@ func (c *consumer) unsubscribe(ctx context.Context) {
 	}
 }
 
-// acknowledge answers some of the deliveries that are held.
+// acknowledge responds to some of c's unacknowledged deliveries. With the "no_answer" feature, it does so out of
+// order and skips some.
 func (a *actor) acknowledge(ctx context.Context, c *consumer) {
-	held := c.take(among(a, 3, 10, 20))
-	if a.on("no_answer") {
-		a.rand.Shuffle(len(held), func(i, j int) { held[i], held[j] = held[j], held[i] })
+	unacked := c.takeUnacked(oneOf(a, 3, 10, 20))
+	if a.enabled("no_answer") {
+		a.rand.Shuffle(len(unacked), func(i, j int) { unacked[i], unacked[j] = unacked[j], unacked[i] })
 	}
-	for _, subject := range held {
-		m := &nats.Msg{Subject: subject, Data: []byte(a.drawAck())}
+	for _, subject := range unacked {
+		m := &nats.Msg{Subject: subject, Data: []byte(a.randomAck())}
 		switch {
-		case a.on("no_answer") && a.oneIn(6):
+		case a.enabled("no_answer") && a.oneIn(6):
 		case a.oneIn(4):
 			a.send(ctx, m)
-		case !a.confirm(ctx, m):
-			return // the others come again
+		case !a.doubleAck(ctx, m):
+			return // the rest will be redelivered
 		}
 	}
 }
 
-func (a *actor) drawAck() string {
+// randomAck returns the payload of an ack. An empty payload means the same as "+ACK".
+func (a *actor) randomAck() string {
 	switch {
-	case a.on("nak") && a.oneIn(3):
-		return among(a, "-NAK", "-NAK", `-NAK {"delay":500000000}`, "+WPI")
-	case a.on("term") && a.oneIn(3):
+	case a.enabled("nak") && a.oneIn(3):
+		return oneOf(a, "-NAK", "-NAK", `-NAK {"delay":500000000}`, "+WPI")
+	case a.enabled("term") && a.oneIn(3):
 		return "+TERM"
 	}
-	return among(a, "+ACK", "")
+	return oneOf(a, "+ACK", "")
 }
 
-// confirm sends a double ack, and reports whether the server has answered.
-func (a *actor) confirm(ctx context.Context, m *nats.Msg) (confirmed bool) {
-	a.gather(ctx, m, deliveryPatience, func(*nats.Msg) bool {
+// doubleAck sends an ack as a request, and reports whether the server confirmed it.
+func (a *actor) doubleAck(ctx context.Context, m *nats.Msg) (confirmed bool) {
+	a.gather(ctx, m, deliveryTimeout, func(*nats.Msg) bool {
 		confirmed = true
 		return false
 	})

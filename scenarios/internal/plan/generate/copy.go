@@ -12,10 +12,12 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file covers mirrors and streams with sources. Both are called copies here, and a stream that they copy from
+// is an origin. The other areas treat most copies and origins like any other stream.
+
 const v214 = "v2.14.0"
 
-// copies makes mirrors and streams with sources. The other areas then work on them, and on their
-// origins, as on any stream.
+// copies is the state of the area for mirrors and sources during one run.
 type copies struct {
 	origins sync.Map // the names of streams that are copied
 }
@@ -39,11 +41,11 @@ func copyArea() area {
 			{Name: "republish", Doc: "streams publish what they store"},
 		},
 		operations: []operation{
-			{"edit sources", "source_edits", 2, c.editSources},
+			{"edit sources", "source_edits", 2, c.updateSources},
 			{"create copy", "late_copies", 1, c.createLate},
 			{"publish to origin", "consumed_origin", 20, onStream(isConsumedOrigin, (*actor).publishPlain)},
 		},
-		shape: c.shape, edit: c.keepCopyable, setup: c.setup, audit: auditCopies,
+		onNewConfig: c.onNewConfig, onUpdateConfig: c.keepCopyable, setup: c.setup, audit: auditCopies,
 	}
 }
 
@@ -51,11 +53,12 @@ func isCopy(s stream) bool { return s.Mirror != nil || len(s.Sources) > 0 }
 
 func hasSources(s stream) bool { return s.shared() && len(s.Sources) > 0 }
 
+// isConsumedOrigin reports whether s is the work queue or interest stream of the "consumed_origin" feature.
 func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstream.LimitsPolicy }
 
-// copyable leaves out streams whose consumers the copy would disturb, and those with direct gets: a
-// mirror would answer them too. A limit on pending acks makes the origin refuse the copy's
-// consumer.
+// copyable reports whether s can serve as an origin. It excludes interest and work queue streams, whose consumers
+// the copy would disturb; streams with direct gets, which a mirror would answer too; and streams that limit pending
+// acks, which would reject the copy's consumer.
 func copyable(s stream) bool {
 	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect &&
 		s.ConsumerLimits.MaxAckPending == 0
@@ -63,13 +66,14 @@ func copyable(s stream) bool {
 
 func (a *actor) publishPlain(ctx context.Context, s stream) { _, _ = a.publish(ctx, a.message(s)) }
 
-func (c *copies) shape(a *actor, cfg *config) {
-	if a.uses("republish") {
+func (c *copies) onNewConfig(a *actor, cfg *config) {
+	if a.mayUse("republish") {
 		cfg.RePublish = &jetstream.RePublish{Source: ">", Destination: "re.>", HeadersOnly: a.oneIn(3)}
 	}
 	c.keepCopyable(a, cfg)
 }
 
+// keepCopyable resets the options that copyable excludes, if cfg belongs to an origin.
 func (c *copies) keepCopyable(_ *actor, cfg *config) {
 	if _, copied := c.origins.Load(cfg.Name); copied {
 		cfg.Retention, cfg.AllowDirect, cfg.ConsumerLimits.MaxAckPending = jetstream.LimitsPolicy, false, 0
@@ -77,56 +81,59 @@ func (c *copies) keepCopyable(_ *actor, cfg *config) {
 }
 
 func (c *copies) setup(ctx context.Context, a *actor) error {
-	if a.on("republish") {
+	if a.enabled("republish") {
 		a.subscribe(ctx, "re.>", "", func(*nats.Msg) {})
 	}
-	if _, ok := a.anyStream(copyable); !ok && (a.on("mirror") || a.on("sources")) {
+	if _, ok := a.anyStream(copyable); !ok && (a.enabled("mirror") || a.enabled("sources")) {
 		name := a.newName("S")
 		c.origins.Store(name, true)
-		a.establish(ctx, stream{StreamConfig: a.drawNamed(name)})
+		a.createWithRetry(ctx, stream{StreamConfig: a.randomConfigNamed(name)})
 	}
 	for _, kind := range []string{"mirror", "sources"} {
-		if s, ok := c.draw(a, kind); ok {
-			a.establish(ctx, s)
+		if s, ok := c.randomCopy(a, kind); ok {
+			a.createWithRetry(ctx, s)
 		}
 	}
-	if a.on("consumed_origin") {
-		origin, copied := a.ownStream("O"), a.ownStream("C")
-		origin.Retention = among(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
+	if a.enabled("consumed_origin") {
+		origin, copied := a.privateStream("O"), a.privateStream("C")
+		origin.Retention = oneOf(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
 		if copied.Subjects = nil; a.oneIn(2) {
-			a.mirror(&copied, a.drawSource(origin))
+			a.mirror(&copied, a.randomSource(origin))
 		} else {
-			copied.Sources = []*jetstream.StreamSource{a.drawSource(origin)}
+			copied.Sources = []*jetstream.StreamSource{a.randomSource(origin)}
 		}
-		a.establish(ctx, origin)
-		a.establish(ctx, copied)
+		a.createWithRetry(ctx, origin)
+		a.createWithRetry(ctx, copied)
 	}
 	return ctx.Err()
 }
 
-// ownStream returns a private stream without limits.
-func (a *actor) ownStream(prefix string) stream {
+// privateStream returns a stream without limits that is reserved for the calling area. Only its replica count,
+// storage type and compression are random.
+func (a *actor) privateStream(prefix string) stream {
 	name := a.newName(prefix)
-	drawn := a.drawNamed(name)
+	drawn := a.randomConfigNamed(name)
 	return stream{private: true, StreamConfig: config{Name: name, Subjects: []string{name + ".>"},
 		Replicas: drawn.Replicas, Storage: drawn.Storage, Compression: drawn.Compression}}
 }
 
 func (c *copies) createLate(ctx context.Context, a *actor) {
-	const mostCopies = 4
+	const maxCopies = 4
 	n := len(slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) }))
-	if s, ok := c.draw(a, among(a, "mirror", "sources")); ok && n < mostCopies {
-		_ = a.create(ctx, s) // the model judges the answer
+	if s, ok := c.randomCopy(a, oneOf(a, "mirror", "sources")); ok && n < maxCopies {
+		_ = a.create(ctx, s) // the model checks the reply
 	}
 }
 
-// draw returns a new copy. Half of them have no limits, so that the model sees all that they got.
-func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
-	if !a.on(kind) {
+// randomCopy returns a new copy of the given kind, "mirror" or "sources". It reports false if that feature is
+// disabled or no origin is available. Half of the copies have no limits, so that the model sees every message they
+// received.
+func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
+	if !a.enabled(kind) {
 		return s, false
 	}
-	if s = a.ownStream("C"); a.oneIn(2) {
-		s.StreamConfig = a.drawNamed(s.Name)
+	if s = a.privateStream("C"); a.oneIn(2) {
+		s.StreamConfig = a.randomConfigNamed(s.Name)
 	}
 	s.private, s.SubjectTransform = false, nil
 	if kind == "mirror" {
@@ -145,25 +152,26 @@ func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
 	return s, len(s.Sources) > 0
 }
 
-// mirror seldom replicates one that skips messages. In v2.15.3 its followers often stop at the
-// first gap, which would hide all other findings of the run.
+// mirror makes s a mirror of src. A mirror that skips messages gets one replica unless "sparse_mirror" is enabled.
+// In v2.15.3 its followers often stop at the first gap, which would hide any other bug in the run.
 func (a *actor) mirror(s *stream, src *jetstream.StreamSource) {
 	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
-	if s.Mirror = src; !whole && !a.on("sparse_mirror") {
+	if s.Mirror = src; !whole && !a.enabled("sparse_mirror") {
 		s.Replicas = 1
 	}
 }
 
+// anySource picks an origin, marks it as such, and returns a random source configuration for it.
 func (c *copies) anySource(a *actor) (*jetstream.StreamSource, bool) {
 	origin, ok := a.anyStream(copyable)
 	if !ok {
 		return nil, false
 	}
 	c.origins.Store(origin.Name, true)
-	return a.drawSource(origin), true
+	return a.randomSource(origin), true
 }
 
-// addSource adds one unless it shares subjects with another one of the same origin.
+// addSource adds a random source to cfg, unless it would overlap with an existing source from the same origin.
 func (c *copies) addSource(a *actor, cfg *config) {
 	src, ok := c.anySource(a)
 	if ok && !slices.ContainsFunc(cfg.Sources, func(other *jetstream.StreamSource) bool {
@@ -174,18 +182,18 @@ func (c *copies) addSource(a *actor, cfg *config) {
 	}
 }
 
-func (a *actor) drawSource(origin stream) *jetstream.StreamSource {
+func (a *actor) randomSource(origin stream) *jetstream.StreamSource {
 	src := &jetstream.StreamSource{Name: origin.Name}
 	under := func(tokens string) string { return origin.Name + "." + tokens }
 	switch {
-	case a.on("source_transforms") && a.oneIn(2):
+	case a.enabled("source_transforms") && a.oneIn(2):
 		src.SubjectTransforms = []jetstream.SubjectTransformConfig{
 			{Source: under("a.*"), Destination: under("c.{{wildcard(1)}}")}, {Source: under("b.>")}}[:1+a.rand.IntN(2)]
-	case a.uses("source_filter"):
-		src.FilterSubject = under(among(a, "a.>", "b.*", "c.1"))
+	case a.mayUse("source_filter"):
+		src.FilterSubject = under(oneOf(a, "a.>", "b.*", "c.1"))
 	}
 	switch {
-	case !a.uses("source_start"):
+	case !a.mayUse("source_start"):
 	case a.oneIn(4):
 		now := time.Now()
 		src.OptStartTime = &now
@@ -195,7 +203,7 @@ func (a *actor) drawSource(origin stream) *jetstream.StreamSource {
 	return src
 }
 
-func (c *copies) editSources(ctx context.Context, a *actor) {
+func (c *copies) updateSources(ctx context.Context, a *actor) {
 	s, ok := a.anyStream(hasSources)
 	if !ok {
 		return
@@ -205,15 +213,15 @@ func (c *copies) editSources(ctx context.Context, a *actor) {
 	} else if c.addSource(a, &s.StreamConfig); a.oneIn(3) {
 		s.Sources = s.Sources[len(s.Sources)-1:]
 	}
-	_ = a.update(ctx, s.StreamConfig) // the model judges the answer
+	_ = a.update(ctx, s.StreamConfig) // the model checks the reply
 }
 
 // auditCopies waits until the copies have caught up, and reads them.
 func auditCopies(ctx context.Context, a *actor) error {
-	// A copy waits 30 s for the answer of its origin, and longer and longer between its attempts.
-	const patience, quietPolls = 90 * time.Second, 3
+	// The timeout is long because a copy waits 30 s for its origin's reply, and backs off between attempts.
+	const timeout, quietPolls = 90 * time.Second, 3
 	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) })
-	waiting, cancel := context.WithTimeout(ctx, patience)
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for quiet := 0; len(all) > 0 && quiet < quietPolls && await.Sleep(waiting, time.Second); {
 		if quiet++; slices.ContainsFunc(all, func(s stream) bool { return a.lags(ctx, s) }) {
@@ -221,12 +229,12 @@ func auditCopies(ctx context.Context, a *actor) error {
 		}
 	}
 	for _, s := range all {
-		a.readAll(ctx, s)
+		a.readNewest(ctx, s)
 	}
 	return nil
 }
 
-// lags reports whether a copy is behind an origin that exists, or has lost touch with it.
+// lags reports whether the copy s may be behind an origin that still exists, or has lost contact with that origin.
 func (a *actor) lags(ctx context.Context, s stream) bool {
 	const heartbeat = 1100 * time.Millisecond
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
@@ -240,22 +248,22 @@ func (a *actor) lags(ctx context.Context, s stream) bool {
 		})
 }
 
-// readAll asks which sequences a stream has, and reads the newest few hundred.
-func (a *actor) readAll(ctx context.Context, s stream) {
-	const most = 400
+// readNewest requests the list of s's deleted sequences, and reads its newest few hundred messages.
+func (a *actor) readNewest(ctx context.Context, s stream) {
+	const limit = 400
 	var info jetstream.StreamInfo
-	err := a.insist(ctx, func() (err error) {
+	err := a.retry(ctx, func() (err error) {
 		info, err = call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, []byte(`{"deleted_details":true}`))
 		return err
 	})
-	if code(err) == jetstream.JSErrCodeBadRequest { // a gap of a mirror can be too long to list
-		a.readOldest(ctx, s, most)
+	if errorCode(err) == jetstream.JSErrCodeBadRequest { // a gap of a mirror can be too long to list
+		a.readOldest(ctx, s, limit)
 		return
 	}
 	state := info.State
-	for seq, n := state.LastSeq, min(state.Msgs, most); !transient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
+	for seq, n := state.LastSeq, min(state.Msgs, limit); !transient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
 		if _, deleted := slices.BinarySearch(state.Deleted, seq); !deleted {
-			err = a.insist(ctx, func() error {
+			err = a.retry(ctx, func() error {
 				return a.api(ctx, "STREAM.MSG.GET."+s.Name, encode(map[string]uint64{"seq": seq}))
 			})
 			n--
@@ -263,12 +271,12 @@ func (a *actor) readAll(ctx context.Context, s stream) {
 	}
 }
 
-// readOldest reads messages without knowing their sequences.
-func (a *actor) readOldest(ctx context.Context, s stream, most int) {
-	err := a.insist(ctx, func() error { return a.api(ctx, "STREAM.INFO."+s.Name, nil) })
-	for seq := uint64(0); err == nil && most > 0; most-- {
+// readOldest reads up to limit messages from the start of s, without needing the list of deleted sequences.
+func (a *actor) readOldest(ctx context.Context, s stream, limit int) {
+	err := a.retry(ctx, func() error { return a.api(ctx, "STREAM.INFO."+s.Name, nil) })
+	for seq := uint64(0); err == nil && limit > 0; limit-- {
 		next := query{Seq: seq + 1, NextFor: ">"}
-		err = a.insist(ctx, func() (err error) {
+		err = a.retry(ctx, func() (err error) {
 			seq, err = a.get(ctx, s.Name, next)
 			return err
 		})

@@ -15,6 +15,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file covers core NATS. Clients on every node publish, send requests, subscribe and unsubscribe while faults
+// disrupt the propagation of subscription interest. The audit then probes for interest that is missing or stale.
+
 // The account peerAccount, if a run has it, imports the stream "core.a.>" and the service
 // "core.b.*". It sees both behind peerPrefix.
 const (
@@ -24,7 +27,7 @@ const (
 
 const (
 	maxSubscriptions = 10
-	interestWithin   = 20 * time.Second // how long the audit waits for the interest to be exact
+	interestTimeout  = 20 * time.Second // how long the audit waits for subscription interest to converge
 )
 
 var (
@@ -32,14 +35,14 @@ var (
 	coreFilters  = append([]string{"core.a.*", "core.b.>", "core.*.x", "core.>"}, coreSubjects...)
 )
 
-// core publishes to subscriptions that come and go, at all sites and in two accounts.
+// core is the state of the core NATS area during one run.
 type core struct {
 	clients []*actor
 
 	mu       sync.Mutex
 	subs     []subscription
 	sent     int
-	arrivals map[string]int // by payload, during the audit
+	arrivals map[string]int // number of deliveries by payload; nil until the audit
 }
 
 type subscription struct {
@@ -68,9 +71,9 @@ func coreArea() area {
 	}
 }
 
-// connect adds a client at each node.
+// connect adds a client for each node. With "imports", nodes other than leaf nodes also get a client in peerAccount.
 func (c *core) connect(ctx context.Context, a *actor) error {
-	if !a.on("core") {
+	if !a.enabled("core") {
 		return nil
 	}
 	var scopes []workload.Scope
@@ -78,7 +81,7 @@ func (c *core) connect(ctx context.Context, a *actor) error {
 	for _, n := range a.env.Cluster.Nodes() {
 		site, _ := a.env.Cluster.Spec().Topology.SiteOf(n.ID())
 		scopes = append(scopes, workload.Scope{At: site.Name})
-		if imports && a.on("imports") && site.LeafOf == "" {
+		if imports && a.enabled("imports") && site.LeafOf == "" {
 			scopes = append(scopes, workload.Scope{At: site.Name, Account: peerAccount})
 		}
 	}
@@ -94,6 +97,7 @@ func (c *core) connect(ctx context.Context, a *actor) error {
 	return nil
 }
 
+// isPeer reports whether the actor is in peerAccount.
 func (a *actor) isPeer() bool { return a.env.Scope().Account == peerAccount }
 
 // local returns a subject as the actor's account names it.
@@ -118,8 +122,8 @@ func (c *core) publish(ctx context.Context, a *actor) {
 	}
 }
 
-// request asks the subjects of the service only: an answer does not return through an imported
-// stream.
+// request sends a request to one of the service's subjects. It avoids the other subjects, because a reply cannot
+// return through a stream import.
 func (c *core) request(ctx context.Context, a *actor) {
 	from := pick(a.rand, c.clients)
 	from.request(ctx, c.message(from, pick(a.rand, coreSubjects[2:]), 0))
@@ -127,11 +131,11 @@ func (c *core) request(ctx context.Context, a *actor) {
 
 func (c *core) subscribe(ctx context.Context, a *actor) {
 	s := subscription{client: pick(a.rand, c.clients), filter: pick(a.rand, coreFilters)}
-	if a.on("queue_groups") && a.rand.IntN(2) == 0 {
+	if a.enabled("queue_groups") && a.rand.IntN(2) == 0 {
 		i := a.rand.IntN(3) // few groups, so that each has several members
 		s.filter, s.queue = coreFilters[i], fmt.Sprint("q", i)
 	}
-	if s.client.isPeer() { // its own requests to the service stay out of its subscriptions
+	if s.client.isPeer() { // avoid the service's subjects, on which this account sends requests
 		s.filter = peerPrefix + pick(a.rand, []string{"core.a.*", "core.a.x"})
 		if s.queue != "" {
 			s.filter, s.queue = peerPrefix+"core.a.*", "peers"
@@ -147,7 +151,7 @@ func (c *core) subscribe(ctx context.Context, a *actor) {
 	}
 }
 
-// echo answers a request with its payload.
+// echo answers a request with its own payload, and counts deliveries during the audit.
 func (c *core) echo(m *nats.Msg) {
 	if m.Reply != "" {
 		_ = m.Respond(m.Data) // the requester records that no answer came
@@ -172,8 +176,8 @@ func (c *core) unsubscribe(ctx context.Context, a *actor) {
 	s.end(ctx)
 }
 
-// audit probes the interest twice: with the subscriptions that lived through the faults, and with
-// none.
+// audit probes subscription interest twice: first with the subscriptions that remain after the faults, to find
+// missing interest, and then without any, to find stale interest.
 func (c *core) audit(ctx context.Context, _ *actor) error {
 	c.mu.Lock()
 	c.arrivals = map[string]int{}
@@ -188,13 +192,14 @@ func (c *core) audit(ctx context.Context, _ *actor) error {
 	return nil
 }
 
+// probeAll probes every subject from every client, retrying failed probes until interestTimeout has passed.
 func (c *core) probeAll(ctx context.Context, subs []subscription) {
-	patience, cancel := context.WithTimeout(ctx, interestWithin)
+	timeout, cancel := context.WithTimeout(ctx, interestTimeout)
 	defer cancel()
 	for _, from := range c.clients {
 		for _, subject := range coreSubjects {
 			for !c.probe(ctx, from, subject, receivers(subs, from, subject)) {
-				if !await.Sleep(patience, time.Second) {
+				if !await.Sleep(timeout, time.Second) {
 					break
 				}
 			}
@@ -202,18 +207,19 @@ func (c *core) probeAll(ctx context.Context, subs []subscription) {
 	}
 }
 
-// probe reports whether a message reaches so many receivers.
+// probe reports whether a message reaches at least the given number of receivers. If that number is 0, it reports
+// whether a request fails definitely, as it does with "no responders".
 func (c *core) probe(ctx context.Context, from *actor, subject string, receivers int) bool {
 	m := c.message(from, subject, 0)
 	if receivers == 0 {
 		op := from.op(history.Sent, m)
-		return history.Failed == from.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
+		return history.Failed == from.client.Do(ctx, op, requestTimeout, func(ctx context.Context) error {
 			_, err := from.conn().RequestMsgWithContext(ctx, m)
 			return err
 		})
 	}
 	from.send(ctx, m)
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	for await.Sleep(ctx, 5*time.Millisecond) {
 		c.mu.Lock()
@@ -226,7 +232,9 @@ func (c *core) probe(ctx context.Context, from *actor, subject string, receivers
 	return false
 }
 
-// receivers counts the plain subscriptions and the queue groups that a message is for.
+// receivers returns the number of deliveries to expect when from publishes on subject: one for each matching plain
+// subscription and one for each matching queue group. A stream import works in one direction only, so what
+// peerAccount publishes on those subjects does not reach the exporting account.
 func receivers(subs []subscription, from *actor, subject string) (n int) {
 	groups := map[string]bool{}
 	exported := strings.HasPrefix(subject, "core.a.")

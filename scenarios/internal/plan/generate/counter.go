@@ -10,6 +10,7 @@ import (
 
 var counterKeys = []string{"a.1", "b.1"}
 
+// counterArea covers counter streams, in which a publish adds its Nats-Incr header to the subject's value.
 func counterArea() area {
 	return area{
 		features: []Feature{
@@ -18,16 +19,16 @@ func counterArea() area {
 		},
 		operations: []operation{{"add", "counter", 25, onStream(isCounter, func(a *actor, ctx context.Context, s stream) {
 			var burst []*nats.Msg
-			for range among(a, 1, 1, 1, 4) {
-				burst = append(burst, increment(s, choose(a, counterKeys), a.rand.IntN(2000)-500))
+			for range oneOf(a, 1, 1, 1, 4) {
+				burst = append(burst, increment(s, pickTarget(a, counterKeys), a.rand.IntN(2000)-500))
 			}
 			a.pipeline(ctx, burst)
 		})}},
 		setup: createCounters,
-		audit: func(ctx context.Context, a *actor) error { // the ack of an increment tells the value
+		audit: func(ctx context.Context, a *actor) error { // the ack for adding 0 reports the current value
 			for _, s := range a.allStreams() {
 				for i := 0; isCounter(s) && i < len(counterKeys); i++ {
-					_ = a.insist(ctx, func() error {
+					_ = a.retry(ctx, func() error {
 						_, err := a.publish(ctx, increment(s, counterKeys[i], 0))
 						return err
 					})
@@ -38,23 +39,25 @@ func counterArea() area {
 	}
 }
 
+// isCounter reports whether s is a counter stream that clients increment directly.
 func isCounter(s stream) bool { return s.AllowMsgCounter && !isCopy(s) }
 
 func increment(s stream, key string, by int) *nats.Msg {
 	return &nats.Msg{Subject: s.Name + "." + key, Header: nats.Header{"Nats-Incr": {fmt.Sprintf("%+d", by)}}}
 }
 
+// createCounters creates one counter stream or, with "counter_sources", two and a third that sums them.
 func createCounters(ctx context.Context, a *actor) error {
-	if !a.on("counter") {
+	if !a.enabled("counter") {
 		return nil
 	}
 	draw := func() stream {
-		s := a.ownStream("K")
-		s.AllowMsgCounter, s.MaxMsgsPerSubject = true, among[int64](a, 0, 1, 5)
+		s := a.privateStream("K")
+		s.AllowMsgCounter, s.MaxMsgsPerSubject = true, oneOf[int64](a, 0, 1, 5)
 		return s
 	}
 	parts := []stream{draw()}
-	if a.on("counter_sources") {
+	if a.enabled("counter_sources") {
 		parts = append(parts, draw())
 		sum := draw()
 		for _, s := range parts {
@@ -65,7 +68,7 @@ func createCounters(ctx context.Context, a *actor) error {
 		parts = append(parts, sum)
 	}
 	for _, s := range parts {
-		a.establish(ctx, s)
+		a.createWithRetry(ctx, s)
 	}
 	return ctx.Err()
 }

@@ -10,48 +10,50 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// An operation is something that an actor can do next.
+// An operation is one kind of action that an actor can pick, such as a publish or a purge.
 type operation struct {
 	name    string
-	feature string // that must be on; "" for none
-	weight  int    // 10 is usual
+	feature string // the feature that enables the operation; "" if it is always enabled
+	weight  int    // relative frequency; 10 is typical
 	do      func(context.Context, *actor)
 }
 
-// reshuffleOneIn is after how many operations a varying deck gets new weights, on average. Runs fork
-// from a snapshot at a time that the actors do not know, so once at the start would not be enough.
+// reshuffleOneIn is the average number of operations after which a varying deck gets new weights. Simulated runs
+// fork from a snapshot at a time that the actors do not know, so weights picked once at the start would be the same
+// in every fork.
 const reshuffleOneIn = 100
 
-// A deck has the operations of a run, each as often as its weight says.
+// A deck picks the enabled operations at random, in proportion to their weights.
 type deck struct {
 	operations []operation
 	vary       bool
 
 	mu    sync.Mutex
-	cards []int // indexes of operations
+	cards []int // indexes into operations, each repeated according to its weight
 }
 
 func newDeck(w *world, vary bool) *deck {
 	d := &deck{vary: vary}
 	for _, area := range w.areas {
 		for _, op := range area.operations {
-			if op.feature == "" || w.on(op.feature) {
+			if op.feature == "" || w.enabled(op.feature) {
 				d.operations = append(d.operations, op)
 			}
 		}
 	}
-	if rivals := slices.Clone(d.operations); w.on("collisions") {
+	if candidates := slices.Clone(d.operations); w.enabled("collisions") {
 		weight := 0
-		for _, op := range rivals {
+		for _, op := range candidates {
 			weight += op.weight
 		}
 		d.operations = append(d.operations, operation{name: "collide", feature: "collisions", weight: weight / 16,
-			do: func(ctx context.Context, a *actor) { a.collide(ctx, rivals) }})
+			do: func(ctx context.Context, a *actor) { a.collide(ctx, candidates) }})
 	}
 	d.fill(func(operation) int { return 1 })
 	return d
 }
 
+// fill rebuilds the cards, multiplying each operation's weight by its factor.
 func (d *deck) fill(factor func(operation) int) {
 	d.cards = nil
 	for i, op := range d.operations {
@@ -73,13 +75,14 @@ func (d *deck) next(rng *rand.Rand) operation {
 	return d.operations[pick(rng, d.cards)]
 }
 
-// work does one operation after the other until ctx ends. It leaves a slow one behind: clients that
-// all wait for one stream's timeouts would do nothing just while a fault is in force.
+// work runs random operations until ctx ends, with an average delay of pause between them. A slow operation
+// continues in the background. Otherwise all clients could end up waiting for one unavailable stream, and would send
+// almost nothing while a fault is active.
 func (a *actor) work(ctx context.Context, d *deck, pause time.Duration) {
-	const slow, mostAtOnce = 200 * time.Millisecond, 4
+	const slow, maxConcurrent = 200 * time.Millisecond, 4
 	var running sync.WaitGroup
 	defer running.Wait()
-	slots := make(chan struct{}, mostAtOnce)
+	slots := make(chan struct{}, maxConcurrent)
 	for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*float64(pause))) {
 		slots <- struct{}{}
 		op, worker := d.next(a.rand), a.fork(a.client)

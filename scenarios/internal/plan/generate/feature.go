@@ -13,11 +13,11 @@ import (
 
 // Feature is an option or a kind of operation that a run may use.
 type Feature struct {
-	Name  string   // the API's own word where it has one: "max_msgs", "purge"
+	Name  string   // the JetStream API's term where there is one, such as "max_msgs", "purge"
 	Doc   string   // what clients do with it
-	Since string   // the first release of nats-server that has it; "" for all
-	Needs []string // features that come with it
-	// Weight says how many times as often as usual the feature is drawn; 0 means 1.
+	Since string   // the first release of nats-server that supports it; "" if all do
+	Needs []string // features that are enabled along with it
+	// Weight is the feature's relative chance of being picked. Zero means 1.
 	Weight float64
 }
 
@@ -29,12 +29,14 @@ func Features() (all []Feature) {
 	return all
 }
 
-// In reports whether a release of nats-server has the feature. Any other version is the newest.
+// In reports whether the given nats-server version supports the feature. A version that is not a release number
+// counts as the newest release.
 func (f Feature) In(version string) bool {
 	return !spelling.ReleaseBefore(version, f.Since)
 }
 
-// Check refuses a name that is no feature of a release; "" is the newest.
+// Check returns an error if a named feature, or a feature that it needs, is unknown or is not supported by the given
+// nats-server version. An empty version means the newest release.
 func Check(names []string, version string) error {
 	all := Features()
 	for _, name := range withNeeded(names) {
@@ -53,8 +55,9 @@ func Check(names []string, version string) error {
 	return nil
 }
 
-// Draw chooses some of the features that a release has. Sparse draws let each feature run often and
-// undisturbed. Dense ones have most of the pairs.
+// Draw picks a random subset of the features that the given nats-server version supports. The density of the subset
+// is random too: in a small subset each feature is exercised often and without interference, while large subsets
+// cover more pairs of features. A feature with weight w gets w independent chances to be picked.
 func Draw(rng *rand.Rand, version string) (names []string) {
 	density := pick(rng, []float64{1. / 24, 1. / 12, 1. / 12, 1. / 5})
 	for _, f := range Features() {
@@ -65,7 +68,7 @@ func Draw(rng *rand.Rand, version string) (names []string) {
 	return names
 }
 
-// withNeeded adds the features that come with the named ones.
+// withNeeded returns names plus all features that they need, directly or indirectly.
 func withNeeded(names []string) []string {
 	names, all := slices.Clone(names), Features()
 	for i := 0; i < len(names); i++ {

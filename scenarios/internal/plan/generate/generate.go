@@ -1,10 +1,31 @@
-// Package generate draws streams and consumers from all their options, and operations from the whole
-// API of JetStream and core NATS. Its clients only record, message by message. The checker
-// check.JetStream judges them.
+// Package generate is a randomized workload for JetStream and core NATS. It creates streams and consumers with
+// random options and sends random requests from the whole API, in order to reach combinations that no fixed scenario
+// covers. The clients check nothing. They record their requests, replies and deliveries in the history, and the
+// checker check.JetStream later compares the history with a model of JetStream. That is why most operations ignore
+// errors.
 //
-//	seed ──> features ──> configurations ──> actors: one random operation after the other ──> audit
+//	seed ──> features ──> configurations ──> actors run random operations ──> audit
 //
-// A run uses only a few features. Rare combinations are then frequent in some runs.
+// # Terms
+//
+//   - A [Feature] is an option or a kind of operation that a run may use. Each run enables only a few features, so
+//     a combination that would otherwise be rare is frequent in some runs.
+//   - An area is one part of NATS, such as consumers or buckets, with its features, operations, setup and audit.
+//   - An actor is a client with a source of random numbers. Its methods send and record requests.
+//   - The world is the state that the actors share, mainly a cache of the streams that probably exist.
+//   - A collision starts several operations on the same stream or consumer at nearly the same time.
+//   - The audit runs after the faults have ended. It reads back streams and drains consumers, so that the history
+//     shows the final state.
+//   - A finding is a failed run that the explorer has stored for replay.
+//
+// [Generator] is the random workload. [Player] uses the same actors and audits to run a script, whose steps were
+// either written in an experiment file or recorded from a run.
+//
+// # Reproducibility
+//
+// Stored plans and findings must replay exactly. The requests that a seed produces depend on the order of features,
+// areas and operations, and on each call to the random number generator, so even a reordering changes them. Add a
+// new feature at the end of [Features] and exclude it in featuresOfSeed.
 package generate
 
 import (
@@ -22,44 +43,44 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Target is that of all recorded operations.
+// Target is the target name of every operation that this package records in the history.
 const Target = "jetstream"
 
-// inFlight is how long the audit waits for operations that timed out, and may still take effect.
-const inFlight = time.Second
+// inFlightWait is how long to wait for requests that may still take effect, for example after they timed out.
+const inFlightWait = time.Second
 
-// Generator is the workload.
+// Generator is the workload that runs random operations.
 type Generator struct {
-	Features []string // names of [Features]; nil lets the seed draw them
+	Features []string // names from [Features]; if nil, they are picked from the seed
 	Clients  int
-	Streams  int     // at the start
-	Rate     float64 // operations a second and client
-	// Vary takes the random numbers of operations from the runtime, and not from the seed. Simulated
-	// runs that continue from one snapshot then differ.
+	Streams  int     // number of streams to create during setup
+	Rate     float64 // operations per second for each client
+	// Vary makes operations use the runtime's random numbers instead of the seed, so that simulated runs that continue
+	// from the same snapshot differ.
 	Vary bool
 
 	workload.Group
 	world *world
 }
 
-// An area is one part of NATS, with everything that the generator does there.
+// An area groups the features, operations and hooks for one part of NATS. Any hook may be nil.
 type area struct {
 	features   []Feature
 	operations []operation
-	// setup creates objects, and audit reads them back after the faults. Both may be nil. An audit
-	// only records: its error means that the harness failed.
+	// setup creates the area's objects, and audit reads them back after the faults. An audit only records what it sees,
+	// so an error from it means that the harness failed, not the server.
 	setup, audit func(context.Context, *actor) error
-	// shape alters the configuration of a new stream, and edit that of an update. Both may be nil.
-	shape, edit func(*actor, *jetstream.StreamConfig)
-	// created and deleted learn of streams, once the server has confirmed. Both may be nil.
+	// onNewConfig adjusts the random configuration of a new stream, and onUpdateConfig that of a stream update.
+	onNewConfig, onUpdateConfig func(*actor, *jetstream.StreamConfig)
+	// created and deleted are called after the server has confirmed a stream's creation or deletion.
 	created func(context.Context, *actor, stream)
 	deleted func(name string)
 }
 
-// areas makes those of one run. They are set up in this order, and audited in the opposite one.
+// areas returns all areas with fresh state for one run. They are set up in this order and audited in reverse order.
 func areas() []area {
 	return []area{
-		streams(),
+		streamArea(),
 		consumerArea(),
 		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(), monitoringArea(),
 		churnArea(),
@@ -107,7 +128,7 @@ func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
 	})
 }
 
-// Drain implements workload.Workload.
+// Drain implements workload.Workload. It runs the audit.
 func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
 	g.world.beginAudit(ctx)
 	for _, a := range slices.Backward(g.world.areas) {
@@ -121,13 +142,13 @@ func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
 // Close implements workload.Workload.
 func (g *Generator) Close() {
 	if g.Group.Close(); g.world != nil {
-		for _, guest := range g.world.guests {
-			guest.client.Close()
+		for _, extra := range g.world.extraActors {
+			extra.client.Close()
 		}
 	}
 }
 
-// runtimeSource is the runtime's source of random numbers.
+// runtimeSource is a [rand.Source] that ignores the run's seed. See [Generator.Vary].
 type runtimeSource struct{}
 
 func (runtimeSource) Uint64() uint64 { return rand.Uint64() }

@@ -23,20 +23,21 @@ func invalidOperations() []operation {
 	}
 }
 
-// odd returns a request in JSON in which one field has an extreme value, mostly of the right type.
-func odd[Request any](a *actor, r Request) []byte {
+// withOddField returns r as JSON, with one random field set to an extreme or malformed value, usually of the right
+// type.
+func withOddField[Request any](a *actor, r Request) []byte {
 	fields := map[string]json.RawMessage{}
-	_ = json.Unmarshal(encode(r), &fields) // an object
+	_ = json.Unmarshal(encode(r), &fields) // r is a struct, so it encodes to an object
 	t := reflect.TypeFor[Request]()
 	field := t.Field(a.rand.IntN(t.NumField()))
-	value := among(a, "-1", "-2", "0", "1", "2147483647", "9223372036854775807", "18446744073709551615")
+	value := oneOf(a, "-1", "-2", "0", "1", "2147483647", "9223372036854775807", "18446744073709551615")
 	switch field.Type.Kind() {
 	case reflect.String:
-		value = among(a, `""`, `" "`, `"."`, `"a..b"`, `">.a"`, `"*"`, `"a b"`, `"a/b"`)
+		value = oneOf(a, `""`, `" "`, `"."`, `"a..b"`, `">.a"`, `"*"`, `"a b"`, `"a/b"`)
 	case reflect.Slice:
-		value = among(a, `[]`, `[null]`, `[""]`, `[{}]`, `["a..b"]`, `["odd","odd"]`)
+		value = oneOf(a, `[]`, `[null]`, `[""]`, `[{}]`, `["a..b"]`, `["odd","odd"]`)
 	case reflect.Pointer, reflect.Struct, reflect.Map:
-		value = among(a, `null`, `{}`, `{"":""}`, `"0001-01-01T00:00:00Z"`, `"9999-12-31T23:59:59Z"`)
+		value = oneOf(a, `null`, `{}`, `{"":""}`, `"0001-01-01T00:00:00Z"`, `"9999-12-31T23:59:59Z"`)
 	case reflect.Bool:
 		value = "true"
 	default:
@@ -46,41 +47,42 @@ func odd[Request any](a *actor, r Request) []byte {
 	return encode(fields)
 }
 
+// oddRequest sends an API request with an extreme value, contradictory options, broken JSON or an unknown stream.
 func (a *actor) oddRequest(ctx context.Context, s stream) {
 	type page struct {
 		Offset int `json:"offset"`
 	}
-	subject, body := "STREAM.MSG.GET."+s.Name, odd(a, a.drawQuery(s))
+	subject, body := "STREAM.MSG.GET."+s.Name, withOddField(a, a.randomQuery(s))
 	switch a.rand.IntN(6) {
 	case 0:
-		subject, body = "STREAM.INFO."+s.Name, among(a, odd(a, page{}), odd(a, details{}))
+		subject, body = "STREAM.INFO."+s.Name, oneOf(a, withOddField(a, page{}), withOddField(a, details{}))
 	case 1:
-		subject, body = among(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), odd(a, page{})
+		subject, body = oneOf(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), withOddField(a, page{})
 	case 2:
 		subject = "STREAM.PURGE." + s.Name
-		body = []byte(among(a, `{"seq":2,"keep":1}`, `{"seq":-1}`, `{"filter":"a..b"}`, `{"filter":"OTHER.>"}`))
+		body = []byte(oneOf(a, `{"seq":2,"keep":1}`, `{"seq":-1}`, `{"filter":"a..b"}`, `{"filter":"OTHER.>"}`))
 	case 3:
-		subject = "STREAM." + among(a, "UPDATE", "PURGE", "MSG.DELETE", "SNAPSHOT", "PEER.REMOVE") + "." + s.Name
-		body = []byte(among(a, "{", "[]", `"x"`, "\x00"))
+		subject = "STREAM." + oneOf(a, "UPDATE", "PURGE", "MSG.DELETE", "SNAPSHOT", "PEER.REMOVE") + "." + s.Name
+		body = []byte(oneOf(a, "{", "[]", `"x"`, "\x00"))
 	case 4:
-		subject, body = "STREAM."+among(a, "INFO", "PURGE", "DELETE", "LEADER.STEPDOWN")+".NONE", nil
+		subject, body = "STREAM."+oneOf(a, "INFO", "PURGE", "DELETE", "LEADER.STEPDOWN")+".NONE", nil
 	}
 	_ = a.api(ctx, subject, body)
 }
 
 func (a *actor) oddHeader(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
-	m.Header.Set(among(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
+	m.Header.Set(oneOf(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
 		jetstream.ExpectedLastSubjSeqHeader, jetstream.ExpectedLastSubjSeqSubjHeader, jetstream.ExpectedStreamHeader),
-		among(a, "x", "-1", "1ms", "1h", "99999999999999999999"))
-	a.publishAgain(ctx, m)
+		oneOf(a, "x", "-1", "1ms", "1h", "99999999999999999999"))
+	a.publishWithRetry(ctx, m)
 }
 
-// oddStream deletes the stream again, if the server accepts it.
+// oddStream tries to create a stream with one extreme value, and deletes the stream if it may have been created.
 func (a *actor) oddStream(ctx context.Context) {
-	c := a.drawNamed(a.newName("ODD"))
-	reconcile(&c)
-	if err := a.api(ctx, "STREAM.CREATE."+c.Name, odd(a, c)); err == nil || transient(err) {
+	c := a.randomConfigNamed(a.newName("ODD"))
+	dropConflictingOptions(&c)
+	if err := a.api(ctx, "STREAM.CREATE."+c.Name, withOddField(a, c)); err == nil || transient(err) {
 		_ = a.api(ctx, "STREAM.DELETE."+c.Name, nil)
 	}
 }
@@ -91,9 +93,9 @@ func (a *actor) forbiddenUpdate(ctx context.Context, s stream) {
 	case 0:
 		c.Name = "OTHER"
 	case 1:
-		c.Replicas = among(a, -1, 6)
+		c.Replicas = oneOf(a, -1, 6)
 	case 2:
-		c.MaxAge = among[time.Duration](a, -1, 1)
+		c.MaxAge = oneOf[time.Duration](a, -1, 1)
 	case 3:
 		c.Subjects = []string{c.Name + ".>", c.Name + "..a"}
 	}

@@ -12,58 +12,59 @@ import (
 
 type config = jetstream.StreamConfig
 
-// An option is a feature that sets fields of a stream's configuration.
+// An option is a feature that sets fields of a stream configuration.
 type option struct {
 	Feature
 	set func(*actor, *config)
-	// unset takes the option back in an edit. It is nil if servers refuse that.
+	// unset turns the option off in an update. It is nil if updates never do that, mostly as servers reject it.
 	unset func(*config)
-	fixed bool // at the creation
+	fixed bool // set only when the stream is created
 }
 
 const (
 	v210, v211, v212, v215 = "v2.10.0", "v2.11.0", "v2.12.0", "v2.15.0"
-	// smallBlocks is the largest max_bytes with which a file store gets blocks of 32 kB. It keeps them
-	// until it restarts.
-	smallBlocks    = 127_000
-	smallBlockSize = 32_000
+	// smallBlockLimit is a max_bytes just low enough for a file store to use blocks of smallBlockSize. If the limit is
+	// raised later, the store keeps that block size until it restarts.
+	smallBlockLimit = 127_000
+	smallBlockSize  = 32_000
 )
 
 func streamOptions() []option { return append(limitOptions(), otherOptions()...) }
 
-// limitOptions remove or refuse messages. The limits are small enough to be hit.
+// limitOptions returns the options that limit a stream or remove its messages. The limits are low enough to be
+// reached in a short run.
 func limitOptions() []option {
 	return []option{{
 		Feature: Feature{Name: "max_msgs", Doc: "streams keep few messages", Weight: 2},
-		set:     func(a *actor, c *config) { c.MaxMsgs = among[int64](a, 1, 3, 10, 25) },
+		set:     func(a *actor, c *config) { c.MaxMsgs = oneOf[int64](a, 1, 3, 10, 25) },
 		unset:   func(c *config) { c.MaxMsgs = 0 },
 	}, {
 		Feature: Feature{Name: "max_bytes", Doc: "streams keep few bytes"},
 		set: func(a *actor, c *config) {
-			if c.MaxBytes = among[int64](a, 700, 2000, 6000); a.on("blocks") {
-				c.MaxBytes = among[int64](a, 40_000, 80_000, smallBlocks)
+			if c.MaxBytes = oneOf[int64](a, 700, 2000, 6000); a.enabled("blocks") {
+				c.MaxBytes = oneOf[int64](a, 40_000, 80_000, smallBlockLimit)
 			}
 		},
 		unset: func(c *config) { c.MaxBytes = 0 },
 	}, {
 		Feature: Feature{Name: "max_age", Doc: "messages expire within seconds", Weight: 2},
 		set: func(a *actor, c *config) {
-			c.MaxAge = among[time.Duration](a, 300, 1000, 3000, 10_000) * time.Millisecond
+			c.MaxAge = oneOf[time.Duration](a, 300, 1000, 3000, 10_000) * time.Millisecond
 		},
 		unset: func(c *config) { c.MaxAge = 0 },
 	}, {
 		Feature: Feature{Name: "max_msgs_per_subject", Doc: "streams keep few messages of each subject", Weight: 3},
-		set:     func(a *actor, c *config) { c.MaxMsgsPerSubject = among[int64](a, 1, 1, 2, 5) },
+		set:     func(a *actor, c *config) { c.MaxMsgsPerSubject = oneOf[int64](a, 1, 1, 2, 5) },
 		unset:   func(c *config) { c.MaxMsgsPerSubject = 0 },
 	}, {
 		Feature: Feature{Name: "max_msg_size", Doc: "streams refuse large messages"},
-		set:     func(a *actor, c *config) { c.MaxMsgSize = among[int32](a, 200, 620, 7000) },
+		set:     func(a *actor, c *config) { c.MaxMsgSize = oneOf[int32](a, 200, 620, 7000) },
 		unset:   func(c *config) { c.MaxMsgSize = 0 },
 	}, {
 		Feature: Feature{Name: "discard_new", Doc: "full streams refuse messages", Weight: 2},
 		set: func(a *actor, c *config) {
 			if c.Discard = jetstream.DiscardNew; c.MaxBytes <= 0 {
-				c.MaxMsgs = cmp.Or(c.MaxMsgs, among[int64](a, 5, 15, 40))
+				c.MaxMsgs = cmp.Or(c.MaxMsgs, oneOf[int64](a, 5, 15, 40))
 			}
 		},
 		unset: func(c *config) { c.Discard = jetstream.DiscardOld },
@@ -90,17 +91,17 @@ func limitOptions() []option {
 	}, {
 		Feature: Feature{Name: "delete_markers", Doc: "a marker replaces the last message of a subject when it expires",
 			Since: v211, Needs: []string{"msg_ttl", "max_age"}},
-		set:   func(a *actor, c *config) { c.SubjectDeleteMarkerTTL = among(a, time.Second, 3*time.Second, time.Hour) },
+		set:   func(a *actor, c *config) { c.SubjectDeleteMarkerTTL = oneOf(a, time.Second, 3*time.Second, time.Hour) },
 		unset: func(c *config) { c.SubjectDeleteMarkerTTL = 0 },
 	}, {
 		Feature: Feature{Name: "max_consumers", Doc: "streams allow few consumers"},
-		set:     func(a *actor, c *config) { c.MaxConsumers = among(a, 1, 2, 3) },
+		set:     func(a *actor, c *config) { c.MaxConsumers = oneOf(a, 1, 2, 3) },
 		fixed:   true,
 	}, {
 		Feature: Feature{Name: "consumer_limits", Doc: "streams limit the options of their consumers", Since: v210},
 		set: func(a *actor, c *config) {
-			c.ConsumerLimits = jetstream.StreamConsumerLimits{MaxAckPending: among(a, 5, 1000),
-				InactiveThreshold: among(a, 0, time.Hour)}
+			c.ConsumerLimits = jetstream.StreamConsumerLimits{MaxAckPending: oneOf(a, 5, 1000),
+				InactiveThreshold: oneOf(a, 0, time.Hour)}
 		},
 		unset: func(c *config) { c.ConsumerLimits = jetstream.StreamConsumerLimits{} },
 	}}
@@ -114,7 +115,7 @@ func otherOptions() []option {
 	}, {
 		Feature: Feature{Name: "replicas", Doc: "streams have from one to five replicas, and not always three", Weight: 3},
 		set:     func(a *actor, c *config) { c.Replicas = a.anyReplicas() },
-		fixed:   true, // see "scale"
+		fixed:   true, // the "scale" feature changes it later
 	}, {
 		Feature: Feature{Name: "placement", Doc: "streams name their cluster"},
 		set: func(a *actor, c *config) {
@@ -141,12 +142,12 @@ func otherOptions() []option {
 		unset: func(c *config) { c.Compression = jetstream.NoCompression },
 	}, {
 		Feature: Feature{Name: "first_seq", Doc: "streams do not begin at sequence 1", Since: v210},
-		set:     func(a *actor, c *config) { c.FirstSeq = among[uint64](a, 2, 1000, 1<<32-5) },
+		set:     func(a *actor, c *config) { c.FirstSeq = oneOf[uint64](a, 2, 1000, 1<<32-5) },
 		fixed:   true,
 	}, {
 		Feature: Feature{Name: "duplicate_window", Doc: "streams soon forget the ids of messages",
 			Needs: []string{"msg_id"}},
-		set:   func(a *actor, c *config) { c.Duplicates = among[time.Duration](a, 200, 1000, 5000) * time.Millisecond },
+		set:   func(a *actor, c *config) { c.Duplicates = oneOf[time.Duration](a, 200, 1000, 5000) * time.Millisecond },
 		unset: func(c *config) { c.Duplicates = 0 },
 	}, {
 		Feature: Feature{Name: "subjects", Doc: "streams listen on several subjects, and edits change them"},
@@ -185,13 +186,17 @@ func optionFeatures() (all []Feature) {
 	return all
 }
 
-// drawStream returns the configuration of a new stream.
-func (a *actor) drawStream() jetstream.StreamConfig { return a.drawNamed(a.newName("S")) }
+// randomStreamConfig returns a random configuration for a stream with a new name.
+func (a *actor) randomStreamConfig() jetstream.StreamConfig {
+	return a.randomConfigNamed(a.newName("S"))
+}
 
-func (a *actor) drawNamed(name string) config {
-	c := config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.replicas()}
-	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return !a.uses(o.Name) })
-	for most := 2 + a.rand.IntN(4); len(options) > most; { // one tight limit hides all others
+// randomConfigNamed returns a random stream configuration with at most five of the enabled options. The options may
+// conflict; see dropConflictingOptions.
+func (a *actor) randomConfigNamed(name string) config {
+	c := config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.defaultReplicas()}
+	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return !a.mayUse(o.Name) })
+	for limit := 2 + a.rand.IntN(4); len(options) > limit; { // the tightest limit would hide the others
 		i := a.rand.IntN(len(options))
 		options = slices.Delete(options, i, i+1)
 	}
@@ -199,15 +204,15 @@ func (a *actor) drawNamed(name string) config {
 		o.set(a, &c)
 	}
 	for _, area := range a.areas {
-		if area.shape != nil {
-			area.shape(a, &c)
+		if area.onNewConfig != nil {
+			area.onNewConfig(a, &c)
 		}
 	}
 	return c
 }
 
-// reconcile drops the options that servers refuse together with others.
-func reconcile(c *config) {
+// dropConflictingOptions adjusts c so that it has no combination of options that the server rejects.
+func dropConflictingOptions(c *config) {
 	if c.Mirror != nil {
 		c.Subjects, c.Sources, c.SubjectTransform, c.FirstSeq, c.SubjectDeleteMarkerTTL = nil, nil, nil, 0, 0
 		c.AllowMsgCounter, c.AllowAtomicPublish, c.AllowBatchPublish = false, false, false

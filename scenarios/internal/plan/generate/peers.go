@@ -24,33 +24,33 @@ func peerOperations() []operation {
 	return []operation{
 		{name: "step down", feature: "stepdown", weight: 2, do: onStream(replicated, (*actor).stepDown)},
 		{name: "meta step down", feature: "meta_stepdown", weight: 1, do: func(ctx context.Context, a *actor) {
-			if a.operator != nil && a.nodes() > 1 {
-				_ = a.operator.api(ctx, "META.LEADER.STEPDOWN", nil)
+			if a.systemActor != nil && a.nodeCount() > 1 {
+				_ = a.systemActor.api(ctx, "META.LEADER.STEPDOWN", nil)
 			}
 		}},
-		{name: "scale", feature: "scale", weight: 2, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
+		{name: "scale", feature: "scale", weight: 2, do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) {
 			s.Replicas = a.anyReplicas()
 			_ = a.update(ctx, s.StreamConfig)
 		})},
-		{name: "move", feature: "move", weight: 1, do: onStream(every, (*actor).move)},
+		{name: "move", feature: "move", weight: 1, do: onStream(everyStream, (*actor).move)},
 		{name: "remove peer", feature: "peer_remove", weight: 1, do: onStream(replicated, (*actor).removePeer)},
 	}
 }
 
-// connectOperator connects to the system account, if the run has a user there and a use for it.
-func (a *actor) connectOperator(ctx context.Context) (err error) {
-	_, possible := a.env.Users[workload.SystemAccount]
-	steersCluster := a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move"))
-	if possible && (a.on("monitoring") || steersCluster) {
+// connectSystemActor connects to the system account, if the run has a user there and an enabled feature needs it.
+func (a *actor) connectSystemActor(ctx context.Context) (err error) {
+	_, hasSystemUser := a.env.Users[workload.SystemAccount]
+	managesCluster := a.nodeCount() > 1 && (a.enabled("meta_stepdown") || a.enabled("move"))
+	if hasSystemUser && (a.enabled("monitoring") || managesCluster) {
 		scope := a.env.Scope()
 		scope.Account = workload.SystemAccount
-		a.operator, err = a.connect(ctx, scope, 1)
+		a.systemActor, err = a.connect(ctx, scope, 1)
 	}
 	return err
 }
 
-// home is the cluster that stores the streams, unless they are placed elsewhere.
-func (w *world) home() cluster.Site {
+// homeCluster returns the cluster that stores the streams unless they are placed elsewhere.
+func (w *world) homeCluster() cluster.Site {
 	t, domain := w.env.Cluster.Spec().Layout(), w.env.Scope().Domain
 	for _, site := range t.Clusters {
 		if domain != "" && site.Domain == domain {
@@ -65,15 +65,18 @@ func (w *world) home() cluster.Site {
 	return t.Hubs()[0]
 }
 
-// nodes counts the members of the home cluster.
-func (w *world) nodes() int { return max(1, len(w.env.In(workload.Scope{At: w.home().Name}).Nodes())) }
+// nodeCount returns the number of nodes in the home cluster.
+func (w *world) nodeCount() int {
+	return max(1, len(w.env.In(workload.Scope{At: w.homeCluster().Name}).Nodes()))
+}
 
-// replicas is their usual number.
-func (w *world) replicas() int { return min(3, w.nodes()) }
+// defaultReplicas returns the replica count for streams that do not get a random one.
+func (w *world) defaultReplicas() int { return min(3, w.nodeCount()) }
 
-func (a *actor) anyReplicas() int { return min(among(a, 1, 1, 2, 3, 3, 5, 5), a.nodes()) }
+func (a *actor) anyReplicas() int { return min(oneOf(a, 1, 1, 2, 3, 3, 5, 5), a.nodeCount()) }
 
-// anyPeer picks a node that has a replica of the stream now, and tells how many have one.
+// anyPeer returns a random node that has a replica of s, and the number of replicas. It returns 0 replicas if the
+// request fails or the stream has no leader.
 func (a *actor) anyPeer(ctx context.Context, s stream) (peer string, peers int) {
 	info, err := a.info(ctx, s.Name, details{})
 	if err != nil || info.Cluster == nil || info.Cluster.Leader == "" {
@@ -88,41 +91,41 @@ func (a *actor) anyPeer(ctx context.Context, s stream) (peer string, peers int) 
 
 func (a *actor) stepDown(ctx context.Context, s stream) {
 	var body []byte
-	if a.since(v211) && a.oneIn(3) {
+	if a.versionAtLeast(v211) && a.oneIn(3) {
 		peer, _ := a.anyPeer(ctx, s)
 		body = encode(map[string]map[string]string{"placement": {"preferred": peer}})
 	}
 	_ = a.api(ctx, "STREAM.LEADER.STEPDOWN."+s.Name, body)
 }
 
-// move places a stream in a cluster, takes it off one node, or cancels that.
+// move places s in a random cluster, moves it off one of its nodes, or cancels a move.
 func (a *actor) move(ctx context.Context, s stream) {
 	layout := a.env.Cluster.Spec()
 	hubs := layout.Layout().Hubs()
-	// A program with a control API keeps moves to itself.
-	operates := a.operator != nil && a.nodes() > 1 && !layout.Build.Kind.Server().HasControlAPI()
+	// A server with a control API reserves moves for that API.
+	canMove := a.systemActor != nil && a.nodeCount() > 1 && !layout.Build.Kind.Server().HasControlAPI()
 	switch name := a.env.Account() + "." + s.Name; {
-	case len(hubs) > 1 && a.home().LeafOf == "" && a.oneIn(2):
+	case len(hubs) > 1 && a.homeCluster().LeafOf == "" && a.oneIn(2):
 		s.Placement = &jetstream.Placement{Cluster: pick(a.rand, hubs).Name}
 		_ = a.update(ctx, s.StreamConfig)
-	case operates && a.oneIn(4):
-		_ = a.operator.api(ctx, "ACCOUNT.STREAM.CANCEL_MOVE."+name, nil)
-	case a.since(v215) && a.oneIn(3):
+	case canMove && a.oneIn(4):
+		_ = a.systemActor.api(ctx, "ACCOUNT.STREAM.CANCEL_MOVE."+name, nil)
+	case a.versionAtLeast(v215) && a.oneIn(3):
 		if peer, peers := a.anyPeer(ctx, s); peers > 0 {
 			_ = a.api(ctx, "STREAM.PEER.EVACUATE."+s.Name, encode(map[string]string{"peer": peer}))
 		}
-	case operates:
+	case canMove:
 		if peer, peers := a.anyPeer(ctx, s); peers > 0 {
-			_ = a.operator.api(ctx, "ACCOUNT.STREAM.MOVE."+name, encode(map[string]string{"server": peer}))
+			_ = a.systemActor.api(ctx, "ACCOUNT.STREAM.MOVE."+name, encode(map[string]string{"server": peer}))
 		}
 	}
 }
 
-// removePeer takes at most one replica from a stream. The replica is gone at once, so two removals
-// could destroy a majority.
+// removePeer removes a replica of s, if s has at least three and a spare node exists. It does so at most once per
+// stream: the replica is dropped immediately, so two removals could destroy a majority.
 func (a *actor) removePeer(ctx context.Context, s stream) {
 	peer, peers := a.anyPeer(ctx, s)
-	if peers < 3 || peers >= a.nodes() {
+	if peers < 3 || peers >= a.nodeCount() {
 		return
 	}
 	if _, again := a.peerRemoved.LoadOrStore(s.Name, true); !again {

@@ -19,9 +19,12 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// A Player sends the requests of a script, and records them as the [Generator] does. It also records each step that
-// it cannot carry out, for [script.Script.Missed]. Its audit reads back the streams and consumers that the steps have
-// created.
+// A Player runs the client steps of a script, and records their requests as the [Generator] does. It also records
+// each step that it cannot carry out, for [script.Script.Missed]. Its audit reads back the streams and consumers
+// that the steps created.
+//
+// A step is either written, if it comes from an experiment file, or recorded from an earlier run. The player waits
+// for connections before a written step, but replays recorded steps at their recorded pace.
 type Player struct {
 	// Exploring says that the script is a finding which the explorer shrinks or replays. Its recorded steps must
 	// cause the same traffic each time, so the player adds no requests of its own to help them succeed.
@@ -31,20 +34,20 @@ type Player struct {
 	world     *world
 	consumers consumers
 	clients   map[script.Client]*connection
-	struck    map[string]Strike // by node; see [Player.Disturb]
+	strikes   map[string]Strike // by node; see [Player.Disturb]
 	running   sync.WaitGroup
 
-	subscriptions map[string][]listener // those that have not ended, by subject
+	subscriptions map[string][]stepSubscription // open subscriptions, by subject
 	fastBatches   map[string]*nats.Subscription
 
 	mu         sync.Mutex
-	deliveries map[script.Delivery]string // the latest reply subject
+	deliveries map[script.Delivery]string // the latest ack subject of each message
 	received   map[string][]arrival       // by the subject of a subscription
 	backups    map[string]backup          // by stream
 }
 
-// A listener is the subscription of one step.
-type listener struct {
+// A stepSubscription is a subscription that a step opened.
+type stepSubscription struct {
 	client script.Client
 	end    func(context.Context)
 }
@@ -55,16 +58,16 @@ type arrival struct {
 	msg    *nats.Msg
 }
 
-// NewPlayer connects the clients of a script. Close it also after an error.
+// NewPlayer connects the clients of a script. The caller must close the returned Player even if there is an error.
 func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
 	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}),
-		clients: map[script.Client]*connection{}, subscriptions: map[string][]listener{},
+		clients: map[script.Client]*connection{}, subscriptions: map[string][]stepSubscription{},
 		fastBatches: map[string]*nats.Subscription{}, deliveries: map[script.Delivery]string{},
 		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
 	p.world.scripted = true
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
 		// A step may add the node later.
-		if _, err := p.connectionOf(ctx, step); err != nil && !errors.Is(err, errNoMember) {
+		if _, err := p.connectionOf(ctx, step); err != nil && !errors.Is(err, errNotMember) {
 			return p, err
 		}
 	}
@@ -72,7 +75,9 @@ func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, 
 	return p, nil
 }
 
-// Play takes the n-th step, which is one of a client. It passes the answers to a plain request to answered.
+// Play runs s, the n-th step of the script, counting from 1. s must be a client step. Play calls answered with the
+// replies to a request, or with the messages of a [script.Received] step. For an async request, Play returns once
+// the request is sent, and answered is called from another goroutine.
 func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
 	switch s.Do {
 	case script.Received:
@@ -86,7 +91,7 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	}
 	client, err := p.connectionOf(ctx, s)
 	if err != nil {
-		p.miss(n, err)
+		p.recordMiss(n, err)
 		return
 	}
 	if s.Written() {
@@ -107,9 +112,9 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	}
 	switch {
 	case m.Subject == "":
-		// A finding has the acks of the run that failed, and a correct server may deliver other messages.
+		// A finding replays the failed run's acks, but a correct server may deliver different messages.
 		if s.Written() || !s.Async && s.Got == "" {
-			p.miss(n, errors.New("that message was not delivered"))
+			p.recordMiss(n, errors.New("that message was not delivered"))
 		}
 	case s.Do == script.Subscribe:
 		p.subscribe(ctx, client.actor, a, s)
@@ -123,25 +128,26 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 		<-sent
 	default:
 		answered(p.request(ctx, a, n, s, m, func() {}))
-		if n == len(p.steps) || p.steps[n].Do != script.Wait { // or the script sets the pace
+		if n == len(p.steps) || p.steps[n].Do != script.Wait { // a Wait step replaces this pause
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
 }
 
-// miss records that the n-th step did not happen as written.
-func (p *Player) miss(n int, why error) { p.world.env.Recorder.Event(script.MissEvent(n, why)) }
+// recordMiss records that the n-th step could not be carried out.
+func (p *Player) recordMiss(n int, why error) { p.world.env.Recorder.Event(script.MissEvent(n, why)) }
 
-// subscribe takes a step as the actor a. Answers to flow control are no part of the step, so client sends them.
+// subscribe opens the subscription of step s through a, which tags its history entries with the step number. Flow
+// control replies are not part of the step, so they are sent through client instead.
 func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
 	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
-		p.receive(ctx, client, s, m)
+		p.respond(ctx, client, s, m)
 		p.ack(ctx, a, s, m)()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.received[s.Subject] = append(p.received[s.Subject], arrival{s.Client, m})
 	})
-	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], listener{s.Client, end})
+	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], stepSubscription{s.Client, end})
 	await.Sleep(ctx, s.Spreads())
 }
 
@@ -161,29 +167,31 @@ func (p *Player) receivedBy(n int, s script.Step) (messages []*nats.Msg) {
 // unsubscribe ends the oldest of the subscriptions that the n-th step refers to.
 func (p *Player) unsubscribe(ctx context.Context, n int, s script.Step) {
 	clients, open := s.Subscribers(p.steps[:n-1]), p.subscriptions[s.Subject]
-	i := slices.IndexFunc(open, func(sub listener) bool { return slices.Contains(clients, sub.client) })
+	i := slices.IndexFunc(open, func(sub stepSubscription) bool { return slices.Contains(clients, sub.client) })
 	if i >= 0 {
 		open[i].end(ctx)
 		p.subscriptions[s.Subject] = slices.Delete(open, i, i+1)
 	} else if s.Written() {
-		p.miss(n, errors.New("the subscription has ended already"))
+		p.recordMiss(n, errors.New("the subscription has ended already"))
 	}
 }
 
+// request sends the request of the n-th step and returns its replies. It notes any stream or consumer that the
+// request may create, for the audit, and calls sent once the request is on its way.
 func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m *nats.Msg,
 	sent func()) (answers []*nats.Msg) {
 	call := s.Call()
 	switch call.API {
 	case script.Snapshot, script.Restore:
 		sent()
-		if err := p.transfer(ctx, a, s); err != nil {
-			p.miss(n, err)
+		if err := p.snapshotOrRestore(ctx, a, s); err != nil {
+			p.recordMiss(n, err)
 		}
 		return nil
 	case script.CreateStream:
 		a.remember(stream{StreamConfig: config{Name: call.Stream}})
 	case script.CreateConsumer, script.CreateDurable:
-		p.consumer(call.Stream, call.Consumer)
+		p.trackConsumer(call.Stream, call.Consumer)
 	}
 	within, more := script.Awaits(m)
 	if s.Timeout > 0 {
@@ -191,7 +199,7 @@ func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m 
 	}
 	var confirmations []func()
 	err := a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
-		p.delivered(answer)
+		p.noteDelivery(answer)
 		answers, confirmations = append(answers, answer), append(confirmations, p.ack(ctx, a, s, answer))
 		return more(answer)
 	})
@@ -201,7 +209,8 @@ func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m 
 	return script.WithStatus(answers, err)
 }
 
-// ack answers a delivery, if its step does that. It returns once the ack is sent.
+// ack acknowledges m if it is a consumer delivery and step s asks for acks. It returns once the ack is sent; the
+// returned function waits for the server's confirmation.
 func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) (awaitConfirmation func()) {
 	var confirmed sync.WaitGroup
 	if s.Ack != "" && script.ParseDelivery(m.Reply).Seq > 0 {
@@ -215,7 +224,7 @@ func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) 
 	return confirmed.Wait
 }
 
-// sendFast gives each fast batch an inbox of its own.
+// sendFast sends one message of a fast batch. Each batch gets its own inbox.
 func (p *Player) sendFast(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
 	id, _, _ := strings.Cut(s.Reply[1:], ".")
 	if p.fastBatches[id] == nil {
@@ -229,8 +238,8 @@ func (p *Player) sendFast(ctx context.Context, a *actor, s script.Step, m *nats.
 	a.sendFast(ctx, m, s.Reply, p.fastBatches[id], s.Do == script.Request)
 }
 
-// transfer takes a snapshot, or restores the latest one.
-func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) error {
+// snapshotOrRestore takes a snapshot of the step's stream, or restores the stream from its latest snapshot.
+func (p *Player) snapshotOrRestore(ctx context.Context, a *actor, s script.Step) error {
 	name := s.Call().Stream
 	if s.Call().API == script.Restore {
 		p.mu.Lock()
@@ -240,13 +249,13 @@ func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) error {
 			return errors.New("the stream has no complete backup")
 		}
 		routeWait := time.Second
-		if p.keepsTraffic(s) {
+		if p.mustReplayExactly(s) {
 			routeWait = 0
 		}
 		return a.restore(ctx, stream{StreamConfig: config{Name: name}}, b, routeWait)
 	}
 	var r snapshotRequest
-	_ = json.Unmarshal([]byte(s.Data), &r) // or it has no options
+	_ = json.Unmarshal([]byte(s.Data), &r) // on error, use the default options
 	b, err := a.download(ctx, name, r)
 	if err != nil {
 		return err
@@ -257,16 +266,16 @@ func (p *Player) transfer(ctx context.Context, a *actor, s script.Step) error {
 	return nil
 }
 
-// keepsTraffic reports whether the player must add no requests of its own to a step. See [Player.Exploring].
-func (p *Player) keepsTraffic(s script.Step) bool { return p.Exploring && !s.Written() }
+// mustReplayExactly reports whether the player must add no requests of its own to step s. See [Player.Exploring].
+func (p *Player) mustReplayExactly(s script.Step) bool { return p.Exploring && !s.Written() }
 
-// receive answers flow control for the subscription of step s.
+// respond answers flow control for the subscription of step s.
 //
 // A recorded subscription also echoes requests, as the generator's subscription did. A written subscription only
 // listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
-func (p *Player) receive(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
+func (p *Player) respond(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
 	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
-	case p.delivered(m), to == "":
+	case p.noteDelivery(m), to == "":
 	case script.ServerStatus(m) != "":
 		a.send(ctx, &nats.Msg{Subject: to})
 	case !s.Written():
@@ -274,8 +283,8 @@ func (p *Player) receive(ctx context.Context, a *actor, s script.Step, m *nats.M
 	}
 }
 
-// delivered notes a message of a consumer, and reports whether it is one.
-func (p *Player) delivered(m *nats.Msg) bool {
+// noteDelivery reports whether m is a consumer delivery, and if so saves its ack subject for later ack steps.
+func (p *Player) noteDelivery(m *nats.Msg) bool {
 	d := script.ParseDelivery(m.Reply)
 	if d.Seq > 0 {
 		p.mu.Lock()
@@ -285,7 +294,8 @@ func (p *Player) delivered(m *nats.Msg) bool {
 	return d.Seq > 0
 }
 
-func (p *Player) consumer(stream, name string) {
+// trackConsumer adds a consumer to the list that the audit drains.
+func (p *Player) trackConsumer(stream, name string) {
 	cs := &p.consumers
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -305,13 +315,13 @@ func (p *Player) Pause(ctx context.Context) {
 	clear(p.subscriptions)
 }
 
-// Audit reads everything back, and drains the consumers.
+// Audit reads back the streams that the script created, and drains their consumers.
 func (p *Player) Audit(ctx context.Context) error {
 	a := p.clients[script.Client{}].actor
 	p.AwaitClients(ctx)
 	a.beginAudit(ctx)
-	for _, name := range a.everyName() {
-		_ = a.insist(ctx, func() error {
+	for _, name := range a.allStreamNames() {
+		_ = a.retry(ctx, func() error {
 			info, err := a.info(ctx, name, details{})
 			if err == nil {
 				a.remember(stream{StreamConfig: info.Config})
@@ -324,7 +334,7 @@ func (p *Player) Audit(ctx context.Context) error {
 
 // Close ends the connections.
 func (p *Player) Close() {
-	for _, a := range p.world.guests {
+	for _, a := range p.world.extraActors {
 		a.client.Close()
 	}
 	p.running.Wait()

@@ -23,11 +23,11 @@ import (
 // before every request, which would slow down bursts of requests that are meant to race.
 
 const (
-	connectWithin = 10 * time.Second
-	connectPoll   = 10 * time.Millisecond
+	connectTimeout = 10 * time.Second
+	connectPoll    = 10 * time.Millisecond
 )
 
-var errNoMember = errors.New("its node is not a member of the cluster")
+var errNotMember = errors.New("its node is not a member of the cluster")
 
 // A connection is one client of a script.
 type connection struct {
@@ -35,7 +35,7 @@ type connection struct {
 
 	pinnedTo   string // the only node that it connects to; "" if it fails over
 	check      connectionCheck
-	reconnects uint64 // the client's count at the last check
+	reconnects uint64 // the client's reconnect count at the last call of hasReconnected
 }
 
 // A connectionCheck is what the player has found out about a connection since the last fault began or ended.
@@ -43,11 +43,11 @@ type connectionCheck int
 
 const (
 	unchecked connectionCheck = iota
-	answers
+	reachable
 	unreachable // later steps do not wait again, or a step with 'count: 1000' would take hours
 )
 
-// A Strike is what the active faults do to a node.
+// A Strike is the effect of the active faults on a node.
 type Strike int
 
 // The kinds of strikes. A node without an active fault has the zero value.
@@ -56,10 +56,10 @@ const (
 	Down                       // the daemon has ended, or is about to
 )
 
-// Disturb tells the player that a fault or an operator action has begun or ended. struck has the victims of the faults
-// that are now active.
-func (p *Player) Disturb(struck map[string]Strike) {
-	p.struck = struck
+// Disturb tells the player that a fault or an operator action has begun or ended, so connections must be checked
+// again. strikes lists the nodes that active faults affect, by name.
+func (p *Player) Disturb(strikes map[string]Strike) {
+	p.strikes = strikes
 	for _, c := range p.clients {
 		c.check = unchecked
 	}
@@ -78,7 +78,7 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 	}
 	first := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == s.Node })
 	if first < 0 && s.Pinned() {
-		return nil, errNoMember
+		return nil, errNotMember
 	}
 	var err error
 	if c.actor, err = (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, first)); err != nil {
@@ -90,11 +90,11 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 	return c, nil
 }
 
-// AwaitClients waits a while until all clients are connected.
+// AwaitClients waits until all clients are connected, for at most ten seconds.
 func (p *Player) AwaitClients(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	for _, a := range p.world.guests {
+	for _, a := range p.world.extraActors {
 		await.Until(ctx, connectPoll, func() bool {
 			return a.conn().IsConnected() && a.conn().FlushTimeout(time.Second) == nil
 		})
@@ -104,20 +104,20 @@ func (p *Player) AwaitClients(ctx context.Context) {
 // awaitConnections waits for the client of a step, and for the subscribers that the step's message may have to reach.
 // If the step's client stays disconnected, its request fails, and the history shows that it was never sent.
 func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
-	limit := connectWithin
+	limit := connectTimeout
 	if s.Optional && s.Timeout > 0 { // it must not hold up the script for longer than an unanswered request does
 		limit = time.Duration(s.Timeout)
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	// A script may send to a paused node on purpose, and a ping would wait until the client has given up on that node.
-	if own := p.clients[s.Client]; p.struck[own.pinnedTo] != Impaired || !own.conn().IsConnected() {
+	if own := p.clients[s.Client]; p.strikes[own.pinnedTo] != Impaired || !own.conn().IsConnected() {
 		own.await(limited)
 	}
 	resubscribed := false
 	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
 		for _, sub := range p.subscriptions[subject] {
-			if c := p.clients[sub.client]; p.struck[c.pinnedTo] == 0 {
+			if c := p.clients[sub.client]; p.strikes[c.pinnedTo] == 0 {
 				c.await(limited)
 				resubscribed = c.hasReconnected() || resubscribed
 			}
@@ -138,17 +138,17 @@ func (p *Player) subscribersOf(n int, s script.Step) (subscribers []*connection)
 		}
 	}
 	slices.SortStableFunc(subscribers, func(a, b *connection) int {
-		return cmp.Compare(p.struck[a.pinnedTo], p.struck[b.pinnedTo])
+		return cmp.Compare(p.strikes[a.pinnedTo], p.strikes[b.pinnedTo])
 	})
 	return subscribers
 }
 
 // awaitSubscriber waits until one of the subscribers that the n-th step refers to is connected.
 func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
-	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for _, c := range p.subscribersOf(n, s) {
-		if c.await(ctx); c.check == answers {
+		if c.await(ctx); c.check == reachable {
 			return
 		}
 	}
@@ -159,23 +159,24 @@ func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
 // connection is enough, so that a script can count the messages of a queue group that has lost a member.
 func (p *Player) CheckSubscribers(n int, s script.Step) error {
 	subscribers := p.subscribersOf(n, s)
-	isConnected := func(c *connection) bool { return c.check == answers }
+	isConnected := func(c *connection) bool { return c.check == reachable }
 	if len(subscribers) == 0 || slices.ContainsFunc(subscribers, isConnected) {
 		return nil
 	}
 	return errors.New("its subscriber has no connection, so no message could arrive")
 }
 
-// await waits until the server answers a ping, or until ctx ends. ctx must have a deadline.
+// await waits until the server answers a ping or ctx ends, and stores the result in c.check. It returns at once if
+// an earlier result still matches the connection's status. ctx must have a deadline.
 func (c *connection) await(ctx context.Context) {
 	connected := c.conn().IsConnected()
-	if c.check == answers && connected || c.check == unreachable && !connected {
+	if c.check == reachable && connected || c.check == unreachable && !connected {
 		return
 	}
 	c.check = unreachable
 	pong := func() bool { return c.conn().IsConnected() && c.conn().FlushWithContext(ctx) == nil }
 	if await.Until(ctx, connectPoll, pong) {
-		c.check = answers
+		c.check = reachable
 	}
 }
 
@@ -199,18 +200,18 @@ func (p *Player) AwaitPlacement(ctx context.Context, s script.Step) {
 		config = `{"name":"CHAOS_PLACEMENT","num_replicas":2,"max_bytes":1024,"placement":{"tags":["chaos-no-node"]}}`
 	)
 	c := p.clients[s.Client]
-	if c == nil || p.keepsTraffic(s) || len(p.world.env.Cluster.Nodes()) == 1 {
+	if c == nil || p.mustReplayExactly(s) || len(p.world.env.Cluster.Nodes()) == 1 {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	await.Until(ctx, poll, func() bool {
-		m, err := c.conn().RequestMsg(c.apiMsg(subject, []byte(config)), answerWithin)
+		m, err := c.conn().RequestMsg(c.apiMsg(subject, []byte(config)), requestTimeout)
 		return err != nil || !strings.Contains(string(m.Data), "peer offline") // the step itself meets any other error
 	})
 }
 
-// RecipientOf returns the recipient of a step that has been sent. An async step may call it.
+// RecipientOf returns the recipient of a step that has been sent. It is safe to call from an async step's goroutine.
 func (p *Player) RecipientOf(s script.Step) script.Recipient {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -8,36 +8,36 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// payload is unique in the run.
+// payload returns a payload that is unique in the run. Its size depends on the enabled features.
 func (a *actor) payload() []byte {
 	switch {
-	case a.on("bulk") && a.oneIn(6):
-		return padded(a.id(), among(a, 70_000, 140_000, 300_000))
-	case a.on(churn):
+	case a.enabled("bulk") && a.oneIn(6):
+		return padded(a.id(), oneOf(a, 70_000, 140_000, 300_000))
+	case a.enabled(churn):
 		// Blocks fill only in bursts. membershipd compacts a replicated store whenever it starts a block, so steady
 		// large messages would leave a crash no time to find an emptied block.
 		return []byte(a.id())
-	case a.on("blocks"):
-		return padded(a.id(), among(a, 0, 3000, 6000, 11000))
-	case a.on("max_bytes"), a.on("max_msg_size"), a.on("compression"):
-		return padded(a.id(), among(a, 0, 0, 100, 600))
+	case a.enabled("blocks"):
+		return padded(a.id(), oneOf(a, 0, 3000, 6000, 11000))
+	case a.enabled("max_bytes"), a.enabled("max_msg_size"), a.enabled("compression"):
+		return padded(a.id(), oneOf(a, 0, 0, 100, 600))
 	}
 	return []byte(a.id())
 }
 
-// message is a new one for a stream.
+// message returns a new message for s, with an empty header.
 func (a *actor) message(s stream) *nats.Msg {
 	return &nats.Msg{Subject: a.subject(s), Header: nats.Header{}, Data: a.payload()}
 }
 
 func (a *actor) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAck, error) {
-	return a.acknowledged(a.request(ctx, m))
+	return a.handlePubAck(a.request(ctx, m))
 }
 
-// acknowledged learns from the answer to a publish.
-func (a *actor) acknowledged(answer *nats.Msg) (jetstream.PubAck, error) {
+// handlePubAck decodes the reply to a publish, and advances the stream's cached last sequence.
+func (a *actor) handlePubAck(answer *nats.Msg) (jetstream.PubAck, error) {
 	ack, err := decode[jetstream.PubAck](answer)
-	a.learn(ack.Stream, func(s *stream) { s.last = max(s.last, ack.Sequence) })
+	a.changeCached(ack.Stream, func(s *stream) { s.last = max(s.last, ack.Sequence) })
 	return ack, err
 }
 
@@ -45,11 +45,11 @@ func publishFeatures() []Feature {
 	return []Feature{
 		{Name: "msg_id", Doc: "messages have ids; clients repeat them, above all after a timeout", Weight: 3},
 		{Name: "expected", Doc: "publishes expect a stream or a last sequence", Weight: 2},
-		// Rare, because one mismatch stops a replicated stream of v2.15.3. Such a run shows nothing else.
+		// Rare, because one mismatch stops a replicated stream of v2.15.3. That hides any other bug in the run.
 		{Name: "expected_msg_id", Doc: "publishes expect the id of the last message", Weight: 0.1,
 			Needs: []string{"msg_id"}},
 		{Name: "expected_subject", Doc: "publishes expect the last sequence of a subject", Weight: 2},
-		// Rare, because v2.15.3 overlooks the messages in flight that match a wildcard.
+		// Rare, because v2.15.3 ignores in-flight messages when it checks a wildcard.
 		{Name: "expected_filter", Doc: "publishes expect the last sequence of another subject or a filter", Since: v211,
 			Weight: 0.4, Needs: []string{"expected_subject"}},
 		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
@@ -73,52 +73,53 @@ func publishOperations() []operation {
 	}
 }
 
-// withHeaders is a new message that uses some features of the run and the stream.
+// withHeaders returns a new message for s with random headers for the enabled features.
 func (a *actor) withHeaders(s stream) *nats.Msg {
 	m := a.message(s)
-	if a.uses("msg_id") {
-		id := a.recentID(among[uint64](a, 0, 0, 0, 0, 1, 3, 20))
+	if a.mayUse("msg_id") {
+		id := a.recentID(oneOf[uint64](a, 0, 0, 0, 0, 1, 3, 20))
 		m.Header.Set(jetstream.MsgIDHeader, id)
-		a.learn(s.Name, func(s *stream) { s.ids = append([]string{id}, s.ids[:min(len(s.ids), repeated-1)]...) })
+		a.changeCached(s.Name, func(s *stream) { s.ids = append([]string{id}, s.ids[:min(len(s.ids), auditMsgIDs-1)]...) })
 	}
-	if s.AllowRollup && a.on("rollup") && a.oneIn(8) {
-		m.Header.Set(jetstream.MsgRollup, among(a, "sub", "sub", "sub", "all"))
+	if s.AllowRollup && a.enabled("rollup") && a.oneIn(8) {
+		m.Header.Set(jetstream.MsgRollup, oneOf(a, "sub", "sub", "sub", "all"))
 	}
-	if s.AllowMsgTTL && a.oneIn(2) || a.on("msg_ttl") && a.oneIn(20) {
+	if s.AllowMsgTTL && a.oneIn(2) || a.enabled("msg_ttl") && a.oneIn(20) {
 		longest := "never"
-		if s.MaxAge > 0 && !a.oneIn(20) { // v2.15.3 lets those expire at its next start
+		if s.MaxAge > 0 && !a.oneIn(20) { // v2.15.3 expires "never" messages at its next start
 			longest = "1h"
 		}
-		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "1s", "2", "5s", "1h", longest))
+		m.Header.Set(jetstream.MsgTTLHeader, oneOf(a, "1s", "1s", "2", "5s", "1h", longest))
 	}
-	if a.on("trace") && a.oneIn(8) {
+	if a.enabled("trace") && a.oneIn(8) {
 		m.Header.Set("Nats-Trace-Dest", "trace")
 	}
-	if a.on("expected") {
+	if a.enabled("expected") {
 		switch a.rand.IntN(10) {
 		case 0, 1:
 			m.Header.Set(jetstream.ExpectedLastSeqHeader, strconv.FormatUint(s.last, 10))
 		case 2:
-			m.Header.Set(jetstream.ExpectedStreamHeader, among(a, s.Name, s.Name, "OTHER"))
+			m.Header.Set(jetstream.ExpectedStreamHeader, oneOf(a, s.Name, s.Name, "OTHER"))
 		}
 	}
-	if a.on("expected_msg_id") && a.oneIn(10) {
+	if a.enabled("expected_msg_id") && a.oneIn(10) {
 		m.Header.Set(jetstream.ExpectedLastMsgIDHeader, a.recentID(1))
 	}
 	return m
 }
 
-// recentID is the id that the newest message got, or one so many messages before it.
+// recentID returns a message ID made from the serial counter minus back. With back 0 it belongs to the newest
+// payload. A larger value may repeat an earlier message's ID, which tests deduplication.
 func (w *world) recentID(back uint64) string {
 	newest := w.serial.Load()
 	return "m" + strconv.FormatUint(newest-min(back, newest), 10)
 }
 
-func (a *actor) publishOne(ctx context.Context, s stream) { a.publishAgain(ctx, a.withHeaders(s)) }
+func (a *actor) publishOne(ctx context.Context, s stream) { a.publishWithRetry(ctx, a.withHeaders(s)) }
 
-// publishAgain repeats a message with an id until it is acknowledged. Each attempt has its own
-// payload, so that the record shows which one was stored.
-func (a *actor) publishAgain(ctx context.Context, m *nats.Msg) {
+// publishWithRetry publishes m, and retries a few times after a failure if m has a message ID. Each attempt has its
+// own payload, so that the history shows which attempt was stored.
+func (a *actor) publishWithRetry(ctx context.Context, m *nats.Msg) {
 	const attempts = 3
 	for range attempts {
 		_, err := a.publish(ctx, m)
@@ -127,13 +128,15 @@ func (a *actor) publishAgain(ctx context.Context, m *nats.Msg) {
 			return
 		}
 		if m = (&nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}); !transient(err) {
-			m.Header = nats.Header{jetstream.MsgIDHeader: {id}} // a refusal must not use up the id
+			m.Header = nats.Header{jetstream.MsgIDHeader: {id}} // tests that a rejection has not used up the ID
 		}
 	}
 }
 
+// burst pipelines several publishes. It advances its copy of s.last, so that an expected last sequence accounts for
+// the earlier messages of the burst.
 func (a *actor) burst(ctx context.Context, s stream) {
-	messages := make([]*nats.Msg, among(a, 2, 3, 5, 10, 20))
+	messages := make([]*nats.Msg, oneOf(a, 2, 3, 5, 10, 20))
 	for i := range messages {
 		messages[i] = a.withHeaders(s)
 		s.last++
@@ -143,19 +146,19 @@ func (a *actor) burst(ctx context.Context, s stream) {
 
 func (a *actor) publishAll(ctx context.Context, messages []*nats.Msg) {
 	for _, answer := range a.pipeline(ctx, messages) {
-		_, _ = a.acknowledged(answer) // it is in the record
+		_, _ = a.handlePubAck(answer) // the history has the outcome
 	}
 }
 
-// compareAndSet reads the last message of a subject, and publishes on condition that it still is.
+// compareAndSet reads the last sequence of a subject or filter, and publishes with that sequence as a condition.
 func (a *actor) compareAndSet(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
 	subject := m.Subject
-	if a.on("expected_filter") && a.oneIn(2) {
+	if a.enabled("expected_filter") && a.oneIn(2) {
 		subject = a.filter(s)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, subject)
 	}
 	last, _ := a.get(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
 	m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(last, 10))
-	a.publishAgain(ctx, m)
+	a.publishWithRetry(ctx, m)
 }

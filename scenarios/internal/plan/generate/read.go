@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// query is the request of STREAM.MSG.GET and DIRECT.GET.
+// query is the request body of STREAM.MSG.GET and DIRECT.GET.
 type query struct {
 	Seq       uint64    `json:"seq,omitempty"`
 	LastFor   string    `json:"last_by_subj,omitempty"`
@@ -23,7 +23,7 @@ type query struct {
 	UpToTime  time.Time `json:"up_to_time,omitzero"`
 }
 
-// details is the request of STREAM.INFO.
+// details is the request body of STREAM.INFO.
 type details struct {
 	Deleted  bool   `json:"deleted_details,omitempty"`
 	Subjects string `json:"subjects_filter,omitempty"`
@@ -40,47 +40,48 @@ func readFeatures() []Feature {
 func readOperations() []operation {
 	direct := func(s stream) bool { return s.AllowDirect }
 	return []operation{
-		{name: "stream info", weight: 5, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
-			_, _ = a.info(ctx, s.Name, details{Deleted: a.oneIn(2), Subjects: among(a, "", ">", a.filter(s))})
+		{name: "stream info", weight: 5, do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) {
+			_, _ = a.info(ctx, s.Name, details{Deleted: a.oneIn(2), Subjects: oneOf(a, "", ">", a.filter(s))})
 		})},
-		{name: "get", weight: 8, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
-			_, _ = a.get(ctx, s.Name, a.drawQuery(s))
+		{name: "get", weight: 8, do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) {
+			_, _ = a.get(ctx, s.Name, a.randomQuery(s))
 		})},
 		{name: "direct get", feature: "allow_direct", weight: 10, do: onStream(direct, (*actor).directGet)},
 		{name: "direct batch", feature: "direct_batch", weight: 6, do: onStream(direct, (*actor).directBatch)},
 		{name: "list", feature: "lists", weight: 5, do: func(ctx context.Context, a *actor) {
-			_ = a.api(ctx, among(a, "STREAM.NAMES", "STREAM.LIST", "INFO"), nil)
+			_ = a.api(ctx, oneOf(a, "STREAM.NAMES", "STREAM.LIST", "INFO"), nil)
 		}},
 	}
 }
 
-// info also corrects what the actors believe.
+// info requests a stream's info, and updates the cache from the reply.
 func (a *actor) info(ctx context.Context, name string, d details) (jetstream.StreamInfo, error) {
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+name, encode(d))
 	if err == nil {
-		a.learn(name, func(s *stream) {
+		a.changeCached(name, func(s *stream) {
 			s.StreamConfig, s.first, s.last = info.Config, info.State.FirstSeq, info.State.LastSeq
 		})
-	} else if code(err) == jetstream.JSErrCodeStreamNotFound {
+	} else if errorCode(err) == jetstream.JSErrCodeStreamNotFound {
 		a.forget(name)
 	}
 	return info, err
 }
 
-// get returns the sequence of the message that the leader finds.
+// get reads a message from the stream leader and returns its sequence.
 func (a *actor) get(ctx context.Context, name string, q query) (uint64, error) {
 	found, err := call[struct{ Message struct{ Seq uint64 } }](ctx, a, "STREAM.MSG.GET."+name, encode(q))
 	return found.Message.Seq, err
 }
 
-func (a *actor) drawQuery(s stream) query {
-	if a.since(v211) && a.oneIn(8) {
+func (a *actor) randomQuery(s stream) query {
+	if a.versionAtLeast(v211) && a.oneIn(8) {
 		return query{StartTime: a.recently()}
 	}
-	return among(a, query{Seq: a.sequence(s)}, query{LastFor: a.subject(s)}, query{LastFor: a.filter(s)},
+	return oneOf(a, query{Seq: a.sequence(s)}, query{LastFor: a.subject(s)}, query{LastFor: a.filter(s)},
 		query{Seq: a.sequence(s), NextFor: a.filter(s)})
 }
 
+// recently returns a random time in the past, on average one second ago.
 func (a *actor) recently() time.Time {
 	return time.Now().UTC().Add(-time.Duration(a.rand.ExpFloat64() * float64(time.Second)))
 }
@@ -90,18 +91,19 @@ func (a *actor) directGet(ctx context.Context, s stream) {
 		a.request(ctx, a.apiMsg("DIRECT.GET."+s.Name+"."+a.subject(s), nil))
 		return
 	}
-	a.request(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(a.drawQuery(s))))
+	a.request(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(a.randomQuery(s))))
 }
 
+// directBatch sends a batched DIRECT.GET, and reads replies until a status message ends the batch.
 func (a *actor) directBatch(ctx context.Context, s stream) {
 	filters := []string{a.filter(s), a.filter(s)}[:1+a.rand.IntN(2)]
-	q := among(a,
-		query{Seq: a.sequence(s), NextFor: among(a, ">", filters[0]), MaxBytes: among(a, 0, 0, 300)},
+	q := oneOf(a,
+		query{Seq: a.sequence(s), NextFor: oneOf(a, ">", filters[0]), MaxBytes: oneOf(a, 0, 0, 300)},
 		query{StartTime: a.recently(), NextFor: filters[0]},
-		query{MultiLast: filters, UpToSeq: among(a, 0, a.sequence(s))},
+		query{MultiLast: filters, UpToSeq: oneOf(a, 0, a.sequence(s))},
 		query{MultiLast: filters, UpToTime: a.recently()})
-	q.Batch = among(a, 2, 5, 20)
-	a.gather(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(q)), answerWithin, func(m *nats.Msg) bool {
+	q.Batch = oneOf(a, 2, 5, 20)
+	a.gather(ctx, a.apiMsg("DIRECT.GET."+s.Name, encode(q)), requestTimeout, func(m *nats.Msg) bool {
 		return script.ServerStatus(m) == ""
 	})
 }

@@ -10,9 +10,11 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Below the name of a stream, schedules have the subjects at.* and every.1. They fire to fired.*.
-const repeating = ".every.1"
+// repeatingSuffix follows the stream name in the subject of the repeating schedule. One-time schedules use
+// STREAM.at.*, and all schedules publish to STREAM.fired.*.
+const repeatingSuffix = ".every.1"
 
+// scheduleArea covers message schedules, with which the server publishes a stored message at a later time.
 func scheduleArea() area {
 	return area{
 		features: []Feature{
@@ -21,19 +23,19 @@ func scheduleArea() area {
 				Needs: []string{"schedules"}},
 		},
 		operations: []operation{
-			{"schedule", "schedules", 12, onStream(schedules, (*actor).schedule)},
-			{"cancel schedule", "schedule_repeats", 2, onStream(schedules, func(a *actor, ctx context.Context, s stream) {
-				_ = a.cancelSchedule(ctx, s, s.Name+choose(a, []string{".at.1", ".at.2", repeating}))
+			{"schedule", "schedules", 12, onStream(allowsSchedules, (*actor).schedule)},
+			{"cancel schedule", "schedule_repeats", 2, onStream(allowsSchedules, func(a *actor, ctx context.Context, s stream) {
+				_ = a.cancelSchedule(ctx, s, s.Name+pickTarget(a, []string{".at.1", ".at.2", repeatingSuffix}))
 			})},
 		},
 		setup: func(ctx context.Context, a *actor) error {
-			if a.on("schedules") {
-				s := a.ownStream("T")
+			if a.enabled("schedules") {
+				s := a.privateStream("T")
 				if a.oneIn(2) {
-					s = stream{StreamConfig: a.drawNamed(s.Name)}
+					s = stream{StreamConfig: a.randomConfigNamed(s.Name)}
 				}
 				s.Subjects, s.AllowMsgSchedules = []string{s.Name + ".>"}, true
-				a.establish(ctx, s)
+				a.createWithRetry(ctx, s)
 			}
 			return ctx.Err()
 		},
@@ -41,16 +43,18 @@ func scheduleArea() area {
 	}
 }
 
-func schedules(s stream) bool { return s.AllowMsgSchedules }
+func allowsSchedules(s stream) bool { return s.AllowMsgSchedules }
 
+// schedule publishes a schedule. Some schedules are already due, and some replace an earlier one on the same
+// subject.
 func (a *actor) schedule(ctx context.Context, s stream) {
-	due := time.Now().Add(among[time.Duration](a, -1000, 0, 50, 500, 2000, 4000) * time.Millisecond)
-	subject, when := s.Name+".at."+choose(a, []string{"1", "2", a.id(), a.id()}), "@at "+due.Format(time.RFC3339Nano)
-	if a.on("schedule_repeats") && a.oneIn(20) {
-		subject, when = s.Name+repeating, among(a, "@every 1s", "* * * * * *")
+	due := time.Now().Add(oneOf[time.Duration](a, -1000, 0, 50, 500, 2000, 4000) * time.Millisecond)
+	subject, when := s.Name+".at."+pickTarget(a, []string{"1", "2", a.id(), a.id()}), "@at "+due.Format(time.RFC3339Nano)
+	if a.enabled("schedule_repeats") && a.oneIn(20) {
+		subject, when = s.Name+repeatingSuffix, oneOf(a, "@every 1s", "* * * * * *")
 	}
 	m := &nats.Msg{Subject: subject, Data: a.payload(),
-		Header: nats.Header{"Nats-Schedule": {when}, "Nats-Schedule-Target": {s.Name + ".fired." + among(a, "1", "2")}}}
+		Header: nats.Header{"Nats-Schedule": {when}, "Nats-Schedule-Target": {s.Name + ".fired." + oneOf(a, "1", "2")}}}
 	_, _ = a.publish(ctx, m)
 }
 
@@ -60,25 +64,26 @@ func (a *actor) cancelSchedule(ctx context.Context, s stream, subject string) er
 	return err
 }
 
-// auditSchedules waits until all have fired, and reads their streams.
+// auditSchedules cancels the repeating schedules, waits for the one-time schedules to fire, and reads their streams.
 func auditSchedules(ctx context.Context, a *actor) error {
-	const patience = 20 * time.Second
-	waiting, cancel := context.WithTimeout(ctx, patience)
+	const timeout = 20 * time.Second
+	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for _, s := range a.allStreams() {
-		if !schedules(s) {
+		if !allowsSchedules(s) {
 			continue
 		}
-		if a.on("schedule_repeats") {
-			_ = a.insist(ctx, func() error { return a.cancelSchedule(ctx, s, s.Name+repeating) })
+		if a.enabled("schedule_repeats") {
+			_ = a.retry(ctx, func() error { return a.cancelSchedule(ctx, s, s.Name+repeatingSuffix) })
 		}
 		for a.hasSchedules(ctx, s) && await.Sleep(waiting, time.Second) {
 		}
-		a.readAll(ctx, s)
+		a.readNewest(ctx, s)
 	}
 	return nil
 }
 
+// hasSchedules reports whether s may still hold one-time schedules that have not fired.
 func (a *actor) hasSchedules(ctx context.Context, s stream) bool {
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name,
 		encode(map[string]string{"subjects_filter": s.Name + ".at.*"}))

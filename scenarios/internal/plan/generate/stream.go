@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// streams is the area of streams: their options, publishes, reads and administration.
-func streams() area {
+// streamArea covers stream options, publishes, reads and stream administration.
+func streamArea() area {
 	return area{
 		features: slices.Concat(optionFeatures(), publishFeatures(), readFeatures(), adminFeatures(), peerFeatures(),
 			backupFeatures(), invalidFeatures(), []Feature{
@@ -30,51 +30,52 @@ func streams() area {
 	}
 }
 
+// setUpStreams creates the initial streams. If there are several, the first is never deleted.
 func setUpStreams(ctx context.Context, a *actor) error {
 	const many = 8
-	n := a.initial
-	if a.on("many_streams") {
+	n := a.initialStreams
+	if a.enabled("many_streams") {
 		n += many
 	}
 	var filled []stream
 	for i := range n {
-		c := a.drawStream()
-		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, stream{StreamConfig: c}) }) // a limit may refuse it
-		a.learn(c.Name, func(s *stream) { s.lasting = i == 0 && n > 1 })
-		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initial && a.uses("prefill") {
+		c := a.randomStreamConfig()
+		_ = a.retry(ctx, func() error { return a.createWithBlockSize(ctx, stream{StreamConfig: c}) }) // a limit may refuse it
+		a.changeCached(c.Name, func(s *stream) { s.keepForAudit = i == 0 && n > 1 })
+		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initialStreams && a.mayUse("prefill") {
 			filled = append(filled, s)
 		}
 	}
-	if a.on("blocks") {
-		await.Sleep(ctx, inFlight) // until the model is sure that createDrawn has lifted its limit
+	if a.enabled("blocks") {
+		await.Sleep(ctx, inFlightWait) // so the model knows that createWithBlockSize has removed max_bytes
 	}
 	for _, s := range filled {
 		a.prefill(ctx, s)
 	}
-	if a.on("no_ack") {
+	if a.enabled("no_ack") {
 		name := a.newName("S")
-		a.establish(ctx, stream{private: true,
-			StreamConfig: config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.replicas(), NoAck: true}})
+		a.createWithRetry(ctx, stream{private: true,
+			StreamConfig: config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.defaultReplicas(), NoAck: true}})
 	}
-	return a.connectOperator(ctx)
+	return a.connectSystemActor(ctx)
 }
 
-// prefill publishes in rounds, and deletes a run of messages after most of them.
+// prefill publishes messages in rounds, and leaves gaps by deleting a range after most rounds.
 func (a *actor) prefill(ctx context.Context, s stream) {
 	const round = 15
-	for range among(a, 2, 4, 6) {
+	for range oneOf(a, 2, 4, 6) {
 		messages := make([]*nats.Msg, round)
 		for i := range messages {
 			messages[i] = a.message(s)
 		}
 		a.publishAll(ctx, messages)
 		if now, ok := a.stream(s.Name); ok && !a.oneIn(3) {
-			a.deleteRun(ctx, now, among[uint64](a, 1, 3, 12))
+			a.deleteRange(ctx, now, oneOf[uint64](a, 1, 3, 12))
 		}
 	}
 }
 
-// onStream makes an operation of a method that needs a stream.
+// onStream returns an operation that calls do with a random stream that fits, or does nothing if there is none.
 func onStream(fits func(stream) bool, do func(*actor, context.Context, stream)) func(context.Context, *actor) {
 	return func(ctx context.Context, a *actor) {
 		if s, ok := a.anyStream(fits); ok {
@@ -83,16 +84,18 @@ func onStream(fits func(stream) bool, do func(*actor, context.Context, stream)) 
 	}
 }
 
-// create remembers the stream unless the server has clearly refused it.
+// create sends one request to create s.
 func (a *actor) create(ctx context.Context, s stream) error {
-	reconcile(&s.StreamConfig)
+	dropConflictingOptions(&s.StreamConfig)
 	s.first, s.last = max(s.FirstSeq, 1), max(s.FirstSeq, 1)-1
 	err := a.api(ctx, "STREAM.CREATE."+s.Name, encode(s.StreamConfig))
-	a.concludeCreation(ctx, s, err)
+	a.afterCreate(ctx, s, err)
 	return err
 }
 
-func (a *actor) concludeCreation(ctx context.Context, s stream, err error) {
+// afterCreate handles the result of creating or restoring s. A request without a reply may have taken effect, so the
+// stream is cached in that case too.
+func (a *actor) afterCreate(ctx context.Context, s stream, err error) {
 	if err == nil || errors.Is(err, errNoAnswer) {
 		a.remember(s)
 	}
@@ -103,14 +106,15 @@ func (a *actor) concludeCreation(ctx context.Context, s stream, err error) {
 	}
 }
 
-// createDrawn is create, with small blocks if the run wants them. Only max_bytes at the creation can
-// bring those about, so an update may lift that limit again.
-func (a *actor) createDrawn(ctx context.Context, s stream) error {
-	if !a.on("blocks") || s.Storage != jetstream.FileStorage || s.MaxBytes > 0 {
+// createWithBlockSize creates s, with small file store blocks if the "blocks" feature is enabled. The server derives
+// the block size from max_bytes when it creates the store. A stream without that limit is therefore created with a
+// low max_bytes, which an update then usually removes.
+func (a *actor) createWithBlockSize(ctx context.Context, s stream) error {
+	if !a.enabled("blocks") || s.Storage != jetstream.FileStorage || s.MaxBytes > 0 {
 		return a.create(ctx, s)
 	}
 	small := s
-	small.MaxBytes = smallBlocks
+	small.MaxBytes = smallBlockLimit
 	err := a.create(ctx, small)
 	if err == nil && !a.oneIn(4) {
 		_ = a.update(ctx, s.StreamConfig)
@@ -118,23 +122,23 @@ func (a *actor) createDrawn(ctx context.Context, s stream) error {
 	return err
 }
 
-// establish creates a stream with retries. The run goes on without one that the server refuses.
-func (a *actor) establish(ctx context.Context, s stream) {
-	if err := a.insist(ctx, func() error { return a.create(ctx, s) }); err != nil {
+// createWithRetry creates s, retrying transient errors. If that fails, the run continues without the stream.
+func (a *actor) createWithRetry(ctx context.Context, s stream) {
+	if err := a.retry(ctx, func() error { return a.create(ctx, s) }); err != nil {
 		a.env.Logger().Info("stream was not created", "stream", s.Name, "err", err)
 	}
 }
 
 func (a *actor) update(ctx context.Context, c jetstream.StreamConfig) error {
-	reconcile(&c)
+	dropConflictingOptions(&c)
 	err := a.api(ctx, "STREAM.UPDATE."+c.Name, encode(c))
 	if err == nil {
-		a.learn(c.Name, func(s *stream) { s.StreamConfig = c })
+		a.changeCached(c.Name, func(s *stream) { s.StreamConfig = c })
 	}
 	return err
 }
 
-// pattern is a subject with wildcards under which a stream has messages.
+// pattern returns a wildcard subject under which s may have messages.
 func (a *actor) pattern(s stream) string {
 	switch {
 	case len(s.Subjects) > 0:
@@ -147,20 +151,20 @@ func (a *actor) pattern(s stream) string {
 	return s.Name + ".>"
 }
 
-// subject picks one such as S1.a.2.
+// subject picks a literal subject of s, such as S1.a.2.
 func (a *actor) subject(s stream) string {
 	if len(s.Subjects) > 0 && a.picksHot() {
 		return subjectOf(s, hotKey)
 	}
 	keys := 2
-	if a.on("many_subjects") {
+	if a.enabled("many_subjects") {
 		keys = 100
 	}
 	key := strconv.Itoa(1 + a.rand.IntN(keys))
-	return strings.NewReplacer(">", among(a, "a", "a", "b", "c")+"."+key, "*", key).Replace(a.pattern(s))
+	return strings.NewReplacer(">", oneOf(a, "a", "a", "b", "c")+"."+key, "*", key).Replace(a.pattern(s))
 }
 
-// filter picks a subject, and mostly puts a wildcard into it.
+// filter picks a subject of s, and usually replaces one of its last two tokens with a wildcard.
 func (a *actor) filter(s stream) string {
 	tokens := strings.Split(a.subject(s), ".")
 	last := len(tokens) - 1
@@ -173,10 +177,10 @@ func (a *actor) filter(s stream) string {
 	return strings.Join(tokens, ".")
 }
 
-// sequence picks one at an end of the stream, inside it, or just outside.
+// sequence picks a nonzero sequence at either end of s, inside it, or just past its end.
 func (a *actor) sequence(s stream) uint64 {
 	first, last := min(s.first, s.last), s.last
 	inside := first + a.rand.Uint64N(last-first+1)
 	recent := last - a.rand.Uint64N(min(last-first, 5)+1)
-	return cmp.Or(among(a, first, first+1, inside, inside, inside, recent, recent, last, last, last+1), 1)
+	return cmp.Or(oneOf(a, first, first+1, inside, inside, inside, recent, recent, last, last, last+1), 1)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// states groups the features by the state of the server that they touch. A feature may be in several groups.
-var states = []struct{ name, features string }{
+// featureGroups groups the features by the server state that they touch. A feature may be in several groups.
+var featureGroups = []struct{ name, features string }{
 	{"blocks", `blocks prefill bulk compression first_seq purge purge_keep delete_msg delete_ahead rollup max_msgs
 		max_bytes max_age max_msgs_per_subject persist_async edit seal snapshot restore churn`},
 	{"index of subjects", `many_subjects max_msgs_per_subject discard_new_per_subject rollup purge purge_keep delete_msg kv
@@ -35,15 +35,17 @@ var states = []struct{ name, features string }{
 	{"subscriptions", `core queue_groups imports republish push deliver_group`},
 }
 
-// tightLimits are hit in most runs that have them.
+// tightLimits are the stream limits that most runs reach if the feature is enabled.
 var tightLimits = []string{"max_msgs", "max_bytes", "max_age", "max_msgs_per_subject"}
 
-// Theme draws the features of a run that is all about one of them: others that touch the same state, and often
-// a limit and collisions. Half of the themes have up to four others. The rest have half of their group, or three
-// given features would hardly ever meet.
+// Theme picks the features for a run that concentrates on the feature lead. The result starts with lead, followed by
+// features that touch the same server state, and often by a tight limit and "collisions".
+//
+// Half of the themes take up to four other features from one of lead's groups. The rest take half of the group,
+// because otherwise any three given features would hardly ever be enabled together.
 func Theme(rng *rand.Rand, lead, version string) []string {
 	var groups [][]string
-	for _, s := range states {
+	for _, s := range featureGroups {
 		if group := strings.Fields(s.features); slices.Contains(group, lead) || lead == "collisions" {
 			groups = append(groups, group)
 		}

@@ -7,7 +7,7 @@ import (
 )
 
 func TestStatesNameFeatures(t *testing.T) {
-	for _, s := range states {
+	for _, s := range featureGroups {
 		if err := Check(strings.Fields(s.features), ""); err != nil {
 			t.Errorf("%s: %v", s.name, err)
 		}

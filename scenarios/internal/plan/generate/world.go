@@ -12,50 +12,53 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// world is what the actors of a run share. They believe what they were last told, so it may be wrong.
+// world is the state that the actors of a run share. Its streams are a cache of the server's replies, and may be
+// stale or wrong after a timeout or a race. The cache only steers the choice of requests; the checker never sees it.
 type world struct {
-	env      *workload.Env
-	version  string // of nats-server
-	features []string
-	areas    []area
-	actors   []*actor
-	guests   []*actor // see connect
-	operator *actor   // in the system account; nil for none
-	initial  int      // the number of streams at the start
-	scripted bool     // the audit draws no writes and no consumers
+	env            *workload.Env
+	version        string // of nats-server
+	features       []string
+	areas          []area
+	actors         []*actor
+	extraActors    []*actor // created by [actor.connect]
+	systemActor    *actor   // connected to the system account; may be nil
+	initialStreams int      // see [Generator.Streams]
+	scripted       bool     // a [Player] is running, so the audit adds no random writes or consumers
 
-	serial      atomic.Uint64 // of the last id
-	gaveUp      atomic.Bool   // see insist
-	peerRemoved sync.Map      // by the name of a stream
+	serial           atomic.Uint64 // counter for unique IDs and subjects
+	retriesExhausted atomic.Bool   // see [actor.retry]
+	peerRemoved      sync.Map      // names of the streams for which a peer removal was requested
 
 	mu      sync.Mutex
 	streams []stream
-	names   []string // of all streams that may ever have existed
+	names   []string // names of all streams that may ever have existed
 }
 
-// stream is what the actors believe about one.
+// stream is the cached configuration and state of a stream.
 type stream struct {
 	jetstream.StreamConfig
-	first, last uint64   // sequences
-	ids         []string // of the newest messages
-	private     bool     // only the area that created it changes its messages and options
-	lasting     bool     // never deleted, so that the audit sees what became of its messages
+	first, last  uint64   // first and last sequence
+	ids          []string // the most recently used message IDs, newest first
+	private      bool     // reserved for the area that created it; see [stream.shared]
+	keepForAudit bool     // never deleted, so that the audit sees what became of its messages
 }
 
-func every(stream) bool { return true }
+func everyStream(stream) bool { return true }
 
+// shared reports whether the general operations, such as publishes, purges and option updates, may change the
+// stream.
 func (s stream) shared() bool { return !s.private }
 
-// plain reports whether the stream takes ordinary messages.
+// plain reports whether the stream is shared and is configured for ordinary publishes. It may be sealed.
 func (s stream) plain() bool { return s.shared() && len(s.Subjects) > 0 && !s.AllowMsgCounter }
 
-func (s stream) disposable() bool { return s.shared() && !s.lasting }
+func (s stream) deletable() bool { return s.shared() && !s.keepForAudit }
 
-func (s stream) open() bool { return s.plain() && !s.Sealed }
+func (s stream) writable() bool { return s.plain() && !s.Sealed }
 
 func newWorld(e *workload.Env, g *Generator) *world {
 	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas(),
-		initial: g.Streams}
+		initialStreams: g.Streams}
 	if w.features == nil {
 		w.features = featuresOfSeed(e.Seed, w.version)
 	}
@@ -63,20 +66,21 @@ func newWorld(e *workload.Env, g *Generator) *world {
 	return w
 }
 
-// featuresOfSeed draws the features of a workload that names none. A stored plan must keep the features that its seed
-// had in release 0.7.0, so later features are left out. They come last in [Features], and shift no random number.
+// featuresOfSeed picks the features for a workload that names none. A stored plan must keep the features that its
+// seed had in release 0.7.0, so features added since then are removed. They come last in [Features], so they do not
+// shift the random numbers that decide the older features.
 func featuresOfSeed(seed uint64, version string) []string {
 	drawn := Draw(rand.New(rand.NewPCG(seed, workload.Hash(Target))), version)
 	return slices.DeleteFunc(drawn, func(name string) bool { return name == churn })
 }
 
-// on reports whether the run uses a feature.
-func (w *world) on(feature string) bool { return slices.Contains(w.features, feature) }
+// enabled reports whether the run has a feature.
+func (w *world) enabled(feature string) bool { return slices.Contains(w.features, feature) }
 
-// since reports whether the servers are at least of a release.
-func (w *world) since(release string) bool { return Feature{Since: release}.In(w.version) }
+// versionAtLeast reports whether the servers run the given nats-server release or a later one.
+func (w *world) versionAtLeast(release string) bool { return Feature{Since: release}.In(w.version) }
 
-// newName returns S1, S2 and so on, given "S".
+// newName returns a name that is unique in the run: S1, S2 and so on for the prefix "S".
 func (w *world) newName(prefix string) string {
 	if name := w.env.Label(prefix); name != prefix {
 		return name
@@ -94,7 +98,7 @@ func (w *world) count(fits func(stream) bool) int {
 	return len(slices.DeleteFunc(w.allStreams(), func(s stream) bool { return !fits(s) }))
 }
 
-func (w *world) everyName() []string {
+func (w *world) allStreamNames() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.names)
@@ -109,7 +113,7 @@ func (w *world) stream(name string) (stream, bool) {
 	return stream{}, false
 }
 
-// remember adds a stream, in the place of one with the same name.
+// remember adds s to the cache, replacing any stream with the same name.
 func (w *world) remember(s stream) {
 	w.forget(s.Name)
 	w.mu.Lock()
@@ -125,8 +129,8 @@ func (w *world) forget(name string) {
 	w.streams = slices.DeleteFunc(w.streams, func(s stream) bool { return s.Name == name })
 }
 
-// learn changes the belief about a stream.
-func (w *world) learn(name string, change func(*stream)) {
+// changeCached applies change to the named stream in the cache, if it is there.
+func (w *world) changeCached(name string, change func(*stream)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range w.streams {
@@ -136,27 +140,30 @@ func (w *world) learn(name string, change func(*stream)) {
 	}
 }
 
-// id returns a word that is unique in the run.
+// id returns a string that is unique in the run and is a valid subject token.
 func (a *actor) id() string { return fmt.Sprintf("%s-%d", a.client.Name, a.serial.Add(1)) }
 
-// uses decides whether one object or request gets a feature. Most do, if the run has it.
-func (a *actor) uses(feature string) bool { return a.on(feature) && !a.oneIn(4) }
+// mayUse decides whether to apply a feature to one object or request. It returns true three times in four if the
+// feature is enabled, and never otherwise.
+func (a *actor) mayUse(feature string) bool { return a.enabled(feature) && !a.oneIn(4) }
 
 func (a *actor) oneIn(n int) bool { return a.rand.IntN(n) == 0 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
-func among[T any](a *actor, values ...T) T { return pick(a.rand, values) }
+// oneOf returns a random element of values. Repeat a value to make it more likely.
+func oneOf[T any](a *actor, values ...T) T { return pick(a.rand, values) }
 
-// choose picks an object to work on. All actors of a collision pick the same.
-func choose[T any](a *actor, from []T) T {
+// pickTarget picks an object to operate on. In a collision, all actors pick the same element from the same list.
+func pickTarget[T any](a *actor, from []T) T {
 	if a.focus != nil {
 		return from[a.focus.index%len(from)]
 	}
 	return pick(a.rand, from)
 }
 
-// anyStream picks one of the streams that fit.
+// anyStream picks a cached stream for which fits returns true, or reports false if there is none. In a collision it
+// prefers the collision's stream.
 func (a *actor) anyStream(fits func(stream) bool) (stream, bool) {
 	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !fits(s) })
 	if len(all) == 0 {
@@ -167,5 +174,5 @@ func (a *actor) anyStream(fits func(stream) bool) (stream, bool) {
 			return s, true
 		}
 	}
-	return choose(a, all), true
+	return pickTarget(a, all), true
 }

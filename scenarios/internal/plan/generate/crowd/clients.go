@@ -18,21 +18,23 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Publishers is their number.
+// Publishers is the number of concurrent publishers on a stream.
 const Publishers = 16
 
 const (
 	waves     = 3
-	perWave   = 3   // messages of each publisher
-	padding   = 600 // bytes, so that a group spans pages, and the waves fill blocks
+	perWave   = 3   // messages per publisher in each wave
+	padding   = 600 // bytes, so that a commit group spans disk pages, and the waves fill blocks
 	batchSize = 3
 	readEvery = 2 * time.Millisecond
 
-	// filler pads messages. It is a small int64, so a page that a disk has lost borders on zeros.
+	// filler pads messages. It encodes the int64 1, so a disk page that is lost and reads as zeros borders on bytes
+	// that are mostly zeros too.
 	filler = "\x01\x00\x00\x00\x00\x00\x00\x00"
 )
 
-// Work returns when the publishers are done, or ctx ends. It ignores the errors of calls.
+// Work publishes in waves while the consumers and readers run. It returns when the publishers are done or ctx ends.
+// It ignores failed requests, because the node is expected to crash.
 func (s *Stream) Work(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
@@ -50,15 +52,16 @@ func (s *Stream) Work(ctx context.Context) {
 	}
 	s.consumeWhile(ctx, func() {
 		for wave := range waves {
-			var beside sync.WaitGroup
-			beside.Go(func() { s.besideWave(ctx, wave) })
+			var background sync.WaitGroup
+			background.Go(func() { s.duringWave(ctx, wave) })
 			_ = s.publishAll(ctx, perWave, cmp.Or(s.padding, padding))
-			beside.Wait()
+			background.Wait()
 		}
 	})
 }
 
-func (s *Stream) besideWave(ctx context.Context, wave int) {
+// duringWave runs the extra activity of the stream's Kind alongside a wave of publishes.
+func (s *Stream) duringWave(ctx context.Context, wave int) {
 	if s.batches {
 		s.publishBatch(ctx, wave)
 	}
@@ -67,7 +70,7 @@ func (s *Stream) besideWave(ctx context.Context, wave int) {
 	}
 }
 
-// publishAll has each publisher send so many messages, one after the other.
+// publishAll runs all publishers in parallel. Each sends the given number of messages, waiting for every ack.
 func (s *Stream) publishAll(ctx context.Context, each, size int) error {
 	var all errgroup.Group
 	for publisher := range Publishers {
@@ -99,7 +102,8 @@ func (s *Stream) publishBatch(ctx context.Context, id int) {
 	_ = s.publish(ctx, batch...)
 }
 
-// publish sends one message, or an atomic batch.
+// publish sends one message or an atomic batch. The ack has the last message's sequence, from which the others
+// follow.
 func (s *Stream) publish(ctx context.Context, msgs ...*nats.Msg) error {
 	return s.record(ctx, "publish", func(ctx context.Context, op *history.Op) error {
 		for _, m := range msgs[:len(msgs)-1] {
@@ -116,12 +120,13 @@ func (s *Stream) publish(ctx context.Context, msgs ...*nats.Msg) error {
 	})
 }
 
+// saw notes a message in both op and the ledger.
 func (s *Stream) saw(op *history.Op, seq uint64, subject string, body []byte) {
 	op.Seq, op.Value = seq, string(bytes.TrimLeft(body, filler))
 	s.ledger.saw(seq, subject, body)
 }
 
-// consumeWhile acknowledges all that the consumer delivers while f runs.
+// consumeWhile runs the worker, which acknowledges every delivery, until f returns.
 func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var acks sync.WaitGroup
@@ -135,19 +140,19 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 				return m.DoubleAck(ctx)
 			})
 			if err == nil {
-				s.ledger.finished(m.Data())
+				s.ledger.ackConfirmed(m.Data())
 			}
 		})
 	})()
 	f()
 }
 
-// consume hands each delivery to take, until stop returns.
-func (s *Stream) consume(from jetstream.Consumer, take func(seq uint64, m jetstream.Msg)) (stop func()) {
+// consume passes each delivery to handle until stop is called. stop waits until the consumption has ended.
+func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jetstream.Msg)) (stop func()) {
 	pulls, err := from.Consume(func(m jetstream.Msg) {
 		if meta, err := m.Metadata(); err == nil {
-			_ = s.env.Received(m) // it has its metadata
-			take(meta.Sequence.Stream, m)
+			_ = s.env.Received(m) // the metadata was parsed above
+			handle(meta.Sequence.Stream, m)
 		}
 	}, jetstream.PullExpiry(time.Second))
 	if err != nil {
@@ -191,7 +196,7 @@ func (s *Stream) getInfo(ctx context.Context, op *history.Op) error {
 	stream, err := s.client.JS.Stream(ctx, s.Name)
 	if err == nil {
 		op.Seq = stream.CachedInfo().State.LastSeq
-		s.ledger.reached(op.Seq)
+		s.ledger.sawSequence(op.Seq)
 	}
 	return err
 }

@@ -1,5 +1,13 @@
-// Package crowd gives a stream with one replica many publishers at once, a worker and readers. It notes all that they
-// see, and compares that with what the stream has later.
+// Package crowd is a workload that tests group commit on a stream with one replica. Many clients publish at once, so
+// that the server syncs their messages to disk in groups, while a worker consumes the stream and readers poll it. A
+// ledger notes every message and sequence that any client sees.
+//
+// The caller creates a stream with [Kind.Create], crashes the node during [Stream.Work], and calls [Stream.Judge]
+// after the restart. The server must not reveal a message before it is durable, so everything in the ledger must
+// still be in the stream, unless the stream's limits or retention policy removed it.
+//
+// Streams that evict messages have a second consumer, the holder, which never acknowledges. It must therefore be
+// able to deliver every message that the stream has after the restart.
 package crowd
 
 import (
@@ -18,24 +26,24 @@ import (
 )
 
 const (
-	smallBlocks = 127_000 // a max_bytes that gives blocks of 32 KB; the clients stay below it
-	ackWait     = 500 * time.Millisecond
-	callWithin  = 2 * time.Second
-	patience    = 30 * time.Second
-	poll        = 20 * time.Millisecond
+	smallBlockLimit = 127_000 // a max_bytes that gives blocks of 32 KB; the clients stay below it
+	ackWait         = 500 * time.Millisecond
+	callTimeout     = 2 * time.Second
+	retryTimeout    = 30 * time.Second
+	poll            = 20 * time.Millisecond
 )
 
-// A Kind is the settings of a stream, and what its clients do besides the usual.
+// A Kind is a stream configuration, together with any extra activity of the stream's clients.
 type Kind struct {
 	Name, What string
 
 	config  jetstream.StreamConfig
 	batches bool // one more publisher sends atomic batches
-	padding int  // in place of the usual one
-	scales  bool // to three replicas and back
+	padding int  // overrides the default padding if nonzero
+	scales  bool // the stream is scaled to three replicas and back
 }
 
-// Kinds returns all.
+// Kinds returns all kinds of streams.
 func Kinds() []Kind {
 	return []Kind{
 		{Name: "ring", What: "a stream with max_msgs", config: jetstream.StreamConfig{MaxMsgs: 40}},
@@ -47,16 +55,16 @@ func Kinds() []Kind {
 	}
 }
 
-// Replaces reports whether each publish evicts the one before it on its subject.
+// Replaces reports whether each publish evicts the previous message on its subject.
 func (k Kind) Replaces() bool { return k.config.MaxMsgsPerSubject == 1 }
 
-// Large has messages of ten pages, and blocks that hold several groups of them.
+// Large returns a variant of k with messages of about ten disk pages, and blocks that hold several groups of them.
 func (k Kind) Large() Kind {
 	k.padding, k.config.MaxBytes = 40_000, 8<<20
 	return k
 }
 
-// A Stream has a name of its own, which begins with that of its Kind.
+// A Stream is a stream under test, with its clients. Its Name is the Kind's name, made unique within the run.
 type Stream struct {
 	Kind
 
@@ -68,13 +76,14 @@ type Stream struct {
 	ledger   *ledger
 }
 
-// Create also stores a message of each publisher, so that there is something to lose from the start.
+// Create creates a stream of kind k and its consumers. It also stores one message from each publisher, so that there
+// is data to lose from the start.
 func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Client) (*Stream, error) {
 	s := &Stream{Kind: k, env: env, client: client, ledger: newLedger()}
 	s.Name = env.Label(k.Name)
 	c := &s.config
 	c.Name, c.Subjects, c.AllowDirect = s.Name, []string{s.Name + ".*"}, true
-	c.MaxBytes = cmp.Or(c.MaxBytes, smallBlocks)
+	c.MaxBytes = cmp.Or(c.MaxBytes, smallBlockLimit)
 	err := s.retry(ctx, "create", func(ctx context.Context, _ *history.Op) (err error) {
 		if s.stream, err = client.JS.CreateStream(ctx, *c); err == nil {
 			s.consumer, err = s.stream.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "worker", AckWait: ackWait})
@@ -90,7 +99,7 @@ func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Cl
 	return s, s.publishOneEach(ctx)
 }
 
-// Node has the stream at first.
+// Node returns the name of the node on which the stream was created.
 func (s *Stream) Node() string { return s.stream.CachedInfo().Cluster.Leader }
 
 // Reached returns the highest sequence that a client has seen.
@@ -100,22 +109,24 @@ func (s *Stream) Reached() uint64 {
 	return s.ledger.last
 }
 
-// A Result has sequences of a stream.
+// A Result is the outcome of [Stream.Judge]. Its slices hold stream sequences, and are empty if the server is
+// correct.
 type Result struct {
-	Seen     int      // messages that clients had seen
-	Lost     []uint64 // of those, without a reason in the settings
-	Returned []uint64 // jobs whose ack was confirmed
-	Skipped  []uint64 // by a consumer
+	Seen     int      // number of messages that clients had seen
+	Lost     []uint64 // seen but now missing, and not removed by a limit or by retention
+	Returned []uint64 // work queue messages that are back although their ack was confirmed
+	Skipped  []uint64 // in the stream, but not delivered by the worker's consumer or the holder
 }
 
-// Judge reads the stream before anything else changes it. New messages then show whether the consumer is ahead.
+// Judge compares the stream with the ledger, before anything else changes the stream. It then publishes new messages
+// and checks that the worker gets them, which fails if the consumer's position is ahead of the stream.
 func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
 	after, err := s.contents(ctx)
 	if err != nil {
 		return r, err
 	}
 	r.Seen, r.Lost, r.Returned = s.ledger.compare(after, s.config)
-	r.Skipped = s.notHeld(ctx, after)
+	r.Skipped = s.notRedelivered(ctx, after)
 	if err := s.publishOneEach(ctx); err != nil {
 		return r, err
 	}
@@ -123,7 +134,7 @@ func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
 	if err != nil {
 		return r, err
 	}
-	limited, cancel := context.WithTimeout(ctx, patience)
+	limited, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	s.consumeWhile(limited, func() {
 		await.Until(limited, poll, func() bool { return len(s.ledger.undelivered(due)) == 0 })
@@ -132,12 +143,13 @@ func (s *Stream) Judge(ctx context.Context) (r Result, _ error) {
 	return r, ctx.Err()
 }
 
-// notHeld returns the sequences that the holder does not get again, although it has acknowledged none.
-func (s *Stream) notHeld(ctx context.Context, due contents) []uint64 {
+// notRedelivered returns the sequences in due that the holder does not deliver now, although it has no acks for
+// them.
+func (s *Stream) notRedelivered(ctx context.Context, due contents) []uint64 {
 	if s.holder == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	again := newLedger()
 	defer s.consume(s.holder, func(seq uint64, m jetstream.Msg) { again.delivered(seq, m.Subject(), m.Data()) })()
@@ -156,7 +168,7 @@ func (s *Stream) Delete(ctx context.Context) error {
 }
 
 func (s *Stream) publishOneEach(ctx context.Context) error {
-	return pace.Until(ctx, patience, poll, func(ctx context.Context) error { return s.publishAll(ctx, 1, 0) })
+	return pace.Until(ctx, retryTimeout, poll, func(ctx context.Context) error { return s.publishAll(ctx, 1, 0) })
 }
 
 func (s *Stream) contents(ctx context.Context) (c contents, _ error) {
@@ -171,12 +183,13 @@ func (s *Stream) contents(ctx context.Context) (c contents, _ error) {
 	return c, err
 }
 
-// A call notes in op what its answer has shown.
+// A call makes one request, and stores what the reply showed in op.
 type call func(ctx context.Context, op *history.Op) error
 
+// record runs f once as an operation of the history.
 func (s *Stream) record(ctx context.Context, what string, f call) (err error) {
 	op := history.Op{Kind: history.Request, Target: s.Name, Key: what}
-	s.client.Do(ctx, &op, callWithin, func(ctx context.Context) error {
+	s.client.Do(ctx, &op, callTimeout, func(ctx context.Context) error {
 		err = f(ctx, &op)
 		return err
 	})
@@ -187,5 +200,5 @@ func (s *Stream) record(ctx context.Context, what string, f call) (err error) {
 }
 
 func (s *Stream) retry(ctx context.Context, what string, f call) error {
-	return pace.Until(ctx, patience, poll, func(ctx context.Context) error { return s.record(ctx, what, f) })
+	return pace.Until(ctx, retryTimeout, poll, func(ctx context.Context) error { return s.record(ctx, what, f) })
 }

@@ -9,30 +9,31 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A ledger has what the clients of one stream have seen. No two messages have the same body.
+// A ledger notes what the clients of one stream have seen. Message bodies are unique, so a body identifies a message
+// even if the server reuses its sequence after a crash.
 type ledger struct {
 	sent atomic.Uint64
 
-	mu       sync.Mutex
-	last     uint64 // the highest sequence in any answer
-	messages map[uint64]message
-	taken    map[string]bool // by the worker, by body
-	done     map[string]bool // the server has confirmed the worker's ack
+	mu              sync.Mutex
+	last            uint64 // the highest sequence in any answer
+	messages        map[uint64]message
+	deliveredBodies map[string]bool // messages that the worker received
+	ackedBodies     map[string]bool // the server has confirmed the worker's ack
 }
 
 type message struct{ subject, body string }
 
-// contents is what a stream has.
+// contents is a stream's last sequence and its stored messages.
 type contents struct {
 	last     uint64
 	messages []jetstream.RawStreamMsg
 }
 
 func newLedger() *ledger {
-	return &ledger{messages: map[uint64]message{}, taken: map[string]bool{}, done: map[string]bool{}}
+	return &ledger{messages: map[uint64]message{}, deliveredBodies: map[string]bool{}, ackedBodies: map[string]bool{}}
 }
 
-func (l *ledger) reached(seq uint64) {
+func (l *ledger) sawSequence(seq uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last = max(l.last, seq)
@@ -48,52 +49,53 @@ func (l *ledger) delivered(seq uint64, subject string, body []byte) {
 	l.saw(seq, subject, body)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.taken[string(body)] = true
+	l.deliveredBodies[string(body)] = true
 }
 
-func (l *ledger) finished(body []byte) {
+func (l *ledger) ackConfirmed(body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.done[string(body)] = true
+	l.ackedBodies[string(body)] = true
 }
 
-// compare returns how many messages clients have seen, the sequences that the stream lacks without a reason in its
-// settings, and those of finished jobs that it has.
-func (l *ledger) compare(c contents, config jetstream.StreamConfig) (saw int, gone, back []uint64) {
+// compare checks the stream's contents against the ledger. It returns the number of messages that clients saw, the
+// sequences that are missing although config does not allow their removal, and the sequences of work queue messages
+// that are present although their ack was confirmed.
+func (l *ledger) compare(c contents, config jetstream.StreamConfig) (saw int, lost, returned []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	queue := config.Retention == jetstream.WorkQueuePolicy
 	has, latest := map[uint64]string{}, map[string]uint64{}
 	for _, m := range c.messages {
 		has[m.Sequence], latest[m.Subject] = string(m.Data), m.Sequence
-		if queue && l.done[string(m.Data)] {
-			back = append(back, m.Sequence)
+		if queue && l.ackedBodies[string(m.Data)] {
+			returned = append(returned, m.Sequence)
 		}
 	}
 	for _, seq := range slices.Sorted(maps.Keys(l.messages)) {
 		switch m := l.messages[seq]; {
-		case has[seq] == m.body, seq > c.last: // see below
+		case has[seq] == m.body, seq > c.last: // intact, or past the end and reported by the next loop
 		case has[seq] != "": // another message has its sequence
-			gone = append(gone, seq)
+			lost = append(lost, seq)
 		case config.MaxMsgs > 0 && seq+uint64(config.MaxMsgs) <= c.last:
 		case config.MaxMsgsPerSubject == 1 && latest[m.subject] > seq:
-		case queue && l.taken[m.body]:
+		case queue && l.deliveredBodies[m.body]:
 		default:
-			gone = append(gone, seq)
+			lost = append(lost, seq)
 		}
 	}
 	for seq := c.last + 1; seq <= l.last; seq++ {
-		gone = append(gone, seq)
+		lost = append(lost, seq)
 	}
-	return len(l.messages), gone, back
+	return len(l.messages), lost, returned
 }
 
-// undelivered returns the sequences that the worker has never got.
+// undelivered returns the sequences in c whose messages were never delivered.
 func (l *ledger) undelivered(c contents) (seqs []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, m := range c.messages {
-		if !l.taken[string(m.Data)] {
+		if !l.deliveredBodies[string(m.Data)] {
 			seqs = append(seqs, m.Sequence)
 		}
 	}

@@ -31,7 +31,7 @@ func TestLedgerExcusesOnlyWhatTheSettingsRemove(t *testing.T) {
 		l.delivered(1, "x", []byte("a"))
 		l.delivered(2, "y", []byte("b"))
 		l.saw(3, "x", []byte("c"))
-		l.finished([]byte("a"))
+		l.ackConfirmed([]byte("a"))
 		var stream contents
 		for _, letter := range c.has {
 			if stream.last++; letter != '-' {
@@ -39,8 +39,8 @@ func TestLedgerExcusesOnlyWhatTheSettingsRemove(t *testing.T) {
 					jetstream.RawStreamMsg{Sequence: stream.last, Subject: subjects[letter], Data: []byte(string(letter))})
 			}
 		}
-		_, gone, back := l.compare(stream, c.config)
-		if got := fmt.Sprint(gone, back, l.undelivered(stream)); got != c.want {
+		_, lost, returned := l.compare(stream, c.config)
+		if got := fmt.Sprint(lost, returned, l.undelivered(stream)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.has, got, c.want)
 		}
 	}

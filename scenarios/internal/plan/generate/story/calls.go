@@ -16,15 +16,15 @@ import (
 )
 
 const (
-	callWithin = 40 * time.Second // an election or two
-	retryEvery = 250 * time.Millisecond
-	expiryLag  = time.Second // of followers: each replica has its own timer
+	callTimeout = 40 * time.Second // long enough for a leader election or two
+	retryEvery  = 250 * time.Millisecond
+	expiryLag   = time.Second // time for followers to expire messages; each has its own timer
 )
 
-// A call has its effect once, even if a node crashes meanwhile.
+// A call is one step of a story. It takes effect once, even if a node crash forces a retry.
 type call func(ctx context.Context, s *Stream) error
 
-// Stream is a client's view of the stream of a story.
+// Stream runs a Story against its stream.
 type Stream struct {
 	Story
 	Client *workload.Client
@@ -44,7 +44,7 @@ func (s *Stream) Create(ctx context.Context) error {
 	})
 }
 
-// Left is the number of calls that are still to be made.
+// Left returns the number of calls that remain.
 func (s *Stream) Left() int { return len(s.calls) }
 
 // Next makes the next call.
@@ -54,9 +54,9 @@ func (s *Stream) Next(ctx context.Context) error {
 	return next(ctx, s)
 }
 
-// record repeats f until it succeeds. Each attempt is an operation of the history.
+// record retries f until it succeeds or callTimeout has passed. Each attempt is an operation in the history.
 func (s *Stream) record(ctx context.Context, what string, f func(context.Context) error) error {
-	return pace.Until(ctx, callWithin, retryEvery, func(ctx context.Context) (err error) {
+	return pace.Until(ctx, callTimeout, retryEvery, func(ctx context.Context) (err error) {
 		op := history.Op{Kind: history.Request, Target: s.Name, Key: what}
 		s.Client.Do(ctx, &op, workload.APITimeout, func(ctx context.Context) error {
 			err = f(ctx)
@@ -66,28 +66,30 @@ func (s *Stream) record(ctx context.Context, what string, f func(context.Context
 	})
 }
 
-// retry is record with fresh information about the stream.
-func (s *Stream) retry(ctx context.Context, what string, f func(context.Context, jetstream.Stream) error) error {
+// withStream is like record, but looks up the stream before each attempt, so that f sees current stream info.
+func (s *Stream) withStream(ctx context.Context, what string, f func(context.Context, jetstream.Stream) error) error {
 	return s.record(ctx, what, func(ctx context.Context) error {
-		now, err := s.Client.JS.Stream(ctx, s.Name)
+		stream, err := s.Client.JS.Stream(ctx, s.Name)
 		if err != nil {
 			return err
 		}
-		return f(ctx, now)
+		return f(ctx, stream)
 	})
 }
 
-// publish uses no message id: deduplication could hide an entry that is applied twice.
+// publish stores exactly one message. It uses no message ID, because deduplication could hide a Raft entry that is
+// applied twice. Instead, a retry first checks whether the message was stored, and then publishes with an expected
+// last sequence.
 func (s *Stream) publish(ctx context.Context, subject string, h nats.Header) error {
 	s.last++
-	var again []jetstream.PublishOpt
-	return s.retry(ctx, "publish "+payload(s.last), func(ctx context.Context, now jetstream.Stream) error {
-		if again != nil && now.CachedInfo().State.LastSeq == s.last {
+	var retryOpts []jetstream.PublishOpt
+	return s.withStream(ctx, "publish "+payload(s.last), func(ctx context.Context, stream jetstream.Stream) error {
+		if retryOpts != nil && stream.CachedInfo().State.LastSeq == s.last {
 			return nil // only the ack was lost
 		}
 		m := &nats.Msg{Subject: s.Name + "." + subject, Header: h, Data: []byte(payload(s.last))}
-		_, err := s.Client.JS.PublishMsg(ctx, m, again...)
-		again = []jetstream.PublishOpt{jetstream.WithExpectLastSequence(s.last - 1)}
+		_, err := s.Client.JS.PublishMsg(ctx, m, retryOpts...)
+		retryOpts = []jetstream.PublishOpt{jetstream.WithExpectLastSequence(s.last - 1)}
 		return err
 	})
 }
@@ -107,23 +109,24 @@ func putTTL(subject, ttl string) call {
 	}
 }
 
-// purge takes all subjects for "".
+// purge returns a call that purges subject, or the whole stream if subject is empty, except for the last keep
+// messages.
 func purge(subject string, keep uint64) call {
 	return func(ctx context.Context, s *Stream) error {
 		opts := []jetstream.StreamPurgeOpt{jetstream.WithPurgeKeep(keep)}
 		if subject != "" {
 			opts = append(opts, jetstream.WithPurgeSubject(s.Name+"."+subject))
 		}
-		return s.retry(ctx, "purge", func(ctx context.Context, now jetstream.Stream) error {
-			return now.Purge(ctx, opts...)
+		return s.withStream(ctx, "purge", func(ctx context.Context, stream jetstream.Stream) error {
+			return stream.Purge(ctx, opts...)
 		})
 	}
 }
 
-func edit(change func(*config)) call {
+func update(change func(*config)) call {
 	return func(ctx context.Context, s *Stream) error {
-		return s.retry(ctx, "edit", func(ctx context.Context, now jetstream.Stream) error {
-			cfg := now.CachedInfo().Config
+		return s.withStream(ctx, "edit", func(ctx context.Context, stream jetstream.Stream) error {
+			cfg := stream.CachedInfo().Config
 			change(&cfg)
 			_, err := s.Client.JS.UpdateStream(ctx, cfg)
 			return err
@@ -131,10 +134,11 @@ func edit(change func(*config)) call {
 	}
 }
 
+// refusedDelete returns a call that tries to delete seq, and expects the server to reject the request.
 func refusedDelete(seq uint64) call {
 	return func(ctx context.Context, s *Stream) error {
-		return s.retry(ctx, "delete ahead", func(ctx context.Context, now jetstream.Stream) error {
-			if err := now.DeleteMsg(ctx, seq); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
+		return s.withStream(ctx, "delete ahead", func(ctx context.Context, stream jetstream.Stream) error {
+			if err := stream.DeleteMsg(ctx, seq); !errors.Is(err, jetstream.ErrMsgDeleteUnsuccessful) {
 				return errors.Join(fmt.Errorf("the deletion of %d was not refused", seq), err)
 			}
 			return nil
@@ -142,12 +146,12 @@ func refusedDelete(seq uint64) call {
 	}
 }
 
-// expireTo waits until only so many messages are left.
+// expireTo returns a call that waits until at most left messages remain.
 func expireTo(left uint64) call {
 	return func(ctx context.Context, s *Stream) error {
 		defer await.Sleep(ctx, expiryLag)
-		return s.retry(ctx, "await expiry", func(_ context.Context, now jetstream.Stream) error {
-			if n := now.CachedInfo().State.Msgs; n > left {
+		return s.withStream(ctx, "await expiry", func(_ context.Context, stream jetstream.Stream) error {
+			if n := stream.CachedInfo().State.Msgs; n > left {
 				return fmt.Errorf("%d messages have not expired", n-left)
 			}
 			return nil

@@ -17,28 +17,28 @@ func describe(seq uint64, subject, data string) string {
 	return fmt.Sprintf("%d:%s=%s", seq, subject, data)
 }
 
-// Want describes the messages that the calls leave.
+// Want returns the messages that the stream must hold after the story, in the format of [Stream.ReadAt].
 func (s Story) Want() string {
 	var msgs []string
-	for _, seq := range slices.Sorted(maps.Keys(s.holds)) {
-		msgs = append(msgs, describe(seq, s.Name+"."+s.holds[seq], payload(seq)))
+	for _, seq := range slices.Sorted(maps.Keys(s.wantSubjects)) {
+		msgs = append(msgs, describe(seq, s.Name+"."+s.wantSubjects[seq], payload(seq)))
 	}
 	return fmt.Sprint(msgs)
 }
 
-// ReadAt describes the messages of a node's replica. It makes the node the leader, because a client
-// cannot choose which replica answers.
+// ReadAt returns a description of the messages in node's replica. It first makes node the stream leader, because a
+// client cannot choose which replica answers.
 func (s *Stream) ReadAt(ctx context.Context, e *workload.Env, node cluster.NodeID) (got string, err error) {
-	lead := func() error { return e.LeadFrom(ctx, s.Name, node, callWithin) }
+	lead := func() error { return e.LeadFrom(ctx, s.Name, node, callTimeout) }
 	if err := lead(); err != nil {
 		return "", err
 	}
-	err = s.retry(ctx, "read at "+string(node), func(ctx context.Context, now jetstream.Stream) error {
-		msgs, err := list(ctx, now)
+	err = s.withStream(ctx, "read at "+string(node), func(ctx context.Context, stream jetstream.Stream) error {
+		msgs, err := list(ctx, stream)
 		if err != nil {
 			return err
 		}
-		after, err := now.Info(ctx)
+		after, err := stream.Info(ctx)
 		if err != nil {
 			return err
 		}
