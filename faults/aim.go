@@ -8,7 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// Target says what a step aims at: nodes by name or by role, or a stream, a consumer or an account.
+// Target identifies what a step applies to: nodes by name or by role, a stream, a consumer, an
+// account or an application. [ParseTarget] parses the text form on the left:
 //
 //	n1 n2                   {Nodes: n1, n2}
 //	west                    {Cluster: west}
@@ -20,17 +21,17 @@ type Target struct {
 	Role     Role             `json:"role,omitempty"`
 	Nodes    []cluster.NodeID `json:"nodes,omitempty"`
 	Cluster  string           `json:"cluster,omitempty"` // limits a role to one cluster, or to its meta group
-	Account  string           `json:"account,omitempty"` // as nodes name it
-	Domain   string           `json:"domain,omitempty"`  // of the stream; "" for that of the hubs
+	Account  string           `json:"account,omitempty"` // the account name as the servers know it
+	Domain   string           `json:"domain,omitempty"`  // the stream's JetStream domain; "" for the hubs' domain
 	Stream   string           `json:"stream,omitempty"`
 	Consumer string           `json:"consumer,omitempty"`
 	App      string           `json:"app,omitempty"` // an application, or one of its instances
 }
 
-// Role is a way to choose nodes.
+// Role selects nodes by their Raft role or by their number instead of by name.
 type Role string
 
-// Roles. Without a stream the first four are about the meta group.
+// Roles. If the target has no stream, the first four refer to the meta group.
 const (
 	RoleLeader            Role = "leader"
 	RoleFollower          Role = "follower"
@@ -42,7 +43,7 @@ const (
 	RoleAll               Role = "all"  // at the same time
 	RoleEach              Role = "each" // one after the other
 
-	roleFollowers Role = "followers" // all that run; without a stream, those of the meta group
+	roleFollowers Role = "followers" // all running followers; by default in the meta group
 )
 
 func roles() []Role {
@@ -50,12 +51,12 @@ func roles() []Role {
 		RoleMinority, RoleAll, RoleEach}
 }
 
-// inRaft reports whether the role is one within a Raft group.
-func (r Role) inRaft() bool {
+// isRaftRole reports whether r selects nodes by their position in a Raft group.
+func (r Role) isRaftRole() bool {
 	return r == RoleLeader || r == RoleFollower || r == roleFollowers || r == RoleReplica || r == RoleLeaderAndFollower
 }
 
-// String returns the words that [ParseTarget] reads. It is "" for the zero Target.
+// String returns the text form that [ParseTarget] parses. It returns "" for the zero Target.
 func (t Target) String() string {
 	subject := t.object()
 	switch {
@@ -63,7 +64,7 @@ func (t Target) String() string {
 		return strings.Join(cluster.Names(t.Nodes), " ")
 	case t.Role != "" && subject != "":
 		subject = string(t.Role) + " of " + subject
-	case t.Role.inRaft():
+	case t.Role.isRaftRole():
 		subject = MetaGroup + " " + string(t.Role)
 	case t.Role != "":
 		subject = string(t.Role)
@@ -81,7 +82,8 @@ func (t Target) String() string {
 	return subject
 }
 
-// object is "ORDERS", "ORDERS/ship" or "".
+// object returns the stream or consumer name, such as "ORDERS" or "ORDERS/ship", or "" if t has
+// neither.
 func (t Target) object() string {
 	if t.Consumer != "" {
 		return t.Stream + "/" + t.Consumer
@@ -89,8 +91,8 @@ func (t Target) object() string {
 	return t.Stream
 }
 
-// Group names the target's Raft group as package observe does: "meta", "ACCOUNT/STREAM" or
-// "ACCOUNT/STREAM/CONSUMER", followed by " in DOMAIN" in the domain of a leaf.
+// Group returns the name of the target's Raft group in the format of package observe: "meta",
+// "ACCOUNT/STREAM" or "ACCOUNT/STREAM/CONSUMER", followed by " in DOMAIN" for a leaf's domain.
 func (t Target) Group() string {
 	group := MetaGroup
 	if t.Stream != "" {
@@ -111,8 +113,9 @@ func groupTarget(role Role, group string) Target {
 	return t
 }
 
-// scope lists the clusters in which a role chooses: the named one, all clusters for "all" and
-// "each", and otherwise those of the domain.
+// scope returns the clusters from which the target's role selects nodes. That is the named cluster
+// if there is one, every cluster for "all" and "each" without a domain, and otherwise the clusters
+// in the target's JetStream domain.
 func (t Target) scope(top cluster.Topology) []cluster.Site {
 	if site, ok := top.Site(t.Cluster); ok && t.Cluster != "" {
 		return []cluster.Site{site}
@@ -134,8 +137,8 @@ func (t Target) metaGroup(top cluster.Topology) []cluster.Site {
 	return top.Hubs()
 }
 
-// leafDomain is the domain in which a cluster's clients find their streams; "" for that of the
-// hubs.
+// leafDomain returns the JetStream domain that serves the clients of the named cluster, or "" for
+// the hubs' domain. A leaf without a domain uses the domain of the cluster that it connects to.
 func leafDomain(top cluster.Topology, name string) string {
 	for range top.Clusters {
 		site, _ := top.Site(name)

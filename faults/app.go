@@ -7,8 +7,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// applicationFaults lists the faults on a user's application. Those that are [Instant] wait for a
-// message, and strike one of each stream or consumer.
+// applicationFaults returns the definitions of the faults that hit a user's application. The
+// [Instant] faults wait for matching traffic and hit one message per stream or consumer.
 func applicationFaults() []Definition {
 	const (
 		byProxy = "the proxy between the application and the nodes"
@@ -16,7 +16,7 @@ func applicationFaults() []Definition {
 	)
 	define := func(name, doc, mechanism string, traits Trait) Definition {
 		d := Definition{Name: name, Group: "application", On: OnApp, Doc: doc, Mechanism: mechanism, Traits: traits}
-		return withParams(d, struct{}{}, func(struct{}, Call) (Fault, error) { return onApp{newTarget(name, nil)}, nil })
+		return withParams(d, struct{}{}, func(struct{}, Call) (Fault, error) { return appStub{newTarget(name, nil)}, nil })
 	}
 	return []Definition{
 		define("drop-publish-ack", "lets a stream store a publish, and drops the ack", byProxy, Instant),
@@ -34,17 +34,18 @@ func applicationFaults() []Definition {
 
 var errOnApp = errors.New("only the engine can make a fault on an application: a cluster has none")
 
-// onApp lets a step be checked like any other. The client that runs the application makes the fault.
-type onApp struct{ target }
+// appStub stands in for an application fault, so that its step can be validated like any
+// other. It cannot be injected: the client that runs the application carries out the real fault.
+type appStub struct{ target }
 
-func (onApp) Needs() []cluster.Capability                   { return nil }
-func (onApp) Inject(context.Context, cluster.Cluster) error { return errOnApp }
-func (onApp) Heal(context.Context, cluster.Cluster) error   { return nil }
+func (appStub) Needs() []cluster.Capability                   { return nil }
+func (appStub) Inject(context.Context, cluster.Cluster) error { return errOnApp }
+func (appStub) Heal(context.Context, cluster.Cluster) error   { return nil }
 
-func (onApp) InForce(context.Context, cluster.Cluster) (Observation, error) {
+func (appStub) InForce(context.Context, cluster.Cluster) (Observation, error) {
 	return Observation{}, errOnApp
 }
 
-func (onApp) ProbeOthers(context.Context, cluster.Cluster, ...cluster.NodeID) (Observation, bool, error) {
+func (appStub) ProbeOthers(context.Context, cluster.Cluster, ...cluster.NodeID) (Observation, bool, error) {
 	return Observation{}, false, nil
 }

@@ -9,13 +9,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Check returns why a step cannot be played in a topology. It starts nothing, and does not know
-// which streams exist.
+// Check validates a step against a topology and returns an error if the step cannot run there. It
+// starts no nodes, so it cannot tell whether the target's stream exists.
 func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topology) error {
 	if err := target.check(d.On, top); err != nil {
 		return fmt.Errorf("%s on %q: %w", d.Name, target, err)
 	}
-	if n := target.most(top); d.On == OnNodes && n < d.MinVictims {
+	if n := target.maxVictims(top); d.On == OnNodes && n < d.MinVictims {
 		return fmt.Errorf("%s needs %d nodes, and its target is %d: use 'all', or names such as 'n1 n2'", d.Name,
 			d.MinVictims, n)
 	}
@@ -26,7 +26,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 	if err != nil {
 		return err
 	}
-	if f, ok := f.(fitting); ok {
+	if f, ok := f.(topologyChecker); ok {
 		if err := f.fits(target, top); err != nil {
 			return fmt.Errorf("%s: %w", d.Name, err)
 		}
@@ -34,7 +34,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 	return nil
 }
 
-// checkStore refuses a fault of the disk on a leaf that stores nothing.
+// checkStore rejects a disk fault whose target may select a leaf node without JetStream storage.
 func (d Definition) checkStore(target Target, top cluster.Topology) error {
 	if d.Group != "disk" || d.Name == "power-failure" { // any host can lose its power
 		return nil
@@ -47,12 +47,13 @@ func (d Definition) checkStore(target Target, top cluster.Topology) error {
 	return nil
 }
 
-// fitting is a fault that not every topology can take, depending on its parameters.
-type fitting interface {
+// topologyChecker is implemented by faults that, depending on their parameters, are impossible in
+// some topologies. fits returns an error that explains why.
+type topologyChecker interface {
 	fits(Target, cluster.Topology) error
 }
 
-// check returns why the target is not an object of that kind in the topology.
+// check returns an error unless t is a valid target of the given kind in the topology.
 func (t Target) check(on Object, top cluster.Topology) error {
 	if err := t.checkNames(top); err != nil {
 		return err
@@ -68,12 +69,13 @@ func (t Target) check(on Object, top cluster.Topology) error {
 		return errors.New("it needs a Raft group as its target: meta, STREAM or STREAM/consumer")
 	case on == OnNodes && t.Stream != "" && t.Role == "" && len(t.Nodes) == 0:
 		return fmt.Errorf("it needs nodes as its target, such as 'leader of %s'", t.object())
-	case on == OnNodes && t.most(top) == 0 && t.Role == RoleMinority:
+	case on == OnNodes && t.maxVictims(top) == 0 && t.Role == RoleMinority:
 		return errors.New("fewer than three nodes have no minority")
 	}
 	return nil
 }
 
+// checkNames verifies that the nodes, cluster, domain and role in t exist and are consistent.
 func (t Target) checkNames(top cluster.Topology) error {
 	for i, id := range t.Nodes {
 		if _, ok := top.Node(id); !ok {
@@ -96,7 +98,8 @@ func (t Target) checkNames(top cluster.Topology) error {
 	return nil
 }
 
-// candidates lists the nodes that the target may pick. Spare ones count: they may have joined.
+// candidates returns the nodes that the target may select. Spare nodes are included, because they
+// may have joined by the time the step runs.
 func (t Target) candidates(top cluster.Topology) (ids []cluster.NodeID) {
 	if len(t.Nodes) > 0 {
 		return t.Nodes
@@ -111,8 +114,8 @@ func (t Target) candidates(top cluster.Topology) (ids []cluster.NodeID) {
 	return ids
 }
 
-// most is how many nodes the target hits at the same time, at most.
-func (t Target) most(top cluster.Topology) int {
+// maxVictims returns the largest number of nodes that the target can select at the same time.
+func (t Target) maxVictims(top cluster.Topology) int {
 	switch {
 	case len(t.Nodes) > 0:
 		return len(t.Nodes)

@@ -6,267 +6,267 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Verb was renamed.
+// Verb is the former name of [Constructor].
 //
 // Deprecated: use [Constructor].
 type Verb = Constructor
 
-// Way was renamed.
+// Way is the former name of [Direction].
 //
 // Deprecated: use [Direction].
 type Way = Direction
 
-// BothWays was renamed.
+// BothWays is the former name of [BothDirections].
 //
 // Deprecated: use [BothDirections].
 const BothWays = BothDirections
 
-// Incoming was renamed.
+// Incoming is the former name of [Inbound].
 //
 // Deprecated: use [Inbound].
 const Incoming = Inbound
 
-// Outgoing was renamed.
+// Outgoing is the former name of [Outbound].
 //
 // Deprecated: use [Outbound].
 const Outgoing = Outbound
 
-// Entry was renamed.
+// Entry is the former name of [Definition].
 //
 // Deprecated: use [Definition].
 type Entry = Definition
 
-// Place was renamed.
+// Place is the former name of [StoreFile].
 //
 // Deprecated: use [StoreFile].
 type Place = StoreFile
 
-// StageError was renamed.
+// StageError is the former name of [ProbeError].
 //
 // Deprecated: use [ProbeError].
 type StageError = ProbeError
 
-// Seen was renamed.
+// Seen is the former name of [IsProbeError].
 //
 // Deprecated: use [IsProbeError].
 func Seen(err error) bool { return IsProbeError(err) }
 
-// ErrAlready was renamed.
+// ErrAlready is the former name of [ErrAlreadyInForce].
 //
 // Deprecated: use [ErrAlreadyInForce].
 var ErrAlready = ErrAlreadyInForce
 
-// ErrBystander was renamed.
+// ErrBystander is the former name of [ErrOthersHit].
 //
 // Deprecated: use [ErrOthersHit].
 var ErrBystander = ErrOthersHit
 
-// ErrNoTarget was renamed.
+// ErrNoTarget is the former name of [ErrNoMatch].
 //
 // Deprecated: use [ErrNoMatch].
 var ErrNoTarget = ErrNoMatch
 
-// ErrUnscoped was renamed.
+// ErrUnscoped is the former name of [ErrNoVictims].
 //
 // Deprecated: use [ErrNoVictims].
 var ErrUnscoped = ErrNoVictims
 
-// Named was renamed.
+// Named is the former name of [Nodes].
 //
 // Deprecated: use [Nodes].
 func Named(ids ...cluster.NodeID) Selector { return Nodes(ids...) }
 
-// HolderOf was renamed.
+// HolderOf is the former name of [ReplicaOf].
 //
 // Deprecated: use [ReplicaOf].
 func HolderOf(stream string) Selector { return ReplicaOf(stream) }
 
-// Disk was renamed.
+// Disk is the former name of [DamageFile].
 //
 // Deprecated: use [DamageFile].
 func Disk(d Damage, p Place) Verb { return DamageFile(d, p) }
 
-// Jump was renamed.
+// Jump is the former name of [ClockJump].
 //
 // Deprecated: use [ClockJump].
 func Jump(offset time.Duration) Verb { return ClockJump(offset) }
 
-// Drift was renamed.
+// Drift is the former name of [ClockDrift].
 //
 // Deprecated: use [ClockDrift].
 func Drift(ppm int64) Verb { return ClockDrift(ppm) }
 
-// Strobe was renamed.
+// Strobe is the former name of [ClockStrobe].
 //
 // Deprecated: use [ClockStrobe].
 func Strobe(swing, period time.Duration) Verb { return ClockStrobe(swing, period) }
 
-// Lossy was renamed.
+// Lossy is the former name of [PacketLoss].
 //
 // Deprecated: use [PacketLoss].
 func Lossy(permille int) Verb { return PacketLoss(permille) }
 
-// Duplicate was renamed.
+// Duplicate is the former name of [DuplicatePackets].
 //
 // Deprecated: use [DuplicatePackets].
 func Duplicate(permille int) Verb { return DuplicatePackets(permille) }
 
-// Corrupt was renamed.
+// Corrupt is the former name of [CorruptPackets].
 //
 // Deprecated: use [CorruptPackets].
 func Corrupt(permille int) Verb { return CorruptPackets(permille) }
 
-// Reorder was renamed.
+// Reorder is the former name of [ReorderPackets].
 //
 // Deprecated: use [ReorderPackets].
 func Reorder(permille int) Verb { return ReorderPackets(permille) }
 
-// Throttle was renamed.
+// Throttle is the former name of [LimitBandwidth].
 //
 // Deprecated: use [LimitBandwidth].
 func Throttle(kbit int) Verb { return LimitBandwidth(kbit) }
 
-// Slow was renamed.
+// Slow is the former name of [Latency].
 //
 // Deprecated: use [Latency].
 func Slow(delay, jitter time.Duration, seed uint64) Verb { return Latency(delay, jitter, seed) }
 
-// Starve was renamed.
+// Starve is the former name of [LimitCPU].
 //
 // Deprecated: use [LimitCPU].
 func Starve(processors float64) Verb { return LimitCPU(processors) }
 
-// Sever was renamed.
+// Sever is the former form of [CutLinks].
 //
 // Deprecated: use CutLinks()(victims...).
 func Sever(victims ...cluster.NodeID) Fault { return CutLinks()(victims...) }
 
-// Split was renamed.
+// Split is the former form of [Partition].
 //
 // Deprecated: use Partition()(victims...).
 func Split(victims ...cluster.NodeID) Fault { return Partition()(victims...) }
 
-// Ring was renamed.
+// Ring is the former form of [MajorityRing].
 //
 // Deprecated: use MajorityRing()(victims...).
 func Ring(victims ...cluster.NodeID) Fault { return MajorityRing()(victims...) }
 
-// Deafen was renamed.
+// Deafen is the former form of [DropInbound].
 //
 // Deprecated: use DropInbound()(victims...).
 func Deafen(victims ...cluster.NodeID) Fault { return DropInbound()(victims...) }
 
-// Mute was renamed.
+// Mute is the former form of [DropOutbound].
 //
 // Deprecated: use DropOutbound()(victims...).
 func Mute(victims ...cluster.NodeID) Fault { return DropOutbound()(victims...) }
 
-// Reset was renamed.
+// Reset is the former form of [ResetConnections].
 //
 // Deprecated: use ResetConnections()(victims...).
 func Reset(victims ...cluster.NodeID) Fault { return ResetConnections()(victims...) }
 
-// OutOfMemory was renamed.
+// OutOfMemory is the former form of [OOMKill].
 //
 // Deprecated: use OOMKill()(victims...).
 func OutOfMemory(victims ...cluster.NodeID) Fault { return OOMKill()(victims...) }
 
-// CommonRate was renamed.
+// CommonRate is the former name of [DefaultBandwidth].
 //
 // Deprecated: use [DefaultBandwidth].
 const CommonRate = DefaultBandwidth
 
-// StarvedCPU was renamed.
+// StarvedCPU is the former name of [DefaultCPU].
 //
 // Deprecated: use [DefaultCPU].
 const StarvedCPU = DefaultCPU
 
-// CommonCorrupt was renamed.
+// CommonCorrupt is the former name of [DefaultCorrupt].
 //
 // Deprecated: use [DefaultCorrupt].
 const CommonCorrupt = DefaultCorrupt
 
-// CommonDelay was renamed.
+// CommonDelay is the former name of [DefaultDelay].
 //
 // Deprecated: use [DefaultDelay].
 const CommonDelay = DefaultDelay
 
-// CommonDrift was renamed.
+// CommonDrift is the former name of [DefaultDrift].
 //
 // Deprecated: use [DefaultDrift].
 const CommonDrift = DefaultDrift
 
-// CommonDuplicate was renamed.
+// CommonDuplicate is the former name of [DefaultDuplicate].
 //
 // Deprecated: use [DefaultDuplicate].
 const CommonDuplicate = DefaultDuplicate
 
-// CommonJitter was renamed.
+// CommonJitter is the former name of [DefaultJitter].
 //
 // Deprecated: use [DefaultJitter].
 const CommonJitter = DefaultJitter
 
-// CommonJump was renamed.
+// CommonJump is the former name of [DefaultJump].
 //
 // Deprecated: use [DefaultJump].
 const CommonJump = DefaultJump
 
-// CommonLoss was renamed.
+// CommonLoss is the former name of [DefaultLoss].
 //
 // Deprecated: use [DefaultLoss].
 const CommonLoss = DefaultLoss
 
-// CommonPeriod was renamed.
+// CommonPeriod is the former name of [DefaultPeriod].
 //
 // Deprecated: use [DefaultPeriod].
 const CommonPeriod = DefaultPeriod
 
-// CommonReorder was renamed.
+// CommonReorder is the former name of [DefaultReorder].
 //
 // Deprecated: use [DefaultReorder].
 const CommonReorder = DefaultReorder
 
-// CommonSwing was renamed.
+// CommonSwing is the former name of [DefaultSwing].
 //
 // Deprecated: use [DefaultSwing].
 const CommonSwing = DefaultSwing
 
-// StageAbsent has moved.
+// StageAbsent has moved to package history.
 //
 // Deprecated: use [history.StageAbsent].
 const StageAbsent = "absent"
 
-// StageDecided has moved.
+// StageDecided has moved to package history.
 //
 // Deprecated: use [history.StageDecided].
 const StageDecided = "decided"
 
-// StageInForce has moved.
+// StageInForce has moved to package history.
 //
 // Deprecated: use [history.StageInForce].
 const StageInForce = "in-force"
 
-// StageBystander was renamed.
+// StageBystander is the former name of [history.StageOthers].
 //
 // Deprecated: use [history.StageOthers].
 const StageBystander = "others"
 
-// StageStillOn has moved.
+// StageStillOn has moved to package history.
 //
 // Deprecated: use [history.StageStillOn].
 const StageStillOn = "still-on"
 
-// StageHealing has moved.
+// StageHealing has moved to package history.
 //
 // Deprecated: use [history.StageHealing].
 const StageHealing = "healing"
 
-// StageHealed has moved.
+// StageHealed has moved to package history.
 //
 // Deprecated: use [history.StageHealed].
 const StageHealed = "healed"
 
-// StageNotSeen has moved.
+// StageNotSeen has moved to package history.
 //
 // Deprecated: use [history.StageNotSeen].
 const StageNotSeen = "not-seen"

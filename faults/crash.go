@@ -16,8 +16,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// crashPoll is how often the harness asks whether a daemon has reached its last write.
-const crashPoll = 10 * time.Millisecond
+// crashPollInterval is how often the harness checks whether a daemon has triggered its trap.
+const crashPollInterval = 10 * time.Millisecond
 
 type crashParams struct {
 	File         string `json:"file" doc:"a part of the path, with * for any text; default: any file"`
@@ -34,22 +34,26 @@ func defineCrash() Definition {
 	return d.takes(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
 }
 
-// crash sets a trap in the file system. The disk stands still from the trapped change on, until the
-// harness has ended the daemon.
+// crash kills a daemon at an exact point in its disk I/O.
 //
-//	armed ── n-th change ──> sprung ── kill or power failure ──> crashed ── Heal ──> started
+// A signal alone cannot be timed that precisely, so Inject arms a trap in each victim's file
+// system. The trap blocks the Nth change (write, sync, rename or removal) to a matching file and
+// freezes the disk. A watcher goroutine polls the trap and then kills the daemon or cuts its power.
+// Because the disk is frozen, the polling delay does not affect which changes were made.
+//
+//	armed ── Nth change ──> triggered ── kill or power failure ──> crashed ── Heal ──> started
 type crash struct {
 	target
 	trap   cluster.DiskFault
-	within time.Duration
+	within time.Duration // how long Inject waits for the crashes; 0 allows them until Heal
 	lease  lease
 
-	mu      sync.Mutex
-	stop    func()                           // ends the watchers; nil if there are none
-	crashed map[cluster.NodeID]cluster.State // the process that was ended
-	failed  error                            // why a watcher gave up
-	spared  map[cluster.NodeID]bool          // victims that have not crashed yet, or did so too late
-	overdue bool                             // the time for the crashes is over
+	mu           sync.Mutex
+	stopWatchers func()                           // stops the watchers and waits for them; nil if none run
+	crashed      map[cluster.NodeID]cluster.State // each crashed victim's process state before the kill
+	watchErr     error                            // errors that stopped a watcher
+	notCrashed   map[cluster.NodeID]bool          // victims that have not crashed, or crashed too late
+	overdue      bool                             // the deadline for the crashes has passed
 }
 
 func crashAt(name string, p crashParams, c Call) (Constructor, error) {
@@ -70,7 +74,8 @@ func (f *crash) Needs() []cluster.Capability {
 	return []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults, cluster.CapPowerFail}
 }
 
-// Inject sets the traps, and waits a while for the crashes.
+// Inject arms the traps and waits up to f.within for every victim to crash. A missing crash is not
+// an error here; InForce and Overdue report it.
 func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	victims, err := f.nodes(c)
 	if err != nil {
@@ -88,26 +93,27 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	}
 	f.lease.keepDisks(ctx, victims, disks)
 	f.mu.Lock()
-	f.spared, f.overdue = map[cluster.NodeID]bool{}, false
+	f.notCrashed, f.overdue = map[cluster.NodeID]bool{}, false
 	for _, n := range victims {
-		f.spared[n.ID()] = true
+		f.notCrashed[n.ID()] = true
 	}
 	f.mu.Unlock()
-	watching, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	// The watchers outlive Inject, because a trap may be triggered at any time until Heal.
+	watchCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var watchers sync.WaitGroup
 	for _, n := range victims {
-		watchers.Go(func() { f.watch(watching, n, disks[n.ID()]) })
+		watchers.Go(func() { f.watch(watchCtx, n, disks[n.ID()]) })
 	}
 	f.mu.Lock()
-	f.stop = func() { cancel(); watchers.Wait() }
+	f.stopWatchers = func() { cancel(); watchers.Wait() }
 	f.mu.Unlock()
 
-	bound, done := context.WithTimeout(ctx, f.within)
+	waitCtx, done := context.WithTimeout(ctx, f.within)
 	defer done()
-	await.Until(bound, crashPoll, func() bool {
+	await.Until(waitCtx, crashPollInterval, func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return len(f.crashed) == len(victims) || f.failed != nil
+		return len(f.crashed) == len(victims) || f.watchErr != nil
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -115,15 +121,15 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	return ctx.Err() // the probe tells whether the daemons have crashed
 }
 
-// Overdue returns an error if the time for the crashes is over and a victim did not crash in that time. The time ends
-// when Inject returns or, with 'within: 0s', when the fault is healed.
+// Overdue returns an error if the deadline has passed and a victim did not crash before it. The
+// deadline passes when Inject returns or, with 'within: 0s', when the fault is healed.
 func (f *crash) Overdue() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.overdue || len(f.spared) == 0 {
+	if !f.overdue || len(f.notCrashed) == 0 {
 		return nil
 	}
-	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.spared))), " and ")
+	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.notCrashed))), " and ")
 	missing := fmt.Sprintf("%s did not reach change %d to %s", nodes, f.trap.Nth, cmp.Or(f.trap.File, "any file"))
 	if f.within == 0 {
 		return fmt.Errorf("%s before the fault was healed", missing)
@@ -132,34 +138,37 @@ func (f *crash) Overdue() error {
 		missing, f.within)
 }
 
-// noteCrash counts a victim's crash unless it came too late. The caller holds f.mu.
+// noteCrash records that a victim crashed, unless the deadline has passed. The caller must hold
+// f.mu.
 func (f *crash) noteCrash(id cluster.NodeID) {
 	if !f.overdue {
-		delete(f.spared, id)
+		delete(f.notCrashed, id)
 	}
 }
 
+// trapOf returns the trap for one victim, with a seed derived from the node's ID.
 func (f *crash) trapOf(id cluster.NodeID) cluster.DiskFault {
 	trap := f.trap
 	trap.ID, trap.Seed = f.Name(), seedOf(id, trap.Seed)
 	return trap
 }
 
-// watch ends the daemon when it has sprung the trap. It looks once more after the end of ctx.
+// watch polls n's trap and kills the daemon once the trap is triggered. When ctx is canceled, it
+// polls one last time before it returns.
 func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) {
-	calls := context.WithoutCancel(ctx)
+	callCtx := context.WithoutCancel(ctx)
 	for last := false; !last; {
-		last = !await.Sleep(ctx, crashPoll)
-		trap, _, err := diskFaultState(calls, n.ID(), d, f.Name())
+		last = !await.Sleep(ctx, crashPollInterval)
+		trap, _, err := diskFaultState(callCtx, n.ID(), d, f.Name())
 		if err == nil && trap.Hit == 0 {
 			continue
 		}
 		var ended cluster.State
 		if err == nil {
-			ended, err = f.end(calls, n, d)
+			ended, err = f.killDaemon(callCtx, n, d)
 		}
 		f.mu.Lock()
-		f.crashed[n.ID()], f.failed = ended, errors.Join(f.failed, nodeError(n.ID(), "crash", err))
+		f.crashed[n.ID()], f.watchErr = ended, errors.Join(f.watchErr, nodeError(n.ID(), "crash", err))
 		if err == nil {
 			f.noteCrash(n.ID())
 		}
@@ -168,9 +177,10 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 	}
 }
 
-// end ends a daemon that has sprung the trap, and returns its process. A simulated one has ended by
+// killDaemon kills a daemon that has triggered the trap, or cuts its power, and then clears the
+// trap. It returns the process state from before the kill. A simulated daemon has already exited by
 // itself.
-func (f *crash) end(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) (cluster.State, error) {
+func (f *crash) killDaemon(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) (cluster.State, error) {
 	s, err := n.State(ctx)
 	switch {
 	case err != nil || !s.Running:
@@ -185,14 +195,14 @@ func (f *crash) end(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) (
 	return s, errors.Join(err, d.ClearDiskFault(ctx, f.Name()))
 }
 
-// Heal removes the traps, and starts the daemons that have crashed.
+// Heal removes the traps and restarts the daemons that crashed.
 func (f *crash) Heal(ctx context.Context, c cluster.Cluster) error {
 	f.mu.Lock()
-	stop := f.stop
-	f.stop = nil
+	stopWatchers := f.stopWatchers
+	f.stopWatchers = nil
 	f.mu.Unlock()
-	if stop != nil {
-		stop()
+	if stopWatchers != nil {
+		stopWatchers()
 	}
 	f.lease.end()
 	victims, err := f.nodes(c)
@@ -211,7 +221,7 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	if err != nil {
 		return err
 	}
-	late, _, err := diskFaultState(ctx, n.ID(), d, f.Name()) // it may have sprung after the last look
+	late, _, err := diskFaultState(ctx, n.ID(), d, f.Name()) // it may have fired after the watcher's last poll
 	if err = errors.Join(err, d.ClearDiskFault(ctx, f.Name())); err != nil {
 		return err
 	}
@@ -231,12 +241,12 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 		f.noteCrash(n.ID())
 	}
 	delete(f.crashed, n.ID())
-	f.failed = nil
+	f.watchErr = nil
 	return nil
 }
 
-// InForce wants crashed daemons. Without a time to wait for that, a trap in the file system is
-// enough.
+// InForce reports the fault as active once every victim has crashed. With 'within: 0s' the crash
+// may come later, so an armed trap is enough.
 func (f *crash) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	return f.observe(ctx, c, f.probe)
 }
@@ -249,7 +259,7 @@ func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 	trap, armed, err := diskFaultState(ctx, n.ID(), d, f.Name())
 	f.mu.Lock()
 	before, crashed := f.crashed[n.ID()]
-	err = errors.Join(err, f.failed)
+	err = errors.Join(err, f.watchErr)
 	f.mu.Unlock()
 	now, stateErr := processState(ctx, n)
 	files := cmp.Or(f.trap.File, "any file")

@@ -11,7 +11,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Ways to damage a file.
+// This file implements the "damage" step, which stops a daemon and corrupts one file in its store.
+//
+// The file and the offset are derived from a single number, so that a step is reproducible. That
+// number is the "pick" parameter, or the step's seed by default. The "bit" parameter selects a
+// different mapping, which is shared with 'chaos explore'; see ChooseBit.
+
+// Values of the "how" parameter.
 const (
 	howBitFlip  = "bit-flip"
 	howTruncate = "truncate"
@@ -42,7 +48,7 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 		return nil, err
 	}
 	stop, file := killAndWait(), matchingFile(cmp.Or(p.Stream, c.Target.Stream), p.File, pick)
-	if p.Stream == "" && p.File != "" { // a pattern may name the files of a Raft group, which lie elsewhere
+	if p.Stream == "" && p.File != "" { // the pattern may match Raft files, which are outside the stream's directory
 		file = matchingFile("", p.File, pick)
 	}
 	fault := damageConstructor(name, damage, file)
@@ -58,6 +64,8 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 	return afterStop(stop, fault), nil
 }
 
+// damage returns the edit that p describes. pick selects the bit within a byte and, unless
+// p.Position is set, the byte offset.
 func (p damageParams) damage(pick int) (Damage, error) {
 	if p.Position != nil {
 		if p.How == howRemove {
@@ -91,8 +99,9 @@ func (p damageParams) damage(pick int) (Damage, error) {
 		choices(p.How, []string{howBitFlip, howTruncate, howRemove}, "use one of"))
 }
 
-// matchingFile is one of the files that are not empty, belong to a stream and match a pattern.
-// Either may be "".
+// matchingFile selects one non-empty file that belongs to stream and matches pattern, using pick as
+// an index into the sorted matches. An empty stream means any stream, and an empty pattern means
+// any message block.
 func matchingFile(stream, pattern string, pick int) StoreFile {
 	name, dir := "file like "+pattern, ""
 	if pattern == "" {
@@ -113,8 +122,10 @@ func matchingFile(stream, pattern string, pick int) StoreFile {
 	}}
 }
 
-// ChooseBit returns the file that the parameters file and bit of damage choose, and the offset in bits.
-// An empty file passes the choice on to the next one.
+// ChooseBit returns the file and the bit offset that the damage fault flips for its "file"
+// (pattern) and "bit" parameters. Consecutive values of bit rotate through the matching files in
+// path order, and each full rotation advances the offset by one bit. If the selected file is empty,
+// the next one is used. ChooseBit returns [ErrNoFile] if no non-empty file matches.
 func ChooseBit(files []cluster.FileInfo, pattern string, bit int) (cluster.FileInfo, int64, error) {
 	found := slices.DeleteFunc(slices.Clone(files), func(f cluster.FileInfo) bool {
 		return !cluster.PathHas(f.Path, pattern)
@@ -136,7 +147,7 @@ func flipChosenBit(name, pattern string, bit int) Constructor {
 		return []cluster.FileInfo{f}, err
 	}}
 	return damageAmong(name, file, func(files []cluster.FileInfo) Damage {
-		_, at, _ := ChooseBit(files, pattern, bit) // the search for the file reports the error
+		_, at, _ := ChooseBit(files, pattern, bit) // the file selector above reports the error
 		return Damage{howBitFlip, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
 			return flip(f, read, at/8, 1<<(at%8))
 		}}

@@ -15,18 +15,24 @@ type Definition struct {
 	Name       string // "kill"
 	Group      string // process, network, disk, clock, resources, operator or application
 	Doc        string // what it does, in one sentence
-	Mechanism  string // how it is made
-	MinVictims int    // the fewest nodes that it needs
-	// New makes it with its default parameters. Only the entries of [Catalogue] have it.
+	Mechanism  string // how it is implemented
+	MinVictims int    // the minimum number of victims
+	// New creates the fault with its default parameters. It is nil except in the entries of
+	// [Catalogue].
 	New Constructor
 
-	On     Object // what its target names
+	On     Object // the kind of target that it takes
 	Traits Trait
-	// Params is the struct of its parameters; nil for none. The tags of its fields are "json" for the key,
-	// "doc", "need" for one without a default, "file" for one whose content a file names, and "wait" for a time
-	// that a dry run shows.
+	// Params is the struct type of the parameters. Its fields use these tags:
+	//
+	//	json    the parameter's key
+	//	doc     its description
+	//	need    the parameter is required
+	//	file    the step gives the name of a file
+	//	secret  the value is withheld from the public form of a step
+	//	wait    the value is a waiting time, which a dry run shows
 	Params reflect.Type
-	// Make makes it for one step. It returns an error for parameters that are not valid.
+	// Make creates the fault for one step. It returns an error if the parameters are invalid.
 	Make func(Call) (Fault, error)
 
 	parameters []Parameter
@@ -48,24 +54,24 @@ const (
 	OnApp      Object = "application"
 )
 
-// Trait is something that planners and claims must know about a fault.
+// Trait is a bit set of the properties of a fault that planners and checkers depend on.
 type Trait uint
 
 // Traits. A definition has any number of them.
 const (
-	EndsProcess Trait = 1 << iota // the daemon exits, or had exited
-	LosesData                     // what the node had stored and synced is lost or damaged
-	MovesClock
-	Instant // it is done once and stays done: it has no duration, and nothing heals it
+	EndsProcess Trait = 1 << iota // the daemon exits, or must already have exited
+	LosesData                     // data that the node had synced is lost or corrupted
+	MovesClock                    // the daemon's clock is changed
+	Instant                       // a one-time change that has no duration and is never healed
 
-	wholeCluster  // a step without a target aims at all nodes
+	wholeCluster  // the default target is all nodes
 	kills         // the daemon gets no time to save its state
-	cutsPower     // what the node had not synced may be lost
-	failsDisk     // reads, writes or syncs fail, and the daemon may give up
-	dropsReplicas // the cluster goes on without the node's own data, although that is sound
+	cutsPower     // unsynced data may be lost
+	failsDisk     // reads, writes or syncs fail, and the daemon may exit
+	dropsReplicas // the cluster continues without the node's data, although it is intact
 )
 
-// Has reports whether the definition has a trait.
+// Has reports whether the definition has any of the traits in t.
 func (d Definition) Has(t Trait) bool { return d.Traits&t != 0 }
 
 // Needs lists the capabilities that a backend must have for the default parameters.
@@ -76,8 +82,8 @@ func (d Definition) Needs() []cluster.Capability {
 	return d.NeedsFor(Target{}, nil)
 }
 
-// NeedsFor lists the capabilities that a backend must have for one step. It is empty for a step
-// that [Definition.Check] refuses.
+// NeedsFor lists the capabilities that a backend must have for one step. It returns nil if the
+// step's parameters are invalid.
 func (d Definition) NeedsFor(target Target, args json.RawMessage) []cluster.Capability {
 	f, err := d.Make(Call{Target: target, Args: args})
 	if err != nil {
@@ -86,36 +92,37 @@ func (d Definition) NeedsFor(target Target, args json.RawMessage) []cluster.Capa
 	return f.Needs()
 }
 
-// Parameter describes one key of a step.
+// Parameter describes one parameter of a step.
 type Parameter struct {
 	Name     string `json:"name"`
 	Doc      string `json:"doc"`
-	Default  string `json:"default,omitempty"` // as a file has it; "" if Doc tells, or there is none
+	Default  string `json:"default,omitempty"` // as written in a step; "" if there is none or Doc describes it
 	Required bool   `json:"required,omitempty"`
 }
 
-// Parameters lists the keys that a step takes.
+// Parameters lists the parameters that a step accepts.
 func (d Definition) Parameters() []Parameter { return slices.Clone(d.parameters) }
 
-// Call is what a step gives to a definition.
+// Call holds the inputs from which a [Definition] creates the fault for one step.
 type Call struct {
 	Target  Target
-	Victims []cluster.NodeID // that Target selected; nil unless the definition is on nodes
+	Victims []cluster.NodeID // the nodes that Target selected; nil unless the definition is OnNodes
 	Args    json.RawMessage  // an object with the keys of Params; nil for the defaults
 	Seed    uint64           // for random choices
-	// Operator is for operator actions. Without one they can be made and checked, but not performed.
+	// Operator is used by operator actions. If it is nil, an action can be created and validated
+	// but not performed.
 	Operator *Operator
 }
 
-// Duration is a parameter that JSON has as "1.5s".
+// Duration is a time.Duration parameter that is encoded as a string such as "1.5s".
 type Duration time.Duration
 
 func (d Duration) String() string { return time.Duration(d).String() }
 
-// MarshalText writes "1.5s".
+// MarshalText formats d as a string such as "1.5s".
 func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// UnmarshalText reads what MarshalText writes.
+// UnmarshalText parses a duration such as "1.5s" or "14d".
 func (d *Duration) UnmarshalText(b []byte) error {
 	parsed, err := spelling.ParseDuration(string(b))
 	*d = Duration(parsed)

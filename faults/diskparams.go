@@ -9,7 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// maxDiskDelay keeps a probe, with jitter, within its bound.
+// maxDiskDelay is the largest allowed delay. Jitter can double it, and a delayed operation must
+// still finish within the probe timeout.
 const maxDiskDelay = Duration(4 * time.Second)
 
 type fullDiskParams struct {
@@ -53,6 +54,8 @@ func delayingDisk(kind cluster.DiskFaultKind) paramSet {
 	})
 }
 
+// diskStep returns the constructor for a disk fault that affects the given percentage of
+// operations. If restart is set, healing also restarts the daemon.
 func diskStep(name string, want cluster.DiskFault, percent float64, restart bool) (Constructor, error) {
 	if want.Under != "" && (!fs.ValidPath(want.Under) || want.Under == ".") {
 		return nil, fmt.Errorf("under is %q: use a path within the store, with no slash at either end", want.Under)

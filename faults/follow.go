@@ -8,16 +8,21 @@ import (
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
-// follower is a fault whose rules name nodes.
-type follower interface {
-	// follow replaces the rules in force if a node has joined, or has got another address.
-	follow(ctx context.Context, c cluster.Cluster) error
+// This file keeps network faults correct while the cluster changes. Their rules match peers by
+// address, so a node that joins or gets a new address during a partition would otherwise reach both
+// sides. The rules are refreshed whenever the lease is renewed, and before an operator action
+// starts a node.
+
+// ruleRefresher is a fault whose rules depend on the cluster's nodes and their addresses.
+type ruleRefresher interface {
+	// refreshRules replaces the active rules if a node has joined or changed its address.
+	refreshRules(ctx context.Context, c cluster.Cluster) error
 }
 
-func followAll(ctx context.Context, c cluster.Cluster, faults []Fault) error {
+func refreshAllRules(ctx context.Context, c cluster.Cluster, faults []Fault) error {
 	for _, f := range faults {
-		if f, ok := f.(follower); ok {
-			if err := f.follow(ctx, c); err != nil {
+		if f, ok := f.(ruleRefresher); ok {
+			if err := f.refreshRules(ctx, c); err != nil {
 				return err
 			}
 		}
@@ -25,13 +30,13 @@ func followAll(ctx context.Context, c cluster.Cluster, faults []Fault) error {
 	return nil
 }
 
-func (f *networkFault) follow(ctx context.Context, c cluster.Cluster) error {
+func (f *networkFault) refreshRules(ctx context.Context, c cluster.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.addrs == nil || f.params.Action == agent.ActionHalfOpen { // that hits only the connections of its time
+	if f.addrs == nil || f.params.Action == agent.ActionHalfOpen { // half-open hits only existing connections
 		return nil
 	}
-	f.plan = f.grown(*f.plan, c)
+	f.plan = f.withJoinedNodes(*f.plan, c)
 	ends, err := f.plan.ends()
 	if err != nil || slices.Equal(f.addrs, peerAddrs(ends)) {
 		return err
@@ -43,14 +48,16 @@ func (f *networkFault) follow(ctx context.Context, c cluster.Cluster) error {
 	return nil
 }
 
-// grown returns the plan with the nodes that have joined since. One that joins a cluster of victims is
-// on their side.
-func (f *networkFault) grown(p networkPlan, c cluster.Cluster) *networkPlan {
+// withJoinedNodes returns a copy of p that includes the nodes that have joined since p was made. A
+// new node becomes a victim if all the planned nodes of its cluster are victims, so that a cluster
+// that was cut off stays together. That does not apply to faults that need several victims or that
+// block a victim's port.
+func (f *networkFault) withJoinedNodes(p networkPlan, c cluster.Cluster) *networkPlan {
 	ids := idsOf(p.nodes)
 	for _, n := range without(c, ids) {
 		site, _ := p.top.SiteOf(n.ID())
-		spared := func(id cluster.NodeID) bool { return slices.Contains(ids, id) && !slices.Contains(p.victims, id) }
-		if len(site.Nodes) > 0 && !slices.ContainsFunc(site.IDs(), spared) && f.minVictims == 1 && !f.ownPort {
+		isNonVictim := func(id cluster.NodeID) bool { return slices.Contains(ids, id) && !slices.Contains(p.victims, id) }
+		if len(site.Nodes) > 0 && !slices.ContainsFunc(site.IDs(), isNonVictim) && f.minVictims == 1 && !f.ownPort {
 			p.victims = append(slices.Clip(p.victims), n.ID())
 		}
 		p.nodes = append(slices.Clip(p.nodes), n)
@@ -66,12 +73,13 @@ func idsOf(nodes []cluster.Node) (ids []cluster.NodeID) {
 	return ids
 }
 
-// renewJoined keeps the lease at the ends that are not among the first nodes.
-func (f *networkFault) renewJoined(ctx context.Context, c cluster.Cluster, first []cluster.NodeID) error {
+// renewJoined renews the fault's lease on the nodes that joined after the injection. original lists
+// the nodes that were present at the injection.
+func (f *networkFault) renewJoined(ctx context.Context, c cluster.Cluster, original []cluster.NodeID) error {
 	ends, err := f.ends(c)
 	if err != nil {
 		return err
 	}
-	return forEach(slices.DeleteFunc(ends, func(e end) bool { return slices.Contains(first, e.id) }),
+	return forEach(slices.DeleteFunc(ends, func(e end) bool { return slices.Contains(original, e.id) }),
 		func(e end) error { return e.renew(ctx) })
 }

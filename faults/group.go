@@ -131,7 +131,7 @@ func (g *group) merge(seen []Observation) Observation {
 
 func (g *group) fits(t Target, top cluster.Topology) error {
 	for _, p := range g.parts {
-		if p, ok := p.(fitting); ok {
+		if p, ok := p.(topologyChecker); ok {
 			if err := p.fits(t, top); err != nil {
 				return err
 			}
@@ -140,6 +140,6 @@ func (g *group) fits(t Target, top cluster.Topology) error {
 	return nil
 }
 
-func (g *group) follow(ctx context.Context, c cluster.Cluster) error {
-	return followAll(ctx, c, g.parts)
+func (g *group) refreshRules(ctx context.Context, c cluster.Cluster) error {
+	return refreshAllRules(ctx, c, g.parts)
 }

@@ -155,9 +155,9 @@ func (i *Injector) checkOthers(ctx context.Context, f Fault) error {
 	began := time.Now()
 	bound, cancel := context.WithTimeout(ctx, cmp.Or(i.Limits.Probe, defaultProbe))
 	defer cancel()
-	exclude := i.others.with(f)
+	exclude := i.others.victimsDuring(f)
 	o, ok, err := f.ProbeOthers(bound, i.Cluster, exclude...)
-	if now := i.others.with(f); len(now) > len(exclude) && (err != nil || o.InForce) { // a fault began meanwhile
+	if now := i.others.victimsDuring(f); len(now) > len(exclude) && (err != nil || o.InForce) { // a fault began meanwhile
 		o, ok, err = f.ProbeOthers(bound, i.Cluster, now...)
 	}
 	if err != nil {

@@ -9,37 +9,39 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// The parameter "link" is a kind of link, or one of these.
+// Values of the "link" parameter in addition to the link kinds of package cluster.
 const (
 	linkNodes cluster.Link = "nodes" // routes, gateways and leaf links
-	linkAll   cluster.Link = "all"   // those and the clients' connections
+	linkAll   cluster.Link = "all"   // links between nodes, plus client connections
 )
 
-// linkParams are the parameters of a network fault that has no others.
+// linkParams are the parameters of a network fault whose only parameter is "link".
 type linkParams struct {
 	Link cluster.Link `json:"link" doc:"nodes, route, gateway, leaf, client, or all"`
 }
 
-// nodeLinkParams are those of a fault that cannot hit clients.
+// nodeLinkParams replaces linkParams for faults that cannot affect client connections.
 type nodeLinkParams struct {
 	Link cluster.Link `json:"link" doc:"nodes, route, gateway or leaf"`
 }
 
-// onAnyLink lets a step choose the links of a fault. clients is its form for client connections.
+// onAnyLink adds a "link" parameter to a fault. The constructor nodes is used for links between
+// nodes, and clients for client connections.
 func onAnyLink(nodes, clients Constructor) paramSet {
 	return params(linkParams{linkNodes}, func(name string, p linkParams, _ Call) (Constructor, error) {
 		return onLink(name, p.Link, nodes, clients)
 	})
 }
 
-// onNodeLinks lets a step choose among the links between nodes.
+// onNodeLinks adds a "link" parameter that accepts only links between nodes.
 func onNodeLinks(nodes Constructor) paramSet {
 	return params(nodeLinkParams{linkNodes}, func(name string, p nodeLinkParams, _ Call) (Constructor, error) {
 		return onLink(name, p.Link, nodes, nil)
 	})
 }
 
-// onLink limits a network fault to a kind of link. clients is nil if it cannot hit clients.
+// onLink returns the constructor that applies a network fault to the given kind of link. clients is
+// nil if the fault cannot affect client connections.
 func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constructor, error) {
 	allowed := []string{string(linkNodes), string(cluster.LinkRoute), string(cluster.LinkGateway),
 		string(cluster.LinkLeaf)}
@@ -50,20 +52,21 @@ func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constru
 	case !slices.Contains(allowed, string(kind)):
 		return nil, fmt.Errorf("link cannot be %q%s", kind, choices(string(kind), allowed, "use one of"))
 	case kind == cluster.LinkClient:
-		return adapt(clients, name, ""), nil
+		return restrictToLink(clients, name, ""), nil
 	case kind == linkAll:
 		return func(victims ...cluster.NodeID) Fault {
-			return Group(newTarget(name, victims).Name(), adapt(nodes, name, "")(victims...),
-				adapt(clients, name, "")(victims...))
+			return Group(newTarget(name, victims).Name(), restrictToLink(nodes, name, "")(victims...),
+				restrictToLink(clients, name, "")(victims...))
 		}, nil
 	case kind == linkNodes:
 		kind = ""
 	}
-	return adapt(nodes, name, kind), nil
+	return restrictToLink(nodes, name, kind), nil
 }
 
-// adapt gives a network fault a name, and limits it to one kind of link between nodes; "" for all.
-func adapt(network Constructor, name string, only cluster.Link) Constructor {
+// restrictToLink renames a network fault and restricts it to one kind of link between nodes. If
+// only is "", the fault affects every kind.
+func restrictToLink(network Constructor, name string, only cluster.Link) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		made := network(victims...)
 		if f, ok := made.(*networkFault); ok {
@@ -76,11 +79,11 @@ func adapt(network Constructor, name string, only cluster.Link) Constructor {
 // cutAll defines a fault that cuts all links of one kind that the victims have.
 func cutAll(name, doc string, kind cluster.Link) Definition {
 	d := Definition{Name: name, Group: "network", Doc: doc, Mechanism: byNftables, MinVictims: 1}
-	return d.takes(noParams(adapt(Isolate(), name, kind)))
+	return d.takes(noParams(restrictToLink(Isolate(), name, kind)))
 }
 
-// linkOf is the kind of link between two nodes, or "". A node that the topology does not know has
-// routes.
+// linkOf returns the kind of link between two nodes, or "" if they are not linked. A node that is
+// not in the topology is assumed to be connected by routes.
 func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
 	_, knowsA := top.Node(a)
 	_, knowsB := top.Node(b)
@@ -90,8 +93,9 @@ func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
 	return top.Between(a, b)
 }
 
-// rulesIn lists the fault's rules for the links that exist, and are of its kind. Two nodes have at
-// most one kind of link, so a rule needs no ports.
+// rulesIn returns the fault's rules, restricted to the links that exist in the topology and match
+// f.only. Two nodes share at most one kind of link, so filtering by peer is enough and no ports are
+// needed.
 func (f *networkFault) rulesIn(top cluster.Topology, all, victims []cluster.NodeID) []rule {
 	rules := f.rules(all, victims)
 	if f.ownPort {
@@ -113,7 +117,9 @@ func (f *networkFault) linkName() string {
 	return string(f.only) + " link"
 }
 
-// fits returns an error if the fault would find no link to hit.
+// fits returns an error if the fault would have no link to affect. If the victim is chosen blindly
+// ("each", or "random" without a stream), every candidate must have such a link. For other roles
+// one candidate is enough.
 func (f *networkFault) fits(t Target, top cluster.Topology) error {
 	all, candidates := cluster.Site{Nodes: top.Nodes()}.IDs(), t.candidates(top)
 	if slices.Contains(f.params.PeerPorts, dnsPort) && len(all) == 1 {

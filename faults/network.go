@@ -176,7 +176,7 @@ func (f *networkFault) Inject(ctx context.Context, c cluster.Cluster) error {
 		peers = append(peers, e.peer)
 	}
 	f.lease.keep(ctx, peers, func(ctx context.Context) error {
-		return errors.Join(f.follow(ctx, c), f.renewJoined(ctx, c, idsOf(plan.nodes)))
+		return errors.Join(f.refreshRules(ctx, c), f.renewJoined(ctx, c, idsOf(plan.nodes)))
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -217,7 +217,7 @@ func (f *networkFault) Heal(ctx context.Context, c cluster.Cluster) error {
 
 // InForce measures the fault at all ends.
 func (f *networkFault) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
-	if err := f.follow(ctx, c); err != nil {
+	if err := f.refreshRules(ctx, c); err != nil {
 		return Observation{}, err
 	}
 	ends, err := f.ends(c)

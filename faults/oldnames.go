@@ -2,7 +2,7 @@ package faults
 
 import "slices"
 
-// formerNames are the names that faults had in earlier releases, by today's name.
+// formerNames maps a fault's current name to its names in earlier releases.
 var formerNames = map[string][]string{
 	"corrupt-packets":   {"corrupt"},
 	"cut-links":         {"sever"},

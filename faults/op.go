@@ -15,14 +15,28 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// idleBound is how long an action waits for something to do, such as a message to purge.
-const idleBound = 3 * time.Second
+// This file is the framework for operator actions: changes that an administrator makes to a running
+// cluster, such as purging a stream or removing a node. Each action is defined in a file op_NAME.go
+// and involves three types:
+//
+//   - An operation holds the logic of one action: prepare, perform and probe.
+//   - A console gives the operation connections, retries and history recording.
+//   - An action wraps both and implements Fault.
+//
+// A successful API response does not prove that an action worked. The probe reads the cluster's
+// state and reports whether the action's goal holds, for example that the stream is gone or has a
+// different leader. The goal may hold before the action starts. The action then succeeds, but its
+// events say that it had nothing to do.
 
-// dataHeld marks the events of an action whose goal held before it.
+// idleTimeout is how long an action whose goal already holds waits for something to do, such as a
+// message to purge.
+const idleTimeout = 3 * time.Second
+
+// dataHeld is the event data key that marks an action whose goal held before the action started.
 const dataHeld = "held_already"
 
-// ErrRefused means that the server refused an operator action, or that the action cannot be done.
-// That is a mistake in the plan, and says nothing about the cluster.
+// ErrRefused means that the server rejected an operator action, or that the action is impossible.
+// It indicates a mistake in the test plan, not a failure of the cluster.
 var ErrRefused = errors.New("refused")
 
 // errNoEffect means that the cluster did not answer an action in time, or did not carry it out.
@@ -43,27 +57,29 @@ func operatorActions() []Definition {
 	}
 }
 
-// operation is what one kind of action does.
+// operation is the logic of one kind of operator action.
 type operation interface {
-	// prepare reads the state that probe compares with. It changes nothing.
+	// prepare reads the baseline state that probe compares against. It does not change the cluster,
+	// and may be called more than once.
 	prepare(ctx context.Context) error
-	// perform acts, and returns when [console.await] has seen the effect.
+	// perform carries out the action and returns once [console.await] has seen the effect.
 	perform(ctx context.Context) error
-	// probe reads the cluster's state once.
+	// probe reads the cluster's state once, and sets InForce if the action's goal holds.
 	probe(ctx context.Context) (Observation, error)
 }
 
-// Requirements are what a plan must provide for a step, besides the capabilities of its backend.
+// Requirements lists what a test plan must provide for a step, in addition to backend capabilities.
 type Requirements struct {
 	Builds []string         // keys of Spec.Builds
-	Nodes  []cluster.NodeID // that join: each is a spare node, or one that an earlier step removes
+	Nodes  []cluster.NodeID // nodes that join; each must be a spare or removed by an earlier step
 	DNS    bool             // see Topology.DNS
 	System bool             // a user of the system account
 	Backup bool             // an earlier backup-stream of the same target
-	Only   cluster.Kind     // the one program that can take the step; "" for any
+	Only   cluster.Kind     // the only kind of server that supports the step; "" for any
 }
 
-// Requires tells what a plan must provide for a step. It leaves invalid arguments to Check.
+// Requires returns what a test plan must provide for a step. It returns the zero value for invalid
+// arguments, which [Definition.Check] reports.
 func (d Definition) Requires(target Target, args json.RawMessage) Requirements {
 	f, _ := d.Make(Call{Target: target, Args: args})
 	if a, ok := f.(*action); ok {
@@ -72,7 +88,7 @@ func (d Definition) Requires(target Target, args json.RawMessage) Requirements {
 	return Requirements{}
 }
 
-// DefaultTarget is the target of a step that names none.
+// DefaultTarget returns the target to use for a step that does not specify one.
 func (d Definition) DefaultTarget() Target {
 	if d.Has(wholeCluster) {
 		return Target{Role: RoleAll}
@@ -80,8 +96,9 @@ func (d Definition) DefaultTarget() Target {
 	return Target{}
 }
 
-// defineAction completes the definition of an action whose parameters are a P. build checks them,
-// and notes in the console what the step needs.
+// defineAction completes the definition of an operator action with parameters of type P. build
+// validates the parameters, records the step's requirements in the console, and returns the
+// operation.
 func defineAction[P any](d Definition, defaults P, build func(P, *console) (operation, error)) Definition {
 	d.Group, d.Traits = GroupOperator, d.Traits|Instant
 	if d.On == OnNodes {
@@ -97,7 +114,7 @@ func defineAction[P any](d Definition, defaults P, build func(P, *console) (oper
 	})
 }
 
-// action makes a [Fault] of an operation. It stays done: nothing heals it.
+// action adapts an operation to the [Fault] interface. Its effect is permanent.
 type action struct {
 	target
 	*console
@@ -106,7 +123,7 @@ type action struct {
 	prepared, done bool
 }
 
-// Name is "purge[ORDERS]" or "add-node[n4]".
+// Name returns the action and its target, such as "purge[ORDERS]" or "add-node[n4]".
 func (a *action) Name() string {
 	if len(a.victims) > 0 {
 		return a.target.Name()
@@ -114,14 +131,15 @@ func (a *action) Name() string {
 	return a.fault + "[" + a.object() + "]"
 }
 
-// Victims are the nodes that the action is aimed at; none for a stream, a consumer or an account.
+// Victims returns the target nodes. It is empty if the target is a stream, a consumer or an
+// account.
 func (a *action) Victims() []cluster.NodeID { return a.target.Victims() }
 
 // Needs lists the capabilities that a backend must have.
 func (a *action) Needs() []cluster.Capability { return a.needs }
 
 // HeldAlready reports whether the goal held before the action.
-func (a *action) HeldAlready() bool { return a.held }
+func (a *action) HeldAlready() bool { return a.heldAlready }
 
 func (a *action) fits(_ Target, t cluster.Topology) error {
 	if op, ok := a.op.(interface{ fits(cluster.Topology) error }); ok {
@@ -130,8 +148,10 @@ func (a *action) fits(_ Target, t cluster.Topology) error {
 	return nil
 }
 
-// begin prepares the operation once. It notes whether its goal holds already.
-func (a *action) begin(ctx context.Context, c cluster.Cluster) (err error) {
+// ensurePrepared prepares the operation, unless that is already done, and records whether its goal
+// already holds. If the goal holds, it prepares again for up to idleTimeout in case work turns up:
+// a stream that is empty now may soon have messages to purge.
+func (a *action) ensurePrepared(ctx context.Context, c cluster.Cluster) (err error) {
 	if a.prepared {
 		return nil
 	}
@@ -139,18 +159,18 @@ func (a *action) begin(ctx context.Context, c cluster.Cluster) (err error) {
 		return errors.New("the step has no Call.Operator")
 	}
 	a.cluster = c
-	for until := time.Now().Add(idleBound); ; {
+	for deadline := time.Now().Add(idleTimeout); ; {
 		if err := a.op.prepare(ctx); err != nil {
 			return err
 		}
 		if err := a.retry(ctx, func() (err error) { a.last, err = a.op.probe(ctx); return err }); err != nil {
 			return err
 		}
-		if !a.last.InForce || a.resends || time.Now().After(until) {
-			a.prepared, a.held = true, a.last.InForce
+		if !a.last.InForce || a.alwaysSend || time.Now().After(deadline) {
+			a.prepared, a.heldAlready = true, a.last.InForce
 			return nil
 		}
-		if !await.Sleep(ctx, retryPause) {
+		if !await.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}
@@ -158,21 +178,22 @@ func (a *action) begin(ctx context.Context, c cluster.Cluster) (err error) {
 
 // Inject carries the action out.
 func (a *action) Inject(ctx context.Context, c cluster.Cluster) error {
-	err := a.begin(ctx, c)
-	if err == nil && (!a.held || a.resends) {
+	err := a.ensurePrepared(ctx, c)
+	if err == nil && (!a.heldAlready || a.alwaysSend) {
 		err = a.op.perform(ctx)
 	}
 	a.done = err == nil
 	return err
 }
 
-// InForce probes the cluster. Once the action is done it returns the probe that saw the effect: the
-// cluster is free to elect another leader afterwards.
+// InForce probes the cluster. Once the action is done, it returns the observation that confirmed
+// the effect instead, because the state may legitimately change again. After a step-down, for
+// example, the old leader may be re-elected.
 func (a *action) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	if a.done {
 		return a.last, nil
 	}
-	if err := a.begin(ctx, c); err != nil {
+	if err := a.ensurePrepared(ctx, c); err != nil {
 		return Observation{}, err
 	}
 	return a.op.probe(ctx)
@@ -183,14 +204,14 @@ func (a *action) ProbeOthers(context.Context, cluster.Cluster, ...cluster.NodeID
 	return Observation{}, false, nil
 }
 
-// Heal undoes nothing. It closes the action's connections.
+// Heal closes the action's connections. It does not undo the action.
 func (a *action) Heal(context.Context, cluster.Cluster) error {
-	a.hangUp()
+	a.closeConns()
 	a.done = false
 	return nil
 }
 
-// actionOf returns the action that f is, or is the no-op of.
+// actionOf returns f as an action, unwrapping a [Noop] if necessary.
 func actionOf(f Fault) (*action, bool) {
 	if n, ok := f.(noop); ok {
 		f = n.Fault
@@ -199,20 +220,20 @@ func actionOf(f Fault) (*action, bool) {
 	return a, ok
 }
 
-// perform takes an action through its stages:
+// perform runs an operator action and reports its stages. f is either a itself or a [Noop] of a.
 //
 //	absent -> decided -> (perform) -> in-force
 //	   |                     |
 //	   +---------------------+--- not-seen, and an error
 //
-// An action whose goal holds already has the same stages, marked with dataHeld.
+// An action whose goal already holds goes through the same stages, marked with dataHeld.
 func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
-	defer a.hangUp()
-	a.inForce = &i.others
+	defer a.closeConns()
+	a.activeFaults = &i.others
 	began := time.Now()
 	report := func(stage history.Stage, o Observation, marks ...string) {
-		o.Figures = maps.Collect(maps.All(o.Figures))
-		if a.held {
+		o.Figures = maps.Collect(maps.All(o.Figures)) // a copy that is never nil
+		if a.heldAlready {
 			o.InForce, o.Figures[dataHeld] = stage == history.StageInForce, 1
 			o.Detail = "its goal held already: " + o.Detail
 		}
@@ -221,7 +242,7 @@ func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 		}
 		i.report(stage, f, o, time.Since(began))
 	}
-	err := a.begin(ctx, i.Cluster)
+	err := a.ensurePrepared(ctx, i.Cluster)
 	if err == nil {
 		report(history.StageAbsent, a.last)
 		report(history.StageDecided, Observation{Detail: "performing " + f.Name()})
@@ -230,9 +251,9 @@ func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	}
 	switch {
 	case err != nil || a.done:
-	case a.held: // a no-op gets no credit for what was there before
+	case a.heldAlready: // a no-op must fail even if the goal already held
 		err = fmt.Errorf("%w: %s", errNoEffect, a.last.Detail)
-	default: // a no-op
+	default: // a no-op: run the probe, which is expected to time out
 		err = a.await(ctx, cmp.Or(i.Limits.InForce, defaultInForce), a.op.probe)
 	}
 	switch {

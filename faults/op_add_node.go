@@ -10,8 +10,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// rejoinBound outlasts the five minutes for which a leader ignores a node that was removed.
-const rejoinBound = 7 * time.Minute
+// rejoinTimeout exceeds the five minutes for which a Raft leader ignores a removed peer
+// (peerRemoveTimeout in nats-server).
+const rejoinTimeout = 7 * time.Minute
 
 type addNodeParams struct {
 	Wipe    bool     `json:"wipe" doc:"empty the data directory first, for a node that was removed before"`
@@ -22,12 +23,12 @@ func defineAddNode() Definition {
 	return defineAction(Definition{
 		Name: "add-node", Doc: "starts a new node, which joins its cluster",
 		Mechanism: "the backend starts a spare node; it must be ready, and the meta leader must call it current",
-	}, addNodeParams{Timeout: Duration(rejoinBound)}, func(p addNodeParams, c *console) (operation, error) {
+	}, addNodeParams{Timeout: Duration(rejoinTimeout)}, func(p addNodeParams, c *console) (operation, error) {
 		c.needs, c.requires.Nodes = []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers}, c.Target.Nodes
 		if p.Wipe {
 			c.needs = append(c.needs, cluster.CapStorage)
 		}
-		return &addNode{c, p}, positive("timeout", p.Timeout)
+		return &addNode{c, p}, checkPositive("timeout", p.Timeout)
 	})
 }
 
@@ -48,7 +49,7 @@ func (a *addNode) fits(t cluster.Topology) error {
 	return nil
 }
 
-// prepare takes a node that is a member already, if it runs.
+// prepare accepts a node that is already a member only if the node is running.
 func (a *addNode) prepare(ctx context.Context) error {
 	for _, id := range a.memberVictims() {
 		if s, err := cluster.Find(a.cluster, id).State(ctx); err != nil || !s.Running {
@@ -87,9 +88,10 @@ func (a *addNode) start(ctx context.Context, id cluster.NodeID) error {
 			return nodeError(id, "wipe", err)
 		}
 	}
-	return a.startCovered(ctx, n)
+	return a.startUnderActiveFaults(ctx, n)
 }
 
+// probe checks that each new node is ready and, if it runs JetStream, current in the meta group.
 func (a *addNode) probe(ctx context.Context) (Observation, error) {
 	return a.probeVictims(func(id cluster.NodeID) (Observation, error) {
 		n := cluster.Find(a.cluster, id)

@@ -22,13 +22,13 @@ func defineBackupStream() Definition {
 
 // backup is a snapshot of a stream.
 type backup struct {
-	at      int64 // when it began, in the record
+	at      int64 // when the backup began, on the history's clock
 	stream  info
-	state   json.RawMessage // of the stream, with all that the server has put there
+	state   json.RawMessage // the stream state, verbatim, for the restore request
 	archive []byte
 }
 
-// backupKey names the target's stream.
+// backupKey returns the key of the target stream in Operator.backups.
 func (c *console) backupKey() string {
 	return Target{Account: c.Target.Account, Domain: c.Target.Domain, Stream: c.Target.Stream}.String()
 }
@@ -44,7 +44,7 @@ type backupStream struct {
 	backupParams
 
 	before  info
-	earlier *backup
+	earlier *backup // the latest backup before this action, or nil
 }
 
 func (b *backupStream) prepare(ctx context.Context) (err error) {
@@ -60,23 +60,24 @@ func (b *backupStream) perform(ctx context.Context) error {
 	return b.await(ctx, 0, b.probe)
 }
 
+// download makes one attempt to take a snapshot, and stores it in the Operator for restore-stream.
 func (b *backupStream) download(ctx context.Context) error {
 	conn, err := b.conn(ctx, b.user())
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, copyBound)
+	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
 	defer cancel()
 	taken := &backup{at: b.Operator.Recorder.Now()}
-	var answer json.RawMessage
+	var response json.RawMessage
 	taken.archive, err = conn.Download(ctx, func(subject string) error {
 		return b.ask(ctx, b.api("STREAM.SNAPSHOT",
-			map[string]any{"deliver_subject": subject, "no_consumers": !b.Consumers, "jsck": b.Check}, &answer))
+			map[string]any{"deliver_subject": subject, "no_consumers": !b.Consumers, "jsck": b.Check}, &response))
 	})
 	if err != nil {
 		return err
 	}
-	if err := taken.describe(answer); err != nil {
+	if err := taken.decodeResponse(response); err != nil {
 		return fmt.Errorf("read the description of the snapshot: %w", err)
 	}
 	o := b.Operator
@@ -89,13 +90,14 @@ func (b *backupStream) download(ctx context.Context) error {
 	return nil
 }
 
-func (b *backup) describe(answer []byte) error {
+// decodeResponse fills in the stream's configuration and state from the snapshot API's response.
+func (b *backup) decodeResponse(response []byte) error {
 	var whole struct{ State json.RawMessage }
-	if err := json.Unmarshal(answer, &whole); err != nil {
+	if err := json.Unmarshal(response, &whole); err != nil {
 		return err
 	}
 	b.state = whole.State
-	return decodeExactly(answer, &b.stream)
+	return decodeExactly(response, &b.stream)
 }
 
 func (b *backupStream) probe(context.Context) (Observation, error) {

@@ -12,64 +12,71 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// config is the configuration of a stream or consumer, as JSON of the JetStream API. It has no
-// struct, so that an edit keeps the settings of newer servers. Its numbers are json.Number.
+// This file handles the "set" parameter, with which a step gives stream or consumer settings. A
+// schema validates the settings and converts them to their API form, so {max_age: 30s} becomes
+// {"max_age": 30000000000}. The result is merged into the current configuration, and later compared
+// with the configuration that the server reports.
+
+// config is a stream or consumer configuration in the JSON form of the JetStream API. It is a map
+// rather than a struct so that an update preserves settings that only newer servers know. Numbers
+// are stored as json.Number.
 type config map[string]any
 
-// serverMetadata begins the keys that servers from 2.11 on add to every configuration's metadata.
-const serverMetadata = "_nats."
+// serverMetadataPrefix starts the metadata keys that nats-server 2.11 and later add to every
+// configuration.
+const serverMetadataPrefix = "_nats."
 
-// valueKind is the type of a setting, in the words of an error.
+// valueKind is the type of a setting. Its value describes the type in error messages.
 type valueKind string
 
 const (
-	aText     valueKind = "a text"
-	aNumber   valueKind = "a whole number"
-	aSize     valueKind = "a size such as 10MB, up to 4096PiB"
-	aBool     valueKind = "true or false"
-	aDuration valueKind = "a duration such as 30s, up to 292y"
-	aTime     valueKind = "a time such as 2030-01-31T18:00:00Z"
-	durations valueKind = "a list of durations"
-	aList     valueKind = "a list"
-	anObject  valueKind = "an object"
+	kindText         valueKind = "a text"
+	kindNumber       valueKind = "a whole number"
+	kindSize         valueKind = "a size such as 10MB, up to 4096PiB"
+	kindBool         valueKind = "true or false"
+	kindDuration     valueKind = "a duration such as 30s, up to 292y"
+	kindTime         valueKind = "a time such as 2030-01-31T18:00:00Z"
+	kindDurationList valueKind = "a list of durations"
+	kindList         valueKind = "a list"
+	kindObject       valueKind = "an object"
 )
 
-// schema has the settings that a step may give, by their kind.
+// schema maps each kind to the space-separated keys of the settings that have that kind.
 type schema map[valueKind]string
 
 var (
 	streamSchema = schema{
-		aText:   "description retention discard storage compression persist_mode",
-		aNumber: "max_consumers max_msgs max_msgs_per_subject num_replicas first_seq",
-		aSize:   "max_bytes max_msg_size",
-		aBool: "no_ack allow_direct mirror_direct discard_new_per_subject sealed deny_delete deny_purge " +
+		kindText:   "description retention discard storage compression persist_mode",
+		kindNumber: "max_consumers max_msgs max_msgs_per_subject num_replicas first_seq",
+		kindSize:   "max_bytes max_msg_size",
+		kindBool: "no_ack allow_direct mirror_direct discard_new_per_subject sealed deny_delete deny_purge " +
 			"allow_rollup_hdrs allow_msg_ttl allow_msg_counter allow_atomic allow_msg_schedules allow_batched",
-		aDuration: "max_age duplicate_window subject_delete_marker_ttl",
-		aList:     "subjects sources",
-		anObject:  "placement mirror subject_transform republish consumer_limits metadata",
+		kindDuration: "max_age duplicate_window subject_delete_marker_ttl",
+		kindList:     "subjects sources",
+		kindObject:   "placement mirror subject_transform republish consumer_limits metadata",
 	}
 	consumerSchema = schema{
-		aText: "description deliver_policy ack_policy filter_subject replay_policy sample_freq " +
+		kindText: "description deliver_policy ack_policy filter_subject replay_policy sample_freq " +
 			"deliver_subject deliver_group priority_policy",
-		aNumber:   "opt_start_seq max_deliver rate_limit_bps max_waiting max_ack_pending max_batch num_replicas",
-		aSize:     "max_bytes",
-		aBool:     "flow_control headers_only mem_storage",
-		aDuration: "ack_wait max_expires idle_heartbeat inactive_threshold priority_timeout",
-		aTime:     "opt_start_time pause_until",
-		durations: "backoff",
-		aList:     "filter_subjects priority_groups",
-		anObject:  "metadata",
+		kindNumber:       "opt_start_seq max_deliver rate_limit_bps max_waiting max_ack_pending max_batch num_replicas",
+		kindSize:         "max_bytes",
+		kindBool:         "flow_control headers_only mem_storage",
+		kindDuration:     "ack_wait max_expires idle_heartbeat inactive_threshold priority_timeout",
+		kindTime:         "opt_start_time pause_until",
+		kindDurationList: "backoff",
+		kindList:         "filter_subjects priority_groups",
+		kindObject:       "metadata",
 	}
-	consumerLimitsSchema = schema{aNumber: "max_ack_pending", aDuration: "inactive_threshold"}
+	consumerLimitsSchema = schema{kindNumber: "max_ack_pending", kindDuration: "inactive_threshold"}
 )
 
-// read checks the settings of a step, and returns them as the API wants them. null removes a
-// setting.
+// read validates a step's settings and converts them to their API form. A nil value is kept, and
+// means that the setting is to be removed.
 func (s schema) read(set map[string]any) (config, error) {
 	out := config{}
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		value := set[key]
-		if key == "replicas" { // as a stream of a file has it
+		if key == "replicas" { // the spelling that experiment files use for streams
 			key = "num_replicas"
 		}
 		kind, err := s.kindOf(key)
@@ -87,6 +94,7 @@ func (s schema) read(set map[string]any) (config, error) {
 		}
 		out[key] = converted
 	}
+	// filter_subject and filter_subjects are mutually exclusive, so setting one removes the other.
 	for _, pair := range [][2]string{{"filter_subject", "filter_subjects"}, {"filter_subjects", "filter_subject"}} {
 		if _, given := out[pair[0]]; given && isUnset(out[pair[1]]) {
 			out[pair[1]] = nil
@@ -94,6 +102,7 @@ func (s schema) read(set map[string]any) (config, error) {
 			return nil, fmt.Errorf("set: give %s or %s, not both", pair[0], pair[1])
 		}
 	}
+	// Round-trip through JSON, so that the values have the same Go types as those from the server.
 	var exact config
 	err := decodeExactly([]byte(asJSON(out)), &exact)
 	return exact, err
@@ -110,43 +119,45 @@ func (s schema) kindOf(key string) (valueKind, error) {
 	return "", fmt.Errorf("set: unknown key %s%s", key, choices(key, all, "the keys are"))
 }
 
+// convert returns value in its API form, and reports whether it is valid for kind k.
 func (k valueKind) convert(value any) (any, bool) {
 	switch v := value.(type) {
 	case nil:
 		return nil, true
 	case bool:
-		return v, k == aBool
+		return v, k == kindBool
 	case map[string]any:
-		return v, k == anObject
+		return v, k == kindObject
 	case string:
-		if d, err := spelling.ParseDuration(v); err == nil && k == aDuration {
+		if d, err := spelling.ParseDuration(v); err == nil && k == kindDuration {
 			return int64(d), true
 		}
-		if n, err := spelling.ParseSize(v); err == nil && k == aSize {
+		if n, err := spelling.ParseSize(v); err == nil && k == kindSize {
 			return n, true
 		}
-		if t, err := spelling.ParseTime(v); err == nil && k == aTime {
+		if t, err := spelling.ParseTime(v); err == nil && k == kindTime {
 			return t, true
 		}
-		return v, k == aText
+		return v, k == kindText
 	case []any:
-		if k != durations {
-			return v, k == aList
+		if k != kindDurationList {
+			return v, k == kindList
 		}
 		list := make([]any, len(v))
 		for i := range v {
 			var ok bool
-			if list[i], ok = aDuration.convert(v[i]); !ok {
+			if list[i], ok = kindDuration.convert(v[i]); !ok {
 				return nil, false
 			}
 		}
 		return list, true
 	}
 	n, err := strconv.ParseInt(asJSON(value), 10, 64)
-	return n, err == nil && (k == aNumber || k == aSize || k == aDuration)
+	return n, err == nil && (k == kindNumber || k == kindSize || k == kindDuration)
 }
 
-// with returns a copy in which set replaces whole settings.
+// with returns a copy of c in which the top-level settings of set replace those of c. Settings with
+// a nil value are removed.
 func (c config) with(set config) config {
 	out := maps.Collect(maps.All(c))
 	maps.Copy(out, set)
@@ -160,11 +171,11 @@ func (c config) withoutServerMetadata() config {
 		return c
 	}
 	metadata = maps.Clone(metadata)
-	maps.DeleteFunc(metadata, func(key string, _ any) bool { return strings.HasPrefix(key, serverMetadata) })
+	maps.DeleteFunc(metadata, func(key string, _ any) bool { return strings.HasPrefix(key, serverMetadataPrefix) })
 	return c.with(config{"metadata": metadata})
 }
 
-// has reports whether c has all settings of set. The text shows its values of these.
+// has reports whether c matches every setting in set. text lists c's values for those settings.
 func (c config) has(set config) (all bool, text string) {
 	c, all = c.withoutServerMetadata(), true
 	var shown []string
@@ -177,7 +188,8 @@ func (c config) has(set config) (all bool, text string) {
 	return all, strings.Join(shown, ", ")
 }
 
-// sameSetting compares two values as the server does: it leaves out what is unset, or writes -1.
+// sameSetting reports whether two values are equivalent. All unset values are equal, because the
+// server omits an unset setting or reports it as a placeholder such as -1.
 func sameSetting(a, b any) bool {
 	if isUnset(a) || isUnset(b) {
 		return isUnset(a) && isUnset(b)
@@ -198,7 +210,7 @@ func isUnset(v any) bool {
 	return slices.Contains([]string{`null`, `false`, `0`, `-1`, `""`, `[]`, `{}`, `"none"`, `"default"`}, asJSON(v))
 }
 
-// String is the JSON, or "" for nil.
+// String returns c as JSON, or "" if c is nil.
 func (c config) String() string {
 	if c == nil {
 		return ""
@@ -206,7 +218,7 @@ func (c config) String() string {
 	return asJSON(c)
 }
 
-// asJSON encodes what was decoded from JSON, which cannot fail.
+// asJSON encodes v as JSON. v must have been decoded from JSON, so that encoding cannot fail.
 func asJSON(v any) string {
 	var b strings.Builder
 	e := json.NewEncoder(&b)
@@ -215,7 +227,8 @@ func asJSON(v any) string {
 	return strings.TrimSpace(b.String())
 }
 
-// decodeExactly keeps numbers as they are written: a float64 would round a long max_age.
+// decodeExactly decodes JSON with numbers as json.Number. A float64 would round large values, such
+// as a long max_age in nanoseconds.
 func decodeExactly(b []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()

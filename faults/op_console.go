@@ -16,67 +16,83 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file implements how operator actions (see op.go) talk to a cluster that may be suffering
+// from other faults. Each layer builds on the previous one:
+//
+//   - ask makes a single request.
+//   - send retries the request until the server accepts or rejects it.
+//   - apply also waits for the effect, and records the change in the history for the checkers.
+//
+// There are three kinds of error. ErrRefused means that the server rejected the request, and
+// errNoEffect that the cluster did not respond or act in time. Any other error is treated as
+// transient and retried.
+
 const (
-	attemptBound = 5 * time.Second // for the answer to one request, as the nats command has it
-	answerBound  = time.Minute     // for all attempts; an election takes up to ten seconds
-	effectBound  = time.Minute     // from the answer until a probe sees the effect
-	copyBound    = 5 * time.Minute // for actions that wait until streams are copied or recovered
-	retryPause   = 250 * time.Millisecond
-	probePause   = 100 * time.Millisecond
+	requestTimeout = 5 * time.Second // for one request; the nats CLI's default
+	retryTimeout   = time.Minute     // for all retries; an election takes up to ten seconds
+	effectTimeout  = time.Minute     // from the response until a probe sees the effect
+	copyTimeout    = 5 * time.Minute // for actions that wait until streams are copied or recovered
+	retryInterval  = 250 * time.Millisecond
+	probeInterval  = 100 * time.Millisecond
 )
 
-// Operator is what the actions of one run share.
+// Operator holds the state that all operator actions of one run share.
 type Operator struct {
-	// Connect opens a connection. Each call should try another node first.
+	// Connect opens a connection. Successive calls should start with different nodes, so that a
+	// retry avoids a node that has failed.
 	Connect  func(ctx context.Context, as Login) (Conn, error)
-	Recorder *history.Recorder // gets a [history.Change] for all that happens to streams and consumers
-	// Waiting is told of each wait for an effect, and done of its end. It may be nil.
+	Recorder *history.Recorder // receives a [history.Change] for each stream or consumer change
+	// Waiting, if not nil, is called when an action starts to wait for its effect. The function
+	// that it returns is called when the wait ends.
 	Waiting func(what string, limit time.Duration) (done func())
 
 	mu       sync.Mutex
-	backups  map[string]*backup
-	settings map[cluster.NodeID]cluster.Settings // of the nodes that were reloaded
+	backups  map[string]*backup                  // the latest backup of each stream, by backupKey
+	settings map[cluster.NodeID]cluster.Settings // the current settings of each reloaded node
 }
 
-// Login says as whom, and where, an action connects.
+// Login specifies the identity and the cluster with which an action connects.
 type Login struct {
-	Account     string // "" for the usual one
-	System      bool   // the system account instead
-	Credentials string // the path of a file with a user's JWT and key, instead of both
-	At          string // a cluster; "" for those that are no leaves
+	Account     string // "" for the default account
+	System      bool   // use the system account instead of Account
+	Credentials string // path of a file with a user's JWT and key; overrides Account and System
+	At          string // the cluster to connect to; "" for any cluster that is not a leaf
 }
 
-// Conn is a client's connection. An error that wraps [ErrRefused] is final; others may pass.
+// Conn is a client connection. An error that wraps [ErrRefused] is permanent; other errors may be
+// transient.
 type Conn interface {
-	// Request makes one attempt, and returns the body of the answer.
+	// Request sends a request once and returns the response body.
 	Request(ctx context.Context, subject string, body []byte) ([]byte, error)
-	// Download calls start with a new subject, and returns the snapshot that a server sends there.
+	// Download calls start with a new subject and returns the stream snapshot that the server
+	// delivers to it.
 	Download(ctx context.Context, start func(subject string) error) ([]byte, error)
 	Close()
 }
 
-// console is one action's access to the cluster.
+// console is one operator action's session with the cluster. Operations embed it.
 type console struct {
 	Call
-	needs    []cluster.Capability
-	requires Requirements
-	resends  bool // the request is sent even if it changes nothing
+	needs      []cluster.Capability
+	requires   Requirements
+	alwaysSend bool // send the request even if the goal already holds
 
-	cluster cluster.Cluster
-	inForce *overlaps // the faults of the run; nil without an Injector
-	conns   map[Login]Conn
-	last    Observation // of the latest probe
-	held    bool        // the goal held before the action
-	misses  int         // requests in a row that failed
+	cluster        cluster.Cluster
+	activeFaults   *overlaps // the run's active faults; nil without an Injector
+	conns          map[Login]Conn
+	last           Observation // the initial probe, then the latest one that saw the effect
+	heldAlready    bool        // the goal held before the action
+	failedRequests int         // consecutive transient request failures
 }
 
 type probeFunc func(ctx context.Context) (Observation, error)
 
+// observed builds a probe's result. seen says whether the action's goal holds.
 func observed(seen bool, format string, args ...any) (Observation, error) {
 	return Observation{InForce: seen, Detail: fmt.Sprintf(format, args...)}, nil
 }
 
-// object names the target: "ORDERS/ship", an account or "meta".
+// object returns the target's name for messages: "ORDERS", "ORDERS/ship", an account, or "meta".
 func (c *console) object() string {
 	return cmp.Or(strings.TrimSuffix(c.Target.Stream+"/"+c.Target.Consumer, "/"), c.Target.Account, "meta")
 }
@@ -96,7 +112,7 @@ func (c *console) sites() []cluster.Site {
 	return t.Hubs()
 }
 
-// user is the login for the target's account. It connects within the target's domain.
+// user returns the login for the target's account in the target's JetStream domain.
 func (c *console) user() Login {
 	as := Login{Account: c.Target.Account}
 	if site := c.sites()[0]; site.LeafOf != "" {
@@ -109,6 +125,7 @@ func (c *console) system() Login { return Login{System: true, At: c.user().At} }
 
 func (c *console) server() cluster.Server { return c.cluster.Spec().Build.Kind.Server() }
 
+// conn returns the cached connection for a login, and connects if there is none.
 func (c *console) conn(ctx context.Context, as Login) (Conn, error) {
 	if conn := c.conns[as]; conn != nil {
 		return conn, nil
@@ -124,14 +141,14 @@ func (c *console) conn(ctx context.Context, as Login) (Conn, error) {
 	return conn, nil
 }
 
-func (c *console) hangUp() {
+func (c *console) closeConns() {
 	for _, conn := range c.conns {
 		conn.Close()
 	}
 	c.conns = nil
 }
 
-// apiError is the error in an answer of the JetStream API.
+// apiError is the error object in a JetStream API response.
 type apiError struct {
 	Code        int    `json:"err_code"`
 	Description string `json:"description"`
@@ -144,9 +161,14 @@ const (
 	codeNoStream   = 10059
 )
 
-// passingCodes mean that the cluster has no leader, that a group is offline, or that another change
-// is under way.
-var passingCodes = []int{10004, 10008, 10009, 10118, 10119, 10124, 10202, 10226}
+// transientCodes are the JetStream API error codes that are worth retrying:
+//
+//	10004         incomplete results
+//	10008, 10009  JetStream is unavailable, or the server is not the leader
+//	10118, 10119  the stream or the consumer is offline
+//	10124, 10226  a stream move or reconfiguration is in progress
+//	10202         a membership change is in progress
+var transientCodes = []int{10004, 10008, 10009, 10118, 10119, 10124, 10202, 10226}
 
 func (e *apiError) Error() string {
 	if e.Code == 0 {
@@ -162,31 +184,33 @@ func hasCode(err error, codes ...int) bool {
 
 // request is one call of a server's API.
 type request struct {
-	as      Login
-	subject string
-	body    any           // []byte is sent as it is, nil is empty, all else is sent as JSON
-	answer  any           // is filled from the JSON of the answer; nil for none
-	within  time.Duration // 0 means attemptBound
+	as       Login
+	subject  string
+	body     any           // []byte is sent verbatim, nil as an empty body, anything else as JSON
+	response any           // the JSON response is decoded into it; nil to discard the response
+	timeout  time.Duration // 0 means requestTimeout
 }
 
-// api makes a request to the JetStream API about the target, such as "STREAM.INFO".
-func (c *console) api(method string, body, answer any) request {
+// api builds, but does not send, a JetStream API request for the target. method is, for example,
+// "STREAM.INFO".
+func (c *console) api(method string, body, response any) request {
 	subject := "$JS.API." + method + "." + c.Target.Stream
 	if c.Target.Consumer != "" && strings.HasPrefix(method, "CONSUMER.") {
 		subject += "." + c.Target.Consumer
 	}
-	return request{as: c.user(), subject: subject, body: body, answer: answer}
+	return request{as: c.user(), subject: subject, body: body, response: response}
 }
 
-// ask makes one attempt. After an error that may pass, the next attempt goes to another node.
+// ask sends r once. After a transient error it closes the connections, so that the next attempt
+// goes to another node.
 func (c *console) ask(ctx context.Context, r request) (err error) {
 	defer func() {
 		if err == nil || errors.Is(err, ErrRefused) {
-			c.misses = 0
+			c.failedRequests = 0
 			return
 		}
-		c.misses++
-		c.hangUp()
+		c.failedRequests++
+		c.closeConns()
 	}()
 	body, raw := r.body.([]byte)
 	if !raw && r.body != nil {
@@ -198,74 +222,83 @@ func (c *console) ask(ctx context.Context, r request) (err error) {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.within, attemptBound))
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(r.timeout, requestTimeout))
 	defer cancel()
-	answer, err := conn.Request(ctx, r.subject, body)
+	response, err := conn.Request(ctx, r.subject, body)
 	if err != nil {
 		return fmt.Errorf("%s: %w", r.subject, err)
 	}
-	return readAnswer(answer, r.answer)
+	return decodeAPIResponse(response, r.response)
 }
 
-func readAnswer(answer []byte, into any) error {
+// decodeAPIResponse decodes a response into the value that into points to. A malformed response, or
+// an API error that is not in transientCodes, is returned as ErrRefused.
+func decodeAPIResponse(response []byte, into any) error {
 	var failed struct{ Error *apiError }
 	switch {
-	case len(answer) == 0 && into == nil:
+	case len(response) == 0 && into == nil:
 		return nil
-	case json.Unmarshal(answer, &failed) != nil:
-		return refusef("the server says: %.200s", answer)
-	case failed.Error != nil && slices.Contains(passingCodes, failed.Error.Code):
+	case json.Unmarshal(response, &failed) != nil:
+		return refusef("the server says: %.200s", response)
+	case failed.Error != nil && slices.Contains(transientCodes, failed.Error.Code):
 		return failed.Error
 	case failed.Error != nil:
 		return fmt.Errorf("%w: the server says: %w", ErrRefused, failed.Error)
 	case into == nil:
 		return nil
 	}
-	return decodeExactly(answer, into)
+	return decodeExactly(response, into)
 }
 
-// retry calls try until it succeeds or is refused, for answerBound at most.
+// retry calls try until it succeeds or returns ErrRefused. It gives up with errNoEffect after
+// retryTimeout.
 func (c *console) retry(ctx context.Context, try func() error) error {
-	for until := time.Now().Add(answerBound); ; {
+	for deadline := time.Now().Add(retryTimeout); ; {
 		err := try()
 		switch {
 		case err == nil || errors.Is(err, ErrRefused):
 			return err
-		case time.Now().After(until):
-			return fmt.Errorf("%w: the cluster did not answer within %v: %w", errNoEffect, answerBound, err)
-		case !await.Sleep(ctx, retryPause):
+		case time.Now().After(deadline):
+			return fmt.Errorf("%w: the cluster did not answer within %v: %w", errNoEffect, retryTimeout, err)
+		case !await.Sleep(ctx, retryInterval):
 			return ctx.Err()
 		}
 	}
 }
 
-// send makes a request until the cluster accepts it. A request without an answer may have taken
-// effect, so send probes before it repeats one.
+// send retries r until the cluster accepts or rejects it.
+//
+// A request whose response was lost may still have taken effect, so send probes before each retry.
+// For the same reason a rejection counts as success if it answers a retry, or says "not found", and
+// the probe sees the goal: the second attempt to delete a stream fails because the first one
+// worked. The probe proves nothing if the goal held before the action, and is then ignored.
 func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
-	again := false
+	isRetry := false
 	seen := func() bool {
 		o, err := probe(ctx)
-		return err == nil && o.InForce && !c.held
+		return err == nil && o.InForce && !c.heldAlready
 	}
 	return c.retry(ctx, func() error {
-		if again && seen() {
+		if isRetry && seen() {
 			return nil
 		}
 		err := c.ask(ctx, r)
-		if (again || isMissing(err)) && errors.Is(err, ErrRefused) && seen() {
+		if (isRetry || isMissing(err)) && errors.Is(err, ErrRefused) && seen() {
 			return nil
 		}
-		again = true
+		isRetry = true
 		return err
 	})
 }
 
-// await probes until it sees the effect. A probe ends the wait with errNoEffect or ErrRefused.
-func (c *console) await(ctx context.Context, within time.Duration, probe probeFunc) error {
+// await polls probe until it sees the effect, and returns errNoEffect if that takes longer than
+// within. It always probes at least once. A probe can end the wait early by returning errNoEffect
+// or ErrRefused; its other errors are retried.
+func (c *console) await(ctx context.Context, timeout time.Duration, probe probeFunc) error {
 	if c.Operator != nil && c.Operator.Waiting != nil {
-		defer c.Operator.Waiting("the action to take effect", within)()
+		defer c.Operator.Waiting("the action to take effect", timeout)()
 	}
-	for until := time.Now().Add(within); ; {
+	for deadline := time.Now().Add(timeout); ; {
 		o, err := probe(ctx)
 		switch {
 		case errors.Is(err, ErrRefused) || errors.Is(err, errNoEffect):
@@ -276,35 +309,37 @@ func (c *console) await(ctx context.Context, within time.Duration, probe probeFu
 			c.last = o
 			return nil
 		}
-		if time.Now().After(until) {
-			return fmt.Errorf("%w: after %v, %s", errNoEffect, within, o.Detail)
+		if time.Now().After(deadline) {
+			return fmt.Errorf("%w: after %v, %s", errNoEffect, timeout, o.Detail)
 		}
-		if !await.Sleep(ctx, probePause) {
+		if !await.Sleep(ctx, probeInterval) {
 			return ctx.Err()
 		}
 	}
 }
 
-// apply sends a request, waits for its effect, and records the change unless the server refused it.
-// probe may complete the change.
+// apply sends r, waits for its effect, and records change in the history unless the server rejected
+// the request. probe may fill in fields of change.
 func (c *console) apply(ctx context.Context, r request, probe probeFunc, change *history.Change) error {
-	return c.recording(ctx, change, effectBound, probe, func() error { return c.send(ctx, r, probe) })
+	return c.applyFunc(ctx, change, effectTimeout, probe, func() error { return c.send(ctx, r, probe) })
 }
 
-// recording is apply for a change that needs more than one request, or more time.
-func (c *console) recording(ctx context.Context, change *history.Change, within time.Duration, probe probeFunc,
+// applyFunc is like apply, for a change that needs several requests or a different timeout. do
+// makes the requests. A change that timed out is recorded too, with Seen false, because it may have
+// taken effect.
+func (c *console) applyFunc(ctx context.Context, change *history.Change, timeout time.Duration, probe probeFunc,
 	do func() error) error {
-	record := c.Operator.Recorder
+	recorder := c.Operator.Recorder
 	change.Account, change.Domain, change.Stream = c.Target.Account, c.Target.Domain, c.Target.Stream
-	change.Consumer, change.From = c.Target.Consumer, record.Now()
+	change.Consumer, change.From = c.Target.Consumer, recorder.Now()
 	err := do()
 	if errors.Is(err, ErrRefused) {
 		return err
 	}
 	if err == nil {
-		err = c.await(ctx, within, probe)
+		err = c.await(ctx, timeout, probe)
 	}
-	change.To, change.Seen = record.Now(), err == nil
-	record.Event(change.Event())
+	change.To, change.Seen = recorder.Now(), err == nil
+	recorder.Event(change.Event())
 	return err
 }

@@ -25,6 +25,7 @@ type createConsumer struct {
 	config config
 }
 
+// prepare rejects the step if the consumer already exists with different settings.
 func (c *createConsumer) prepare(ctx context.Context) error {
 	now, err := c.read(ctx)
 	if isMissing(err) {
@@ -39,5 +40,5 @@ func (c *createConsumer) prepare(ctx context.Context) error {
 func (c *createConsumer) perform(ctx context.Context) error { return c.create(ctx, c.config) }
 
 func (c *createConsumer) probe(ctx context.Context) (Observation, error) {
-	return c.probeThere(&history.Change{})(ctx)
+	return c.probeExists(&history.Change{})(ctx)
 }

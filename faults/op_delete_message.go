@@ -28,7 +28,7 @@ func defineDeleteMessage() Definition {
 type deleteMessage struct {
 	*console
 	deleteMessageParams
-	seq uint64
+	seq uint64 // the sequence to delete, with the default resolved
 }
 
 func (d *deleteMessage) prepare(ctx context.Context) error {

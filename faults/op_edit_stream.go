@@ -18,12 +18,12 @@ func defineEditStream() Definition {
 	}, editParams{}, newEdit(streamSchema))
 }
 
-// edit changes the configuration of a stream or a consumer.
+// edit updates the configuration of a stream or a consumer.
 type edit struct {
 	*console
 	set config
 
-	before, accepted info
+	before, accepted info // the state before the update, and the server's response to it
 	change           history.Change
 }
 
@@ -32,7 +32,7 @@ func newEdit(s schema) func(editParams, *console) (operation, error) {
 		if len(p.Set) == 0 {
 			return nil, errors.New("set is needed: the settings that change, such as {num_replicas: 3}")
 		}
-		c.resends = true
+		c.alwaysSend = true
 		set, err := s.read(p.Set)
 		return &edit{console: c, set: set}, err
 	}
@@ -49,14 +49,17 @@ func (e *edit) perform(ctx context.Context) error {
 	return e.apply(ctx, e.write("update", after, &e.accepted), e.probe, &e.change)
 }
 
+// probe checks that the leader reports the new settings. If it does not, the response to the update
+// tells two cases apart. If the response had the new settings, the update may still take effect. If
+// it did not, the server ignored or replaced a setting, and the action fails with ErrRefused.
 func (e *edit) probe(ctx context.Context) (Observation, error) {
 	now, err := e.info(ctx)
 	if err != nil {
 		return Observation{}, err
 	}
 	seen, has := now.Config.has(e.set)
-	granted, _ := e.accepted.Config.has(e.set)
-	ignored := !seen && e.accepted.Config != nil && !granted
+	inResponse, _ := e.accepted.Config.has(e.set)
+	ignored := !seen && e.accepted.Config != nil && !inResponse
 	if seen || ignored {
 		e.change.After = now.Config.String()
 	}

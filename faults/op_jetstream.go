@@ -14,7 +14,7 @@ import (
 
 const byJetStreamAPI = "a request to the JetStream API; "
 
-// info is what the leader of a stream or consumer says about it.
+// info is the part of a stream info or consumer info response that actions use.
 type info struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created"`
@@ -25,12 +25,12 @@ type info struct {
 		Last     uint64            `json:"last_seq"`
 		Subjects map[string]uint64 `json:"subjects"`
 	} `json:"state"`
-	Cluster *raftGroup `json:"cluster"` // nil, or without a name, on a server without a cluster
+	Cluster *raftGroup `json:"cluster"` // nil or unnamed on a standalone server
 }
 
-// raftGroup is a group as its leader describes it.
+// raftGroup is a Raft group as reported by its leader.
 type raftGroup struct {
-	Name     string         `json:"name"` // of the cluster
+	Name     string         `json:"name"` // the cluster's name
 	Leader   cluster.NodeID `json:"leader"`
 	Replicas []raftPeer     `json:"replicas"` // without the leader
 }
@@ -41,7 +41,7 @@ type raftPeer struct {
 	Current bool           `json:"current"`
 }
 
-// peers lists the members in the order of their names.
+// peers returns the sorted names of all members, including the leader.
 func (g *raftGroup) peers() []cluster.NodeID {
 	if g == nil {
 		return nil
@@ -61,7 +61,7 @@ func (g *raftGroup) String() string {
 	return fmt.Sprintf("%s (leader %s)", strings.Join(cluster.Names(g.peers()), ", "), g.Leader)
 }
 
-// kind is the API's word for the target.
+// kind returns the token for the target in JetStream API subjects.
 func (c *console) kind() string {
 	if c.Target.Consumer != "" {
 		return "CONSUMER"
@@ -69,22 +69,25 @@ func (c *console) kind() string {
 	return "STREAM"
 }
 
-// info asks once about the target. An answer that is not the leader's is an error.
+// info requests the target's stream or consumer info once. A response from a group without a leader
+// is a transient error.
 func (c *console) info(ctx context.Context) (info, error) {
 	var i info
 	r := c.api(c.kind()+".INFO", nil, &i)
-	r.within = min(attemptBound, time.Duration(1+c.misses)*time.Second) // a new leader may drop a request
+	// A new leader may drop a request, so start with a short timeout and lengthen it after each
+	// failure.
+	r.timeout = min(requestTimeout, time.Duration(1+c.failedRequests)*time.Second)
 	if err := c.ask(ctx, r); err != nil {
 		return i, err
 	}
 	if g := i.Cluster; g != nil && g.Leader == "" && (g.Name != "" || len(g.Replicas) > 0) {
-		c.hangUp()
+		c.closeConns()
 		return i, fmt.Errorf("%s has no leader", c.object())
 	}
 	return i, nil
 }
 
-// read asks about the target until its leader answers.
+// read is like info, but retries until the leader responds.
 func (c *console) read(ctx context.Context) (i info, err error) {
 	err = c.retry(ctx, func() (err error) { i, err = c.info(ctx); return err })
 	return i, err
@@ -92,7 +95,7 @@ func (c *console) read(ctx context.Context) (i info, err error) {
 
 func isMissing(err error) bool { return hasCode(err, codeNoStream, codeNoConsumer) }
 
-// probeGone sees that the target does not exist.
+// probeGone is a probe whose goal is that the target does not exist.
 func (c *console) probeGone(ctx context.Context) (Observation, error) {
 	_, err := c.info(ctx)
 	switch {
@@ -104,14 +107,15 @@ func (c *console) probeGone(ctx context.Context) (Observation, error) {
 	return observed(false, "%s exists", c.object())
 }
 
-// remove deletes the target, which was as described.
+// remove deletes the target. was is its state before the deletion, for the history.
 func (c *console) remove(ctx context.Context, was info) error {
 	return c.apply(ctx, c.api(c.kind()+".DELETE", nil, nil), c.probeGone, &history.Change{
 		Kind: history.ChangeDeleted, Before: was.Config.String(), FirstSeq: was.State.First, LastSeq: was.State.Last})
 }
 
-// probeThere sees that the target exists, and notes its configuration in the change.
-func (c *console) probeThere(change *history.Change) probeFunc {
+// probeExists returns a probe whose goal is that the target exists. The probe stores the target's
+// configuration in change.
+func (c *console) probeExists(change *history.Change) probeFunc {
 	return func(ctx context.Context) (Observation, error) {
 		now, err := c.info(ctx)
 		switch {
@@ -125,27 +129,29 @@ func (c *console) probeThere(change *history.Change) probeFunc {
 	}
 }
 
-// write makes the request that creates or updates the target. verb is "create" or "update".
-func (c *console) write(verb string, cfg config, answer any) request {
+// write builds the request that creates or updates the target. verb is "create" or "update".
+func (c *console) write(verb string, cfg config, resp any) request {
 	if c.Target.Consumer == "" {
-		return c.api("STREAM."+strings.ToUpper(verb), cfg, answer)
+		return c.api("STREAM."+strings.ToUpper(verb), cfg, resp)
 	}
-	return c.api("CONSUMER.CREATE", map[string]any{"stream_name": c.Target.Stream, "config": cfg, "action": verb}, answer)
+	return c.api("CONSUMER.CREATE", map[string]any{"stream_name": c.Target.Stream, "config": cfg, "action": verb}, resp)
 }
 
-// create creates the target.
+// create creates the target, waits until it exists, and records the change.
 func (c *console) create(ctx context.Context, cfg config) error {
 	change := &history.Change{Kind: history.ChangeCreated, After: cfg.String()}
-	return c.apply(ctx, c.write("create", cfg.withoutServerMetadata(), nil), c.probeThere(change), change)
+	return c.apply(ctx, c.write("create", cfg.withoutServerMetadata(), nil), c.probeExists(change), change)
 }
 
-// orAsBefore brings a deleted stream back with changed settings. If the server refuses those, it
-// brings it back as it was, so that the plan's mistake does not look like a lost stream.
-func orAsBefore(was, set config, bringBack func(config) error) error {
-	err := bringBack(was.with(set))
+// tryNewConfig calls recreateStream to bring back a deleted stream with set applied to its
+// original configuration. If the server rejects the new settings, it brings the stream back
+// unchanged and still returns the rejection. Otherwise a mistake in the test plan would look like a
+// lost stream.
+func tryNewConfig(was, set config, recreateStream func(config) error) error {
+	err := recreateStream(was.with(set))
 	if errors.Is(err, ErrRefused) && len(set) > 0 {
-		if again := bringBack(was); again != nil {
-			return again
+		if fallbackErr := recreateStream(was); fallbackErr != nil {
+			return fallbackErr
 		}
 	}
 	return err

@@ -29,7 +29,7 @@ func defineMoveStream() Definition {
 		case p.Cluster != "" && p.From != "":
 			return nil, errors.New("give cluster or from, not both: the replicas of a stream stay in one cluster")
 		}
-		if p.From != "" { // membershipd lets no user of the system account move streams
+		if p.From != "" { // membershipd does not let system account users move streams
 			c.requires.System, c.requires.Only = true, cluster.NATSServer
 		}
 		return &move{console: c, moveParams: p}, nil
@@ -41,7 +41,7 @@ type move struct {
 	moveParams
 
 	before info
-	from   cluster.NodeID
+	from   cluster.NodeID // the From parameter with roles resolved; "" for a move by placement
 	change history.Change
 }
 
@@ -55,7 +55,7 @@ func (m *move) fits(t cluster.Topology) error {
 	if role := Role(m.From); role == RoleLeader || role == RoleFollower {
 		return nil
 	}
-	return knownNode(t, "from", m.From)
+	return checkNodeParam(t, "from", m.From)
 }
 
 func (m *move) prepare(ctx context.Context) (err error) {
@@ -85,9 +85,11 @@ func (m *move) perform(ctx context.Context) error {
 			body: map[string]any{"server": m.from, "tags": m.Tags}}
 	}
 	m.change = history.Change{Kind: history.ChangeMoved, Before: m.before.Config.String()}
-	return m.recording(ctx, &m.change, copyBound, m.probe, func() error { return m.send(ctx, r, m.probe) })
+	return m.applyFunc(ctx, &m.change, copyTimeout, m.probe, func() error { return m.send(ctx, r, m.probe) })
 }
 
+// probe checks that the stream is in the requested place and has its original number of replicas.
+// If the peers have changed, all followers must also be current.
 func (m *move) probe(ctx context.Context) (Observation, error) {
 	now, err := m.info(ctx)
 	if err != nil {
@@ -96,20 +98,20 @@ func (m *move) probe(ctx context.Context) (Observation, error) {
 	g, peers := now.Cluster, now.Cluster.peers()
 	m.change.After = now.Config.String()
 	inCluster := g != nil && (m.Cluster == "" || g.Name == m.Cluster)
-	there := inCluster && !slices.Contains(peers, m.from) && len(peers) == len(m.before.Cluster.peers())
-	if there && m.from == "" && len(m.Tags) > 0 { // with from, only the new replica needs them
-		if there, err = m.tagged(ctx, peers); err != nil {
+	arrived := inCluster && !slices.Contains(peers, m.from) && len(peers) == len(m.before.Cluster.peers())
+	if arrived && m.from == "" && len(m.Tags) > 0 { // with "from", only the new replica needs the tags
+		if arrived, err = m.allHaveTags(ctx, peers); err != nil {
 			return Observation{}, err
 		}
 	}
-	if there && !slices.Equal(peers, m.before.Cluster.peers()) {
-		there = !slices.ContainsFunc(g.Replicas, func(p raftPeer) bool { return !p.Current })
+	if arrived && !slices.Equal(peers, m.before.Cluster.peers()) {
+		arrived = !slices.ContainsFunc(g.Replicas, func(p raftPeer) bool { return !p.Current })
 	}
-	return observed(there, "%s is on %s", m.object(), g)
+	return observed(arrived, "%s is on %s", m.object(), g)
 }
 
-// tagged reports whether all nodes say that they have the tags.
-func (m *move) tagged(ctx context.Context, ids []cluster.NodeID) (bool, error) {
+// allHaveTags reports whether every given node lists all requested tags in its /varz.
+func (m *move) allHaveTags(ctx context.Context, ids []cluster.NodeID) (bool, error) {
 	for _, id := range ids {
 		v, err := m.varz(ctx, id)
 		if err != nil {

@@ -16,15 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// varz is a part of what a node says about itself.
+// varz is the part of a node's /varz response that actions use.
 type varz struct {
 	Version    string    `json:"version"`
 	Tags       []string  `json:"tags"`
 	ConfigLoad time.Time `json:"config_load_time"`
 }
 
-// knownNode checks a parameter that may name a node.
-func knownNode(t cluster.Topology, key, name string) error {
+// checkNodeParam returns an error if the parameter key is set to a name that is not a node of the
+// topology.
+func checkNodeParam(t cluster.Topology, key, name string) error {
 	if _, ok := t.Node(cluster.NodeID(name)); !ok && name != "" {
 		return fmt.Errorf("%s: no node is called %s", key, name)
 	}
@@ -38,13 +39,14 @@ func (c *console) node(id cluster.NodeID) (cluster.Node, error) {
 	return nil, refusef("%s is no member of the cluster", id)
 }
 
-// memberVictims leaves out the victims that have left the cluster, or have not joined it.
+// memberVictims returns the victims that are currently members of the cluster.
 func (c *console) memberVictims() []cluster.NodeID {
 	return slices.DeleteFunc(slices.Clone(c.Victims),
 		func(id cluster.NodeID) bool { return cluster.Find(c.cluster, id) == nil })
 }
 
-// runningVictims finds the victims, and refuses one that cannot take a signal.
+// runningVictims returns the victims and their process states. It returns ErrRefused if a victim is
+// stopped or paused, because such a node cannot handle a signal.
 func (c *console) runningVictims(ctx context.Context) ([]cluster.Node, map[cluster.NodeID]cluster.State, error) {
 	nodes, err := newTarget("find", c.Victims).nodes(c.cluster)
 	if err != nil {
@@ -59,7 +61,7 @@ func (c *console) runningVictims(ctx context.Context) ([]cluster.Node, map[clust
 	return nodes, now, err
 }
 
-// domainNodes lists the members in the JetStream domain of the action.
+// domainNodes returns the cluster members in the action's JetStream domain.
 func (c *console) domainNodes() []cluster.Node {
 	var ids []cluster.NodeID
 	for _, site := range c.sites() {
@@ -77,8 +79,10 @@ func (c *console) varz(ctx context.Context, id cluster.NodeID) (v varz, err erro
 	return v, err
 }
 
-// needRelease refuses an action that a node is too old for. Such a node would not answer at all.
-func (c *console) needRelease(ctx context.Context, since string) error {
+// requireRelease returns ErrRefused if a reachable node in the domain runs a nats-server release
+// older than since. Such a node might not respond to the request at all, which would look like a
+// cluster failure.
+func (c *console) requireRelease(ctx context.Context, since string) error {
 	for _, n := range c.domainNodes() {
 		if v, err := c.varz(ctx, n.ID()); err == nil && spelling.ReleaseBefore(v.Version, since) {
 			return refusef("it needs nats-server %s or later, and %s runs v%s", since, n.ID(), v.Version)
@@ -87,8 +91,8 @@ func (c *console) needRelease(ctx context.Context, since string) error {
 	return nil
 }
 
-// meta returns the meta group as its leader sees it. If two nodes claim to lead, it believes the
-// one that more nodes follow.
+// meta returns the meta group as reported by its leader. If several nodes claim to be the leader,
+// it picks the one that the most nodes name as their leader.
 func (c *console) meta(ctx context.Context) (*raftGroup, error) {
 	nodes := c.domainNodes()
 	views, _ := collect(nodes, func(n cluster.Node) (raftGroup, error) { // a node may be down
@@ -114,8 +118,8 @@ func (c *console) meta(ctx context.Context) (*raftGroup, error) {
 	return best, nil
 }
 
-// member finds a node in the meta group. A leader knows a node that it never met by its peer ID
-// only.
+// member looks up a node in the meta group. It also matches by peer ID, because a leader does not
+// know the name of a node that it has never heard from.
 func (g *raftGroup) member(id cluster.NodeID) (raftPeer, bool) {
 	for _, p := range g.Replicas {
 		if p.Name == id || p.ID == store.PeerID(string(id)) {
@@ -125,7 +129,7 @@ func (g *raftGroup) member(id cluster.NodeID) (raftPeer, bool) {
 	return raftPeer{Name: id, Current: g.Leader == id}, g.Leader == id
 }
 
-// setMembers tells the cluster which nodes it has from now on.
+// setMembers updates the backend's list of cluster members. It does not change Raft membership.
 func (c *console) setMembers(ids []cluster.NodeID) error {
 	r, ok := c.cluster.(cluster.Resizable)
 	if !ok {
@@ -135,18 +139,18 @@ func (c *console) setMembers(ids []cluster.NodeID) error {
 	return nil
 }
 
-// startCovered starts a node that is new, or has a new address. The network faults in force cover it
-// first, or it would reach both sides of a partition.
-func (c *console) startCovered(ctx context.Context, n cluster.Node) error {
-	if c.inForce != nil {
-		if err := followAll(ctx, c.cluster, c.inForce.all()); err != nil {
+// startUnderActiveFaults starts a node that is new or has a new address. It first extends the
+// active network faults to the node, which would otherwise reach both sides of a partition.
+func (c *console) startUnderActiveFaults(ctx context.Context, n cluster.Node) error {
+	if c.activeFaults != nil {
+		if err := refreshAllRules(ctx, c.cluster, c.activeFaults.all()); err != nil {
 			return err
 		}
 	}
 	return nodeError(n.ID(), "start", n.Start(ctx))
 }
 
-// stopWithin sends a signal that ends the daemon. It kills a daemon that still runs after grace.
+// stopWithin sends sig to stop the daemon, and kills the daemon if it is still running after grace.
 func stopWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, grace time.Duration) error {
 	exited, err := exitsWithin(ctx, n, sig, grace)
 	if err == nil && !exited {
@@ -158,7 +162,7 @@ func stopWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, grace t
 	return nodeError(n.ID(), "stop", err)
 }
 
-// exitsWithin sends a signal, and reports whether the daemon exits in time.
+// exitsWithin sends sig and reports whether the daemon exits within limit.
 func exitsWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, limit time.Duration) (bool, error) {
 	if err := n.Signal(ctx, sig); err != nil {
 		return false, err
@@ -172,7 +176,8 @@ func exitsWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, limit 
 	return err == nil, err
 }
 
-// probeHealth sees that a URL of the node answers 200. It gives up if the daemon has exited.
+// probeHealth returns a probe whose goal is that url responds with status 200. If n's daemon has
+// exited, the probe returns errNoEffect, which ends the wait.
 func probeHealth(n cluster.Node, url string) probeFunc {
 	return func(ctx context.Context) (Observation, error) {
 		if s, err := n.State(ctx); err == nil && !s.Running {
@@ -196,7 +201,8 @@ func lastLogLine(ctx context.Context, n cluster.Node) string {
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
-// probeVictims probes one victim after the other. The effect is there if all show it.
+// probeVictims probes the victims in turn and combines the results. The goal must hold on all of
+// them.
 func (c *console) probeVictims(probe func(cluster.NodeID) (Observation, error)) (Observation, error) {
 	all := Observation{InForce: true}
 	var details []string
@@ -211,7 +217,7 @@ func (c *console) probeVictims(probe func(cluster.NodeID) (Observation, error)) 
 	return all, nil
 }
 
-func positive(key string, d Duration) error {
+func checkPositive(key string, d Duration) error {
 	if d <= 0 {
 		return fmt.Errorf("%s must be longer than 0s", key)
 	}

@@ -24,14 +24,14 @@ func definePauseConsumer() Definition {
 	})
 }
 
-// pauseConsumer is an edit of pause_until, which has a request of its own.
+// pauseConsumer is a configuration update of pause_until, which has a separate API endpoint.
 type pauseConsumer struct {
 	edit
 	pause time.Duration
 }
 
 func (p *pauseConsumer) prepare(ctx context.Context) error {
-	if err := p.needRelease(ctx, "v2.11"); err != nil {
+	if err := p.requireRelease(ctx, "v2.11"); err != nil {
 		return err
 	}
 	err := p.edit.prepare(ctx)

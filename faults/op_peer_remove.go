@@ -12,8 +12,8 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// leavePause is the time between two requests to remove a node of membershipd.
-const leavePause = time.Second
+// leaveRequestInterval is the minimum time between requests to remove a membershipd node.
+const leaveRequestInterval = time.Second
 
 type peerRemoveParams struct {
 	Stream string `json:"stream" doc:"remove the node from this stream only; it stays in the cluster"`
@@ -25,7 +25,7 @@ func definePeerRemove() Definition {
 		Doc:       "removes a node from its cluster and stops it, or removes it from one stream; the node may be down",
 		Mechanism: "a request to the JetStream API, or to membershipd's control API; the leader must no longer list the node",
 	}, peerRemoveParams{}, func(p peerRemoveParams, c *console) (operation, error) {
-		c.Target.Stream, c.Target.Consumer = p.Stream, "" // those of the target only selected the victims
+		c.Target.Stream, c.Target.Consumer = p.Stream, "" // the target's stream served only to select the victims
 		if p.Stream != "" {
 			return &removeReplica{c}, nil
 		}
@@ -34,12 +34,12 @@ func definePeerRemove() Definition {
 	})
 }
 
-// removeReplica takes a stream's replica from a node.
+// removeReplica removes the victims from one stream's Raft group.
 type removeReplica struct{ *console }
 
-func (r *removeReplica) fits(t cluster.Topology) error { return hasPeers(t) }
+func (r *removeReplica) fits(t cluster.Topology) error { return checkHasPeers(t) }
 
-func hasPeers(t cluster.Topology) error {
+func checkHasPeers(t cluster.Topology) error {
 	if len(t.Nodes()) == 1 {
 		return errors.New("a single node has no peers")
 	}
@@ -50,13 +50,13 @@ func (r *removeReplica) prepare(context.Context) error { return nil }
 
 func (r *removeReplica) perform(ctx context.Context) error {
 	for _, id := range r.Victims {
-		gone := func(ctx context.Context) (Observation, error) { return r.without(ctx, id) }
+		gone := func(ctx context.Context) (Observation, error) { return r.probeRemoved(ctx, id) }
 		if o, err := gone(ctx); err == nil && o.InForce {
 			r.last = o
 			continue
 		}
 		remove := r.api("STREAM.PEER.REMOVE", map[string]any{"peer": id}, nil)
-		err := r.recording(ctx, &history.Change{Kind: history.ChangeMoved}, copyBound, gone,
+		err := r.applyFunc(ctx, &history.Change{Kind: history.ChangeMoved}, copyTimeout, gone,
 			func() error { return r.send(ctx, remove, gone) })
 		if err != nil {
 			return err
@@ -65,23 +65,24 @@ func (r *removeReplica) perform(ctx context.Context) error {
 	return nil
 }
 
-func (r *removeReplica) without(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
+// probeRemoved is a probe whose goal is that none of the given nodes is a peer of the stream.
+func (r *removeReplica) probeRemoved(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
 	now, err := r.info(ctx)
 	if err != nil {
 		return Observation{}, err
 	}
-	left := slices.ContainsFunc(now.Cluster.peers(), func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
-	return observed(!left, "%s is on %s", r.object(), now.Cluster)
+	listed := slices.ContainsFunc(now.Cluster.peers(), func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
+	return observed(!listed, "%s is on %s", r.object(), now.Cluster)
 }
 
 func (r *removeReplica) probe(ctx context.Context) (Observation, error) {
-	return r.without(ctx, r.Victims...)
+	return r.probeRemoved(ctx, r.Victims...)
 }
 
-// removeServer takes a node out of the meta group, and then out of the cluster under test.
+// removeServer removes the victims from the meta group, and then from the cluster under test.
 type removeServer struct{ *console }
 
-func (r *removeServer) fits(t cluster.Topology) error { return hasPeers(t) }
+func (r *removeServer) fits(t cluster.Topology) error { return checkHasPeers(t) }
 
 func (r *removeServer) prepare(context.Context) error {
 	if len(r.memberVictims()) >= len(r.domainNodes()) {
@@ -96,7 +97,7 @@ func (r *removeServer) perform(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		gone := func(ctx context.Context) (Observation, error) { return r.without(ctx, id) }
+		gone := func(ctx context.Context) (Observation, error) { return r.probeRemoved(ctx, id) }
 		if r.server().HasControlAPI() {
 			err = r.askToLeave(ctx, n)
 		} else {
@@ -104,7 +105,7 @@ func (r *removeServer) perform(ctx context.Context) error {
 				body: map[string]any{"peer": id, "peer_id": store.PeerID(string(id))}}, gone)
 		}
 		if err == nil {
-			err = r.await(ctx, effectBound, gone)
+			err = r.await(ctx, effectTimeout, gone)
 		}
 		if err == nil {
 			err = r.retire(ctx, n)
@@ -116,42 +117,44 @@ func (r *removeServer) perform(ctx context.Context) error {
 	return nil
 }
 
-// askToLeave does what 'membershipd node remove' does. It waits until the other nodes are ready,
-// and repeats its request while they copy the streams and the node stops.
+// askToLeave removes a membershipd node in the same way as 'membershipd node remove'. It waits
+// until the other running nodes are ready, and then repeats the removal request while they copy the
+// node's streams and the node shuts down.
 func (r *removeServer) askToLeave(ctx context.Context, n cluster.Node) error {
 	for _, other := range r.domainNodes() {
 		if s, err := other.State(ctx); err != nil || !s.Running || other.ID() == n.ID() {
 			continue
 		}
-		if err := r.await(ctx, copyBound, probeHealth(other, other.Endpoints().Ready)); err != nil {
+		if err := r.await(ctx, copyTimeout, probeHealth(other, other.Endpoints().Ready)); err != nil {
 			return err
 		}
 	}
-	var asked time.Time
-	var begun bool
-	var answer struct {
+	var lastRequestAt time.Time
+	var removalStarted bool
+	var response struct {
 		Removed bool
 		Waits   string
 	}
-	return r.await(ctx, copyBound, func(ctx context.Context) (Observation, error) {
-		if o, err := r.without(ctx, n.ID()); err == nil && o.InForce {
+	return r.await(ctx, copyTimeout, func(ctx context.Context) (Observation, error) {
+		if o, err := r.probeRemoved(ctx, n.ID()); err == nil && o.InForce {
 			return o, nil
 		}
 		s, err := n.State(ctx)
-		if err == nil && time.Since(asked) >= leavePause {
-			asked = time.Now()
-			err = r.ask(ctx, request{as: Login{At: r.user().At}, subject: "unibus.v1.nodes.remove", answer: &answer,
+		if err == nil && time.Since(lastRequestAt) >= leaveRequestInterval {
+			lastRequestAt = time.Now()
+			err = r.ask(ctx, request{as: Login{At: r.user().At}, subject: "unibus.v1.nodes.remove", response: &response,
 				body: map[string]any{"name": n.ID(), "down": !s.Running || s.Paused}})
-			if begun && errors.Is(err, ErrRefused) { // the node may have stopped for good, so the removal must be finished
+			if removalStarted && errors.Is(err, ErrRefused) { // the node may already have stopped for good, so keep trying
 				return Observation{Detail: err.Error()}, nil
 			}
-			begun = begun || err == nil
+			removalStarted = removalStarted || err == nil
 		}
-		return Observation{InForce: answer.Removed, Detail: answer.Waits}, err
+		return Observation{InForce: response.Removed, Detail: response.Waits}, err
 	})
 }
 
-// retire stops a node that was removed. It would otherwise serve clients without JetStream.
+// retire stops a removed node and drops it from the backend's members. If left running, the node
+// would serve clients without JetStream.
 func (r *removeServer) retire(ctx context.Context, n cluster.Node) error {
 	sig := syscall.SIGTERM
 	if s, err := n.State(ctx); err == nil && s.Paused {
@@ -163,15 +166,16 @@ func (r *removeServer) retire(ctx context.Context, n cluster.Node) error {
 	return r.setMembers(slices.DeleteFunc(cluster.IDs(r.cluster), func(id cluster.NodeID) bool { return id == n.ID() }))
 }
 
-func (r *removeServer) without(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
+// probeRemoved is a probe whose goal is that none of the given nodes is in the meta group.
+func (r *removeServer) probeRemoved(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
 	meta, err := r.meta(ctx)
 	if err != nil {
 		return Observation{}, err
 	}
-	left := slices.ContainsFunc(ids, func(id cluster.NodeID) bool { _, ok := meta.member(id); return ok })
-	return observed(!left, "the meta group has %s", meta)
+	listed := slices.ContainsFunc(ids, func(id cluster.NodeID) bool { _, ok := meta.member(id); return ok })
+	return observed(!listed, "the meta group has %s", meta)
 }
 
 func (r *removeServer) probe(ctx context.Context) (Observation, error) {
-	return r.without(ctx, r.Victims...)
+	return r.probeRemoved(ctx, r.Victims...)
 }

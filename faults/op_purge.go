@@ -39,31 +39,36 @@ type purge struct {
 	change history.Change
 }
 
-// prepare finds the messages that the purge must remove, whatever clients publish meanwhile.
+// prepare computes SureSeq, the sequence up to which the purge must remove messages regardless of
+// what clients publish in the meantime.
+//
+// With "keep", the oldest count-keep messages must go. Their sequences may have gaps, so SureSeq is
+// a lower bound that assumes there are none. For example, with 10 messages starting at sequence 5
+// and keep 3, SureSeq is 11.
 func (p *purge) prepare(ctx context.Context) error {
 	return p.retry(ctx, func() error {
 		oldest, before, err := p.oldest(ctx)
 		if err != nil {
 			return err
 		}
-		sure := before.State.Last
+		sureSeq := before.State.Last
 		if p.Seq > 0 {
-			sure = min(sure, uint64(p.Seq-1))
+			sureSeq = min(sureSeq, uint64(p.Seq-1))
 		}
 		if p.Keep > 0 {
 			count, err := p.count(ctx, before)
 			if err != nil {
 				return err
 			}
-			sure = oldest - 1 + count - min(count, uint64(p.Keep))
+			sureSeq = oldest - 1 + count - min(count, uint64(p.Keep))
 		}
-		p.change = history.Change{Kind: history.ChangePurged, Subject: p.Subject, FirstSeq: oldest, SureSeq: sure}
+		p.change = history.Change{Kind: history.ChangePurged, Subject: p.Subject, FirstSeq: oldest, SureSeq: sureSeq}
 		return nil
 	})
 }
 
-// oldest returns the sequence of the first message of the subject, or the next one if there is
-// none.
+// oldest returns the sequence of the first message that matches the subject filter, and the stream
+// info. If no message matches, it returns the next sequence that the stream will assign.
 func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
 	now, err := p.info(ctx)
 	if err != nil || p.Subject == "" {
@@ -77,7 +82,7 @@ func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
 	return found.Message.Seq, now, err
 }
 
-// count returns how many messages the subject has at least.
+// count returns a lower bound on the number of messages that match the subject filter.
 func (p *purge) count(ctx context.Context, stream info) (count uint64, err error) {
 	if p.Subject == "" {
 		return stream.State.Messages, nil
@@ -94,6 +99,8 @@ func (p *purge) perform(ctx context.Context) error {
 	return p.apply(ctx, p.api("STREAM.PURGE", body, nil), p.probe, &p.change)
 }
 
+// probe checks that no matching message up to SureSeq is left. It then records in LastSeq how far
+// the purge may have reached.
 func (p *purge) probe(ctx context.Context) (Observation, error) {
 	oldest, now, err := p.oldest(ctx)
 	if err != nil {

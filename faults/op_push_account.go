@@ -32,18 +32,19 @@ func definePushAccount() Definition {
 			return nil, fmt.Errorf("the target is %s, but the JWT is that of %s (%s)", a, push.name, push.account)
 		}
 		c.Target.Account, c.requires.System = cmp.Or(push.name, push.account), p.Credentials == ""
-		c.requires.Only, c.resends = cluster.NATSServer, true
+		c.requires.Only, c.alwaysSend = cluster.NATSServer, true
 		return push, nil
 	})
 }
 
 type pushAccount struct {
 	*console
-	credentials        string
-	jwt, account, name string
+	credentials        string // path of a credentials file; "" to use the system account login
+	jwt, account, name string // the encoded JWT, and the account's public key and name from it
 }
 
-// read finds the JWT in a file, which may have the armor that nsc writes.
+// read extracts the account JWT from a file's content, which may include the BEGIN and END lines
+// that nsc writes.
 func (p *pushAccount) read(file string) error {
 	for word := range strings.FieldsSeq(file) {
 		parts := strings.Split(word, ".")
@@ -54,7 +55,7 @@ func (p *pushAccount) read(file string) error {
 		if body, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || json.Unmarshal(body, &claims) != nil {
 			continue
 		}
-		if !strings.HasPrefix(claims.Sub, "A") {
+		if !strings.HasPrefix(claims.Sub, "A") { // the prefix of an account's public NKey
 			return errors.New("jwt: the file has the JWT of a user or an operator, not of an account")
 		}
 		p.jwt, p.account, p.name = word, claims.Sub, claims.Name
@@ -67,9 +68,9 @@ func (p *pushAccount) login() Login {
 	return Login{System: p.credentials == "", Credentials: p.credentials}
 }
 
-// inMemory reports whether the resolver is MEMORY, which takes updates only of accounts that are in
-// use.
-func (p *pushAccount) inMemory() bool {
+// hasMemoryResolver reports whether the servers use the MEMORY resolver, which accepts updates only
+// for accounts that are in use.
+func (p *pushAccount) hasMemoryResolver() bool {
 	spec := p.cluster.Spec()
 	resolver, _ := spec.Config.Settings["resolver"].(string)
 	full := spec.Config.Resolver != nil && len(spec.Topology.Clusters) > 0
@@ -85,15 +86,16 @@ func (p *pushAccount) prepare(context.Context) error {
 
 func (p *pushAccount) perform(ctx context.Context) error {
 	r := request{as: p.login(), subject: "$SYS.REQ.CLAIMS.UPDATE", body: []byte(p.jwt)}
-	if p.inMemory() {
+	if p.hasMemoryResolver() {
 		r.subject = "$SYS.REQ.ACCOUNT." + p.account + ".CLAIMS.UPDATE"
 	}
 	if err := p.send(ctx, r, p.probe); err != nil {
 		return err
 	}
-	return p.await(ctx, effectBound, p.probe)
+	return p.await(ctx, effectTimeout, p.probe)
 }
 
+// probe checks that every reachable node that has loaded the account reports the new JWT.
 func (p *pushAccount) probe(ctx context.Context) (Observation, error) {
 	nodes := p.domainNodes()
 	jwts, _ := collect(nodes, func(n cluster.Node) (string, error) { // a node may be down, or lack the account
@@ -116,16 +118,16 @@ func (p *pushAccount) probe(ctx context.Context) (Observation, error) {
 		p.object())
 }
 
-// probeResolver is for an account that no node uses yet.
+// probeResolver asks the resolver for the JWT. It is used when no node has loaded the account yet.
 func (p *pushAccount) probeResolver(ctx context.Context) (Observation, error) {
-	if p.inMemory() {
+	if p.hasMemoryResolver() {
 		return Observation{}, refusef("no node uses %s, and a MEMORY resolver stores no new JWT", p.object())
 	}
 	conn, err := p.conn(ctx, p.login())
 	if err != nil {
 		return Observation{}, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, attemptBound)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	jwt, err := conn.Request(ctx, "$SYS.REQ.ACCOUNT."+p.account+".CLAIMS.LOOKUP", nil)
 	switch {

@@ -46,7 +46,8 @@ func (r *recreate) prepare(ctx context.Context) (err error) {
 	return err
 }
 
-// listDurables leaves out the consumers that servers make for mirrors and sources.
+// listDurables stores the stream's durable consumers in r.durables. It skips the consumers that
+// servers create for mirrors and sources.
 func (r *recreate) listDurables(ctx context.Context) error {
 	r.durables = nil
 	for offset := 0; ; {
@@ -79,18 +80,19 @@ func (r *recreate) perform(ctx context.Context) error {
 	if !await.Sleep(ctx, time.Duration(r.Gap)) {
 		return ctx.Err()
 	}
-	if err := orAsBefore(r.before.Config, r.set, func(cfg config) error { return r.createAll(ctx, cfg) }); err != nil {
+	if err := tryNewConfig(r.before.Config, r.set, func(cfg config) error { return r.createAll(ctx, cfg) }); err != nil {
 		return err
 	}
-	return r.await(ctx, effectBound, r.probe)
+	return r.await(ctx, effectTimeout, r.probe)
 }
 
+// createAll creates the stream and then the consumers in r.durables.
 func (r *recreate) createAll(ctx context.Context, stream config) error {
 	if err := r.create(ctx, stream); err != nil {
 		return err
 	}
 	consumer := &console{Call: r.Call, cluster: r.cluster}
-	defer consumer.hangUp()
+	defer consumer.closeConns()
 	for _, d := range r.durables {
 		consumer.Target.Consumer = d.Name
 		if err := consumer.create(ctx, d.Config); err != nil {

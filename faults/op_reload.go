@@ -14,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// reloadRefused is what nats-server logs before the reason.
-const reloadRefused = "Failed to reload server configuration: "
+// reloadFailedPrefix precedes the reason in nats-server's log when a reload fails.
+const reloadFailedPrefix = "Failed to reload server configuration: "
 
 type reloadParams struct {
 	Set    map[string]any `json:"set" secret:"true" doc:"settings of nats-server that change; null removes one"`
@@ -32,32 +32,33 @@ func defineReload() Definition {
 			return nil, errors.New("give set or config, not both")
 		}
 		c.needs, c.requires.Only = []cluster.Capability{cluster.CapLifecycle}, cluster.NATSServer
-		return &reload{console: c, reloadParams: p}, respell(p.Set)
+		return &reload{console: c, reloadParams: p}, normalizeUnits(p.Set)
 	})
 }
 
-// serverSchema has the sizes and durations of nats-server's file.
+// serverSchema lists the settings in nats-server's configuration file that are sizes or durations.
 var serverSchema = schema{
-	aSize: "max_payload max_pay max_pending max_control_line max_connect_line " +
+	kindSize: "max_payload max_pay max_pending max_control_line max_connect_line " +
 		"max_memory_store max_mem_store max_memory max_mem " +
 		"max_file_store max_file max_store max_disk max_outstanding_catchup max_buffered_size " +
 		"memory_max_stream_bytes mem_max_stream_bytes store_max_stream_bytes disk_max_stream_bytes",
-	aDuration: "write_deadline ping_interval lame_duck_duration lame_duck_grace_period sync sync_interval " +
+	kindDuration: "write_deadline ping_interval lame_duck_duration lame_duck_grace_period sync sync_interval " +
 		"duplicate_window timeout ack_wait consumer_inactive_threshold",
 }
 
-// respell writes sizes and durations as nats-server reads them. It knows no days, and no size in quotes.
-func respell(set cluster.Settings) (err error) {
+// normalizeUnits rewrites the sizes and durations in set, in place, to forms that nats-server can
+// parse. The server accepts neither days nor quoted sizes.
+func normalizeUnits(set cluster.Settings) (err error) {
 	for _, key := range slices.Sorted(maps.Keys(set)) {
-		kind, _ := serverSchema.kindOf(key) // the server checks the others
+		kind, _ := serverSchema.kindOf(key) // the server validates all other keys
 		switch v := set[key].(type) {
 		case cluster.Settings:
-			err = respell(v)
+			err = normalizeUnits(v)
 		case string:
-			if kind == aSize {
+			if kind == kindSize {
 				set[key], err = spelling.ParseSize(v)
 			}
-			if kind == aDuration {
+			if kind == kindDuration {
 				set[key] = spelling.WithoutDays(v)
 			}
 		}
@@ -72,8 +73,8 @@ type reload struct {
 	*console
 	reloadParams
 
-	nodes  []cluster.Node
-	loaded map[cluster.NodeID]time.Time
+	nodes    []cluster.Node
+	loadedAt map[cluster.NodeID]time.Time // each node's config_load_time before the reload
 }
 
 func (r *reload) prepare(ctx context.Context) (err error) {
@@ -84,7 +85,7 @@ func (r *reload) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	return r.retry(ctx, func() (err error) {
-		r.loaded, err = collect(r.nodes, func(n cluster.Node) (time.Time, error) {
+		r.loadedAt, err = collect(r.nodes, func(n cluster.Node) (time.Time, error) {
 			v, err := r.varz(ctx, n.ID())
 			return v.ConfigLoad, err
 		})
@@ -101,7 +102,7 @@ func (r *reload) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, effectBound, r.probe)
+	return r.await(ctx, effectTimeout, r.probe)
 }
 
 func (r *reload) rewrite(ctx context.Context, n cluster.Node) error {
@@ -116,8 +117,9 @@ func (r *reload) rewrite(ctx context.Context, n cluster.Node) error {
 	return file.Reconfigure(ctx, changes)
 }
 
-// changes returns what a node must merge into its settings. For a whole file that is its difference
-// from what the node has.
+// changes returns the settings to merge into a node's configuration, and records the merged result
+// in the Operator for later reloads. If the step gives a whole file, the changes are the difference
+// between that file and the node's current settings.
 func (r *reload) changes(id cluster.NodeID) cluster.Settings {
 	o := r.Operator
 	o.mu.Lock()
@@ -137,7 +139,7 @@ func (r *reload) changes(id cluster.NodeID) cluster.Settings {
 	return changes
 }
 
-// difference returns the changes that make next of old.
+// difference returns the changes that turn old into next. A removed key has a nil value.
 func difference(old, next cluster.Settings) cluster.Settings {
 	changes := cluster.Settings{}
 	for key := range cluster.Merged(old, next) {
@@ -154,7 +156,8 @@ func difference(old, next cluster.Settings) cluster.Settings {
 	return changes
 }
 
-// signal sends SIGHUP, and waits until the node has read the file or has logged why it did not.
+// signal sends SIGHUP and waits until the node has reloaded its configuration or logged why it
+// could not.
 func (r *reload) signal(ctx context.Context, n cluster.Node) error {
 	old, err := cluster.ReadLog(ctx, n)
 	if err == nil {
@@ -163,12 +166,12 @@ func (r *reload) signal(ctx context.Context, n cluster.Node) error {
 	if err != nil {
 		return nodeError(n.ID(), "reload", err)
 	}
-	return r.await(ctx, effectBound, func(ctx context.Context) (Observation, error) {
+	return r.await(ctx, effectTimeout, func(ctx context.Context) (Observation, error) {
 		log, err := cluster.ReadLog(ctx, n)
 		if err != nil {
 			return Observation{}, fmt.Errorf("read the log of %s: %w", n.ID(), err)
 		}
-		if _, why, refused := bytes.Cut(log[min(len(old), len(log)):], []byte(reloadRefused)); refused {
+		if _, why, refused := bytes.Cut(log[min(len(old), len(log)):], []byte(reloadFailedPrefix)); refused {
 			why, _, _ = bytes.Cut(why, []byte("\n"))
 			return Observation{}, refusef("%s says: %s", n.ID(), why)
 		}
@@ -181,7 +184,7 @@ func (r *reload) probeNode(ctx context.Context, id cluster.NodeID) (Observation,
 	if err != nil {
 		return Observation{}, err
 	}
-	return observed(!v.ConfigLoad.Equal(r.loaded[id]), "%s read its configuration at %s", id,
+	return observed(!v.ConfigLoad.Equal(r.loadedAt[id]), "%s read its configuration at %s", id,
 		v.ConfigLoad.UTC().Format("15:04:05.000"))
 }
 

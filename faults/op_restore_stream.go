@@ -7,8 +7,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// restoreChunk is the size of the messages that carry a snapshot. It is below a usual max_payload.
-const restoreChunk = 64 << 10
+// restoreChunkSize is the size of the messages that upload a snapshot. It is below a typical
+// max_payload.
+const restoreChunkSize = 64 << 10
 
 type restoreParams struct {
 	Set map[string]any `json:"set" doc:"settings that differ from those in the backup, such as num_replicas"`
@@ -31,7 +32,7 @@ type restore struct {
 
 	backup *backup
 	before info
-	gone   bool // a probe has missed the stream
+	gone   bool // the original stream is known to be deleted
 	change history.Change
 }
 
@@ -54,17 +55,19 @@ func (r *restore) perform(ctx context.Context) error {
 		r.gone = true
 	}
 	was := r.backup.stream
-	return orAsBefore(was.Config, r.set, func(cfg config) error {
+	return tryNewConfig(was.Config, r.set, func(cfg config) error {
 		r.change = history.Change{Kind: history.ChangeRestored, After: cfg.String(), BackupAt: r.backup.at,
 			FirstSeq: was.State.First, SureSeq: was.State.Last, LastSeq: was.State.Last}
-		return r.recording(ctx, &r.change, effectBound, r.probe, func() error {
+		return r.applyFunc(ctx, &r.change, effectTimeout, r.probe, func() error {
 			return r.retry(ctx, func() error { return r.upload(ctx, cfg) })
 		})
 	})
 }
 
+// upload makes one attempt to restore the backup. It requests a restore, sends the archive in
+// chunks to the subject that the server returns, and ends the transfer with an empty message.
 func (r *restore) upload(ctx context.Context, cfg config) error {
-	if o, err := r.probe(ctx); err != nil || o.InForce { // an earlier attempt may have lost only its answer
+	if o, err := r.probe(ctx); err != nil || o.InForce { // an earlier attempt may have worked but lost its response
 		return err
 	}
 	var to struct {
@@ -74,13 +77,13 @@ func (r *restore) upload(ctx context.Context, cfg config) error {
 	if err := r.ask(ctx, r.api("STREAM.RESTORE", start, &to)); err != nil {
 		return err
 	}
-	for chunk := range slices.Chunk(r.backup.archive, restoreChunk) {
+	for chunk := range slices.Chunk(r.backup.archive, restoreChunkSize) {
 		if err := r.ask(ctx, request{as: r.user(), subject: to.Subject, body: chunk}); err != nil {
 			return err
 		}
 	}
 	var restored info
-	err := r.ask(ctx, request{as: r.user(), subject: to.Subject, answer: &restored, within: answerBound})
+	err := r.ask(ctx, request{as: r.user(), subject: to.Subject, response: &restored, timeout: retryTimeout})
 	r.change.LastSeq = max(r.change.LastSeq, restored.State.Last)
 	return err
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Values of the official Helm chart of NATS.
+// Defaults of the official NATS Helm chart.
 const (
 	helmGrace          = time.Minute      // terminationGracePeriodSeconds
 	helmDelay          = 10 * time.Second // initialDelaySeconds of the probes
@@ -30,7 +30,7 @@ type rolloutParams struct {
 }
 
 func defineRollout() Definition {
-	defaults := rolloutParams{Grace: Duration(helmGrace), Delay: Duration(helmDelay), Timeout: Duration(copyBound)}
+	defaults := rolloutParams{Grace: Duration(helmGrace), Delay: Duration(helmDelay), Timeout: Duration(copyTimeout)}
 	return defineAction(Definition{
 		Name: "rollout", Traits: EndsProcess | wholeCluster,
 		Doc: "replaces one node after the other as Kubernetes does, the highest first",
@@ -47,7 +47,7 @@ func defineRollout() Definition {
 		if !p.KeepAddress {
 			c.needs, c.requires.DNS = append(c.needs, cluster.CapAddresses), true
 		}
-		return r, errors.Join(positive("grace", p.Grace), positive("timeout", p.Timeout))
+		return r, errors.Join(checkPositive("grace", p.Grace), checkPositive("timeout", p.Timeout))
 	})
 }
 
@@ -77,11 +77,11 @@ func (r *rollout) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, effectBound, r.probe)
+	return r.await(ctx, effectTimeout, r.probe)
 }
 
-// replacePod leaves out the SIGTERM that follows the chart's preStop hook: nats-server ignores it
-// in lame duck mode.
+// replacePod restarts one node the way Kubernetes replaces a pod. It omits the SIGTERM that follows
+// the chart's preStop hook, because nats-server ignores SIGTERM in lame duck mode.
 func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
 	if err := r.stop(ctx, n, lameDuckSignal(r.cluster), time.Duration(r.Grace)); err != nil {
 		return err
@@ -113,7 +113,7 @@ func (r *rollout) probeURLs(e cluster.Endpoints) []string {
 	switch {
 	case r.Probe != "":
 		return []string{e.Monitor + r.Probe}
-	case r.server().HasControlAPI(): // it has a readiness probe of its own
+	case r.server().HasControlAPI(): // membershipd has its own readiness endpoint
 		return []string{e.Ready}
 	}
 	return []string{e.Monitor + helmStartupProbe, e.Monitor + helmReadinessProbe}

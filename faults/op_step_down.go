@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	electionBound = 15 * time.Second // an election that times out once fits in
-	stepDowns     = 4                // the old leader may win the election
+	electionTimeout     = 15 * time.Second // long enough for an election that times out once
+	maxStepDownAttempts = 4                // the old leader may win the election again
 )
 
 type stepDownParams struct {
@@ -39,7 +39,7 @@ func (s *stepDown) fits(t cluster.Topology) error {
 	if len(t.Nodes()) == 1 {
 		return errors.New("a single node has no leader that could step down")
 	}
-	return knownNode(t, "preferred", string(s.preferred))
+	return checkNodeParam(t, "preferred", string(s.preferred))
 }
 
 func (s *stepDown) group(ctx context.Context) (*raftGroup, error) {
@@ -52,7 +52,7 @@ func (s *stepDown) group(ctx context.Context) (*raftGroup, error) {
 
 func (s *stepDown) prepare(ctx context.Context) error {
 	if s.preferred != "" {
-		if err := s.needRelease(ctx, "v2.11"); err != nil {
+		if err := s.requireRelease(ctx, "v2.11"); err != nil {
 			return err
 		}
 	}
@@ -76,17 +76,19 @@ func (s *stepDown) perform(ctx context.Context) (err error) {
 	if s.preferred != "" {
 		r.body = map[string]any{"placement": map[string]any{"preferred": s.preferred}}
 	}
-	for range stepDowns {
+	for range maxStepDownAttempts {
 		if err = s.send(ctx, r, s.probe); err != nil {
 			return err
 		}
-		if err = s.await(ctx, electionBound, s.probe); !errors.Is(err, errNoEffect) {
+		if err = s.await(ctx, electionTimeout, s.probe); !errors.Is(err, errNoEffect) {
 			return err
 		}
 	}
-	return fmt.Errorf("%w (asked %d times)", err, stepDowns)
+	return fmt.Errorf("%w (asked %d times)", err, maxStepDownAttempts)
 }
 
+// probe checks that the preferred node is the leader or, if there is no preference, that the leader
+// has changed.
 func (s *stepDown) probe(ctx context.Context) (Observation, error) {
 	now, err := s.group(ctx)
 	switch {

@@ -21,11 +21,11 @@ func defineUpgrade() Definition {
 	return defineAction(Definition{
 		Name: "upgrade", Traits: EndsProcess | wholeCluster, Doc: "restarts one node after the other with another build",
 		Mechanism: "SIGTERM, then the backend starts the other binary; the node must be ready and report that release",
-	}, upgradeParams{Timeout: Duration(copyBound)}, func(p upgradeParams, c *console) (operation, error) {
+	}, upgradeParams{Timeout: Duration(copyTimeout)}, func(p upgradeParams, c *console) (operation, error) {
 		if p.To == "" {
 			return nil, errors.New("to is needed: a release such as v2.12.4")
 		}
-		return &upgrade{newRestarts(c, p.To), p}, positive("timeout", p.Timeout)
+		return &upgrade{newRestarts(c, p.To), p}, checkPositive("timeout", p.Timeout)
 	})
 }
 
@@ -37,7 +37,7 @@ type upgrade struct {
 func (u *upgrade) perform(ctx context.Context) error {
 	sig, grace := syscall.SIGTERM, exitBound
 	if u.LameDuck {
-		sig, grace = lameDuckSignal(u.cluster), lameDuckBound
+		sig, grace = lameDuckSignal(u.cluster), lameDuckTimeout
 	}
 	for _, n := range u.nodes {
 		if err := u.stop(ctx, n, sig, grace); err != nil {
@@ -50,11 +50,11 @@ func (u *upgrade) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	return u.await(ctx, effectBound, u.probe)
+	return u.await(ctx, effectTimeout, u.probe)
 }
 
-// restarts is what upgrade and rollout share: every victim gets a new process, perhaps of another
-// build.
+// restarts is the logic that upgrade and rollout share: every victim is restarted, optionally with
+// a different build.
 type restarts struct {
 	*console
 	to string // a key of Spec.Builds; "" keeps the build
@@ -62,7 +62,7 @@ type restarts struct {
 	build  cluster.Build
 	nodes  []cluster.Node
 	before map[cluster.NodeID]cluster.State
-	notes  map[cluster.NodeID]string // what else happened to each node
+	notes  map[cluster.NodeID]string // text to append to each node's probe detail
 }
 
 func newRestarts(c *console, to string) restarts {
@@ -111,12 +111,15 @@ func (r *restarts) start(ctx context.Context, n cluster.Node) error {
 			return nodeError(n.ID(), "replace the binary of", err)
 		}
 	}
-	return r.startCovered(ctx, n)
+	return r.startUnderActiveFaults(ctx, n)
 }
 
-// release matches the versions that /varz must confirm. Other builds may report any version.
-var release = regexp.MustCompile(`^nats-server@v(\d+\.\d+\.\d+)$`)
+// releasePattern matches the names of release builds, whose version /varz must confirm. Other
+// builds may report any version.
+var releasePattern = regexp.MustCompile(`^nats-server@v(\d+\.\d+\.\d+)$`)
 
+// probe checks that every victim runs a new process and, for a release build, reports the expected
+// version.
 func (r *restarts) probe(ctx context.Context) (Observation, error) {
 	return r.probeVictims(func(id cluster.NodeID) (Observation, error) {
 		v, err := r.varz(ctx, id)
@@ -127,7 +130,7 @@ func (r *restarts) probe(ctx context.Context) (Observation, error) {
 		if err != nil {
 			return Observation{}, err
 		}
-		wanted := release.FindStringSubmatch(r.build.Name())
+		wanted := releasePattern.FindStringSubmatch(r.build.Name())
 		return observed(now.Running && !sameProcess(r.before[id], now.State) && (wanted == nil || wanted[1] == v.Version),
 			"%s runs nats-server %s as process %d%s", id, v.Version, now.PID, r.notes[id])
 	})

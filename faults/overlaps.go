@@ -8,15 +8,19 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// overlaps knows which nodes other faults have hit while a fault was being injected. A probe of the
-// other nodes leaves these out, or it would blame the wrong fault.
+// overlaps tracks which faults are active at the same time.
+//
+// After injecting a fault, the Injector verifies that the nodes other than its victims are
+// unaffected. That check must skip the victims of concurrent faults. If kill[n1] and kill[n2]
+// overlap, for example, the dead n2 would otherwise be blamed on kill[n1].
 type overlaps struct {
 	mu        sync.Mutex
-	unhealed  map[string]Fault            // by name
-	injecting map[string][]cluster.NodeID // victims of the other faults since then
+	unhealed  map[string]Fault            // active faults, by name
+	injecting map[string][]cluster.NodeID // for each fault being injected, the victims of overlapping faults
 }
 
-// begin notes the start of an injection. The result notes its end.
+// begin records that the injection of f starts. The caller must call injected when the injection
+// ends.
 func (o *overlaps) begin(f Fault) (injected func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -39,21 +43,22 @@ func (o *overlaps) begin(f Fault) (injected func()) {
 	}
 }
 
-// end notes that a fault is over.
+// end records that f is no longer active.
 func (o *overlaps) end(f Fault) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	delete(o.unhealed, f.Name())
 }
 
-// with lists the victims of the faults that overlap the injection of f.
-func (o *overlaps) with(f Fault) []cluster.NodeID {
+// victimsDuring returns the victims of the other faults that have been active at any time
+// during the injection of f.
+func (o *overlaps) victimsDuring(f Fault) []cluster.NodeID {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.injecting[f.Name()])
 }
 
-// all lists the faults that are not over, in the order of their names.
+// all returns the active faults, sorted by name.
 func (o *overlaps) all() (faults []Fault) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -11,7 +11,12 @@ import (
 	"strings"
 )
 
-// withParams completes a definition whose parameters are a P. A step's arguments replace defaults.
+// This file connects a Definition to its parameter struct. The struct's tags (see
+// Definition.Params) drive both the decoding of a step's arguments and the documentation of the
+// parameters.
+
+// withParams sets d's Params and Make for parameters of type P. Make decodes a step's arguments
+// over a copy of defaults and passes the result to build.
 func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, error)) Definition {
 	d.Params, d.parameters = reflect.TypeFor[P](), describeParams(reflect.ValueOf(defaults))
 	d.Make = func(c Call) (Fault, error) {
@@ -24,17 +29,18 @@ func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, err
 	return d
 }
 
-// paramSet gives a fault on nodes its parameters, and the way to make it of them.
+// paramSet adds parameters and a Make function to the definition of a fault that targets nodes.
 type paramSet func(Definition) Definition
 
+// takes returns d with the parameters p.
 func (d Definition) takes(p paramSet) Definition { return p(d) }
 
-// params is a paramSet with these defaults. build gets the name under which the fault is recorded:
-// it has the parameters that differ from their defaults, as in "latency(delay=50ms,link=leaf)".
+// params returns a paramSet with the given defaults. build receives the name under which the fault
+// is recorded, which includes the non-default parameters, as in "latency(delay=50ms,link=leaf)".
 func params[P any](defaults P, build func(name string, p P, c Call) (Constructor, error)) paramSet {
 	return func(d Definition) Definition {
 		return withParams(d, defaults, func(p P, c Call) (Fault, error) {
-			fault, err := build(d.Name+changed(reflect.ValueOf(p), reflect.ValueOf(defaults)), p, c)
+			fault, err := build(d.Name+formatNonDefaults(reflect.ValueOf(p), reflect.ValueOf(defaults)), p, c)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", d.Name, err)
 			}
@@ -47,14 +53,16 @@ func noParams(fault Constructor) paramSet {
 	return params(struct{}{}, func(string, struct{}, Call) (Constructor, error) { return fault, nil })
 }
 
-// released defines a fault of [Catalogue]. It has no parameters until it takes some.
+// released defines an entry of [Catalogue]. The entry has no parameters unless they are added with
+// takes.
 func released(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
 	d := Definition{Name: name, Group: group, Doc: doc, Mechanism: mechanism, MinVictims: minVictims, New: fault}
 	return d.takes(noParams(fault))
 }
 
-// changed is "(delay=50ms,link=leaf)", or "" if all parameters have their defaults.
-func changed(p, defaults reflect.Value) string {
+// formatNonDefaults formats the parameters that differ from their defaults, as in
+// "(delay=50ms,link=leaf)". It returns "" if there are none.
+func formatNonDefaults(p, defaults reflect.Value) string {
 	var pairs []string
 	for i := range p.NumField() {
 		if v := p.Field(i); !v.Equal(defaults.Field(i)) {
@@ -64,7 +72,7 @@ func changed(p, defaults reflect.Value) string {
 	if len(pairs) == 0 {
 		return ""
 	}
-	// Checkers find the kind of a fault between a space and a bracket.
+	// Checkers extract a fault's kind from the text between a space and a bracket, so escape both.
 	return "(" + strings.NewReplacer(" ", "%20", "[", "%5B").Replace(strings.Join(pairs, ",")) + ")"
 }
 
@@ -88,8 +96,8 @@ func describeParams(defaults reflect.Value) (all []Parameter) {
 	return all
 }
 
-// decode reads a step's arguments into its parameters, one key at a time, so that an error names
-// it.
+// decode decodes a step's arguments into the parameter struct. It decodes one key at a time, so
+// that an error can name the key.
 func (d Definition) decode(args json.RawMessage, into any) error {
 	if len(args) == 0 {
 		return nil
@@ -120,7 +128,8 @@ func (d Definition) decode(args json.RawMessage, into any) error {
 	return nil
 }
 
-// String is "delay: of each packet, 5ms to 3s; default: 100ms".
+// String returns a one-line description, such as "delay: of each packet, 5ms to 3s; default:
+// 100ms".
 func (p Parameter) String() string {
 	switch {
 	case p.Required:

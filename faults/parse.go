@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// ParseTarget reads the words of a target. The kind of object and the topology tell a node from a
-// stream. No words give the zero Target. ParseTarget does not know which streams and accounts
-// exist.
+// ParseTarget parses the text form of a target. It uses the kind of target and the topology to tell
+// node names from stream names, but does not check that streams and accounts exist. Empty input
+// yields the zero Target. The accepted forms are:
 //
 //	n1 n2 | west                                 nodes, or all nodes of a cluster
 //	random | majority | minority | all | each    [in CLUSTER]
@@ -34,7 +34,7 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	}
 	fields, err := t.cutScopes(fields)
 	if err == nil {
-		err = t.readSubject(fields, on, top)
+		err = t.parseSelection(fields, on, top)
 	}
 	if err == nil && t.Account != "" && t.Stream == "" {
 		err = errors.New("only a stream can be in an account")
@@ -45,7 +45,8 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	if err != nil {
 		return Target{}, fmt.Errorf("target %q: %w", words, err)
 	}
-	if t.Cluster != "" && (t.Stream != "" || t.Role.inRaft()) {
+	// Normalize the domain: a cluster implies its domain, and the hubs' domain is always "".
+	if t.Cluster != "" && (t.Stream != "" || t.Role.isRaftRole()) {
 		t.Domain = leafDomain(top, t.Cluster)
 	} else if t.Domain != "" && t.Domain == top.Hubs()[0].Domain {
 		t.Domain = ""
@@ -53,7 +54,8 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	return t, nil
 }
 
-// cutScopes reads "in CLUSTER", "in domain NAME" and "in account NAME" from the end of the words.
+// cutScopes parses trailing "in CLUSTER", "in domain NAME" and "in account NAME" clauses into t,
+// and returns the remaining words.
 func (t *Target) cutScopes(words []string) ([]string, error) {
 	for {
 		n, into, length := len(words), &t.Cluster, 2
@@ -72,8 +74,9 @@ func (t *Target) cutScopes(words []string) ([]string, error) {
 	}
 }
 
-// readSubject reads what stands before the scopes.
-func (t *Target) readSubject(words []string, on Object, top cluster.Topology) error {
+// parseSelection parses the words before the "in" clauses: a role, a stream or consumer, or node
+// names.
+func (t *Target) parseSelection(words []string, on Object, top cluster.Topology) error {
 	text := strings.Join(words, " ")
 	role, object, ofObject := strings.Cut(text, " of ")
 	metaRole, ofMeta := strings.CutPrefix(text, MetaGroup+" ")
@@ -82,27 +85,28 @@ func (t *Target) readSubject(words []string, on Object, top cluster.Topology) er
 		if t.Role = Role(role); !slices.Contains(roles(), t.Role) {
 			return fmt.Errorf("%q is no role%s", role, choices(role, roleNames(), "the roles are"))
 		}
-		if object == MetaGroup && t.Role.inRaft() {
+		if object == MetaGroup && t.Role.isRaftRole() {
 			return nil
 		}
-		return t.readObject(object)
+		return t.parseObject(object)
 	case on == OnStream || on == OnConsumer:
-		return t.readObject(text)
+		return t.parseObject(text)
 	case text == MetaGroup && on == OnGroup:
 		t.Role = RoleLeader
-	case ofMeta && Role(metaRole).inRaft():
+	case ofMeta && Role(metaRole).isRaftRole():
 		t.Role = Role(metaRole)
 	case on == OnGroup:
-		return t.readObject(text)
-	case slices.Contains(roles(), Role(text)) && !Role(text).inRaft():
+		return t.parseObject(text)
+	case slices.Contains(roles(), Role(text)) && !Role(text).isRaftRole():
 		t.Role = Role(text)
 	default:
-		return t.readNodes(words, top)
+		return t.parseNodes(words, top)
 	}
 	return nil
 }
 
-func (t *Target) readObject(text string) error {
+// parseObject parses "STREAM" or "STREAM/consumer".
+func (t *Target) parseObject(text string) error {
 	var slash bool
 	t.Stream, t.Consumer, slash = strings.Cut(text, "/")
 	if t.Stream == "" || slash && t.Consumer == "" || strings.ContainsAny(t.Stream+t.Consumer, " /.*>") {
@@ -111,8 +115,8 @@ func (t *Target) readObject(text string) error {
 	return nil
 }
 
-// readNodes reads names of nodes and clusters. The name of a node wins over that of a cluster.
-func (t *Target) readNodes(words []string, top cluster.Topology) error {
+// parseNodes parses node and cluster names. If a name is both, it refers to the node.
+func (t *Target) parseNodes(words []string, top cluster.Topology) error {
 	if t.Cluster != "" || t.Domain != "" {
 		return errors.New("only a role or a stream can be followed by 'in'")
 	}
@@ -146,8 +150,8 @@ func unknownWord(word, text string, top cluster.Topology) error {
 		strings.Join(names, ", "), strings.Join(known, ", "))
 }
 
-// choices ends an error about an unknown word: " (did you mean west?); the clusters are east,
-// west".
+// choices returns the suffix for an error about an unknown word, such as " (did you mean west?);
+// the clusters are east, west".
 func choices(word string, names []string, intro string) string {
 	if len(names) == 0 {
 		return ""

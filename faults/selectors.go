@@ -154,7 +154,7 @@ func (r Role) count(size int) int {
 func (t Target) pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
 	top, role := c.Spec().Layout(), t.role()
 	ids := within(c, t.scope(top))
-	if t.Stream == "" && !role.inRaft() {
+	if t.Stream == "" && !role.isRaftRole() {
 		return role.choose(ids, rng)
 	}
 	members := within(c, t.metaGroup(top))
@@ -172,7 +172,7 @@ func (t Target) pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]
 func pickInGroup(ctx context.Context, c cluster.Cluster, role Role, group string, candidates []cluster.NodeID,
 	rng *rand.Rand) (picked []cluster.NodeID, err error) {
 	var leader cluster.NodeID
-	if role.inRaft() && role != RoleReplica {
+	if role.isRaftRole() && role != RoleReplica {
 		if leader, err = waitLeader(ctx, c, group); err != nil || role == RoleLeader {
 			return []cluster.NodeID{leader}, err
 		}
@@ -185,7 +185,7 @@ func pickInGroup(ctx context.Context, c cluster.Cluster, role Role, group string
 	switch {
 	case role == RoleReplica:
 		return one(ids, rng)
-	case !role.inRaft():
+	case !role.isRaftRole():
 		return role.choose(ids, rng)
 	}
 	if ids, err = running(ctx, c, ids); err != nil || role == roleFollowers {

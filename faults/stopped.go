@@ -8,40 +8,42 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// onStopped is a fault on stored data. It first ends those victims that run, and healing starts
-// them.
-type onStopped struct {
-	Fault // on the data
+// offlineFault wraps a fault that edits stored data and therefore needs a stopped daemon. Inject
+// first stops the victims that are running, and Heal restarts only those. A victim that was already
+// down stays down.
+type offlineFault struct {
+	Fault // the fault that edits the data
 	stop  Constructor
 
-	mu    sync.Mutex
-	whole Fault // with the stop, once Inject has found running victims
+	mu       sync.Mutex
+	combined Fault // Fault, grouped with the stop if Inject found running victims
 }
 
+// afterStop returns a constructor that applies stop to the running victims before it injects fault.
 func afterStop(stop, fault Constructor) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		f := fault(victims...)
-		return &onStopped{Fault: f, stop: stop, whole: f}
+		return &offlineFault{Fault: f, stop: stop, combined: f}
 	}
 }
 
 // Needs lists the capabilities that a backend must have.
-func (f *onStopped) Needs() []cluster.Capability {
+func (f *offlineFault) Needs() []cluster.Capability {
 	return append([]cluster.Capability{cluster.CapLifecycle}, f.Fault.Needs()...)
 }
 
-func (f *onStopped) current() Fault {
+func (f *offlineFault) current() Fault {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.whole
+	return f.combined
 }
 
-func (f *onStopped) remember(ctx context.Context, c cluster.Cluster) error {
+func (f *offlineFault) remember(ctx context.Context, c cluster.Cluster) error {
 	return remember(ctx, c, f.Fault)
 }
 
-// Inject ends the victims that run, and then hits the data of all.
-func (f *onStopped) Inject(ctx context.Context, c cluster.Cluster) error {
+// Inject stops the running victims and then edits the data of all victims.
+func (f *offlineFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	victims, err := newTarget(f.Name(), f.Victims()).nodes(c)
 	if err != nil {
 		return err
@@ -50,28 +52,28 @@ func (f *onStopped) Inject(ctx context.Context, c cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
-	whole := f.Fault
+	combined := f.Fault
 	if up := slices.DeleteFunc(f.Victims(), func(id cluster.NodeID) bool { return !now[id].Running }); len(up) > 0 {
-		whole = Group(f.Name(), f.stop(up...), f.Fault)
+		combined = Group(f.Name(), f.stop(up...), f.Fault)
 	}
 	f.mu.Lock()
-	f.whole = whole
+	f.combined = combined
 	f.mu.Unlock()
-	return whole.Inject(ctx, c)
+	return combined.Inject(ctx, c)
 }
 
-// Heal starts the victims that Inject has ended.
-func (f *onStopped) Heal(ctx context.Context, c cluster.Cluster) error {
+// Heal restarts the victims that Inject stopped.
+func (f *offlineFault) Heal(ctx context.Context, c cluster.Cluster) error {
 	return f.current().Heal(ctx, c)
 }
 
-// InForce probes the data, and the daemons that Inject has ended.
-func (f *onStopped) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
+// InForce probes the data and the daemons that Inject stopped.
+func (f *offlineFault) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	return f.current().InForce(ctx, c)
 }
 
 // ProbeOthers probes the data and the daemons of the other nodes.
-func (f *onStopped) ProbeOthers(ctx context.Context, c cluster.Cluster,
+func (f *offlineFault) ProbeOthers(ctx context.Context, c cluster.Cluster,
 	exclude ...cluster.NodeID) (Observation, bool, error) {
 	return f.current().ProbeOthers(ctx, c, exclude...)
 }

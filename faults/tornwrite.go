@@ -9,23 +9,24 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// raftLogs is a part of the path of every Raft log.
-const raftLogs = "/_js_/"
+// raftLogPattern is a substring of the path of every Raft log.
+const raftLogPattern = "/_js_/"
 
 type tornParams struct {
 	File  string   `json:"file" doc:"a part of the path of the logs, with * for any text; /streams/ is for messages"`
 	Bytes byteSize `json:"bytes" doc:"how many zeros each log gains, 1 to 32KiB"`
 }
 
-// defineTornWrite plays a file system that had stored the new size of a file, but not its data.
+// defineTornWrite defines a fault that simulates a power failure during an append, where the file
+// system persisted the file's new size but not the new data. The file then ends with zeros.
 func defineTornWrite() Definition {
 	d := Definition{Name: "torn-write", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | cutsPower,
 		Doc:       "cuts the power while the daemon appends to its Raft logs, so that they end with zeros",
 		Mechanism: byFUSE}
-	return d.takes(params(tornParams{File: raftLogs, Bytes: 100}, tornWrite))
+	return d.takes(params(tornParams{File: raftLogPattern, Bytes: 100}, tornWrite))
 }
 
-// torn is a power failure, followed by the zeros.
+// torn is a power failure followed by appending zeros to the matching logs.
 type torn struct {
 	*group
 	file string
@@ -43,13 +44,13 @@ func tornWrite(name string, p tornParams, c Call) (Constructor, error) {
 }
 
 func (f torn) fits(t Target, top cluster.Topology) error {
-	if sites := t.metaGroup(top); f.file == raftLogs && len(sites) == 1 && len(sites[0].Nodes) == 1 {
+	if sites := t.metaGroup(top); f.file == raftLogPattern && len(sites) == 1 && len(sites[0].Nodes) == 1 {
 		return errors.New("a single server has no Raft logs: tear its messages with 'file: /streams/'")
 	}
 	return nil
 }
 
-// newestBlocks is the newest block in each directory with blocks that match a pattern.
+// newestBlocks selects, in each directory, the highest-numbered block file that matches pattern.
 func newestBlocks(pattern string) StoreFile {
 	return StoreFile{"log like " + pattern, func(files []cluster.FileInfo) (found []cluster.FileInfo, _ error) {
 		newest := map[string]cluster.FileInfo{}

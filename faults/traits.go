@@ -7,23 +7,25 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// recordedTraits are those that checkers go by.
+// recordedTraits maps traits to the flags that the history stores for the checkers. A key with
+// several traits matches a definition that has any of them.
 var recordedTraits = map[Trait]history.FaultTraits{
 	EndsProcess: history.FaultEndsProcess, kills: history.FaultKills, cutsPower: history.FaultLosesUnsynced,
 	LosesData | dropsReplicas: history.FaultLosesData, failsDisk: history.FaultFailsDisk,
 	MovesClock: history.FaultMovesClock,
 }
 
-// definedAs has the definitions of the faults that their constructors give another name.
-var definedAs = map[string]string{
+// definitionNameByKind maps a fault's kind to the name of its definition, where the two differ.
+var definitionNameByKind = map[string]string{
 	"clock": "clock-forward", howBitFlip: "damage", howTruncate: "damage",
 }
 
-// Recorded returns what a history says of a fault: its kind, and the traits of its definition and its
-// parameters. A [Group] has the traits of its parts, and a [Noop] has none.
+// Recorded returns the kind and the traits that the history stores for f. The kind is f's name
+// without parameters and victims. The traits follow from f's definition and parameters. A [Group]
+// has the traits of its parts, and a [Noop] has none.
 func Recorded(f Fault) (kind string, traits history.FaultTraits) {
 	kind = f.Name()[:strings.IndexAny(f.Name()+"[", "([")]
-	d, _ := Lookup(cmp.Or(definedAs[kind], kind))
+	d, _ := Lookup(cmp.Or(definitionNameByKind[kind], kind))
 	switch f := f.(type) {
 	case *group:
 		for _, part := range f.parts {

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// bandwidth is a parameter in kbit/s that a file has as "2Mbit".
+// bandwidth is a parameter in kbit/s, written as in "2Mbit".
 type bandwidth int
 
 func (b bandwidth) String() string {
@@ -21,20 +21,20 @@ func (b bandwidth) String() string {
 	return fmt.Sprintf("%dkbit", int(b))
 }
 
-// UnmarshalText reads "500kbit", "2Mbit" and "2 Mbit/s".
+// UnmarshalText parses values such as "500kbit", "2Mbit" and "2 Mbit/s".
 func (b *bandwidth) UnmarshalText(text []byte) error {
 	m := bandwidthForm.FindStringSubmatch(strings.ToLower(string(text)))
 	if m == nil {
 		return fmt.Errorf("%q is no bandwidth: write 500kbit or 2Mbit", text)
 	}
-	n, _ := strconv.ParseFloat(m[1], 64) // digits
+	n, _ := strconv.ParseFloat(m[1], 64) // the pattern admits only valid numbers
 	*b = bandwidth(math.Round(n * math.Pow10(3*strings.Index("kmg", m[2]))))
 	return nil
 }
 
 var bandwidthForm = regexp.MustCompile(`^([0-9]{1,9}(?:\.[0-9]+)?) ?([kmg])bit(?:/s)?$`)
 
-// byteSize is a parameter in bytes that a file has as a number, or as "64KiB".
+// byteSize is a parameter in bytes, written as a number or as in "64KiB".
 type byteSize int64
 
 func (s byteSize) String() string {
@@ -47,19 +47,19 @@ func (s byteSize) String() string {
 	return strconv.FormatInt(int64(s), 10)
 }
 
-// UnmarshalText reads a size.
+// UnmarshalText parses a size with an optional unit.
 func (s *byteSize) UnmarshalText(text []byte) error {
 	bytes, err := spelling.ParseSize(string(text))
 	*s = byteSize(bytes)
 	return err
 }
 
-// UnmarshalJSON reads a number or a string.
+// UnmarshalJSON accepts a JSON number or string.
 func (s *byteSize) UnmarshalJSON(b []byte) error {
 	return s.UnmarshalText([]byte(strings.Trim(string(b), `"`)))
 }
 
-// perMille converts a percentage.
+// perMille converts a percentage to parts per thousand.
 func perMille(percent float64) int { return int(math.Round(10 * percent)) }
 
 // inRange returns an error if a parameter is out of its range.

@@ -12,12 +12,13 @@ import (
 )
 
 const (
-	// maxCopied bounds a store that wrong-disk holds in memory, in bytes.
-	maxCopied = 256 << 20
-	// fileChunk is the most that one call reads or writes.
+	// maxStoreBytes limits the size of a store, because wrong-disk holds whole stores in memory.
+	maxStoreBytes = 256 << 20
+	// fileChunk is the maximum number of bytes that one call reads or writes.
 	fileChunk = 32 << 10
-	// copyMark is a file that only a copy has. It holds the name of the original's node.
-	copyMark = "copy-of"
+	// copyMarkerFile is added to a copied store so that the probe can recognize it. It contains the
+	// name of the source node.
+	copyMarkerFile = "copy-of"
 )
 
 type wrongDiskParams struct {
@@ -30,19 +31,20 @@ func defineWrongDisk() Definition {
 		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
 	return d.takes(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
 		return func(victims ...cluster.NodeID) Fault {
-			return &wrongDisk{target: newTarget(name, victims), of: p.Of, own: map[cluster.NodeID][]storedFile{}}
+			return &wrongDisk{target: newTarget(name, victims), of: p.Of, ownStore: map[cluster.NodeID][]storedFile{}}
 		}, nil
 	}))
 }
 
-// wrongDisk plays a volume that was attached to the wrong host, or restored from another node's
-// snapshot.
+// wrongDisk simulates a volume that was attached to the wrong host, or restored from another node's
+// snapshot. Inject saves each victim's store in memory and restarts the victim on a copy of another
+// node's store. Heal restarts the victim on its saved store.
 type wrongDisk struct {
 	target
 	of cluster.NodeID
 
-	mu  sync.Mutex
-	own map[cluster.NodeID][]storedFile // of the victims that have not got theirs back
+	mu       sync.Mutex
+	ownStore map[cluster.NodeID][]storedFile // each victim's own store, until Heal restores it
 }
 
 type storedFile struct {
@@ -70,8 +72,9 @@ func (f *wrongDisk) fits(t Target, top cluster.Topology) error {
 	return Target{Nodes: []cluster.NodeID{f.of}}.checkNames(top)
 }
 
-// original is the node whose data a victim gets.
-func (f *wrongDisk) original(c cluster.Cluster, victim cluster.NodeID) (cluster.Node, error) {
+// sourceNode returns the node whose store is copied to victim: f.of if set, and otherwise the next
+// node in the victim's cluster.
+func (f *wrongDisk) sourceNode(c cluster.Cluster, victim cluster.NodeID) (cluster.Node, error) {
 	id := f.of
 	if site, _ := c.Spec().Layout().SiteOf(victim); id == "" {
 		ids := within(c, []cluster.Site{site})
@@ -83,19 +86,20 @@ func (f *wrongDisk) original(c cluster.Cluster, victim cluster.NodeID) (cluster.
 	return nil, fmt.Errorf("%w: %s is no other node", ErrNoMatch, id)
 }
 
-// Inject reads all originals before it changes a victim. Their daemons keep running.
+// Inject reads all source stores before it changes any victim, because a victim may also be a
+// source. The source daemons keep running while their stores are read.
 func (f *wrongDisk) Inject(ctx context.Context, c cluster.Cluster) error {
 	victims, err := f.nodes(c)
 	if err != nil {
 		return err
 	}
 	copies, err := collect(victims, func(n cluster.Node) ([]storedFile, error) {
-		from, err := f.original(c, n.ID())
+		from, err := f.sourceNode(c, n.ID())
 		if err != nil {
 			return nil, nodeError(n.ID(), f.fault, err)
 		}
 		files, err := readStore(ctx, from)
-		return append(files, storedFile{copyMark, []byte(from.ID())}), nodeError(from.ID(), "copy the data of", err)
+		return append(files, storedFile{copyMarkerFile, []byte(from.ID())}), nodeError(from.ID(), "copy the data of", err)
 	})
 	if err != nil {
 		return err
@@ -105,21 +109,22 @@ func (f *wrongDisk) Inject(ctx context.Context, c cluster.Cluster) error {
 	})
 }
 
+// swap kills n, saves its store, and restarts it on files.
 func (f *wrongDisk) swap(ctx context.Context, n cluster.Node, files []storedFile) error {
 	if err := killIfRunning(ctx, n); err != nil {
 		return err
 	}
-	own, err := readStore(ctx, n)
+	ownStore, err := readStore(ctx, n)
 	if err != nil {
 		return errors.Join(err, n.Start(ctx))
 	}
 	f.mu.Lock()
-	f.own[n.ID()] = own
+	f.ownStore[n.ID()] = ownStore
 	f.mu.Unlock()
-	return startOn(ctx, n, files)
+	return startWithStore(ctx, n, files)
 }
 
-// Heal gives the victims their own data back, and starts them.
+// Heal restores the victims' own stores and restarts them.
 func (f *wrongDisk) Heal(ctx context.Context, c cluster.Cluster) error {
 	victims, err := f.nodes(c)
 	if err != nil {
@@ -127,22 +132,23 @@ func (f *wrongDisk) Heal(ctx context.Context, c cluster.Cluster) error {
 	}
 	return forEach(victims, func(n cluster.Node) error {
 		f.mu.Lock()
-		own, swapped := f.own[n.ID()]
+		ownStore, swapped := f.ownStore[n.ID()]
 		f.mu.Unlock()
 		if !swapped {
 			return nil
 		}
-		if err := errors.Join(killIfRunning(ctx, n), startOn(ctx, n, own)); err != nil {
+		if err := errors.Join(killIfRunning(ctx, n), startWithStore(ctx, n, ownStore)); err != nil {
 			return nodeError(n.ID(), "heal "+f.fault+" of", err)
 		}
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		delete(f.own, n.ID())
+		delete(f.ownStore, n.ID())
 		return nil
 	})
 }
 
-// InForce looks for the mark of a copy. The daemon may refuse to run on it.
+// InForce looks for the marker file. It does not require a running daemon, which may refuse to
+// start on another node's store.
 func (f *wrongDisk) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	return f.observe(ctx, c, findCopy)
 }
@@ -160,10 +166,10 @@ func findCopy(ctx context.Context, n cluster.Node) (finding, error) {
 	}
 	s, err := processState(ctx, n)
 	found := finding{detail: fmt.Sprintf("%d files of its own, %s", len(files), s.describe()), figures: s.figures()}
-	if err != nil || !slices.ContainsFunc(files, func(f cluster.FileInfo) bool { return f.Path == copyMark }) {
+	if err != nil || !slices.ContainsFunc(files, func(f cluster.FileInfo) bool { return f.Path == copyMarkerFile }) {
 		return found, err
 	}
-	of, err := e.ReadFile(ctx, copyMark, 0, fileChunk)
+	of, err := e.ReadFile(ctx, copyMarkerFile, 0, fileChunk)
 	found.presence, found.detail = full, fmt.Sprintf("%d files from the disk of %s, %s", len(files)-1, of, s.describe())
 	return found, nodeError(n.ID(), "read a file of", err)
 }
@@ -175,8 +181,8 @@ func killIfRunning(ctx context.Context, n cluster.Node) error {
 	return n.WaitExit(ctx)
 }
 
-// readStore reads a node's data directory. It skips the files that a running daemon removes
-// meanwhile.
+// readStore reads a node's data directory into memory. The daemon may be running, so a read error
+// is ignored, and the file skipped, if the file has been removed or changed since it was listed.
 func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) {
 	e, files, err := listFiles(ctx, n)
 	if err != nil {
@@ -184,8 +190,8 @@ func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) 
 	}
 	var total int64
 	for _, f := range files {
-		if total += f.Size; total > maxCopied {
-			return nil, fmt.Errorf("the store has more than %v", byteSize(maxCopied))
+		if total += f.Size; total > maxStoreBytes {
+			return nil, fmt.Errorf("the store has more than %v", byteSize(maxStoreBytes))
 		}
 		data, err := readWhole(ctx, e, f)
 		if err == nil {
@@ -211,8 +217,8 @@ func readWhole(ctx context.Context, e cluster.Editable, f cluster.FileInfo) (dat
 	return data, nil
 }
 
-// startOn replaces the data of a stopped node, and starts it.
-func startOn(ctx context.Context, n cluster.Node, files []storedFile) error {
+// startWithStore replaces a stopped node's data directory with files and starts the node.
+func startWithStore(ctx context.Context, n cluster.Node, files []storedFile) error {
 	s, err := storage(n)
 	if err != nil {
 		return err
@@ -225,7 +231,7 @@ func startOn(ctx context.Context, n cluster.Node, files []storedFile) error {
 		return err
 	}
 	for _, f := range files {
-		for at := 0; at == 0 || at < len(f.data); at += fileChunk {
+		for at := 0; at == 0 || at < len(f.data); at += fileChunk { // at least once, to create empty files
 			chunk := f.data[at:min(at+fileChunk, len(f.data))]
 			if _, err := e.Edit(ctx, cluster.Edit{Path: f.path, Kind: cluster.EditAppend, Data: chunk}); err != nil {
 				return err
