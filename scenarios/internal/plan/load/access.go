@@ -15,16 +15,17 @@ import (
 
 // The workloads of this file use membershipd's users, roles and rooms. They have no options.
 
-func ofAccess(d Definition, build func(c *call) Load) Definition {
+// defineAccess completes the definition of a workload that needs membershipd's control API.
+func defineAccess(d Definition, build func(c *call) Load) Definition {
 	d.needs = cluster.Server.HasControlAPI
-	return define(d, none{}, func(_ none, c *call) (Load, error) { return build(c), nil })
+	return define(d, noOptions{}, func(_ noOptions, c *call) (Load, error) { return build(c), nil })
 }
 
-// Admins are those that the workload seed-file needs in the file.
+// Admins returns the administrators that the seed-file workload needs in membershipd's seed file.
 func Admins() []string { return []string{"first-admin", "second-admin"} }
 
 func seedFile() Definition {
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "seed-file", Doc: "disables an administrator of the seed file; no start of a node enables it again",
 	}, func(c *call) Load {
 		w := &access.Seeded{Admin: Admins()[1]}
@@ -34,13 +35,14 @@ func seedFile() Definition {
 	})
 }
 
-// Enforced is the claim about the users whose names begin with a prefix.
+// Enforced returns the claim that nodes enforce the permissions of the users whose names begin with
+// prefix.
 func Enforced(id, prefix string) reports.Claim {
 	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
 		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
 }
 
-// ChurnClaims are those about [access.Churn].
+// ChurnClaims returns the claims that the changes made by [access.Churn] are enforced and audited.
 func ChurnClaims() []reports.Claim {
 	claims := []reports.Claim{Enforced("changes-enforced", access.ChurnPrefix)}
 	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
@@ -52,7 +54,7 @@ func ChurnClaims() []reports.Claim {
 }
 
 func permissions() Definition {
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "permissions", Doc: "changes users, roles and rooms; each change is enforced at every node, and audited",
 		Features: []Feature{{Name: "users and permissions of membershipd",
 			Checkers: []check.Checker{check.ACL{}, check.Effect{}}, Target: func(w workload.Workload) string {
@@ -66,7 +68,7 @@ func permissions() Definition {
 }
 
 func accessMatrix() Definition {
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "acl-matrix", Traits: Optional,
 		Doc: "has users with random roles try every operation; nodes allow exactly what the rules allow",
 	}, func(*call) Load {
@@ -74,14 +76,15 @@ func accessMatrix() Definition {
 	})
 }
 
-// APILinearizable is the claim about [access.Calls].
+// APILinearizable returns the claim that the control API calls made by [access.Calls] are
+// linearizable.
 func APILinearizable() reports.Claim {
 	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
 		"gives the same answers.", check.ControlAPI{})
 }
 
 func controlAPI() Definition {
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "control-api", Doc: "calls every method for users, roles and rooms; a model gives the same answers",
 		Features: []Feature{feature("control API of membershipd", func(*access.Calls) string { return check.TargetAPI },
 			check.ControlAPI{})},
@@ -91,7 +94,7 @@ func controlAPI() Definition {
 }
 
 func logins() Definition {
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "logins", Doc: "disables users and replaces keys after the faults; exactly those with access log in",
 	}, func(*call) Load {
 		w := &access.Logins{Users: 3}
@@ -108,7 +111,7 @@ func logins() Definition {
 
 func users() Definition {
 	const mark = "logins"
-	return ofAccess(Definition{
+	return defineAccess(Definition{
 		Name: "users", Doc: "adds the same users at all nodes; each confirmed one exists with one key, and logs in",
 	}, func(*call) Load {
 		w := &access.Adders{}

@@ -20,10 +20,10 @@ const (
 	Objects  = "objects"
 )
 
-// maxStale is how old a value may be that a deposed leader returns, in seconds.
-const maxStale = 60
+// maxStaleSeconds is how outdated a value read from a deposed leader may be.
+const maxStaleSeconds = 60
 
-// KeyValueOptions are those of [KeyValue].
+// KeyValueOptions configures the [KeyValue] workload.
 type KeyValueOptions struct {
 	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
@@ -31,13 +31,14 @@ type KeyValueOptions struct {
 	Keys    int     `json:"keys,omitempty" max:"1000" doc:"the number of keys; all clients share them"`
 }
 
+// registerCheckers returns the checkers that treat each key as a read/write register.
 func registerCheckers() []check.Checker {
 	return []check.Checker{check.KVLinearizable{}, check.KVDurable{}, check.CASSerialized{}}
 }
 
 func keyValue() Definition {
 	return define(Definition{
-		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket, adopts: true,
+		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket, adoptable: true,
 		Doc: "puts, updates and reads keys; each key is linearizable, and ends with its last acknowledged value",
 		Features: []Feature{
 			feature("KV put, update and read from the leader", func(w *workload.KV) string { return w.Target },
@@ -51,12 +52,12 @@ func keyValue() Definition {
 		func(o KeyValueOptions, c *call) (Load, error) {
 			w := &workload.KV{Target: c.To, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
 			if o.Direct > 0 {
-				usual, rest := workload.DefaultMix, (1-o.Direct)/100 // its shares are percent
+				usual, rest := workload.DefaultMix, (1-o.Direct)/100 // DefaultMix is in percent
 				w.Mix = workload.Mix{Put: usual.Put * rest, Create: usual.Create * rest, Update: usual.Update * rest,
 					Get: usual.Get * rest, Direct: o.Direct}
 			}
 			return Load{Clients: clients(w), Writes: c.To, ReadBack: true, Replicas: c.replicas(c.Stream()),
-				removes: c.forgetsKeys(), claims: func(r *engine.Run) []reports.Claim {
+				whyRemoves: c.whyKeysRemoved(), claims: func(r *engine.Run) []reports.Claim {
 					cs := c.keyClaims(r, o.Keys)
 					if o.Direct > 0 {
 						cs = append(cs, engine.Claim("direct-reads", "A read from any replica returns a value that was written to "+
@@ -67,9 +68,10 @@ func keyValue() Definition {
 		})
 }
 
-// forgetsKeys returns why the user's bucket loses more than old revisions, or "".
-func (c *call) forgetsKeys() string {
-	o := c.object(c.Stream())
+// whyKeysRemoved explains how the user's bucket can remove a key's current value, or returns "".
+// The per-key history limit does not count, because it removes only old revisions.
+func (c *call) whyKeysRemoved() string {
+	o := c.userStream(c.Stream())
 	if o == nil {
 		return ""
 	}
@@ -78,12 +80,13 @@ func (c *call) forgetsKeys() string {
 	return workload.Deletes(config)
 }
 
+// keyClaims returns the claims that the bucket's keys are linearizable and durable.
 func (c *call) keyClaims(r *engine.Run, keys int) []reports.Claim {
 	if c.Context.Brief {
-		return registers("kv", c.To, "key")
+		return registerClaims("kv", c.To, "key")
 	}
 	durable := check.KVDurable{Target: c.To, MinKeys: min(keys, traffic.KVKeys), History: workload.KVHistory}
-	if o := c.object(c.Stream()); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
+	if o := c.userStream(c.Stream()); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
 		durable.History = int(o.StreamConfig.MaxMsgsPerSubject)
 	}
 	kept := traffic.Durable(c.To)
@@ -95,44 +98,46 @@ func (c *call) keyClaims(r *engine.Run, keys int) []reports.Claim {
 	return []reports.Claim{linear, kept}
 }
 
-// registers are the claims about keys or settings that hold whatever the faults are.
-func registers(id, target, noun string) []reports.Claim {
+// registerClaims returns durability and linearizability claims with minimal operation counts, so
+// that they are conclusive under any faults. noun is "key" or "setting", for the claims' text.
+func registerClaims(id, target, noun string) []reports.Claim {
 	return []reports.Claim{
 		engine.Claim(id+"-durable", "Each "+noun+" ends with its last acknowledged value.",
 			check.KVDurable{Target: target, MinKeys: 1}),
 		engine.Claim(id+"-linearizable", "The writes to each "+noun+" are linearizable, and no compare-and-set succeeded "+
-			"twice.", check.KVLinearizable{Target: target, Keys: 1, MinOps: 1, StaleSeconds: maxStale}),
+			"twice.", check.KVLinearizable{Target: target, Keys: 1, MinOps: 1, StaleSeconds: maxStaleSeconds}),
 	}
 }
 
 func watch() Definition {
 	return define(Definition{
-		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: Reads | Optional, adopts: true,
+		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: Reads | Optional, adoptable: true,
 		Doc: "watches all keys; each watcher receives the revisions in order, up to the last one",
 		Features: []Feature{feature("KV watch", func(w *workload.Watcher) string { return w.Target },
-			check.Consumers{}).of("watch")},
+			check.Consumers{}).forKind("watch")},
 		light: []Spec{With(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}), {Do: Watch, To: "watched"}},
 	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *call) (Load, error) {
-		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), removes: c.forgetsKeys(),
-			claims: claim(c.watched(o.Clients))}
+		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), whyRemoves: c.whyKeysRemoved(),
+			claims: claim(c.watchClaim(o.Clients))}
 		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
-			l.unjudged = "no workload key-value writes to it"
+			l.whyUnchecked = "no workload key-value writes to it"
 		}
 		return l, nil
 	})
 }
 
-// watched is the claim about the clients of this call. The second watch of a list calls them watch2-N, and so on.
-func (c *call) watched(clients int) reports.Claim {
+// watchClaim returns the claim about this spec's watchers. The clients of a run's second watch
+// workload are named watch2-N, and so on, and the claim must select them by that prefix.
+func (c *call) watchClaim(clients int) reports.Claim {
 	claim := traffic.Watched(c.To, clients)
 	earlier := slices.DeleteFunc(slices.Clone(c.all[:c.index]), func(s Spec) bool { return s.Do != Watch })
 	if len(earlier) == 0 {
 		return claim
 	}
-	var own check.Consumers
-	_ = json.Unmarshal(claim.Spec.Params, &own) // they were written from one
-	own.Clients = []string{fmt.Sprintf("watch%d-", len(earlier)+1)}
-	claim.Spec = check.Of(own)
+	var checker check.Consumers
+	_ = json.Unmarshal(claim.Spec.Params, &checker) // Params was encoded from this type
+	checker.Clients = []string{fmt.Sprintf("watch%d-", len(earlier)+1)}
+	claim.Spec = check.Of(checker)
 	return claim
 }
 
@@ -140,25 +145,28 @@ func (c *call) watched(clients int) reports.Claim {
 const LargeObjects = "large-objects"
 
 func objects() Definition {
-	return stored(Definition{Name: Objects,
+	return defineObjectStore(Definition{Name: Objects,
 		Doc: "puts, reads and deletes small objects; a deleted one stays gone, and every other is read whole",
 		Features: []Feature{feature("object store", func(w *workload.Files) string { return w.Target },
 			check.KeyRemoval{})}}, 200)
 }
 
-// largeObjects is optional because of a known bug of plain nats-server: it stores the wrong chunks that nats.go
-// repeats after an election.
+// largeObjects is optional because it hits a known bug in plain nats-server, which stores the wrong
+// chunks when nats.go resends them after an election.
 func largeObjects() Definition {
-	return stored(Definition{Name: LargeObjects, Traits: Optional, Doc: "does the same with objects of six chunks"}, 0)
+	return defineObjectStore(Definition{Name: LargeObjects, Traits: Optional,
+		Doc: "does the same with objects of six chunks"}, 0)
 }
 
-func stored(d Definition, bytes int) Definition {
-	d.adopts = true
+// defineObjectStore completes the definition of an object store workload. bytes is the object size,
+// or 0 for the default of several chunks.
+func defineObjectStore(d Definition, bytes int) Definition {
+	d.adoptable = true
 	d.To, d.Default, d.light = ToStore, d.Name, []Spec{With(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
 	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *call) (Load, error) {
 		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
-			Writes: c.To, Before: c.awaitConfirmed(history.Delete), removes: c.forgetsKeys(),
+			Writes: c.To, Before: c.awaitConfirmed(history.Delete), whyRemoves: c.whyKeysRemoved(),
 			claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
-				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.least(3)}))}, nil
+				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.minOps(3)}))}, nil
 	})
 }

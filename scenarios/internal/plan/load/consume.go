@@ -16,7 +16,7 @@ import (
 // Consume is the name of the workload that reads a consumer of the plan.
 const Consume = "consume"
 
-// ConsumeOptions are those of [Consume].
+// ConsumeOptions configures the [Consume] workload.
 type ConsumeOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
 	Takes   faults.Duration `json:"takes,omitempty" doc:"the work on one message, before its ack"`
@@ -27,18 +27,20 @@ type ConsumeOptions struct {
 	NoWait  bool            `json:"no_wait,omitempty" doc:"each pull returns at once with the messages that are there"`
 }
 
-// consume has no claim of its own: package promise judges every consumer, whoever reads it.
+// consume defines the [Consume] workload. It makes no claims, because package promise makes the
+// claims about the plan's consumers, whoever reads them.
 func consume() Definition {
 	return define(Definition{
-		Name: Consume, To: ToConsumer, Traits: Reads | Optional, adopts: true,
+		Name: Consume, To: ToConsumer, Traits: Reads | Optional, adoptable: true,
 		Doc: "reads your consumer as an application does; it delivers every message of its filters, and no others",
 		Features: []Feature{
 			feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
-				check.Consumers{}).of("pull"),
+				check.Consumers{}).forKind("pull"),
 			feature("durable consumers of any configuration", func(w *workload.Consume) string { return w.Stream },
 				check.ConsumerDelivery{}),
 		},
 	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *call) (Load, error) {
+		// Rounding to float32 keeps shares that add up to 1 from exceeding it by a rounding error.
 		if sum := o.Nak + o.Term + o.Ignore; float32(sum) > 1 {
 			return Load{}, fmt.Errorf("nak, term and ignore are shares of the same messages, and add up to %.3g", sum)
 		}
@@ -48,24 +50,25 @@ func consume() Definition {
 		stream, consumer, _ := strings.Cut(c.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,
 			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore, Batch: o.Batch, NoWait: o.NoWait,
-			Ephemeral: c.renewed().ConsumerConfig})}, nil
+			Ephemeral: c.recreatableConsumer().ConsumerConfig})}, nil
 	})
 }
 
-// pullSettings are those of a consumer that decide which pulls it takes.
+// pullSettings are the consumer settings that determine which pull requests are valid.
 type pullSettings struct {
 	DeliverSubject string `json:"deliver_subject"`
 	MaxBatch       int    `json:"max_batch"`
 }
 
-// checkPulls refuses options that the consumer does not take, as the plan declares it or a step sets it.
+// checkPulls returns an error if the consumer would reject the pull options, either as the plan
+// declares it or after a step has updated it.
 func (c *call) checkPulls(o ConsumeOptions) error {
 	var all []pullSettings
-	if own := c.consumerOf(*cmp.Or(c.object(c.Stream()), &workload.Object{})); own != nil {
-		all = append(all, pullSettings{own.ConsumerConfig.DeliverSubject, own.ConsumerConfig.MaxRequestBatch})
+	if declared := c.consumerOf(*cmp.Or(c.userStream(c.Stream()), &workload.Object{})); declared != nil {
+		all = append(all, pullSettings{declared.ConsumerConfig.DeliverSubject, declared.ConsumerConfig.MaxRequestBatch})
 	}
 	for _, s := range c.Context.Steps {
-		if s.Target.Stream+"/"+s.Target.Consumer == c.To && c.named(s.Target.Account) == c.account() {
+		if s.Target.Stream+"/"+s.Target.Consumer == c.To && c.accountName(s.Target.Account) == c.account() {
 			all = append(all, peek[struct{ Set pullSettings }](s.Args).Set)
 		}
 	}
@@ -82,8 +85,10 @@ func (c *call) checkPulls(o ConsumeOptions) error {
 	return nil
 }
 
-// WithOwnConsumers returns the specs with publish and consume in place of each refusals whose stream has
-// consumers of the user's. Their settings then judge the jobs. All specs keep their indexes.
+// WithOwnConsumers rewrites each [Refusals] spec whose stream has consumers declared by the user.
+// The spec becomes a [Publish] spec, and a [Consume] spec that naks, terminates and ignores
+// messages is appended for each consumer. Deliveries are then checked against the settings of the
+// user's consumers. Existing specs keep their indexes.
 func WithOwnConsumers(specs []Spec, objects []workload.Object) []Spec {
 	all := slices.Clone(specs)
 	for i, s := range specs {
@@ -92,7 +97,8 @@ func WithOwnConsumers(specs []Spec, objects []workload.Object) []Spec {
 				continue
 			}
 			workers := With(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{
-				Clients: peek[ClientOptions](s.Args).Clients, Nak: refused.Nak, Term: refused.Term, Ignore: refused.Ignore})
+				Clients: peek[ClientOptions](s.Args).Clients,
+				Nak:     refusalShares.Nak, Term: refusalShares.Term, Ignore: refusalShares.Ignore})
 			workers.Account, workers.From = s.Account, s.From
 			all[i].Do, all[i].To = Publish, o.Stream
 			all = append(all, workers)

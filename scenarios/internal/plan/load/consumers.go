@@ -18,10 +18,11 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// OrderedConsumer is the name of the workload that follows a stream.
+// OrderedConsumer is the name of the workload that reads a stream with ordered consumers.
 const OrderedConsumer = "ordered-consumer"
 
-// OrderedOptions are those of [OrderedConsumer]. All but Clients are settings of the JetStream API.
+// OrderedOptions configures the [OrderedConsumer] workload. All fields except Clients are consumer
+// settings of the JetStream API.
 type OrderedOptions struct {
 	Clients  int             `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 	Filter   string          `json:"filter_subject,omitempty" doc:"the subject that they read; default: all"`
@@ -34,8 +35,9 @@ type OrderedOptions struct {
 
 var deliverPolicies = []string{"all", "new", "last", "last_per_subject", "by_start_sequence", "by_start_time"}
 
-// orderedStart is how long the faults wait for ordered consumers that begin in a stream with messages.
-const orderedStart = 4 * time.Second
+// orderedStartDelay postpones the faults if the deliver policy is not "all", to give the consumers
+// time to start.
+const orderedStartDelay = 4 * time.Second
 
 func (o OrderedOptions) filters() []string {
 	if o.Filter != "" {
@@ -44,7 +46,7 @@ func (o OrderedOptions) filters() []string {
 	return o.Filters
 }
 
-// check returns why a server would refuse the consumer.
+// check returns an error if the server would reject a consumer with these options.
 func (o OrderedOptions) check() error {
 	switch {
 	case !slices.Contains(deliverPolicies, cmp.Or(o.Policy, "all")):
@@ -64,16 +66,17 @@ func (o OrderedOptions) check() error {
 	return nil
 }
 
-// config returns the settings as JSON of the JetStream API, or "" if there are none.
+// config returns the consumer settings as JetStream API JSON, or "" if none is set.
 func (o OrderedOptions) config() string {
 	if o.Policy == "" && len(o.filters()) == 0 && o.Inactive == 0 {
 		return ""
 	}
 	if o.Policy == "last_per_subject" && len(o.filters()) == 0 {
-		o.Filter = ">" // the server demands one
+		o.Filter = ">" // the server requires a filter with this policy
 	}
+	// Omit Clients, and shadow Inactive so that it is encoded in nanoseconds.
 	o.Clients = 0
-	b, _ := json.Marshal(struct { // plain values
+	b, _ := json.Marshal(struct { // cannot fail for these types
 		OrderedOptions
 		Inactive int64 `json:"inactive_threshold,omitempty"`
 	}{o, int64(o.Inactive)})
@@ -82,31 +85,33 @@ func (o OrderedOptions) config() string {
 
 func orderedConsumer() Definition {
 	return define(Definition{
-		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adopts: true,
+		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adoptable: true,
 		Doc: "reads a stream with ordered consumers; each receives every message of its filters, once and in order",
 		Features: []Feature{feature("ordered consumers", func(w *workload.OrderedConsumer) string { return w.Target },
-			check.Consumers{}, check.Followed{}).of("ordered")},
+			check.Consumers{}, check.Followed{}).forKind("ordered")},
 		light: []Spec{With(Publish, "FOLLOWED", lightPublishers(1)),
 			With(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
 	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *call) (Load, error) {
-		if own := c.object(c.To); own != nil && own.StreamConfig.Retention == workload.WorkQueuePolicy {
+		if stream := c.userStream(c.To); stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy {
 			return Load{}, errors.New("a work queue takes no ordered consumer: use 'consume', or read a copy of it")
 		}
 		w := &workload.OrderedConsumer{Target: c.To, Clients: o.Clients, Config: o.config()}
 		if w.Config != "" {
 			w.Kind = fmt.Sprint("ordered_", c.index+1)
 		}
-		l := Load{Clients: clients(w), survives: ownRules,
-			claims: func(r *engine.Run) []reports.Claim { return c.followed(r, w) }}
+		l := Load{Clients: clients(w), staysValid: alwaysValid,
+			claims: func(r *engine.Run) []reports.Claim { return c.orderedClaims(r, w) }}
 		if cmp.Or(o.Policy, "all") != "all" {
-			l.Begin = []engine.Step{engine.Hold("the ordered consumers begin", orderedStart)}
+			l.Begin = []engine.Step{engine.Hold("the ordered consumers begin", orderedStartDelay)}
 		}
 		return l, o.check()
 	})
 }
 
-func (c *call) followed(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
-	changed, replaced := disturbance(r, []string{c.To})
+// orderedClaims returns the strongest claim about the ordered consumers that the run supports. It
+// makes none if a step replaced the stream.
+func (c *call) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
+	changed, replaced := operatorChange(r, []string{c.To})
 	switch {
 	case replaced:
 		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))
@@ -115,28 +120,29 @@ func (c *call) followed(r *engine.Run, w *workload.OrderedConsumer) []reports.Cl
 		return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive the messages of their "+
 			"filters from their start on, once and in order, and no others.",
 			check.Followed{Target: c.To, MinClients: w.Clients, Kind: w.Kind, Config: w.Config})}
-	case changed == "" && c.regular() && !c.followsAnother():
+	case changed == "" && c.isPlainLog() && !c.followsAnother():
 		return []reports.Claim{traffic.Followed(c.To, w.Clients)}
 	}
 	return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive every message that the stream "+
-		"still has, once and in order.", check.Followed{Target: c.To, MinClients: w.Clients, MinDeliveries: c.least(100)})}
+		"still has, once and in order.", check.Followed{Target: c.To, MinClients: w.Clients, MinDeliveries: c.minOps(100)})}
 }
 
-// followsAnother reports whether earlier ordered consumers read another stream. [traffic.Followed] would
-// take their clients for its own.
+// followsAnother reports whether an earlier ordered-consumer spec reads a different stream. The
+// claim from [traffic.Followed] would confuse the clients of the two specs.
 func (c *call) followsAnother() bool {
 	return slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To != c.To })
 }
 
-// regular reports whether the stream holds exactly what test clients sent to it.
-func (c *call) regular() bool {
+// isPlainLog reports whether the stream holds exactly what the test clients published: nothing else
+// writes to it, nothing is removed, and message IDs prevent duplicates.
+func (c *call) isPlainLog() bool {
 	writers := c.writers()
 	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
-		!c.Context.App && c.removes() == "" &&
-		!slices.ContainsFunc(c.published(), func(p PublishOptions) bool { return p.NoID })
+		!c.Context.App && c.whyRemoves() == "" &&
+		!slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool { return p.NoID })
 }
 
-// RateOptions are those of workloads with a fixed number of clients.
+// RateOptions configures the workloads that have a fixed number of clients.
 type RateOptions struct {
 	Rate float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
 }
@@ -153,8 +159,9 @@ func consumers() Definition {
 	})
 }
 
-// readBackClaim is about figures that clients record when they read back. Their Drain fails too, and
-// exploration judges that: its findings name the claim that it makes for every workload.
+// readBackClaim returns a claim about measurements that the clients record when they read back. In
+// exploration it returns nil: a bad measurement also makes the clients' Drain fail, and exploration
+// already has a claim for that, which its stored findings refer to.
 func (c *call) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
 	if c.Context.Brief {
 		return nil

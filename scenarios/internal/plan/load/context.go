@@ -12,17 +12,24 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// account is that of the clients, as nodes name it.
-func (c *call) account() string { return c.named(c.Account) }
+// This file resolves a spec against the rest of the plan: which account and JetStream domain it
+// works in, which of the user's streams it refers to, and which other specs share that stream.
+//
+// A place is the name of a cluster or a node. A stream name is unique only within an account and a
+// domain, so a name alone can match several of the user's streams.
 
-func (c *call) named(account string) string {
+// account returns the clients' account, under the name that the nodes use.
+func (c *call) account() string { return c.accountName(c.Account) }
+
+// accountName returns account, or the default account if it is "".
+func (c *call) accountName(account string) string {
 	return cmp.Or(account, c.Context.Account, cluster.DefaultAccount)
 }
 
-// Places returns for each spec the cluster or the node at which its stream is created; "" for the
+// Places returns, for each spec, the cluster or node at which its stream is created. "" means the
 // first cluster.
 func Places(specs []Spec, ctx Context) (places []string) {
-	specs = completed(specs)
+	specs = withDefaults(specs)
 	for i, s := range specs {
 		places = append(places, (&call{s, ctx, specs, i}).place())
 	}
@@ -30,10 +37,10 @@ func Places(specs []Spec, ctx Context) (places []string) {
 }
 
 func (c *call) place() string {
-	if o := c.object(c.Stream()); o != nil {
+	if o := c.userStream(c.Stream()); o != nil {
 		return c.placeOf(*o)
 	}
-	if writers := c.writers(); len(writers) > 0 { // the first one creates it
+	if writers := c.writers(); len(writers) > 0 { // the first writer creates the stream
 		return c.all[writers[0]].From
 	}
 	return c.From
@@ -44,11 +51,12 @@ func (c *call) placeOf(o workload.Object) string {
 	return o.Cluster
 }
 
-// home is the cluster that has the target's stream.
+// home returns the cluster that hosts the target's stream.
 func (c *call) home() cluster.Site { return Home(c.topology(), c.place()) }
 
-// Home returns the cluster whose JetStream serves the clients of a cluster or node. It is the first
-// one for "".
+// Home returns the cluster whose JetStream serves clients connected to place. A leaf cluster
+// without JetStream is served by the cluster that it connects to. For "" or an unknown place, Home
+// returns the first hub.
 func Home(t cluster.Topology, place string) cluster.Site {
 	site, ok := siteOf(t, place)
 	for ok && !site.HasJetStream() {
@@ -62,7 +70,8 @@ func Home(t cluster.Topology, place string) cluster.Site {
 
 func (c *call) domainOf(o workload.Object) string { return Home(c.topology(), c.placeOf(o)).Domain }
 
-// replicas names streams beside the target's as nodes do.
+// replicas returns the names under which the history records the replicas of the given streams,
+// which must be in the target's account and domain.
 func (c *call) replicas(streams ...string) (names []string) {
 	domain := observe.Domain(c.topology(), c.home().Nodes[0].ID)
 	for _, s := range streams {
@@ -71,10 +80,11 @@ func (c *call) replicas(streams ...string) (names []string) {
 	return names
 }
 
-// scope is where the clients work. Without From they go to the leaf that has their stream.
+// scope returns where the clients connect, and which account and domain they use. If From is not
+// set and the stream is on a leaf cluster, they connect to that cluster.
 func (c *call) scope() workload.Scope {
 	s, home := workload.Scope{At: c.From}, c.home()
-	if c.account() != c.named("") {
+	if c.account() != c.accountName("") {
 		s.Account = c.Account
 	}
 	if from, _ := siteOf(c.topology(), c.From); c.From == "" && home.LeafOf != "" {
@@ -85,10 +95,11 @@ func (c *call) scope() workload.Scope {
 	return s
 }
 
-// object returns the user's stream of that name in the clients' account, or nil. Where several
-// domains have one, it is one that the workload can use, and then that of the clients' domain.
-func (c *call) object(stream string) *workload.Object {
-	all := c.namesakes(stream)
+// userStream returns the user's stream of that name in the clients' account, or nil. If several
+// domains have such a stream, it prefers those that the workload can use, and among them the stream
+// in the clients' domain.
+func (c *call) userStream(stream string) *workload.Object {
+	all := c.userStreamsNamed(stream)
 	usable := slices.DeleteFunc(slices.Clone(all), func(o workload.Object) bool { return !c.canUse(o) })
 	if len(usable) > 0 {
 		all = usable
@@ -101,14 +112,16 @@ func (c *call) object(stream string) *workload.Object {
 	}))]
 }
 
-// namesakes are the user's streams of that name in the clients' account.
-func (c *call) namesakes(stream string) []workload.Object {
+// userStreamsNamed returns the user's streams of that name in the clients' account, from all
+// domains.
+func (c *call) userStreamsNamed(stream string) []workload.Object {
 	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool {
-		return o.Stream != stream || o.StreamConfig == nil || c.named(o.Account) != c.account()
+		return o.Stream != stream || o.StreamConfig == nil || c.accountName(o.Account) != c.account()
 	})
 }
 
-// canUse reports whether a stream has the workload's consumer, or takes its messages.
+// canUse reports whether the workload can work on stream. A consumer workload needs its consumer
+// there, and a writer cannot use a mirror or sourcing stream that has no subjects.
 func (c *call) canUse(stream workload.Object) bool {
 	d, _ := Lookup(c.Do)
 	if d.To != ToConsumer {
@@ -117,11 +130,11 @@ func (c *call) canUse(stream workload.Object) bool {
 	return c.consumerOf(stream) != nil
 }
 
-// consumerOf returns the workload's consumer if a stream of the user's has it, or nil.
+// consumerOf returns the user's consumer that the spec targets on stream, or nil.
 func (c *call) consumerOf(stream workload.Object) *workload.Object {
 	at := slices.IndexFunc(c.Context.Objects, func(o workload.Object) bool {
 		return o.ConsumerConfig != nil && o.Stream+"/"+ConsumerName(o) == c.To &&
-			c.named(o.Account) == c.account() && c.domainOf(o) == c.domainOf(stream)
+			c.accountName(o.Account) == c.account() && c.domainOf(o) == c.domainOf(stream)
 	})
 	if at < 0 {
 		return nil
@@ -129,17 +142,18 @@ func (c *call) consumerOf(stream workload.Object) *workload.Object {
 	return &c.Context.Objects[at]
 }
 
-// copies are the user's streams that mirror or source the target.
-func (c *call) copies() []workload.Object {
+// copyingStreams returns the user's streams that mirror or source the target.
+func (c *call) copyingStreams() []workload.Object {
 	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool { return !o.Copies(c.To) })
 }
 
-// scopeOf is where clients reach a stream of the user's.
+// scopeOf returns the scope in which clients can reach one of the user's streams.
 func (c *call) scopeOf(o workload.Object) workload.Scope {
 	return (&call{Spec: Spec{Do: Publish, To: o.Stream, Account: o.Account}, Context: c.Context}).scope()
 }
 
-// writers lists the indexes of the specs that write to the stream of this one.
+// writers returns the indexes in c.all of the specs that write to this spec's stream, including
+// this spec if it writes.
 func (c *call) writers() (indexes []int) {
 	stream := c.Stream()
 	for i, s := range c.all {
@@ -150,14 +164,15 @@ func (c *call) writers() (indexes []int) {
 	return indexes
 }
 
-// checkSharing refuses a reader without a stream, and writers that would take each other's messages
-// for damage.
+// checkSharing returns an error if the spec conflicts with the plan or with an earlier spec. For
+// example, a reader needs something to create its stream, and two writers must not share a stream
+// if their checkers would mistake each other's messages for corruption.
 func (c *call) checkSharing(d Definition) error {
 	writers := c.writers()
-	if d.Has(Reads) && len(writers) == 0 && c.object(c.Stream()) == nil {
+	if d.Has(Reads) && len(writers) == 0 && c.userStream(c.Stream()) == nil {
 		return fmt.Errorf("nothing creates the %s: add it to 'streams', or add a workload that writes to it", d.To)
 	}
-	if !d.adopts && c.object(c.Stream()) != nil {
+	if !d.adoptable && c.userStream(c.Stream()) != nil {
 		return fmt.Errorf("it creates its %s with settings of its own: choose a name that the file does not have", d.To)
 	}
 	again := slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To })
@@ -165,16 +180,17 @@ func (c *call) checkSharing(d Definition) error {
 		return errors.New("it is in the list twice")
 	}
 	for _, i := range writers {
-		if other := c.all[i]; !d.Has(Reads) && i < c.index && !mix(other.Do, c.Do) {
+		if other := c.all[i]; !d.Has(Reads) && i < c.index && !canShareStream(other.Do, c.Do) {
 			return fmt.Errorf("%s writes there too, and would not know these messages: give each its own target", other.Do)
 		}
 	}
 	return nil
 }
 
-// checkNamesakes refuses workloads on two streams of one name: the record of their operations has
-// neither account nor domain. That of consume has both.
-func (c *call) checkNamesakes(d Definition) error {
+// checkNameClash rejects workloads on two different streams of the same name, because the history
+// records their operations without account or domain. The consume workload is exempt, because its
+// records identify the stream fully.
+func (c *call) checkNameClash(d Definition) error {
 	if c.Stream() == "" || d.To == ToConsumer {
 		return nil
 	}
@@ -187,8 +203,8 @@ func (c *call) checkNamesakes(d Definition) error {
 			return errors.New("a workload in another domain has a target of the same name: rename one")
 		}
 	}
-	own := c.object(c.Stream())
-	for _, o := range c.namesakes(c.Stream()) {
+	own := c.userStream(c.Stream())
+	for _, o := range c.userStreamsNamed(c.Stream()) {
 		if !d.Has(Reads) && c.domainOf(o) != c.domainOf(*own) && subject.Overlap(o.Subjects, own.Subjects) {
 			return errors.New("a stream in another domain has the same name and subjects, so no client can tell " +
 				"which one acknowledges: rename one")
@@ -197,8 +213,8 @@ func (c *call) checkNamesakes(d Definition) error {
 	return nil
 }
 
-// mix reports whether two workloads can write to one stream.
-func mix(a, b string) bool {
+// canShareStream reports whether two workloads can write to the same stream.
+func canShareStream(a, b string) bool {
 	publishers := []string{Publish, Fill}
 	return slices.Contains(publishers, a) && slices.Contains(publishers, b) ||
 		a == b && slices.Contains([]string{KeyValue, Append, Schedule, WorkQueue}, a)

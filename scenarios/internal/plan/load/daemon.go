@@ -18,27 +18,28 @@ import (
 
 // The workloads of this file test what membershipd adds to nats-server.
 
-// Health is the name of the workload that polls the health endpoints. Exploration also tells it how
-// the nodes had to react to each fault.
+// Health is the name of the workload that polls the health endpoints. Exploration additionally
+// checks how the nodes react to each fault.
 const Health = "health"
 
 const (
 	pollHz = 10
-	// noticed is long enough for a node to notice a fault, and for some polls after that.
-	noticed = 10 * time.Second
-	// elected is long enough for an election, which can take 9 s.
-	elected = 15 * time.Second
+	// detectionTime is long enough for a node to notice a fault and be polled a few times.
+	detectionTime = 10 * time.Second
+	// electionTime is long enough for an election, which can take 9s.
+	electionTime = 15 * time.Second
 )
 
-func promising(p cluster.Promise) func(cluster.Server) bool {
+// serverPromises returns a Definition.needs function that accepts the servers that promise p.
+func serverPromises(p cluster.Promise) func(cluster.Server) bool {
 	return func(s cluster.Server) bool { return s.Promises(p) }
 }
 
 func health() Definition {
 	return define(Definition{
-		Name: Health, Outage: noticed, needs: promising(cluster.ReadyNeedsQuorum),
+		Name: Health, Outage: detectionTime, needs: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "polls the health endpoints; all nodes end ready, and in exploration only a fault's node reports it",
-	}, none{}, func(_ none, c *call) (Load, error) {
+	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
 		const mark, polled = "all nodes are healthy", 2 * time.Second
 		w := &sampler.Health{Hz: pollHz}
 		l := Load{Clients: clients(w)}
@@ -48,7 +49,8 @@ func health() Definition {
 				defer cancel()
 				return w.Run(ctx, r.Env)
 			})
-			// While other clients create or scale streams, a node is rightly not ready now and then.
+			// Check readiness only after the other clients have stopped. While they create or scale
+			// streams, a node may legitimately be unready for a moment.
 			l.After = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), poll, engine.Mark(mark + " end")}
 			l.claims = func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("ends-ready", "After the faults every node reports that it is ready.",
@@ -60,7 +62,8 @@ func health() Definition {
 	})
 }
 
-// members names the nodes at the end of a run, or at its start if it has no cluster.
+// members returns the names of the cluster's current nodes, or the plan's initial nodes if the run
+// has no cluster.
 func members(r *engine.Run) (names []string) {
 	ids := r.Plan.Nodes()
 	if r.Cluster != nil {
@@ -74,55 +77,57 @@ func members(r *engine.Run) (names []string) {
 
 func settings() Definition {
 	return define(Definition{
-		Name: "settings", Outage: elected, needs: cluster.Server.HasControlAPI,
+		Name: "settings", Outage: electionTime, needs: cluster.Server.HasControlAPI,
 		Doc: "changes settings and polls health; they are linearizable and audited, and no node is falsely ready",
 		Features: []Feature{feature("settings and audit of membershipd",
 			func(*workload.Control) string { return workload.ControlTarget }, append(registerCheckers(), check.Audited{})...)},
-	}, none{}, func(none, *call) (Load, error) {
-		mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10} // an outage counts only while writes are tried
+	}, noOptions{}, func(noOptions, *call) (Load, error) {
+		mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10} // mostly writes: only they reveal an outage
 		return Load{Writes: traffic.Settings, Replicas: []string{traffic.SettingsReplicas},
 			Clients: clients(&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix}, &sampler.Health{Hz: pollHz}),
-			claims: claim(append(registers("control", traffic.Settings, "setting"), traffic.Audited(),
+			claims: claim(append(registerClaims("control", traffic.Settings, "setting"), traffic.Audited(),
 				traffic.NoFalseReady())...)}, nil
 	})
 }
 
-// expiry has messages that outlive a run among others that expire all the time. Plain nats-server
-// deletes both while a clock is wrong.
+// expiry mixes messages that should outlive the run with messages that expire continually. It needs
+// a server that guards its clock, because plain nats-server deletes both kinds while a clock is
+// wrong.
 func expiry() Definition {
 	return define(Definition{
-		Name: "expiry", To: ToStream, Default: "EXPIRING", Traits: Ages, needs: promising(cluster.GuardsClock),
+		Name: "expiry", To: ToStream, Default: "EXPIRING", Traits: Ages, needs: serverPromises(cluster.GuardsClock),
 		Doc: "publishes messages with a maximum age of 30 minutes among short-lived ones; none expires early",
 		Features: []Feature{feature("maximum age of messages", func(w *workload.Aging) string { return w.Name() },
 			check.Measured{})},
-	}, none{}, func(_ none, c *call) (Load, error) {
-		w := aged{&workload.Aging{Streams: []workload.AgingStream{{Name: c.To, MaxAge: MaxAge, ShortLived: true}},
+	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
+		w := agingClient{&workload.Aging{Streams: []workload.AgingStream{{Name: c.To, MaxAge: MaxAge, ShortLived: true}},
 			Messages: 5}}
 		return Load{Clients: clients(w), Replicas: c.replicas(c.To), claims: c.readBackClaim("none-expires-early",
-			"No message expires before its maximum age.", check.Measured{Names: []string{w.figures()},
+			"No message expires before its maximum age.", check.Measured{Names: []string{w.measurement()},
 				Needs:  []check.Bound{check.AtMost("age_s", MaxAge.Seconds())},
 				Bounds: []check.Bound{check.AtLeast("left", float64(w.Messages))}})}, nil
 	})
 }
 
-// aged publishes its messages before the faults begin, and counts them at the end.
-type aged struct{ *workload.Aging }
+// agingClient publishes long-lived messages before the faults begin, and counts them at the end.
+type agingClient struct{ *workload.Aging }
 
-func (w aged) figures() string { return "messages of " + w.Streams[0].Name }
+// measurement returns the name under which Drain records the count.
+func (w agingClient) measurement() string { return "messages of " + w.Streams[0].Name }
 
-func (w aged) Setup(ctx context.Context, e *workload.Env) error {
+func (w agingClient) Setup(ctx context.Context, e *workload.Env) error {
 	if err := w.Aging.Setup(ctx, e); err != nil {
 		return err
 	}
 	return w.Publish(ctx)
 }
 
-func (w aged) Drain(ctx context.Context, e *workload.Env) error {
+func (w agingClient) Drain(ctx context.Context, e *workload.Env) error {
 	left, err := w.Count(ctx, w.Streams[0].Name, 2*time.Minute)
 	if err != nil {
 		return err
 	}
-	e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: w.figures(),
+	e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: w.measurement(),
 		Data: map[string]any{"left": float64(left), "age_s": time.Duration(e.Recorder.Now()).Seconds()}})
 	if left != w.Messages {
 		return fmt.Errorf("%d of %d messages are left, and none was old enough to expire", left, w.Messages)
@@ -130,14 +135,14 @@ func (w aged) Drain(ctx context.Context, e *workload.Env) error {
 	return nil
 }
 
-// placement creates streams as soon as all nodes are ready. Plain nats-server refuses that for up
-// to ten seconds after a route came back.
+// placement creates streams as soon as all nodes report ready. Plain nats-server rejects such
+// requests for up to ten seconds after a route is restored.
 func placement() Definition {
 	const noPeers = "10005" // the code of "no suitable peers for placement"
 	return define(Definition{
-		Name: "placement", To: ToPrefix, Default: "PLACED", needs: promising(cluster.ReadyNeedsQuorum),
+		Name: "placement", To: ToPrefix, Default: "PLACED", needs: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "creates streams after the faults; once all nodes are ready, each finds its peers within 3 s",
-	}, none{}, func(_ none, c *call) (Load, error) {
+	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
 		create := engine.Do("create a stream each second", func(ctx context.Context, r *engine.Run) error {
 			refused, err := 0, r.Env.In(c.scope()).CreateStreams(ctx, c.To, time.Second, 4*time.Second)
 			r.Rec.Last(func(h *history.History) {

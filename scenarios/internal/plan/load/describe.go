@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Target describes what Spec.To names, with its default: "stream (ORDERS)".
+// Target describes the kind of target and its default, for example "stream (ORDERS)".
 func (d Definition) Target() string {
 	if d.Default == "" {
 		return string(d.To)
@@ -15,7 +15,8 @@ func (d Definition) Target() string {
 	return fmt.Sprintf("%s (%s)", d.To, d.Default)
 }
 
-// Summary is Doc, with the server that the workload needs.
+// Summary returns Doc, prefixed with "membershipd: " if the workload does not run on plain
+// nats-server.
 func (d Definition) Summary() string {
 	if d.RunsOn(cluster.NATSServer) {
 		return d.Doc
@@ -23,7 +24,7 @@ func (d Definition) Summary() string {
 	return "membershipd: " + d.Doc
 }
 
-// String is such as "messages a second and client (default 10, at most 10000)".
+// String describes the option, for example "the number of clients (default 3, at most 200)".
 func (o Option) String() string {
 	var notes []string
 	if o.Needed {

@@ -16,34 +16,46 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/inventory"
 )
 
-// harmless are the settings of streams and consumers that no checker depends on.
-var harmless = []string{"description", "metadata", "num_replicas", "placement", "compression", "allow_direct",
+// This file adapts a workload's claims to removals that its clients did not cause.
+//
+// Most checkers assume that only the workload's clients change the stream. If a step purges it, or
+// a user's stream has max_msgs, acknowledged messages disappear legitimately, and the checker would
+// report data loss. Such a claim is wrapped in [check.Trimmed], which treats the writes that may
+// have been removed as having an unknown outcome. If that is not possible, the claim is withdrawn
+// and reported as not checked.
+
+// harmlessSettings are the stream and consumer settings that no checker depends on.
+var harmlessSettings = []string{"description", "metadata", "num_replicas", "placement", "compression", "allow_direct",
 	"republish", "consumer_limits", "subjects", "max_ack_pending", "max_waiting", "sample_freq"}
 
-// followed are the further settings of consumers whose edits a checker takes into account.
-var followed = map[string][]string{check.WorkQueue{}.Name(): {"ack_wait", "backoff", "pause_until"}}
+// trackedSettings lists, by checker, further consumer settings whose updates that checker handles
+// itself.
+var trackedSettings = map[string][]string{check.WorkQueue{}.Name(): {"ack_wait", "backoff", "pause_until"}}
 
-// ownRules is for a workload whose claims know of removals and operator actions themselves.
-func ownRules(reports.Claim) bool { return true }
+// alwaysValid is the Load.staysValid function for workloads whose claims already allow for removals
+// and operator actions.
+func alwaysValid(reports.Claim) bool { return true }
 
-// Claims returns the claims about the workload, after the run. Most checkers take it that only the
-// clients change their stream. Where its limits or an operator action may have too, [check.Trimmed] tells
-// them which messages. A claim that needs those is withdrawn, and the run names it as not examined.
+// Claims returns the workload's claims for a finished run. Where the stream's limits or an operator
+// action may have removed messages, a claim is either adapted with [check.Trimmed] or reported to r
+// as not checked.
 func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 	if l.claims == nil {
 		return nil
 	}
-	changed, replaced := disturbance(r, []string{l.Stream()})
-	beside := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
+	changed, replaced := operatorChange(r, []string{l.Stream()})
+	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
 	for _, c := range l.claims(r) {
-		others, _ := disturbance(r, beside, followed[c.Spec.Checker]...)
-		why := cmp.Or(l.unjudged, others, changed, l.removes, l.replaces(r, c))
-		if why == "" || l.survives != nil && l.survives(c) {
+		otherChanged, _ := operatorChange(r, otherObjects, trackedSettings[c.Spec.Checker]...)
+		why := cmp.Or(l.whyUnchecked, otherChanged, changed, l.whyRemoves, l.whyLossHidden(r, c))
+		if why == "" || l.staysValid != nil && l.staysValid(c) {
 			kept = append(kept, c)
 			continue
 		}
 		trimmed := check.Trimmed{Stream: l.Stream(), Check: c.Spec}
-		applies := l.unjudged+others == "" && (!replaced || c.Spec.Checker == check.KVDurable{}.Name())
+		// Trimmed covers only removals from the workload's own stream. If that stream was replaced, it
+		// is used only for the KV durability checker.
+		applies := l.whyUnchecked+otherChanged == "" && (!replaced || c.Spec.Checker == check.KVDurable{}.Name())
 		r.Rec.Last(func(h *history.History) { applies = applies && check.Judge(trimmed, h).Code != check.CodeNotPromised })
 		if applies {
 			c.Spec = check.Of(trimmed)
@@ -55,8 +67,10 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 	return kept
 }
 
-// replaces returns why the end of a bucket does not show each loss, or "". The inventories of a user's bucket do.
-func (l Load) replaces(r *engine.Run, c reports.Claim) (why string) {
+// whyLossHidden returns a reason to adapt a KV durability claim, or "". A bucket's final state does
+// not show every loss, because a later revision can replace a lost one. The inventories (listings
+// of the stream) taken during the run do show it, so the claim is adapted if the history has any.
+func (l Load) whyLossHidden(r *engine.Run, c reports.Claim) (why string) {
 	r.Rec.Last(func(h *history.History) {
 		if c.Spec.Checker == (check.KVDurable{}).Name() && inventory.Taken(h, l.Stream()) {
 			why = "new revisions replace old ones"
@@ -65,10 +79,11 @@ func (l Load) replaces(r *engine.Run, c reports.Claim) (why string) {
 	return why
 }
 
-// disturbance describes an operator action that removed or redirected messages of these streams, or of
-// these STREAM/consumer. replaced tells that a stream's sequences began again or went back. Edits of
-// the ignored settings do not count.
-func disturbance(r *engine.Run, names []string, ignored ...string) (what string, replaced bool) {
+// operatorChange describes an operator action that may have removed or redirected messages of the
+// named streams or consumers (STREAM/consumer). It returns "" if there was none. replaced reports
+// that a stream's sequence numbers restarted or went back. Updates to harmless or ignored settings
+// do not count.
+func operatorChange(r *engine.Run, names []string, ignored ...string) (what string, replaced bool) {
 	var changes []history.Change
 	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
 	for _, c := range changes {
@@ -76,7 +91,7 @@ func disturbance(r *engine.Run, names []string, ignored ...string) (what string,
 		added := c.Kind == history.ChangeCreated && slices.ContainsFunc(names, func(n string) bool {
 			return strings.HasPrefix(n, c.Stream+"/") // messages now wait for one more consumer
 		})
-		switch keys := edits(c, slices.Concat(harmless, ignored)); {
+		switch keys := changedSettings(c, slices.Concat(harmlessSettings, ignored)); {
 		case !slices.Contains(names, name) && !added, c.Kind == history.ChangeMoved:
 		case c.Kind == history.ChangeEdited && len(keys) == 0:
 		case c.Kind == history.ChangeEdited:
@@ -90,8 +105,8 @@ func disturbance(r *engine.Run, names []string, ignored ...string) (what string,
 	return what, false
 }
 
-// edits lists the settings that a change gave other values, but for the ignored ones.
-func edits(c history.Change, ignored []string) (keys []string) {
+// changedSettings returns the sorted keys of the settings that c changed, except the ignored keys.
+func changedSettings(c history.Change, ignored []string) (keys []string) {
 	before, after := peek[map[string]any](json.RawMessage(c.Before)), peek[map[string]any](json.RawMessage(c.After))
 	both := map[string]any{}
 	maps.Copy(both, before)

@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// ConsumerName is that of an object which is a durable or an ephemeral consumer.
+// ConsumerName returns the name of o, which must be a durable or ephemeral consumer.
 func ConsumerName(o workload.Object) string {
 	return cmp.Or(o.ConsumerConfig.Durable, o.ConsumerConfig.Name)
 }
@@ -18,8 +18,9 @@ func isEphemeral(o workload.Object) bool {
 	return o.ConsumerConfig != nil && o.ConsumerConfig.Durable == "" && o.ConsumerConfig.Name != ""
 }
 
-// WithReaders appends a reader for each ephemeral consumer that has none: the server would delete it.
-// The jobs of a work queue are left to an application.
+// WithReaders appends a [Consume] spec for each ephemeral consumer that has none, because the
+// server would delete the consumer as inactive. If the user's application runs, consumers on work
+// queues are skipped, so that test clients do not take its jobs.
 func WithReaders(specs []Spec, ctx Context) []Spec {
 	for _, o := range ctx.Objects {
 		if !isEphemeral(o) {
@@ -27,10 +28,10 @@ func WithReaders(specs []Spec, ctx Context) []Spec {
 		}
 		c := &call{Spec: With(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{Clients: 1}), Context: ctx}
 		c.Account = o.Account
-		stream := c.object(o.Stream)
+		stream := c.userStream(o.Stream)
 		forApp := ctx.App && stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy
 		if !forApp && !slices.ContainsFunc(specs, func(s Spec) bool {
-			return s.Do == Consume && s.To == c.To && c.named(s.Account) == c.account()
+			return s.Do == Consume && s.To == c.To && c.accountName(s.Account) == c.account()
 		}) {
 			specs = append(slices.Clip(specs), c.Spec)
 		}
@@ -38,10 +39,12 @@ func WithReaders(specs []Spec, ctx Context) []Spec {
 	return specs
 }
 
-// renewed returns the workload's consumer if its readers create it again once it is gone, or else the
-// zero Object. They must not undo what a step does to it.
-func (c *call) renewed() workload.Object {
-	o := c.consumerOf(*cmp.Or(c.object(c.Stream()), &workload.Object{}))
+// recreatableConsumer returns the spec's consumer if its readers should recreate it when it
+// disappears, and otherwise the zero Object. Only ephemeral consumers qualify, and only if no step
+// acts on the consumer or replaces its stream, because recreating the consumer would undo that
+// step.
+func (c *call) recreatableConsumer() workload.Object {
+	o := c.consumerOf(*cmp.Or(c.userStream(c.Stream()), &workload.Object{}))
 	if o == nil || !isEphemeral(*o) || slices.ContainsFunc(c.Context.Steps, func(s engine.StepSpec) bool {
 		d, _ := faults.Lookup(s.Verb)
 		return s.Target.Stream == o.Stream && (d.On == faults.OnConsumer && s.Target.Consumer == ConsumerName(*o) ||

@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// FillOptions are those of [Fill].
+// FillOptions configures the [Fill] workload.
 type FillOptions struct {
 	Messages int               `json:"messages,omitempty" need:"true" max:"1000000" doc:"how many are published"`
 	Size     int               `json:"size,omitempty" max:"8388608" doc:"bytes of a message"`
@@ -24,8 +24,9 @@ type FillOptions struct {
 	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
 }
 
-// Limits of all fills of a run. The harness holds a stream in memory while it reads it back. The
-// rest of the record needs room too.
+// Limits on the fill workload. maxFillBytes applies to each fill, because the harness holds a
+// stream in memory while reading it back. maxFillRecords applies to all fills together, and leaves
+// room in the history for the rest of the run.
 const (
 	maxFillBytes   = 1 << 30
 	maxFillRecords = history.MaxRecords * 7 / 8
@@ -33,7 +34,7 @@ const (
 
 func fill() Definition {
 	return define(Definition{
-		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | Ages, adopts: true,
+		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | Ages, adoptable: true,
 		Doc: "publishes messages as fast as it can, before the faults; the stream keeps them as those of publish",
 		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
 			check.StreamAccounting{})},
@@ -45,8 +46,8 @@ func fill() Definition {
 		l.Begin = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", c.To, o.Messages),
 			func(ctx context.Context, _ *engine.Run) error { return w.Publish(ctx) })}
 		l.claims = func(r *engine.Run) []reports.Claim {
-			nameShortfall(r, w.Name())
-			return []reports.Claim{c.intact()}
+			reportShortfall(r, w.Name())
+			return []reports.Claim{c.intactClaim()}
 		}
 		if err == nil {
 			err = c.checkFill(o)
@@ -55,7 +56,7 @@ func fill() Definition {
 	})
 }
 
-// checkFill refuses more than the harness can read back and record.
+// checkFill returns an error if the harness could not read back or record so many messages.
 func (c *call) checkFill(o FillOptions) error {
 	if o.Messages*o.Size > maxFillBytes {
 		return fmt.Errorf("%d messages of %d bytes are more than the limit of 1 GiB", o.Messages, o.Size)
@@ -63,7 +64,7 @@ func (c *call) checkFill(o FillOptions) error {
 	records := 0
 	for i, s := range c.all[:c.index+1] {
 		if s.Do == Fill {
-			records += peek[FillOptions](s.Args).Messages * (&call{s, c.Context, c.all, i}).recordsEach()
+			records += peek[FillOptions](s.Args).Messages * (&call{s, c.Context, c.all, i}).recordsPerMessage()
 		}
 	}
 	if records > maxFillRecords {
@@ -73,10 +74,10 @@ func (c *call) checkFill(o FillOptions) error {
 	return nil
 }
 
-// recordsEach is how often a message appears in the record: as a publish, read back from the stream
-// and its copies, and delivered.
-func (c *call) recordsEach() int {
-	n := 2 + len(c.copies())
+// recordsPerMessage estimates the history records that one message produces: its publish, its
+// read-back from the stream and from each mirror or sourcing stream, and its deliveries.
+func (c *call) recordsPerMessage() int {
+	n := 2 + len(c.copyingStreams())
 	for _, s := range c.all {
 		switch d, _ := Lookup(s.Do); {
 		case !d.Has(Reads) || s.Stream() != c.To:
@@ -89,8 +90,9 @@ func (c *call) recordsEach() int {
 	return n
 }
 
-// nameShortfall says so if the stream did not take all messages.
-func nameShortfall(r *engine.Run, name string) {
+// reportShortfall notes in the report if the stream acknowledged fewer messages than the fill asked
+// for.
+func reportShortfall(r *engine.Run, name string) {
 	var short []string
 	r.Rec.Last(func(h *history.History) {
 		for _, e := range h.Events {

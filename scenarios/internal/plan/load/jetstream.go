@@ -12,10 +12,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// JetStream is the name of the workload that draws its streams, consumers and operations.
+// JetStream is the name of the workload that generates random streams, consumers and operations.
 const JetStream = "jetstream"
 
-// JetStreamOptions are those of the workload "jetstream".
+// JetStreamOptions configures the [JetStream] workload.
 type JetStreamOptions struct {
 	Features []string `json:"features,omitempty" doc:"the options and operations to use; default: the seed draws some"`
 	Clients  int      `json:"clients,omitempty" max:"32" doc:"the number of clients"`
@@ -27,7 +27,8 @@ func jetStream() Definition {
 	return define(Definition{
 		Name: JetStream,
 		Doc:  "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
-		// Drawn features may meet a bug of nats-server, or change the leaders of other workloads.
+		// The example fixes the features, because random ones may hit a nats-server bug or change the
+		// leaders of other workloads' streams.
 		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},
 	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *call) (Load, error) {
 		if err := generate.Check(o.Features, ""); err != nil {
@@ -41,18 +42,20 @@ func jetStream() Definition {
 	})
 }
 
-// ModelAllows is the claim on all that package generate records.
+// ModelAllows returns the claim that a model of NATS allows everything that package generate
+// recorded.
 func ModelAllows(r *engine.Run) reports.Claim {
 	model := check.JetStream{Version: r.Settings.Build.Version}
 	if r.Cluster != nil {
 		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
-		model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
+		model.Quotas = quotaSetting.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
 	}
 	return engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
 		"every delivery and the final state.", model)
 }
 
-// periodicSync reports whether a sync policy has an interval. 0 seconds stand for that of the release.
+// periodicSync reports whether a sync policy syncs at an interval rather than on every write. An
+// interval of 0 seconds stands for the default of the nats-server release.
 func periodicSync(policy string) (is bool, seconds float64) {
 	interval, err := spelling.ParseDuration(policy)
 	if err != nil {
@@ -61,5 +64,5 @@ func periodicSync(policy string) (is bool, seconds float64) {
 	return policy != "always", interval.Seconds()
 }
 
-// quota matches the settings that limit storage or assets, at any depth.
-var quota = regexp.MustCompile(`max_(file|mem|ha_assets|consumers|ack_pending)`)
+// quotaSetting matches the server settings that limit storage or assets, at any nesting depth.
+var quotaSetting = regexp.MustCompile(`max_(file|mem|ha_assets|consumers|ack_pending)`)

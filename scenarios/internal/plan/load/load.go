@@ -1,9 +1,26 @@
-// Package load is the list of workloads. Each definition has its clients and the claims about them.
-// Scenarios, experiment files and exploration choose from it by name.
+// Package load is the catalogue of workloads. Scenarios, experiment files and exploration select
+// workloads from it by name.
 //
-//	Spec ── Make ──> Load: clients, steps and claims
+// A workload pairs test clients with claims. The clients, from package workload, only perform
+// operations and record them in the run's history. A claim is a statement about that history, which
+// a checker from package check verifies after the run.
 //
-// Package workload has the clients, which only record. Package check has the checkers, which judge.
+//   - A [Definition] describes a workload: its name, its options and the kind of target that it
+//     works on.
+//   - A [Spec] is a plan's request for a workload, with a target and options.
+//   - [Make] validates the specs against each other and against the rest of the plan (the
+//     [Context]). It turns each spec into a [Load]: clients, extra steps and claims for one run.
+//
+// A workload normally creates its own stream or bucket. If the plan declares one of that name,
+// called a user's stream here, most workloads can use it instead. Its limits, or the plan's
+// operator actions, may then remove messages legitimately. [Load.Claims] adapts the affected claims
+// or reports them as not checked, so that such a removal is not mistaken for data loss.
+//
+// Exploration runs many short simulations with random faults. It uses a light variant of each
+// workload ([Definition.Light]), and requires fewer operations for a claim to be conclusive
+// ([Context.Brief]).
+//
+// To add a workload, follow request.go and list it in definitions.
 package load
 
 import (
@@ -18,11 +35,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Spec is one workload of a plan, as data.
+// A Spec selects and configures one workload of a plan.
 type Spec struct {
 	Do      string          `json:"do"`                // the name of a definition
 	To      string          `json:"to,omitempty"`      // a stream, STREAM/consumer, a bucket or a subject
-	Account string          `json:"account,omitempty"` // "" for the usual one
+	Account string          `json:"account,omitempty"` // "" for the default account
 	From    string          `json:"from,omitempty"`    // the cluster or node that clients connect to; "" for the hubs
 	Args    json.RawMessage `json:"args,omitempty"`    // the definition's options
 }
@@ -30,31 +47,37 @@ type Spec struct {
 // Definition describes one workload.
 type Definition struct {
 	Name    string
-	Former  string // another name that means the same; "" for none
+	Former  string // an older name that is still accepted; "" for none
 	Doc     string // what the clients do, and what is claimed
 	To      Object // what Spec.To names
-	Default string // of Spec.To; "" if it must be given
-	// Params is the struct of its options. The tags of its fields are "json" for the key, "doc", "need"
-	// for one without a default, "max" for the largest number, and "account" for the name of one. A zero
-	// value means the default.
+	Default string // the default for Spec.To; "" if a target is required
+	// Params is the struct type of the workload's options. A field with its zero value gets the
+	// default. The fields have these tags:
+	//
+	//   - json: the option's key
+	//   - doc: its description in the manual
+	//   - need: the option is required
+	//   - max: the largest allowed number or duration
+	//   - account: the value is an account name
 	Params   reflect.Type
-	Features []Feature // of NATS, that it tests
+	Features []Feature // the NATS features that the workload tests
 	Traits   Trait
-	Outage   time.Duration // how long faults must last for its claims to see something; 0 for any time
+	Outage   time.Duration // how long a fault must last for the claims to detect anything; 0 for no minimum
 
-	// needs reports whether it runs on a server; nil for all.
+	// needs reports whether the workload can run on a server. If nil, it runs on all servers.
 	needs func(cluster.Server) bool
-	// adopts is set if it can work on a stream of the user's. Others need settings of their own.
-	adopts bool
-	// light is what exploration runs under this name; nil for the defaults.
+	// adoptable is set if the workload can use a user's stream. The other workloads must create their
+	// stream themselves, because they depend on its settings.
+	adoptable bool
+	// light is the result of [Definition.Light]; nil means one spec with default options.
 	light []Spec
-	// example replaces the defaults in [Definition.Example]; nil keeps them.
+	// example, if not nil, is the result of [Definition.Example].
 	example  []Spec
-	defaults reflect.Value // a Params
+	defaults reflect.Value // the default options, of type Params
 	make     func(*call) (Load, error)
 }
 
-// Object is what a workload works on.
+// Object is the kind of target that a workload works on.
 type Object string
 
 // Kinds of objects.
@@ -65,28 +88,29 @@ const (
 	ToBucket   Object = "bucket"
 	ToStore    Object = "object store"
 	ToSubject  Object = "subject"
-	ToPrefix   Object = "prefix of streams" // that the clients create and delete
+	ToPrefix   Object = "prefix of streams" // the clients create and delete streams with this prefix
 )
 
-// Trait is something that planners must know about a workload.
+// A Trait is a property of a workload that matters when choosing workloads and faults for a run.
 type Trait uint
 
 // Traits. A definition has any number of them.
 const (
-	// Optional is for a workload that exploration runs only when it is named.
+	// Optional marks a workload that exploration runs only when asked for it by name.
 	Optional Trait = 1 << iota
-	// Ages is for one whose messages may expire after [MaxAge]. No clock may jump that far.
+	// Ages marks a workload whose messages may expire after [MaxAge]. No clock may jump that far.
 	Ages
-	// Unreplicated is for one whose stream has one replica at times. No node may lose its data.
+	// Unreplicated marks a workload whose stream sometimes has a single replica, so no node may lose
+	// its data.
 	Unreplicated
-	// Reads is for one that only reads. Another workload, or the plan, must create its target.
+	// Reads marks a read-only workload. Another workload or the plan must create its target.
 	Reads
 )
 
 // MaxAge is how long messages live in the streams of workloads with the trait [Ages].
 const MaxAge = 30 * time.Minute
 
-// definitions is the list. Those for membershipd alone come last.
+// definitions builds the catalogue. The workloads that need membershipd come last.
 func definitions() []Definition {
 	return []Definition{
 		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
@@ -97,7 +121,8 @@ func definitions() []Definition {
 	}
 }
 
-// The list is made once: specs look each other up.
+// The catalogue is built on first use. A variable initializer would be an initialization cycle,
+// because the definitions refer to Lookup.
 var (
 	listOnce sync.Once
 	list     []Definition
@@ -108,10 +133,10 @@ func listed() []Definition {
 	return list
 }
 
-// All lists the workloads.
+// All returns the definitions of all workloads.
 func All() []Definition { return slices.Clone(listed()) }
 
-// Lookup finds a workload by its name, or by its former one.
+// Lookup finds a workload by its current or former name.
 func Lookup(name string) (Definition, bool) {
 	for i := range listed() {
 		if d := &list[i]; d.Name == name || d.Former != "" && d.Former == name {
@@ -121,8 +146,8 @@ func Lookup(name string) (Definition, bool) {
 	return Definition{}, false
 }
 
-// Names lists the workloads that run on a server without objects of a plan. Exploration runs the optional
-// ones only when they are named.
+// Names returns the workloads that run on the given kind of server and need no objects from a plan.
+// Exploration runs the usual workloads by default, and the optional ones only on request.
 func Names(kind cluster.Kind) (usual, optional []string) {
 	for _, d := range All() {
 		switch {
@@ -142,10 +167,11 @@ func (d Definition) Has(t Trait) bool { return d.Traits&t != 0 }
 // RunsOn reports whether the workload runs on a server.
 func (d Definition) RunsOn(kind cluster.Kind) bool { return d.needs == nil || d.needs(kind.Server()) }
 
-// Light returns what exploration runs under this name: few clients, and those that read behind them.
-// The specs need no objects. Those of different definitions can run together.
+// Light returns the specs that exploration runs for this workload: a few clients, plus any readers
+// or writers that go with them. The specs need no objects from a plan, and can be combined with the
+// light specs of other definitions.
 func (d Definition) Light() []Spec {
-	if d.To == ToConsumer { // only a plan has one
+	if d.To == ToConsumer { // the consumer would have to come from a plan
 		return nil
 	}
 	if d.light == nil {
@@ -154,8 +180,8 @@ func (d Definition) Light() []Spec {
 	return slices.Clone(d.light)
 }
 
-// Example returns specs that run the workload with its defaults where they are enough. Those of
-// different definitions can run together.
+// Example returns specs that run the workload, with default options where those suffice. The
+// examples of different definitions can run together.
 func (d Definition) Example() []Spec {
 	if d.example != nil {
 		return slices.Clone(d.example)
@@ -166,7 +192,7 @@ func (d Definition) Example() []Spec {
 	return []Spec{{Do: d.Name}}
 }
 
-// Stream returns the stream behind the spec's target, or "" if it has none.
+// Stream returns the name of the stream that backs the spec's target, or "" if there is none.
 func (s Spec) Stream() string {
 	d, _ := Lookup(s.Do)
 	return d.stream(s.To)

@@ -17,59 +17,67 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Context is the rest of the plan.
+// Context describes the parts of a plan, other than its workloads, that affect how workloads are
+// built.
 type Context struct {
-	Kind     cluster.Kind // of the server; "" is plain nats-server
+	Kind     cluster.Kind // the kind of server; "" is plain nats-server
 	Topology cluster.Topology
-	Account  string            // the usual one, as nodes name it; "" for that of the harness's configuration
-	Objects  []workload.Object // the user's; a workload creates its target if these lack it
+	Account  string            // the default account as the nodes name it; "" for cluster.DefaultAccount
+	Objects  []workload.Object // the user's streams and consumers; workloads create missing targets
 	Steps    []engine.StepSpec
-	App      bool // a program of the user's works on the objects too
-	// Brief is for exploration: runs last seconds, and Steps does not have their faults.
+	App      bool // the user's application also uses the objects
+	// Brief is set by exploration, whose runs last only seconds and whose faults are not in Steps.
 	Brief bool
-	// Stated is for the specs of a plan: a rate in them holds whatever the density of the run is.
+	// Stated is set if the specs come from a plan. An explicit rate in a spec is then used as given,
+	// and is not scaled down by [workload.Env.Density].
 	Stated bool
 }
 
-// Load is a workload that is ready to run once.
+// A Load is a workload that has been built for a single run.
 type Load struct {
-	Spec // with the definition's name, and with its default target
+	Spec // with the current name and the default target filled in
 
 	Scope   workload.Scope
-	Clients []workload.Workload // in their scope already
-	Begin   []engine.Step       // once the clients have started, before the faults
-	Before  []engine.Step       // after the faults, before the clients stop
-	After   []engine.Step       // after everything was read back
-	// Alone is called while only one node has started again; nil for nothing.
+	Clients []workload.Workload // already bound to Scope
+	Begin   []engine.Step       // steps after the clients have started, before the faults
+	Before  []engine.Step       // steps after the faults, before the clients stop
+	After   []engine.Step       // steps after the clients have read everything back
+	// Alone, if not nil, is called while only one node has been restarted.
 	Alone  func(context.Context, ...cluster.NodeID) error
-	Admins []string // that the seed file must have
+	Admins []string // administrators that membershipd's seed file must contain
 
-	// Creates lists the streams, and as STREAM/consumer the durable consumers, that exist once the clients
-	// have started. Steps may aim at them.
+	// Creates lists the streams and durable consumers (as STREAM/consumer) that exist once the
+	// clients have started, and that steps may therefore target.
 	Creates  []string
-	Accounts []string // that clients use besides Spec.Account
+	Accounts []string // accounts that the clients use in addition to Spec.Account
 
-	Writes   string   // the target that must take writes again after the faults; "" for none
-	ReadBack bool     // the clients read To back, and a claim compares it with what they wrote
-	Replicas []string // ACCOUNT/STREAM, whose files must agree at the end
+	Writes   string   // the target that must accept writes again after the faults; "" for none
+	ReadBack bool     // the clients read To back, and a claim compares it with their writes
+	Replicas []string // streams (ACCOUNT/STREAM) whose replicas' files must agree at the end
 
-	// LeftOut says what the clients cannot do on a stream of the user's. Each sentence begins with Do.
+	// LeftOut describes the operations that the clients skip because a user's stream does not support
+	// them. Each sentence begins with the workload's name.
 	LeftOut []string
 
-	claims func(r *engine.Run) []reports.Claim // it reads only the run, not the clients
-	// removes says why the stream removes messages that the claims would miss; "" if it does not.
-	removes  string
-	unjudged string // why the claims cannot be made at all; "" if they can
-	// survives selects the claims that hold although the stream removes messages, or steps change it.
-	survives func(reports.Claim) bool
+	// claims returns the unadapted claims. It must depend only on the run, and not on the state of
+	// the clients. It may be nil.
+	claims func(r *engine.Run) []reports.Claim
+	// whyRemoves explains how the stream itself removes messages that the claims expect to find. It
+	// is "" if the stream does not.
+	whyRemoves string
+	// whyUnchecked explains why the claims cannot be checked at all. It is "" if they can.
+	whyUnchecked string
+	// staysValid, if not nil, selects the claims that [Load.Claims] must keep unchanged even if there
+	// is a reason to adapt or withdraw them.
+	staysValid func(reports.Claim) bool
 }
 
-// Set is the workloads of one run.
+// A Set holds the workloads of one run.
 type Set []Load
 
-// Error is what is wrong with one of the specs.
+// An Error reports an invalid spec.
 type Error struct {
-	Index int // in the list
+	Index int // the spec's position in the list passed to Make
 	Spec  Spec
 	Err   error
 }
@@ -83,10 +91,10 @@ func (e *Error) Error() string {
 
 func (e *Error) Unwrap() error { return e.Err }
 
-// Make makes new clients for the specs. It starts nothing, so it also validates them. The error joins
-// one [*Error] for each spec that is wrong.
+// Make builds a Load with new clients for each spec. It starts nothing, so it can also be used just
+// to validate specs. The error joins one [*Error] per invalid spec.
 func Make(specs []Spec, ctx Context) (Set, error) {
-	specs = completed(specs)
+	specs = withDefaults(specs)
 	var set Set
 	var errs []error
 	for i, s := range specs {
@@ -103,8 +111,8 @@ func Make(specs []Spec, ctx Context) (Set, error) {
 	return set, nil
 }
 
-// completed gives each spec the name of its definition, and its default target.
-func completed(specs []Spec) []Spec {
+// withDefaults returns a copy of specs with former names replaced and default targets filled in.
+func withDefaults(specs []Spec) []Spec {
 	specs = slices.Clone(specs)
 	for i, s := range specs {
 		if d, ok := Lookup(s.Do); ok {
@@ -114,14 +122,16 @@ func completed(specs []Spec) []Spec {
 	return specs
 }
 
-// call is one spec with everything around it.
+// A call is one use of a definition: the spec being built, together with the plan and the other
+// specs, which it may share a stream with.
 type call struct {
 	Spec
 	Context Context
-	all     []Spec
-	index   int // of Spec in all
+	all     []Spec // all specs of the run
+	index   int    // the position of Spec in all
 }
 
+// load validates the spec and builds its Load.
 func (c *call) load() (Load, error) {
 	d, ok := Lookup(c.Do)
 	if !ok {
@@ -130,7 +140,7 @@ func (c *call) load() (Load, error) {
 	if !d.RunsOn(c.Context.Kind) {
 		return Load{}, errors.New("it tests membershipd, and does not run on plain nats-server")
 	}
-	if err := cmp.Or(d.checkTarget(c.To), c.checkPlace("from", c.From), c.checkNamesakes(d),
+	if err := cmp.Or(d.checkTarget(c.To), c.checkPlace("from", c.From), c.checkNameClash(d),
 		c.checkSharing(d)); err != nil {
 		return Load{}, err
 	}
@@ -154,6 +164,7 @@ var (
 	validBucket = regexp.MustCompile(`^[A-Za-z0-9_-]{1,250}$`)
 )
 
+// checkTarget returns an error unless to is a valid name for the definition's kind of target.
 func (d Definition) checkTarget(to string) error {
 	valid := validStream.MatchString(to)
 	switch d.To {
@@ -179,7 +190,8 @@ func (d Definition) checkTarget(to string) error {
 	return nil
 }
 
-// checkPlace returns an error unless the topology has a cluster or a node of that name.
+// checkPlace returns an error if place is set but names no cluster or node. key is the option's
+// name, for the error message.
 func (c *call) checkPlace(key, place string) error {
 	if _, ok := siteOf(c.topology(), place); !ok && place != "" {
 		return fmt.Errorf("%s is %s, but no cluster or node has that name", key, place)
@@ -191,7 +203,7 @@ func (c *call) topology() cluster.Topology {
 	return cluster.Spec{Topology: c.Context.Topology}.Layout()
 }
 
-// siteOf returns the cluster of that name, or that of the node.
+// siteOf returns the cluster named place, or the cluster that contains the node named place.
 func siteOf(t cluster.Topology, place string) (cluster.Site, bool) {
 	if site, ok := t.Site(place); ok {
 		return site, true
@@ -207,8 +219,9 @@ func (s Set) Clients() (all []workload.Workload) {
 	return all
 }
 
-// rank puts readers behind those that create their stream. The seed file comes first: a node refuses it
-// once other workloads have added users.
+// rank orders workloads for setup. Readers come after the workloads that create their streams. The
+// seed-file workload comes first, because a node rejects the seed file once other workloads have
+// added users.
 func (l Load) rank() int {
 	switch d, _ := Lookup(l.Do); {
 	case len(l.Admins) > 0:
@@ -219,13 +232,13 @@ func (l Load) rank() int {
 	return 1
 }
 
-// Begin lists the steps between the start of the clients and the faults.
+// Begin returns the steps to run after the clients have started and before the faults.
 func (s Set) Begin() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.Begin }) }
 
-// Before lists the steps between the faults and the end of the clients.
+// Before returns the steps to run after the faults and before the clients stop.
 func (s Set) Before() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.Before }) }
 
-// After lists the steps after everything was read back.
+// After returns the steps to run after the clients have read everything back.
 func (s Set) After() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.After }) }
 
 func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
@@ -235,7 +248,8 @@ func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
 	return all
 }
 
-// Claims returns those of all workloads, each once. Claims about different targets may share an id.
+// Claims returns the claims of all workloads without duplicates, and reports skipped operations to
+// r as not checked. Claims about different targets may share an ID; see [Numbered].
 func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	for _, l := range s {
 		for _, sentence := range l.LeftOut {
@@ -252,7 +266,8 @@ func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	return all
 }
 
-// Numbered gives claims that share an id one each: "stream-intact", then "stream-intact-2".
+// Numbered makes claim IDs unique, in place, by numbering repeats: "stream-intact",
+// "stream-intact-2".
 func Numbered(cs []reports.Claim) []reports.Claim {
 	seen := map[string]int{}
 	for i, c := range cs {
@@ -263,15 +278,16 @@ func Numbered(cs []reports.Claim) []reports.Claim {
 	return cs
 }
 
-// claim is for claims that do not depend on the run.
+// claim returns a Load.claims function for claims that do not depend on the run.
 func claim(cs ...reports.Claim) func(*engine.Run) []reports.Claim {
 	return func(*engine.Run) []reports.Claim { return cs }
 }
 
 func clients(ws ...workload.Workload) []workload.Workload { return ws }
 
-// least is how many operations a claim demands.
-func (c *call) least(usual int) int {
+// minOps returns how many operations a claim needs to be conclusive: usual, or 1 in the short runs
+// of exploration.
+func (c *call) minOps(usual int) int {
 	if c.Context.Brief {
 		return 1
 	}

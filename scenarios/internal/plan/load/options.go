@@ -13,7 +13,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// define completes a definition whose options are a P.
+// define completes a definition whose options have type P. build is called with the decoded and
+// validated options, in which zero fields have been replaced from defaults.
 func define[P any](d Definition, defaults P, build func(P, *call) (Load, error)) Definition {
 	d.Params, d.defaults = reflect.TypeFor[P](), reflect.ValueOf(defaults)
 	d.make = func(c *call) (Load, error) {
@@ -26,8 +27,8 @@ func define[P any](d Definition, defaults P, build func(P, *call) (Load, error))
 	return d
 }
 
-// none are the options of a workload without any.
-type none struct{}
+// noOptions is the options type of a workload that has no options.
+type noOptions struct{}
 
 // decode reads options into p, checks them against their tags, and fills in the defaults.
 func (d Definition) decode(args json.RawMessage, p reflect.Value) error {
@@ -53,6 +54,7 @@ func (d Definition) decode(args json.RawMessage, p reflect.Value) error {
 	return nil
 }
 
+// keys lists the option keys for an error message.
 func (d Definition) keys() string {
 	var keys []string
 	for _, o := range d.Options() {
@@ -67,7 +69,7 @@ func (d Definition) keys() string {
 // Option describes a field of [Definition.Params].
 type Option struct {
 	Key, Doc string
-	Needed   bool
+	Needed   bool   // the option is required
 	Default  string // "" for none
 	Max      string // a number or a duration; "" for none
 }
@@ -86,7 +88,7 @@ func (d Definition) Options() (all []Option) {
 	return all
 }
 
-// check refuses a number that is negative or too large.
+// check returns an error if v is a number or duration that is negative or above the maximum.
 func (o Option) check(v reflect.Value) error {
 	if !v.CanInt() && !v.CanFloat() {
 		return nil
@@ -107,13 +109,14 @@ func (o Option) check(v reflect.Value) error {
 	return nil
 }
 
-// With returns a spec with options, which are the Params of its definition.
+// With returns a spec for the workload do on the target to. options must encode to keys that the
+// workload accepts.
 func With[P any](do, to string, options P) Spec {
 	args, _ := json.Marshal(options) // options are plain structs
 	return Spec{Do: do, To: to, Args: args}
 }
 
-// ReadSize turns an option such as "size": "4KB" into a number.
+// ReadSize replaces a "size" option given as text, such as "4KB", with the number of bytes.
 func (s *Spec) ReadSize() error {
 	args := peek[map[string]json.RawMessage](s.Args)
 	text := peek[string](args["size"])
@@ -122,11 +125,12 @@ func (s *Spec) ReadSize() error {
 	}
 	size, err := spelling.ParseSize(text)
 	args["size"] = strconv.AppendInt(nil, size, 10)
-	s.Args, _ = json.Marshal(args) // they were read from JSON
+	s.Args, _ = json.Marshal(args) // the values were decoded from JSON
 	return err
 }
 
-// peek reads what it can of the options of another spec or step. Their owner reports mistakes.
+// peek decodes as much of args as fits P, and ignores errors. It is for looking at the options of
+// another spec or a step, whose own validation reports any mistakes.
 func peek[P any](args json.RawMessage) (p P) {
 	_ = json.Unmarshal(args, &p)
 	return p

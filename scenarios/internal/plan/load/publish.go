@@ -25,7 +25,7 @@ const (
 	Fill    = "fill"
 )
 
-// PublishOptions are those of [Publish].
+// PublishOptions configures the [Publish] workload.
 type PublishOptions struct {
 	Clients  int               `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 	Rate     float64           `json:"rate,omitempty" max:"1000000" doc:"messages a second and client"`
@@ -39,7 +39,7 @@ type PublishOptions struct {
 
 func publish() Definition {
 	return define(Definition{
-		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages, adopts: true,
+		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages, adoptable: true,
 		Doc: "publishes with message ids; the stream keeps every acknowledged message, once and in order",
 		Features: []Feature{
 			feature("publish to a stream", func(w *workload.Streams) string { return w.Target }, check.StreamAccounting{}),
@@ -52,11 +52,11 @@ func publish() Definition {
 			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
 			l, err := c.publishers(w, o)
 			l.Clients, l.Writes = clients(w), c.To
-			cs := []reports.Claim{c.intact()}
+			cs := []reports.Claim{c.intactClaim()}
 			if o.Repeat > 0 {
 				cs = append(cs, traffic.Deduplicated(c.To))
 			}
-			if c.Context.Brief && c.object(c.To) == nil { // a plan describes all its streams itself
+			if c.Context.Brief && c.userStream(c.To) == nil { // in a plan, package promise does this
 				l.Clients = append(l.Clients, &workload.Described{Streams: []string{c.To}})
 				cs = append(cs, traffic.Kept(c.To, true))
 			}
@@ -67,43 +67,45 @@ func publish() Definition {
 
 func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, Rate: 30, Size: 64} }
 
-// publishers completes w, and returns the load without clients and claims. Package promise adapts the
-// claim [call.intact] to whatever removes messages.
+// publishers does the setup shared by publish and fill. It configures w, and returns a Load without
+// clients or claims. The claim from intactClaim is marked as staying valid, because package promise
+// adapts it to whatever removes messages.
 func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
 	w.Target, w.Subjects, w.Use = c.To, c.subjects(), o.Subjects
 	w.PayloadBytes, w.Headers, w.TTL = o.Size, o.Headers, time.Duration(o.TTL)
-	own := c.object(c.To)
-	if len(o.Subjects) == 0 && (!c.Context.Brief || own != nil) {
+	stream := c.userStream(c.To)
+	if len(o.Subjects) == 0 && (!c.Context.Brief || stream != nil) {
 		w.Follow, w.Filters = true, c.filters()
 	}
 	if c.Context.Brief && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
 		w.MaxAge = MaxAge
 	}
-	l := Load{ReadBack: true, Replicas: c.replicas(c.To), removes: c.removes(),
-		survives: func(x reports.Claim) bool { return x.ID == c.intact().ID }}
-	if own != nil && own.StreamConfig.Duplicates > 0 && own.StreamConfig.Duplicates < dedupWindow {
-		l.unjudged = fmt.Sprintf("it forgets a message id after %v", own.StreamConfig.Duplicates)
+	l := Load{ReadBack: true, Replicas: c.replicas(c.To), whyRemoves: c.whyRemoves(),
+		staysValid: func(x reports.Claim) bool { return x.ID == c.intactClaim().ID }}
+	if stream != nil && stream.StreamConfig.Duplicates > 0 && stream.StreamConfig.Duplicates < dedupWindow {
+		l.whyUnchecked = fmt.Sprintf("it forgets a message id after %v", stream.StreamConfig.Duplicates)
 	}
 	return l, c.checkMessages(o)
 }
 
-// dedupWindow is the one that [check.Deduplication] expects.
+// dedupWindow is the duplicate window that [check.Deduplication] assumes.
 const dedupWindow = 2 * time.Minute
 
-func (c *call) intact() reports.Claim {
-	least := c.least(100)
+// intactClaim returns the claim that the stream keeps every acknowledged message.
+func (c *call) intactClaim() reports.Claim {
+	minOps := c.minOps(100)
 	if writers := c.writers(); !slices.ContainsFunc(writers, func(i int) bool { return c.all[i].Do == Publish }) {
-		least = 1 // a fill may be smaller
+		minOps = 1 // a fill may publish fewer than 100 messages
 	}
-	return traffic.Intact(c.To, least)
+	return traffic.Intact(c.To, minOps)
 }
 
-// removes returns why the publishers' stream removes their messages by itself, or "".
-func (c *call) removes() string {
-	if o := c.object(c.To); o != nil && o.Deletes() != "" {
+// whyRemoves explains how the stream removes published messages by itself, or returns "".
+func (c *call) whyRemoves() string {
+	if o := c.userStream(c.To); o != nil && o.Deletes() != "" {
 		return o.Deletes()
 	}
-	if slices.ContainsFunc(c.published(), func(p PublishOptions) bool {
+	if slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool {
 		return p.TTL > 0 || p.Headers["Nats-TTL"] != "" || p.Headers["Nats-Rollup"] != ""
 	}) {
 		return "its messages expire or replace others"
@@ -111,16 +113,17 @@ func (c *call) removes() string {
 	return ""
 }
 
-// subjects are those of the user's stream, or of the one that the publishers create.
+// subjects returns the subjects of the user's stream or, if there is none, the subjects with which
+// the publishers create the stream.
 func (c *call) subjects() []string {
-	if o := c.object(c.To); o != nil {
+	if o := c.userStream(c.To); o != nil {
 		if len(o.Subjects) == 0 {
 			return []string{c.To} // nats-server's default
 		}
 		return o.Subjects
 	}
 	var all []string
-	for _, p := range c.published() {
+	for _, p := range c.writerOptions() {
 		if len(p.Subjects) == 0 {
 			p.Subjects = []string{strings.ToLower(c.To) + ".>"}
 		}
@@ -129,16 +132,18 @@ func (c *call) subjects() []string {
 	return subject.Broadest(all)
 }
 
-// published returns the options of all publishers to the stream.
-func (c *call) published() (all []PublishOptions) {
+// writerOptions returns the options of every spec that writes to the stream, read as
+// PublishOptions.
+func (c *call) writerOptions() (all []PublishOptions) {
 	for _, i := range c.writers() {
 		all = append(all, peek[PublishOptions](c.all[i].Args))
 	}
 	return all
 }
 
-// filters are the subjects that consumers, copies and the transform of the stream select, now or after
-// a step. Publishers that only filled in wildcards would never hit them.
+// filters returns the subject filters that apply to the stream, initially or after a step: those of
+// consumers, mirrors, sources and the subject transform. Publishers need them, because subjects
+// made only by filling in the stream's wildcards would never match.
 func (c *call) filters() (all []string) {
 	for _, o := range c.Context.Objects {
 		all = append(all, o.Filters(c.To)...)
@@ -162,9 +167,11 @@ func (c *call) filters() (all []string) {
 	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
 }
 
+// validHeader matches a header name: printable ASCII without spaces or colons.
 var validHeader = regexp.MustCompile(`^[!-9;-~]+$`)
 
-// checkMessages returns why the stream would refuse all of the messages.
+// checkMessages returns an error if the message options are invalid, or if the stream would reject
+// every message.
 func (c *call) checkMessages(p PublishOptions) error {
 	for _, s := range p.Subjects {
 		if !subject.Valid(s) {
@@ -187,14 +194,14 @@ func (c *call) checkMessages(p PublishOptions) error {
 	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
 		return fmt.Errorf("ttl is %v, and nats-server takes 1s or more", p.TTL)
 	}
-	if o := c.object(c.To); o != nil && !c.edited() { // otherwise it may take the messages later
+	if o := c.userStream(c.To); o != nil && !c.isUpdatedByStep() { // an update may make them acceptable
 		return o.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")
 	}
 	return nil
 }
 
-// edited reports whether a step can change the configuration of the stream.
-func (c *call) edited() bool {
+// isUpdatedByStep reports whether a step may update the stream's configuration.
+func (c *call) isUpdatedByStep() bool {
 	return slices.ContainsFunc(c.Context.Steps, func(s engine.StepSpec) bool {
 		return s.Target.Stream == c.To && s.Target.Consumer == "" && len(peek[struct{ Set map[string]any }](s.Args).Set) > 0
 	})

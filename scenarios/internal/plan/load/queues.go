@@ -16,28 +16,28 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Names of workloads whose messages leave their stream when they are done.
+// Names of the workloads whose messages are removed from the stream once they are acked.
 const (
 	WorkQueue      = "work-queue"
 	Interest       = "interest"
 	PriorityGroups = "priority-groups"
 )
 
-// QueueOptions are those of [WorkQueue].
+// QueueOptions configures the [WorkQueue] workload.
 type QueueOptions struct {
 	Clients int     `json:"clients,omitempty" max:"5000" doc:"publishers, and as many workers"`
 	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"jobs a second and publisher"`
 	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
 }
 
-// usedBy is a feature of some of the clients of a [workload.WorkQueue].
+// usedBy returns a Feature of the [workload.WorkQueue] clients for which uses returns true.
 func usedBy(name string, uses func(w *workload.WorkQueue) bool, by check.Checker) Feature {
 	return feature(name, func(w *workload.WorkQueue) string { return when(uses(w), w.Target) }, by)
 }
 
 func workQueue() Definition {
 	return define(Definition{
-		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, adopts: true,
+		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, adoptable: true,
 		Doc: "publishes jobs and works on them; none is lost, and none is delivered after its ack",
 		Features: []Feature{
 			usedBy("work queues", func(*workload.WorkQueue) bool { return true }, check.WorkQueue{}),
@@ -50,33 +50,34 @@ func workQueue() Definition {
 		if o.Slow > 0 {
 			w.Refusals = workload.Refusals{IgnoreOnce: o.Slow, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}
 		}
-		return c.ownQueue(w, traffic.Queued(c.To))
+		return c.adoptableQueue(w, traffic.Queued(c.To))
 	})
 }
 
-// ownQueue is [call.queue] on a stream that may be the user's.
-func (c *call) ownQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
+// adoptableQueue is like queue, but also supports a user's stream. That stream must remove acked
+// messages, and the workers must be its only readers.
+func (c *call) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
 	l := c.queue(w, cs...)
-	own := c.object(c.To)
+	stream := c.userStream(c.To)
 	switch {
-	case own == nil:
+	case stream == nil:
 		return l, nil
-	case own.StreamConfig.Retention == workload.LimitsPolicy:
+	case stream.StreamConfig.Retention == workload.LimitsPolicy:
 		return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
-	case len(c.copies()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
+	case len(c.copyingStreams()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
 		return x.Stream == c.To && x.ConsumerConfig != nil
 	}):
 		return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
 	}
-	w.Subjects, l.removes = c.subjects(), own.Trims()
-	return l, own.Refuses(nil, 0, false)
+	w.Subjects, l.whyRemoves = c.subjects(), stream.Trims()
+	return l, stream.Refuses(nil, 0, false)
 }
 
-// queue is the load of publishers and workers.
+// queue returns the Load for w's publishers and workers.
 func (c *call) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
 	l := Load{Clients: clients(w), Writes: c.To, claims: claim(cs...)}
 	if c.Context.Brief {
-		l.Clients = clients(patient{w})
+		l.Clients = clients(rereadingQueue{w})
 	}
 	for _, name := range w.Consumers {
 		l.Creates = append(l.Creates, c.To+"/"+name)
@@ -87,11 +88,12 @@ func (c *call) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
 	return l
 }
 
-// patient reads a work queue once more if jobs are left. nats-server removes acknowledged ones
-// late after a fault, so only a late read can show that one stays.
-type patient struct{ *workload.WorkQueue }
+// rereadingQueue reads a work queue back a second time, after [check.LateRemoval], if jobs are left
+// in it. After a fault nats-server may remove acked jobs late, so only a late read shows that a job
+// is stuck.
+type rereadingQueue struct{ *workload.WorkQueue }
 
-func (w patient) Drain(ctx context.Context, e *workload.Env) error {
+func (w rereadingQueue) Drain(ctx context.Context, e *workload.Env) error {
 	err, late := w.WorkQueue.Drain(ctx, e), false
 	e.Recorder.Last(func(h *history.History) {
 		late = slices.ContainsFunc(h.Items, func(it history.Item) bool { return it.Target == w.Target })
@@ -102,16 +104,16 @@ func (w patient) Drain(ctx context.Context, e *workload.Env) error {
 	return w.WorkQueue.Drain(ctx, e)
 }
 
-// Refusals is the name of the workload whose workers refuse some jobs.
+// Refusals is the name of the workload whose workers nak, terminate or ignore some jobs.
 const Refusals = "refusals"
 
-// refused are its shares.
-var refused = workload.Refusals{Nak: 0.15, Term: 0.15, Ignore: 0.1}
+// refusalShares are the fractions of jobs that the Refusals workload naks, terminates and ignores.
+var refusalShares = workload.Refusals{Nak: 0.15, Term: 0.15, Ignore: 0.1}
 
 func refusals() Definition {
-	const attempts = 3 // deliveries of a job that every worker refuses
+	const attempts = 3 // the consumer's max_deliver
 	return define(Definition{
-		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, adopts: true,
+		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, adoptable: true,
 		Doc: "naks, terminates and ignores jobs; they come again after the backoff, up to max_deliver times",
 		Features: []Feature{
 			usedBy("Nak, Term and MaxDeliver", func(w *workload.WorkQueue) bool { return w.MaxDeliver > 0 }, check.WorkQueue{}),
@@ -120,13 +122,13 @@ func refusals() Definition {
 		},
 		light: []Spec{With(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
 	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
-		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: refused}
+		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: refusalShares}
 		w.MaxDeliver, w.BackOff = attempts, []time.Duration{time.Second, 2 * time.Second}
-		jobs := check.WorkQueue{Target: c.To, MinAcked: c.least(50), MinHandled: c.least(30), MaxDeliver: attempts}
-		if !c.Context.Brief && c.object(c.To) == nil { // a job is repeated seconds later
+		jobs := check.WorkQueue{Target: c.To, MinAcked: c.minOps(50), MinHandled: c.minOps(30), MaxDeliver: attempts}
+		if !c.Context.Brief && c.userStream(c.To) == nil { // a job is republished only seconds later
 			w.Repeat, jobs.MinRepeats = 0.2, 5
 		}
-		return c.ownQueue(w,
+		return c.adoptableQueue(w,
 			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or "+
 				"terminated job is never delivered again, also if it is published again to another leader. No other job is "+
 				"lost.", attempts), jobs),
@@ -135,7 +137,7 @@ func refusals() Definition {
 	})
 }
 
-// InterestOptions are those of [Interest].
+// InterestOptions configures the [Interest] workload.
 type InterestOptions struct {
 	Clients int     `json:"clients,omitempty" max:"200" doc:"publishers, and as many clients of each consumer"`
 	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
@@ -160,8 +162,8 @@ func interest() Definition {
 		if o.MaxMsgs > 0 {
 			text += " A full stream refuses notices and loses none."
 		}
-		return c.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: c.To, MinAcked: c.least(30),
-			MinHandled: c.least(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
+		return c.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: c.To, MinAcked: c.minOps(30),
+			MinHandled: c.minOps(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
 	})
 }
 
@@ -169,7 +171,7 @@ func priorityGroups() Definition {
 	const (
 		pinned, overflow = "pinned", "overflow"
 		pinnedFor        = 4 * time.Second
-		helpFrom         = 5 // pending tasks
+		helpFrom         = 5 // the overflow consumer's min_pending
 	)
 	return define(Definition{
 		Name: PriorityGroups, To: ToStream, Default: "TASKS", Traits: Optional,
@@ -178,16 +180,17 @@ func priorityGroups() Definition {
 			func(w *workload.WorkQueue) bool { return w.Priorities != nil }, check.PriorityGroup{})},
 		light: []Spec{With(PriorityGroups, "", RateOptions{Rate: 30})},
 	}, RateOptions{Rate: 5}, func(o RateOptions, c *call) (Load, error) {
-		// One client of overflow takes what one of the three publishers sends, so the others must help.
+		// One client of the overflow consumer takes messages at the rate of just one of the three
+		// publishers. A backlog builds up, so the other clients have to help.
 		w := &workload.WorkQueue{Target: c.To, Rate: o.Rate, Consumers: []string{pinned, overflow},
 			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
 				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
 		return c.queue(w,
 			engine.Claim("one-client-pinned", "While a client is pinned, no other one gets messages.",
-				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.least(100)}),
+				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.minOps(100)}),
 			engine.Claim("help-when-pending", fmt.Sprintf("Clients that help get messages only while at least %d are "+
-				"pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.least(100)}),
+				"pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.minOps(100)}),
 			engine.Claim("tasks-reach-both", "A task stays until both consumers have acknowledged it, and no longer.",
-				check.WorkQueue{Target: c.To, MinAcked: c.least(100), MinHandled: c.least(200), Consumers: w.Consumers})), nil
+				check.WorkQueue{Target: c.To, MinAcked: c.minOps(100), MinHandled: c.minOps(200), Consumers: w.Consumers})), nil
 	})
 }

@@ -8,7 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// volume has the options that say how much a workload does.
+// A simulation lowers the clients' rates by a factor, [workload.Env.Density], because each
+// operation is expensive there. This file exempts the workloads for which a plan states a rate.
+
+// volume holds the options that determine how much traffic a workload generates.
 type volume struct{ Rate, Clients, Size float64 }
 
 func (s Spec) volume() volume { return peek[volume](s.Args) }
@@ -18,33 +21,36 @@ func (s Spec) defaultVolume() volume {
 	return With(s.Do, s.To, d.defaults.Interface()).volume()
 }
 
-// Thinned reports whether the clients of a valid spec work at a default pace, which the simulation lowers.
+// Thinned reports whether the spec's clients run at a default rate, which a simulation lowers. The
+// spec must be valid.
 func (s Spec) Thinned() bool {
 	d, _ := Lookup(s.Do)
 	return s.volume().Rate == 0 && (s.defaultVolume().Rate > 0 || !d.RunsOn(cluster.NATSServer))
 }
 
-// PerSecond estimates the operations and bytes that the rate of a valid spec asks for; 0 if it states none.
+// PerSecond estimates the operations and bytes per second that a valid spec asks for. Both are 0 if
+// the spec states no rate.
 func (s Spec) PerSecond() (ops, bytes float64) {
 	given, usual := s.volume(), s.defaultVolume()
 	ops = given.Rate * cmp.Or(given.Clients, usual.Clients, 1)
 	return ops, ops * cmp.Or(given.Size, usual.Size)
 }
 
-// fullRate is a workload that ignores the density of the run.
+// fullRate wraps a workload so that it ignores [workload.Env.Density].
 type fullRate struct{ workload.Workload }
 
 func (w fullRate) Unwrap() workload.Workload { return w.Workload }
 
 func (w fullRate) Setup(ctx context.Context, e *workload.Env) error {
-	return w.Workload.Setup(ctx, dense(e))
+	return w.Workload.Setup(ctx, atFullRate(e))
 }
 
 func (w fullRate) Run(ctx context.Context, e *workload.Env) error {
-	return w.Workload.Run(ctx, dense(e))
+	return w.Workload.Run(ctx, atFullRate(e))
 }
 
-func dense(e *workload.Env) *workload.Env {
+// atFullRate returns a copy of e that does not lower rates.
+func atFullRate(e *workload.Env) *workload.Env {
 	e = e.In(e.Scope())
 	e.Density = 0
 	return e

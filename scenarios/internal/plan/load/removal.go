@@ -14,29 +14,29 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// KeyRemoval is the name of the workload that removes keys in every way.
+// KeyRemoval is the name of the workload that deletes keys, purges them and lets them expire.
 const KeyRemoval = "key-removal"
 
-// RemovalOptions are those of [KeyRemoval].
+// RemovalOptions configures the [KeyRemoval] workload.
 type RemovalOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
 	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
 	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"of the keys that expire, in whole seconds"`
 }
 
-// expiryLate is how late a key may expire, in seconds. Only a leader removes it, and two may fail in a
-// row.
-const expiryLate = 25
+// expiryGraceSeconds is how late a key may expire. Only the stream leader removes an expired key,
+// and two leaders may fail in a row.
+const expiryGraceSeconds = 25
 
 const (
-	longestKeyTTL = time.Minute // that a run waits for
-	keyBytes      = 128         // of a test value with its headers
-	lastingKeys   = 3           // of each client in a bucket of the user's, so that a loss there shows in the end
+	longestKeyTTL = time.Minute // the longest TTL that a run waits for
+	keyBytes      = 128         // the maximum size of a test value, including headers
+	lastingKeys   = 3           // keys that each client keeps in a user's bucket, so that a loss shows at the end
 )
 
 func keyRemoval() Definition {
 	return define(Definition{
-		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, adopts: true,
+		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, adoptable: true,
 		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
 		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
 			check.KeyRemoval{})},
@@ -49,19 +49,20 @@ func keyRemoval() Definition {
 			}
 			w := &workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
 			var leftOut []string
-			if bucket := c.object(c.Stream()); bucket != nil {
+			if bucket := c.userStream(c.Stream()); bucket != nil {
 				if err := c.checkRemovable(*bucket); err != nil {
 					return Load{}, err
 				}
-				leftOut = fitSessions(w, *bucket)
+				leftOut = adaptToBucket(w, *bucket)
 				w.Keeps = lastingKeys
 			}
 			return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Delete), LeftOut: leftOut,
-				removes: c.forgetsKeys(), claims: c.removalClaims(w.TTL)}, nil
+				whyRemoves: c.whyKeysRemoved(), claims: c.removalClaims(w.TTL)}, nil
 		})
 }
 
-// checkRemovable refuses a bucket of the user's in which clients cannot create and delete keys.
+// checkRemovable returns an error if the clients could not create and delete keys in the user's
+// bucket.
 func (c *call) checkRemovable(bucket workload.Object) error {
 	switch config := bucket.StreamConfig; {
 	case config.Sealed:
@@ -76,8 +77,9 @@ func (c *call) checkRemovable(bucket workload.Object) error {
 	return bucket.Refuses([]string{"$KV." + c.To + ".>"}, 0, false)
 }
 
-// fitSessions limits the clients to what a bucket of the user's allows, and says what that leaves out.
-func fitSessions(w *workload.Sessions, bucket workload.Object) (leftOut []string) {
+// adaptToBucket restricts w to the operations that the user's bucket supports, and returns a
+// sentence for each operation that is skipped or altered.
+func adaptToBucket(w *workload.Sessions, bucket workload.Object) (leftOut []string) {
 	leave := func(what, why string) { leftOut = append(leftOut, leftOutOf(w.Target, what, why)) }
 	config, asked := bucket.StreamConfig, w.TTL
 	if config.MaxMsgsPerSubject != 1 {
@@ -109,14 +111,15 @@ func fitSessions(w *workload.Sessions, bucket workload.Object) (leftOut []string
 
 const keyTTLs = "per-key TTLs"
 
+// leftOutOf formats a sentence for Load.LeftOut.
 func leftOutOf(bucket, what, why string) string {
 	return fmt.Sprintf("%s leaves out %s in %s: %s", KeyRemoval, what, bucket, why)
 }
 
-// removalClaims takes 0 if no key is to get a TTL.
+// removalClaims returns the claim that removed keys stay removed. ttl is 0 if no key gets a TTL.
 func (c *call) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
 	return func(r *engine.Run) []reports.Claim {
-		checker := check.KeyRemoval{Target: c.To, GraceSeconds: expiryLate, MinEach: c.least(10)}
+		checker := check.KeyRemoval{Target: c.To, GraceSeconds: expiryGraceSeconds, MinEach: c.minOps(10)}
 		switch {
 		case ttl == 0:
 		case c.serverLackedTTLs(r):

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// RequestOptions are those of the workload "request".
+// RequestOptions configures the "request" workload.
 type RequestOptions struct {
 	Clients    int     `json:"clients,omitempty" max:"200" doc:"the number of requesters"`
 	Rate       float64 `json:"rate,omitempty" max:"10000" doc:"requests a second and client"`
@@ -25,8 +25,9 @@ type RequestOptions struct {
 	Queue      string  `json:"queue,omitempty" doc:"makes the responders a queue group of this name"`
 }
 
-// lastRequests is how long requests go on once they must be answered again.
-const lastRequests = 2 * time.Second
+// finalRequestTime is how long the clients keep sending requests after the faults, beyond the time
+// allowed for reconnecting.
+const finalRequestTime = 2 * time.Second
 
 func request() Definition {
 	return define(Definition{
@@ -44,16 +45,18 @@ func request() Definition {
 			NewInbox: o.NewInbox}
 		l := Load{Clients: clients(w), Writes: c.To,
 			Before: []engine.Step{engine.Converge("before the last requests"),
-				engine.Hold("requests are answered again", check.Reconnection+lastRequests)},
+				engine.Hold("requests are answered again", check.Reconnection+finalRequestTime)},
 			claims: claim(engine.Claim("requests-answered", fmt.Sprintf("Every request to %s gets its own answer, once, "+
-				"while no fault is in force.", c.To), check.Replies{Target: c.To, MinOps: c.least(10)}))}
-		if o.Responder != "" && o.Responder != c.named("") {
+				"while no fault is in force.", c.To), check.Replies{Target: c.To, MinOps: c.minOps(10)}))}
+		if o.Responder != "" && o.Responder != c.accountName("") {
 			l.Accounts = []string{o.Responder}
 		}
 		return l, c.checkRequest(o)
 	})
 }
 
+// checkRequest returns an error if the options are invalid, or if a stream would also answer the
+// requests.
 func (c *call) checkRequest(o RequestOptions) error {
 	switch {
 	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
@@ -65,7 +68,7 @@ func (c *call) checkRequest(o RequestOptions) error {
 	}
 	for _, x := range c.Context.Objects {
 		for _, s := range x.Subjects {
-			if _, both := subject.Intersect(s, c.To); both && c.named(x.Account) == c.account() {
+			if _, both := subject.Intersect(s, c.To); both && c.accountName(x.Account) == c.account() {
 				return fmt.Errorf("the stream %s stores that subject, and would answer too: use 'publish'", x.Stream)
 			}
 		}

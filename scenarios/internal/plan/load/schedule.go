@@ -19,7 +19,7 @@ import (
 // Schedule is the name of the workload with message schedules.
 const Schedule = "schedule"
 
-// ScheduleOptions are those of [Schedule].
+// ScheduleOptions configures the [Schedule] workload.
 type ScheduleOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
 	Rate    float64         `json:"rate,omitempty" max:"1000" doc:"schedules a second and client"`
@@ -30,7 +30,7 @@ type ScheduleOptions struct {
 
 func schedule() Definition {
 	return define(Definition{
-		Name: Schedule, To: ToStream, Default: "TIMERS", Traits: Optional, adopts: true,
+		Name: Schedule, To: ToStream, Default: "TIMERS", Traits: Optional, adoptable: true,
 		Doc: "publishes message schedules; each acknowledged one fires once, and not early",
 		Features: []Feature{feature("scheduled messages", func(w *workload.Schedules) string { return w.Stream },
 			check.Schedules{})},
@@ -40,35 +40,40 @@ func schedule() Definition {
 			w := &workload.Schedules{Stream: c.To, Within: time.Duration(o.Within), Clients: o.Clients, Rate: o.Rate}
 			var err error
 			w.Subject, w.FiresTo, err = c.scheduleSubjects(o)
-			judge := check.Schedules{Target: c.To, MinFired: c.least(20)}
-			if own := c.object(c.To); own != nil && own.StreamConfig.Retention != workload.LimitsPolicy {
-				for _, x := range c.copies() {
+			checker := check.Schedules{Target: c.To, MinFired: c.minOps(20)}
+			// With work queue or interest retention, a mirror or sourcing stream can take fired messages
+			// out of the stream, so look for them there too.
+			if own := c.userStream(c.To); own != nil && own.StreamConfig.Retention != workload.LimitsPolicy {
+				for _, x := range c.copyingStreams() {
 					w.Copies = append(w.Copies, workload.Place{Stream: x.Stream, Scope: c.scopeOf(x)})
-					judge.Copies = append(judge.Copies, x.Stream)
+					checker.Copies = append(checker.Copies, x.Stream)
 				}
 			}
-			return Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), survives: ownRules,
-				claims: func(r *engine.Run) []reports.Claim { return c.scheduleClaims(r, judge) }}, err
+			return Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), staysValid: alwaysValid,
+				claims: func(r *engine.Run) []reports.Claim { return c.scheduleClaims(r, checker) }}, err
 		})
 }
 
-func (c *call) scheduleClaims(r *engine.Run, judge check.Schedules) []reports.Claim {
+// scheduleClaims returns the claim that schedules fire once. It weakens the claim if a schedule can
+// disappear without a trace, and makes none if a step replaced the stream.
+func (c *call) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
 	text := "Every acknowledged schedule fires once, and not before its time."
-	changed, replaced := disturbance(r, append([]string{c.To}, judge.Copies...))
+	changed, replaced := operatorChange(r, append([]string{c.To}, checker.Copies...))
 	if replaced {
 		r.NotExamined(fmt.Sprintf("The schedules of %s: %s.", c.To, changed))
 		return nil
 	}
-	if why := cmp.Or(changed, c.losesFirings()); why != "" {
-		judge.MayVanish, text = true, "No schedule fires twice or before its time, and none stays in the stream."
+	if why := cmp.Or(changed, c.whyFiringsLost()); why != "" {
+		checker.MayVanish, text = true, "No schedule fires twice or before its time, and none stays in the stream."
 		r.NotExamined(fmt.Sprintf("Whether the schedules that are gone from %s have fired: %s.", c.To, why))
 	}
-	return []reports.Claim{engine.Claim("schedules-fire", text, judge)}
+	return []reports.Claim{engine.Claim("schedules-fire", text, checker)}
 }
 
-// losesFirings returns how a schedule or its message can leave the user's stream unseen, or "".
-func (c *call) losesFirings() string {
-	o := c.object(c.To)
+// whyFiringsLost explains how a schedule or its fired message could leave the user's stream before
+// the clients see it. It returns "" if that cannot happen.
+func (c *call) whyFiringsLost() string {
+	o := c.userStream(c.To)
 	switch {
 	case o == nil:
 		return ""
@@ -81,7 +86,7 @@ func (c *call) losesFirings() string {
 	case c.Context.App:
 		return "your application may consume them"
 	}
-	for _, x := range c.copies() {
+	for _, x := range c.copyingStreams() {
 		if why := x.Trims(); why != "" || x.StreamConfig.Retention != workload.LimitsPolicy {
 			return x.Stream + " takes them away, and does not keep all"
 		}
@@ -89,20 +94,22 @@ func (c *call) losesFirings() string {
 	return ""
 }
 
-// scheduleSubjects returns the subjects of the schedules and of what they fire.
+// scheduleSubjects returns the wildcard subject on which schedules are published, and the subject
+// that they fire to. It returns an error if the options or the user's stream rule out schedules.
 func (c *call) scheduleSubjects(o ScheduleOptions) (own, target string, err error) {
-	has := []string{strings.ToLower(c.To) + ".>"}
-	stream := c.object(c.To)
+	subjects := []string{strings.ToLower(c.To) + ".>"}
+	stream := c.userStream(c.To)
 	if stream != nil {
-		has = stream.Subjects
+		subjects = stream.Subjects
 	}
-	// A subject that the target does not overlap is best: consumers of the target leave it alone.
-	has = slices.DeleteFunc(slices.Clone(has), func(s string) bool { return !subject.HasWildcard(s) })
-	apart := slices.DeleteFunc(slices.Clone(has), func(s string) bool {
+	// Prefer a subject that does not overlap the target, so that consumers of the target do not
+	// consume the schedules themselves.
+	subjects = slices.DeleteFunc(slices.Clone(subjects), func(s string) bool { return !subject.HasWildcard(s) })
+	disjoint := slices.DeleteFunc(slices.Clone(subjects), func(s string) bool {
 		_, both := subject.Intersect(s, o.Target)
 		return both
 	})
-	own = cmp.Or(slices.Concat([]string{o.Subject}, apart, has)...)
+	own = cmp.Or(slices.Concat([]string{o.Subject}, disjoint, subjects)...)
 	target = cmp.Or(o.Target, own)
 	switch {
 	case !subject.Valid(own) || !subject.HasWildcard(own):

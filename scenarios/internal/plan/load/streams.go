@@ -26,12 +26,12 @@ const (
 	Recreate = "recreate"
 )
 
-// ReaderOptions are those of workloads that only read.
+// ReaderOptions configures read-only workloads.
 type ReaderOptions struct {
 	Clients int `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 }
 
-// ClientOptions are those of most workloads that write.
+// ClientOptions configures most of the workloads that write.
 type ClientOptions struct {
 	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
@@ -39,7 +39,7 @@ type ClientOptions struct {
 
 func appends() Definition {
 	return define(Definition{
-		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, adopts: true,
+		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, adoptable: true,
 		Doc: "publishes with an expected last sequence; each message is stored right behind that sequence",
 		Features: []Feature{feature("publish with an expected last message",
 			func(w *workload.Appends) string { return w.Target }, check.Appends{})},
@@ -47,39 +47,42 @@ func appends() Definition {
 	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
 		w := &workload.Appends{Target: c.To, Subject: strings.ToLower(c.To), Clients: o.Clients, Rate: o.Rate}
 		l := Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), claims: claim(traffic.Appended(c.To))}
-		own := c.object(c.To)
-		if own == nil {
+		declared := c.userStream(c.To)
+		if declared == nil {
 			return l, nil
 		}
-		if len(own.Origins()) > 0 || own.StreamConfig.SubjectTransform != nil {
+		if len(declared.Origins()) > 0 || declared.StreamConfig.SubjectTransform != nil {
 			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
 				"or get other subjects")
 		}
-		w.Subject, l.removes = subject.Fill(c.subjects()[0], "ledger"), own.Deletes()
-		return l, own.Refuses(nil, 0, false)
+		w.Subject, l.whyRemoves = subject.Fill(c.subjects()[0], "ledger"), declared.Deletes()
+		return l, declared.Refuses(nil, 0, false)
 	})
 }
 
-// TrimOptions are those of workloads whose stream keeps only its last messages.
+// TrimOptions configures the workloads whose stream keeps only its latest messages.
 type TrimOptions struct {
 	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
 	MaxMsgs int     `json:"max_msgs,omitempty" doc:"how many messages the stream keeps; at least 4"`
 }
 
 func purges() Definition {
-	return trimmed(Definition{Name: "purges", Default: "RECENT",
+	return defineTrimmed(Definition{Name: "purges", Default: "RECENT",
 		Doc: "purges and updates a stream with a limit; only the oldest messages go",
 		Features: []Feature{feature("purges and limits of streams", func(w *workload.Recent) string { return w.Target },
 			check.StreamAccounting{})}}, true)
 }
 
-// limits is optional because of a known bug: each replica applies a new limit at another message.
+// limits is optional because it hits a known bug: each replica applies a new limit at a different
+// message.
 func limits() Definition {
-	return trimmed(Definition{Name: Limits, Default: "LIMITED", Traits: Optional,
+	return defineTrimmed(Definition{Name: Limits, Default: "LIMITED", Traits: Optional,
 		Doc: "purges a stream and changes its limit; only the oldest messages go"}, false)
 }
 
-func trimmed(d Definition, sameLimit bool) Definition {
+// defineTrimmed completes the definition of a workload that purges and updates a stream with
+// max_msgs. If sameLimit is set, the updates leave the limit unchanged.
+func defineTrimmed(d Definition, sameLimit bool) Definition {
 	d.To = ToStream
 	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *call) (Load, error) {
 		if o.MaxMsgs < 4 {
@@ -88,12 +91,13 @@ func trimmed(d Definition, sameLimit bool) Definition {
 		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
 		return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
 			claims: claim(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
-				check.StreamAccounting{Target: c.To, MinAcked: c.least(50), MaxMsgs: o.MaxMsgs}))}, nil
+				check.StreamAccounting{Target: c.To, MinAcked: c.minOps(50), MaxMsgs: o.MaxMsgs}))}, nil
 	})
 }
 
-// awaitConfirmed lets the clients go on until an operation of each kind has succeeded. Faults may
-// defeat all the rare ones in the seconds of an explored run, whose claim would be inconclusive.
+// awaitConfirmed returns steps that keep the clients running until an operation of each kind has
+// succeeded. It applies only to exploration, whose runs are so short that faults can defeat every
+// instance of a rare operation, leaving the claim inconclusive.
 func (c *call) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
 	if !c.Context.Brief {
 		return nil
@@ -101,15 +105,15 @@ func (c *call) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
 	for _, kind := range kinds {
 		what := fmt.Sprintf("confirmed %s in %s", kind, c.To)
 		confirmed := func(op history.Op) bool { return op.Target == c.To && op.Kind == kind && op.Outcome == history.OK }
-		steps = append(steps, awaitRecord("wait for a "+what, what, func(h *history.History) bool {
+		steps = append(steps, awaitHistory("wait for a "+what, what, func(h *history.History) bool {
 			return slices.ContainsFunc(h.Ops, confirmed)
 		}))
 	}
 	return steps
 }
 
-// awaitRecord is a step that waits until the record has something.
-func awaitRecord(name, what string, has func(*history.History) bool) engine.Step {
+// awaitHistory returns a step that waits up to a minute for the history to satisfy has.
+func awaitHistory(name, what string, has func(*history.History) bool) engine.Step {
 	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
 		return r.Until(ctx, time.Minute, what, func(context.Context) (done bool) {
 			r.Rec.Last(func(h *history.History) { done = has(h) })
@@ -118,13 +122,13 @@ func awaitRecord(name, what string, has func(*history.History) bool) engine.Step
 	})
 }
 
-// publishersOf are those of a stream that the workload creates.
+// publishersOf returns publishers that create the stream and send small messages to it.
 func publishersOf(stream string, o ClientOptions) *workload.Streams {
 	return &workload.Streams{Target: stream, Subjects: []string{strings.ToLower(stream) + ".>"}, Publishers: o.Clients,
 		Rate: o.Rate, PayloadBytes: lightPublishers(1).Size}
 }
 
-// MirrorOf names the stream that the workload [Mirror] creates beside its target.
+// MirrorOf returns the name of the mirror that the [Mirror] workload creates for a stream.
 func MirrorOf(stream string) string { return stream + "_MIRROR" }
 
 func mirror() Definition {
@@ -137,7 +141,7 @@ func mirror() Definition {
 		name := MirrorOf(c.To)
 		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
 			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
-		if !c.Context.Brief { // exploration has publish for that
+		if !c.Context.Brief { // in exploration, the publish workload covers this
 			cs = append(cs, traffic.Intact(c.To, 1))
 		}
 		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
@@ -156,7 +160,7 @@ func rescale() Definition {
 	})
 }
 
-// RecreateOptions are those of [Recreate].
+// RecreateOptions configures the [Recreate] workload.
 type RecreateOptions struct {
 	Clients  int             `json:"clients,omitempty" max:"200" doc:"the number of clients, each with its own stream"`
 	Rate     float64         `json:"rate,omitempty" max:"10000" doc:"messages a second and client"`
@@ -172,7 +176,7 @@ func recreate() Definition {
 			func(w *workload.ShortLived) string { return w.Target }, check.Recreation{})},
 		light: []Spec{With(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
 	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, c *call) (Load, error) {
-		recreation := check.Recreation{Target: c.To, MinStreams: c.least(12), MaxSeconds: time.Duration(o.Within).Seconds()}
+		recreation := check.Recreation{Target: c.To, MinStreams: c.minOps(12), MaxSeconds: time.Duration(o.Within).Seconds()}
 		return Load{
 			Clients: clients(&workload.ShortLived{Target: c.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
 			Before:  []engine.Step{awaitDeletion(c.To)},
@@ -181,8 +185,10 @@ func recreate() Definition {
 	})
 }
 
+// awaitDeletion returns a step that waits until the history has enough for [check.Recreation] to
+// reach a verdict.
 func awaitDeletion(prefix string) engine.Step {
-	return awaitRecord("wait until a stream was read back and deleted", "deletion of a stream",
+	return awaitHistory("wait until a stream was read back and deleted", "deletion of a stream",
 		func(h *history.History) bool {
 			return check.Judge(check.Recreation{Target: prefix}, h).Verdict != check.Inconclusive
 		})
