@@ -12,35 +12,45 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// wants says what an action needs besides its kind of target.
-var wants = map[string]string{
+// This file finds the targets that a verb can have in a space. candidateTargets lists them,
+// proposals turns each into a step with the required arguments, and choices drops the steps that
+// the topology or the server cannot run.
+
+// prerequisites describes what some operator actions need beyond their kind of target. The text
+// appears in error messages. Having an entry also keeps an action from being treated as one that
+// can hit any node.
+var prerequisites = map[string]string{
 	"add-node":        "spare node",
 	"create-consumer": "stream",
 	"move-stream":     "stream with fewer replicas than there are nodes",
 	"peer-remove":     "replicated stream with fewer replicas than there are nodes",
 }
 
-// choices are the proposals that the topology and the server can take.
+// choices returns the proposals for d that are valid for the topology and the server.
 func (s Space) choices(d faults.Definition, seed uint64) []engine.StepSpec {
-	return slices.DeleteFunc(s.proposals(d, seed), func(step engine.StepSpec) bool { return s.refuses(d, step) != nil })
+	return slices.DeleteFunc(s.proposals(d, seed), func(step engine.StepSpec) bool { return s.validate(d, step) != nil })
 }
 
-// Action draws an operator action on an object. An object without a stream stands for the meta group.
+// Action returns a random step that applies an operator action to o, or false if there is none. An
+// Object without a stream stands for the meta group.
 func (s Space) Action(rng *rand.Rand, verb string, o Object) (engine.StepSpec, bool) {
-	about := func(t faults.Target) bool { return t.Stream == o.Stream && t.Consumer == o.Consumer }
-	// Such clients remove replicas themselves. A second removal could destroy a majority.
+	isOnObject := func(t faults.Target) bool { return t.Stream == o.Stream && t.Consumer == o.Consumer }
+	// Accept an object that is not in s.Objects, except for peer-remove: the clients that create such
+	// objects remove replicas themselves, and a second removal could destroy a majority.
 	if s.Unlisted && o.Stream != "" && verb != "peer-remove" {
 		s.Objects = []Object{o}
 	}
 	d, _ := faults.Lookup(verb)
-	steps := slices.DeleteFunc(s.choices(d, rng.Uint64()), func(step engine.StepSpec) bool { return !about(step.Target) })
+	steps := slices.DeleteFunc(s.choices(d, rng.Uint64()),
+		func(step engine.StepSpec) bool { return !isOnObject(step.Target) })
 	if len(steps) == 0 {
 		return engine.StepSpec{}, false
 	}
 	return pick(rng, steps), true
 }
 
-func (s Space) refuses(d faults.Definition, step engine.StepSpec) error {
+// validate returns an error if the step cannot run on the space's server or topology.
+func (s Space) validate(d faults.Definition, step engine.StepSpec) error {
 	switch needs := d.Requires(step.Target, step.Args); {
 	case needs.Only != "" && needs.Only != s.Server:
 		return fmt.Errorf("only %s takes it", needs.Only)
@@ -50,8 +60,8 @@ func (s Space) refuses(d faults.Definition, step engine.StepSpec) error {
 	return d.Check(step.Target, step.Args, s.Topology)
 }
 
-// proposals are a step for each thing that a definition may aim at. They have no parameters but
-// those that they need, and no times.
+// proposals returns one step for each candidate target of d. The steps have only their required
+// arguments, and no start time or duration.
 func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepSpec) {
 	add := func(t faults.Target, format string, a ...any) {
 		step := engine.StepSpec{Verb: d.Name, Target: t}
@@ -61,24 +71,26 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 		steps = append(steps, step)
 	}
 	const variants = 1000
-	n := seed % variants // so that each step changes something
-	if d.Name == "peer-remove" && s.Retires && len(s.hubs()) > copies+1 {
-		add(some(seed, s.hubs(), 1), "")
+	n := seed % variants // varies the arguments, so that a repeated action still changes something
+	if d.Name == "peer-remove" && s.Retires && len(s.hubs()) > minToOutvote+1 {
+		add(randomNodes(seed, s.hubs(), 1), "")
 	}
-	for _, o := range s.aims(d, seed) {
-		roomy := o.Replicas > 0 && o.Replicas < s.largestHub()
+	for _, o := range s.candidateTargets(d, seed) {
+		hasFreeNode := o.Replicas > 0 && o.Replicas < s.largestHub()
 		switch t := o.Target; d.Name {
-		case "edit-stream", "edit-consumer": // it takes the way of every edit, and keeps every promise
+		// A new description takes the same path as any configuration update, but does not affect what
+		// the stream or consumer guarantees.
+		case "edit-stream", "edit-consumer":
 			add(t, `{"set":{"description":"edit %d"}}`, n)
 		case "create-consumer":
 			t.Consumer = fmt.Sprintf("drawn-%d", n)
 			add(t, "")
 		case "move-stream":
-			if roomy {
+			if hasFreeNode {
 				add(t, `{"from":%q}`, []faults.Role{faults.RoleLeader, faults.RoleFollower}[min(int(n%2), o.Replicas-1)])
 			}
 		case "peer-remove":
-			if t.Role = faults.RoleReplica; roomy && o.Replicas > 1 {
+			if t.Role = faults.RoleReplica; hasFreeNode && o.Replicas > 1 {
 				add(t, `{"stream":%q}`, t.Stream)
 			}
 		case "reload":
@@ -92,8 +104,8 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 	return steps
 }
 
-// aims lists what a definition may aim at.
-func (s Space) aims(d faults.Definition, seed uint64) (all []Object) {
+// candidateTargets returns the nodes, streams, consumers or applications that d may target.
+func (s Space) candidateTargets(d faults.Definition, seed uint64) (all []Object) {
 	objects := func(keep func(Object) bool) []Object {
 		return slices.DeleteFunc(slices.Clone(s.Objects), func(o Object) bool { return !keep(o) })
 	}
@@ -104,7 +116,7 @@ func (s Space) aims(d faults.Definition, seed uint64) (all []Object) {
 				all = append(all, Object{Target: on(n.ID)})
 			}
 		}
-	case d.On == faults.OnStream || wants[d.Name] != "":
+	case d.On == faults.OnStream || prerequisites[d.Name] != "":
 		return objects(func(o Object) bool { return o.Consumer == "" })
 	case d.On == faults.OnApp:
 		for _, name := range s.Apps {
@@ -117,16 +129,17 @@ func (s Space) aims(d faults.Definition, seed uint64) (all []Object) {
 			all = append(all, Object{}) // the meta group
 		}
 	case d.On == faults.OnNodes:
-		for _, t := range s.roles(d, seed) {
+		for _, t := range s.nodeTargets(d, seed) {
 			all = append(all, Object{Target: t})
 		}
 	}
 	return all
 }
 
-// roles lists the nodes that a fault may hit, by role where the role matters. Even with QuorumLoss one
-// node at most loses its data: no system survives the loss of a majority of disks.
-func (s Space) roles(d faults.Definition, seed uint64) (all []faults.Target) {
+// nodeTargets returns the node targets for a fault: roles such as the stream leader, and randomly
+// chosen nodes. A fault that loses data is not extended to a majority even with QuorumLoss, because
+// no system survives losing a majority of its disks.
+func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Target) {
 	sites := s.victims(d)
 	if len(sites) == 0 {
 		return nil
@@ -145,26 +158,28 @@ func (s Space) roles(d faults.Definition, seed uint64) (all []faults.Target) {
 	role := func(r faults.Role) faults.Target { t := object.Target; t.Role = r; return t }
 	if d.MinVictims > 1 {
 		add(d.MinVictims == 2 && object.Replicas > 1, role(faults.RoleLeaderAndFollower))
-		return append(all, some(seed, site, d.MinVictims))
+		return append(all, randomNodes(seed, site, d.MinVictims))
 	}
+	// A role may resolve to any member, so use roles only if the fault can hit every member.
 	byRole := len(s.hubs()) > 1 && len(pool) == len(s.Topology.Members())
 	add(byRole && object.Stream != "", role(faults.RoleLeader))
 	add(byRole, faults.Target{Role: faults.RoleLeader})
 	add(byRole && object.Replicas > 1, role(faults.RoleFollower))
-	add(true, some(seed, pool, 1))
+	add(true, randomNodes(seed, pool, 1))
 	if minority := (len(site) - 1) / 2; s.QuorumLoss && !d.Has(faults.LosesData) {
-		add(true, some(seed, site, len(site)/2+1))
+		add(true, randomNodes(seed, site, len(site)/2+1))
 		add(true, on(site...))
-		add(minority > 1, some(seed, site, minority))
+		add(minority > 1, randomNodes(seed, site, minority))
 	}
 	return all
 }
 
-// victims lists the nodes that a fault can hit, cluster by cluster.
+// victims returns the nodes that a fault can hit, grouped by cluster. It omits clusters with too
+// few such nodes.
 func (s Space) victims(d faults.Definition) (sites [][]cluster.NodeID) {
 	for _, c := range s.Topology.Clusters {
 		ids := c.Members()
-		if d.MinVictims <= 1 && d.Group != operator {
+		if d.MinVictims <= 1 && d.Group != operatorGroup {
 			ids = slices.DeleteFunc(ids, func(id cluster.NodeID) bool { return d.Check(on(id), nil, s.Topology) != nil })
 		}
 		if len(ids) >= max(1, d.MinVictims) {
@@ -174,15 +189,16 @@ func (s Space) victims(d faults.Definition) (sites [][]cluster.NodeID) {
 	return sites
 }
 
-// operator is the group of operator actions.
-const operator = "operator"
+// operatorGroup is the [faults.Definition] group of operator actions.
+const operatorGroup = "operator"
 
-// hubs lists the members of the meta group.
+// hubs returns the members of the clusters that are not leaf clusters. They form the meta group.
 func (s Space) hubs() []cluster.NodeID {
 	return cluster.Topology{Clusters: s.Topology.Hubs()}.Members()
 }
 
-// largestHub counts the members of the largest cluster that is no leaf. A stream's replicas stay in one.
+// largestHub returns the size of the largest non-leaf cluster. This limits where a stream can move,
+// because all its replicas are in one cluster.
 func (s Space) largestHub() (most int) {
 	for _, site := range s.Topology.Hubs() {
 		most = max(most, len(site.Members()))
@@ -190,7 +206,8 @@ func (s Space) largestHub() (most int) {
 	return most
 }
 
-// after returns the space without what a step has used up.
+// after returns the space that remains once step has run: without a deleted stream or consumer, and
+// without add-node once a node has been added.
 func (s Space) after(step engine.StepSpec) Space {
 	t := step.Target
 	switch step.Verb {
@@ -205,7 +222,7 @@ func (s Space) after(step engine.StepSpec) Space {
 	return s
 }
 
-// backupFor returns the step that must come before this one, if it needs a backup.
+// backupFor reports whether step needs a backup, and returns the step that would take it.
 func backupFor(step engine.StepSpec) (backup engine.StepSpec, needed bool) {
 	d, _ := faults.Lookup(step.Verb)
 	return engine.StepSpec{Verb: "backup-stream", Target: step.Target}, d.Make != nil &&
@@ -214,11 +231,12 @@ func backupFor(step engine.StepSpec) (backup engine.StepSpec, needed bool) {
 
 func on(ids ...cluster.NodeID) faults.Target { return faults.Target{Nodes: ids} }
 
-// some aims at n of the nodes.
-func some(seed uint64, ids []cluster.NodeID, n int) faults.Target {
-	mixed := slices.Clone(ids)
-	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
+// randomNodes returns a target with n of the nodes, chosen by seed and kept in their original
+// order.
+func randomNodes(seed uint64, ids []cluster.NodeID, n int) faults.Target {
+	order := slices.Clone(ids)
+	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
 	return on(slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool {
-		return !slices.Contains(mixed[:n], id)
+		return !slices.Contains(order[:n], id)
 	})...)
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Args are the parameters that timelines draw, of all verbs together. The catalogue says what they
-// mean.
+// Args is the union of the fault parameters that timelines set. Each verb uses only some of them.
+// Package faults documents their meaning.
 type Args struct {
 	Link      string          `json:"link,omitempty"`
 	Direction string          `json:"direction,omitempty"`
@@ -33,31 +33,31 @@ type Args struct {
 	Keep         *int             `json:"keep,omitempty"`
 }
 
-// AllLinks is the link of a network fault that hits clients too.
+// AllLinks is the Args.Link value that makes a network fault affect client connections too.
 const AllLinks = "all"
 
-// JSON returns the arguments of a step; nil for none.
+// JSON encodes a as a step's arguments. It returns nil if no field is set.
 func (a Args) JSON() json.RawMessage {
 	b, err := json.Marshal(a)
-	if err != nil || a == (Args{}) { // these types cannot fail
+	if err != nil || a == (Args{}) { // marshaling these field types cannot fail
 		return nil
 	}
 	return b
 }
 
-// ArgsOf returns those arguments of a step that timelines draw.
+// ArgsOf decodes a step's arguments, ignoring any that Args has no field for.
 func ArgsOf(step engine.StepSpec) (a Args) {
-	_ = json.Unmarshal(step.Args, &a) // the definition checks them
+	_ = json.Unmarshal(step.Args, &a) // the verb's definition reports invalid arguments
 	return a
 }
 
-// Usual returns the parameters that a verb has in every timeline. They are harsher than its defaults,
-// because a timeline is short.
+// Usual returns the parameters that a timeline starts from for a verb. They are harsher than the
+// verb's defaults, because a timeline is short.
 func Usual(verb string) Args {
 	const ms = faults.Duration(time.Millisecond)
 	switch verb {
 	case "crash":
-		return Args{Within: new(faults.Duration(0))} // later faults do not wait for it
+		return Args{Within: new(faults.Duration(0))} // do not delay later faults by waiting for the crash
 	case "reset-connections":
 		return Args{Link: AllLinks}
 	case "latency":
@@ -68,58 +68,66 @@ func Usual(verb string) Args {
 	return Args{Restart: needsRestart(verb)}
 }
 
-// needsRestart reports whether a fault fails a disk, and can restart the server afterwards, as an operator would.
+// needsRestart reports whether verb is a disk failure with a "restart" parameter, which restarts
+// the server after the fault as an operator would.
 func needsRestart(verb string) bool {
 	d, _ := faults.Lookup(verb)
 	return slices.ContainsFunc(d.Parameters(), func(p faults.Parameter) bool { return p.Name == "restart" }) &&
 		Traits(engine.StepSpec{Verb: verb}).Has(history.FaultFailsDisk)
 }
 
-// pairs are files that nats-server writes one after the other and that belong together. A crash
-// between the two has found more bugs than any other fault. The names with a star are the Raft logs of
-// streams, consumers and the meta group, and the blocks of streams. A purge renames "msgs__". The empty
-// name stands for any file.
-var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
+// crashFiles are path patterns that select the file at whose write a crash is injected. nats-server
+// writes related files one after another, such as meta.inf and meta.sum, and a crash in between
+// leaves them inconsistent.
+//
+// The patterns with a star match the Raft logs of streams, of consumers and of the meta group, and
+// the message blocks of streams. "msgs__" matches the directories that a purge renames. The empty
+// pattern matches any file.
+var crashFiles = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
 	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", "/streams/*.blk", "/streams/", "msgs__", ""}
 
-const usersBlocks = "/BUS/streams/*.blk"
+// clientStreamBlocks matches the message blocks of the streams in the account BUS.
+const clientStreamBlocks = "/BUS/streams/*.blk"
 
-// checked are parts of the names of files that have checksums. Messages are damaged most often.
-var checked = []string{".blk", "/streams/*.blk", usersBlocks, "/_meta_/msgs/", "/snapshots/", "/meta.",
+// checksummedFiles are path patterns of files that have checksums. Several patterns match message
+// blocks, so those are damaged most often.
+var checksummedFiles = []string{".blk", "/streams/*.blk", clientStreamBlocks, "/_meta_/msgs/", "/snapshots/", "/meta.",
 	"/index.db", "/access/"}
 
-// drawArgs draws the parameters of a fault. With power false no crash is a power failure.
-func drawArgs(rng *rand.Rand, verb string, power bool) Args {
+// drawArgs picks random parameters for a fault. A crash may include a power failure only if
+// allowPowerFailure is set.
+func drawArgs(rng *rand.Rand, verb string, allowPowerFailure bool) Args {
 	a, keep := Usual(verb), pick(rng, []int{0, 50, 100})
 	switch verb {
 	case "power-failure":
 		a.Keep = &keep
 	case "crash":
-		a.File, a.Write = pick(rng, pairs), 1+rng.IntN(1+rng.IntN(20))
-		if a.File == "msgs__" { // a purge has few steps
+		a.File, a.Write = pick(rng, crashFiles), 1+rng.IntN(1+rng.IntN(20))
+		if a.File == "msgs__" { // a purge makes only a few writes
 			a.Write = 1 + a.Write%4
 		}
-		if power && rng.IntN(2) == 0 {
+		if allowPowerFailure && rng.IntN(2) == 0 {
 			a.PowerFailure, a.Keep = true, new(min(keep, 50))
 		}
 	case "clock-forward", "clock-back":
 		a.Offset = faults.Duration(10*time.Second + upTo(rng, 2*time.Hour).Truncate(time.Second))
 	case "damage":
-		a.File, a.Pick, a.Graceful = pick(rng, checked), new(rng.IntN(1<<30)), rng.IntN(2) == 0
-		if a.Graceful && rng.IntN(2) == 0 { // a fast start postpones the check of these
-			a.File = usersBlocks
+		a.File, a.Pick, a.Graceful = pick(rng, checksummedFiles), new(rng.IntN(1<<30)), rng.IntN(2) == 0
+		if a.Graceful && rng.IntN(2) == 0 { // a fast start postpones verifying these blocks
+			a.File = clientStreamBlocks
 		}
 	case "isolate":
-		if rng.IntN(4) > 0 { // otherwise it is much like partition
+		if rng.IntN(4) > 0 { // without client links, isolate is much like partition
 			a.Link = AllLinks
 		}
 	}
 	return a
 }
 
-// drawCorruption draws the parameters of any damage to any file.
+// drawCorruption picks parameters for the damage fault that flip a bit in a file, truncate it or
+// remove it, whether or not the file has checksums.
 func drawCorruption(rng *rand.Rand) json.RawMessage {
 	return fmt.Appendf(nil, `{"how":%q,"file":%q,"pick":%d,"graceful":%t}`,
-		pick(rng, []string{"bit-flip", "truncate", "remove"}), cmp.Or(pick(rng, pairs), ".blk"), 1+rng.IntN(1<<30),
+		pick(rng, []string{"bit-flip", "truncate", "remove"}), cmp.Or(pick(rng, crashFiles), ".blk"), 1+rng.IntN(1<<30),
 		rng.IntN(2) == 0)
 }

@@ -1,11 +1,23 @@
-// Package planner draws random steps, and makes failing plans smaller. Exploration, random-faults,
-// soak and the key random of an experiment all use it.
+// Package planner generates random fault schedules, and shrinks the schedules that fail. It is used
+// by exploration, by the random-faults and soak scenarios, and by an experiment's "random" key.
 //
-//	Space ──┬── Sequence: one fault after the other, aimed by role ──┬── []engine.StepSpec ── Shrink
-//	        └── Timeline: faults that overlap, on named nodes ───────┘
+// A schedule is a list of [engine.StepSpec]. A step's verb names a fault or an operator action in
+// the catalogue of package faults, and its victims are the nodes that it hits. To draw something is
+// to pick it at random. A [Space] describes what may be drawn, and generates two kinds of schedule:
 //
-// A definition's traits and kind of target say how it is drawn. A new one needs no change here,
-// unless it has a parameter without a default.
+//   - A sequence ([Space.Sequence]) runs one fault after another. It often targets a role, such
+//     as the stream leader, rather than a named node.
+//   - A timeline ([Space.Timeline]) gives each fault a start time and named victims, so faults
+//     can overlap. It omits combinations that the server does not promise to survive, because the
+//     resulting failure would not be a bug. See survive.go.
+//
+// [Shrink] reduces either kind to a smaller schedule that still fails.
+//
+// Schedules are reproduced from their seed, so changing the number or order of calls to the random
+// number generator changes what an existing seed means.
+//
+// The planner derives how to draw a verb from the traits and the target kind of its definition. A
+// new verb needs no change here unless it has a parameter without a default.
 package planner
 
 import (
@@ -22,102 +34,103 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// A Space is all that a plan may be drawn from.
+// A Space describes the cluster, and the verbs and targets that a schedule may use.
 type Space struct {
 	Topology cluster.Topology
 	Server   cluster.Kind
 	Verbs    []string // names of [faults.Definitions]
-	Objects  []Object // that operator actions and roles may aim at
-	Apps     []string // the instances of a user's applications
+	Objects  []Object // the streams and consumers that operator actions and roles may target
+	Apps     []string // the instance names of the user's applications
 
 	QuorumLoss bool // faults may hit several nodes at once
-	Converge   bool // a sequence waits for convergence after every fault, and not only after some
-	NoSystem   bool // no user of the system account can be had
+	Converge   bool // a sequence waits for convergence after every fault, not just after some
+	NoSystem   bool // no system account user is available
 
-	// The others are for timelines.
+	// The remaining fields apply to timelines.
 
-	Forming     bool            // the nodes start for the first time meanwhile
-	MaxAge      time.Duration   // the least time that any message has left before it expires; 0 for ever
-	TimelyAging bool            // a claim says that messages do not expire late
+	Forming     bool            // the timeline runs while the nodes start for the first time
+	MaxAge      time.Duration   // the shortest remaining lifetime of any message; 0 if none expires
+	TimelyAging bool            // a claim requires that messages do not expire late
 	Threats     [][]string      // for each workload, the verbs that are most likely to break its claims
-	Fixed       map[string]Args // parameters that are not drawn, by verb
-	Few         []string        // the verbs that timelines use; nil lets each draw some
-	Gap         time.Duration   // the mean time between two faults; 0 lets each timeline draw it
-	Unlisted    bool            // clients also draw streams and consumers, which may be moved and lose their leaders
-	Retires     bool            // peer-remove may take a node out of a cluster of five or more
+	Fixed       map[string]Args // by verb, parameters to use instead of random ones
+	Few         []string        // if set, timelines use these verbs instead of a random subset of Verbs
+	Gap         time.Duration   // the mean time between faults; if 0, each timeline picks its own
+	Unlisted    bool            // clients create streams and consumers that are not in Objects
+	Retires     bool            // peer-remove may remove a node from a cluster of five or more
 	Corrupts    bool            // files may be damaged, truncated or removed, whatever the server promises
 }
 
 // An Object is a stream or a consumer of the plan.
 type Object struct {
 	faults.Target
-	Replicas int // the fewest that it has at any time; 0 if that is not known
+	Replicas int // the lowest replica count that it has during the run; 0 if unknown
 }
 
-// leftOut are the definitions that are never drawn, with the reason.
-var leftOut = map[string]string{
+// neverDrawn maps the verbs that cannot be picked at random to the reason.
+var neverDrawn = map[string]string{
 	"upgrade":      "only you know the build to upgrade to",
 	"push-account": "only you have a JWT to push",
 }
 
-// Drawable lists the verbs that some space can draw.
+// Drawable returns the verbs that can be picked at random, given a suitable Space.
 func Drawable() (verbs []string) {
 	for _, d := range faults.Definitions() {
-		if leftOut[d.Name] == "" {
+		if neverDrawn[d.Name] == "" {
 			verbs = append(verbs, d.Name)
 		}
 	}
 	return verbs
 }
 
-// CheckVerbs returns why no space can draw one of the verbs.
+// CheckVerbs returns an error if a verb is unknown or can never be picked at random.
 func CheckVerbs(verbs []string) error {
 	for _, verb := range verbs {
 		d, ok := faults.Lookup(verb)
 		if !ok {
 			return fmt.Errorf("no fault or operator action is called %q; 'chaos list --faults' names them", verb)
 		}
-		if why := leftOut[d.Name]; why != "" {
+		if why := neverDrawn[d.Name]; why != "" {
 			return fmt.Errorf("%s cannot be drawn at random: %s; write it as a step of an experiment", d.Name, why)
 		}
 	}
 	return nil
 }
 
-// Check returns why one of the verbs cannot be drawn.
+// Check returns an error if any of s.Verbs cannot be used in this space.
 func (s Space) Check() error {
 	if err := CheckVerbs(s.Verbs); err != nil {
 		return err
 	}
 	for _, verb := range s.Verbs {
 		d, _ := faults.Lookup(verb)
-		if why := s.lacks(d); why != "" {
+		if why := s.whyUnusable(d); why != "" {
 			return fmt.Errorf("%s cannot be drawn: %s", d.Name, why)
 		}
 	}
 	return nil
 }
 
-// lacks returns why a definition cannot be drawn, or "".
-func (s Space) lacks(d faults.Definition) string {
-	if s.Forming && d.Group == operator {
+// whyUnusable returns the reason why d cannot be used in this space, or "" if it can.
+func (s Space) whyUnusable(d faults.Definition) string {
+	if s.Forming && d.Group == operatorGroup {
 		return "the cluster has not formed yet"
 	}
-	if why := leftOut[d.Name]; why != "" || len(s.choices(d, 0)) > 0 {
+	if why := neverDrawn[d.Name]; why != "" || len(s.choices(d, 0)) > 0 {
 		return why
 	}
 	if proposed := s.proposals(d, 0); len(proposed) > 0 {
-		return s.refuses(d, proposed[0]).Error()
+		return s.validate(d, proposed[0]).Error()
 	}
-	if d.On == faults.OnNodes && wants[d.Name] == "" {
-		if err := s.refuses(d, engine.StepSpec{}); err != nil {
+	if d.On == faults.OnNodes && prerequisites[d.Name] == "" {
+		if err := s.validate(d, engine.StepSpec{}); err != nil {
 			return err.Error()
 		}
 	}
-	return "the plan has no " + cmp.Or(wants[d.Name], string(d.On), fmt.Sprintf("cluster of %d nodes", d.MinVictims))
+	return "the plan has no " + cmp.Or(prerequisites[d.Name], string(d.On),
+		fmt.Sprintf("cluster of %d nodes", d.MinVictims))
 }
 
-// Possible lists those of the verbs that can be drawn.
+// Possible returns the subset of s.Verbs that can be used in this space.
 func (s Space) Possible() (verbs []string) {
 	for _, d := range s.definitions() {
 		verbs = append(verbs, d.Name)
@@ -125,23 +138,25 @@ func (s Space) Possible() (verbs []string) {
 	return verbs
 }
 
-// definitions are those of the verbs that can be drawn, in their order.
+// definitions returns the definitions of the usable verbs, in the order of s.Verbs.
 func (s Space) definitions() (all []faults.Definition) {
 	for _, verb := range s.Verbs {
-		if d, ok := faults.Lookup(verb); ok && s.lacks(d) == "" {
+		if d, ok := faults.Lookup(verb); ok && s.whyUnusable(d) == "" {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// Traits returns those that the engine would record for a step.
+// Traits returns the fault traits that the engine would record for a step.
 func Traits(step engine.StepSpec) (traits history.FaultTraits) {
 	d, known := faults.Lookup(step.Verb)
 	if !known {
 		return 0
 	}
-	for _, args := range []json.RawMessage{nil, step.Args} { // exploration takes some that the catalogue refuses
+	// Exploration uses some arguments that the catalogue rejects. In that case the traits for the
+	// default arguments remain.
+	for _, args := range []json.RawMessage{nil, step.Args} {
 		if f, err := d.Make(faults.Call{Target: step.Target, Args: args}); err == nil {
 			_, traits = faults.Recorded(f)
 		}
@@ -149,17 +164,18 @@ func Traits(step engine.StepSpec) (traits history.FaultTraits) {
 	return traits
 }
 
-// has reports whether the definition of a step has a trait.
-func has(step engine.StepSpec, t faults.Trait) bool {
+// hasTrait reports whether the definition of the step's verb has the trait.
+func hasTrait(step engine.StepSpec, t faults.Trait) bool {
 	d, _ := faults.Lookup(step.Verb)
 	return d.Has(t)
 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
+// upTo returns a random duration in [0, d).
 func upTo(rng *rand.Rand, d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 
-// among returns those of the verbs that are allowed, in their order.
-func among(verbs, allowed []string) []string {
+// intersect returns the verbs that are also in allowed, keeping their order.
+func intersect(verbs, allowed []string) []string {
 	return slices.DeleteFunc(slices.Clone(verbs), func(verb string) bool { return !slices.Contains(allowed, verb) })
 }

@@ -51,7 +51,7 @@ func TestEveryDefinitionIsDrawnOrLeftOut(t *testing.T) {
 			s.Server = cluster.Membershipd
 		}
 		err := s.Check()
-		if why := leftOut[d.Name]; why != "" {
+		if why := neverDrawn[d.Name]; why != "" {
 			if err == nil || !strings.Contains(err.Error(), why) {
 				t.Errorf("%s is left out, and the error is %v", d.Name, err)
 			}
@@ -144,7 +144,7 @@ func TestSurvives(t *testing.T) {
 		return step
 	}
 	slow := second
-	slow.Args, slow.For = Args{Graceful: true}.JSON(), comeBack
+	slow.Args, slow.For = Args{Graceful: true}.JSON(), recoveryTime
 	for name, c := range map[string]struct {
 		change func(*Space)
 		steps  steps

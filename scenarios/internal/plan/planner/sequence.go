@@ -11,64 +11,71 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
-// Short faults overlap with elections and catch-up, where published bugs were found. Long ones let
-// nats-server notice a lost quorum, which takes it 10 s.
+// Parameters of a sequence. A fault's hold is how long it stays active. Short holds overlap with
+// elections and catch-up, where published bugs were found. Long holds let nats-server notice a lost
+// quorum, which takes 10s. A constant named xOneIn gives x a probability of 1/xOneIn.
 const (
-	leastEpisodes = 3
-	holdLeast     = 300 * time.Millisecond
-	holdMost      = 5 * time.Second
-	holdLong      = 12 * time.Second
+	minEpisodes   = 3
+	minHold       = 300 * time.Millisecond
+	maxHold       = 5 * time.Second
+	longHold      = 12 * time.Second
 	longOneIn     = 8
-	gapMost       = 3 * time.Second
+	maxGap        = 3 * time.Second
 	convergeOneIn = 5
-	convergeCost  = 5 * time.Second // that a wait for convergence adds to a plan
-	variedOneIn   = 6               // faults that are repeated, and as many that coincide with another one
-	repeatLeast   = 3
-	repeatMost    = 5
+	convergeCost  = 5 * time.Second // the estimated duration of a wait for convergence
+	variedOneIn   = 6               // applies separately to repeating a fault and to adding a companion
+	minRepeats    = 3
+	maxRepeats    = 5
 	repeatPause   = 700 * time.Millisecond
-	companionLead = 500 * time.Millisecond
+	companionLead = 500 * time.Millisecond // how long a companion is active before the main fault
 )
 
 var (
 	// flapping are the faults that are sometimes repeated in quick succession.
 	flapping = []string{"kill", "pause", "restart", "isolate", "cut-links", "cut-routes", "reset-connections"}
-	// accompanied are those that sometimes happen while one of the companions is in force.
+	// accompanied are the faults that sometimes run while a companion is active.
 	accompanied = []string{"kill", "stop", "pause", "restart", "limit-cpu"}
-	// companions never cost a quorum.
+	// companions are background network faults that never cost the cluster its quorum.
 	companions = []string{"packet-loss", "latency", "duplicate-packets", "reorder-packets", "limit-bandwidth"}
 )
 
-// A Sequence is faults that follow one another.
+// A Sequence is a schedule whose faults run one after another.
 type Sequence []Episode
 
-// An Episode is one fault of a sequence, with all that happens until the next one.
+// An Episode is one fault of a sequence, together with its repetitions, its companion fault and the
+// waits that follow it.
 type Episode struct {
-	Number int // from 1; it stays the same when others are left out
+	Number int // starts at 1, and does not change when other episodes are removed
 
 	step      engine.StepSpec
-	companion engine.StepSpec // in force meanwhile; without a verb for none
-	repeat    int             // how often the step is taken; 0 means once
-	gap       time.Duration
-	converge  bool
+	companion engine.StepSpec // a background fault that is active during step; Verb is "" if none
+	repeat    int             // how many times step runs; 0 means once
+	gap       time.Duration   // the pause after each run of step
+	converge  bool            // wait for convergence at the end of the episode
 }
 
-// Sequence draws faults for about a length of time. They have their default parameters. Each has a
-// seed of its own, so leaving one out changes no other. Reports name plans by their seed: a change
-// here must keep the random numbers in their order.
+// Sequence generates a sequence that lasts roughly length, but has at least three episodes if any
+// verb is usable. Faults use their default parameters. Each episode is fully determined here, so
+// removing one does not change the others.
+//
+// Reports identify a sequence by its seed, so a change here must preserve the order in which random
+// numbers are consumed.
 func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
-	rng, all := rand.New(rand.NewPCG(seed, 0x6e656d65736973)), s.definitions()
-	// Clients rest while data is lost, and should not rest from the start.
-	from := slices.DeleteFunc(slices.Clone(all), func(d faults.Definition) bool { return d.Has(faults.LosesData) })
-	if len(from) == 0 {
-		from = all
+	rng, usable := rand.New(rand.NewPCG(seed, 0x6e656d65736973)), s.definitions()
+	// Clients are paused during a fault that loses data. Avoid such a fault in the first episode, so
+	// that they get to write something first.
+	candidates := slices.DeleteFunc(slices.Clone(usable),
+		func(d faults.Definition) bool { return d.Has(faults.LosesData) })
+	if len(candidates) == 0 {
+		candidates = usable
 	}
-	for spent := time.Duration(0); len(from) > 0 && (spent < length || len(seq) < leastEpisodes); from = all {
-		d := pick(rng, from)
+	for spent := time.Duration(0); len(candidates) > 0 && (spent < length || len(seq) < minEpisodes); candidates = usable {
+		d := pick(rng, candidates)
 		e := s.episode(rng, d)
 		e.Number = len(seq) + 1
-		if seq = append(seq, e); d.Group == operator {
+		if seq = append(seq, e); d.Group == operatorGroup {
 			s = s.after(e.step)
-			all = s.definitions()
+			usable = s.definitions()
 		}
 		spent += time.Duration(max(1, e.repeat)) * (time.Duration(e.step.For) + e.gap)
 		if e.converge {
@@ -78,25 +85,28 @@ func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
 	return seq
 }
 
+// episode picks the target, timing and variations for one fault.
 func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 	const precision = 10 * time.Millisecond
 	seed := rng.Uint64()
 	e := Episode{step: pick(rng, s.choices(d, seed))}
-	hold := holdLeast + upTo(rng, holdMost-holdLeast)
+	hold := minHold + upTo(rng, maxHold-minHold)
 	if rng.IntN(longOneIn) == 0 {
-		hold = holdLong
+		hold = longHold
 	}
-	e.gap = upTo(rng, gapMost)
+	e.gap = upTo(rng, maxGap)
 	e.converge = rng.IntN(convergeOneIn) == 0 || d.Has(faults.LosesData) || s.Converge
 
-	own := rand.New(rand.NewPCG(seed, 1))
-	repeats, coincides := own.IntN(variedOneIn) == 0, own.IntN(variedOneIn) == 0
-	switch with := among(companions, s.Verbs); {
+	// Variations use a separate generator, so they consume no numbers from rng.
+	variationRNG := rand.New(rand.NewPCG(seed, 1))
+	repeats, coincides := variationRNG.IntN(variedOneIn) == 0, variationRNG.IntN(variedOneIn) == 0
+	switch with := intersect(companions, s.Verbs); {
 	case repeats && slices.Contains(flapping, d.Name):
-		e.repeat = repeatLeast + own.IntN(repeatMost-repeatLeast+1)
-		hold, e.gap = holdLeast+upTo(own, repeatPause), upTo(own, repeatPause)
+		e.repeat = minRepeats + variationRNG.IntN(maxRepeats-minRepeats+1)
+		hold, e.gap = minHold+upTo(variationRNG, repeatPause), upTo(variationRNG, repeatPause)
 	case coincides && slices.Contains(accompanied, d.Name) && len(with) > 0:
-		e.companion = engine.StepSpec{Verb: pick(own, with), Target: some(own.Uint64(), s.Topology.Members(), 1)}
+		e.companion = engine.StepSpec{Verb: pick(variationRNG, with),
+			Target: randomNodes(variationRNG.Uint64(), s.Topology.Members(), 1)}
 	}
 	if e.gap = e.gap.Round(precision); !d.Has(faults.Instant) {
 		e.step.For = faults.Duration(hold.Round(precision))
@@ -104,7 +114,7 @@ func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 	return e
 }
 
-// Only keeps the episodes with these numbers; all of them for none.
+// Only returns the episodes with the given numbers, or all episodes if numbers is empty.
 func (seq Sequence) Only(numbers []int) Sequence {
 	return slices.DeleteFunc(slices.Clone(seq), func(e Episode) bool {
 		return len(numbers) > 0 && !slices.Contains(numbers, e.Number)
@@ -119,7 +129,7 @@ func (seq Sequence) Numbers() (numbers []int) {
 	return numbers
 }
 
-// Steps returns the sequence for the engine.
+// Steps converts the sequence to engine steps.
 func (seq Sequence) Steps() (steps []engine.StepSpec) {
 	for _, e := range seq {
 		steps = append(steps, e.steps()...)
@@ -127,9 +137,11 @@ func (seq Sequence) Steps() (steps []engine.StepSpec) {
 	return steps
 }
 
-// steps loses data only while clients rest and all replicas are identical. An empty replica votes as
-// if it had never acknowledged anything, so a message that one other node has would be lost without
-// any bug.
+// steps converts the episode to engine steps.
+//
+// A fault that loses data runs only while clients are paused and the replicas have converged. An
+// emptied replica votes as if it had never acknowledged anything, so a message stored on only one
+// other node could be lost without any bug in the server.
 func (e Episode) steps() (steps []engine.StepSpec) {
 	name := fmt.Sprintf("fault-%d", e.Number)
 	for i := range max(1, e.repeat) {
@@ -142,14 +154,15 @@ func (e Episode) steps() (steps []engine.StepSpec) {
 	if e.converge {
 		steps = append(steps, engine.StepSpec{Verb: verb.Converge, Label: "after " + name})
 	}
-	if !has(e.step, faults.LosesData) {
+	if !hasTrait(e.step, faults.LosesData) {
 		return steps
 	}
 	return slices.Concat([]engine.StepSpec{{Verb: verb.PauseClients}, {Verb: verb.Converge, Label: "before " + name}},
 		steps, []engine.StepSpec{{Verb: verb.ResumeClients}})
 }
 
-// once takes the step, and waits for the gap. Its label gives it the same victims in any sequence.
+// once returns the steps for one run of the fault, followed by the gap. The label is derived from
+// the episode number, which gives the step the same victims when other episodes are removed.
 func (e Episode) once(name string) []engine.StepSpec {
 	step, with := e.step, e.companion
 	step.Label, with.Label = name+"-"+step.Verb, name+"-"+with.Verb

@@ -10,8 +10,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Shrink makes failing steps smaller: first it removes faults and actions, then it simplifies those
-// that are left. It makes none shorter than shortest. After an error it returns the smallest so far.
+// Shrink looks for a smaller schedule that still fails. It first removes as many faults and
+// operator actions as it can, then simplifies each remaining one, without reducing a duration below
+// shortest.
+//
+// fails runs a candidate and reports whether it still fails. If fails returns an error, Shrink
+// returns that error and the smallest failing schedule so far.
 func Shrink(steps []engine.StepSpec, shortest time.Duration, fails func([]engine.StepSpec) (bool, error)) (
 	[]engine.StepSpec, error) {
 	var removable []int
@@ -20,58 +24,67 @@ func Shrink(steps []engine.StepSpec, shortest time.Duration, fails func([]engine
 			removable = append(removable, i)
 		}
 	}
-	needed, err := Reduce(removable, func(keep []int) (bool, error) { return fails(only(steps, keep)) })
-	steps = only(steps, needed)
+	needed, err := Reduce(removable, func(keep []int) (bool, error) { return fails(keepFaults(steps, keep)) })
+	steps = keepFaults(steps, needed)
 	for i := 0; i < len(steps) && err == nil; i++ {
 		steps, err = simplify(steps, i, faults.Duration(shortest), fails)
 	}
 	return steps, err
 }
 
-// IsFault reports whether a step is a fault or an operator action, and not one of the engine's own.
+// IsFault reports whether a step is a fault or an operator action, as opposed to an engine step
+// such as a wait.
 func IsFault(step engine.StepSpec) bool {
 	_, ok := faults.Lookup(step.Verb)
 	return ok
 }
 
-// only keeps the faults at these positions. With a fault go the steps that depend on it, and the wait
-// after it. Other steps stay: without a wait for convergence a plan may fail for a reason of its own.
-func only(steps []engine.StepSpec, keep []int) (left []engine.StepSpec) {
-	gone, removing := map[string]bool{}, false
+// keepFaults removes the faults whose indexes are not in keep. It also removes the steps that
+// depend on a removed fault (its heal, or a restore whose backup is gone) and the waits that follow
+// it.
+//
+// Other steps stay. In particular, a wait for convergence is removed only if it has become
+// redundant, because a schedule without it could fail for an unrelated reason.
+func keepFaults(steps []engine.StepSpec, keep []int) (kept []engine.StepSpec) {
+	// removing is true from a removed fault until the next step that is kept.
+	removedLabels, removing := map[string]bool{}, false
 	for i, step := range steps {
 		backup, needsBackup := backupFor(step)
 		switch {
-		case step.Of != "" && gone[step.Of]:
+		case step.Of != "" && removedLabels[step.Of]:
 			removing = removing || IsFault(step)
-			gone[step.Label] = true
+			removedLabels[step.Label] = true
 			continue
 		case IsFault(step):
-			removing = !slices.Contains(keep, i) || needsBackup && !slices.ContainsFunc(left, func(o engine.StepSpec) bool {
+			removing = !slices.Contains(keep, i) || needsBackup && !slices.ContainsFunc(kept, func(o engine.StepSpec) bool {
 				return o.Verb == backup.Verb && o.Target.String() == backup.Target.String()
 			})
 		case step.Verb == verb.Converge:
-			removing = removing && (len(left) == 0 || left[len(left)-1].Verb == verb.Converge)
+			removing = removing && (len(kept) == 0 || kept[len(kept)-1].Verb == verb.Converge)
 		case step.Verb != verb.Wait:
 			removing = false
 		}
-		if gone[step.Label] = removing; !removing {
-			left = append(left, step)
+		if removedLabels[step.Label] = removing; !removing {
+			kept = append(kept, step)
 		}
 	}
-	return left
+	return kept
 }
 
-// simplify replaces one step by simpler ones as long as the plan fails.
+// simplify tries to simplify steps[i] in three ways: by sparing victims, by dropping a power
+// failure, and by halving the duration. It repeats each for as long as the schedule still fails. A
+// simplification modifies the step, and reports whether the result is worth trying.
 func simplify(steps []engine.StepSpec, i int, shortest faults.Duration, fails func([]engine.StepSpec) (bool, error)) (
 	[]engine.StepSpec, error) {
-	for _, simpler := range slices.Concat(withoutEach(steps[i].Target.Nodes), []func(*engine.StepSpec) bool{withPower,
+	for _, simpler := range slices.Concat(victimRemovers(steps[i].Target.Nodes), []func(*engine.StepSpec) bool{
+		dropPowerFailure,
 		func(step *engine.StepSpec) bool { step.For /= 2; return step.For >= shortest }}) {
 		for next := slices.Clone(steps); IsFault(next[i]) && simpler(&next[i]); next = slices.Clone(steps) {
-			bad, err := fails(next)
+			stillFails, err := fails(next)
 			if err != nil {
 				return steps, err
 			}
-			if !bad {
+			if !stillFails {
 				break
 			}
 			steps = next
@@ -80,8 +93,9 @@ func simplify(steps []engine.StepSpec, i int, shortest faults.Duration, fails fu
 	return steps, nil
 }
 
-// withoutEach returns a function for each node that spares it, if the step has enough other victims.
-func withoutEach(nodes []cluster.NodeID) (all []func(*engine.StepSpec) bool) {
+// victimRemovers returns one simplification per node, which removes that node from a step's
+// victims. It reports false if the node is already gone or too few victims would remain.
+func victimRemovers(nodes []cluster.NodeID) (all []func(*engine.StepSpec) bool) {
 	for _, id := range nodes {
 		all = append(all, func(step *engine.StepSpec) bool {
 			d, _ := faults.Lookup(step.Verb)
@@ -93,8 +107,9 @@ func withoutEach(nodes []cluster.NodeID) (all []func(*engine.StepSpec) bool) {
 	return all
 }
 
-// withPower makes a plain crash of one with a power failure.
-func withPower(step *engine.StepSpec) bool {
+// dropPowerFailure turns a crash with a power failure into a plain crash, and reports whether the
+// step had a power failure.
+func dropPowerFailure(step *engine.StepSpec) bool {
 	a := ArgsOf(*step)
 	had := a.PowerFailure
 	a.PowerFailure, a.Keep = false, nil
@@ -102,18 +117,19 @@ func withPower(step *engine.StepSpec) bool {
 	return had
 }
 
-// Reduce leaves out half of a failing list, then smaller and smaller parts, until every element
-// that is left is needed for the failure.
+// Reduce minimizes a failing list, in the manner of delta debugging. It tries removing each half,
+// then ever smaller chunks, until removing any single element makes the failure disappear. On an
+// error it returns the smallest failing list so far.
 func Reduce[T any](list []T, fails func([]T) (bool, error)) ([]T, error) {
 	for size := (len(list) + 1) / 2; size > 0; {
 		removed := false
 		for from := 0; from < len(list); {
 			rest := slices.Delete(slices.Clone(list), from, min(from+size, len(list)))
-			bad, err := fails(rest)
+			stillFails, err := fails(rest)
 			switch {
 			case err != nil:
 				return list, err
-			case bad:
+			case stillFails:
 				list, removed = rest, true
 			default:
 				from += size

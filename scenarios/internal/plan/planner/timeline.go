@@ -12,63 +12,72 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// shortestJump is how long a clock is wrong at least. membershipd looks ten times a second.
+// This file generates timelines. Each timeline first picks a mix, which is a random subset of the
+// verbs and a fault rate. It then draws faults from the mix at random intervals, and drops those
+// that the server does not promise to survive.
+
+// shortestJump is the minimum duration of a clock fault. It is long enough for membershipd, which
+// checks its clock ten times a second, to notice.
 const shortestJump = faults.Duration(250 * time.Millisecond)
 
-// A mix is what faults a timeline draws, and how often. Each has a mix of its own, because frequent
-// faults hide what rare ones would show.
+// A mix is the set of faults that one timeline uses, and their rate. Each timeline has a different
+// mix, because frequent faults would otherwise hide the bugs that rare faults expose.
 type mix struct {
 	verbs    []faults.Definition
 	gap      time.Duration // mean time between two faults
 	majority bool          // more than one node may be hit at the same time
-	lasting  bool          // no fault ends before the others
+	lasting  bool          // every fault stays active until the end of the timeline
 }
 
-// proven are the faults that have found bugs, with their weight in a mix.
-var proven = map[string]int{
+// provenWeights lists the faults that have found bugs, each with its weight in a mix.
+var provenWeights = map[string]int{
 	"kill": 1, "stop": 1, "pause": 1, "power-failure": 1, "torn-write": 1, "crash": 2, "isolate": 1, "partition": 1,
 	"cut-links": 1, "reset-connections": 1, "latency": 1, "damage": 1, "wipe": 1, "wrong-disk": 1,
 }
 
-// family names the definitions of which a mix has one at most. So a new one hardly makes the proven
-// ones rarer.
+// family returns the name of d's family. A mix picks among families rather than verbs. Each proven
+// fault and each application fault is a family by itself, while the other verbs share a few
+// families, so adding a verb barely makes the proven faults rarer.
 func family(d faults.Definition) string {
 	switch {
-	case proven[d.Name] > 0, d.On == faults.OnApp:
+	case provenWeights[d.Name] > 0, d.On == faults.OnApp:
 		return d.Name
-	case d.Has(faults.MovesClock), d.Group == "disk", d.Group == operator:
+	case d.Has(faults.MovesClock), d.Group == "disk", d.Group == operatorGroup:
 		return "group " + d.Group
 	}
-	return others
+	return otherFamily
 }
 
-const others = "others"
+// otherFamily is the family of the verbs that fit no other.
+const otherFamily = "others"
 
-// families returns the definitions by family, and the names of the families as often as their weight
-// says.
+// families groups the usable definitions by family. Each family's name appears in names as many
+// times as its weight.
 func (s Space) families() (names []string, families map[string][]faults.Definition) {
 	families = map[string][]faults.Definition{}
 	for _, d := range s.definitions() {
 		name := family(d)
 		if families[name] = append(families[name], d); len(families[name]) == 1 {
-			names = append(names, slices.Repeat([]string{name}, max(1, proven[name]))...)
+			names = append(names, slices.Repeat([]string{name}, max(1, provenWeights[name]))...)
 		}
-		if d.Name == "clock-forward" { // it expires messages
+		if d.Name == "clock-forward" { // listed twice, because it can expire messages
 			families[name] = append(families[name], d)
 		}
 	}
 	return names, families
 }
 
-// Some draws up to n verbs for [Space.Few].
+// Some picks up to n verbs at random, for use as [Space.Few].
 func (s Space) Some(rng *rand.Rand, n int) (verbs []string) {
 	names, families := s.families()
 	for range min(n, len(names)) {
 		verbs = append(verbs, pick(rng, families[pick(rng, names)]).Name)
 	}
-	return among(s.Verbs, verbs)
+	return intersect(s.Verbs, verbs)
 }
 
+// drawMix picks a timeline's mix. Unless s.Few fixes the verbs, each family has a one-in-two chance
+// per unit of weight to contribute a verb.
 func (s Space) drawMix(rng *rand.Rand) mix {
 	s = s.focus(rng)
 	names, families := s.families()
@@ -90,10 +99,11 @@ func (s Space) drawMix(rng *rand.Rand) mix {
 	return m
 }
 
-// focus narrows the verbs to the threats of a workload, in one timeline of three.
+// focus sometimes narrows the verbs to one entry of s.Threats. It tries the entries in order, and
+// takes each with a probability of one in three.
 func (s Space) focus(rng *rand.Rand) Space {
 	for _, threats := range s.Threats {
-		if few := among(threats, s.Verbs); len(few) > 0 && rng.IntN(3) == 0 {
+		if few := intersect(threats, s.Verbs); len(few) > 0 && rng.IntN(3) == 0 {
 			s.Verbs, s.Few = few, nil
 			break
 		}
@@ -101,8 +111,9 @@ func (s Space) focus(rng *rand.Rand) Space {
 	return s
 }
 
-// Timeline draws steps that begin at from or later, and end by until. They may overlap, also with the
-// steps before. The server promises to survive all of them together.
+// Timeline generates steps that start at or after from and end by until, and returns only the new
+// steps. They may overlap with each other and with the steps in before. A step is included only if
+// [Space.Survives] allows it.
 func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until time.Duration) []engine.StepSpec {
 	m, all := s.drawMix(rng), slices.Clone(before)
 	for at := from + upTo(rng, m.gap); at < until && len(m.verbs) > 0; at += upTo(rng, 2*m.gap) {
@@ -112,12 +123,12 @@ func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until ti
 			step.For = faults.Duration(until) - *step.At
 		}
 		if d.Has(faults.MovesClock) && step.For < shortestJump ||
-			!m.majority && slices.ContainsFunc(all, func(o engine.StepSpec) bool { return elsewhere(o, step) }) {
+			!m.majority && slices.ContainsFunc(all, func(o engine.StepSpec) bool { return overlapElsewhere(o, step) }) {
 			continue
 		}
-		for _, next := range s.together(rng, m, step, until) {
-			known := slices.ContainsFunc(all, func(o engine.StepSpec) bool { return reflect.DeepEqual(o, next) })
-			if !known && s.Survives(all, next) {
+		for _, next := range s.withRelated(rng, m, step, until) {
+			duplicate := slices.ContainsFunc(all, func(o engine.StepSpec) bool { return reflect.DeepEqual(o, next) })
+			if !duplicate && s.Survives(all, next) {
 				all = append(all, next)
 			}
 		}
@@ -125,8 +136,8 @@ func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until ti
 	return all[len(before):]
 }
 
-// Alone draws one fault that begins within a second, and lasts until the end; none if the server would
-// not survive it.
+// Alone generates a timeline with a single fault that starts within the first second and lasts to
+// until. It returns nil if no verb is usable or the server would not survive the fault.
 func (s Space) Alone(rng *rand.Rand, until time.Duration) []engine.StepSpec {
 	all := s.definitions()
 	if len(all) == 0 {
@@ -139,16 +150,17 @@ func (s Space) Alone(rng *rand.Rand, until time.Duration) []engine.StepSpec {
 	return []engine.StepSpec{step}
 }
 
-// timed draws a step that begins at a time, and ends by until.
+// timed returns a step for d with a random target, arguments and duration. The step starts at the
+// given time and ends by until.
 func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duration) engine.StepSpec {
 	step := engine.StepSpec{Verb: d.Name}
-	if d.Group == operator || d.On == faults.OnApp {
+	if d.Group == operatorGroup || d.On == faults.OnApp {
 		steps := s.choices(d, rng.Uint64())
-		if step = pick(rng, steps); d.On == faults.OnNodes && wants[d.Name] == "" {
-			step.Target = s.drawNodes(rng, d) // by name, so that other faults can keep off the node
+		if step = pick(rng, steps); d.On == faults.OnNodes && prerequisites[d.Name] == "" {
+			step.Target = s.drawNodes(rng, d) // by name rather than role, so that other faults can avoid the node
 		}
 		if d.Name == "reload" {
-			step.Args = nil // a finding withholds settings, so its replay would differ
+			step.Args = nil // a stored finding omits settings, so its replay would differ
 		}
 	} else {
 		args, fixed := s.Fixed[d.Name]
@@ -168,7 +180,8 @@ func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duratio
 	return step
 }
 
-// drawNodes names the fewest nodes that a fault needs. A partition gets up to half a cluster.
+// drawNodes picks the minimum number of victims for a fault, as consecutive members of one cluster.
+// With QuorumLoss, a partition may get up to half of the cluster.
 func (s Space) drawNodes(rng *rand.Rand, d faults.Definition) faults.Target {
 	sites := s.victims(d)
 	first := pick(rng, slices.Concat(sites...))
@@ -184,15 +197,16 @@ func (s Space) drawNodes(rng *rand.Rand, d faults.Definition) faults.Target {
 	return on(ids...)
 }
 
-// Next returns the member that follows a node in its cluster. The first follows the last.
+// Next returns the member after id in its cluster, wrapping around at the end.
 func (s Space) Next(id cluster.NodeID) cluster.NodeID {
 	site, _ := s.Topology.SiteOf(id)
 	ids := site.Members()
 	return ids[(slices.Index(ids, id)+1)%len(ids)]
 }
 
-// together returns a step, and the faults that come with it.
-func (s Space) together(rng *rand.Rand, m mix, step engine.StepSpec, until time.Duration) []engine.StepSpec {
+// withRelated returns step together with the steps that accompany it: the backup that it needs, the
+// isolation of a node whose clock is wrong, or the same fault on further nodes.
+func (s Space) withRelated(rng *rand.Rand, m mix, step engine.StepSpec, until time.Duration) []engine.StepSpec {
 	d, _ := faults.Lookup(step.Verb)
 	all := []engine.StepSpec{step}
 	if backup, needed := backupFor(step); needed {
@@ -204,10 +218,11 @@ func (s Space) together(rng *rand.Rand, m mix, step engine.StepSpec, until time.
 		all = append(all, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
 			At: step.At, For: step.For})
 	}
-	if !m.majority || d.Group == operator || d.On == faults.OnApp || family(d) == others || rng.IntN(2) == 0 {
+	if !m.majority || d.Group == operatorGroup || d.On == faults.OnApp || family(d) == otherFamily || rng.IntN(2) == 0 {
 		return all
 	}
-	// Nodes fail together: they share their power, or crash at the same step of the same request.
+	// Model a correlated failure: nodes share a power supply, or crash at the same point of the same
+	// request.
 	site, _ := s.Topology.SiteOf(step.Target.Nodes[0])
 	for n := range 1 + rng.IntN(max(1, len(site.Members())-1)) {
 		ids := slices.Clone(step.Target.Nodes)
@@ -217,7 +232,8 @@ func (s Space) together(rng *rand.Rand, m mix, step engine.StepSpec, until time.
 		step.Target = on(ids...)
 		left := faults.Duration(until) - *step.At - inFlight
 		if step.Verb == "damage" && n > 0 && left > 0 && slices.Contains(s.Verbs, "kill") {
-			// The last good copy comes back last.
+			// Two nodes are damaged already. Kill the next one instead and keep it down until the end, so
+			// that the only intact replica is the last to return.
 			step = engine.StepSpec{Verb: "kill", Target: step.Target, At: new(*step.At + inFlight), For: left}
 		}
 		all = append(all, step)
