@@ -18,61 +18,65 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Claims returns the claims of the workloads, and those about the streams and consumers.
-// It tells the run what they leave out. Several claims may have one id.
-func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim {
-	c := &claims{Promises: p, all: p.streams()}
+// Claims returns the workloads' claims, adapted to their streams' configuration, followed by the
+// claims about the plan's streams and consumers. It reports to r whatever cannot be checked. Claim
+// IDs are not necessarily unique; see [load.Numbered].
+func (p Promises) Claims(r *engine.Run, workloadClaims []reports.Claim) []reports.Claim {
+	c := &claimBuilder{Promises: p, all: p.streams()}
 	r.Rec.Last(func(h *history.History) {
-		c.h, c.ofApp = h, app.Streams(h)
-		for _, claim := range ofLoad {
-			c.adopt(claim)
+		c.h, c.appStreams = h, app.Streams(h)
+		for _, claim := range workloadClaims {
+			c.addWorkloadClaim(claim)
 		}
 		for _, s := range c.all {
-			c.ofMessages(s)
-			c.ofConsumers(s)
-			c.ofStream(s)
+			c.addMessageClaims(s)
+			c.addConsumerClaims(s)
+			c.addStreamClaims(s)
 		}
-		c.ofReplicas(cluster.Spec{Config: r.Scenario.Config, Topology: p.Topology}.Encrypted())
-		c.ofApplication()
-		c.ofGaps()
-		c.ofFailures()
+		c.addReplicaClaims(cluster.Spec{Config: r.Scenario.Config, Topology: p.Topology}.Encrypted())
+		c.addApplicationClaims()
+		c.addDeliveryGapClaim()
+		c.addFailedPublishClaim()
 	})
 	for _, o := range p.Objects {
 		if _, left := o.PlacedIn(p.layout()); left != "" {
-			c.leaveOut("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
+			c.skip("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
 		}
 	}
-	for _, sentence := range c.unexamined {
+	for _, sentence := range c.notChecked {
 		r.NotExamined(sentence)
 	}
 	return c.made
 }
 
-// claims collects what is claimed of one run.
-type claims struct {
+// A claimBuilder collects the claims about one run.
+type claimBuilder struct {
 	Promises
-	all   streams
-	h     *history.History
-	ofApp []app.Stream
+	all        streams
+	h          *history.History
+	appStreams []app.Stream // the streams that the user's application used
 
 	made       []reports.Claim
-	unexamined []string
+	notChecked []string // sentences for the report, on what was not checked and why
 }
 
-func (c *claims) leaveOut(sentence string, args ...any) {
-	c.unexamined = append(c.unexamined, fmt.Sprintf(sentence, args...))
+// skip notes for the report that something was not checked.
+func (c *claimBuilder) skip(sentence string, args ...any) {
+	c.notChecked = append(c.notChecked, fmt.Sprintf(sentence, args...))
 }
 
 var notInID = regexp.MustCompile(`[^a-z0-9_]+`)
 
-// id is such as "consumer-orders-billing".
-func id(parts ...string) string {
+// claimID joins parts into a claim ID such as "consumer-orders-billing".
+func claimID(parts ...string) string {
 	return notInID.ReplaceAllString(strings.ToLower(strings.TrimSuffix(strings.Join(parts, "-"), ")")), "-")
 }
 
-// ifPromised makes a claim with the first of some checkers that the run promises enough for. The reason
-// of the first that it does not goes beside the verdict.
-func (c *claims) ifPromised(id, text string, checkers ...check.Checker) {
+// addIfPromised adds a claim with the first checker that applies to the history, meaning that it
+// does not return [check.CodeNotPromised]. The checkers must be ordered from strongest to weakest.
+// If the strongest does not apply, its reason is reported as not checked, and the claim's text is
+// qualified. If none applies, no claim is added.
+func (c *claimBuilder) addIfPromised(id, text string, checkers ...check.Checker) {
 	for i, checker := range checkers {
 		r := check.Judge(checker, c.h)
 		if r.Code != check.CodeNotPromised {
@@ -80,26 +84,31 @@ func (c *claims) ifPromised(id, text string, checkers ...check.Checker) {
 			return
 		}
 		if i == 0 {
-			c.leaveOut("%s", r.Reason)
+			c.skip("%s", r.Reason)
 			text += " That is judged as far as it got."
 		}
 	}
 }
 
-func (c *claims) ofCopy(target, name string) {
+// addCopyClaim adds the claim that a mirror or sourcing stream catches up with its origins. If name
+// is in CopiesComplete, there is no fallback to a partial check.
+func (c *claimBuilder) addCopyClaim(target, name string) {
 	text := target + " catches up: it gets every message that it selects from its origins, once and in order."
 	if slices.Contains(c.CopiesComplete, name) {
-		c.made = append(c.made, engine.Claim(id("copy", target), text, check.CatchUp{Target: target}))
+		c.made = append(c.made, engine.Claim(claimID("copy", target), text, check.CatchUp{Target: target}))
 	} else {
-		c.ifPromised(id("copy", target), text, check.CatchUp{Target: target}, check.CatchUp{Target: target, Partly: true})
+		c.addIfPromised(claimID("copy", target), text,
+			check.CatchUp{Target: target}, check.CatchUp{Target: target, Partly: true})
 	}
 }
 
-// adopt keeps a claim of a workload. One that accounts for published messages learns the stream's
-// configuration.
-func (c *claims) adopt(claim reports.Claim) {
+// addWorkloadClaim adds a claim that a workload made. Two kinds of claim about an observed stream
+// are treated specially. A metadata claim is dropped, because addStreamClaims makes one. An
+// accounting claim about published messages is changed to allow the removals that the stream's
+// configuration explains, or dropped if the plan allows loss.
+func (c *claimBuilder) addWorkloadClaim(claim reports.Claim) {
 	var params check.StreamAccounting
-	_ = json.Unmarshal(claim.Spec.Params, &params) // of another checker only the target is used
+	_ = json.Unmarshal(claim.Spec.Params, &params) // for other checkers, only Target is used
 	s := c.all.first(func(s *stream) bool { return s.Target == params.Target })
 	switch checker := claim.Spec.Checker; {
 	case s == nil:
@@ -109,7 +118,7 @@ func (c *claims) adopt(claim reports.Claim) {
 		if c.AllowLoss {
 			return
 		}
-		configured := intact(params)
+		configured := intactClaim(params)
 		claim.Spec, claim.Text = configured.Spec, configured.Text
 	default:
 		s.claimed = true
@@ -117,99 +126,112 @@ func (c *claims) adopt(claim reports.Claim) {
 	c.made = append(c.made, claim)
 }
 
-func intact(params check.StreamAccounting) reports.Claim {
+// intactClaim returns the claim that a stream keeps its acknowledged messages, except those that
+// its configuration or an operator action removes.
+func intactClaim(params check.StreamAccounting) reports.Claim {
 	params.AsConfigured = true
 	return engine.Claim("stream-intact", params.Target+" keeps every acknowledged message, once and in order, until its "+
 		"configuration or an operator removes it.", params)
 }
 
 // wasEmptied reports whether an operator action purged or deleted the stream.
-func (c *claims) wasEmptied(s *stream) bool {
+func (c *claimBuilder) wasEmptied(s *stream) bool {
 	return slices.ContainsFunc(history.Changes(c.h), func(x history.Change) bool {
-		return s.isMeant(x.Stream, x.Account, x.Domain, c.all) && x.Consumer == "" &&
+		return s.matchesTarget(x.Stream, x.Account, x.Domain, c.all) && x.Consumer == "" &&
 			(x.Kind == history.ChangePurged || x.Kind == history.ChangeDeleted)
 	})
 }
 
-func (c *claims) ofMessages(s *stream) {
-	copies := len(s.origins) > 0
+// addMessageClaims adds the claims about which messages a stream keeps, copies and removes.
+func (c *claimBuilder) addMessageClaims(s *stream) {
+	isCopy := len(s.origins) > 0
 	switch {
-	case c.AllowLoss && (s.published || copies):
-		c.leaveOut("The messages of %s: %s.", s.Target, lossAllowed)
+	case c.AllowLoss && (s.published || isCopy):
+		c.skip("The messages of %s: %s.", s.Target, lossAllowed)
 		return
-	case !s.written && !copies && c.appStream(s).Acked == 0:
-		c.leaveOut("The messages of %s: no test client writes to it, so a lost one is not noticed.", s.Target)
+	case !s.written && !isCopy && c.appStream(s).Acked == 0:
+		c.skip("The messages of %s: no test client writes to it, so a lost one is not noticed.", s.Target)
 	}
-	if s.plainly && !s.claimed && !c.AllowLoss { // limits or steps have weakened the claims of its workload
-		c.made = append(c.made, intact(check.StreamAccounting{Target: s.Target}))
+	// If limits or operator actions have left the stream without a workload's claim, at least account
+	// for the publishes.
+	if s.publishOnly && !s.claimed && !c.AllowLoss {
+		c.made = append(c.made, intactClaim(check.StreamAccounting{Target: s.Target}))
 	}
-	if copies {
-		c.ofCopy(s.Target, s.Use.Name)
+	if isCopy {
+		c.addCopyClaim(s.Target, s.Use.Name)
 	}
-	switch d := c.described(s); {
-	case s.published || copies:
-		if c.wasEmptied(s) || d.removes() {
-			c.ofRetention(s.Target, s.Target)
+	switch d := c.describe(s); {
+	case s.published || isCopy:
+		if c.wasEmptied(s) || d.removesMessages() {
+			c.addRetentionClaim(s.Target, s.Target)
 		}
 	case s.Use.Bucket != "" && d.Age > 0 && !s.deletes && !c.AllowLoss && inventory.Taken(c.h, s.Target):
-		c.ofRetention(s.Target, s.Target)
+		c.addRetentionClaim(s.Target, s.Target)
 	}
 }
 
-func (c *claims) ofRetention(target, name string) {
-	c.ifPromised(id("retention", name), name+" removes what its limits, its consumers and operators tell it "+
+// addRetentionClaim adds the claim that a stream does remove the messages that it should.
+func (c *claimBuilder) addRetentionClaim(target, name string) {
+	c.addIfPromised(claimID("retention", name), name+" removes what its limits, its consumers and operators tell it "+
 		"to remove. Its messages expire on time.", check.Retention{Target: target})
 }
 
-func (c *claims) ofConsumers(s *stream) {
+// addConsumerClaims adds a delivery claim for each of the stream's consumers that test clients
+// read.
+func (c *claimBuilder) addConsumerClaims(s *stream) {
 	for _, name := range s.consumers {
 		switch {
 		case c.AllowLoss:
-			c.leaveOut("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
-		case !slices.Contains(s.Use.Read, name) && slices.Contains(c.appStream(s).Readers, name): // see ofApplication
+			c.skip("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
+		// addApplicationClaims covers the consumers that the application reads.
+		case !slices.Contains(s.Use.Read, name) && slices.Contains(c.appStream(s).Readers, name):
 		case !slices.Contains(s.Use.Read, name):
-			c.leaveOut("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
+			c.skip("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
 				"read and judge it.", s.Target, name)
 		default:
-			c.ifPromised(id("consumer", s.Target, name), fmt.Sprintf("The consumer %s/%s delivers every message of its "+
+			c.addIfPromised(claimID("consumer", s.Target, name), fmt.Sprintf("The consumer %s/%s delivers every message of its "+
 				"filters, and no others.", s.Target, name), check.ConsumerDelivery{Target: s.Target, Consumer: name},
 				check.ConsumerDelivery{Target: s.Target, Consumer: name, Partly: true})
 		}
 	}
 }
 
-func (c *claims) ofStream(s *stream) {
-	if d := c.described(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
-		c.ifPromised(id("subjects", s.Target), "Every subject of "+s.Target+" takes a publish.",
+// addStreamClaims adds the claims that a stream accepts publishes on its subjects and keeps its
+// configuration.
+func (c *claimBuilder) addStreamClaims(s *stream) {
+	if d := c.describe(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
+		c.addIfPromised(claimID("subjects", s.Target), "Every subject of "+s.Target+" takes a publish.",
 			check.Subjects{Target: s.Target})
 	}
 	kept := traffic.Kept(s.Target, false)
-	kept.ID, kept.Text = id("kept", s.Target),
+	kept.ID, kept.Text = claimID("kept", s.Target),
 		s.Target+" exists with its configuration, except for what operators changed."
 	c.made = append(c.made, kept)
 }
 
-// ofReplicas compares the files that can be read. It compares what the nodes report where there are none, and where
-// a removal may not have reached them yet.
-func (c *claims) ofReplicas(encrypted bool) {
+// addReplicaClaims adds the claims that each stream's replicas agree. It compares the replicas'
+// files where they can be read. For memory and encrypted streams it compares the state that the
+// nodes report. Where a removal may not have reached the files yet, it compares both.
+func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 	which := "streams that are in memory, or that remove messages by age or ack."
 	if encrypted {
 		which = "every stream."
-		c.leaveOut("The files of replicas: the configuration has encryption. What the nodes report is compared.")
+		c.skip("The files of replicas: the configuration has encryption. What the nodes report is compared.")
 	}
-	// The gate derives the claims of a stored run again, and must get those that the run has made.
+	// The gate derives the claims of a stored run again, and must get the claims that the run made.
+	// Histories without AllFiles therefore follow the older rules in compat.go.
 	allFiles := slices.ContainsFunc(c.all, func(s *stream) bool {
-		use := c.described(s).last.Use
+		use := c.describe(s).last.Use
 		return use != nil && use.AllFiles
 	})
 	var files, reported []string
 	for _, s := range c.all {
-		d := c.described(s)
-		filesMayLag := d.consumes() || d.TTL || d.Age > 0 || d.Mirror != nil
+		d := c.describe(s)
+		filesMayLag := d.removesOnAck() || d.TTL || d.Age > 0 || d.Mirror != nil
 		switch {
 		case d.gone:
 		case !allFiles && c.expiredDuringRead(s, d):
-			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
+			c.skip("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
 		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h):
 			reported = append(reported, d.group)
 		case allFiles && filesMayLag:
@@ -229,7 +251,9 @@ func (c *claims) ofReplicas(encrypted bool) {
 	compare(reported, history.SourceJsz, "The nodes report the same sequences and bytes for "+which)
 }
 
-func (c *claims) ofFailures() {
+// addFailedPublishClaim adds the claim on the number of failed publishes. If the plan sets no
+// limit, the claim is informational.
+func (c *claimBuilder) addFailedPublishClaim() {
 	if !slices.ContainsFunc(c.all, func(s *stream) bool { return s.published }) {
 		return
 	}
@@ -241,11 +265,12 @@ func (c *claims) ofFailures() {
 	c.made = append(c.made, claim)
 }
 
-// ofGaps measures how long the consumers with readers stand still.
-func (c *claims) ofGaps() {
+// addDeliveryGapClaim adds the claim on how long a consumer that is being read may go without a
+// delivery. If the plan sets no limit, the claim is informational.
+func (c *claimBuilder) addDeliveryGapClaim() {
 	gap := check.DeliveryGap{Consumers: map[string][]string{}, MaxSeconds: c.DeliveryGap.Seconds()}
 	for _, s := range c.all {
-		if c.described(s).last.Status == "" { // the run did not get so far
+		if c.describe(s).last.Status == "" { // the run ended before the stream was described
 			continue
 		}
 		gap.Consumers[s.Target] = slices.Clone(s.consumed)
@@ -253,11 +278,11 @@ func (c *claims) ofGaps() {
 			gap.Consumers[s.Target] = append(gap.Consumers[s.Target], c.appStream(s).Readers...)
 		}
 	}
-	for _, s := range c.ofApp {
+	for _, s := range c.appStreams {
 		gap.Consumers[s.Target] = s.Readers
-		own := c.all.first(func(own *stream) bool { return own.Target == s.Name })
-		if own != nil && s.Status != "" && inventory.Taken(c.h, s.Target) { // test clients wait for its messages too
-			gap.Consumers[s.Target] = slices.Concat(s.Readers, own.consumed)
+		planned := c.all.first(func(planned *stream) bool { return planned.Target == s.Name })
+		if planned != nil && s.Status != "" && inventory.Taken(c.h, s.Target) { // test clients wait for its messages too
+			gap.Consumers[s.Target] = slices.Concat(s.Readers, planned.consumed)
 		}
 	}
 	maps.DeleteFunc(gap.Consumers, func(_ string, names []string) bool { return len(names) == 0 })

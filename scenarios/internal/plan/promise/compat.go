@@ -8,16 +8,19 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Releases up to 0.4.0 compared fewer replicas. This file has their rules, for the runs that they stored.
+// Releases up to 0.4.0 compared the replicas' files for fewer kinds of stream. This file keeps their
+// rules, so that a run stored by one of those releases still yields the claims that it made.
 
-// wasOnlyReported reports whether the stream's files were left out.
+// wasOnlyReported reports whether those releases compared only the state that the nodes reported
+// for the stream, and not its files.
 func (d description) wasOnlyReported(h *history.History) bool {
 	agesOut := d.Age > 0 && d.Age < h.End()
 	buffers := d.Mirror != nil && d.filesEndEarly(h.Replicas)
-	return d.consumes() || d.TTL || agesOut || buffers
+	return d.removesOnAck() || d.TTL || agesOut || buffers
 }
 
-// filesEndEarly reports whether a node had the end of the stream only in memory and in its Raft log.
+// filesEndEarly reports whether some node's undamaged files end before the last sequence that the
+// node reported. The remaining messages were only in its memory and its Raft log.
 func (d description) filesEndEarly(replicas []history.Replica) bool {
 	reported := map[string]uint64{}
 	for _, r := range replicas {
@@ -31,8 +34,9 @@ func (d description) filesEndEarly(replicas []history.Replica) bool {
 	})
 }
 
-// expiredDuringRead reports whether messages expired while the nodes were asked, one after the other.
-func (c *claims) expiredDuringRead(s *stream, d description) bool {
+// expiredDuringRead reports whether a message was due to expire around the time when the nodes
+// reported their state. The nodes are queried one after another, so their answers may then differ.
+func (c *claimBuilder) expiredDuringRead(s *stream, d description) bool {
 	const readingTime = 2 * time.Second
 	var readAt int64
 	for _, r := range c.h.Replicas {
@@ -42,8 +46,8 @@ func (c *claims) expiredDuringRead(s *stream, d description) bool {
 	}
 	return readAt > 0 && slices.ContainsFunc(c.h.Ops, func(op history.Op) bool {
 		published := op.Target == s.Target && op.Kind == history.Publish
-		life := cmp.Or(op.TTL, d.Age)
-		expired := life > 0 && time.Duration(op.Invoke+life-readAt).Abs() < readingTime
+		lifetime := cmp.Or(op.TTL, d.Age)
+		expired := lifetime > 0 && time.Duration(op.Invoke+lifetime-readAt).Abs() < readingTime
 		return expired && (published || len(s.origins) > 0)
 	})
 }

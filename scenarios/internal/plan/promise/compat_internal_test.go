@@ -23,14 +23,14 @@ func TestOldRunsKeepTheirClaimsAboutReplicas(t *testing.T) {
 		"expiry during the read": {ttls, 9, 10e9, "Whether the replicas"},
 	} {
 		described := history.Metadata{Target: "S", Config: c.config, Use: &history.Use{Group: "A/S"}}
-		run := &claims{all: streams{{Observed: workload.Observed{Target: "S"}}}, h: &history.History{
+		run := &claimBuilder{all: streams{{Observed: workload.Observed{Target: "S"}}}, h: &history.History{
 			Events: []history.Event{history.MetadataEvent("last", described)},
 			Ops:    []history.Op{{Kind: history.Publish, Target: "S", TTL: c.ttl}},
 			Replicas: []history.Replica{
 				{Target: "A/S", Source: history.SourceJsz, Last: 9, Msgs: 1, At: 10e9},
 				{Target: "A/S", Source: history.SourceBlocks, Last: c.filesEnd}}}}
-		run.ofReplicas(false)
-		said := run.unexamined
+		run.addReplicaClaims(false)
+		said := run.notChecked
 		for _, claim := range run.made {
 			said = append(said, claim.Text)
 		}

@@ -7,7 +7,8 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// description is the part of a stream's last configuration that decides which claims are made.
+// A description holds the parts of a stream's final configuration and state that determine which
+// claims are made.
 type description struct {
 	Subjects   []string `json:"subjects"`
 	Storage    string   `json:"storage"`
@@ -23,17 +24,18 @@ type description struct {
 	Sealed        bool      `json:"sealed"`
 	Mirror        *struct{} `json:"mirror"`
 
-	group string // its name in the record of replicas
-	gone  bool
-	last  history.Metadata
+	group string           // the stream's name in history.Replica.Target
+	gone  bool             // the stream did not exist when it was last described
+	last  history.Metadata // the last description that an observer recorded
 }
 
-// described returns the configuration of the plan where the record has none.
-func (c *claims) described(s *stream) (d description) {
+// describe returns the stream's last description in the history. If the history has no
+// configuration for the stream, it uses the plan's.
+func (c *claimBuilder) describe(s *stream) (d description) {
 	d.group = s.Use.Account + "/" + s.Use.Name
 	var config []byte
 	if s.object != nil {
-		config, _ = json.Marshal(s.object.StreamConfig) // it was read from JSON
+		config, _ = json.Marshal(s.object.StreamConfig) // cannot fail: the configuration was decoded from JSON
 	}
 	for _, e := range c.h.Events {
 		if m, ok := e.Metadata(); ok && m.Target == s.Target && m.Use != nil {
@@ -41,20 +43,22 @@ func (c *claims) described(s *stream) (d description) {
 			d.group, d.gone, config = m.Use.Group, m.Status == history.StreamAbsent, []byte(cmp.Or(m.Config, string(config)))
 		}
 	}
-	_ = json.Unmarshal(config, &d) // without one it has no limits
+	_ = json.Unmarshal(config, &d) // a missing configuration means no limits
 	return d
 }
 
-// removes reports whether the stream removes messages by itself.
-func (d description) removes() bool {
-	return d.consumes() || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
+// removesMessages reports whether the stream's retention policy, limits or TTLs can remove
+// messages.
+func (d description) removesMessages() bool {
+	return d.removesOnAck() || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
 }
 
-func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }
+// removesOnAck reports whether the stream has work queue or interest retention.
+func (d description) removesOnAck() bool { return d.Retention != "" && d.Retention != "limits" }
 
-// expires reports whether a configuration, as JSON, lets messages expire.
-func expires(config string) bool {
+// canExpire reports whether a JSON stream configuration lets messages expire.
+func canExpire(config string) bool {
 	var d description
-	_ = json.Unmarshal([]byte(config), &d) // without one nothing expires
+	_ = json.Unmarshal([]byte(config), &d) // a missing configuration means no expiry
 	return d.Age > 0 || d.TTL
 }

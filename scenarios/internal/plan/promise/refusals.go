@@ -8,23 +8,23 @@ import (
 )
 
 const (
-	// errNotStored is how the record has the answer of a full stream to a publish.
+	// errNotStored is the error that the history records for a publish that a full stream rejected.
 	errNotStored = "nats:10077"
-	// recordBytes is more than the bytes that a store adds to a message.
-	recordBytes = 40
+	// recordOverhead is a generous estimate of the bytes that the store adds to each message.
+	recordOverhead = 40
 )
 
-// Refuses returns why the stream of a workload had to refuse publishes in a run, or "". A time
-// without acknowledgements is then no outage.
+// Refuses returns why the named stream was right to reject publishes during the run, or "" if there
+// is no such reason. With a reason, a period without acks does not count as an outage.
 func (p Promises) Refuses(r *engine.Run, name string) (why string) {
-	c := &claims{Promises: p, all: p.streams()}
+	c := &claimBuilder{Promises: p, all: p.streams()}
 	s := c.all.first(func(s *stream) bool { return s.Target == name })
 	if s == nil {
 		return ""
 	}
 	r.Rec.Last(func(h *history.History) {
 		c.h = h
-		switch d := c.described(s); {
+		switch d := c.describe(s); {
 		case d.gone && c.wasEmptied(s):
 			why = "a step deleted it"
 		case d.Sealed:
@@ -36,20 +36,22 @@ func (p Promises) Refuses(r *engine.Run, name string) (why string) {
 	return why
 }
 
-// mayHaveBeenFull reports whether a stream refused publishes, and its limits explain that. They do
-// not if it has room at the end, and nothing made that room only after the publishers had stopped.
-func (c *claims) mayHaveBeenFull(s *stream, d description) bool {
-	var refused int64 // the bytes of the largest one
+// mayHaveBeenFull reports whether the stream rejected publishes and its limits can explain that.
+// The history shows the stream's final size, so a stream with room at the end qualifies only if it
+// has a per-subject limit, or if the room may have appeared after the publishers stopped: through
+// expiry, or through a consumer that is read only at the end.
+func (c *claimBuilder) mayHaveBeenFull(s *stream, d description) bool {
+	var rejectedBytes int64 // the stored size of the largest rejected message
 	for _, op := range c.h.Ops {
 		if op.Target == s.Target && op.Err == errNotStored {
-			refused = max(refused, int64(op.Bytes)+recordBytes)
+			rejectedBytes = max(rejectedBytes, int64(op.Bytes)+recordOverhead)
 		}
 	}
-	if d.Discard != "new" || refused == 0 {
+	if d.Discard != "new" || rejectedBytes == 0 {
 		return false
 	}
-	full := d.Msgs > 0 && int64(d.last.Msgs) >= d.Msgs || d.Bytes > 0 && int64(d.last.Bytes)+refused > d.Bytes
+	full := d.Msgs > 0 && int64(d.last.Msgs) >= d.Msgs || d.Bytes > 0 && int64(d.last.Bytes)+rejectedBytes > d.Bytes
 	readLate := slices.ContainsFunc(s.consumers, func(name string) bool { return !slices.Contains(s.consumed, name) })
-	emptied := d.Age > 0 || d.TTL || d.consumes() && readLate
+	emptied := d.Age > 0 || d.TTL || d.removesOnAck() && readLate
 	return full || d.NewPerSubject || emptied && max(d.Msgs, d.Bytes) > 0
 }

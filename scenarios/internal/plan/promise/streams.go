@@ -15,35 +15,39 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// stream is what a plan says about one stream.
+// This file works out, from the plan alone, which streams are observed and how each one is used:
+// who writes to it, which consumers it has, and which streams it copies from.
+
+// A stream holds what the plan says about one observed stream.
 type stream struct {
 	workload.Observed
 
-	object    *workload.Object // nil for one that a workload creates
-	consumers []string         // of the user
-	consumed  []string         // those of them that are read during the run
-	origins   []workload.Origin
-	plain     bool // a workload records it under its name alone
-	written   bool // by test clients
-	published bool // by those of publish or fill
-	plainly   bool // by a workload with claims of its own, whose publishes the ledger can account for
-	deletes   bool // a workload deletes keys, which the ledger does not follow
-	claimed   bool // one of these claims stands as it is
+	object      *workload.Object  // the user's definition; nil if a workload creates the stream
+	consumers   []string          // the consumers that the plan declares or that its steps create
+	consumed    []string          // the consumers that workloads read during the run
+	origins     []workload.Origin // the streams that it mirrors or sources
+	bareName    bool              // a workload records it without account or domain
+	written     bool              // test clients write to it
+	published   bool              // the publish or fill workload writes to it
+	publishOnly bool              // one of publishOnlyWorkloads writes to it
+	deletes     bool              // a workload deletes keys, which the checkers' ledger does not track
+	claimed     bool              // a workload's claim about it was kept unchanged
 }
 
 type streams []*stream
 
-// place identifies a stream. Accounts and domains have names of their own.
-type place struct{ name, account, domain string }
+// A streamID identifies a stream. A name is unique only within an account and a JetStream domain.
+type streamID struct{ name, account, domain string }
 
-func (s *stream) place() place { return place{s.Use.Name, s.Use.Account, s.Use.Domain} }
+func (s *stream) streamID() streamID { return streamID{s.Use.Name, s.Use.Account, s.Use.Domain} }
 
-func (all streams) find(at place) *stream {
-	return all.first(func(s *stream) bool { return s.place() == at })
+func (all streams) find(at streamID) *stream {
+	return all.first(func(s *stream) bool { return s.streamID() == at })
 }
 
-func (all streams) first(fits func(*stream) bool) *stream {
-	if i := slices.IndexFunc(all, fits); i >= 0 {
+// first returns the first stream that matches, or nil.
+func (all streams) first(matches func(*stream) bool) *stream {
+	if i := slices.IndexFunc(all, matches); i >= 0 {
 		return all[i]
 	}
 	return nil
@@ -51,37 +55,42 @@ func (all streams) first(fits func(*stream) bool) *stream {
 
 func (p Promises) layout() cluster.Topology { return cluster.Spec{Topology: p.Topology}.Layout() }
 
-// place is that of a stream as the clients of a cluster or node see it.
-func (p Promises) place(name, account, at string) place {
-	return place{name, cmp.Or(account, p.Account), load.Home(p.layout(), at).Domain}
+// streamID identifies the stream that clients connected to the cluster or node at reach under the
+// given name.
+func (p Promises) streamID(name, account, at string) streamID {
+	return streamID{name, cmp.Or(account, p.Account), load.Home(p.layout(), at).Domain}
 }
 
-// homes has for each workload the cluster or node at which its stream is created.
+// homes returns, for each workload, the cluster or node at which its stream is created.
 func (p Promises) homes() []string {
 	return load.Places(p.Workloads, load.Context{Topology: p.Topology, Account: p.Account, Objects: p.Objects})
 }
 
-// objects gives streams the cluster of their placement, and consumers the place of their stream.
+// objects returns the plan's objects with their locations resolved. A stream gets the cluster that
+// its placement selects. A consumer inherits its stream's account and cluster, if only one stream
+// matches.
 func (p Promises) objects() []workload.Object {
 	objects := slices.Clone(p.Objects)
 	for i, o := range objects {
 		objects[i], _ = o.PlacedIn(p.layout())
 	}
 	for i, o := range objects {
-		of := slices.DeleteFunc(slices.Clone(objects), func(s workload.Object) bool {
+		parents := slices.DeleteFunc(slices.Clone(objects), func(s workload.Object) bool {
 			return s.StreamConfig == nil || s.Stream != o.Stream || o.Account != "" && cmp.Or(s.Account, p.Account) != o.Account
 		})
-		if o.ConsumerConfig != nil && len(of) == 1 {
-			objects[i].Account, objects[i].Cluster = of[0].Account, cmp.Or(o.Cluster, of[0].Cluster)
+		if o.ConsumerConfig != nil && len(parents) == 1 {
+			objects[i].Account, objects[i].Cluster = parents[0].Account, cmp.Or(o.Cluster, parents[0].Cluster)
 		}
 	}
 	return objects
 }
 
-// streams lists the user's streams, and then those that workloads create and leave as they are.
+// streams returns the streams to observe: the user's streams, followed by some that workloads
+// create. A workload's stream is included if the workload leaves its configuration alone, if
+// another stream copies it, or if the workload only writes to it and a step acts on it.
 func (p Promises) streams() (all streams) {
 	add := func(name, account, at string) *stream {
-		where := p.place(name, account, at)
+		where := p.streamID(name, account, at)
 		if all.find(where) == nil {
 			all = append(all, &stream{Observed: workload.Observed{Scope: workload.Scope{Account: account, At: at},
 				DescribeOnly: true, Use: history.Use{Name: name, Account: where.account, Domain: where.domain,
@@ -101,55 +110,59 @@ func (p Promises) streams() (all streams) {
 	for i, home := range p.homes() {
 		w := p.Workloads[i]
 		d, _ := load.Lookup(w.Do)
-		if mirror := load.MirrorOf(w.Stream()); d.Name == load.Mirror && (p.isTarget(w.Stream()) || p.isTarget(mirror)) {
-			s := add(mirror, w.Account, home) // the workload's own claim knows no operator actions
-			s.origins, s.plain, s.DescribeOnly = []workload.Origin{{Name: w.Stream()}}, true, false
+		if mirror := load.MirrorOf(w.Stream()); d.Name == load.Mirror &&
+			(p.isStepTarget(w.Stream()) || p.isStepTarget(mirror)) {
+			s := add(mirror, w.Account, home) // the workload's own claim does not allow for operator actions
+			s.origins, s.bareName, s.DescribeOnly = []workload.Origin{{Name: w.Stream()}}, true, false
 		}
-		listed := all.find(p.place(w.Stream(), w.Account, home)) != nil
-		onlyWrites := slices.Contains(plainWriters, d.Name) || d.To == load.ToStore || d.To == load.ToBucket
-		writesToTarget := onlyWrites && p.isTarget(w.Stream())
-		if listed || slices.Contains(steadyWriters, d.Name) || all.copies(w.Stream()) || writesToTarget {
-			add(w.Stream(), w.Account, home).usedBy(d, w)
+		listed := all.find(p.streamID(w.Stream(), w.Account, home)) != nil
+		onlyWrites := slices.Contains(publishOnlyWorkloads, d.Name) || d.To == load.ToStore || d.To == load.ToBucket
+		writesToTarget := onlyWrites && p.isStepTarget(w.Stream())
+		if listed || slices.Contains(steadyWriters, d.Name) || all.isOrigin(w.Stream()) || writesToTarget {
+			add(w.Stream(), w.Account, home).addWorkload(d, w)
 		}
 	}
 	for _, s := range all {
-		s.follow(p.Steps, all)
-		s.Operated = p.isTarget(s.Use.Name)
+		s.applySteps(p.Steps, all)
+		s.Operated = p.isStepTarget(s.Use.Name)
 		s.DescribeOnly = s.DescribeOnly && !s.Operated
-		s.Use.Shared = s.Use.Shared || p.feeds(s, all)
+		s.Use.Shared = s.Use.Shared || p.hasIndirectWriters(s, all)
 		if !p.App {
 			s.Use.Read = slices.Clone(s.consumers)
 		}
 	}
-	all.name()
-	all.connect()
+	all.assignTargets()
+	all.resolveOrigins()
 	return all
 }
 
-// isTarget reports whether a step may change a stream of that name, or one of its consumers.
-func (p Promises) isTarget(stream string) bool {
+// isStepTarget reports whether a step may change a stream of that name, or one of its consumers.
+func (p Promises) isStepTarget(stream string) bool {
 	return slices.ContainsFunc(p.Steps, func(s engine.StepSpec) bool {
 		d, _ := faults.Lookup(s.Verb)
 		return s.Target.Stream == stream && (d.On == faults.OnStream || d.On == faults.OnConsumer)
 	})
 }
 
-// steadyWriters are the workloads that neither change nor delete their stream.
+// steadyWriters are the workloads that neither reconfigure nor delete their stream.
 var steadyWriters = []string{load.Publish, load.Fill, load.Append, load.WorkQueue, load.KeyValue, "expiry"}
 
-// plainWriters are the workloads that only publish, apart from publish and fill.
-var plainWriters = []string{load.Append, load.WorkQueue, load.Refusals, load.Interest, load.PriorityGroups,
+// publishOnlyWorkloads are the workloads, other than publish and fill, whose only writes are
+// publishes. They make their own claims, but the general accounting of messages also works for
+// them.
+var publishOnlyWorkloads = []string{load.Append, load.WorkQueue, load.Refusals, load.Interest, load.PriorityGroups,
 	load.Mirror, "expiry"}
 
-// copies reports whether a stream has an origin of that name.
-func (all streams) copies(name string) bool {
+// isOrigin reports whether any stream mirrors or sources a stream of that name.
+func (all streams) isOrigin(name string) bool {
 	return nil != all.first(func(s *stream) bool {
 		return slices.ContainsFunc(s.origins, func(o workload.Origin) bool { return o.Name == name })
 	})
 }
 
-func (s *stream) usedBy(d load.Definition, w load.Spec) {
-	s.plain = s.plain || d.Name != load.Consume
+// addWorkload records how a workload uses the stream.
+func (s *stream) addWorkload(d load.Definition, w load.Spec) {
+	s.bareName = s.bareName || d.Name != load.Consume
 	switch {
 	case d.Name == load.Consume:
 		_, consumer, _ := strings.Cut(w.To, "/")
@@ -157,24 +170,24 @@ func (s *stream) usedBy(d load.Definition, w load.Spec) {
 	case d.Name == load.Publish || d.Name == load.Fill:
 		s.written, s.published, s.DescribeOnly = true, true, false
 	case !d.Has(load.Reads):
-		s.written, s.Use.Shared = true, true // the ledger does not know all that it writes
+		s.written, s.Use.Shared = true, true // the checkers' ledger does not see all of this workload's writes
 		if d.To == load.ToBucket || d.To == load.ToStore {
 			s.Use.Bucket = cmp.Or(w.To, d.Default)
 		}
 		s.deletes = s.deletes || d.Name == load.KeyRemoval
-		s.plainly = slices.Contains(plainWriters, d.Name)
-		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // it only counts its messages
+		s.publishOnly = slices.Contains(publishOnlyWorkloads, d.Name)
+		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // expiry only counts its messages
 		if d.Name == load.WorkQueue {
 			s.consumed = append(s.consumed, workload.Durable)
 		}
 	}
 }
 
-// follow adds the consumers and the origins that steps give the stream.
-func (s *stream) follow(steps []engine.StepSpec, all streams) {
+// applySteps adds the consumers and origins that the plan's steps give the stream.
+func (s *stream) applySteps(steps []engine.StepSpec, all streams) {
 	for _, step := range steps {
 		t := step.Target
-		if !s.isMeant(t.Stream, t.Account, t.Domain, all) {
+		if !s.matchesTarget(t.Stream, t.Account, t.Domain, all) {
 			continue
 		}
 		if step.Verb == "create-consumer" && !slices.Contains(s.consumers, t.Consumer) {
@@ -186,29 +199,32 @@ func (s *stream) follow(steps []engine.StepSpec, all streams) {
 	}
 }
 
-// originsSetBy reads only the mirror and the sources: other settings of a step, such as a duration
-// in words, need not be JSON of the JetStream API.
+// originsSetBy returns the mirror and sources that a step configures. It decodes only these two
+// settings, because others need not be valid JetStream API JSON: a duration may be written as text.
 func originsSetBy(step engine.StepSpec) []workload.Origin {
 	var args struct {
 		Set struct{ Mirror, Sources json.RawMessage }
 	}
 	var edit workload.Object
-	_ = json.Unmarshal(step.Args, &args) // the step reports wrong parameters
+	_ = json.Unmarshal(step.Args, &args) // the step itself reports invalid arguments
 	if b, err := json.Marshal(args.Set); err != nil || json.Unmarshal(b, &edit.StreamConfig) != nil {
 		return nil
 	}
 	return edit.Origins()
 }
 
-// isMeant reports whether the target of a step is the stream.
-func (s *stream) isMeant(name, account, domain string, all streams) bool {
-	meant := func(o *stream) bool { return o.Use.IsNamed(name, account) && o.Use.IsIn(domain) }
-	return meant(s) || s.Use.IsNamed(name, account) && all.first(meant) == nil
+// matchesTarget reports whether a step's target refers to s. If no stream matches in name, account
+// and domain, the domain is ignored.
+func (s *stream) matchesTarget(name, account, domain string, all streams) bool {
+	matches := func(o *stream) bool { return o.Use.IsNamed(name, account) && o.Use.IsIn(domain) }
+	return matches(s) || s.Use.IsNamed(name, account) && all.first(matches) == nil
 }
 
-// feeds reports whether a stream republishes to subjects of s, or a workload sends to them. So do
-// the writers of a stream in another domain that has some of these subjects too.
-func (p Promises) feeds(s *stream, all streams) bool {
+// hasIndirectWriters reports whether s may store messages that were not addressed to it. That
+// happens when its subjects overlap with a republish destination, with the subject of a core NATS
+// workload, or with another stream of the account that test clients write to, such as one in
+// another domain.
+func (p Promises) hasIndirectWriters(s *stream, all streams) bool {
 	var sent []string
 	for _, o := range all {
 		if o != s && o.written && o.object != nil && o.Use.Account == s.Use.Account {
@@ -232,15 +248,17 @@ func (p Promises) feeds(s *stream, all streams) bool {
 	return s.object != nil && subject.Overlap(s.object.Subjects, sent)
 }
 
-// name gives each stream its target in the record. Workloads record plain names, so of several
-// streams with one name the one that they use keeps it. Package load refuses a second one.
-func (all streams) name() {
+// assignTargets gives each stream a unique name in the history. Workloads record the bare stream
+// name, so among streams of the same name, the one that a workload uses keeps it. The others become
+// "ORDERS in leaf" or "ACCOUNT/ORDERS", for example. Package load rejects workloads on two streams
+// of the same name.
+func (all streams) assignTargets() {
 	for _, s := range all {
 		same := slices.DeleteFunc(slices.Clone(all), func(o *stream) bool { return o.Use.Name != s.Use.Name })
-		plain := cmp.Or(same.first(func(o *stream) bool { return o.plain }), same[0])
+		bareName := cmp.Or(same.first(func(o *stream) bool { return o.bareName }), same[0])
 		switch s.Target = s.Use.Name; {
-		case s == plain:
-		case s.Use.Domain != plain.Use.Domain && s.Use.Account == plain.Use.Account:
+		case s == bareName:
+		case s.Use.Domain != bareName.Use.Domain && s.Use.Account == bareName.Use.Account:
 			s.Target += " in " + cmp.Or(s.Use.Domain, "the hub")
 		default:
 			s.Target = strings.TrimSuffix(s.Use.Account+"/"+s.Target+" in "+s.Use.Domain, " in ")
@@ -248,8 +266,9 @@ func (all streams) name() {
 	}
 }
 
-// connect resolves the origins.
-func (all streams) connect() {
+// resolveOrigins maps each stream's origins to their targets, and makes the observers record the
+// messages of those origins.
+func (all streams) resolveOrigins() {
 	for _, s := range all {
 		s.Use.Origins = map[string]string{}
 		for _, o := range s.origins {
@@ -260,10 +279,12 @@ func (all streams) connect() {
 	}
 }
 
-// originOf returns the stream that an origin of s is, or nil. The prefix of an API that another
-// account exports can be anything, so such an origin is the only other stream of its name.
+// originOf returns the stream that o, an origin of s, refers to, or nil if it is unknown. An API
+// prefix of the form $JS.<domain>.API names a domain. A prefix imported from another account can be
+// anything, so in that case o resolves only if exactly one stream in another account or domain has
+// its name.
 func (all streams) originOf(s *stream, o workload.Origin) *stream {
-	at := place{o.Name, s.Use.Account, s.Use.Domain}
+	at := streamID{o.Name, s.Use.Account, s.Use.Domain}
 	if o.API == "" {
 		return all.find(at)
 	}

@@ -11,8 +11,13 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// UnlessRefused returns the claims as they are, unless the server refused a call that test clients need. It then
-// adds one that cannot pass, and leaves out those that fail for lack of that call. Any other failure stands.
+// UnlessRefused adjusts the claims of a run in which the server refused an API call that the test
+// clients need. Other runs keep their claims.
+//
+// If the server refuses a consumer's pulls, for example, a claim that messages are delivered would
+// fail and blame the wrong thing. UnlessRefused reports such claims as not checked, and adds a
+// "calls-accepted" claim that cannot pass. Failures that a refusal does not explain, such as a lost
+// message, are kept.
 func UnlessRefused(r *engine.Run, claims []reports.Claim) []reports.Claim {
 	var kept, unserved []reports.Claim
 	r.Rec.Last(func(h *history.History) {
@@ -22,7 +27,7 @@ func UnlessRefused(r *engine.Run, claims []reports.Claim) []reports.Claim {
 				check.Preconditions{MinOps: -1, Accepted: true}))
 		}
 		for _, c := range claims {
-			if isAboutRefused(c.Spec, refusals) && lacksService(c.Spec, h) {
+			if mayDependOnRefused(c.Spec, refusals) && failsForLackOfService(c.Spec, h) {
 				unserved = append(unserved, c)
 			} else {
 				kept = append(kept, c)
@@ -35,20 +40,21 @@ func UnlessRefused(r *engine.Run, claims []reports.Claim) []reports.Claim {
 	return kept
 }
 
-// withoutTestClients are the checkers of what servers and applications do by themselves.
-var withoutTestClients = []string{check.CatchUp{}.Name(), check.StreamCopy{}.Name(), check.Converged{}.Name(),
+// independentCheckers check what servers and applications do without the test clients, so a refused
+// call cannot explain their failures.
+var independentCheckers = []string{check.CatchUp{}.Name(), check.StreamCopy{}.Name(), check.Converged{}.Name(),
 	check.Application{}.Name()}
 
-// isAboutRefused reports whether a claim may depend on one of the calls.
-func isAboutRefused(spec check.Spec, refusals []history.Refusal) bool {
-	if slices.Contains(withoutTestClients, spec.Checker) {
+// mayDependOnRefused reports whether a claim may depend on one of the refused calls.
+func mayDependOnRefused(spec check.Spec, refusals []history.Refusal) bool {
+	if slices.Contains(independentCheckers, spec.Checker) {
 		return false
 	}
 	var about struct {
 		Target  string
 		Targets []string
 	}
-	_ = json.Unmarshal(spec.Params, &about) // a checker without these is about all
+	_ = json.Unmarshal(spec.Params, &about) // a checker without these fields covers all targets
 	if about.Target != "" {
 		about.Targets = append(about.Targets, about.Target)
 	}
@@ -57,8 +63,9 @@ func isAboutRefused(spec check.Spec, refusals []history.Refusal) bool {
 	})
 }
 
-// lacksService reports whether a claim fails because clients did not get something.
-func lacksService(spec check.Spec, h *history.History) bool {
+// failsForLackOfService reports whether a claim fails because of an outage or because messages were
+// not delivered.
+func failsForLackOfService(spec check.Spec, h *history.History) bool {
 	result, err := spec.Run(h)
 	if err != nil || result.Verdict != check.Fail {
 		return false
