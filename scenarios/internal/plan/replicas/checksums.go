@@ -15,11 +15,15 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// copyAttempts is how often the files of a running node are copied. It may remove one meanwhile.
+// copyAttempts limits the attempts to copy and read a running node's store. An attempt can fail
+// because the node removes a file during the copy.
 const copyAttempts = 5
 
-// VerifyChecksums records the replicas with wrong checksums, on the nodes whose data a fault has damaged. It belongs
-// before the end of a run, which drains work queues and waits until short-lived messages have expired.
+// VerifyChecksums returns a step that records the replicas with bad checksums, on every node that
+// was hit by a fault that loses data.
+//
+// Run it before the final steps of a run. They drain work queues and wait for short-lived messages
+// to expire, which would remove the damaged records.
 func VerifyChecksums() engine.Step {
 	return engine.Do("verify the checksums of damaged nodes", func(ctx context.Context, r *engine.Run) error {
 		var faults []history.FaultRun
@@ -35,10 +39,11 @@ func VerifyChecksums() engine.Step {
 	})
 }
 
+// recordDamaged adds the node's replicas that have bad records to the history.
 func recordDamaged(ctx context.Context, r *engine.Run, n cluster.Node) {
-	found, err := readRunning(ctx, n)
+	found, err := readRunningStore(ctx, n)
 	for i := 1; i < copyAttempts && err != nil; i++ {
-		found, err = readRunning(ctx, n)
+		found, err = readRunningStore(ctx, n)
 	}
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
 		r.Note("cannot read the files of a running node", err.Error(), n.ID())
@@ -52,7 +57,9 @@ func recordDamaged(ctx context.Context, r *engine.Run, n cluster.Node) {
 	}
 }
 
-func readRunning(ctx context.Context, n cluster.Node) (_ []history.Replica, err error) {
+// readRunningStore copies a running node's store to a temporary directory and reads the replicas
+// from the copy.
+func readRunningStore(ctx context.Context, n cluster.Node) (_ []history.Replica, err error) {
 	storage, ok := n.(cluster.Storage)
 	if !ok {
 		return nil, store.ErrNoStore

@@ -1,4 +1,11 @@
-// Package replicas compares the replicas of streams at the end of a run.
+// Package replicas provides the steps and the claim that compare a stream's replicas at the end of
+// a run.
+//
+// The history describes each replica from two sources: the state that its node reports
+// ([history.SourceJsz]) and the contents of its message block files ([history.SourceBlocks]).
+// Comparing the files is the stronger check, because it covers the messages and their checksums.
+// But the files of a running node can legitimately lag behind its memory, so such streams are left
+// out of the file comparison and reported as not checked.
 package replicas
 
 import (
@@ -19,14 +26,15 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// Files are the streams whose files must agree, as ACCOUNT/STREAM.
+// Files selects the streams whose replicas must have the same messages on disk.
 type Files struct {
-	Targets   []string
-	MayLag    []string // those targets whose files may be behind what their node reports
-	Generated bool     // also the streams of package generate; then any may lag
+	Targets   []string // as ACCOUNT/STREAM
+	MayLag    []string // the targets whose files may lag behind the state that their node reports
+	Generated bool     // adds the streams created by package generate, and lets every target lag
 }
 
-// Claims returns none if nothing can be compared.
+// Claims returns the claim that the replicas' files agree. It returns nil if there is only one
+// node, if the cluster has not converged, or if no stream is left to compare.
 func (f Files) Claims(r *engine.Run) []reports.Claim {
 	c := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true, Configured: f.Generated,
 		Targets: slices.Clone(f.Targets), Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
@@ -36,17 +44,17 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 	if c.Nodes == 1 {
 		return nil
 	}
-	if !convergedLast(r) {
+	if !lastWaitConverged(r) {
 		r.NotExamined("The files of replicas, because the cluster has not converged.")
 		return nil
 	}
-	all := len(c.Targets)
+	targetCount := len(c.Targets)
 	r.Rec.Last(func(h *history.History) {
 		c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool {
 			return (f.Generated || slices.Contains(f.MayLag, target)) && filesLag(h, target)
 		})
 	})
-	if len(c.Targets) < all {
+	if len(c.Targets) < targetCount {
 		r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
 			"report about them is compared.")
 	}
@@ -57,14 +65,16 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 		"The files of all replicas hold the same messages, every checksum verified.", c)}
 }
 
-// Converge is [engine.Converge], with more time if consumers remove messages. A replica that has missed an
-// ack finds that out at its next periodic check.
+// Converge is like [engine.Converge]. If consumed is set, meaning that acks remove messages from a
+// stream, it first waits up to [check.LateRemoval] longer: a replica that missed an ack only
+// removes the message at its next periodic check.
 func Converge(when string, consumed bool) engine.Step {
 	step := engine.Converge(when)
 	if consumed {
 		step.Do = func(ctx context.Context, r *engine.Run) error {
 			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
 			defer cancel()
+			// The result is ignored, because r.Converge decides whether the step fails.
 			observe.WaitConverged(waiting, r.Cluster, observe.Want{Every: 3 * time.Second})
 			return r.Converge(ctx, when)
 		}
@@ -72,7 +82,7 @@ func Converge(when string, consumed bool) engine.Step {
 	return step
 }
 
-// Record records what each node reports about its streams.
+// Record returns a step that adds the stream state reported by each node to the history.
 func Record() engine.Step {
 	return engine.Do("record the replicas", func(ctx context.Context, r *engine.Run) error {
 		for _, v := range observe.All(ctx, r.Cluster) {
@@ -85,11 +95,11 @@ func Record() engine.Step {
 	})
 }
 
-// convergedLast reports whether the last wait for convergence succeeded.
-func convergedLast(r *engine.Run) (ok bool) {
+// lastWaitConverged reports whether the last wait for convergence succeeded.
+func lastWaitConverged(r *engine.Run) (ok bool) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Events {
-			if c, is := h.Events[i].Convergence(); is {
+			if c, isConvergence := h.Events[i].Convergence(); isConvergence {
 				ok = c.OK
 			}
 		}
@@ -97,13 +107,19 @@ func convergedLast(r *engine.Run) (ok bool) {
 	return ok
 }
 
-// filesLag reports whether the files of a replica differ from what its node reports, and only in harmless ways.
-// A running node may not have flushed yet. It writes no tombstone for what a limit or a catch-up removes.
-// A replay of its Raft log cuts off the tombstones of expired messages.
-// Its index.db may name blocks that it has removed since.
+// filesLag reports whether a replica's files differ from the state that its node reports, in a way
+// that does not indicate damage. The harmless causes are:
+//
+//   - A running node has not flushed its latest messages.
+//   - The server writes no tombstone for messages that a limit or a catch-up removes.
+//   - Replaying the Raft log truncates the tombstones of expired messages.
+//   - index.db refers to blocks that the node has since removed.
+//
+// Files that could not be read also count as lagging. A bad checksum, or a message missing from the
+// middle of the stream, makes filesLag return false, so that the files are compared.
 func filesLag(h *history.History, target string) bool {
 	type size struct{ messages, first, last uint64 }
-	reported, read := map[string]size{}, map[string]size{}
+	reported, onDisk := map[string]size{}, map[string]size{}
 	for _, r := range h.Replicas {
 		switch {
 		case r.Target != target:
@@ -112,21 +128,21 @@ func filesLag(h *history.History, target string) bool {
 		case r.Source == history.SourceJsz:
 			reported[r.Node] = size{r.Msgs, r.First, r.Last}
 		case r.Source == history.SourceBlocks && r.Err == "" && !strings.Contains(r.Damage, "index.db"):
-			read[r.Node] = size{r.Msgs, r.First, r.Last}
+			onDisk[r.Node] = size{r.Msgs, r.First, r.Last}
 		}
 	}
-	for node, files := range read {
-		has := reported[node]
-		unflushed := has.last - min(has.last, files.last)
-		if files.first <= has.first && files.last <= has.last && files.messages+unflushed < has.messages {
-			return false // they lack a message in the middle
+	for node, files := range onDisk {
+		state := reported[node]
+		unflushed := state.last - min(state.last, files.last)
+		if files.first <= state.first && files.last <= state.last && files.messages+unflushed < state.messages {
+			return false // the unflushed tail does not explain all the missing messages
 		}
 	}
-	return !maps.EqualFunc(reported, read, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
+	return !maps.EqualFunc(reported, onDisk, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
 }
 
-// generatedFiles lists the streams that the generator has created, and that end with several replicas
-// in files.
+// generatedFiles returns the streams created by package generate that end the run with file storage
+// and more than one replica.
 func generatedFiles(h *history.History) (targets []string) {
 	created, replicated := map[string]bool{}, map[string]bool{}
 	for i := range h.Ops {
@@ -148,8 +164,9 @@ func generatedFiles(h *history.History) (targets []string) {
 	return targets
 }
 
-// OrElse takes some last steps if the cluster fails a step. One that does not converge may have lost messages too.
-// The scenario's Finally comes before these steps.
+// OrElse wraps step so that, if it fails with [engine.ErrClusterFailed], the scenario's Finally
+// steps and then lastSteps still run. A cluster that does not converge may also have lost messages,
+// which the run would miss if it stopped there. An error from these steps takes precedence.
 func OrElse(step engine.Step, last []engine.Step) engine.Step {
 	do := step.Do
 	step.Do = func(ctx context.Context, r *engine.Run) error {
