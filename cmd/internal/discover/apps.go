@@ -9,15 +9,16 @@ import (
 	"strings"
 )
 
-// applicationSection has the keys about the application.
+// applicationSection holds the experiment's keys that describe the application.
 type applicationSection struct {
 	Compose *composeKeys `yaml:"compose,omitempty"`
 	Apps    []app        `yaml:"apps,omitempty"`
 
-	drafts string   // of 'drive' and 'verify'
-	idle   []string // quoted
+	drafts    string   // commented-out suggestions for 'drive' and 'verify'
+	unchecked []string // quoted service names for 'checks.unjudged'
 }
 
+// composeKeys is the experiment's 'compose' key.
 type composeKeys struct {
 	Files    []string `yaml:"files,flow"`
 	Profiles []string `yaml:"profiles,omitempty,flow"`
@@ -25,6 +26,7 @@ type composeKeys struct {
 	Without  []string `yaml:"without,omitempty,flow"`
 }
 
+// app is the experiment's 'app' key, or an entry of 'apps'.
 type app struct {
 	Name    string `yaml:"name,omitempty"`
 	Go      string `yaml:"go,omitempty"`
@@ -32,50 +34,54 @@ type app struct {
 	Restart string `yaml:"restart,omitempty"`
 }
 
+// addApplications decides what the application is and fills in d.application. It prefers the project's client
+// services. If no service is convincing, it looks for Go programs in the source tree.
 func (d *Draft) addApplications(p *project) {
-	var all []source
+	var targets []workTarget
 	var names, guessed []string
 	services := p.applications()
 	for _, s := range services {
-		all = append(all, p.sourceOf(s))
+		targets = append(targets, p.workTargetOf(s))
 		if slices.Contains(p.guessed, s.name) {
 			guessed = append(guessed, s.name)
 		}
 		names = append(names, s.name)
 	}
 	switch {
-	case p.doc.path == standardInput && len(all) > 0:
-		d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", some(names))
+	case p.doc.path == standardInput && len(targets) > 0:
+		d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", listNames(names))
 		return
 	case p.doc.path == standardInput:
 		return
 	}
-	var programs []source
-	isOwn := func(s service) bool { return s.isSurelyClient() || s.spec.Build != nil || p.codeOf(s).usesNATS }
-	if guessed == nil && !slices.ContainsFunc(services, isOwn) {
+	var programs []workTarget
+	isFirstParty := func(s service) bool { return s.isSurelyClient() || s.spec.Build != nil || p.codeOf(s).usesNATS }
+	if guessed == nil && !slices.ContainsFunc(services, isFirstParty) {
 		programs = d.addPrograms(p)
 	}
 	switch {
 	case len(programs) > 0:
-		all = programs
+		targets = programs
 	case guessed != nil:
 		d.note(Guessed, "the application: %s; the image of %s may have the code in %s, and a run sees whether it connects",
-			some(names), some(guessed), filepath.Base(p.codeRoot())+"/")
-	case len(all) > 0:
-		d.note(Found, "the application: %s", some(names))
+			listNames(names), listNames(guessed), filepath.Base(p.codeRoot())+"/")
+	case len(targets) > 0:
+		d.note(Found, "the application: %s", listNames(names))
 	default:
-		d.noteClients(p)
+		d.noteUnknownApplication(p)
 		return
 	}
-	hasServices := slices.ContainsFunc(p.others, func(s service) bool { return !s.isApart() })
-	if hasServices || slices.ContainsFunc(all, func(s source) bool { return !s.readsURL }) {
+	hasServices := slices.ContainsFunc(p.others, func(s service) bool { return !s.isUntested() })
+	// The 'compose' key is omitted only if there is no service to start and every program reads NATS_URL.
+	if hasServices || slices.ContainsFunc(targets, func(s workTarget) bool { return !s.readsURL }) {
 		d.application.Compose = d.composeKeys(p)
 	}
-	all = append(all, p.otherSources(d.application.Compose)...)
-	d.application.drafts = d.draftDrive(all) + draftVerify(p.others)
+	targets = append(targets, p.otherWorkTargets(d.application.Compose)...)
+	d.application.drafts = d.draftDrive(targets) + draftVerify(p.others)
 }
 
-// projectKeys names the files, the profiles and the servers.
+// projectKeys returns a 'compose' key with the project's files, profiles and servers. A server is written as
+// NAME:PORT:MONITOR_PORT, with trailing default ports omitted.
 func (d *Draft) projectKeys(p *project) *composeKeys {
 	keys := &composeKeys{Profiles: p.profiles}
 	for _, path := range p.paths {
@@ -88,16 +94,19 @@ func (d *Draft) projectKeys(p *project) *composeKeys {
 	return keys
 }
 
-// composeKeys also chooses the services, and reports that choice.
+// composeKeys extends projectKeys with the services to omit and the override file, and reports those choices.
+// It also records which services a run starts but should not check.
 func (d *Draft) composeKeys(p *project) *composeKeys {
 	keys := d.projectKeys(p)
 	keys.Without = d.leaveOut(p)
-	var idle, doubtful []string
+	var unchecked, doubtful []string
 	for _, s := range p.started(keys) {
-		// Infrastructure may have the address of a server and no work for it.
+		// A run expects a connection from each service that has a server address. Infrastructure may have the
+		// address and never use it, so such a service must be exempted.
 		expected := slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
-		if toolImage.MatchString(s.image) || s.role == noClient && expected {
-			idle, d.application.idle = append(idle, s.name), append(d.application.idle, strconv.Quote(s.name))
+		if toolImage.MatchString(s.image) || s.role == notClient && expected {
+			unchecked, d.application.unchecked = append(unchecked, s.name),
+				append(d.application.unchecked, strconv.Quote(s.name))
 		} else if expected && !s.isClient() {
 			doubtful = append(doubtful, s.name)
 		}
@@ -106,18 +115,18 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 		d.note(ToDo, "add %s to 'checks.unjudged' unless they use NATS: a run waits for them to connect",
 			strings.Join(doubtful, ", "))
 	}
-	if len(idle) > 0 {
-		d.note(Guessed, "services that run and are not judged: %s", some(idle))
+	if len(unchecked) > 0 {
+		d.note(Guessed, "services that run and are not judged: %s", listNames(unchecked))
 	}
 	if len(keys.Profiles) > 0 {
-		d.note(Found, "the profiles to start: %s", some(keys.Profiles))
+		d.note(Found, "the profiles to start: %s", listNames(keys.Profiles))
 	}
 	d.noteRestarts(p)
-	d.override(p, keys)
+	d.writeOverride(p, keys)
 	return keys
 }
 
-// started lists the services that a run starts, without the servers. keys may be nil.
+// started returns the services that a run starts, excluding the tested servers. It returns none if keys is nil.
 func (p *project) started(keys *composeKeys) []service {
 	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool {
 		return keys == nil || slices.Contains(keys.Without, s.name)

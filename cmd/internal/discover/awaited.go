@@ -12,22 +12,31 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file handles what a fresh clone lacks. The experiment refers to it, and the report says how to get it.
+// This file handles awaited variables and files: those that a deployment needs but a fresh clone lacks, such as
+// .env or a certificate. The experiment refers to them anyway, and the report tells the user how to supply
+// them.
+//
+// To load such a project at all, the Compose reader assumes a value for each missing variable. An assumed
+// password must not end up in the experiment. For example, if NATS_PASSWORD is unset, "--pass ${NATS_PASSWORD}"
+// keeps its reference, whereas "--port ${PORT}" takes the assumed value.
 
 var (
 	reference = regexp.MustCompile(`\$\{(\w+)\}`)
-	// configVariable matches a comment, a string, or a variable in a configuration of nats-server.
+	// configVariable captures the name of a $VARIABLE in a nats-server configuration. It also matches comments
+	// and quoted strings, without a capture, so that a $ inside them is skipped.
 	configVariable = regexp.MustCompile(`(?m)(?:#|^\s*//).*|"[^"\n]*"|[\s:=\[,]\$([A-Za-z_]\w*)`)
 	loginFlag      = regexp.MustCompile(`^--?(user|pass|auth)$`)
 )
 
-// awaited is what a server's container gets from variables that have no value yet. The zero value awaits nothing.
+// awaited describes the variables of a server's container that have no value yet. The zero value awaits
+// nothing.
 type awaited struct {
-	env     map[string]string // with ${NAME} for each
-	files   []string          // its missing env_files
+	env     map[string]string // the environment, with ${NAME} kept for each awaited variable
+	files   []string          // the container's env_files that do not exist
 	assumed func(name string) (value string, lacking bool)
 }
 
+// lacks reports whether the project has no real value for the variable.
 func (a awaited) lacks(name string) bool {
 	if a.assumed == nil {
 		return false
@@ -36,8 +45,9 @@ func (a awaited) lacks(name string) bool {
 	return lacking
 }
 
-// awaitValues gives a server its command and its variables as they are written, with references.
-func (p *project) awaitValues(s *service, spec types.ServiceConfig) error {
+// restoreReferences gives the server s the command of spec, in which awaited variables still appear as ${NAME},
+// and records spec's environment in s.awaited.
+func (p *project) restoreReferences(s *service, spec types.ServiceConfig) error {
 	image, err := imageOf(spec)
 	if err != nil {
 		return err
@@ -49,7 +59,8 @@ func (p *project) awaitValues(s *service, spec types.ServiceConfig) error {
 	return nil
 }
 
-// variable returns what the container's shell has for a name.
+// variable returns what the container's shell would substitute for $name. The result is ${name} if the variable
+// is awaited or could come from a missing env_file.
 func (c container) variable(name string) string {
 	if value, ok := c.awaited.env[name]; ok {
 		return value
@@ -60,8 +71,10 @@ func (c container) variable(name string) string {
 	return c.env[name]
 }
 
-// assume keeps the references of the login. The other flags decide what the experiment is, so they need values now.
-func (c container) assume(args []string) (known []string) {
+// substituteAssumed replaces the references in args with assumed values, except in --user, --pass and --auth.
+// The other flags shape the experiment, so they need values now. A variable that expands to flags is split into
+// words.
+func (c container) substituteAssumed(args []string) (known []string) {
 	if c.awaited.assumed == nil {
 		return args
 	}
@@ -87,7 +100,8 @@ func (c container) assume(args []string) (known []string) {
 	return known
 }
 
-// withoutEmpty removes what is left of variables that may have further flags.
+// withoutEmpty drops empty arguments, such as an unset variable for optional flags leaves behind. The empty
+// value of a login flag is kept, or the flag would consume the next argument.
 func withoutEmpty(args []string) (kept []string) {
 	for i, word := range args {
 		if word != "" || i > 0 && loginFlag.MatchString(args[i-1]) {
@@ -97,7 +111,8 @@ func withoutEmpty(args []string) (kept []string) {
 	return kept
 }
 
-// referToAwaited replaces the assumed values of a server by references.
+// referToAwaited replaces the assumed values in the environment of s with references, and records which file
+// must define each referenced variable. c is the service that s came from.
 func (d *Draft) referToAwaited(p *project, s *server, c service) {
 	for _, name := range slices.AppendSeq(s.configVariables(), maps.Keys(s.env)) {
 		if value, given := c.awaited.env[name]; given {
@@ -119,11 +134,12 @@ func (d *Draft) referToAwaited(p *project, s *server, c service) {
 	}
 }
 
-// configVariables lists those that the configuration takes from the environment.
+// configVariables returns the variables that the server's configuration uses but does not define, and therefore
+// takes from the environment.
 func (s *server) configVariables() (names []string) {
 	var all []byte
 	for _, file := range append(s.parsed.Includes, s.config) {
-		text, _ := spelling.ReadFile(file, maxFileBytes) // without it no variable is needed
+		text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file uses no variables
 		all = append(append(all, text...), '\n')
 	}
 	for _, m := range configVariable.FindAllSubmatch(all, -1) {
@@ -134,10 +150,11 @@ func (s *server) configVariables() (names []string) {
 	return names
 }
 
-// awaitVariables gives one piece of advice for each file of variables that the test needs.
+// awaitVariables adds one to-do note for each env file that the test needs and that is missing or incomplete.
+// If a missing value does not affect the test, the draft only becomes provisional.
 func (d *Draft) awaitVariables(p *project) {
 	keys := d.application.Compose
-	wanted := maps.Clone(d.secrets.awaited) // the names, by their files
+	wanted := maps.Clone(d.secrets.awaited) // variable names, keyed by the file that must define them
 	want := func(file string, names ...string) { wanted[file] = append(wanted[file], names...) }
 	for _, s := range p.started(keys) {
 		for _, file := range envFilesOf(s.spec) {
@@ -147,7 +164,7 @@ func (d *Draft) awaitVariables(p *project) {
 		}
 	}
 	if keys != nil && p.needsValues {
-		want(p.dotEnv, p.stoodIn...)
+		want(p.dotEnv, p.madeUp...)
 		d.blocked = true
 	}
 	if keys != nil && len(p.unset) > 0 && p.source.Sample(p.dotEnv) != "" {
@@ -156,7 +173,7 @@ func (d *Draft) awaitVariables(p *project) {
 	_, wantsDotEnv := wanted[p.dotEnv]
 	if len(p.unset) > 0 && !wantsDotEnv {
 		d.note(NotFound, "values for %s in %s: they are empty; if you set them, run 'chaos init' again",
-			some(p.unset), p.dotEnv)
+			listNames(p.unset), p.dotEnv)
 		d.provisional = true
 	} else if p.source.Sample(p.dotEnv) != "" && !wantsDotEnv {
 		d.note(NotFound, "%s: the defaults apply; if you create it, run 'chaos init' again", p.dotEnv)
@@ -167,7 +184,7 @@ func (d *Draft) awaitVariables(p *project) {
 	}
 }
 
-// awaitFile asks for a file that the experiment names, unless it is there.
+// awaitFile asks the user to create a file that the experiment refers to, unless the file exists.
 func (d *Draft) awaitFile(file string) {
 	if isFile(file) {
 		return
@@ -176,7 +193,8 @@ func (d *Draft) awaitFile(file string) {
 	d.blocked = true
 }
 
-// await notes what the user must add to the sources. With it they may read differently.
+// await records something that the user must add to the sources. The addition may change what is discovered, so
+// the draft becomes provisional.
 func (d *Draft) await(format string, args ...any) {
 	d.awaited, d.provisional = withNote(d.awaited, ToDo, fmt.Sprintf(format, args...)), true
 }

@@ -14,14 +14,19 @@ import (
 )
 
 // This file chooses the Compose files and profiles that start the servers and their clients.
+//
+// A repository often has several Compose files: a base, overlays, and alternatives for other environments. Each
+// file is first loaded alone. A file with servers is then extended greedily with the profiles and files that
+// add clients, and the first project with the highest completeness wins. For example, if compose.yaml has only
+// NATS and compose.app.yaml adds a worker that connects to it, both files are chosen.
 
-// Limits of what is tried with each file that has servers.
+// Limits on the profiles and additional files that are tried for each file with servers.
 const (
 	maxProfiles = 20
 	maxOverlays = 30
 )
 
-// What a project has, from the least to the most.
+// Levels of a project's completeness, in ascending order.
 const (
 	hasNothing = iota
 	hasServer
@@ -29,7 +34,8 @@ const (
 	hasApplication
 )
 
-func (p *project) has() int {
+// completeness rates how much of a testable deployment p contains. p may be nil.
+func (p *project) completeness() int {
 	switch {
 	case p == nil || len(p.servers) == 0:
 		return hasNothing
@@ -41,13 +47,15 @@ func (p *project) has() int {
 	return hasApplication
 }
 
-// isFragment reports whether a service lacks its image, so that Compose needs another file before these.
+// isFragment reports whether some service has no image, build or provider, which means that the project's files
+// are overlays that need a base file.
 func (p *project) isFragment() bool {
 	return slices.ContainsFunc(p.others, func(s service) bool {
 		return s.spec.Image == "" && s.spec.Build == nil && s.spec.Provider == nil
 	})
 }
 
+// isDefault reports whether Compose would load the file without -f, as it does compose.yaml.
 func (doc document) isDefault() bool {
 	return slices.Contains(cli.DefaultFileNames, filepath.Base(doc.path))
 }
@@ -57,17 +65,17 @@ func (doc document) mentionsNATS() bool {
 	return isCompose && bytes.Contains(bytes.ToLower(doc.text), []byte("nats"))
 }
 
-// candidate is a Compose file, read alone.
+// candidate is a Compose file and the result of loading it without other candidates.
 type candidate struct {
 	document
-	alone *project // nil with an error
+	alone *project // nil if err is set
 	err   error
 }
 
 func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
 	path := doc.path
 	if doc.isDefault() {
-		path = filepath.Dir(path) // with its override, or COMPOSE_FILE
+		path = filepath.Dir(path) // so that Compose also applies the override file or COMPOSE_FILE
 	}
 	p, err := d.code.readProject(ctx, doc, []string{path}, nil)
 	if err == nil {
@@ -76,32 +84,34 @@ func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
 	return candidate{doc, p, err}
 }
 
-// addComposeFiles takes the first of the files that have the most, with what other files add to it.
+// addComposeFiles chooses the most complete project that docs can form, and adds it to the draft. A file that
+// fails to load is an error only if it may have servers and no project is chosen.
 func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
-	var all []candidate
+	var candidates []candidate
 	for _, doc := range docs {
 		if ctx.Err() == nil {
-			all = append(all, d.readCandidate(ctx, doc))
+			candidates = append(candidates, d.readCandidate(ctx, doc))
 		}
 	}
 	var best *project
 	var broken error
-	for _, c := range all {
-		if len(d.sites) > 0 || best.has() == hasApplication {
+	for _, c := range candidates {
+		if len(d.sites) > 0 || best.completeness() == hasApplication {
 			break
 		}
-		mayHaveServers := c.mentionsNATS() || includeSign.Match(c.text)
+		mayHaveServers := c.mentionsNATS() || includePattern.Match(c.text)
 		if c.err != nil && best == nil && mayHaveServers && strings.Contains(filepath.Base(c.path), "compose") {
 			broken = cmp.Or(broken, fmt.Errorf("read %s: %w. Mend that, or name another source with --from",
 				c.path, c.err))
+			// Do not fall back to a later file if the default file is broken.
 			if c.isDefault() {
 				break
 			}
 		}
-		if c.alone.has() == hasNothing || isPart(c, all) {
+		if c.alone.completeness() == hasNothing || isPartOfDefault(c, candidates) {
 			continue
 		}
-		if p := c.alone.withFiles(ctx, all).withGuesses(ctx); p.has() > best.has() {
+		if p := c.alone.withOverlays(ctx, candidates).withGuessedImages(ctx); p.completeness() > best.completeness() {
 			best = p
 		}
 	}
@@ -109,34 +119,34 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 		return broken
 	}
 	if best != nil && d.App == "" {
-		best = d.withNeighbours(ctx, best, all)
+		best = d.withNeighbours(ctx, best, candidates)
 	}
-	d.noteUnused(all, best)
+	d.noteUnused(candidates, best)
 	if best == nil {
 		return nil
 	}
 	return d.addProject(ctx, best)
 }
 
-// isPart reports whether a project with servers loads a file that Compose would not take by itself.
-func isPart(c candidate, all []candidate) bool {
-	return !c.isDefault() && slices.ContainsFunc(all, func(other candidate) bool {
-		return other.isDefault() && other.alone.has() > hasNothing && other.alone.loads(c.path)
+// isPartOfDefault reports whether c is a non-default file that a default project with servers already loads.
+func isPartOfDefault(c candidate, candidates []candidate) bool {
+	return !c.isDefault() && slices.ContainsFunc(candidates, func(other candidate) bool {
+		return other.isDefault() && other.alone.completeness() > hasNothing && other.alone.loads(c.path)
 	})
 }
 
 func (p *project) loads(file string) bool { return p != nil && slices.Contains(p.files, file) }
 
-// noteUnused says what the files have that the experiment does not load.
-func (d *Draft) noteUnused(all []candidate, chosen *project) {
+// noteUnused reports the relevant Compose files that the chosen project does not load. chosen may be nil.
+func (d *Draft) noteUnused(candidates []candidate, chosen *project) {
 	var withServers, withClients, without []string
-	for _, c := range all {
-		expected := c.mentionsNATS() || c.isDefault() || len(all) == 1
+	for _, c := range candidates {
+		expected := c.mentionsNATS() || c.isDefault() || len(candidates) == 1
 		switch {
 		case chosen.loads(c.path) || !expected:
 		case c.err != nil:
 			d.note(LeftOut, "%s: %v", c.path, c.err)
-		case c.alone.has() > hasNothing:
+		case c.alone.completeness() > hasNothing:
 			withServers = append(withServers, c.path)
 		case chosen == nil:
 			without = append(without, c.path)
@@ -145,29 +155,32 @@ func (d *Draft) noteUnused(all []candidate, chosen *project) {
 			withClients = append(withClients, c.path)
 		}
 	}
-	d.passOver(withServers...)
+	d.noteIgnoredServers(withServers...)
 	if len(withClients) > 0 {
-		d.note(LeftOut, "the clients of NATS in %s: they are in no project with these servers", some(withClients))
+		d.note(LeftOut, "the clients of NATS in %s: they are in no project with these servers", listNames(withClients))
 	}
 	if len(without) > 0 {
-		d.note(NotFound, "a service with nats-server in %s", some(without))
+		d.note(NotFound, "a service with nats-server in %s", listNames(without))
 	}
 }
 
-// withFiles adds the file that a fragment builds on, and each file with more clients of the same servers.
-func (p *project) withFiles(ctx context.Context, all []candidate) *project {
+// withOverlays returns p extended with the candidates that complete it (the base of a fragment, or the
+// definition of a dependency) or that add clients of the same servers.
+func (p *project) withOverlays(ctx context.Context, candidates []candidate) *project {
 	tried := 0
-	for _, c := range all {
-		beside := filepath.Dir(c.path) == p.WorkingDir
-		isAlternative := c.alone.has() > hasNothing && !c.alone.isFragment() && !p.isFragment()
-		if p.loads(c.path) || isAlternative || !beside && p.has() == hasApplication {
+	for _, c := range candidates {
+		sameDir := filepath.Dir(c.path) == p.WorkingDir
+		// Two self-contained projects that both have servers are alternatives, and must not be merged.
+		isAlternative := c.alone.completeness() > hasNothing && !c.alone.isFragment() && !p.isFragment()
+		if p.loads(c.path) || isAlternative || !sameDir && p.completeness() == hasApplication {
 			continue
 		}
 		if tried++; tried > maxOverlays {
 			break
 		}
 		paths := append(slices.Clip(p.ComposeFiles), c.path)
-		if beside && (c.isDefault() || p.isFragment()) {
+		// Later files override earlier ones, so a base file goes first.
+		if sameDir && (c.isDefault() || p.isFragment()) {
 			paths = append([]string{c.path}, p.ComposeFiles...)
 		}
 		next, err := p.code.readProject(ctx, p.doc, paths, p.profiles)
@@ -175,9 +188,10 @@ func (p *project) withFiles(ctx context.Context, all []candidate) *project {
 			continue
 		}
 		next = next.withProfiles(ctx)
-		completes := beside && (p.isFragment() || next.undefined() < p.undefined())
-		isVariant := p.has() == hasApplication && !c.isDefault() && (c.alone == nil || c.alone.isFragment())
-		if isVariant || !beside && !next.findsItsFiles(c.alone) {
+		completes := sameDir && (p.isFragment() || next.undefinedDeps() < p.undefinedDeps())
+		// Once there is an application, an overlay that cannot stand alone is taken to be an optional variant.
+		isVariant := p.completeness() == hasApplication && !c.isDefault() && (c.alone == nil || c.alone.isFragment())
+		if isVariant || !sameDir && !next.preservesPathsOf(c.alone) {
 			continue
 		}
 		if completes || next.improves(p) {
@@ -187,12 +201,12 @@ func (p *project) withFiles(ctx context.Context, all []candidate) *project {
 	return p
 }
 
-// undefined counts the dependencies that no file of the project has.
-func (p *project) undefined() (n int) {
-	all := p.AllServices()
+// undefinedDeps counts the depends_on entries that name a service which the project does not define.
+func (p *project) undefinedDeps() (n int) {
+	services := p.AllServices()
 	for _, s := range p.Services {
 		for name := range s.DependsOn {
-			if _, ok := all[name]; !ok {
+			if _, ok := services[name]; !ok {
 				n++
 			}
 		}
@@ -200,9 +214,10 @@ func (p *project) undefined() (n int) {
 	return n
 }
 
-// findsItsFiles reports whether the services of a file in another folder work in this project. Compose takes
-// their paths from the project's folder.
-func (p *project) findsItsFiles(alone *project) bool {
+// preservesPathsOf reports whether the existing paths that the project alone uses are unchanged after it was
+// merged into p. Compose resolves relative paths against p's directory, which can break a file from another
+// directory.
+func (p *project) preservesPathsOf(alone *project) bool {
 	if alone == nil {
 		return false
 	}
@@ -217,6 +232,7 @@ func (p *project) findsItsFiles(alone *project) bool {
 	return true
 }
 
+// pathsOf returns a service's Dockerfile, env files and volume sources.
 func pathsOf(s types.ServiceConfig) (paths []string) {
 	if s.Build != nil {
 		paths = append(paths, dockerfileOf(s.Build))
@@ -228,13 +244,15 @@ func pathsOf(s types.ServiceConfig) (paths []string) {
 	return paths
 }
 
-// withProfiles activates profiles while one adds servers or clients, the one with the most clients first.
+// withProfiles activates profiles one at a time, for as long as one adds servers or clients. Each step prefers
+// the highest completeness, then the most clients, then the fewest services.
 func (p *project) withProfiles(ctx context.Context) *project {
 	profiles := slices.Sorted(slices.Values(p.DisabledServices.GetProfiles()))
 	best := p
 	for _, profile := range profiles[:min(len(profiles), maxProfiles)] {
 		next := p.withProfile(ctx, profile)
-		if next.improves(p) && cmp.Or(next.has()-best.has(), len(next.applications())-len(best.applications()),
+		if next.improves(p) && cmp.Or(next.completeness()-best.completeness(),
+			len(next.applications())-len(best.applications()),
 			len(best.Services)-len(next.Services)) > 0 {
 			best = next
 		}
@@ -245,7 +263,8 @@ func (p *project) withProfiles(ctx context.Context) *project {
 	return best.withProfiles(ctx)
 }
 
-// withProfile also activates the profiles of what its services depend on. It returns p if it cannot.
+// withProfile returns p with profile activated, along with the profiles of required dependencies. It returns p
+// itself if the profile is already active or the project fails to load with it.
 func (p *project) withProfile(ctx context.Context, profile string) *project {
 	if slices.Contains(p.profiles, profile) {
 		return p
@@ -263,43 +282,51 @@ func (p *project) withProfile(ctx context.Context, profile string) *project {
 	return next
 }
 
-// improves reports whether a project adds servers or clients to a smaller one, and is no alternative to it.
+// improves reports whether p, an extension of old, adds servers or clients. Added clients that conflict with an
+// existing service, or of which none can reach a server, indicate an alternative setup and do not count.
 func (p *project) improves(old *project) bool {
-	if old.has() == hasNothing {
-		return p.has() > hasNothing
+	if old.completeness() == hasNothing {
+		return p.completeness() > hasNothing
 	}
 	added := p.newClients(old)
-	if slices.ContainsFunc(added, func(s service) bool { return slices.ContainsFunc(old.others, s.replaces) }) {
+	if slices.ContainsFunc(added, func(s service) bool { return slices.ContainsFunc(old.others, s.conflictsWith) }) {
 		return false
 	}
 	if len(added) > 0 && !slices.ContainsFunc(added, p.reachesServer) {
 		return false
 	}
-	return p.has() > old.has() || len(p.servers) == len(old.servers) && slices.ContainsFunc(added, service.isSurelyClient)
+	return p.completeness() > old.completeness() ||
+		len(p.servers) == len(old.servers) && slices.ContainsFunc(added, service.isSurelyClient)
 }
 
+// newClients returns the application services of p that old does not have.
 func (p *project) newClients(old *project) []service {
 	return slices.DeleteFunc(p.applications(), func(s service) bool { return old.Services[s.name].Name != "" })
 }
 
+// reachesServer reports whether s shares a network with a server. Any network_mode is assumed to allow the
+// connection.
 func (p *project) reachesServer(s service) bool {
 	return s.spec.NetworkMode != "" || slices.ContainsFunc(p.servers, func(server service) bool {
 		return server.spec.NetworkMode != "" || overlap(s.spec.NetworksByPriority(), server.spec.NetworksByPriority())
 	})
 }
 
-// replaces reports whether two services cannot run together.
-func (s service) replaces(other service) bool { return overlap(s.claims(), other.claims()) }
-
-// claims lists what only one container can have: its name and its ports on the host.
-func (s service) claims() []string {
-	claims := []string{s.spec.ContainerName}
-	for _, port := range s.spec.Ports {
-		claims = append(claims, port.Published)
-	}
-	return claims
+// conflictsWith reports whether two services cannot run at the same time.
+func (s service) conflictsWith(other service) bool {
+	return overlap(s.exclusiveResources(), other.exclusiveResources())
 }
 
+// exclusiveResources returns the container name and the published ports, which no two containers can share.
+func (s service) exclusiveResources() []string {
+	exclusive := []string{s.spec.ContainerName}
+	for _, port := range s.spec.Ports {
+		exclusive = append(exclusive, port.Published)
+	}
+	return exclusive
+}
+
+// overlap reports whether a and b have a non-empty string in common.
 func overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return item != "" && slices.Contains(b, item) })
 }

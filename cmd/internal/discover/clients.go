@@ -8,21 +8,25 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// This file decides which services talk to NATS. They are the application.
+// This file decides which Compose services are NATS clients, and therefore form the application.
+//
+// No single piece of evidence is reliable. A shared env_file gives NATS_URL to services that never connect, and
+// a migration job may be built from the same code as a worker. roleOf therefore combines the image name, the
+// configured addresses, depends_on and a scan of the source code.
 
-// role is what the files show about a service and NATS.
+// role is how likely a service is to be a NATS client.
 type role int
 
 const (
-	noClient role = iota // whatever addresses it has
-	noSign
+	notClient role = iota // known not to be part of the application, even if it has a server's address
+	noEvidence
 	likelyClient
 	sureClient
 )
 
-// These match a service's image, or the one that its Dockerfile begins with.
+// These patterns match a service's image, or the base image in its Dockerfile.
 var (
-	// monitorImage matches what only watches, and toolImage what may also set NATS up.
+	// monitorImage matches monitoring tools, and toolImage matches tools that may also provision NATS.
 	monitorImage = regexp.MustCompile(`nats-?(surveyor|top|ui|webui|dashboard|board|exporter)|/nui\b|` +
 		`(^|/)(prom|prometheus|grafana)/|/(cadvisor|node-exporter)\b`)
 	toolImage      = regexp.MustCompile(`nats-?(box|cli|streaming)|curl`)
@@ -30,11 +34,12 @@ var (
 
 	databaseImage = imageNamed(`postgres(ql)?|postgis|pgvector|timescaledb(-ha)?|mysql|mariadb|mongo(db)?|redis|valkey`)
 	proxyImage    = imageNamed(`nginx(-unprivileged)?|caddy|traefik|haproxy|envoy|httpd`)
-	// stockImage matches other infrastructure, of which some can be set up as a client.
-	stockImage = imageNamed(`minio|mc|keycloak|clickhouse(-server)?|influxdb|qdrant|elasticsearch|rabbitmq|` +
+	// infrastructureImage matches other off-the-shelf services, some of which can be configured as clients.
+	infrastructureImage = imageNamed(`minio|mc|keycloak|clickhouse(-server)?|influxdb|qdrant|elasticsearch|rabbitmq|` +
 		`(cp-)?kafka|pgadmin4|pgbouncer|adminer|mailpit|mailhog|migrate|flyway|opentelemetry-collector(-contrib)?`)
 )
 
+// imageNamed returns a pattern that matches the alternatives in names, with any registry, tag or digest.
 func imageNamed(names string) *regexp.Regexp {
 	return regexp.MustCompile(`(^|/)(` + names + `)([:@]|$)`)
 }
@@ -45,47 +50,49 @@ func (s service) isDatabase() bool     { return databaseImage.MatchString(s.imag
 func (s service) isClient() bool       { return s.role >= likelyClient }
 func (s service) isSurelyClient() bool { return s.role == sureClient }
 
-// applications lists the services that seem to be clients of NATS. A run sees which ones are.
+// applications returns the services that appear to be NATS clients. Only a run can confirm that they are.
 func (p *project) applications() []service {
 	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool { return !s.isClient() })
 }
 
-// roleOf weighs the signs, from the strongest to the weakest.
+// roleOf classifies a service, considering the strongest evidence first.
 func (p *project) roleOf(s service) role {
 	switch {
 	case s.isTool() || s.isDatabase():
-		return noClient
-	case proxyImage.MatchString(s.image) && p.hasOwnAddress(s): // it may pass on the connections of others
-		return noSign
+		return notClient
+	case proxyImage.MatchString(s.image) && p.hasOwnAddress(s): // it may only forward other services' connections
+		return noEvidence
 	case p.hasOwnAddress(s):
 		return sureClient
-	case stockImage.MatchString(s.image) || proxyImage.MatchString(s.image):
-		return noClient
+	case infrastructureImage.MatchString(s.image) || proxyImage.MatchString(s.image):
+		return notClient
 	}
 	hasAddress := slices.Contains(s.protocols, overNATS)
 	if !hasAddress && (slices.Contains(s.protocols, overMQTT) || slices.Contains(s.protocols, overWebSocket)) {
-		return noSign // that explains why it waits for a server
+		return noEvidence // MQTT or WebSocket use would explain a depends_on
 	}
-	code, waits := p.codeOf(s), p.waitsForServer(s)
+	code, dependsOn := p.codeOf(s), p.dependsOnServer(s)
 	namesHost := slices.ContainsFunc(p.servers, s.hasHost)
 	switch {
-	case waits && (hasAddress || namesHost || code.usesNATS):
+	case dependsOn && (hasAddress || namesHost || code.usesNATS):
 		return sureClient
-	case waits && code.found && !p.copiesNATS(s) && !overlap(envFilesOf(s.spec), p.missing):
-		return noSign
-	case waits || namesHost && !hasAddress:
+	// The code was found and does not mention NATS, and no missing env_file could hold an address.
+	case dependsOn && code.found && !p.copiesNATSCode(s) && !overlap(envFilesOf(s.spec), p.missing):
+		return noEvidence
+	case dependsOn || namesHost && !hasAddress:
 		return likelyClient
 	case code.found && !code.usesNATS, p.isSideJob(s):
-		return noSign
-	case hasAddress, p.isAddressed(code):
+		return noEvidence
+	case hasAddress, p.hasServerAddress(code):
 		return sureClient
 	case code.hasClient:
 		return likelyClient
 	}
-	return noSign
+	return noEvidence
 }
 
-// hasOwnAddress leaves aside what an env_file gives to several services.
+// hasOwnAddress reports whether s has a server's NATS address. If s shares an env_file with another service,
+// variables from its env files do not count.
 func (p *project) hasOwnAddress(s service) bool {
 	sharesFile := slices.ContainsFunc(p.others, func(other service) bool {
 		return other.name != s.name && overlap(envFilesOf(s.spec), envFilesOf(other.spec))
@@ -103,22 +110,22 @@ func envFilesOf(spec types.ServiceConfig) (paths []string) {
 	return paths
 }
 
-func (p *project) waitsForServer(s service) bool {
+func (p *project) dependsOnServer(s service) bool {
 	return slices.ContainsFunc(p.servers, func(server service) bool {
-		_, waits := s.spec.DependsOn[server.name]
-		return waits
+		_, dependsOn := s.spec.DependsOn[server.name]
+		return dependsOn
 	})
 }
 
-// isSideJob reports whether a service only shares its code with a client, as a migration does. The project
-// connects that client to the servers, and not this service.
+// isSideJob reports whether s merely shares its code with a client, as a migration does. A service that has a
+// NATS address and depends on a client is not a side job.
 func (p *project) isSideJob(s service) bool {
 	var sharesCode bool
 	for _, other := range p.others {
-		if !p.waitsForServer(other) && !p.hasOwnAddress(other) {
+		if !p.dependsOnServer(other) && !p.hasOwnAddress(other) {
 			continue
 		}
-		if _, waits := s.spec.DependsOn[other.name]; waits && slices.Contains(s.protocols, overNATS) {
+		if _, dependsOn := s.spec.DependsOn[other.name]; dependsOn && slices.Contains(s.protocols, overNATS) {
 			return false
 		}
 		sharesCode = sharesCode || overlap(p.codePaths(s), p.codePaths(other))
@@ -126,15 +133,17 @@ func (p *project) isSideJob(s service) bool {
 	return sharesCode
 }
 
-func (p *project) isAddressed(c code) bool {
+// hasServerAddress reports whether the scanned code contains the NATS address of one of the project's servers.
+func (p *project) hasServerAddress(c codeEvidence) bool {
 	return slices.ContainsFunc(p.servers, func(server service) bool {
 		return slices.Contains(server.addressesIn(c.addresses...), overNATS)
 	})
 }
 
-// codePaths lists the files and folders with the code of a service.
+// codePaths returns the files and directories that hold a service's code, judging by its Dockerfile and bind
+// mounts.
 func (p *project) codePaths(s service) (paths []string) {
-	for _, other := range p.others { // one may build the image for several
+	for _, other := range p.others { // another service may build the image that s runs
 		if s.spec.Build == nil && other.spec.Build != nil && other.spec.Image == s.spec.Image {
 			s = other
 		}
@@ -156,14 +165,15 @@ func (p *project) codePaths(s service) (paths []string) {
 	return paths
 }
 
-func (p *project) codeOf(s service) (all code) {
+func (p *project) codeOf(s service) (all codeEvidence) {
 	for _, path := range p.codePaths(s) {
 		all.add(p.code.at(path))
 	}
 	return all
 }
 
-// copiesNATS also looks at the libraries that a service shares with others.
-func (p *project) copiesNATS(s service) bool {
+// copiesNATSCode reports whether anything that the service's Dockerfile copies mentions NATS. Unlike codeOf, it
+// always includes libraries shared with other services.
+func (p *project) copiesNATSCode(s service) bool {
 	return slices.ContainsFunc(s.copied, func(path string) bool { return p.code.at(path).usesNATS })
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
-// clusterSection is the key 'cluster'.
+// clusterSection is the experiment's 'cluster' key.
 type clusterSection struct {
 	Main              siteKeys            `yaml:",inline"`
 	Credentials       string              `yaml:"credentials,omitempty"`
@@ -28,6 +28,7 @@ type certificate struct {
 	CA   string `yaml:"ca_file,omitempty"`
 }
 
+// siteKeys describes one site in the experiment.
 type siteKeys struct {
 	Name   string   `yaml:"name,omitempty"`
 	Size   int      `yaml:"size"`
@@ -36,6 +37,7 @@ type siteKeys struct {
 	Shared nodeKeys `yaml:",inline"`
 }
 
+// nodeKeys holds the settings that can be given for a whole site or for one node.
 type nodeKeys struct {
 	Server string            `yaml:"server,omitempty"`
 	Config string            `yaml:"config,omitempty"`
@@ -44,7 +46,8 @@ type nodeKeys struct {
 	Tags   []string          `yaml:"tags,omitempty,flow"`
 }
 
-// clusterSection says once what all nodes share, and the rest for each node.
+// clusterSection builds the 'cluster' key. Settings common to all nodes appear once, and the differences go
+// under 'nodes'.
 func (d *Draft) clusterSection() clusterSection {
 	main, servers := d.sites[0], d.servers()
 	var nodes []nodeKeys
@@ -52,7 +55,7 @@ func (d *Draft) clusterSection() clusterSection {
 		nodes = append(nodes, nodeKeys{s.release, d.rel(s.config), d.secrets.hideArgs(s.args), d.hideEnv(s.env), s.tags})
 	}
 	c := clusterSection{Nodes: map[string]nodeKeys{}}
-	c.Main = siteKeys{Name: main.name, Size: len(main.servers), Domain: servers[0].domain, Shared: shared(nodes)}
+	c.Main = siteKeys{Name: main.name, Size: len(main.servers), Domain: servers[0].domain, Shared: commonKeys(nodes)}
 	for _, s := range servers {
 		c.Volatile = c.Volatile || s.volatile
 		if own := s.certificate; d.hasApps() && own.Cert != "" && own.Key != "" && !slices.Contains(c.Certificates, own) {
@@ -78,28 +81,30 @@ func (d *Draft) clusterSection() clusterSection {
 		}
 		c.Leafs = append(c.Leafs, keys)
 	}
-	if servers[0].word("operator") != "" {
+	if servers[0].value("operator") != "" {
 		d.chooseCredentials(&c, servers[0])
 	}
 	return c
 }
 
-// shared returns the release of the first node, and what else all nodes have in common.
-func shared(nodes []nodeKeys) nodeKeys {
-	all := nodes[0]
-	all.Env, all.Tags = maps.Clone(all.Env), nil
+// commonKeys returns the first node's release, and the configuration, arguments and variables that all nodes
+// share.
+func commonKeys(nodes []nodeKeys) nodeKeys {
+	common := nodes[0]
+	common.Env, common.Tags = maps.Clone(common.Env), nil
 	for _, n := range nodes {
-		if n.Config != all.Config {
-			all.Config = ""
+		if n.Config != common.Config {
+			common.Config = ""
 		}
-		if !slices.Equal(n.Args, all.Args) {
-			all.Args = nil
+		if !slices.Equal(n.Args, common.Args) {
+			common.Args = nil
 		}
-		maps.DeleteFunc(all.Env, func(name, value string) bool { return n.Env[name] != value })
+		maps.DeleteFunc(common.Env, func(name, value string) bool { return n.Env[name] != value })
 	}
-	return all
+	return common
 }
 
+// without returns the settings of n that shared does not already provide. It modifies n.Env in place.
 func (n nodeKeys) without(shared nodeKeys) nodeKeys {
 	if n.Server == shared.Server {
 		n.Server = ""
@@ -119,7 +124,8 @@ func (n nodeKeys) without(shared nodeKeys) nodeKeys {
 	return n
 }
 
-// chooseCredentials takes the first users that the configuration knows.
+// chooseCredentials picks, among the .creds files that are valid for the configuration of s, the first for the
+// system account and the first for any other account.
 func (d *Draft) chooseCredentials(c *clusterSection, s *server) {
 	for _, file := range d.credentials {
 		config, _, err := natsconf.Source{File: s.config, Env: s.env, Credentials: file}.Read()

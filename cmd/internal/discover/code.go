@@ -7,11 +7,11 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// codeDepth reaches the packages of Java.
+// codeDepth limits the directory depth of a source scan. It is large enough for Java package trees.
 const codeDepth = 12
 
 var (
-	// libraryList matches the files that name the dependencies of a program, and settingsFile those with addresses.
+	// libraryList matches dependency manifests, and settingsFile matches files that may configure an address.
 	libraryList = regexp.MustCompile(`/(go\.mod|(package|composer|deno)\.json|requirements[\w-]*\.txt|` +
 		`(pyproject|Cargo)\.toml|pom\.xml|build\.(gradle(\.kts)?|sbt)|Gemfile|Pipfile|[^/]+\.[cf]sproj)$`)
 	settingsFile = regexp.MustCompile(`\.(ya?ml|json|toml|properties|ini)$`)
@@ -21,28 +21,28 @@ var (
 	commentLine = regexp.MustCompile(`^\s*(//|/?\*|# )|// indirect`)
 )
 
-// code is what the files of a program show.
-type code struct {
-	found     bool     // there is source code
-	usesNATS  bool     // it names NATS, also through a library of the project
-	hasClient bool     // it imports a library for NATS
-	addresses []string // lines that may have one of a server
+// codeEvidence is what a text search of a program's files reveals about its use of NATS.
+type codeEvidence struct {
+	found     bool     // there is source code or a dependency manifest
+	usesNATS  bool     // the code or its manifest mentions NATS or port 4222
+	hasClient bool     // a source file imports a NATS library
+	addresses []string // lines that may contain a server's address
 }
 
-func (c *code) add(more code) {
+func (c *codeEvidence) add(more codeEvidence) {
 	c.found, c.usesNATS = c.found || more.found, c.usesNATS || more.usesNATS
 	c.hasClient = c.hasClient || more.hasClient
 	c.addresses = append(c.addresses, more.addresses...)
 }
 
-// codeIndex reads each file and folder once, however many projects are tried.
+// codeIndex caches scans by path, because many candidate projects are tried over the same source tree.
 type codeIndex struct {
-	root string // the folder of the experiment
-	read map[string]code
+	root string // the experiment's directory
+	read map[string]codeEvidence
 }
 
-// at returns what a file or a folder shows.
-func (x codeIndex) at(path string) code {
+// at returns the evidence in a file or a directory tree.
+func (x codeIndex) at(path string) codeEvidence {
 	c, known := x.read[path]
 	switch {
 	case known:
@@ -58,13 +58,14 @@ func (x codeIndex) at(path string) code {
 	return c
 }
 
-func readCode(file string) code {
-	c := code{found: sourceFile.MatchString(file) || libraryList.MatchString(file)}
+// readCode scans one file, ignoring tests and comment lines.
+func readCode(file string) codeEvidence {
+	c := codeEvidence{found: sourceFile.MatchString(file) || libraryList.MatchString(file)}
 	if testFile.MatchString(file) || !c.found && !settingsFile.MatchString(file) {
-		return code{}
+		return codeEvidence{}
 	}
-	const longestLine = 500                          // longer ones are generated
-	text, _ := spelling.ReadFile(file, maxFileBytes) // and so is a larger file
+	const longestLine = 500                          // longer lines are assumed to be generated
+	text, _ := spelling.ReadFile(file, maxFileBytes) // an oversized file is skipped for the same reason
 	for line := range bytes.Lines(text) {
 		hasPort := bytes.Contains(line, []byte(":4222"))
 		if len(line) > longestLine || !hasPort && !bytes.Contains(bytes.ToLower(line), []byte("nats")) {
@@ -81,8 +82,8 @@ func readCode(file string) code {
 			c.addresses = append(c.addresses, string(line))
 		}
 	}
-	if !c.found && c.addresses != nil && composeSign.Match(text) {
-		return code{} // the addresses of other services
+	if !c.found && c.addresses != nil && composePattern.Match(text) {
+		return codeEvidence{} // a Compose file's addresses belong to other services
 	}
 	return c
 }

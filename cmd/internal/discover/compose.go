@@ -13,19 +13,23 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// service is a service of Compose, as its container would run.
+// service is a Compose service, combined with what its Dockerfile says about the image.
 type service struct {
 	container
-	spec  types.ServiceConfig
+	spec types.ServiceConfig
+	// hosts lists the names and addresses by which other services reach this one. Some may be empty.
 	hosts []string
 
-	protocols []protocol // for which it has the address of a server
+	protocols []protocol // the protocols for which the service has a server's address
 	role      role
-	apart     []string // the servers that it uses or forms a cluster with, if none of them is tested
-	inputs
+	// untested is set for a service outside the tested cluster. For a client, it lists the servers that the
+	// client uses. For a server, it lists the members of the server's site.
+	untested []string
+	buildInputs
 }
 
-// composeSource is the code with which a run judges the files.
+// composeSource is the part of a run's Compose reader that this package uses. Sharing that code keeps the draft
+// consistent with what a run expects and refuses.
 type composeSource interface {
 	Uses(service, server string) bool
 	OwnEnvironment(service string) types.Mapping
@@ -38,23 +42,29 @@ type composeSource interface {
 	Override(services, servers []string) (file string, open, settled []string)
 }
 
-// project is one way to start a Compose file.
+// project is a loaded set of Compose files with one choice of active profiles.
 type project struct {
 	*types.Project
-	doc               document
-	paths, profiles   []string
+	doc             document
+	paths, profiles []string
+	// envFiles lists the env files that were read, and missing the required ones that do not exist.
 	envFiles, missing []string
 	servers, others   []service
-	guessed           []string // ready images that may be the application
+	guessed           []string // services whose prebuilt image is guessed to be the application
 	source            composeSource
 	code              codeIndex
-	files             []string // with those of 'include' and 'extends'
+	files             []string // all Compose files, including those from 'include' and 'extends'
 
-	dotEnv         string
-	unset, stoodIn []string // variables without a value; those that Compose insists on, and no sample has
-	needsValues    bool     // Compose cannot read the project yet
+	// dotEnv is the path of the project's .env file, which may not exist.
+	dotEnv string
+	// unset lists the variables with neither a value nor a default. madeUp lists the required variables for
+	// which the reader had to invent a value.
+	unset, madeUp []string
+	needsValues   bool // Compose cannot load the project until the user supplies values
 }
 
+// readProject loads the Compose files at paths with the given profiles, and classifies the services. doc is the
+// file that the search started from.
 func (x codeIndex) readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
 	var text []byte
 	if doc.path == standardInput {
@@ -66,7 +76,7 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 	}
 	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles, missing: source.Missing,
 		source: source, code: x, files: source.Files, dotEnv: source.DotEnv, unset: source.Unset,
-		stoodIn: source.StoodIn, needsValues: source.NeedsValues}
+		madeUp: source.StoodIn, needsValues: source.NeedsValues}
 	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
 		image, err := imageOf(p.Services[name])
@@ -90,23 +100,24 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 	return p, nil
 }
 
+// addProject adds the chosen project's servers and application to the draft.
 func (d *Draft) addProject(ctx context.Context, p *project) error {
 	written, err := p.source.WithReferences(ctx)
 	if err != nil {
 		return err
 	}
 	for _, file := range p.envFiles {
-		text, _ := spelling.ReadFile(file, maxFileBytes) // it was read before
+		text, _ := spelling.ReadFile(file, maxFileBytes) // the Compose reader has already read this file
 		d.secrets.offer(file, text)
 	}
 	d.noteProtocols(p)
 	if len(p.DisabledServices) > 0 {
-		d.note(LeftOut, "%s: their profiles are not active", some(p.DisabledServiceNames()))
+		d.note(LeftOut, "%s: their profiles are not active", listNames(p.DisabledServiceNames()))
 	}
 	var servers []*server
 	services := map[*server]service{}
 	for _, s := range p.servers {
-		if err := p.awaitValues(&s, written.Services[s.name]); err != nil {
+		if err := p.restoreReferences(&s, written.Services[s.name]); err != nil {
 			return err
 		}
 		for range min(s.spec.GetScale(), maxReplicas) {
@@ -114,21 +125,24 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 			servers, services[found] = append(servers, found), s
 		}
 	}
-	unlinked := d.adoptLinked(strings.Join(p.ComposeFiles, ", ")+": ", p.byClients(group(servers, linked)))
+	unlinked := d.adoptLinked(strings.Join(p.ComposeFiles, ", ")+": ",
+		p.sortByClientCount(groupSites(servers, joinedByRoutes)))
 	for _, s := range d.servers() {
 		d.referToAwaited(p, s, services[s])
 		d.checkStore(p.Project, services[s], s)
 	}
-	p.setApart(d.servers(), unlinked)
+	p.separateUntested(d.servers(), unlinked)
 	if d.App == "" {
 		d.addApplications(p)
 	}
 	d.restarts = p.clientPolicies()
-	d.noteApart(p, unlinked)
+	d.noteUntested(p, unlinked)
 	d.awaitVariables(p)
 	return nil
 }
 
+// newService applies a service's Compose settings on top of its image. As in Docker, overriding the entrypoint
+// also discards the image's command.
 func newService(p *types.Project, spec types.ServiceConfig, image stage) service {
 	if spec.Entrypoint != nil {
 		image.entrypoint, image.command = spec.Entrypoint, nil
@@ -137,7 +151,7 @@ func newService(p *types.Project, spec types.ServiceConfig, image stage) service
 		image.command = spec.Command
 	}
 	s := service{container: image.container, spec: spec, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
-	s.name, s.inputs, s.workdir = spec.Name, image.inputs, cmp.Or(spec.WorkingDir, s.workdir)
+	s.name, s.buildInputs, s.workdir = spec.Name, image.buildInputs, cmp.Or(spec.WorkingDir, s.workdir)
 	s.command, s.mounts = slices.Concat(image.entrypoint, image.command), append(s.mounts, mountsOf(p, spec)...)
 	maps.Copy(s.env, spec.Environment.ToMapping())
 	for _, network := range spec.Networks {
@@ -148,6 +162,8 @@ func newService(p *types.Project, spec types.ServiceConfig, image stage) service
 	return s
 }
 
+// mountsOf returns a service's bind mounts, configs and secrets. Shorter targets come first, so that a nested
+// mount takes precedence over its parent.
 func mountsOf(p *types.Project, spec types.ServiceConfig) (mounts []mount) {
 	for _, v := range spec.Volumes {
 		if v.Type == types.VolumeTypeBind {

@@ -9,40 +9,44 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file infers a cluster from plain nats-server configuration files. A folder may hold one file per node,
+// one file for all nodes, included fragments, alternatives, and the configurations of unrelated programs.
+
 var (
-	// natsSign tells a broken configuration of nats-server from that of another program.
-	natsSign = regexp.MustCompile(`(?im)^\s*"?(jetstream|leafnodes|http_port|system_account|routes)\b|^nats[^/\s]*\.c`)
-	digits   = regexp.MustCompile(`[0-9]+`)
+	// natsPattern recognises a nats-server configuration by its keys or file name, even if it does not parse.
+	natsPattern = regexp.MustCompile(`(?im)^\s*"?(jetstream|leafnodes|http_port|system_account|routes)\b|^nats[^/\s]*\.c`)
+	digits      = regexp.MustCompile(`[0-9]+`)
 )
 
-// addConfigs finds the servers in a folder of configurations: one for all nodes, or one for each.
+// addConfigs adds the servers that docs configure, unless the draft already has a cluster.
 func (d *Draft) addConfigs(docs []document) {
 	servers := d.parseConfigs(docs)
 	if len(d.sites) > 0 && len(servers) > 0 {
-		d.passOver((&site{servers: servers}).names())
+		d.noteIgnoredServers((&site{servers: servers}).names())
 	}
 	if len(d.sites) > 0 || len(servers) == 0 {
 		return
 	}
-	sites := group(servers, siblings)
+	sites := groupSites(servers, sameClusterConfigs)
 	given := map[*site]int{}
 	for _, c := range sites {
 		given[c] = len(c.servers)
-		c.fill(c.size())
+		c.growTo(c.size())
 	}
 	d.adopt("", sites)
 	for _, c := range d.sites {
 		if len(c.servers) > given[c] {
-			d.note(Guessed, "%s for %s, by its routes; 'size' changes that", count(len(c.servers), "node"), c.names())
+			d.note(Guessed, "%s for %s, by its routes; 'size' changes that", plural(len(c.servers), "node"), c.names())
 		}
 	}
 	if main := d.sites[0]; len(d.servers()) == 1 {
-		main.fill(cluster.DefaultSize)
+		main.growTo(cluster.DefaultSize)
 		d.note(Guessed, "%d nodes with %s, which has no routes; 'size: 1' tests it alone", len(main.servers), main.names())
 	}
 }
 
-// parseConfigs returns a server for each configuration that no other one includes or uses.
+// parseConfigs returns a server for each nats-server configuration that is neither included by another nor used
+// by a known server. Broken configurations are dropped unless all are broken.
 func (d *Draft) parseConfigs(docs []document) (servers []*server) {
 	broken, used := map[*server]error{}, map[string]bool{}
 	use := func(files []string) {
@@ -56,14 +60,14 @@ func (d *Draft) parseConfigs(docs []document) (servers []*server) {
 	for _, doc := range docs {
 		s := &server{name: doc.path, config: doc.path}
 		broken[s] = s.parse()
-		if s.parsed.Plausible || natsSign.Match(doc.text) || natsSign.MatchString(filepath.Base(doc.path)) {
+		if s.parsed.Plausible || natsPattern.Match(doc.text) || natsPattern.MatchString(filepath.Base(doc.path)) {
 			servers = append(servers, s)
 			use(s.parsed.Includes)
 		}
 	}
 	servers = slices.DeleteFunc(servers, func(s *server) bool { return used[resolved(s.config)] })
 	if !slices.ContainsFunc(servers, func(s *server) bool { return broken[s] == nil }) {
-		return servers // the experiment is refused for it, and does not pass on defaults
+		return servers // keep them, so that the experiment is rejected instead of passing with default settings
 	}
 	return slices.DeleteFunc(servers, func(s *server) bool {
 		if broken[s] != nil {
@@ -80,8 +84,10 @@ func resolved(path string) string {
 	return path
 }
 
-// siblings reports whether two files are nodes of one cluster, and not alternatives.
-func siblings(a, b *server) bool {
+// sameClusterConfigs guesses whether two files configure nodes of one cluster, as opposed to alternative
+// setups. The paths must differ only in digits (n1.conf and n2.conf), or the files must be clustered, close
+// together, and differ in name, address or routes.
+func sameClusterConfigs(a, b *server) bool {
 	dirA, dirB := filepath.Dir(a.config), filepath.Dir(b.config)
 	near := dirA == dirB || filepath.Dir(dirA) == filepath.Dir(dirB) && filepath.Base(a.config) == filepath.Base(b.config)
 	numbered := digits.ReplaceAllString(a.config, "") == digits.ReplaceAllString(b.config, "")
@@ -100,8 +106,8 @@ func siblings(a, b *server) bool {
 	return numbered || near && distinct
 }
 
-// size is the number of nodes that the files stand for. Routes may leave out the node itself, and
-// clusters have an odd size.
+// size estimates the number of nodes in the site. A lone file's routes may omit the node itself, so their count
+// is rounded up to an odd number, and to at least the default size.
 func (c *site) size() int {
 	s := c.servers[0]
 	if len(c.servers) > 1 || len(s.routes) == 0 {
@@ -110,8 +116,8 @@ func (c *site) size() int {
 	return max(cluster.DefaultSize, len(s.routes)|1)
 }
 
-// fill adds copies of the first server.
-func (c *site) fill(size int) {
+// growTo appends copies of the first server until the site has size servers.
+func (c *site) growTo(size int) {
 	for len(c.servers) < min(size, maxReplicas) {
 		c.servers = append(c.servers, new(*c.servers[0]))
 	}

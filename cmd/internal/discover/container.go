@@ -18,11 +18,15 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file works out how nats-server runs in a container (its release, flags, environment and configuration
+// files) and translates the container's paths into paths on this machine. Compose and Kubernetes share this
+// code.
+
 const (
-	maxReplicas = 100 // that are read of one service; a test has fewer
-	// oldestRelease is the first that has what the harness asks of a server.
+	maxReplicas = 100 // the most replicas read from one service; a test allows fewer
+	// oldestRelease is the oldest nats-server release that the harness supports.
 	oldestRelease = "v2.9.0"
-	extraArgs     = "NATS_EXTRA_ARGS" // of Bitnami's image
+	extraArgs     = "NATS_EXTRA_ARGS" // additional flags in Bitnami's image
 )
 
 var (
@@ -31,25 +35,27 @@ var (
 	// imageConfigs are where the official images and Bitnami's have their configuration.
 	imageConfigs = []string{"/etc/nats/nats-server.conf", "/nats-server.conf", "/bitnami/nats/conf/nats-server.conf",
 		"/opt/bitnami/nats/conf/nats-server.conf"}
-	// placeFlags say where a server runs. The test chooses that.
-	placeFlags = strings.Fields(`a addr net ms https_port n name server_name
+	// placementFlags set a server's addresses and name. They are dropped because the test assigns its own.
+	placementFlags = strings.Fields(`a addr net ms https_port n name server_name
 		cluster cluster_listen cluster_advertise client_advertise`)
 )
 
-// container is a service of Compose, or a container of Kubernetes.
+// container is the common form of a Compose service and a Kubernetes container.
 type container struct {
 	name, image, workdir string
-	command              []string // with the entry point, if that is known
+	command              []string // includes the entrypoint, if it is known
 	env                  map[string]string
-	mounts               []mount // later ones cover earlier ones
+	mounts               []mount // later mounts shadow earlier ones
 	awaited              awaited
 }
 
-// mount is a file or folder in a container. It has a source on this machine, or else a content.
+// mount is a file or directory at target in a container. It is backed by the path source on this machine or, if
+// source is empty, by inline content.
 type mount struct {
 	target, source, content string
 }
 
+// abs resolves a path against the container's working directory.
 func (c container) abs(name string) string {
 	if path.IsAbs(name) {
 		return path.Clean(name)
@@ -57,7 +63,7 @@ func (c container) abs(name string) string {
 	return path.Join("/", c.workdir, name)
 }
 
-// file finds what the container has at a path.
+// file returns the source or content of the file that the container sees at the path name.
 func (c container) file(name string) (mount, bool) {
 	for _, m := range slices.Backward(c.mounts) {
 		below := relativeTo(m.target, c.abs(name))
@@ -71,8 +77,9 @@ func (c container) file(name string) (mount, bool) {
 	return mount{}, false
 }
 
-// expected is [container.file], but also finds where a file will be that the user has still to create.
-func (c container) expected(name string) (mount, bool) {
+// expectedFile is like [container.file], but for a missing file under a mount it returns the path at which the
+// user must create the file.
+func (c container) expectedFile(name string) (mount, bool) {
 	if name == "" {
 		return mount{}, false
 	}
@@ -91,21 +98,23 @@ func (c container) isServer() bool {
 	return serverImage.MatchString(c.image) || len(c.command) > 0 && path.Base(c.command[0]) == "nats-server"
 }
 
-// script returns what a command such as 'sh -c SCRIPT' runs, or "".
-func script(command []string) string {
+// shellScript returns SCRIPT from a command such as 'sh -c SCRIPT', or "" for any other command.
+func shellScript(command []string) string {
 	if len(command) < 3 || !strings.HasSuffix(command[0], "sh") || !strings.HasSuffix(command[1], "c") {
 		return ""
 	}
 	return command[2]
 }
 
+// serverCall matches a shell line that starts nats-server, and captures its arguments.
 var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?$`)
 
-// serverArgs returns the arguments that nats-server gets.
+// serverArgs returns the arguments that nats-server receives in c. It strips the entrypoint and any wrappers,
+// and extracts the arguments from a shell script if there is one.
 func (d *Draft) serverArgs(c container) []string {
 	parser := shellwords.Parser{ParseEnv: true, Getenv: c.variable}
-	words, line := c.assume(c.command), cmp.Or(c.awaited.env[extraArgs], c.env[extraArgs])
-	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(script(c.command), "\\\n", " ")); call != nil {
+	words, line := c.substituteAssumed(c.command), cmp.Or(c.awaited.env[extraArgs], c.env[extraArgs])
+	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(shellScript(c.command), "\\\n", " ")); call != nil {
 		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
 		words, line = nil, call[1]
 	}
@@ -113,7 +122,7 @@ func (d *Draft) serverArgs(c container) []string {
 		if name := path.Base(words[0]); name != "nats-server" && name != "docker-entrypoint.sh" {
 			d.note(LeftOut, "what %s does in %s before nats-server starts", c.command[0], c.name)
 		}
-		if script(words) != "" {
+		if shellScript(words) != "" {
 			return nil
 		}
 	}
@@ -121,10 +130,11 @@ func (d *Draft) serverArgs(c container) []string {
 	if err != nil {
 		d.note(ToDo, "put the flags of %s into 'args': %v", c.name, err)
 	}
-	return slices.Concat(words, c.assume(more))
+	return slices.Concat(words, c.substituteAssumed(more))
 }
 
-// serverIn reads the nats-server of a container.
+// serverIn returns the server that runs in c and is reachable at hosts. Flags that the test controls are
+// removed from the server's arguments, and recorded in its fields where they matter.
 func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s := &server{name: c.name, hosts: hosts, args: d.serverArgs(c), env: maps.Clone(c.env)}
 	s.release = d.releaseOf(c.image)
@@ -146,7 +156,7 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	if routes := s.cutFlag("routes"); routes != "" {
 		s.routes = hostsOf(strings.Split(routes, ","))
 	}
-	if s.cutFlag(placeFlags...); len(s.args) < given {
+	if s.cutFlag(placementFlags...); len(s.args) < given {
 		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
 	}
 	s.args = withoutEmpty(s.args)
@@ -154,11 +164,12 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 		d.findConfig(s, c, c.abs(config))
 	}
 	d.dropUnusedVariables(s)
-	s.port = cmp.Or(s.port, s.word("port"), portOf(s.word("listen")))
-	s.monitor = cmp.Or(s.monitor, s.word("http_port"), s.word("monitor_port"), portOf(s.word("http")))
+	s.port = cmp.Or(s.port, s.value("port"), portOf(s.value("listen")))
+	s.monitor = cmp.Or(s.monitor, s.value("http_port"), s.value("monitor_port"), portOf(s.value("http")))
+	// Read the TLS flags from a copy, so that they stay in s.args.
 	flags := *s
 	file := func(flag, key string) string {
-		if m, _ := c.expected(cmp.Or(flags.cutFlag(flag), s.word("tls", key))); m.source != "" {
+		if m, _ := c.expectedFile(cmp.Or(flags.cutFlag(flag), s.value("tls", key))); m.source != "" {
 			return d.rel(m.source)
 		}
 		return ""
@@ -169,7 +180,7 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
 
-// readsConfig reports whether the image's own command reads one of [imageConfigs].
+// readsConfig reports whether the image's default command reads name, which is one of [imageConfigs].
 func (c container) readsConfig(name string) bool {
 	switch {
 	case strings.Contains(c.image, "bitnami"):
@@ -180,9 +191,11 @@ func (c container) readsConfig(name string) bool {
 	return name == "/nats-server.conf"
 }
 
-// findConfig names a missing file too, so that the experiment does not run without it.
+// findConfig sets s.config to the local counterpart of the container path config. It does so even if the file
+// is missing, so that the experiment cannot run without it. An image's unmodified default configuration is
+// ignored.
 func (d *Draft) findConfig(s *server, c container, config string) {
-	switch _, ok := c.expected(config); {
+	switch _, ok := c.expectedFile(config); {
 	case ok:
 		d.readMounted(s, c, config)
 	case !slices.Contains(imageConfigs, config):
@@ -192,18 +205,19 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 			d.blocked = true
 		}
 	}
-	if s.unread = s.config != "" && s.parsed.Settings == nil; s.unread {
+	if s.unreadable = s.config != "" && s.parsed.Settings == nil; s.unreadable {
 		d.note(Guessed, "one cluster and the usual ports for servers whose configuration cannot be read")
 		d.provisional = true
 	}
 }
 
-// readMounted names the user's own file if that reads as it does in the container. Otherwise it
-// lays out the container's files in the side folder, one by one as the parser misses them.
+// readMounted sets s.config to the user's own file if its includes resolve to the same files here as in the
+// container. Otherwise it recreates the container's layout in the support directory: it parses repeatedly, each
+// time linking or writing the file that the parser failed to open.
 func (d *Draft) readMounted(s *server, c container, config string) {
-	m, _ := c.expected(config)
+	m, _ := c.expectedFile(config)
 	mountedFromElsewhere := func(file string) bool {
-		inside, ok := c.expected(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
+		inside, ok := c.expectedFile(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
 		return ok && inside.source != file
 	}
 	if m.source != "" {
@@ -217,33 +231,34 @@ func (d *Draft) readMounted(s *server, c container, config string) {
 			return
 		}
 	}
-	root := d.side.path(c.name)
+	root := d.support.path(c.name)
 	s.config = filepath.Join(root, config)
 	for tried := map[string]bool{}; ; {
 		missing, ok := errors.AsType[*fs.PathError](s.parse())
 		if !ok || tried[missing.Path] {
-			return // reading the experiment reports what is wrong
+			return // done; any remaining error is reported when the experiment is checked
 		}
 		tried[missing.Path] = true
 		name := strings.TrimPrefix(missing.Path, root)
-		switch m, ok := c.expected(name); {
+		switch m, ok := c.expectedFile(name); {
 		case !ok:
 		case m.source != "":
-			d.side.link(c.name+name, m.source)
+			d.support.link(c.name+name, m.source)
 			d.awaitFile(m.source)
 		case secretWord.MatchString(m.content) || urlSecret.MatchString(m.content):
-			d.side.writeSecret(c.name+name, m.content)
+			d.support.writeSecret(c.name+name, m.content)
 		default:
-			d.side.write(c.name+name, m.content)
+			d.support.write(c.name+name, m.content)
 		}
 	}
 }
 
-// dropUnusedVariables keeps those that the configuration refers to, directly or through others.
+// dropUnusedVariables removes from s.env the variables that neither the configuration nor another variable
+// refers to.
 func (d *Draft) dropUnusedVariables(s *server) {
 	texts := slices.Collect(maps.Values(s.env))
 	for _, file := range append(s.parsed.Includes, s.config) {
-		text, _ := spelling.ReadFile(file, maxFileBytes) // without it no variable is needed
+		text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file uses no variables
 		texts = append(texts, string(text))
 	}
 	var unused []string
@@ -256,11 +271,11 @@ func (d *Draft) dropUnusedVariables(s *server) {
 	}
 	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == extraArgs })
 	if len(unused) > 0 {
-		d.note(LeftOut, "variables that no configuration uses: %s", some(unused))
+		d.note(LeftOut, "variables that no configuration uses: %s", listNames(unused))
 	}
 }
 
-// releaseOf returns the release of nats-server in an image.
+// releaseOf returns the nats-server release for an image, guessing if the tag is not a full version.
 func (d *Draft) releaseOf(image string) string {
 	var version []string
 	if m := serverImage.FindStringSubmatch(image); m != nil {
@@ -271,15 +286,15 @@ func (d *Draft) releaseOf(image string) string {
 		d.note(Guessed, "%s for the image %s, which names no release", program.LatestServer, image)
 		return program.LatestServer
 	case version[2] != "" || semver.Compare("v"+version[1], oldestRelease) < 0:
-		return d.testable("v" + version[1] + version[2])
+		return d.supportedRelease("v" + version[1] + version[2])
 	}
-	release := d.newestOf("v" + version[1])
+	release := d.latestPatch("v" + version[1])
 	d.note(Guessed, "%s for the image %s", release, image)
 	return release
 }
 
-// newestOf returns the last release of a line such as v2.10, or its first if none are listed.
-func (d *Draft) newestOf(line string) string {
+// latestPatch returns the newest release of a minor version such as v2.10, or its .0 release if none is listed.
+func (d *Draft) latestPatch(line string) string {
 	if line == semver.MajorMinor(program.LatestServer) {
 		return program.LatestServer
 	}
@@ -295,7 +310,8 @@ func (d *Draft) newestOf(line string) string {
 	return line + ".0"
 }
 
-func (d *Draft) testable(release string) string {
+// supportedRelease returns release, or the latest release if release is too old for the harness.
+func (d *Draft) supportedRelease(release string) string {
 	if semver.Compare(release, oldestRelease) >= 0 {
 		return release
 	}

@@ -1,8 +1,34 @@
-// Package discover is 'chaos init'. It reads how people describe their deployment of NATS, and
-// writes an experiment for it.
+// Package discover implements 'chaos init'. It reads the files that describe a NATS deployment, or a snapshot
+// of a running cluster, and writes an experiment file that tests the same deployment.
 //
-//	Compose · Kubernetes · configurations · stream files · a running cluster
-//	    └──> Draft: servers, streams, applications ──> chaos.yaml, and chaos.d for what has no file
+// # Approach
+//
+// The caller creates a [Draft], adds sources with [Draft.AddPath], [Draft.AddText] or [Draft.AddRunning], and
+// calls [Draft.Write]. The first source that has servers defines the cluster. Within one folder, Compose files
+// take precedence over Kubernetes manifests, and manifests over plain nats-server configurations. Streams and
+// consumers accumulate from all sources. Helm charts are recognised but not rendered.
+//
+// Deployment files rarely say outright which service is the application or which release runs, so much of this
+// package is heuristic. Guesses and omissions are recorded as a [Note] in the [Report] for the user to review.
+//
+// # Invariants
+//
+//   - The user's files are only read. An existing experiment is replaced only if it is provisional and
+//     unedited.
+//   - Values that look like secrets are written to the experiment as references to variables (see secrets.go).
+//
+// # Terms
+//
+//   - A run is a later execution of the experiment by 'chaos run'.
+//   - A site is one cluster or one standalone server. The main site may have others linked to it by gateways or
+//     leaf node connections.
+//   - A project is a set of Compose files together with the active profiles.
+//   - The application is the user's NATS clients: Compose services, Go programs, or the command given with
+//     --app.
+//   - The support directory, chaos.d for chaos.yaml, holds generated files that the experiment refers to.
+//   - A variable or file is awaited if the deployment needs it and the user has yet to supply it, as with .env
+//     in a fresh clone.
+//   - An experiment is provisional if it was written from incomplete sources.
 package discover
 
 import (
@@ -16,16 +42,16 @@ import (
 	"github.com/unibus/unibus/scenarios/experiment"
 )
 
-// Outcome is what became of something that was looked for.
+// Outcome classifies a [Note].
 type Outcome string
 
-// Outcomes, in the order of a report.
+// The outcomes, in the order in which a report lists them.
 const (
 	Found    Outcome = "found"
 	Guessed  Outcome = "guessed"
 	LeftOut  Outcome = "left out"
 	NotFound Outcome = "not found"
-	ToDo     Outcome = "to do" // the experiment cannot run before
+	ToDo     Outcome = "to do" // the user must act before running the experiment
 )
 
 var outcomes = []Outcome{Found, Guessed, LeftOut, NotFound, ToDo}
@@ -36,14 +62,14 @@ type Note struct {
 	Text    string  `json:"text"`
 }
 
-// Report tells what was found, and what was written.
+// Report tells the user what was found and which files were written.
 type Report struct {
 	Notes []Note   `json:"notes"`
 	Wrote []string `json:"wrote"`
-	Ready bool     `json:"ready"` // nothing is left to do
+	Ready bool     `json:"ready"` // no note has the outcome ToDo
 }
 
-// Text returns the report for a terminal. It ends with the command that runs the experiment.
+// Text formats the report for a terminal. It ends with command, the command line that runs the experiment.
 func (r Report) Text(command string) string {
 	var b strings.Builder
 	for _, n := range r.Notes {
@@ -57,35 +83,35 @@ func (r Report) Text(command string) string {
 	return fmt.Sprintf("%swrote %s; %s run: %s\n", &b, strings.Join(r.Wrote, " and "), when, command)
 }
 
-// Draft is an experiment that is not written yet. The first source with servers gives the cluster.
-// Streams and consumers add up.
+// Draft is an experiment under construction. The first source that has servers defines the cluster; streams and
+// consumers accumulate from all sources.
 type Draft struct {
-	App    string // a command line; it replaces the applications that are found
-	Server string // for sources that name no release; "" for the latest one
-	// Releases lists those of nats-server, oldest first. It is asked about tags such as 2.10.
+	App    string // the application's command line; overrides any discovered application
+	Server string // the nats-server release to use if no source names one; "" for the latest
+	// Releases lists the nats-server releases, oldest first. It resolves image tags such as 2.10.
 	Releases func() ([]string, error)
-	// Check tries the experiment as a run would, and builds and starts nothing. It may be nil.
+	// Check validates the experiment as a run would, without building or starting anything. It may be nil.
 	Check func(*experiment.File) error
 
-	path        string // of the experiment
-	written     bool   // this draft has created that file
-	side        sideFolder
+	path        string // absolute path of the experiment file
+	written     bool   // this draft created the file at path
+	support     supportDir
 	secrets     secrets
 	sites       []*site // the first is the main cluster
 	objects     []objectFile
 	application applicationSection
-	restarts    policies // of the clients that App stands for
-	credentials []string // files
+	restarts    restartPolicies // policies of the discovered clients, which App inherits
+	credentials []string        // paths of .creds files
 	notes       []Note
 	code        codeIndex
 
 	provisional bool   // the sources lack something, so the next draft may replace this one
-	awaited     []Note // what the user must add to them
-	blocked     bool   // no run can read the experiment before the user has followed the report
+	awaited     []Note // what the user must add to the sources
+	blocked     bool   // the experiment cannot be loaded until the user acts on the report
 }
 
-// New begins the experiment at a path, and removes a provisional one there that has no edits. End it with
-// [Draft.Write] or [Draft.Discard].
+// New starts a draft of the experiment at path. If the file exists, New removes it if it is provisional and
+// unedited, and fails otherwise. The caller must finish with [Draft.Write] or [Draft.Discard].
 func New(path string) (*Draft, error) {
 	if exists(path) {
 		if err := removeProvisional(path); err != nil {
@@ -93,22 +119,23 @@ func New(path string) (*Draft, error) {
 		}
 	}
 	path, err := filepath.Abs(path)
-	return &Draft{path: path, side: newSideFolder(path), code: codeIndex{filepath.Dir(path), map[string]code{}},
+	return &Draft{path: path, support: newSupportDir(path), code: codeIndex{filepath.Dir(path), map[string]codeEvidence{}},
 		secrets: secrets{values: map[string]string{}, awaited: map[string][]string{}}}, err
 }
 
 // Discard removes what the draft has written.
 func (d *Draft) Discard() {
 	if d.written {
-		_ = os.Remove(d.path) // the next attempt names a file that is left
+		_ = os.Remove(d.path) // if this fails, the next 'chaos init' reports the leftover file
 	}
-	d.side.remove()
+	d.support.remove()
 }
 
 func (d *Draft) note(o Outcome, format string, args ...any) {
 	d.notes = withNote(d.notes, o, fmt.Sprintf(format, args...))
 }
 
+// withNote appends a note unless it is a duplicate. Paths in text become relative to the working directory.
 func withNote(notes []Note, o Outcome, text string) []Note {
 	if wd, err := os.Getwd(); err == nil && wd != "/" {
 		text = strings.ReplaceAll(text, wd+"/", "")
@@ -119,7 +146,7 @@ func withNote(notes []Note, o Outcome, text string) []Note {
 	return notes
 }
 
-// rel returns a path as the experiment names it.
+// rel returns path relative to the experiment's directory, which is how the experiment refers to files.
 func (d *Draft) rel(path string) string { return relativeTo(filepath.Dir(d.path), path) }
 
 func relativeTo(dir, path string) string {
@@ -141,8 +168,8 @@ func isFile(path string) bool {
 	return err == nil && info.Mode().IsRegular()
 }
 
-// some lists the first few names.
-func some(names []string) string {
+// listNames joins the first few names with commas and counts the rest.
+func listNames(names []string) string {
 	const shown = 6
 	if len(names) > shown {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:shown], ", "), len(names)-shown)
@@ -150,7 +177,8 @@ func some(names []string) string {
 	return strings.Join(names, ", ")
 }
 
-func count(n int, noun string) string {
+// plural returns, for example, "1 node" or "3 nodes".
+func plural(n int, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}

@@ -17,17 +17,21 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// stage is as much of a built image as its Dockerfile shows.
+// This file approximates what a Dockerfile builds, without running Docker. It follows FROM, ARG, ENV, WORKDIR,
+// COPY, ADD, CMD and ENTRYPOINT, which is enough to find a server's command and configuration and a client's
+// source code.
+
+// stage is what a Dockerfile reveals about one build stage. Copied files are represented as mounts.
 type stage struct {
 	container
 	entrypoint []string
-	inputs
+	buildInputs
 }
 
-// inputs are what a stage takes from the context of its build, also through other stages.
-type inputs struct {
+// buildInputs lists what a stage copies from the build context, directly or through other stages.
+type buildInputs struct {
 	copied        []string
-	copiesUnbuilt bool // it copies what is not there, such as a compiled program
+	copiesUnbuilt bool // it copies something that is not in the context, such as a compiled program
 }
 
 func dockerfileOf(b *types.BuildConfig) string {
@@ -37,7 +41,7 @@ func dockerfileOf(b *types.BuildConfig) string {
 	return filepath.Join(b.Context, b.Dockerfile)
 }
 
-// imageOf returns the stage that a service runs. It is empty if the Dockerfile is missing.
+// imageOf returns the build stage that a service runs. The stage is empty if the Dockerfile is missing.
 func imageOf(spec types.ServiceConfig) (stage, error) {
 	b := spec.Build
 	if b == nil {
@@ -53,6 +57,8 @@ func imageOf(spec types.ServiceConfig) (stage, error) {
 	return readDockerfile(b, dockerfileOf(b), string(text))
 }
 
+// readDockerfile returns the build's target stage, or the last stage if there is no target. It limits variable
+// expansion, which can grow exponentially. file is used only in errors.
 func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 	var budget spelling.Expansion
 	s, name, earlier := stage{container: container{env: map[string]string{}}}, "", map[string]stage{}
@@ -74,7 +80,7 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 		} else if len(expanded) > maxLine {
 			continue
 		}
-		words, _ := shellwords.Parse(expanded) // none for a line that only a shell understands
+		words, _ := shellwords.Parse(expanded) // a line that only a shell can parse yields no words
 		operands := slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "--") })
 		switch verb = strings.ToUpper(verb); {
 		case verb == "CMD":
@@ -82,8 +88,8 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 		case verb == "ENTRYPOINT":
 			s.entrypoint = execForm(rest)
 		case len(operands) == 0:
-		case fromStage.MatchString(rest):
-			from := earlier[fromStage.FindStringSubmatch(rest)[1]]
+		case copyFromStage.MatchString(rest):
+			from := earlier[copyFromStage.FindStringSubmatch(rest)[1]]
 			s.copied = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copied, from.copied))))
 			s.copiesUnbuilt = s.copiesUnbuilt || from.copiesUnbuilt || from.copied == nil
 		case verb == "ARG":
@@ -100,11 +106,12 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 	return s, nil
 }
 
-var fromStage = regexp.MustCompile(`--from=(\S*)`)
+var copyFromStage = regexp.MustCompile(`--from=(\S*)`)
 
-// maxLine bounds what is split into words, which takes quadratic time.
+// maxLine limits the length of a line that is split into words, because splitting takes quadratic time.
 const maxLine = 1 << 16
 
+// nextStage returns the stage that "FROM image" starts. image may name an earlier stage.
 func nextStage(image string, earlier map[string]stage) stage {
 	next, ok := earlier[image]
 	if !ok {
@@ -114,6 +121,7 @@ func nextStage(image string, earlier map[string]stage) stage {
 	return next
 }
 
+// apply applies a WORKDIR, ENV, COPY or ADD instruction, and ignores any other.
 func (s *stage) apply(verb string, operands []string, context string) {
 	last := len(operands) - 1
 	switch {
@@ -125,7 +133,7 @@ func (s *stage) apply(verb string, operands []string, context string) {
 		maps.Copy(s.env, types.NewMapping(operands))
 	case verb == "COPY" || verb == "ADD":
 		for _, pattern := range operands[:last] {
-			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // none for a wrong pattern
+			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // an invalid pattern matches nothing
 			s.copied, s.copiesUnbuilt = slices.Concat(s.copied, sources), s.copiesUnbuilt || sources == nil
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
@@ -138,6 +146,8 @@ func (s *stage) apply(verb string, operands []string, context string) {
 	}
 }
 
+// execForm converts the operand of CMD or ENTRYPOINT to an argument list. It uses 'sh -c' only for shell
+// syntax.
 func execForm(line string) (words []string) {
 	if json.Unmarshal([]byte(line), &words) == nil {
 		return words

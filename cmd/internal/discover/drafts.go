@@ -14,17 +14,20 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file drafts 'drive' and 'verify'. Only the user knows what a request must say, so they are comments.
+// This file suggests the experiment's 'drive' key, which sends work to the application, and its 'verify' key,
+// which lists the work that arrived. Only the user knows what a valid request is, so both are written as YAML
+// comments.
 
-// source is what a search of an application's code shows.
-type source struct {
-	host, port     string // the port is "" if it publishes none
-	route, subject string // the first that takes a POST, and the first that it subscribes to
-	ticks          bool   // it publishes in a file with a timer
-	readsURL       bool
-	sure           bool   // it is surely part of the application
-	exposed        string // a port that it only declares
-	aside          bool   // nothing shows that its requests lead to NATS
+// workTarget describes how a service or program might be given work, based on a text search of its code.
+type workTarget struct {
+	host, port     string // port is "" if the service publishes none
+	route, subject string // the first POST route and the first subscribed subject in the code
+	selfDriven     bool   // one file both publishes and uses a timer, so it may generate its own work
+	// readsURL is set if the code mentions NATS_URL.
+	readsURL  bool
+	sure      bool   // it is certainly part of the application
+	exposed   string // a port that is exposed but not published
+	unrelated bool   // nothing suggests that requests to it cause NATS traffic
 }
 
 var (
@@ -32,12 +35,13 @@ var (
 	testFile   = regexp.MustCompile(`[._](test|spec)\.\w+$`)
 	postRoute  = regexp.MustCompile(`(?:"POST |(?i:post(?:mapping)?)\(["'])(/[\w/-]*)["']`)
 	sendsPost  = regexp.MustCompile(`(?i)(\b(axios|requests|httpx?|ky|session)|client|\$)\.post\(`)
-	loginRoute = regexp.MustCompile(`/[\w/-]*\b(log-?(in|out)|sign-?(in|out))["']`) // for 'setup'
+	loginRoute = regexp.MustCompile(`/[\w/-]*\b(log-?(in|out)|sign-?(in|out))["']`) // a login is setup, not work
 	subscribes = regexp.MustCompile(`(?i)(?:subscribe\w*\(|filter_?subject\W+)["']([\w.-]+)["']`)
 	publishes  = regexp.MustCompile(`(?i)\.publish\w*\(`)
-	repeats    = regexp.MustCompile(`(?i)\.tick\(|ticker|interval\(|periodictimer|@scheduled`)
+	usesTimer  = regexp.MustCompile(`(?i)\.tick\(|ticker|interval\(|periodictimer|@scheduled`)
 )
 
+// sourceFiles yields the path and content of each source file at or below paths, except tests.
 func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 	return func(yield func(string, []byte) bool) {
 		var files []string
@@ -61,8 +65,8 @@ func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 // notHTTP are the usual ports of TLS, gRPC, debuggers and metrics.
 var notHTTP = []uint32{443, 8443, 50051, 2345, 5005, 9229, 6060, 2112, 9464}
 
-func (p *project) sourceOf(s service) source {
-	found := readSource(s.name, p.codePaths(s)...)
+func (p *project) workTargetOf(s service) workTarget {
+	found := scanWorkTarget(s.name, p.codePaths(s)...)
 	found.sure = s.isSurelyClient()
 	for _, port := range s.spec.Ports {
 		if port.Protocol != "udp" && !slices.Contains(notHTTP, port.Target) {
@@ -82,26 +86,28 @@ func (p *project) sourceOf(s service) source {
 	return found
 }
 
-// otherSources lists the project's own services that take requests and use no NATS, such as an API with an outbox.
-func (p *project) otherSources(keys *composeKeys) (all []source) {
+// otherWorkTargets returns the first-party services that accept requests but do not use NATS themselves, such
+// as an API that writes to an outbox table.
+func (p *project) otherWorkTargets(keys *composeKeys) (targets []workTarget) {
 	clients := p.applications()
 	for _, s := range p.started(keys) {
-		if s.role != noSign || !p.isOwn(s) {
+		if s.role != noEvidence || !p.isFirstParty(s) {
 			continue
 		}
-		found := p.sourceOf(s)
-		found.subject, found.ticks = "", false // of another library
-		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.addressesIn(c.texts()...) != nil })
-		found.aside = (isCalled || found.route == "") && !p.sharesDatabase(s, clients)
+		found := p.workTargetOf(s)
+		found.subject, found.selfDriven = "", false // not a NATS client, so these matches came from another library
+		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.addressesIn(c.addressTexts()...) != nil })
+		found.unrelated = (isCalled || found.route == "") && !p.sharesDatabase(s, clients)
 		if found.takesRequests() {
-			all = append(all, found)
+			targets = append(targets, found)
 		}
 	}
-	return all
+	return targets
 }
 
-// isOwn reports whether the project has the code of a service, or takes its image from where a client's is.
-func (p *project) isOwn(s service) bool {
+// isFirstParty reports whether s appears to be the user's own software: the project has its code, or its image
+// has the same registry and namespace as a client's image.
+func (p *project) isFirstParty(s service) bool {
 	if s.spec.Build != nil || p.codeOf(s).found {
 		return true
 	}
@@ -117,15 +123,17 @@ func (p *project) sharesDatabase(s service, clients []service) bool {
 	})
 }
 
-func (s source) takesRequests() bool { return s.route+s.port != "" }
+func (s workTarget) takesRequests() bool { return s.route+s.port != "" }
 
-func (s source) request() string {
+// request returns a suggested HTTP request, with placeholders for the unknown parts.
+func (s workTarget) request() string {
 	return "POST http://" + s.host + ":" + cmp.Or(s.port, s.exposed, "PORT") + cmp.Or(s.route, "/PATH")
 }
 
-// rank is highest where work most likely enters the application.
-func (s source) rank() int {
-	if s.aside {
+// rank scores how likely work is to enter the application at s. In descending weight, it counts a POST route, a
+// published port, a subscription, and being a certain client.
+func (s workTarget) rank() int {
+	if s.unrelated {
 		return -1
 	}
 	n := 8*min(len(s.route), 1) + 4*min(len(s.port), 1) + 2*min(len(s.subject), 1)
@@ -135,24 +143,27 @@ func (s source) rank() int {
 	return n
 }
 
-func readSource(host string, paths ...string) source {
-	s := source{host: host}
+// scanWorkTarget searches the code at paths for a POST route, a subscription and a timer. Outgoing POST calls
+// and login routes are removed first, so that they are not mistaken for the route.
+func scanWorkTarget(host string, paths ...string) workTarget {
+	s := workTarget{host: host}
 	for _, text := range sourceFiles(paths...) {
 		text = loginRoute.ReplaceAll(sendsPost.ReplaceAll(text, nil), nil)
 		first := func(pattern *regexp.Regexp) string { return string(append(pattern.FindSubmatch(text), nil, nil)[1]) }
 		s.route, s.subject = cmp.Or(s.route, first(postRoute)), cmp.Or(s.subject, first(subscribes))
-		s.ticks = s.ticks || publishes.Match(text) && repeats.Match(text)
+		s.selfDriven = s.selfDriven || publishes.Match(text) && usesTimer.Match(text)
 		s.readsURL = s.readsURL || bytes.Contains(text, []byte("NATS_URL"))
 	}
 	return s
 }
 
-// draftDrive takes the likeliest source, and lists the others that take requests.
-func (d *Draft) draftDrive(all []source) string {
-	slices.SortStableFunc(all, func(a, b source) int { return b.rank() - a.rank() })
-	draft := d.draftDriver(all[0], slices.ContainsFunc(all, func(s source) bool { return s.ticks }))
-	for _, s := range all[1:] {
-		onlySharesCode := s.port == "" && all[0].port != "" && s.route == all[0].route
+// draftDrive suggests 'drive' for the highest-ranked target, and lists the other targets that accept requests.
+// targets must not be empty.
+func (d *Draft) draftDrive(targets []workTarget) string {
+	slices.SortStableFunc(targets, func(a, b workTarget) int { return b.rank() - a.rank() })
+	draft := d.draftDriver(targets[0], slices.ContainsFunc(targets, func(s workTarget) bool { return s.selfDriven }))
+	for _, s := range targets[1:] {
+		onlySharesCode := s.port == "" && targets[0].port != "" && s.route == targets[0].route
 		if s.takesRequests() && !onlySharesCode {
 			draft += "\n# Work may also enter with: " + s.request()
 		}
@@ -160,14 +171,15 @@ func (d *Draft) draftDrive(all []source) string {
 	return draft
 }
 
-func (d *Draft) draftDriver(s source, ticks bool) string {
+// draftDriver suggests an HTTP request if s accepts any, and a publish otherwise.
+func (d *Draft) draftDriver(s workTarget, selfDriven bool) string {
 	const draft = "\n# Give it work. ${ID} is a UUID of each request's own, and ${NUMBER} the same as a number:\n" +
 		`# drive: {%s: %q, body: '{"id": "${ID}"}'}`
 	if s.takesRequests() {
 		d.note(ToDo, "give the application work: complete 'drive' with a request that %s accepts", s.host)
 		return fmt.Sprintf(draft, "http", s.request())
 	}
-	if ticks {
+	if selfDriven {
 		d.note(Guessed, "the application makes its own work; if not, complete 'drive'")
 	} else {
 		d.note(ToDo, "give the application work: complete 'drive', unless it makes its own")
@@ -175,7 +187,7 @@ func (d *Draft) draftDriver(s source, ticks bool) string {
 	return fmt.Sprintf(draft, "publish", cmp.Or(s.subject, "SUBJECT"))
 }
 
-// queries print one column, by the images of databases.
+// queries pairs database image patterns with a command template that prints one ID per line.
 var queries = []struct{ image, command string }{
 	{"postgres|postgis|timescale|pgvector", `psql -U ${POSTGRES_USER:-postgres} $POSTGRES_DB -Atc "select id from TABLE"`},
 	{"mysql", `MYSQL_PWD=$MYSQL_ROOT_PASSWORD mysql $MYSQL_DATABASE -Ne "select id from TABLE"`},
@@ -183,6 +195,7 @@ var queries = []struct{ image, command string }{
 	{"redis", `redis-cli --scan`},
 }
 
+// draftVerify suggests 'verify' for the first kind of database in queries that the project runs.
 func draftVerify(services []service) string {
 	const draft = "\n# Print the values that have arrived, and each accepted request must be there once:\n# verify: "
 	for _, q := range queries {

@@ -18,6 +18,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file searches a folder, classifies its files by content, and passes each kind to its reader.
+
 // Limits of the search.
 const (
 	maxDepth     = 4
@@ -25,19 +27,19 @@ const (
 	maxFileBytes = 4 << 20
 )
 
-// skipped are folders with the files of other people, of tests and of earlier runs.
-var skipped = []string{"node_modules", "vendor", "venv", "testdata", "proofs", "findings"}
+// skippedDirs names directories that hold dependencies, test data or the output of earlier runs.
+var skippedDirs = []string{"node_modules", "vendor", "venv", "testdata", "proofs", "findings"}
 
-// onlyHelm are the extensions of files that count only if they install a chart.
-var onlyHelm = []string{".tf", ".gotmpl"}
+// helmExtensions lists the extensions of files that matter only if they install a Helm chart.
+var helmExtensions = []string{".tf", ".gotmpl"}
 
-// Signs of each kind of file. The parsers decide.
+// These patterns cheaply guess the kind of a file. The parser for that kind has the last word.
 var (
-	composeSign  = regexp.MustCompile(`(?m)^["']?(services|include)["']? *:`)
-	includeSign  = regexp.MustCompile(`(?m)^["']?include["']? *:`)
-	workloadSign = regexp.MustCompile(`\bkind"?: *["']?(StatefulSet|Deployment|ConfigMap|Secret)\b`)
-	nackSign     = regexp.MustCompile(`(?m)^[ {-]*"?apiVersion"?: *["']?jetstream\.nats\.io/`)
-	exportSign   = regexp.MustCompile(`"(num_replicas|durable_name|max_msgs|max_value_size|ack_policy)"\s*:\s*["\d-]|` +
+	composePattern  = regexp.MustCompile(`(?m)^["']?(services|include)["']? *:`)
+	includePattern  = regexp.MustCompile(`(?m)^["']?include["']? *:`)
+	workloadPattern = regexp.MustCompile(`\bkind"?: *["']?(StatefulSet|Deployment|ConfigMap|Secret)\b`)
+	nackPattern     = regexp.MustCompile(`(?m)^[ {-]*"?apiVersion"?: *["']?jetstream\.nats\.io/`)
+	exportPattern   = regexp.MustCompile(`"(num_replicas|durable_name|max_msgs|max_value_size|ack_policy)"\s*:\s*["\d-]|` +
 		`"subjects"\s*:\s*\[\s*"[^"\s]*[.*>]|"retention"\s*:\s*"(limits|interest|workqueue)"|` +
 		`"bucket"\s*:[^}]*"history"\s*:`)
 )
@@ -48,14 +50,14 @@ type document struct {
 	text []byte
 }
 
-// inventory sorts files by what they seem to be.
+// inventory groups files by their apparent kind.
 type inventory struct {
 	compose, manifests, objects, configs []document
 
-	helm []string // notes
+	helm []string // report notes about Helm charts, which are not read
 }
 
-// AddPath reads a file, or searches a folder.
+// AddPath adds a file, or all relevant files in a folder, as sources.
 func (d *Draft) AddPath(ctx context.Context, path string) error {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -71,7 +73,7 @@ func (d *Draft) AddPath(ctx context.Context, path string) error {
 	return d.addDocument(ctx, document{path, text})
 }
 
-// AddText reads the output of a command such as 'helm template'.
+// AddText adds a source from standard input, such as the output of 'helm template'.
 func (d *Draft) AddText(ctx context.Context, r io.Reader) error {
 	text, err := spelling.Read(r, maxFileBytes)
 	if err != nil {
@@ -80,16 +82,18 @@ func (d *Draft) AddText(ctx context.Context, r io.Reader) error {
 	return d.addDocument(ctx, document{standardInput, text})
 }
 
+// standardInput is the document path of text passed to [Draft.AddText].
 const standardInput = "standard input"
 
-// addDocument reads a source that the user has named, which must be of use.
+// addDocument adds a source that the user named explicitly. Unlike a file found by searching, it is an error if
+// the source contributes nothing. A file of no known kind is tried as a nats-server configuration.
 func (d *Draft) addDocument(ctx context.Context, doc document) error {
-	var all inventory
-	if known := all.sort(doc); !known && doc.path != standardInput {
-		all.configs = []document{doc}
+	var inv inventory
+	if known := inv.classify(doc); !known && doc.path != standardInput {
+		inv.configs = []document{doc}
 	}
 	before, objects := len(d.notes), len(d.objects)
-	if err := d.addInventory(ctx, all); err != nil || len(d.objects) > objects {
+	if err := d.addInventory(ctx, inv); err != nil || len(d.objects) > objects {
 		return err
 	}
 	err := fmt.Errorf("%s has no servers or streams to add", doc.path)
@@ -102,23 +106,24 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 	return err
 }
 
-func (all *inventory) sort(doc document) (known bool) {
+// classify adds doc to the matching lists, and reports whether it recognised the kind.
+func (inv *inventory) classify(doc document) (known bool) {
 	note := helmNote(doc)
 	if note != "" {
-		all.helm = append(all.helm, note)
+		inv.helm = append(inv.helm, note)
 	}
-	if slices.Contains(onlyHelm, strings.ToLower(filepath.Ext(doc.path))) {
+	if slices.Contains(helmExtensions, strings.ToLower(filepath.Ext(doc.path))) {
 		return note != ""
 	}
-	if composeSign.Match(doc.text) {
-		all.compose = append(all.compose, doc)
+	if composePattern.Match(doc.text) {
+		inv.compose = append(inv.compose, doc)
 		return true
 	}
-	if known = workloadSign.Match(doc.text); known {
-		all.manifests = append(all.manifests, doc)
+	if known = workloadPattern.Match(doc.text); known {
+		inv.manifests = append(inv.manifests, doc)
 	}
-	if nackSign.Match(doc.text) || !known && exportSign.Match(doc.text) {
-		all.objects, known = append(all.objects, doc), true
+	if nackPattern.Match(doc.text) || !known && exportPattern.Match(doc.text) {
+		inv.objects, known = append(inv.objects, doc), true
 	}
 	return known || note != "" && !isConfig(doc.path)
 }
@@ -127,14 +132,15 @@ func isConfig(path string) bool {
 	return slices.Contains([]string{".conf", ".cfg", ".config"}, strings.ToLower(filepath.Ext(path)))
 }
 
-func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
+// search classifies the files below dir, and records any .creds files in the draft.
+func (d *Draft) search(ctx context.Context, dir string) (inv inventory) {
 	paths, complete := filesBelow(dir, maxDepth)
 	if !complete {
 		d.note(LeftOut, "all but the first %d files: name others with --from", maxFiles)
 	}
 	for _, path := range paths {
 		ext := strings.ToLower(filepath.Ext(path))
-		isData := slices.Contains([]string{".yaml", ".yml", ".json"}, ext) || slices.Contains(onlyHelm, ext)
+		isData := slices.Contains([]string{".yaml", ".yml", ".json"}, ext) || slices.Contains(helmExtensions, ext)
 		if ext == ".creds" {
 			d.credentials = append(d.credentials, path)
 		}
@@ -145,23 +151,25 @@ func (d *Draft) search(ctx context.Context, dir string) (all inventory) {
 		case err != nil:
 			d.note(LeftOut, "%v", err)
 		case isConfig(path):
-			all.configs = append(all.configs, document{path, text})
+			inv.configs = append(inv.configs, document{path, text})
 		default:
-			all.sort(document{path, text})
+			inv.classify(document{path, text})
 		}
 	}
-	return all
+	return inv
 }
 
-// filesBelow lists the regular files of a tree, level by level. The usual names of Compose files
-// come first in their folder.
+// filesBelow lists the regular, non-hidden files below root breadth-first, with Compose's default file names
+// first in each directory. complete is false if it stopped at maxFiles.
 func filesBelow(root string, depth int) (paths []string, complete bool) {
 	level, seen := []string{root}, 0
 	for range depth + 1 {
 		var next []string
 		for _, dir := range level {
-			entries, _ := os.ReadDir(dir) // such as the volume of a container
-			slices.SortStableFunc(entries, func(a, b fs.DirEntry) int { return cmp.Compare(rank(a), rank(b)) })
+			entries, _ := os.ReadDir(dir) // skip unreadable directories, such as a container's volume
+			slices.SortStableFunc(entries, func(a, b fs.DirEntry) int {
+				return cmp.Compare(composeNameRank(a), composeNameRank(b))
+			})
 			for _, e := range entries {
 				path := filepath.Join(dir, e.Name())
 				switch seen++; {
@@ -179,7 +187,8 @@ func filesBelow(root string, depth int) (paths []string, complete bool) {
 	return paths, true
 }
 
-func rank(e fs.DirEntry) int {
+// composeNameRank orders Compose's default file names by precedence, ahead of all other names.
+func composeNameRank(e fs.DirEntry) int {
 	if at := slices.Index(cli.DefaultFileNames, e.Name()); at >= 0 {
 		return at
 	}
@@ -187,20 +196,21 @@ func rank(e fs.DirEntry) int {
 }
 
 func isSkipped(folder string) bool {
-	own, _ := filepath.Match("chaos*.d", folder) // a valid pattern
-	return own || slices.Contains(skipped, folder) || strings.HasPrefix(folder, ".") && folder != ".docker"
+	own, _ := filepath.Match("chaos*.d", folder) // the pattern is valid; it matches support directories
+	return own || slices.Contains(skippedDirs, folder) || strings.HasPrefix(folder, ".") && folder != ".docker"
 }
 
-func (d *Draft) addInventory(ctx context.Context, all inventory) error {
-	if err := d.addComposeFiles(ctx, all.compose); err != nil {
+// addInventory adds the classified files. The order matters, because the first source with servers wins.
+func (d *Draft) addInventory(ctx context.Context, inv inventory) error {
+	if err := d.addComposeFiles(ctx, inv.compose); err != nil {
 		return err
 	}
-	for _, note := range all.helm {
+	for _, note := range inv.helm {
 		d.note(LeftOut, "%s", note)
 	}
-	d.addManifests(all.manifests)
-	d.addConfigs(all.configs)
-	for _, doc := range all.objects {
+	d.addManifests(inv.manifests)
+	d.addConfigs(inv.configs)
+	for _, doc := range inv.objects {
 		d.addObjectFile(doc)
 	}
 	return ctx.Err()

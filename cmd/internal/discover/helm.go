@@ -16,7 +16,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file names what installs NATS with Helm. Only Helm can turn its values into servers.
+// This file recognises files that install NATS with Helm. Only Helm can render a chart's values, so the report
+// tells the user which command to pipe into 'chaos init --from -'.
 
 const (
 	thenInit     = " | chaos init --from -'"
@@ -26,13 +27,14 @@ const (
 var (
 	helmWord  = regexp.MustCompile(`HelmRelease|OCIRepository|helmCharts|\bchart["']? *:`)
 	natsChart = regexp.MustCompile(`(^|/)nats(-[\d.]+\.tgz|[:@][^/]*)?/?$`)
-	// chartSign is for templates, for Terraform, and for the tools that [installers] lacks.
-	chartSign = regexp.MustCompile(
+	// chartPattern is a textual fallback for templates, Terraform, and tools that [installers] does not list.
+	chartPattern = regexp.MustCompile(
 		`(?m)^[ \t-]*(chart|chart_ref|remoteChart)[ \t]*[:=][ \t]*["']?(\S*/)?nats["']?[ \t]*(#.*)?$`)
-	valuesSign = regexp.MustCompile(`(?m)^(config|nats):\n(?:(?:[ #].*)?\n)*? +jetstream:`)
+	valuesPattern = regexp.MustCompile(`(?m)^(config|nats):\n(?:(?:[ #].*)?\n)*? +jetstream:`)
 )
 
-// installers have the keys that may name the chart. In their advice, FILE and FOLDER are those of the document.
+// installers describes the tools that install charts. kind is the resource kind, or "" for any. keys lists the
+// dotted paths that may name the chart. In advice, FILE and FOLDER stand for the document's path and directory.
 var installers = []struct{ kind, keys, what, advice string }{
 	{"HelmRelease", "spec.chart.spec.chart spec.chart.name spec.chartRef.name spec.releaseName metadata.name",
 		"a Flux HelmRelease", renderValues},
@@ -45,42 +47,44 @@ var installers = []struct{ kind, keys, what, advice string }{
 	{"", "releases.chart", "a Helmfile", "run 'helmfile -f FILE template" + thenInit},
 }
 
-// helmNote returns what to say about a file that installs NATS with Helm or has values for that, or else "".
+// helmNote returns the report note for a file that installs NATS with Helm or holds chart values, or "" for any
+// other file.
 func helmNote(doc document) string {
 	if !bytes.Contains(doc.text, []byte("jetstream")) && !bytes.Contains(doc.text, []byte("nats")) {
 		return ""
 	}
-	const unread = "%s: %s for NATS, whose values are not read; %s"
+	const noteFormat = "%s: %s for NATS, whose values are not read; %s"
 	if dir, what := chartAround(doc.path); what != "" {
-		return fmt.Sprintf(unread, filepath.Join(dir, "Chart.yaml"), what,
+		return fmt.Sprintf(noteFormat, filepath.Join(dir, "Chart.yaml"), what,
 			"run 'helm template --dependency-update "+dir+thenInit)
 	}
 	places := strings.NewReplacer("FILE", doc.path, "FOLDER", filepath.Dir(doc.path))
 	var trees []cluster.Settings
 	var broken error
-	if helmWord.Match(doc.text) || filepath.Base(doc.path) == "Chart.yaml" { // other files may be large
+	if helmWord.Match(doc.text) || filepath.Base(doc.path) == "Chart.yaml" { // unrelated files may be large
 		trees, broken = treesOf(doc.text)
 	}
 	for _, tree := range trees {
 		for _, i := range installers {
 			if (i.kind == "" || tree["kind"] == i.kind) && namesNATS(tree, i.keys) {
-				return fmt.Sprintf(unread, doc.path, i.what, places.Replace(i.advice))
+				return fmt.Sprintf(noteFormat, doc.path, i.what, places.Replace(i.advice))
 			}
 		}
 	}
 	switch {
-	case workloadSign.Match(doc.text), composeSign.Match(doc.text): // a label may name a chart
-	case chartSign.Match(doc.text):
-		return fmt.Sprintf(unread, doc.path, "a Helm release", renderValues)
+	case workloadPattern.Match(doc.text), composePattern.Match(doc.text): // a label may name a chart
+	case chartPattern.Match(doc.text):
+		return fmt.Sprintf(noteFormat, doc.path, "a Helm release", renderValues)
 	case broken != nil && !bytes.Contains(doc.text, []byte("{{")):
 		return fmt.Sprintf("%s, which may install NATS with Helm: %v", doc.path, broken)
-	case valuesSign.Match(doc.text):
+	case valuesPattern.Match(doc.text):
 		return fmt.Sprintf("%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s%s", doc.path, thenInit)
 	}
 	return ""
 }
 
-// chartAround finds a chart with NATS in the folder of a file, or in the one above. what is "" if there is none.
+// chartAround looks for a chart that installs NATS in the file's directory or its parent. what describes the
+// chart, and is "" if there is none.
 func chartAround(file string) (dir, what string) {
 	if file == standardInput {
 		return "", ""
@@ -94,8 +98,8 @@ func chartAround(file string) (dir, what string) {
 		if !isFile(path) {
 			return false
 		}
-		text, _ := spelling.ReadFile(path, maxFileBytes) // then it names nothing
-		trees, _ := treesOf(text)                        // the search names a broken chart
+		text, _ := spelling.ReadFile(path, maxFileBytes) // an unreadable file names no chart
+		trees, _ := treesOf(text)                        // helmNote reports a broken Chart.yaml
 		return slices.ContainsFunc(trees, func(tree cluster.Settings) bool { return namesNATS(tree, keys) })
 	}
 	switch {
@@ -108,7 +112,8 @@ func chartAround(file string) (dir, what string) {
 	return "", ""
 }
 
-// treesOf returns the documents of YAML or JSON up to the first that is no mapping, and the items of a List.
+// treesOf decodes the YAML or JSON documents in text, including the items of a Kubernetes List. On an error,
+// such as a document that is not a mapping, it also returns the documents decoded so far.
 func treesOf(text []byte) (trees []cluster.Settings, err error) {
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc struct {
@@ -124,6 +129,7 @@ func treesOf(text []byte) (trees []cluster.Settings, err error) {
 	}
 }
 
+// namesNATS reports whether any of the space-separated dotted paths in keys names the NATS chart or image.
 func namesNATS(tree cluster.Settings, keys string) bool {
 	return slices.ContainsFunc(strings.Fields(keys), func(key string) bool {
 		return slices.ContainsFunc(valuesAt(tree, strings.Split(key, ".")), natsChart.MatchString)

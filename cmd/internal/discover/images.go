@@ -15,15 +15,20 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file guesses which ready images have the code beside a project.
+// This file handles services that run a prebuilt image, which nothing links to the source code in the
+// repository. It guesses that a service is a client if its name, image name or port matches a directory with
+// NATS client code. For example, if worker/main.py imports nats, a service with the image acme/worker is
+// probably a client.
 
 var exposes = regexp.MustCompile(`(?im)^\s*EXPOSE\s+(\d+)`)
 
-// clientCode is what a folder shows of its clients of NATS.
+// clientCode summarises the NATS client code in a source tree.
 type clientCode struct {
-	names, ports []string // of their files and folders; that Dockerfiles in those folders expose
+	// names lists the base names of the client files and their parent directories. ports lists the ports that
+	// Dockerfiles in those directories expose.
+	names, ports []string
 	inGo         bool
-	inNetwork    bool // some code has an address of a server that only containers can resolve
+	inNetwork    bool // some code has a server address that only containers can resolve
 }
 
 func (p *project) readClientCode() (c clientCode) {
@@ -46,9 +51,10 @@ func (p *project) readClientCode() (c clientCode) {
 	return c
 }
 
+// exposedBy returns the first port of each EXPOSE line in a Dockerfile.
 func exposedBy(file string) (ports []string) {
 	if isFile(file) {
-		text, _ := spelling.ReadFile(file, maxFileBytes) // then it shows no port
+		text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file exposes nothing
 		for _, m := range exposes.FindAllSubmatch(text, -1) {
 			ports = append(ports, string(m[1]))
 		}
@@ -56,7 +62,8 @@ func exposedBy(file string) (ports []string) {
 	return ports
 }
 
-func (c clientCode) mayBeIn(spec types.ServiceConfig) bool {
+// mayBeInImageOf reports whether a service's prebuilt image may contain the client code.
+func (c clientCode) mayBeInImageOf(spec types.ServiceConfig) bool {
 	s := service{container: container{image: spec.Image}, spec: spec}
 	image, _, _ := strings.Cut(path.Base(spec.Image), ":")
 	exposed := func(p types.ServicePortConfig) bool { return slices.Contains(c.ports, strconv.Itoa(int(p.Target))) }
@@ -67,23 +74,24 @@ func (c clientCode) mayBeIn(spec types.ServiceConfig) bool {
 	return named || slices.ContainsFunc(spec.Ports, exposed)
 }
 
-// withGuesses returns the project with those services as its application, and with their profiles.
-func (p *project) withGuesses(ctx context.Context) *project {
-	if p.has() == hasApplication {
+// withGuessedImages marks the services whose image may contain client code as likely clients, and activates
+// their profiles. It does nothing if p already has a certain client. It may modify p.
+func (p *project) withGuessedImages(ctx context.Context) *project {
+	if p.completeness() == hasApplication {
 		return p
 	}
 	code := p.readClientCode()
-	if code.inGo && !code.inNetwork { // a test builds that, and runs it on this machine
+	if code.inGo && !code.inNetwork { // a run can build the Go code and start it on this machine instead
 		return p
 	}
 	all := p.AllServices()
 	for _, name := range p.DisabledServiceNames() {
-		if spec := all[name]; code.mayBeIn(spec) && !spec.HasProfile(p.profiles) {
+		if spec := all[name]; code.mayBeInImageOf(spec) && !spec.HasProfile(p.profiles) {
 			p = p.withProfile(ctx, spec.Profiles[0])
 		}
 	}
 	for i, s := range p.others {
-		if code.mayBeIn(s.spec) {
+		if code.mayBeInImageOf(s.spec) {
 			p.guessed, p.others[i].role = append(p.guessed, s.name), max(s.role, likelyClient)
 		}
 	}

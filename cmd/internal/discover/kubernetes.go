@@ -15,7 +15,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// resource has what matters of a StatefulSet, a Deployment, a ConfigMap, a Secret or a List.
+// resource holds the relevant fields of a StatefulSet, Deployment, ConfigMap, Secret or List.
 type resource struct {
 	Kind       string
 	Metadata   struct{ Name string }
@@ -60,7 +60,7 @@ type podContainer struct {
 	} `yaml:"volumeMounts"`
 }
 
-// dataRef names a ConfigMap or a Secret, or a key of one.
+// dataRef refers to a ConfigMap or a Secret, or to one of its keys.
 type dataRef struct {
 	Name, Key  string
 	SecretName string `yaml:"secretName"`
@@ -69,7 +69,8 @@ type dataRef struct {
 
 type manifests []resource
 
-// addManifests finds nats-server in manifests of Kubernetes, such as those of 'helm template'.
+// addManifests adds the servers in Kubernetes manifests, such as the output of 'helm template'. Only the first
+// file with servers supplies them, but ConfigMaps and Secrets may come from any file.
 func (d *Draft) addManifests(docs []document) {
 	var all manifests
 	for _, doc := range docs {
@@ -88,7 +89,7 @@ func (d *Draft) addManifests(docs []document) {
 			continue
 		}
 		if source = cmp.Or(source, r.source); len(d.sites) > 0 || r.source != source {
-			d.passOver(r.source)
+			d.noteIgnoredServers(r.source)
 			continue
 		}
 		for i := range min(*cmp.Or(r.Spec.Replicas, new(1)), maxReplicas) {
@@ -97,11 +98,13 @@ func (d *Draft) addManifests(docs []document) {
 		}
 	}
 	if len(servers) > 0 {
-		d.adopt(source+": ", group(servers, routed))
+		d.adopt(source+": ", groupSites(servers, sameCluster))
 		d.restarts = all.clientPolicies(d.servers())
 	}
 }
 
+// read appends the resources in doc. It ignores type errors, because other kinds of resource use the same field
+// names with different types.
 func (all *manifests) read(doc document) error {
 	for decoder := yaml.NewDecoder(bytes.NewReader(doc.text)); ; {
 		var r resource
@@ -119,7 +122,8 @@ func (all *manifests) read(doc document) error {
 	}
 }
 
-// data returns the content of a ConfigMap or a Secret. That of the same file goes first.
+// data returns the decoded content of the referenced ConfigMap or Secret. If several have the same name, one
+// from the file source takes precedence.
 func (all manifests) data(source string, configMap, secret dataRef) (data map[string]string) {
 	for _, r := range all {
 		isSecret := r.Kind == "Secret" && r.Metadata.Name == cmp.Or(secret.Name, secret.SecretName)
@@ -142,7 +146,8 @@ func (all manifests) data(source string, configMap, secret dataRef) (data map[st
 	return data
 }
 
-// container returns a container of a workload, as it runs in one pod.
+// container returns the workload's container at index, as it would run in the pod podName. Every fieldRef is
+// assumed to refer to the pod's name.
 func (all manifests) container(r resource, index int, podName string) container {
 	spec := r.Spec.Template.Spec.Containers[index]
 	c := container{name: r.Metadata.Name, image: spec.Image, env: map[string]string{}, mounts: all.mounts(r, spec)}
@@ -164,6 +169,7 @@ func (all manifests) container(r resource, index int, podName string) container 
 	return c
 }
 
+// mounts returns the files that c receives from ConfigMap and Secret volumes.
 func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 	volumes := map[string]map[string]string{}
 	for _, v := range r.Spec.Template.Spec.Volumes {
@@ -187,6 +193,8 @@ func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 
 var podVariable = regexp.MustCompile(`\$\(\w+\)`)
 
+// expandPodVariables expands $(NAME) references. It leaves a reference unchanged if the variable is unknown or
+// its value is oversized.
 func expandPodVariables(text string, env map[string]string) string {
 	return podVariable.ReplaceAllStringFunc(text, func(ref string) string {
 		if value, ok := env[ref[2:len(ref)-1]]; ok && len(value) <= maxLine {

@@ -16,12 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/checkup"
 )
 
+// This file builds a draft from a snapshot of a running cluster. No files exist for such a source, so server
+// configurations and stream definitions are generated in the support directory.
+
 const runningCluster = "the running cluster"
 
-// AddRunning takes what a running cluster has told.
+// AddRunning adds the servers and streams of a running cluster. If an earlier source defined the servers, the
+// running cluster supplies only their release, where that is unknown.
 func (d *Draft) AddRunning(r checkup.Deployment) {
 	if len(d.sites) > 0 {
-		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", count(len(r.Nodes), "node"), runningCluster)
+		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", plural(len(r.Nodes), "node"), runningCluster)
 		for _, s := range d.servers() {
 			s.release = cmp.Or(s.release, d.runningRelease(r.Nodes[0]))
 		}
@@ -51,13 +55,13 @@ func (d *Draft) addRunningServers(r checkup.Deployment) {
 		s.release = d.runningRelease(n)
 		if content := runningConfig(n, r.Streams); content != "" {
 			if configs[content] == "" {
-				configs[content] = d.side.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
+				configs[content] = d.support.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
 			}
 			s.config = configs[content]
 		}
 		servers = append(servers, s)
 	}
-	d.adopt(runningCluster+": ", group(servers, routed))
+	d.adopt(runningCluster+": ", groupSites(servers, sameCluster))
 	if len(configs) == 0 {
 		d.note(NotFound, "the servers' settings and other accounts: only a user of the system account sees them")
 	} else {
@@ -65,7 +69,7 @@ func (d *Draft) addRunningServers(r checkup.Deployment) {
 	}
 }
 
-// runningRelease is "" for a version that looks like no release.
+// runningRelease returns the release to test for a node, or "" if its version cannot be parsed.
 func (d *Draft) runningRelease(n checkup.DeployedNode) string {
 	d.note(Found, "%s: nats-server %s", runningCluster, n.Version)
 	m := versionTag.FindStringSubmatch(n.Version)
@@ -75,10 +79,11 @@ func (d *Draft) runningRelease(n checkup.DeployedNode) string {
 	if m[0] != n.Version {
 		d.note(Guessed, "the release %s for %s", m[0], n.Version)
 	}
-	return d.testable("v" + m[1] + m[2])
+	return d.supportedRelease("v" + m[1] + m[2])
 }
 
-// runningConfig returns the settings that a server has shown, or "".
+// runningConfig returns a configuration file with the settings that the node reported, or "" if it reported
+// none.
 func runningConfig(n checkup.DeployedNode, streams []checkup.DeployedStream) string {
 	if n.MaxPayload == 0 {
 		return ""
@@ -106,7 +111,8 @@ type export struct {
 	Config  map[string]any `json:"config"`
 }
 
-// addRunningStream writes one file for a stream and its durable consumers.
+// addRunningStream writes one file for a stream and its durable consumers, adds it to the draft, and returns
+// the objects in it.
 func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, error) {
 	var exports []export
 	for i, info := range append([]json.RawMessage{s.Info}, s.Consumers...) {
@@ -126,11 +132,11 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 			exports = append(exports, e)
 		}
 	}
-	text := readable(exports)
+	text := marshalExports(exports)
 	name := path.Join("streams", url.PathEscape(s.Account), url.PathEscape(s.Name)+".json")
 	objects, err := experiment.ParseObjects(name, text)
 	f := objectFile{Account: s.Account, objects: objects}
-	if err != nil || d.has(f) {
+	if err != nil || d.hasAnyObject(f) {
 		return nil, cmp.Or(err, errors.New("an earlier source has it"))
 	}
 	for _, c := range d.sites[1:] {
@@ -138,17 +144,18 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 			f.Cluster = c.name
 		}
 	}
-	f.File = d.rel(d.side.write(name, string(text)))
+	f.File = d.rel(d.support.write(name, string(text)))
 	d.objects = append(d.objects, f)
 	return objects, nil
 }
 
-// readable returns indented JSON with the wildcard > as it is. Servers escape it.
-func readable(exports []export) []byte {
+// marshalExports returns indented JSON in which the wildcard > is not escaped, as it is in the server's
+// replies.
+func marshalExports(exports []export) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetIndent("", "  ")
 	e.SetEscapeHTML(false)
-	_ = e.Encode(exports) // it was read from JSON
+	_ = e.Encode(exports) // cannot fail: the values were decoded from JSON
 	return b.Bytes()
 }

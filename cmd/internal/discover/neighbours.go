@@ -7,13 +7,14 @@ import (
 	"strings"
 )
 
-// withNeighbours adds the separate projects whose clients reach the servers over a shared network. A file in the
-// side folder includes them, so each keeps its own folder and .env.
+// withNeighbours returns p extended with its neighbours: separate Compose projects whose clients reach p's
+// servers over a shared network. They are added with 'include', from a file in the support directory, so that
+// each keeps its own base directory and .env file.
 func (d *Draft) withNeighbours(ctx context.Context, p *project, all []candidate) *project {
 	const name = "projects.yaml"
-	paths := append(slices.Clip(p.paths), d.side.path(name))
+	paths := append(slices.Clip(p.paths), d.support.path(name))
 	var joined []string
-	write := func(docs []string) { d.side.write(name, strings.Join(docs, "---\n")) }
+	write := func(docs []string) { d.support.write(name, strings.Join(docs, "---\n")) }
 	for _, c := range all {
 		if c.alone == nil || p.loads(c.path) {
 			continue
@@ -28,14 +29,15 @@ func (d *Draft) withNeighbours(ctx context.Context, p *project, all []candidate)
 		}
 	}
 	if len(joined) == 0 {
-		d.side.drop(name)
+		d.support.drop(name)
 	} else {
 		write(joined)
 	}
 	return p
 }
 
-// inclusionOf returns the YAML that joins another project to this one, or "" if that is no neighbour.
+// inclusionOf returns the YAML that includes other in p and attaches its services to the first server's
+// network. It returns "" if other is not a neighbour.
 func (p *project) inclusionOf(other *project) string {
 	if len(other.servers) > 0 || other.isFragment() || overlap(p.ServiceNames(), other.ServiceNames()) {
 		return ""
@@ -59,11 +61,12 @@ func (p *project) inclusionOf(other *project) string {
 	for _, file := range other.ComposeFiles {
 		files = append(files, fmt.Sprintf("%q", strings.ReplaceAll(relativeTo(p.WorkingDir, file), "$", "$$")))
 	}
-	return fmt.Sprintf("include: [{path: [%s]}]\n---\n%s\n", strings.Join(files, ", "), section("services", services))
+	return fmt.Sprintf("include: [{path: [%s]}]\n---\n%s\n", strings.Join(files, ", "), encodeKey("services", services))
 }
 
-// sharesNetwork compares networks by their keys. Compose names one after its project's folder, which may have
-// another name in a clone.
+// sharesNetwork reports whether p's network with the key ours is other's network with the key theirs. Compose
+// names a network PROJECT_KEY by default, and PROJECT comes from the directory name, which may differ in a
+// clone. An external network therefore also matches by its suffix.
 func (p *project) sharesNetwork(ours string, other *project, theirs string) bool {
 	n := other.Networks[theirs]
 	if n.External {

@@ -11,7 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// objectFile is an entry of 'streams' or 'consumers'.
+// This file collects objects, meaning streams and consumers, and chooses the test load for them.
+
+// objectFile is an entry of the experiment's 'streams' or 'consumers' key.
 type objectFile struct {
 	File     string `yaml:"file"`
 	Stream   string `yaml:"stream,omitempty"`
@@ -20,10 +22,10 @@ type objectFile struct {
 	Replicas int    `yaml:"replicas,omitempty"`
 
 	objects []workload.Object
-	source  string // for the report; "" if that names the objects already
+	source  string // the file's name in the report; "" if its objects were already reported
 }
 
-// MarshalYAML writes a file without other keys as its name.
+// MarshalYAML writes the entry as a plain file name if no other key is set.
 func (f objectFile) MarshalYAML() (any, error) {
 	type keys objectFile
 	if f.Stream+f.Account+f.Cluster == "" && f.Replicas == 0 {
@@ -38,28 +40,30 @@ func (f objectFile) streams() []workload.Object {
 
 var documentStart = regexp.MustCompile(`(?m)^---.*\n`)
 
+// addObjectFile adds a file of stream or consumer definitions, unless it is invalid or repeats a known object.
 func (d *Draft) addObjectFile(doc document) {
 	objects, err := experiment.ParseObjects(doc.path, doc.text)
 	switch {
 	case err != nil:
 		d.note(LeftOut, "%s: %v", doc.path, err)
 		return
-	case d.has(objectFile{objects: objects}):
+	case d.hasAnyObject(objectFile{objects: objects}):
 		d.note(LeftOut, "%s: an earlier source has some of its %s", doc.path, describe(objects))
 		return
 	}
 	source := doc.path
-	if doc.path == standardInput { // its other documents may be secret
+	if doc.path == standardInput { // save only the definitions: other documents may contain secrets
 		docs := slices.DeleteFunc(documentStart.Split(string(doc.text), -1), func(text string) bool {
-			return !nackSign.MatchString(text) && !exportSign.MatchString(text)
+			return !nackPattern.MatchString(text) && !exportPattern.MatchString(text)
 		})
-		doc.path = d.side.write("streams.yaml", strings.Join(docs, "---\n"))
+		doc.path = d.support.write("streams.yaml", strings.Join(docs, "---\n"))
 	}
 	d.objects = append(d.objects, objectFile{File: d.rel(doc.path), objects: objects, source: source})
 }
 
-// has reports whether the draft has a stream or consumer of a file already.
-func (d *Draft) has(file objectFile) bool {
+// hasAnyObject reports whether the draft already has any of the file's streams or consumers. An unspecified
+// account matches every account.
+func (d *Draft) hasAnyObject(file objectFile) bool {
 	names := map[objectKey]bool{}
 	for _, o := range file.objects {
 		names[keyOf(o)] = true
@@ -70,7 +74,7 @@ func (d *Draft) has(file objectFile) bool {
 	})
 }
 
-// objectKey tells a stream from a consumer of the same name.
+// objectKey distinguishes a stream from a consumer of the same name.
 type objectKey struct {
 	isConsumer bool
 	name       string
@@ -78,6 +82,7 @@ type objectKey struct {
 
 func keyOf(o workload.Object) objectKey { return objectKey{o.ConsumerConfig != nil, nameOf(o)} }
 
+// nameOf returns STREAM for a stream, and STREAM/CONSUMER for a consumer whose stream is known.
 func nameOf(o workload.Object) string {
 	if o.ConsumerConfig != nil {
 		return strings.TrimPrefix(o.Stream+"/"+cmp.Or(o.ConsumerConfig.Durable, o.ConsumerConfig.Name), "/")
@@ -87,7 +92,7 @@ func nameOf(o workload.Object) string {
 
 var bucketStream = regexp.MustCompile(`^(KV|OBJ)_`)
 
-// describe is such as "2 streams (A, B), 1 consumer (A/c)".
+// describe summarises objects, for example as "2 streams (A, B), 1 consumer (A/c)".
 func describe(objects []workload.Object) string {
 	names := map[string][]string{}
 	for _, o := range objects {
@@ -102,7 +107,7 @@ func describe(objects []workload.Object) string {
 	var parts []string
 	for _, kind := range []string{"stream", "bucket", "consumer"} {
 		if len(names[kind]) > 0 {
-			parts = append(parts, count(len(names[kind]), kind)+" ("+some(names[kind])+")")
+			parts = append(parts, plural(len(names[kind]), kind)+" ("+listNames(names[kind])+")")
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -113,7 +118,8 @@ type objectsSection struct {
 	Consumers []objectFile `yaml:"consumers,omitempty"`
 }
 
-// objectsSection fits the files to the cluster and to each other.
+// objectsSection builds the 'streams' and 'consumers' keys. It caps replica counts at the cluster size, assigns
+// a consumer without a stream to the only stream, and drops consumers whose stream is unknown.
 func (d *Draft) objectsSection() (section objectsSection) {
 	var streams []string
 	size := len(d.sites[0].servers)
@@ -121,7 +127,7 @@ func (d *Draft) objectsSection() (section objectsSection) {
 		for _, o := range f.streams() {
 			if streams = append(streams, o.Stream); o.Replicas > size {
 				f.Replicas = size
-				d.note(Guessed, "%s for the streams of %s: the cluster is too small for more", count(size, "replica"), f.File)
+				d.note(Guessed, "%s for the streams of %s: the cluster is too small for more", plural(size, "replica"), f.File)
 			}
 		}
 		if len(f.streams()) > 0 {
@@ -149,7 +155,7 @@ func (d *Draft) objectsSection() (section objectsSection) {
 	return section
 }
 
-// load is an entry of 'load'.
+// load is an entry of the experiment's 'load' key.
 type load struct {
 	Do      string `yaml:"do"`
 	To      string `yaml:"to"`
@@ -160,9 +166,9 @@ type load struct {
 // maxLoads is how many of the user's streams get test clients.
 const maxLoads = 5
 
-// loads returns publishers for the user's streams. An application would take their messages for
-// its own, so there are none beside one.
-func (d *Draft) loads() (all []load) {
+// loads returns test clients that write to the user's streams and key-value buckets. It returns none if there
+// is an application, which would consume the test messages as if they were real.
+func (d *Draft) loads() (loads []load) {
 	if d.hasApps() {
 		return nil
 	}
@@ -177,19 +183,19 @@ func (d *Draft) loads() (all []load) {
 	}
 	for _, o := range streams {
 		switch {
-		case len(o.Origins()) > 0: // it is judged as a copy
-		case len(all) == maxLoads || uses[o.Stream] > 1 || o.Refuses(nil, traffic.PayloadBytes, false) != nil:
+		case len(o.Origins()) > 0: // a mirror or sourcing stream is checked against its origins
+		case len(loads) == maxLoads || uses[o.Stream] > 1 || o.Refuses(nil, traffic.PayloadBytes, false) != nil:
 			idle = append(idle, o.Stream)
 		case strings.HasPrefix(o.Stream, "KV_"):
-			all = append(all, load{"key-value", strings.TrimPrefix(o.Stream, "KV_"), 3, 10})
+			loads = append(loads, load{"key-value", strings.TrimPrefix(o.Stream, "KV_"), 3, 10})
 		case strings.HasPrefix(cmp.Or(o.Subjects...), "$"):
 			idle = append(idle, o.Stream)
 		default:
-			all = append(all, load{"publish", o.Stream, 3, 10})
+			loads = append(loads, load{"publish", o.Stream, 3, 10})
 		}
 	}
 	if len(idle) > 0 {
-		d.note(LeftOut, "test clients for %s: add them to 'load'", some(idle))
+		d.note(LeftOut, "test clients for %s: add them to 'load'", listNames(idle))
 	}
-	return all
+	return loads
 }

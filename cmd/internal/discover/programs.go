@@ -15,18 +15,21 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file finds the programs beside a project whose services have no application.
+// This file looks for the application in the source tree when no Compose service is a client, as when Compose
+// starts only NATS and a database. Go programs are added to the experiment; for other languages the user must
+// supply a command.
 
 const goClient = "github.com/nats-io/nats.go"
 
 var (
 	notInName = regexp.MustCompile(`[^a-z0-9]+`)
-	// importsClient matches source code in other languages.
+	// importsClient matches the import of a NATS client in languages other than Go.
 	importsClient = regexp.MustCompile(`(?m)^\s*(import|from|use|using) (nats|async_nats|io\.nats|NATS)\b|` +
 		`(from |require[ (])["'](nats["'/]|@nats-io/)`)
 )
 
-// codeRoot is the folder of the project. If that has no code, as deploy/ has none, it is that of the experiment.
+// codeRoot returns the directory to search for client code. It is the project's directory, unless that lies
+// below the experiment's directory and has no client code, as is typical of deploy/.
 func (p *project) codeRoot() string {
 	if isBelow(p.code.root, p.WorkingDir) && !p.code.at(p.WorkingDir).hasClient {
 		return p.code.root
@@ -34,8 +37,8 @@ func (p *project) codeRoot() string {
 	return p.WorkingDir
 }
 
-// addPrograms takes those in Go.
-func (d *Draft) addPrograms(p *project) (all []source) {
+// addPrograms adds each Go program that uses NATS to the experiment's 'apps'.
+func (d *Draft) addPrograms(p *project) (targets []workTarget) {
 	plain := func(name string) string {
 		return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	}
@@ -46,18 +49,19 @@ func (d *Draft) addPrograms(p *project) (all []source) {
 			name = fmt.Sprint("app", i+1)
 		}
 		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
-		restart := d.inherit(name, p.programPolicies(main))
+		restart := d.inheritPolicy(name, p.programPolicies(main))
 		d.application.Apps = append(d.application.Apps, app{Name: name, Go: d.rel(main), Restart: restart})
-		all = append(all, readSource("localhost", main))
+		targets = append(targets, scanWorkTarget("localhost", main))
 	}
-	if len(all) > 1 {
+	if len(targets) > 1 {
 		d.note(ToDo, "remove from 'apps' what is no part of the application")
 	}
-	return all
+	return targets
 }
 
-// noteClients names the others. Only the user knows their command lines.
-func (d *Draft) noteClients(p *project) {
+// noteUnknownApplication reports where the application might be when none was identified: in source files of
+// other languages, in built services, or in inactive profiles.
+func (d *Draft) noteUnknownApplication(p *project) {
 	var files []string
 	for file := range sourceFiles(p.codeRoot()) {
 		if p.code.at(file).hasClient && filepath.Ext(file) != ".go" {
@@ -66,16 +70,16 @@ func (d *Draft) noteClients(p *project) {
 	}
 	if len(files) > 0 {
 		d.note(ToDo, "name the command that starts your application (%s) in 'app: {run: COMMAND}', and add "+
-			"'%s' for its database and ports", some(files), d.composeLine(p))
+			"'%s' for its database and ports", listNames(files), d.composeLine(p))
 	}
 	var built []string
 	for _, s := range p.others {
-		if s.spec.Build != nil && s.role == noSign {
+		if s.spec.Build != nil && s.role == noEvidence {
 			built = append(built, s.name)
 		}
 	}
 	if len(built) > 0 {
-		d.note(NotFound, "a sign of NATS in %s; to start them all the same, add '%s'", some(built), d.composeLine(p))
+		d.note(NotFound, "a sign of NATS in %s; to start them all the same, add '%s'", listNames(built), d.composeLine(p))
 	}
 	inactive := slices.DeleteFunc(p.DisabledServiceNames(), func(name string) bool {
 		s := service{container: container{image: p.DisabledServices[name].Image}}
@@ -83,31 +87,32 @@ func (d *Draft) noteClients(p *project) {
 	})
 	if len(inactive) > 0 {
 		d.note(ToDo, "if your application is among the inactive services (%s), add 'compose' with its profile in "+
-			"'compose.profiles'", some(inactive))
+			"'compose.profiles'", listNames(inactive))
 	}
 }
 
-// composeLine is the key that the user can add to start the project.
+// composeLine returns a one-line 'compose' key that the user can paste to start the project.
 func (d *Draft) composeLine(p *project) string {
 	keys := d.projectKeys(p)
 	usual := len(p.servers) == 1 && serverImage.MatchString(p.servers[0].spec.Image) && keys.NATS[0] == p.servers[0].name
-	for _, s := range p.spare() {
-		if s.isApart() {
+	for _, s := range p.omittable() {
+		if s.isUntested() {
 			keys.Without = append(keys.Without, s.name)
 		}
 	}
-	usual = usual && !slices.ContainsFunc(p.others, service.isApart)
+	usual = usual && !slices.ContainsFunc(p.others, service.isUntested)
 	if usual && len(keys.Files) == 1 && len(keys.Profiles) == 0 {
-		return section("compose", keys.Files[0])
+		return encodeKey("compose", keys.Files[0])
 	}
 	return encode(struct {
 		Compose *composeKeys `yaml:"compose,flow"`
 	}{keys})
 }
 
-// goClients lists the folders of main packages that import nats.go, also through other packages below root.
+// goClients returns the directories of the main packages that import nats.go, directly or through other
+// packages below root.
 func goClients(root string) (mains []string) {
-	importers := map[string][]string{} // folders, by import path
+	importers := map[string][]string{} // importing directories, keyed by import path
 	for file, text := range sourceFiles(root) {
 		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, parser.ImportsOnly)
 		if filepath.Ext(file) != ".go" || err != nil {
@@ -134,6 +139,7 @@ func goClients(root string) (mains []string) {
 	return slices.DeleteFunc(slices.Compact(mains), func(dir string) bool { return !clients[dir] })
 }
 
+// importPath returns the import path of the package in dir, based on the nearest go.mod.
 func importPath(dir string) string {
 	if text, err := spelling.ReadFile(filepath.Join(dir, "go.mod"), maxFileBytes); err == nil {
 		return modfile.ModulePath(text)

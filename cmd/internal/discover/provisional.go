@@ -12,43 +12,51 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// An experiment from incomplete sources is provisional. Its last line has a digest of all that was written, so
-// that the next draft can replace it without the loss of an edit.
+// This file lets the user rerun 'chaos init' after supplying missing files, without the risk of losing edits.
+//
+// An experiment written from incomplete sources is provisional: its last line holds a digest of its text and of
+// the support directory. The next draft deletes both only if the digest still matches.
+
+// provisionalMark precedes the digest on the last line of a provisional experiment.
 const provisionalMark = "\n# The sources were incomplete. 'chaos init' replaces this file until you edit it: "
 
-// sealed returns the text with that line. side is "" without a side folder.
-func sealed(text []byte, side string) []byte {
-	all := bytes.Clone(text)
-	_ = filepath.WalkDir(side, func(path string, e fs.DirEntry, err error) error { // an unread file changes the digest
+// withProvisionalMark returns text followed by the digest line. support is the path of the support directory,
+// which may be empty or not exist.
+func withProvisionalMark(text []byte, support string) []byte {
+	digestInput := bytes.Clone(text)
+	// An error can be ignored, because a file that is skipped changes the digest.
+	_ = filepath.WalkDir(support, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		target, _ := os.Readlink(path)
-		all = fmt.Appendf(all, "%q%q", relativeTo(filepath.Dir(side), path), target)
-		if info, err := e.Info(); err == nil && e.Type().IsRegular() { // not its content, which may be secret
-			all = fmt.Appendf(all, "%d %d", info.Size(), info.ModTime().UnixNano())
+		digestInput = fmt.Appendf(digestInput, "%q%q", relativeTo(filepath.Dir(support), path), target)
+		if info, err := e.Info(); err == nil && e.Type().IsRegular() { // omit the content, which may be secret
+			digestInput = fmt.Appendf(digestInput, "%d %d", info.Size(), info.ModTime().UnixNano())
 		}
 		return nil
 	})
-	return fmt.Appendf(bytes.Clone(text), "%s%.8x\n", provisionalMark, sha256.Sum256(all))
+	return fmt.Appendf(bytes.Clone(text), "%s%.8x\n", provisionalMark, sha256.Sum256(digestInput))
 }
 
-// removeProvisional makes room for a new experiment, or says why it cannot.
+// removeProvisional deletes the experiment at path and its support directory if it is provisional and unedited.
+// Otherwise it returns an error.
 func removeProvisional(path string) error {
-	taken := fmt.Errorf("%s exists already: edit it, remove it, or name another file", path)
+	errExists := fmt.Errorf("%s exists already: edit it, remove it, or name another file", path)
 	if !isFile(path) {
-		return taken
+		return errExists
 	}
-	old, _ := spelling.ReadFile(path, maxFileBytes) // then it has no mark
+	old, _ := spelling.ReadFile(path, maxFileBytes) // an unreadable file has no mark
 	text, _, marked := bytes.Cut(old, []byte(provisionalMark))
 	if !marked {
-		return taken
+		return errExists
 	}
-	names := sideNames(path)
-	for _, side := range append([]string{""}, names[:len(names)-1]...) {
-		if bytes.Equal(old, sealed(text, side)) {
-			return errors.Join(os.Remove(path), os.RemoveAll(side))
+	// The mark does not name the support directory, so try no directory and then each existing one.
+	names := supportDirNames(path)
+	for _, support := range append([]string{""}, names[:len(names)-1]...) {
+		if bytes.Equal(old, withProvisionalMark(text, support)) {
+			return errors.Join(os.Remove(path), os.RemoveAll(support))
 		}
 	}
-	return taken
+	return errExists
 }

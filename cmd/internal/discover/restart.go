@@ -10,25 +10,27 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// This file follows the project's restart policies. A run reads those of services from the Compose files. A program
-// that runs in place of a service gets the key 'restart'.
+// This file carries over the deployment's restart policies. A run reads the policies of Compose services
+// itself, so those are only reported. A program that runs in place of a service gets the policy as its
+// 'restart' key.
 
-// policies has the names of services or workloads, by their value of 'restart'.
-type policies map[string][]string
+// restartPolicies maps a value of 'restart' to the services or workloads that have it.
+type restartPolicies map[string][]string
 
-func (all policies) add(policy, name string) { all[policy] = append(all[policy], name) }
+func (all restartPolicies) add(policy, name string) { all[policy] = append(all[policy], name) }
 
-// String is such as "always (api, worker), never (mail)".
-func (all policies) String() string {
+// String returns, for example, "always (api, worker), never (mail)".
+func (all restartPolicies) String() string {
 	var parts []string
 	for _, policy := range slices.Sorted(maps.Keys(all)) {
-		parts = append(parts, policy+" ("+some(slices.Sorted(slices.Values(all[policy])))+")")
+		parts = append(parts, policy+" ("+listNames(slices.Sorted(slices.Values(all[policy])))+")")
 	}
 	return strings.Join(parts, ", ")
 }
 
-// inherit returns the policy of a program that stands for some services, or "" for the default.
-func (d *Draft) inherit(program string, from policies) string {
+// inheritPolicy returns the policy for a program that replaces the services in from. It returns "", meaning the
+// default, if they state no policy or disagree.
+func (d *Draft) inheritPolicy(program string, from restartPolicies) string {
 	stated := slices.Collect(maps.Keys(from))
 	switch len(stated) {
 	case 0:
@@ -50,9 +52,9 @@ func deployPolicy(s types.ServiceConfig) *types.RestartPolicy {
 
 func statesPolicy(s types.ServiceConfig) bool { return s.Restart != "" || deployPolicy(s) != nil }
 
-// noteRestarts says what a run does when a service of the application exits, if the project has a policy.
+// noteRestarts reports what a run does when an application service exits, if any of them states a policy.
 func (d *Draft) noteRestarts(p *project) {
-	all := policies{}
+	all := restartPolicies{}
 	var delayed []string
 	for _, s := range p.applications() {
 		all.add(p.source.Restart(s.spec), s.name)
@@ -64,13 +66,13 @@ func (d *Draft) noteRestarts(p *project) {
 		d.note(Found, "restart after an exit: %s", all)
 	}
 	if len(delayed) > 0 {
-		d.note(LeftOut, "the delay before a restart of %s: a run has its own", some(delayed))
+		d.note(LeftOut, "the delay before a restart of %s: a run has its own", listNames(delayed))
 	}
 }
 
-// clientPolicies returns those that the services of the application state.
-func (p *project) clientPolicies() policies {
-	all := policies{}
+// clientPolicies returns the policies that the application's services state explicitly.
+func (p *project) clientPolicies() restartPolicies {
+	all := restartPolicies{}
 	for _, s := range p.applications() {
 		if statesPolicy(s.spec) {
 			all.add(p.source.Restart(s.spec), s.name)
@@ -79,9 +81,10 @@ func (p *project) clientPolicies() policies {
 	return all
 }
 
-// programPolicies returns those of the services, active or not, that are named after the folder of a main package.
-func (p *project) programPolicies(main string) policies {
-	all := policies{}
+// programPolicies returns the policies of the services, active or not, whose name or image matches the
+// directory name of the Go package main.
+func (p *project) programPolicies(main string) restartPolicies {
+	all := restartPolicies{}
 	for name, s := range p.AllServices() {
 		image, _, _ := strings.Cut(path.Base(s.Image), ":")
 		if statesPolicy(s) && slices.Contains([]string{name, image}, filepath.Base(main)) {
@@ -91,10 +94,10 @@ func (p *project) programPolicies(main string) policies {
 	return all
 }
 
-// clientPolicies returns those of the workloads that have the address of a server. Kubernetes allows these kinds
-// only one policy.
-func (all manifests) clientPolicies(servers []*server) policies {
-	found := policies{}
+// clientPolicies returns the policies of the workloads that have a server's address. The policy is "always",
+// the only one that Kubernetes allows for Deployments, StatefulSets and DaemonSets.
+func (all manifests) clientPolicies(servers []*server) restartPolicies {
+	found := restartPolicies{}
 	for _, r := range all {
 		isServer := slices.ContainsFunc(servers, func(s *server) bool { return s.name == r.Metadata.Name })
 		if isServer || !slices.Contains([]string{"Deployment", "StatefulSet", "DaemonSet"}, r.Kind) {
@@ -103,7 +106,7 @@ func (all manifests) clientPolicies(servers []*server) policies {
 		for i := range r.Spec.Template.Spec.Containers {
 			c := service{container: all.container(r, i, r.Metadata.Name)}
 			hosts := hostsOf(strings.Split(strings.Join(c.settings(), ","), ","))
-			if !c.isTool() && slices.ContainsFunc(servers, func(s *server) bool { return s.isAmong(hosts...) }) {
+			if !c.isTool() && slices.ContainsFunc(servers, func(s *server) bool { return s.matchesHost(hosts...) }) {
 				found.add("always", r.Metadata.Name)
 				break
 			}

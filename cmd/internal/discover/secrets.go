@@ -11,23 +11,29 @@ import (
 	"github.com/joho/godotenv"
 )
 
+// This file keeps secrets out of the experiment, so that the user can commit it. Secrets are recognised
+// heuristically, by name or by their position in a URL, and replaced with ${NAME}.
+//
+// For example, "--pass s3cret" becomes "--pass ${NATS_PASSWORD}" if the user's .env defines NATS_PASSWORD with
+// that value. Otherwise it becomes "--pass ${CHAOS_PASS}", and the value is copied to secrets.env in the
+// support directory, which only its owner can read and git ignores.
+
 var (
 	// secretWord matches the names of variables, flags and settings that hold secrets.
 	secretWord = regexp.MustCompile(`(?i)pass|pwd|_pw\b|secret|token|key|auth|seed|jwt|cred|dsn`)
 	// urlSecret matches the password or the token of a URL as its second group.
 	urlSecret = regexp.MustCompile(`(://(?:[^/:@\s]*:)?)([^/\s,]+)@`)
-	bareName  = regexp.MustCompile(`(?m)^\w+[ \t]*$`) // an experiment skips such a line
+	bareName  = regexp.MustCompile(`(?m)^\w+[ \t]*$`) // a name without a value, which a run also skips
 	notWord   = regexp.MustCompile(`\W+`)
 )
 
-// secrets keeps passwords out of an experiment. It refers to them in the user's .env files, and
-// copies only those that no such file has.
+// secrets tracks the env files and variables that the experiment refers to.
 type secrets struct {
-	offered []envFile
-	used    []string            // of offered; earlier ones win
-	values  map[string]string   // of all variables that the experiment can refer to
-	awaited map[string][]string // the variables that have no value yet, by the files that will have them
-	copies  string              // the content of a new .env file
+	offered    []envFile
+	used       []string            // paths of the files that the experiment loads; earlier ones take precedence
+	values     map[string]string   // every variable that the experiment can refer to
+	awaited    map[string][]string // variables without a value yet, keyed by the file that must define them
+	newEnvFile string              // the content of secrets.env
 }
 
 type envFile struct {
@@ -35,7 +41,7 @@ type envFile struct {
 	values map[string]string
 }
 
-// offer adds a user's file, unless an experiment could not read it.
+// offer makes one of the user's env files available for references, unless the file cannot be parsed.
 func (s *secrets) offer(path string, text []byte) {
 	values, err := godotenv.UnmarshalBytes(text)
 	if err != nil {
@@ -56,12 +62,14 @@ func (s *secrets) await(name, path string) {
 	s.use(file)
 }
 
+// awaits reports whether value contains a reference to an awaited variable.
 func (s *secrets) awaits(value string) bool {
 	names := slices.Concat(slices.Collect(maps.Values(s.awaited))...)
 	return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(value, "${"+name+"}") })
 }
 
-// hide returns the value of a variable or a flag, with references in place of its secrets.
+// hide returns the value of the variable or flag name with its secrets replaced by references. The whole value
+// is replaced if it looks secret or comes from an env file; otherwise only credentials in URLs are.
 func (s *secrets) hide(name, value string) string {
 	switch {
 	case value == "" || value == "true" || value == "false":
@@ -89,7 +97,7 @@ func (s *secrets) hideArgs(args []string) (hidden []string) {
 			word, flag = s.hide(flag, word), ""
 		case joined:
 			word, flag = name+"="+s.hide(name, value), ""
-		case word != "--tlskey": // a path
+		case word != "--tlskey": // its value is a path, although the name contains "key"
 			flag = word
 		}
 		hidden = append(hidden, word)
@@ -97,6 +105,8 @@ func (s *secrets) hideArgs(args []string) (hidden []string) {
 	return hidden
 }
 
+// refer returns a ${NAME} reference that expands to value. It prefers a variable from the user's env files that
+// no file in use shadows with another value, and otherwise defines a new variable in secrets.env.
 func (s *secrets) refer(name, value string) string {
 	for _, f := range s.offered {
 		for _, key := range append([]string{name}, slices.Sorted(maps.Keys(f.values))...) {
@@ -113,11 +123,12 @@ func (s *secrets) refer(name, value string) string {
 		key = fmt.Sprintf("%s_%d", stem, i)
 	}
 	if s.values[key] == "" {
-		s.values[key], s.copies = value, s.copies+envLine(key, value)
+		s.values[key], s.newEnvFile = value, s.newEnvFile+envLine(key, value)
 	}
 	return "${" + key + "}"
 }
 
+// use makes the experiment load f. Variables that are already defined keep their values.
 func (s *secrets) use(f envFile) {
 	if !slices.Contains(s.used, f.path) {
 		values := maps.Clone(f.values)
@@ -126,9 +137,9 @@ func (s *secrets) use(f envFile) {
 	}
 }
 
-// envLine quotes a value in the first way that reads back unchanged.
+// envLine returns a line of an env file, using the first quoting style that parses back to value.
 func envLine(key, value string) (line string) {
-	escaped, _ := godotenv.Marshal(map[string]string{key: value}) // it has no errors
+	escaped, _ := godotenv.Marshal(map[string]string{key: value}) // never fails
 	for _, line = range []string{key + "='" + value + "'", key + "=" + value, escaped} {
 		if read, err := godotenv.Unmarshal(line); err == nil && read[key] == value {
 			break
@@ -139,7 +150,8 @@ func envLine(key, value string) (line string) {
 
 func variableName(name string) string { return strings.ToUpper(notWord.ReplaceAllString(name, "_")) }
 
-// hideEnv leaves out the secrets that a run inherits, and hides the others.
+// hideEnv returns env with its secrets replaced by references. A secret that comes from the current environment
+// is omitted, because a run inherits it.
 func (d *Draft) hideEnv(env map[string]string) map[string]string {
 	hidden := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(env)) {

@@ -14,34 +14,35 @@ import (
 
 // server is one nats-server of the deployment.
 type server struct {
-	name    string   // as the source calls it
-	hosts   []string // by which others reach it
+	name    string   // its name in the source
+	hosts   []string // host names by which others reach it
 	node    string   // its name in the experiment; "" if it is left out
 	release string
-	config  string // a path
+	config  string // path of the configuration file
 	args    []string
 	env     map[string]string
 	tags    []string
-	store   string // as its flags name it
+	store   string // the store directory from its flags
 
-	port, monitor string // "" for the usual ones
+	port, monitor string // client and monitoring ports; "" for the defaults
 	volatile      bool   // its store is on a tmpfs
 	certificate   certificate
 
 	cluster, domain string
-	routes, remotes []string // hosts
+	routes, remotes []string // host names of its routes and leaf node remotes
 	gateway, leaf   bool
-	unread          bool // its configuration is missing or broken
+	unreadable      bool // its configuration is missing or broken
 	parsed          natsconf.Parsed
 }
 
-// parse reads the server's configuration, and from it the server's place in the topology.
+// parse reads the server's configuration and derives its place in the topology. A cluster name or routes that
+// were given as flags take precedence.
 func (s *server) parse() (err error) {
 	if s.parsed, err = (natsconf.Source{File: s.config, Env: s.env}).Parse(); err != nil {
 		return err
 	}
-	s.cluster = cmp.Or(s.cluster, s.word("cluster", "name"), s.word("gateway", "name"))
-	s.domain, s.gateway = s.word("jetstream", "domain"), s.word("gateway", "name") != ""
+	s.cluster = cmp.Or(s.cluster, s.value("cluster", "name"), s.value("gateway", "name"))
+	s.domain, s.gateway = s.value("jetstream", "domain"), s.value("gateway", "name") != ""
 	if s.routes == nil {
 		s.routes = hostsOf(s.setting("cluster", "routes"))
 	}
@@ -50,11 +51,11 @@ func (s *server) parse() (err error) {
 	return nil
 }
 
-// setting returns all values at a path of keys, through lists.
+// setting returns all values at a path of keys in the configuration, descending into lists.
 func (s *server) setting(path ...string) []string { return valuesAt(s.parsed.Settings, path) }
 
-// word returns the first of them, or "" if that is a variable without a value.
-func (s *server) word(path ...string) string {
+// value returns the first non-empty value at a path of keys, or "" if that value is an unresolved variable.
+func (s *server) value(path ...string) string {
 	word := cmp.Or(s.setting(path...)...)
 	if natsconf.CheckVariables(cluster.Settings{"word": word}) != nil {
 		return ""
@@ -62,6 +63,7 @@ func (s *server) word(path ...string) string {
 	return word
 }
 
+// valuesAt returns the scalars at path below value, descending into lists.
 func valuesAt(value any, path []string) (found []string) {
 	switch v := value.(type) {
 	case nil:
@@ -81,9 +83,10 @@ func valuesAt(value any, path []string) (found []string) {
 	return found
 }
 
+// hostsOf returns the host of each URL or HOST:PORT, and "" for an entry that is neither.
 func hostsOf(addresses []string) (hosts []string) {
 	for _, address := range addresses {
-		host, _, _ := net.SplitHostPort(address) // "" if it is none
+		host, _, _ := net.SplitHostPort(address) // "" unless address is HOST:PORT
 		if u, err := url.Parse(strings.TrimSpace(address)); err == nil && u.Host != "" {
 			host = u.Hostname()
 		}
@@ -92,15 +95,16 @@ func hostsOf(addresses []string) (hosts []string) {
 	return hosts
 }
 
-// isAmong reports whether one of the hosts is the server.
-func (s *server) isAmong(hosts ...string) bool {
+// matchesHost reports whether any of hosts names the server, either exactly or by its first DNS label.
+func (s *server) matchesHost(hosts ...string) bool {
 	return slices.ContainsFunc(hosts, func(host string) bool {
 		first, _, _ := strings.Cut(host, ".")
 		return first != "" && (slices.Contains(s.hosts, host) || slices.Contains(s.hosts, first))
 	})
 }
 
-// cutFlag removes a flag with a value from the arguments, and returns the value.
+// cutFlag removes every occurrence of the named flags from s.args, and returns the last value. It accepts one
+// or two dashes, and both "-flag value" and "-flag=value".
 func (s *server) cutFlag(names ...string) (value string) {
 	var rest []string
 	for i := 0; i < len(s.args); i++ {

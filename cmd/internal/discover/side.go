@@ -8,23 +8,24 @@ import (
 	"strings"
 )
 
-// sideFolder holds the files that an experiment needs and the user does not have. It is created
-// with its first file, and keeps its first error.
-type sideFolder struct {
+// supportDir is the directory, such as chaos.d, for generated files that the experiment refers to. It is
+// created with its first file. Its methods record their first error in err, which [Draft.Write] checks.
+type supportDir struct {
 	dir     string
 	created bool
 	ignored string // the content of its .gitignore
 	err     error
 }
 
-// newSideFolder chooses a name that is free.
-func newSideFolder(experiment string) sideFolder {
-	names := sideNames(experiment)
-	return sideFolder{dir: names[len(names)-1]}
+// newSupportDir chooses an unused directory name for the experiment at the given path.
+func newSupportDir(experiment string) supportDir {
+	names := supportDirNames(experiment)
+	return supportDir{dir: names[len(names)-1]}
 }
 
-// sideNames lists chaos.d, chaos-2.d, ... up to the first that is free.
-func sideNames(experiment string) (names []string) {
+// supportDirNames returns chaos.d, chaos-2.d and so on for chaos.yaml, up to and including the first unused
+// name.
+func supportDirNames(experiment string) (names []string) {
 	stem := strings.TrimSuffix(experiment, filepath.Ext(experiment))
 	for i, dir := 2, stem+".d"; ; i, dir = i+1, fmt.Sprintf("%s-%d.d", stem, i) {
 		if names = append(names, dir); !exists(dir) && dir != experiment {
@@ -33,46 +34,48 @@ func sideNames(experiment string) (names []string) {
 	}
 }
 
-// path never leads out of the folder.
-func (s *sideFolder) path(name string) string { return filepath.Join(s.dir, filepath.Join("/", name)) }
+// path returns the path of name in the directory. A name that contains ".." cannot escape it.
+func (s *supportDir) path(name string) string { return filepath.Join(s.dir, filepath.Join("/", name)) }
 
-// place makes room for a file. It removes an earlier one, which may be a link to a user's file.
-func (s *sideFolder) place(name string) string {
+// prepare creates the parent directories of name and returns its path. It removes any existing file, because
+// writing through a symlink would overwrite one of the user's files.
+func (s *supportDir) prepare(name string) string {
 	path := s.path(name)
 	s.created, s.err = true, cmp.Or(s.err, os.MkdirAll(filepath.Dir(path), 0o755), os.RemoveAll(path))
 	return path
 }
 
-func (s *sideFolder) write(name, content string) string {
-	path := s.place(name)
+func (s *supportDir) write(name, content string) string {
+	path := s.prepare(name)
 	s.err = cmp.Or(s.err, os.WriteFile(path, []byte(content), 0o644))
 	return path
 }
 
-// writeSecret hides the file from other users and from git.
-func (s *sideFolder) writeSecret(name, content string) string {
+// writeSecret writes a file that only its owner can read, and adds it to the directory's .gitignore.
+func (s *supportDir) writeSecret(name, content string) string {
 	s.ignored += filepath.Join("/", name) + "\n"
 	s.write(".gitignore", s.ignored)
-	path := s.place(name)
+	path := s.prepare(name)
 	s.err = cmp.Or(s.err, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
-func (s *sideFolder) link(name, to string) {
-	path := s.place(name)
+// link creates name as a relative symlink to the path to.
+func (s *supportDir) link(name, to string) {
+	path := s.prepare(name)
 	s.err = cmp.Or(s.err, os.Symlink(relativeTo(filepath.Dir(path), to), path))
 }
 
-// drop removes a file if it is there, and the folder if that is then empty.
-func (s *sideFolder) drop(name string) {
+// drop removes a file if it exists, and then the directory if it is empty.
+func (s *supportDir) drop(name string) {
 	if s.created {
 		s.err = cmp.Or(s.err, os.RemoveAll(s.path(name)))
 		s.created = os.Remove(s.dir) != nil
 	}
 }
 
-func (s *sideFolder) remove() {
+func (s *supportDir) remove() {
 	if s.created {
-		_ = os.RemoveAll(s.dir) // the caller reports why
+		_ = os.RemoveAll(s.dir) // best effort: the draft is being discarded
 	}
 }

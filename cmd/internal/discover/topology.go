@@ -7,9 +7,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// site is a cluster, or a single server.
+// This file groups servers into sites, chooses the sites to test, and assigns the experiment's node names.
+
+// site is a cluster or a standalone server.
 type site struct {
-	name    string // in the experiment
+	name    string // its name in the experiment
 	servers []*server
 }
 
@@ -17,7 +19,7 @@ func (c *site) any(is func(*server) bool) bool { return slices.ContainsFunc(c.se
 func (c *site) isLeaf() bool                   { return c.any(func(s *server) bool { return s.leaf }) }
 func (c *site) hasGateway() bool               { return c.any(func(s *server) bool { return s.gateway }) }
 
-func (c *site) names() string { return some(c.members()) }
+func (c *site) names() string { return listNames(c.members()) }
 
 func (c *site) members() (names []string) {
 	for _, s := range c.servers {
@@ -26,21 +28,23 @@ func (c *site) members() (names []string) {
 	return slices.Compact(names)
 }
 
-// routed reports whether two servers belong to one cluster.
-func routed(a, b *server) bool {
+// sameCluster reports whether two servers belong to one cluster, by cluster name if both have one and otherwise
+// by their routes. Servers whose configurations are unreadable are assumed to belong together.
+func sameCluster(a, b *server) bool {
 	if a.cluster != "" && b.cluster != "" {
 		return a.cluster == b.cluster
 	}
-	return a.isAmong(b.routes...) || b.isAmong(a.routes...) || a.unread && b.unread
+	return a.matchesHost(b.routes...) || b.matchesHost(a.routes...) || a.unreadable && b.unreadable
 }
 
-// linked is [routed] for servers whose routes are all known: a common name alone joins none.
-func linked(a, b *server) bool {
-	return routed(a, b) && (len(a.routes)+len(b.routes) > 0 || a.unread || b.unread)
+// joinedByRoutes is a stricter [sameCluster] for sources that show all routes: two servers with the same
+// cluster name but no routes are not a cluster.
+func joinedByRoutes(a, b *server) bool {
+	return sameCluster(a, b) && (len(a.routes)+len(b.routes) > 0 || a.unreadable || b.unreadable)
 }
 
-// group joins servers to sites, directly or through others.
-func group(servers []*server, joined func(a, b *server) bool) (sites []*site) {
+// groupSites partitions servers into the connected components of joined, preserving their order.
+func groupSites(servers []*server, joined func(a, b *server) bool) (sites []*site) {
 	placed := map[*server]bool{}
 	for _, first := range servers {
 		if placed[first] {
@@ -61,10 +65,12 @@ func group(servers []*server, joined func(a, b *server) bool) (sites []*site) {
 	return sites
 }
 
-// adopt takes the largest cluster that is no leaf, and the sites that are linked to it.
+// adopt adds to the draft the largest site that is not a leaf, along with the leaf and gateway sites, and
+// reports the remaining sites as left out. source is a prefix for the notes.
 func (d *Draft) adopt(source string, sites []*site) { d.noteUnlinked(d.adoptLinked(source, sites)) }
 
-// adoptLinked is [Draft.adopt] for a caller that reports the other sites itself.
+// adoptLinked is like [Draft.adopt], but returns the remaining sites instead of reporting them. Among sites of
+// equal size, the first becomes the main site.
 func (d *Draft) adoptLinked(source string, sites []*site) (unlinked []*site) {
 	weight := func(c *site) int {
 		if c.isLeaf() {
@@ -78,11 +84,11 @@ func (d *Draft) adoptLinked(source string, sites []*site) (unlinked []*site) {
 		case i == 0 && len(c.servers) == 1:
 			d.addSite(source, "a single server", c)
 		case i == 0:
-			d.addSite(source, "a cluster of "+count(len(c.servers), "node"), c)
+			d.addSite(source, "a cluster of "+plural(len(c.servers), "node"), c)
 		case c.isLeaf() && !sites[0].isLeaf():
-			d.addSite(source, count(len(c.servers), "leaf node"), c)
+			d.addSite(source, plural(len(c.servers), "leaf node"), c)
 		case c.hasGateway() && sites[0].hasGateway():
-			d.addSite(source, count(len(c.servers), "node")+" behind a gateway", c)
+			d.addSite(source, plural(len(c.servers), "node")+" behind a gateway", c)
 		default:
 			unlinked = append(unlinked, c)
 		}
@@ -99,16 +105,17 @@ func (d *Draft) noteUnlinked(sites []*site) {
 		names = append(names, c.names())
 	}
 	if len(names) > 0 {
-		d.note(LeftOut, "%s: not linked to %s", some(names), d.sites[0].names())
+		d.note(LeftOut, "%s: not linked to %s", listNames(names), d.sites[0].names())
 	}
 }
 
-// addSite names the nodes as an experiment does.
+// addSite adds a site to the draft, truncated to the harness's size limits. It gives the nodes the names that a
+// run uses: n1, n2 and so on, leaf1 for a single leaf node, and leaf1-1, leaf1-2 for a leaf cluster.
 func (d *Draft) addSite(source, what string, c *site) {
 	d.note(Found, "%s%s (%s)", source, what, c.names())
 	before := len(d.servers())
 	if room := min(cluster.MaxClusterSize, cluster.MaxNodes-before); len(c.servers) > room {
-		d.note(LeftOut, "%s of %s: a test has up to %d in a cluster, and %d in all", count(len(c.servers)-room, "node"),
+		d.note(LeftOut, "%s of %s: a test has up to %d in a cluster, and %d in all", plural(len(c.servers)-room, "node"),
 			c.names(), cluster.MaxClusterSize, cluster.MaxNodes)
 		if c.servers = c.servers[:room]; room == 0 {
 			return
@@ -141,16 +148,16 @@ func (d *Draft) servers() (all []*server) {
 // hubOf returns the name of the site that a leaf links to, or "" for the main cluster.
 func (d *Draft) hubOf(leaf *site) string {
 	for _, c := range d.sites[1:] {
-		if c != leaf && c.any(func(s *server) bool { return s.isAmong(leaf.servers[0].remotes...) }) {
+		if c != leaf && c.any(func(s *server) bool { return s.matchesHost(leaf.servers[0].remotes...) }) {
 			return c.name
 		}
 	}
 	return ""
 }
 
-// passOver notes sources with servers when the draft has its cluster already.
-func (d *Draft) passOver(sources ...string) {
+// noteIgnoredServers reports sources whose servers are ignored because another source defines the cluster.
+func (d *Draft) noteIgnoredServers(sources ...string) {
 	if len(sources) > 0 {
-		d.note(LeftOut, "the servers of %s: an experiment has one deployment, and --from chooses it", some(sources))
+		d.note(LeftOut, "the servers of %s: an experiment has one deployment, and --from chooses it", listNames(sources))
 	}
 }

@@ -5,39 +5,42 @@ import (
 	"strings"
 )
 
-// This file chooses the services of a test, so that a run refuses none. It never writes 'compose.allow'.
+// This file decides which services a run omits, and writes an override file that removes the settings that a
+// run would refuse. It never writes 'compose.allow', which would permit those settings.
 
-// spare lists the services that a test does without, because no service that stays needs them. A server that stays
-// keeps its clients: they may answer requests.
-func (p *project) spare() (spare []service) {
+// omittable returns the services that a test can omit: monitors, NATS Streaming, untested servers and their
+// clients, and non-clients that could act on the host. Such a service is kept if a kept service needs it. An
+// untested server that is kept also keeps its clients, because they may answer requests.
+func (p *project) omittable() (omittable []service) {
 	var kept []service
 	for _, s := range p.others {
 		reachesHost := !s.isClient() && p.source.HostRisk(s.name) != ""
-		if s.isMonitor() || streamingImage.MatchString(s.image) || s.isApart() || reachesHost {
-			spare = append(spare, s)
+		if s.isMonitor() || streamingImage.MatchString(s.image) || s.isUntested() || reachesHost {
+			omittable = append(omittable, s)
 		} else {
 			kept = append(kept, s)
 		}
 	}
+	// kept grows during the loop, so indirect dependencies are kept too.
 	for i := 0; i < len(kept); i++ {
-		spare = slices.DeleteFunc(spare, func(s service) bool {
-			needed := kept[i].needs(s) || overlap(kept[i].apart, s.apart)
+		omittable = slices.DeleteFunc(omittable, func(s service) bool {
+			needed := kept[i].needs(s) || overlap(kept[i].untested, s.untested)
 			if needed {
 				kept = append(kept, s)
 			}
 			return needed
 		})
 	}
-	return spare
+	return omittable
 }
 
-// leaveOut names the spare services, and reports why.
+// leaveOut returns the names for 'compose.without', and reports why each service is omitted.
 func (d *Draft) leaveOut(p *project) (without []string) {
 	var monitors []string
-	for _, s := range p.spare() {
+	for _, s := range p.omittable() {
 		without = append(without, s.name)
 		switch {
-		case s.isApart(): // see [Draft.noteApart]
+		case s.isUntested(): // reported by noteUntested
 		case s.isMonitor():
 			monitors = append(monitors, s.name)
 		case streamingImage.MatchString(s.image):
@@ -47,13 +50,14 @@ func (d *Draft) leaveOut(p *project) (without []string) {
 		}
 	}
 	if len(monitors) > 0 {
-		d.note(LeftOut, "services that only watch: %s", some(monitors))
+		d.note(LeftOut, "services that only watch: %s", listNames(monitors))
 	}
 	return without
 }
 
-// override writes a Compose file that takes from the other services what a run refuses, if there is any such thing.
-func (d *Draft) override(p *project, keys *composeKeys) {
+// writeOverride writes a Compose file that strips the settings that a run would refuse, and appends it to
+// keys.Files. It does nothing if there are no such settings.
+func (d *Draft) writeOverride(p *project, keys *composeKeys) {
 	var servers []string
 	for _, address := range keys.NATS {
 		name, _, _ := strings.Cut(address, ":")
@@ -65,7 +69,7 @@ func (d *Draft) override(p *project, keys *composeKeys) {
 	if text == "" {
 		return
 	}
-	file := d.side.write("compose.yaml", "# What the test's copy of the project does without.\n"+text)
+	file := d.support.write("compose.yaml", "# What the test's copy of the project does without.\n"+text)
 	keys.Files = append(keys.Files, d.rel(file))
 	for _, change := range open {
 		d.note(ToDo, "%s (see %s)", change, file)

@@ -16,12 +16,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// Write writes the experiment, and reads it as a run would.
+// Write writes the experiment file, validates it as a run would, and returns the report. Validation problems
+// become to-do notes, not errors.
 func (d *Draft) Write() (Report, error) {
 	d.noteMissing()
 	yours := d.sections()
-	if d.side.err != nil {
-		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.side.err)
+	if d.support.err != nil {
+		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.support.err)
 	}
 	if err := d.create(yours); err != nil {
 		return Report{}, fmt.Errorf("write the experiment: %w", err)
@@ -31,7 +32,7 @@ func (d *Draft) Write() (Report, error) {
 			d.note(ToDo, "%s", line)
 		}
 	}
-	if len(d.awaited) > 0 { // before all that needs an edit
+	if len(d.awaited) > 0 { // list these first: once the user edits the draft, 'chaos init' no longer replaces it
 		again := Note{ToDo, "then run the same 'chaos init' again: it replaces this draft until you edit it"}
 		d.notes = slices.Concat(d.awaited, []Note{again}, d.notes)
 	}
@@ -40,12 +41,13 @@ func (d *Draft) Write() (Report, error) {
 	})
 	wd, _ := os.Getwd() // without it the paths stay absolute
 	r := Report{Notes: d.notes, Wrote: []string{relativeTo(wd, d.path)}, Ready: d.notes[len(d.notes)-1].Outcome != ToDo}
-	if d.side.created {
-		r.Wrote = append(r.Wrote, relativeTo(wd, d.side.dir))
+	if d.support.created {
+		r.Wrote = append(r.Wrote, relativeTo(wd, d.support.dir))
 	}
 	return r, nil
 }
 
+// create writes the experiment file. It fails instead of overwriting an existing file.
 func (d *Draft) create(yours experiment.Yours) error {
 	var b bytes.Buffer
 	if err := experiment.Template(&b, yours); err != nil {
@@ -53,7 +55,7 @@ func (d *Draft) create(yours experiment.Yours) error {
 	}
 	text := b.Bytes()
 	if d.provisional {
-		text = sealed(text, d.side.dir)
+		text = withProvisionalMark(text, d.support.dir)
 	}
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -64,7 +66,8 @@ func (d *Draft) create(yours experiment.Yours) error {
 	return errors.Join(err, f.Close())
 }
 
-// check returns what a run has against the experiment, unless that would repeat the report.
+// check returns the reasons why a run would reject the experiment. It skips a blocked draft, whose errors would
+// only repeat the report.
 func (d *Draft) check() error {
 	if d.blocked {
 		return nil
@@ -76,12 +79,13 @@ func (d *Draft) check() error {
 	return d.Check(f)
 }
 
+// noteMissing fills in defaults for the cluster and the release, and reports what no source provided.
 func (d *Draft) noteMissing() {
 	if len(d.sites) == 0 {
 		d.note(NotFound, "a configuration of nats-server, a Compose file or manifests with one: "+
 			"the test has %d nodes with the server's defaults", cluster.DefaultSize)
 		d.sites = []*site{{servers: []*server{{}}}}
-		d.sites[0].fill(cluster.DefaultSize)
+		d.sites[0].growTo(cluster.DefaultSize)
 	}
 	for _, s := range d.servers() {
 		if s.release == "" {
@@ -101,14 +105,15 @@ func (d *Draft) hasApps() bool {
 	return d.App != "" || d.application.Compose != nil || len(d.application.Apps) > 0
 }
 
+// sections renders the YAML fragments for the experiment template.
 func (d *Draft) sections() experiment.Yours {
-	y := experiment.Yours{App: d.App, Cluster: section("cluster", d.clusterSection())}
+	y := experiment.Yours{App: d.App, Cluster: encodeKey("cluster", d.clusterSection())}
 	if d.App == "" && d.hasApps() {
-		y.Apps, y.Unjudged = encode(d.application)+d.application.drafts, strings.Join(d.application.idle, ", ")
+		y.Apps, y.Unjudged = encode(d.application)+d.application.drafts, strings.Join(d.application.unchecked, ", ")
 	}
 	if d.App != "" {
-		if policy := d.inherit("the application", d.restarts); policy != "" {
-			y.Apps = section("app", app{Run: d.App, Restart: policy})
+		if policy := d.inheritPolicy("the application", d.restarts); policy != "" {
+			y.Apps = encodeKey("app", app{Run: d.App, Restart: policy})
 		}
 	}
 	if objects := d.objectsSection(); len(objects.Streams) > 0 {
@@ -116,32 +121,34 @@ func (d *Draft) sections() experiment.Yours {
 	}
 	loads := d.loads()
 	if at := slices.IndexFunc(loads, func(l load) bool { return l.Do == "publish" }); at >= 0 {
-		y.Load, y.Stream = section("load", loads), loads[at].To
+		y.Load, y.Stream = encodeKey("load", loads), loads[at].To
 	} else if len(loads) > 0 {
-		y.Load = section("load", append(loads, load{"publish", "CHAOS", 3, 10}))
+		y.Load = encodeKey("load", append(loads, load{"publish", "CHAOS", 3, 10}))
 	}
 	var files []string
+	// In 'env_file' later files take precedence, which is the reverse of the order in used.
 	for _, file := range slices.Backward(d.secrets.used) {
 		files = append(files, d.rel(file))
 	}
-	if d.secrets.copies != "" {
-		files = append(files, d.rel(d.side.writeSecret("secrets.env", d.secrets.copies)))
+	if d.secrets.newEnvFile != "" {
+		files = append(files, d.rel(d.support.writeSecret("secrets.env", d.secrets.newEnvFile)))
 	}
 	if len(files) > 0 {
-		y.Cluster = section("env_file", files) + "\n\n" + y.Cluster
+		y.Cluster = encodeKey("env_file", files) + "\n\n" + y.Cluster
 	}
-	if d.side.ignored != "" {
-		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.side.dir)
+	if d.support.ignored != "" {
+		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.support.dir)
 	}
 	return y
 }
 
-func section[T any](key string, value T) string { return encode(map[string]T{key: value}) }
+// encodeKey returns the YAML for "key: value".
+func encodeKey[T any](key string, value T) string { return encode(map[string]T{key: value}) }
 
 func encode(value any) string {
 	var b strings.Builder
 	e := yaml.NewEncoder(&b)
 	e.SetIndent(2)
-	_ = e.Encode(value) // plain values
+	_ = e.Encode(value) // these types always encode
 	return strings.TrimSuffix(b.String(), "\n")
 }
