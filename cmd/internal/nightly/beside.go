@@ -10,31 +10,39 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// A cost is a figure of [check.Disruption]. A build is clearly worse than another if its figure is above twice the
-// other's plus the margin. The factor covers elections, which take nats-server 4 to 9 s. The margin covers what
-// chance adds to a small figure.
+// This file compares how much each fault disrupts clients on a build and on its reference build.
+//
+// The measurements are noisy, so a build is only "clearly worse" if its figure exceeds twice the reference
+// figure plus a margin. The factor allows for elections, which take nats-server 4 to 9 s, and the margin allows
+// for random variation in small figures. For example, with 10 failed calls on the reference build and a margin
+// of 20, up to 40 failed calls pass.
+
+// A cost is a figure (a named measurement) of [check.Disruption], with its column title and its margin.
 type cost struct {
 	figure, title string
 	margin        float64
 }
 
+// applicationCosts are measured on the main test clients. Each comment gives the reason for the margin.
 var applicationCosts = []cost{
-	{"failed_calls", "failed calls", 20},       // those in flight when a node goes
+	{"failed_calls", "failed calls", 20},       // calls in flight when a node goes down
 	{"disconnects", "disconnects", 20},         // after a restart, one node may have many clients or none
-	{"longest_wait_s", "longest wait (s)", 20}, // a watcher whose consumer happened to be on the victim
+	{"longest_wait_s", "longest wait (s)", 20}, // a watcher's consumer may happen to be on the faulted node
 }
 
-// The margins of the counts are the publishes of half a second.
+// bystanderCosts are measured on two additional kinds of client: 'once' clients never retry a publish, and
+// 'pipeline' clients publish asynchronously. The margins of the counts equal half a second of publishes.
 var bystanderCosts = []cost{
 	{"once_failed_calls", "once: failed", 5},
-	{"once_longest_wait_s", "once: wait (s)", 15}, // half of what missed heartbeats cost
+	{"once_longest_wait_s", "once: wait (s)", 15}, // half the delay that missed heartbeats cause
 	{"pipeline_failed_calls", "pipeline: failed", 10},
 	{"pipeline_out_of_order", "pipeline: out of order", 10},
 }
 
 var allCosts = slices.Concat(applicationCosts, bystanderCosts)
 
-// costsIn returns the columns of the table. The runs of 0.6.0 had no bystanders.
+// costsIn returns the costs to compare. It omits bystanderCosts if no proof has them, as in the runs of release
+// 0.6.0.
 func costsIn(proofs []reports.Proof) []cost {
 	for _, p := range proofs {
 		for _, r := range p.Claims {
@@ -46,17 +54,19 @@ func costsIn(proofs []reports.Proof) []cost {
 	return applicationCosts
 }
 
+// limit returns the highest acceptable value, given the reference build's value.
 func (c cost) limit(other float64) float64 { return 2*other + c.margin }
 
-// A Trade accepts that one fault costs more than on the other build.
+// A Trade is an accepted regression: for one fault, one figure may exceed the usual limit and reach UpTo.
 type Trade struct {
-	Fault  string  `yaml:"fault"`  // a row of the table, in each scenario
-	Figure string  `yaml:"figure"` // of a cost, such as failed_calls
+	Fault  string  `yaml:"fault"`  // the claim ID of the fault; applies in every scenario
+	Figure string  `yaml:"figure"` // the name of a cost's figure, such as failed_calls
 	UpTo   float64 `yaml:"up_to"`
 	Why    string  `yaml:"why"`
 }
 
-func (c Column) checkBeside(plan []Column) error {
+// checkComparison validates the column's Beside and Trades.
+func (c Column) checkComparison(plan []Column) error {
 	if c.Beside == "" && len(c.Trades) == 0 {
 		return nil
 	}
@@ -64,8 +74,8 @@ func (c Column) checkBeside(plan []Column) error {
 		return fmt.Errorf("beside is %q, and must be another build of the plan", c.Beside)
 	}
 	var figures []string
-	for _, k := range allCosts {
-		figures = append(figures, k.figure)
+	for _, metric := range allCosts {
+		figures = append(figures, metric.figure)
 	}
 	for _, t := range c.Trades {
 		if !slices.Contains(figures, t.Figure) {
@@ -78,14 +88,16 @@ func (c Column) checkBeside(plan []Column) error {
 	return nil
 }
 
-// Compare puts the column's proofs beside those of the build that it names. Each problem is a
-// [reports.StatusError]: a figure that is clearly worse, or a fault that cannot be compared.
+// Compare compares the column's proofs, own, with the reference build's proofs, others, and returns a table
+// with one row for each fault. Each problem is a [reports.StatusError]: a failure for a figure that is clearly
+// worse, or an inconclusive status for a fault that lacks figures to compare.
 func (c Column) Compare(own, others []reports.Proof) (table reports.Beside, problems []error) {
 	table = reports.Beside{Build: c.Build, Other: c.Beside}
 	costs := costsIn(slices.Concat(own, others))
 	var margins []string
-	for _, k := range costs {
-		table.Figures, margins = append(table.Figures, k.title), append(margins, fmt.Sprintf("%s %g", k.title, k.margin))
+	for _, metric := range costs {
+		table.Figures, margins = append(table.Figures, metric.title),
+			append(margins, fmt.Sprintf("%s %g", metric.title, metric.margin))
 	}
 	table.Rule = "WORSE is above twice the other figure plus a margin: " + strings.Join(margins, ", ") + "."
 	if len(costs) > len(applicationCosts) {
@@ -116,7 +128,8 @@ func (c Column) Compare(own, others []reports.Proof) (table reports.Beside, prob
 	return table, problems
 }
 
-// counterpart returns the result of a claim in a run with the same plan and sync policy, or an empty one.
+// counterpart returns the claim's result from a proof with the same scenario, seed and sync policy as like, or
+// an empty result if there is none.
 func counterpart(proofs []reports.Proof, like reports.Evidence, claim string) check.Result {
 	for _, p := range proofs {
 		if ev := p.Evidence; ev.Scenario != like.Scenario || ev.Seed != like.Seed || ev.Build.Sync != like.Build.Sync {
@@ -131,22 +144,24 @@ func counterpart(proofs []reports.Proof, like reports.Evidence, claim string) ch
 	return check.Result{}
 }
 
+// row compares one fault's figures and applies the column's trades. measured is false if either build lacks a
+// figure.
 func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 	other check.Result) (_ reports.BesideRow, measured bool) {
 	row := reports.BesideRow{Scenario: scenario, Fault: own.Claim.ID}
-	for _, k := range costs {
-		a, hasOwn := own.Result.Figure(k.figure)
-		b, hasOther := other.Figure(k.figure)
+	for _, metric := range costs {
+		ownValue, hasOwn := own.Result.Figure(metric.figure)
+		otherValue, hasOther := other.Figure(metric.figure)
 		if !hasOwn || !hasOther {
 			return row, false
 		}
-		pair := reports.BesidePair{Own: math.Round(a*10) / 10, Other: math.Round(b*10) / 10}
-		pair.Worse = pair.Own > k.limit(pair.Other)
+		pair := reports.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(otherValue*10) / 10}
+		pair.Worse = pair.Own > metric.limit(pair.Other)
 		for _, t := range c.Trades {
-			if t.Fault != row.Fault || t.Figure != k.figure {
+			if t.Fault != row.Fault || t.Figure != metric.figure {
 				continue
 			}
-			row.Trades = append(row.Trades, fmt.Sprintf("%s up to %g: %s", k.title, t.UpTo, t.Why))
+			row.Trades = append(row.Trades, fmt.Sprintf("%s up to %g: %s", metric.title, t.UpTo, t.Why))
 			if pair.Worse && pair.Own <= t.UpTo {
 				pair.Worse, pair.Traded = false, true
 			}

@@ -11,9 +11,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// readJSON refuses a file of another format.
+// readJSON decodes the file at path, and rejects it if its "format" field differs from format.
 func readJSON[T Nights | Progress](path, format string, into *T) error {
-	text, err := spelling.ReadFile(path, maxNightsBytes)
+	text, err := spelling.ReadFile(path, maxJSONBytes)
 	if err != nil {
 		return err
 	}
@@ -34,7 +34,8 @@ func writeJSON[T Nights | Progress](path string, content T) error {
 	return replaceFile(path, append(text, '\n'))
 }
 
-// replaceFile leaves the old file or the new one, also after a power failure. Others may read it.
+// replaceFile atomically replaces the file at path with a world-readable file. After a crash or a power
+// failure, path has either the old content or the new content.
 func replaceFile(path string, content []byte) error {
 	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -47,6 +48,6 @@ func replaceFile(path string, content []byte) error {
 	if err := os.Rename(f.Name(), path); err != nil {
 		return err
 	}
-	_ = durable.SyncDir(filepath.Dir(path)) // Windows and some shared folders cannot
+	_ = durable.SyncDir(filepath.Dir(path)) // Windows and some shared folders cannot sync a directory
 	return nil
 }

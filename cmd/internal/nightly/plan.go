@@ -1,4 +1,18 @@
-// Package nightly has the plan of the nightly matrix, and the record of earlier nights.
+// Package nightly holds the plan and the stored state of 'chaos nightly', which runs a matrix of scenarios
+// against several builds.
+//
+// The plan (plan.yaml) has one [Column] for each build. A scenario checks claims, and every claim must hold
+// unless the column lists it as a known failure. An expected failure that does not occur is also an error,
+// which keeps the plan up to date. A column may name a reference build, and a fault must then not disrupt
+// clients much more than it does on that build (see [Column.Compare]).
+//
+// A nightly run can be split into shards, one for each machine. The package stores three files, and replaces
+// each atomically:
+//
+//   - [ProgressFile] lets an interrupted shard resume.
+//   - [NightsFile] holds the outcomes of recent runs and names the baseline, the last build that passed a whole
+//     run.
+//   - [SourceFile] holds the baseline's source code, in case git does not have it.
 package nightly
 
 import (
@@ -17,39 +31,41 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// BuiltIn is the project's own plan.
+// BuiltIn is the text of the default plan.
 //
 //go:embed plan.yaml
 var BuiltIn []byte
 
-// A Column is one build, and what is expected of it.
+// A Column is one build in the matrix, with its scenarios and their expected results.
 type Column struct {
 	Build string   `yaml:"build"`
-	Full  bool     `yaml:"full"` // as --full
-	Only  []string `yaml:"only"` // scenarios and families, in place of the default ones
-	Also  []string `yaml:"also"` // the same, in addition
+	Full  bool     `yaml:"full"` // like the --full flag
+	Only  []string `yaml:"only"` // scenarios and families to run instead of the defaults
+	Also  []string `yaml:"also"` // scenarios and families to run in addition
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
-	// FailoverRounds is how often 'chaos compare' runs the build and the baseline; 0 for no comparison.
+	// FailoverRounds is how many times 'chaos compare' runs the build and the baseline; 0 for no comparison.
 	FailoverRounds uint16 `yaml:"failover_rounds"`
 
-	// Beside is another build of the plan. No fault may cost an application clearly more than there, but for Trades.
+	// Beside names the reference build, which must be another build of the plan. No fault may disrupt clients
+	// clearly more than on the reference build, except as Trades allow.
 	Beside string  `yaml:"beside"`
 	Trades []Trade `yaml:"trades"`
 
-	// Policy is the file of --policy; "" for the built-in policy.
+	// Policy is the file given with --policy, or "" for the built-in policy.
 	Policy string `yaml:"-"`
 
-	// SkipOn lists the scenarios that a platform cannot run, by a pattern of GOOS/GOARCH.
+	// SkipOn maps a GOOS/GOARCH pattern to the scenarios that cannot run on matching platforms.
 	SkipOn map[string][]string `yaml:"skip_on"`
 
-	// Patterns of claim IDs, by scenario.
+	// These fields map a scenario name to patterns of claim IDs. Each pattern in Fails must match a failed
+	// claim. Claims in MayFail may pass or fail, and claims in Unjudged may end without a verdict.
 	Fails    map[string][]string `yaml:"fails"`
 	MayFail  map[string][]string `yaml:"may_fail"`
 	Unjudged map[string][]string `yaml:"unjudged"`
 }
 
-// Parse reads and checks a plan.
+// Parse decodes and validates a plan.
 func Parse(text []byte) (plan []Column, err error) {
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	d.KnownFields(true)
@@ -63,7 +79,7 @@ func Parse(text []byte) (plan []Column, err error) {
 		if slices.ContainsFunc(plan[:i], func(other Column) bool { return other.Build == c.Build }) {
 			return nil, fmt.Errorf("it names %s twice", c.Build)
 		}
-		if err := errors.Join(c.check(), c.checkBeside(plan)); err != nil {
+		if err := errors.Join(c.check(), c.checkComparison(plan)); err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Build, err)
 		}
 	}
@@ -85,7 +101,7 @@ func (c Column) check() error {
 	return c.checkSkips(names)
 }
 
-// Scenarios lists the names of those that run on this build.
+// Scenarios returns the names of the selected scenarios that apply to the column's build.
 func (c Column) Scenarios() (names []string, err error) {
 	kind, _, err := program.Parse(c.Build)
 	if err != nil {
@@ -108,36 +124,38 @@ func (c Column) Scenarios() (names []string, err error) {
 	return names, nil
 }
 
-// Judge returns nil for the expected outcome, and otherwise a [reports.StatusError]. A known failure excuses
-// no claim that the plan does not name.
+// Judge returns nil if a scenario's outcome is what the plan expects, and a [reports.StatusError] otherwise. A
+// known failure allows only the claims that the plan lists: any other claim must still hold.
 func (c Column) Judge(o reports.Outcome) error {
-	surprises := without(o.Failed, slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario]))
-	unjudged := without(o.Unjudged, c.Unjudged[o.Scenario])
-	mended := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {
+	unexpectedFailures := withoutMatches(o.Failed, slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario]))
+	unjudged := withoutMatches(o.Unjudged, c.Unjudged[o.Scenario])
+	missingFailures := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {
 		return anyMatch([]string{pattern}, o.Failed...)
 	})
 	where := o.Scenario + " on " + c.Build
 	switch {
-	case len(surprises) > 0:
-		return reports.StatusFail.Errorf("%s: %s failed", where, strings.Join(surprises, ", "))
+	case len(unexpectedFailures) > 0:
+		return reports.StatusFail.Errorf("%s: %s failed", where, strings.Join(unexpectedFailures, ", "))
 	case len(o.Failed) == 0 && o.Status != reports.StatusPass:
 		return o.Status.Errorf("%s: %s", where, o.Status.Word())
 	case len(unjudged) > 0:
 		return reports.StatusInconclusive.Errorf("%s: no verdict on %s", where, strings.Join(unjudged, ", "))
-	case len(mended) > 0:
-		return reports.StatusFail.Errorf("%s: %s held, and the plan expects a failure", where, strings.Join(mended, ", "))
+	case len(missingFailures) > 0:
+		return reports.StatusFail.Errorf("%s: %s held, and the plan expects a failure", where,
+			strings.Join(missingFailures, ", "))
 	}
 	return nil
 }
 
-func without(ids, patterns []string) []string {
+// withoutMatches returns the IDs that match none of the patterns.
+func withoutMatches(ids, patterns []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return anyMatch(patterns, id) })
 }
 
 func anyMatch(patterns []string, ids ...string) bool {
 	for _, pattern := range patterns {
 		for _, id := range ids {
-			if matches, _ := path.Match(pattern, id); matches { // a bad pattern excuses nothing
+			if matches, _ := path.Match(pattern, id); matches { // an invalid pattern matches nothing
 				return true
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Platform is what the keys of [Column.SkipOn] match, such as "linux/arm64".
+// Platform returns the GOOS/GOARCH of env, such as "linux/arm64", for matching against [Column.SkipOn].
 func Platform(env reports.Environment) string { return env.OS + "/" + env.Arch }
 
 // On divides the column's scenarios into those that must run on a platform, and those that the plan
@@ -36,7 +36,8 @@ func (c Column) On(platform string) (run, skipped []engine.Scenario) {
 	return run, skipped
 }
 
-// checkSkips takes no families: a new member of one would be skipped unnoticed.
+// checkSkips validates SkipOn against the column's scenario names. Families are not accepted, because a
+// scenario added to a family later would be skipped unnoticed.
 func (c Column) checkSkips(names []string) error {
 	for pattern, listed := range c.SkipOn {
 		if _, err := path.Match(pattern, ""); err != nil || strings.Count(pattern, "/") != 1 {
@@ -51,7 +52,7 @@ func (c Column) checkSkips(names []string) error {
 	return nil
 }
 
-// Names lists the names of scenarios.
+// Names returns the names of the scenarios in list.
 func Names(list []engine.Scenario) (names []string) {
 	for _, s := range list {
 		names = append(names, s.Name)
@@ -59,12 +60,12 @@ func Names(list []engine.Scenario) (names []string) {
 	return names
 }
 
-// SkippedOf returns those of the scenarios and families of which a platform has some to skip, and
-// none to run.
+// SkippedOf filters words, which name scenarios or families, down to those that the plan skips entirely on
+// platform. A word that matches none of the column's scenarios is dropped.
 func (c Column) SkippedOf(platform string, words []string) []string {
 	run, skipped := c.On(platform)
 	return slices.DeleteFunc(slices.Clone(words), func(word string) bool {
-		is := func(s engine.Scenario) bool { return s.Name == word || s.Family == word }
-		return slices.ContainsFunc(run, is) || !slices.ContainsFunc(skipped, is)
+		matches := func(s engine.Scenario) bool { return s.Name == word || s.Family == word }
+		return slices.ContainsFunc(run, matches) || !slices.ContainsFunc(skipped, matches)
 	})
 }

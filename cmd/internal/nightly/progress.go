@@ -5,30 +5,30 @@ import (
 )
 
 const (
-	// ProgressFile is the name of the [Progress] in the folder of a shard.
+	// ProgressFile is the name of the file that stores [Progress] in a shard's folder.
 	ProgressFile = "night.json"
 
 	progressFormat = "unibus-night/1"
 )
 
-// Progress is what a shard needs to be resumed, beside the runs of its columns.
+// Progress is the state needed to resume an interrupted shard, in addition to the stored runs of its columns.
 type Progress struct {
 	Format  string            `json:"format"`
-	Harness string            `json:"harness"` // digest
+	Harness string            `json:"harness"` // digest of the harness
 	Flags   map[string]string `json:"flags"`
-	Plan    string            `json:"plan"` // the text, because the file may change
-	// Compared means that the runs which compare failover are complete, and Explored the same of the search.
+	Plan    string            `json:"plan"` // the plan's text, because its file may change
+	// Compared is set once the failover comparison is complete, and Explored once the exploration is.
 	Compared bool `json:"compared"`
 	Explored bool `json:"explored"`
 }
 
-// ReadProgress reads that of a shard.
+// ReadProgress reads the progress of the shard in dir.
 func ReadProgress(dir string) (p Progress, _ error) {
 	err := readJSON(filepath.Join(dir, ProgressFile), progressFormat, &p)
 	return p, err
 }
 
-// Write replaces the file as a whole.
+// Write atomically replaces the progress file in dir.
 func (p Progress) Write(dir string) error {
 	p.Format = progressFormat
 	return writeJSON(filepath.Join(dir, ProgressFile), p)

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// SourceFile is beside the record. It has the source of the admitted build, for nights whose git lacks it.
+	// SourceFile is the name of a zip archive next to [NightsFile]. It holds the admitted build's source code,
+	// for runs whose git repository lacks that build.
 	SourceFile = "baseline.zip"
 
-	maxSourceBytes = 128 << 20 // packed and unpacked
+	maxSourceBytes = 128 << 20 // limits both the archive and its unpacked content
 )
 
-// KeepSource writes the source of a build.
+// KeepSource writes tree to a zip archive at path, with the build's name as the archive comment.
 func KeepSource(path, build string, tree fs.FS) error {
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
@@ -26,17 +27,17 @@ func KeepSource(path, build string, tree fs.FS) error {
 	return replaceFile(path, archive.Bytes())
 }
 
-// UnpackSource puts the source of a build into an empty folder. It reports false if the file is missing, or is of
-// another build.
+// UnpackSource extracts the archive at path into the empty directory dir. It reports false if the archive is
+// missing or holds a different build.
 func UnpackSource(path, build, dir string) (found bool, _ error) {
-	tooLarge := fmt.Errorf("it is not an archive of up to %d MiB", maxSourceBytes>>20)
+	errTooLarge := fmt.Errorf("it is not an archive of up to %d MiB", maxSourceBytes>>20)
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil
 	case err != nil:
 		return false, err
 	case !info.Mode().IsRegular() || info.Size() > maxSourceBytes:
-		return false, tooLarge
+		return false, errTooLarge
 	}
 	archive, err := zip.OpenReader(path)
 	if err != nil {
@@ -46,12 +47,12 @@ func UnpackSource(path, build, dir string) (found bool, _ error) {
 	if archive.Comment != build {
 		return false, nil
 	}
-	left := uint64(maxSourceBytes)
+	remaining := uint64(maxSourceBytes)
 	for _, f := range archive.File {
-		if f.UncompressedSize64 > left {
-			return false, tooLarge
+		if f.UncompressedSize64 > remaining {
+			return false, errTooLarge
 		}
-		left -= f.UncompressedSize64
+		remaining -= f.UncompressedSize64
 	}
 	return true, os.CopyFS(dir, archive)
 }
