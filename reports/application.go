@@ -12,23 +12,27 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
+// This file prepares the parts of a report that show the user's application: counters for each instance, log excerpts,
+// and the recorded traffic.
+
 const appPrefix = "app-"
 
-// aboutApp reports whether the claim is about the user's application. Reports begin with those.
+// aboutApp reports whether the claim is about the user's application. Reports list such claims first.
 func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
 
-// alsoStruck continues [Diagnosis.Fault] with the faults that were aimed at the messages of further evidence.
-func (d Diagnosis) alsoStruck(faults []history.FaultRun) (more string) {
+// furtherTargetedFaults returns a suffix for [Diagnosis.Fault]. It names the faults that were aimed at the messages of
+// the other witnesses shown. Such a fault has exactly the timestamp of its message.
+func (d Diagnosis) furtherTargetedFaults(faults []history.FaultRun) (more string) {
 	for _, w := range d.Evidence[:min(len(d.Evidence), shownEvidence)] {
-		struck := func(f history.FaultRun) bool { return f.Decided == w.At && f.InForce == w.At }
-		if i := slices.IndexFunc(faults, struck); i >= 0 && w.At != d.at() {
+		targetsWitness := func(f history.FaultRun) bool { return f.Decided == w.At && f.InForce == w.At }
+		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.at() {
 			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
 		}
 	}
 	return more
 }
 
-// instance counts what one instance of an application did.
+// An instance holds the traffic counters of one application instance.
 type instance struct {
 	Name                         string
 	Published, Unanswered        int
@@ -36,6 +40,7 @@ type instance struct {
 	Starts, Connections          int
 }
 
+// instancesOf returns the counters of all application instances in h, sorted by name.
 func instancesOf(h *history.History) []*instance {
 	byName := map[string]*instance{}
 	for _, x := range h.Traffic {
@@ -69,7 +74,7 @@ func (in *instance) count(x *history.Traffic) {
 	}
 }
 
-// logAround returns the last lines that the application printed up to a time, and the next ones.
+// logAround returns the last few application log lines up to the time at, and the first few after it.
 func logAround(h *history.History, at int64) []*history.Traffic {
 	const before, after, within = 3, 2, int64(5 * time.Second)
 	var lines []*history.Traffic
@@ -83,7 +88,7 @@ func logAround(h *history.History, at int64) []*history.Traffic {
 	return lines[max(0, i-before):min(len(lines), i+after)]
 }
 
-// describe is a record of traffic on one line.
+// describe formats a traffic record as one line.
 func describe(x *history.Traffic) string {
 	if x.Kind == history.AppLog {
 		return x.Text
@@ -111,11 +116,12 @@ func describe(x *history.Traffic) string {
 	return strings.Join(parts, ", ")
 }
 
-// maxPageTraffic bounds each of the groups in pageTraffic.
+// maxPageTraffic limits the size of each group in pageTraffic.
 const maxPageTraffic = 10_000
 
-// pageTraffic chooses the records that a page embeds, and counts all. Each group is thinned on its
-// own, so that a flood of messages displaces neither the evidence nor the log.
+// pageTraffic selects the traffic records to embed in the HTML report, and returns the total before sampling. Records
+// are grouped by relevance and each group is sampled separately, so that a flood of ordinary messages cannot displace
+// the witnesses or the log.
 func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Traffic, all int) {
 	const slot = int64(500 * time.Millisecond)
 	exact, near := map[int64]bool{}, map[int64]bool{}
@@ -126,7 +132,7 @@ func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Tra
 	}
 	var evidence, troubled, logged, around, rest []*history.Traffic
 	for _, x := range h.Traffic {
-		if x.Kind == history.AppChange { // its request is shown
+		if x.Kind == history.AppChange { // the request that caused it is shown instead
 			continue
 		}
 		switch {

@@ -10,14 +10,18 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// JournalFile is where an output folder records every attempt at a scenario. Lines are only ever appended to it.
+// This file writes the attempt journal. Bundles are moved, replaced and pruned, so they cannot tell the gate whether a
+// binary has ever failed. The journal can: it gets one line before each attempt at a scenario and one after it. An
+// attempt that was killed therefore remains visible as unfinished.
+
+// JournalFile is the append-only file in which an output folder records every attempt at a scenario.
 const JournalFile = journal.File
 
-// WithoutWorkaround begins the [Evidence.Doc] of a scenario that switches off one of the daemon's workarounds. Such a
-// scenario is meant to fail, so its failure does not count against the binary.
+// WithoutWorkaround is the prefix of [Evidence.Doc] for a scenario that disables one of the daemon's workarounds. Such
+// a scenario is meant to fail, so its failure does not count against the binary.
 const WithoutWorkaround = "without the workaround "
 
-// maxJournalReason is how many characters of a reason the journal keeps. The bundle has all of it.
+// maxJournalReason is how many characters of a reason the journal keeps. The bundle has the full text.
 const maxJournalReason = 400
 
 // RecordAttempt calls run, which writes one bundle to the output folder out, and appends the attempt to the folder's
@@ -39,9 +43,9 @@ func RecordAttempt(out string, planned Evidence, run func() (Proof, error)) (Pro
 	return proof, errors.Join(err, journal.Append(out, attempt))
 }
 
-// CollectAttempts appends to the journal of the output folder out every attempt that it lacks, of those that
-// [Attempts] finds in the folders from. One of those folders may be out itself: its journal then takes over the
-// attempts in its subfolders, and those of bundles that earlier releases wrote without a journal.
+// CollectAttempts finds the attempts in the folders from (see [Attempts]), and appends the missing ones to the journal
+// of the output folder out. from may include out itself. Its journal then gains the attempts in its subfolders, and the
+// bundles that earlier releases wrote without a journal.
 func CollectAttempts(out string, from ...string) error {
 	lines, err := journal.Read(out)
 	if err != nil {
@@ -65,6 +69,7 @@ func CollectAttempts(out string, from ...string) error {
 	return journal.Append(out, missing...)
 }
 
+// unfinishedAttempt returns the journal line of an attempt that has no verdict yet. The caller sets its ID.
 func unfinishedAttempt(ev Evidence) journal.Attempt {
 	return journal.Attempt{
 		Scenario: ev.Scenario,
@@ -80,6 +85,7 @@ func unfinishedAttempt(ev Evidence) journal.Attempt {
 	}
 }
 
+// finishedAttempt returns the journal line of the attempt that produced p.
 func finishedAttempt(id string, p Proof) journal.Attempt {
 	a := unfinishedAttempt(p.Evidence)
 	a.ID, a.Evidence = id, p.EvidenceDigest

@@ -16,18 +16,18 @@ import (
 // soak round, round-7/.runs/1/node-kill. The limit keeps the search short if the output folder is a home directory.
 const maxBundleDepth = 4
 
-// An Attempt is one execution of one scenario, as [Attempts] found it.
+// An Attempt is one execution of one scenario, as found by [Attempts].
 type Attempt struct {
 	journal.Attempt
 
 	// Dir is where the attempt's bundle is now. It is "" if the bundle was not found, or was never sealed.
 	Dir string
-	// Unreadable is set for a sealed bundle that no journal lists and that cannot be judged. It may hold a failure.
+	// Unreadable is set for a sealed bundle that no journal lists and that cannot be checked. It may hold a failure.
 	Unreadable error
 }
 
-// Attempts returns every attempt that the output folders know of, the oldest first. It reads their journals and those
-// of their subfolders, such as the rounds of a soak.
+// Attempts returns every attempt recorded in the output folders, oldest first. It reads their journals and the journals
+// in their subfolders, such as the rounds of a soak.
 //
 // A bundle that no journal lists counts as an attempt too. That covers folders written before there was a journal,
 // bundles that were copied in, and a run that was killed between sealing its evidence and recording the verdict.
@@ -60,6 +60,7 @@ type foundBundle struct {
 	relative string // to the output folder, with slashes
 }
 
+// walk collects the journal lines and bundles in the folder relative, below the output folder root.
 func (s *attemptSearch) walk(root, relative string) error {
 	dir := filepath.Join(root, relative)
 	entries, err := os.ReadDir(dir)
@@ -94,8 +95,8 @@ func (s *attemptSearch) walk(root, relative string) error {
 	return nil
 }
 
-// isFolder follows a symbolic link, since a user may have put a subfolder on another disk. The limit on the depth ends
-// a cycle of links.
+// isFolder reports whether e is a directory or a symbolic link to one; a user may have put a subfolder on another disk.
+// maxBundleDepth stops a cycle of links.
 func isFolder(parent string, e fs.DirEntry) bool {
 	if e.Type()&fs.ModeSymlink == 0 {
 		return e.IsDir()
@@ -117,11 +118,11 @@ func newAttemptSet() *attemptSet {
 	return &attemptSet{byID: map[string]*Attempt{}, byEvidence: map[string]*Attempt{}}
 }
 
-// add reports whether the line told the set something new.
+// add merges a journal line into the set, and reports whether the set changed.
 func (s *attemptSet) add(line journal.Attempt) bool {
 	known := s.byID[line.ID]
 	if known == nil {
-		known = s.byEvidence[line.Evidence] // two folders may each have made up an ID for the same bundle
+		known = s.byEvidence[line.Evidence] // two journals may have different IDs for the same bundle
 	}
 	switch {
 	case known == nil:
@@ -138,10 +139,10 @@ func (s *attemptSet) add(line journal.Attempt) bool {
 	return true
 }
 
-// addBundle notes where a bundle is. It adds an attempt for a bundle that no journal lists.
+// addBundle records the location of a bundle. If no journal lists the bundle, it also adds an attempt.
 func (s *attemptSet) addBundle(b foundBundle) {
 	if m, err := readManifest(b.dir); err == nil && s.locate(m.evidence().digest(), b.dir) {
-		return // the usual case, which spares reading the proof
+		return // the usual case; the proof need not be read
 	}
 	if !exists(filepath.Join(b.dir, ManifestFile)) && !wasJudged(b.dir) {
 		s.addUnsealed(b)
@@ -161,8 +162,8 @@ func (s *attemptSet) addBundle(b foundBundle) {
 	s.locate(line.Evidence, b.dir)
 }
 
-// locate reports whether the set has the attempt with the given evidence, and notes dir as its bundle. Among several
-// copies of a bundle it prefers the shortest path that is named after the scenario.
+// locate reports whether the set has an attempt with the given evidence digest, and records dir as its bundle. Among
+// several copies of a bundle it prefers the shortest path that is named after the scenario.
 func (s *attemptSet) locate(evidence, dir string) bool {
 	a := s.byEvidence[evidence]
 	if a == nil {
@@ -176,8 +177,8 @@ func (s *attemptSet) locate(evidence, dir string) bool {
 	return true
 }
 
-// startOf returns the attempt without a verdict that a bundle completes, or nil. A run makes one attempt at a scenario
-// at a time, so the only candidate is the last one that started before the bundle did.
+// startOf returns the unfinished attempt that produced the bundle described by finished, or nil. A run makes one
+// attempt at a scenario at a time, so the only candidate is the last attempt that started before the bundle did.
 func (s *attemptSet) startOf(finished journal.Attempt) *Attempt {
 	var last *Attempt
 	for _, a := range s.inOrder {
@@ -194,7 +195,8 @@ func (s *attemptSet) startOf(finished journal.Attempt) *Attempt {
 	return last
 }
 
-// addUnsealed adds an attempt for the remains of a killed scenario, unless a journal has an attempt that explains them.
+// addUnsealed adds an attempt for the unsealed bundle of a killed scenario, unless the set already has an attempt at
+// that scenario without evidence.
 func (s *attemptSet) addUnsealed(b foundBundle) {
 	line := describeBundle(b)
 	explains := func(a *Attempt) bool { return a.Scenario == line.Scenario && a.Evidence == "" }
@@ -219,7 +221,7 @@ func describeBundle(b foundBundle) journal.Attempt {
 	return line
 }
 
-// readOrJudge returns a sealed bundle's proof. If the proof is missing or damaged, it judges the evidence in memory.
+// readOrJudge returns a sealed bundle's proof. If the proof is missing or damaged, it recomputes the proof in memory.
 func readOrJudge(dir string) (Proof, error) {
 	if proof, err := ReadProof(dir); err == nil {
 		return proof, nil

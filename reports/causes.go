@@ -9,8 +9,12 @@ import (
 	"github.com/unibus/unibus/reports/internal/cause"
 )
 
-// trace makes [Proof.Diagnoses] and [Proof.Warned].
-func (p *Proof) trace(h *history.History) {
+// This file groups a proof's failures by root cause. One event often fails several claims: if the application crashes,
+// for example, its messages also stay unprocessed. Package cause links such failures into chains. The first failure of
+// a chain gets the fault and the fix, and the others are reported as its consequences.
+
+// traceCauses fills in [Proof.Diagnoses] and [Proof.Warned].
+func (p *Proof) traceCauses(h *history.History) {
 	warned := p.warningResults()
 	failed := slices.DeleteFunc(p.Failed(), func(r ClaimResult) bool { return r.Claim.NegativeControl() })
 	results := slices.Concat(warned, failed)
@@ -28,7 +32,7 @@ func (p *Proof) trace(h *history.History) {
 		var consequences []Diagnosis
 		for _, i := range chain.Failures[1:] {
 			d := newDiagnosis(results[i])
-			d.Follows, d.Fix = first.Claim, "" // only the fix of its cause can help
+			d.Follows, d.Fix = first.Claim, "" // only fixing the root cause can help
 			first.Consequences, consequences = append(first.Consequences, d.Claim), append(consequences, d)
 		}
 		if i := chain.Finding; chain.Exit == nil && i < len(warned) {
@@ -39,7 +43,7 @@ func (p *Proof) trace(h *history.History) {
 	}
 }
 
-// afterWarning lets a diagnosis begin with the warning that explains it.
+// afterWarning returns d prefixed with the warning that explains it.
 func (p Proof) afterWarning(d Diagnosis, warning ClaimResult, chain cause.Chain) Diagnosis {
 	warning.Result.Witnesses = []check.Witness{chain.Witness}
 	w := p.diagnoseWarning(warning, chain.Exposure)
@@ -50,12 +54,13 @@ func (p Proof) afterWarning(d Diagnosis, warning ClaimResult, chain cause.Chain)
 
 const asAResult = " As a result: "
 
-// diagnoseCause explains the failure with which a chain begins.
+// diagnoseCause returns the diagnosis of r, the first failure of chain.
 func (p Proof) diagnoseCause(r ClaimResult, chain cause.Chain) Diagnosis {
-	if own := chain.Unexplained; own.Text != "" { // it shows why this is no consequence
-		same := func(w check.Witness) bool { return w.At == own.At && w.Text == own.Text }
+
+	if unexplained := chain.Unexplained; unexplained.Text != "" { // it shows why this is no consequence
+		same := func(w check.Witness) bool { return w.At == unexplained.At && w.Text == unexplained.Text }
 		others := slices.DeleteFunc(slices.Clone(r.Result.Witnesses), same)
-		r.Result.Witnesses = slices.Insert(others, min(1, len(others)), own)
+		r.Result.Witnesses = slices.Insert(others, min(1, len(others)), unexplained)
 	}
 	d, exit := newDiagnosis(r), chain.Exit
 	d.Fault = p.faultOf(r, chain.Exposure)
@@ -67,13 +72,13 @@ func (p Proof) diagnoseCause(r ClaimResult, chain cause.Chain) Diagnosis {
 	} else {
 		d.Observed, d.Fix = exit.Text+asAResult+d.Observed, exit.Fix
 	}
-	story := []check.Witness{{At: exit.Setback.At, Text: exit.Setback.Text}, {At: exit.At, Text: exit.Text}}
-	story = slices.DeleteFunc(story, func(w check.Witness) bool { return w.Text == "" })
-	d.Evidence, d.Output = append(story, d.Evidence...), exit.Output
+	leadUp := []check.Witness{{At: exit.Setback.At, Text: exit.Setback.Text}, {At: exit.At, Text: exit.Text}}
+	leadUp = slices.DeleteFunc(leadUp, func(w check.Witness) bool { return w.Text == "" })
+	d.Evidence, d.Output = append(leadUp, d.Evidence...), exit.Output
 	return d
 }
 
-// rank is the index of a claim in [Proof.Diagnoses], or their number if it has none.
+// rank returns the index of r's diagnosis in [Proof.Diagnoses], or len(p.Diagnoses) if r has none.
 func (p Proof) rank(r ClaimResult) int {
 	i := slices.IndexFunc(p.Diagnoses, func(d Diagnosis) bool { return d.Claim == r.Claim.ID && d.Code == r.Result.Code })
 	if i < 0 {

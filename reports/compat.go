@@ -2,27 +2,27 @@ package reports
 
 import "github.com/unibus/unibus/reports/history"
 
-// Subject was renamed.
+// Subject is the former name of [Build].
 //
 // Deprecated: use [Build].
 type Subject = Build
 
-// Judged was renamed.
+// Judged is the former name of [ClaimResult].
 //
 // Deprecated: use [ClaimResult].
 type Judged = ClaimResult
 
-// ControlRun was renamed.
+// ControlRun is the former name of [SelfTest].
 //
 // Deprecated: use [SelfTest].
 type ControlRun = SelfTest
 
-// VerifyReport was renamed.
+// VerifyReport is the former name of [Verification].
 //
 // Deprecated: use [Verification].
 type VerifyReport = Verification
 
-// Whole was renamed.
+// Whole is the former name of [JoinedRun].
 //
 // Deprecated: use [JoinedRun].
 type Whole = JoinedRun
@@ -52,7 +52,7 @@ func Faults(h *history.History) []FaultRun { return history.Faults(h) }
 // Deprecated: use [Claim.NegativeControl].
 func (c Claim) Control() bool { return c.NegativeControl() }
 
-// Judge judges the sealed bundle in dir.
+// Judge checks the claims of the sealed bundle in dir.
 //
 // Deprecated: use [Open] and [Sealed.Judge].
 func Judge(dir string) (Proof, error) {

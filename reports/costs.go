@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// A costTable has a line for each work, and a column for each figure.
+// A costTable shows cost measurements in a report, with a row for each workload and a column for each metric (figure).
 type costTable struct {
 	Figures []string
 	Lines   []costLine
@@ -18,7 +18,8 @@ type costLine struct {
 	Cells map[string]*check.CostRow // by figure
 }
 
-// costTables begins a new table where a work has no figure in common with those before.
+// costTables arranges the results of the cost claims into tables. It starts a new table when a workload shares no
+// metric with the current table.
 func costTables(claims []ClaimResult) (tables []costTable) {
 	for _, c := range claims {
 		var cost check.Cost
@@ -39,6 +40,7 @@ func costTables(claims []ClaimResult) (tables []costTable) {
 
 func (t *costTable) hasColumn(r check.CostRow) bool { return slices.Contains(t.Figures, r.Figure) }
 
+// add appends one workload's measurements as a table row, and adds any missing columns.
 func (t *costTable) add(rows []check.CostRow) {
 	line := costLine{rows[0].Work, map[string]*check.CostRow{}}
 	for _, r := range rows {

@@ -14,31 +14,35 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// Diagnosis explains a failed claim or a warning: the fault before it, what happened, and what to
-// do. All reports print it.
+// This file turns failed claims and warnings into diagnoses. The hard part is naming the fault. If a result lists
+// suspect faults, those are named. Otherwise a heuristic names the faults that are close in time to the first witness.
+// A diagnosis only explains a verdict and never changes it.
+
+// Diagnosis explains a failed claim or a warning: which fault preceded it, what happened, and what to do. Every report
+// format prints it.
 type Diagnosis struct {
 	Claim    string          `json:"claim"`
 	Code     string          `json:"code"`
 	Expected string          `json:"expected,omitempty"` // the claim's sentence; "" for a warning
-	Fault    string          `json:"fault,omitempty"`    // a suspect, or one near the first evidence; maybe not the cause
+	Fault    string          `json:"fault,omitempty"`    // a suspect, or one near the first witness; maybe not the cause
 	Observed string          `json:"observed"`
 	Evidence []check.Witness `json:"evidence,omitempty"`
 	Fix      string          `json:"fix,omitempty"`
 
-	Output       []string `json:"output,omitempty"`       // the last lines of an instance that ended
-	Consequences []string `json:"consequences,omitempty"` // the claims that failed because of it, in the order of time
-	Follows      string   `json:"follows,omitempty"`      // of a consequence: the claim that has its fault and its fix
+	Output       []string `json:"output,omitempty"`       // last lines of an application instance that exited
+	Consequences []string `json:"consequences,omitempty"` // IDs of the claims that failed as a result, in time order
+	Follows      string   `json:"follows,omitempty"`      // for a consequence, the ID of the claim that caused it
 
 	FormerID string `json:"former_id,omitempty"` // see [Claim.FormerID]
 }
 
-// inFlight is how long after a message was sent a fault may still hit it.
+// inFlight is how long after a message was sent a fault can still affect it.
 const inFlight = 100 * time.Millisecond
 
-// Failures explains the claims that failed, in the order of [Proof.Failed].
+// Failures returns a diagnosis for each failed claim, in the order of [Proof.Failed].
 func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
 
-// diagnose explains a claim by its result alone, unless the proof has its diagnosis.
+// diagnose returns the proof's stored diagnosis of r. If there is none, it derives one from the result alone.
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	if i := p.rank(r); i < len(p.Diagnoses) {
 		return p.Diagnoses[i]
@@ -53,29 +57,31 @@ func newDiagnosis(r ClaimResult) Diagnosis {
 		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])}
 }
 
-// faultOf names the suspects of a failure, or else the faults near the time at which it began.
+// faultOf returns [Diagnosis.Fault] for r: the result's suspects, or else the faults near the start of the failure.
 func (p Proof) faultOf(r ClaimResult, x cause.Exposure) string {
-	if suspects := p.oneOf(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
+	if suspects := p.describeSuspects(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
 		return suspects
 	}
-	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
+	// ahead is how long after the witness a fault can still be the cause. The witness of a loss is the ack, and the
+	// witness of a gap is the last success, so in both cases the fault comes after the witness.
 	ahead := inFlight
 	switch {
 	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
 		ahead = time.Hour
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		ahead = 2 * time.Second
-	case isMeasured(r) && !r.Claim.aboutApp(): // its step was over
+	case isMeasured(r) && !r.Claim.aboutApp(): // the measured step was already over
 		ahead = 0
 	}
-	if x.At == 0 || r.Claim.aboutApp() && calmAgain(x, ahead) {
+	if x.At == 0 || r.Claim.aboutApp() && stableAgain(x, ahead) {
 		return noFaultTied
 	}
 	return p.nameFaults(newDiagnosis(r), x, ahead)
 }
 
-// calmAgain reports whether the faults before a time were long over, and the next one was further ahead than that.
-func calmAgain(x cause.Exposure, ahead time.Duration) (calm bool) {
+// stableAgain reports whether there were faults up to the time x.At+ahead, and the aftermath of each had ended before
+// x.At. An event at such a time is not blamed on a fault.
+func stableAgain(x cause.Exposure, ahead time.Duration) (stable bool) {
 	for _, f := range x.Faults {
 		if f.Decided > x.At+int64(ahead) {
 			continue
@@ -83,13 +89,13 @@ func calmAgain(x cause.Exposure, ahead time.Duration) (calm bool) {
 		if neverHealed := !f.Action && f.Healing == 0; neverHealed || x.At <= f.Until()+semantics.AppAftermath {
 			return false
 		}
-		calm = true
+		stable = true
 	}
-	return calm
+	return stable
 }
 
-// oneOf describes the faults with these names, in their order.
-func (p Proof) oneOf(names []string) string {
+// describeSuspects lists the named faults as alternatives, in the order in which they were injected.
+func (p Proof) describeSuspects(names []string) string {
 	var faults []string
 	for _, f := range p.Faults {
 		if slices.Contains(names, f.Name) {
@@ -99,7 +105,7 @@ func (p Proof) oneOf(names []string) string {
 	return strings.Join(faults, ", or ")
 }
 
-// Warnings explains what the history suggests, and does not prove.
+// Warnings returns a diagnosis for each warning: a problem that the history suggests but does not prove.
 func (p Proof) Warnings() (all []Diagnosis) {
 	if len(p.Warned) > 0 {
 		return slices.Clone(p.Warned)
@@ -110,7 +116,7 @@ func (p Proof) Warnings() (all []Diagnosis) {
 	return all
 }
 
-// warningResults has each warning as if its claim had failed with it.
+// warningResults returns each warning in the form of a failed result, so that it can be diagnosed like a failure.
 func (p Proof) warningResults() (all []ClaimResult) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
@@ -120,6 +126,7 @@ func (p Proof) warningResults() (all []ClaimResult) {
 	return all
 }
 
+// failedWith returns the result that c would have if w were a failure.
 func (c Claim) failedWith(w check.Warning) ClaimResult {
 	return ClaimResult{Claim: c, Result: check.Result{Verdict: check.Fail, Code: w.Code, Reason: w.Reason, Fix: w.Fix,
 		Witnesses: w.Witnesses, Further: w.Further}}
@@ -129,27 +136,27 @@ func (p Proof) diagnoseWarning(r ClaimResult, x cause.Exposure) Diagnosis {
 	w := r.Result
 	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
 	d.Fault = noFaultTied
-	if !calmAgain(x, inFlight) {
+	if !stableAgain(x, inFlight) {
 		d.Fault = p.nameFaults(d, x, inFlight)
 	}
 	return d
 }
 
-// anyFault is the exposure of a result whose record is not at hand.
+// anyFault returns an exposure that rules out no fault. It is used when the history is not available.
 func (p Proof) anyFault(r ClaimResult) cause.Exposure {
 	return cause.Exposure{Faults: p.Faults, At: newDiagnosis(r).at()}
 }
 
-// nameFaults is [Diagnosis.Fault] for evidence whose time says something about its fault.
+// nameFaults returns [Diagnosis.Fault] based on the faults of x that are close to x.At.
 func (p Proof) nameFaults(d Diagnosis, x cause.Exposure, ahead time.Duration) string {
 	near := faultsNear(x.Faults, x.At, ahead)
 	if none := near == "" || near == noFaultBefore; none && near != faultsNear(p.Faults, x.At, ahead) {
-		near = noFaultTied // they all touched something else
+		near = noFaultTied // there were faults, but they affected something else
 	}
-	return near + d.alsoStruck(p.Faults)
+	return near + d.furtherTargetedFaults(p.Faults)
 }
 
-// at is the time of the first evidence that has one, or 0.
+// at returns the time of the first witness that has a time, or 0.
 func (d Diagnosis) at() int64 {
 	for _, w := range d.Evidence {
 		if w.At > 0 {
@@ -159,14 +166,14 @@ func (d Diagnosis) at() int64 {
 	return 0
 }
 
-// What [Diagnosis.Fault] says in the place of a fault.
+// Values of [Diagnosis.Fault] when no fault can be named.
 const (
 	noFaultBefore = "none before it"
 	noFaultTied   = "none: the record ties no fault to it"
 )
 
-// faultsNear names the last fault before a time, the others that were in force then, and the next one
-// if it is no further ahead than that.
+// faultsNear describes the last fault injected before the time at, any earlier faults that were still active then, and
+// the next fault if it followed within ahead. It returns "" if at is 0 or no fault took effect.
 func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string {
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f history.FaultRun) bool { return f.Noop || f.InForce == 0 })
 	if at == 0 || len(faults) == 0 {
@@ -200,13 +207,14 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 	return strings.Join(near, "; ")
 }
 
-// shownEvidence is how many witnesses a diagnosis shows at first sight.
+// shownEvidence is how many witnesses the short form of a diagnosis shows.
 const shownEvidence = 2
 
 // field is one labelled part of a diagnosis.
 type field struct{ label, text string }
 
-// fields leaves out what is empty, and evidence that says nothing new.
+// fields returns the non-empty parts of d, with at most evidence witnesses. It omits a witness whose text is already in
+// d.Observed.
 func (d Diagnosis) fields(evidence int) []field {
 	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Caused by", d.Follows}, {"Observed", d.Observed}}
 	for _, w := range d.Evidence[:min(evidence, len(d.Evidence))] {
@@ -228,12 +236,13 @@ func (d Diagnosis) fields(evidence int) []field {
 
 func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }
 
-// String is the diagnosis as the terminal shows it.
+// String formats the diagnosis for the terminal.
 func (d Diagnosis) String() string { return strings.TrimSpace(d.block("", text.DefaultColumns)) }
 
 // maxField is how many characters of a field the terminal shows.
 const maxField = 800
 
+// block formats d as wrapped lines, with prefix before the title.
 func (d Diagnosis) block(prefix string, columns int) string {
 	s := text.Wrap(prefix, OneLine(d.title()), columns)
 	for _, f := range d.fields(shownEvidence) {

@@ -133,7 +133,7 @@ func HeadlineTimes(p Proof) string { return highlightsOf(p).Times() }
 // Traced is the proof of a history with results that no checker has made.
 func Traced(h *history.History, results ...ClaimResult) Proof {
 	p := Proof{Claims: results, Faults: history.Faults(h)}
-	p.trace(h)
+	p.traceCauses(h)
 	p.Status, p.Why = conclude(p)
 	return p
 }

@@ -10,8 +10,11 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// leadingFamilies are those that sum up a run, each with sentences about its scenarios if all passed.
-var leadingFamilies = []struct {
+// This file summarizes the core scenarios, with one verdict for each family (a group of related scenarios). A family
+// that passed is described by its key measurements, and any other family by its worst scenario.
+
+// coreFamilies lists the families in the summary. figures returns the sentences to show if the family passed.
+var coreFamilies = []struct {
 	name, title string
 	figures     func(family) []string
 }{
@@ -30,37 +33,37 @@ var leadingFamilies = []struct {
 	}},
 }
 
-// familyLine is the verdict of a family, with its figures.
+// A familyLine is one family's verdict and measurements.
 type familyLine struct {
 	Word, Class, Title, Figure string
-	sentences                  []string // of Figure
+	sentences                  []string // Figure, split into sentences
 }
 
-// familyLines has a line for each leading family that the run had.
+// familyLines returns a line for each core family that has a proof.
 func familyLines(proofs []Proof) (lines []familyLine) {
-	// A scenario that left no proof may be of any family.
+	// A scenario that left no proof could belong to any family, so no family can be shown as passed.
 	missing := slices.ContainsFunc(proofs, func(p Proof) bool { return p.Format == "" && p.Evidence.Family == "" })
-	for _, lead := range leadingFamilies {
-		own := slices.DeleteFunc(slices.Clone(proofs), func(p Proof) bool { return p.Evidence.Family != lead.name })
-		if len(own) == 0 {
+	for _, core := range coreFamilies {
+		members := slices.DeleteFunc(slices.Clone(proofs), func(p Proof) bool { return p.Evidence.Family != core.name })
+		if len(members) == 0 {
 			continue
 		}
-		worst := slices.MinFunc(own, worseProof)
-		status, sentences := worst.Status, slices.DeleteFunc(lead.figures(own), func(s string) bool { return s == "" })
+		worst := slices.MinFunc(members, worseProof)
+		status, sentences := worst.Status, slices.DeleteFunc(core.figures(members), func(s string) bool { return s == "" })
 		switch {
 		case status != StatusPass:
-			sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.gravestFigure())}
+			sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.briefReason())}
 		case missing:
 			status, sentences = StatusInconclusive, slices.Insert(sentences, 0, "The run is incomplete. So far:")
 		}
 		lines = append(lines,
-			familyLine{status.Word(), statusClass(status), lead.title, strings.Join(sentences, " "), sentences})
+			familyLine{status.Word(), statusClass(status), core.title, strings.Join(sentences, " "), sentences})
 	}
 	return lines
 }
 
-// PrintFamilies writes a verdict each for lone node, quorum loss, node kill, R1, client failover and
-// cold start. It leaves out a family without a proof.
+// PrintFamilies writes one verdict for each core family: lone node, quorum loss, node kill, R1, client failover and
+// cold start. It omits a family that has no proof.
 func PrintFamilies(w io.Writer, proofs []Proof) error {
 	rows := converted(familyLines(proofs), func(l familyLine) row {
 		return row{word: l.Word, tone: l.Class, name: l.Title, lines: l.sentences}
@@ -74,9 +77,9 @@ func PrintFamilies(w io.Writer, proofs []Proof) error {
 	return nil
 }
 
-// gravestFigure says in a few words why a proof did not pass.
-func (p Proof) gravestFigure() string {
-	const brief = 80
+// briefReason says in a few words why a proof did not pass.
+func (p Proof) briefReason() string {
+	const maxLength = 80
 	if p.Stalled() {
 		return "the machine stalled"
 	}
@@ -85,13 +88,14 @@ func (p Proof) gravestFigure() string {
 			return figureText(broken[0].Figure) + " (" + broken[0].Limit() + ")"
 		}
 	}
-	return text.Ellipsis(p.reason(), brief)
+	return text.Ellipsis(p.reason(), maxLength)
 }
 
-// family is the proofs of one family of scenarios.
+// A family holds the proofs of one family of scenarios.
 type family []Proof
 
-// values returns a figure of all claims with this checker that the build satisfied with this verdict.
+// values returns the named measurement of each satisfied claim that has checker c and verdict v. It ignores scenarios
+// that ran on a variant instead of the build under test.
 func (f family) values(v check.Verdict, c check.Checker, figure string) (all []scoped) {
 	for _, p := range f {
 		for _, r := range p.Claims {
@@ -104,7 +108,7 @@ func (f family) values(v check.Verdict, c check.Checker, figure string) (all []s
 	return all
 }
 
-// longest and total put a figure into format. They return "" if it was not measured.
+// longest formats the maximum of a measurement over the passed claims, or returns "" if it was not measured.
 func (f family) longest(format string, c check.Checker, figure string) string {
 	all := f.values(check.Pass, c, figure)
 	if len(all) == 0 {
@@ -113,6 +117,7 @@ func (f family) longest(format string, c check.Checker, figure string) string {
 	return fmt.Sprintf(format, text.Number(largest(all...).Value))
 }
 
+// total formats the sum of a measurement over the passed claims, or returns "" if it was not measured.
 func (f family) total(format string, c check.Checker, figure string) string {
 	return sumText(format, f.values(check.Pass, c, figure))
 }
@@ -128,6 +133,7 @@ func sumText(format string, values []scoped) string {
 	return fmt.Sprintf(format, text.Thousands(sum))
 }
 
+// lost formats the numbers of lost and of acknowledged writes, or returns "" if none was acknowledged.
 func (f family) lost(format string) string {
 	h := highlightsOfAll(f)
 	if h.Acked == 0 {
@@ -136,18 +142,20 @@ func (f family) lost(format string) string {
 	return fmt.Sprintf(format, text.Thousands(h.Lost), text.Thousands(h.Acked))
 }
 
-// timedClients are those of the leading families. Clients with their library's defaults may wait much longer.
+// timedClients describes the clients that the core families measure. Clients with default settings may wait much
+// longer.
 const timedClients = "tuned Go clients"
 
-// writes names those that the longest of these times is about: "ORDERS writes of tuned Go clients".
-func (f family) writes(figure string) string {
+// writesLabel names the writes for which the measurement was largest, such as "ORDERS writes of tuned Go clients".
+func (f family) writesLabel(figure string) string {
 	if of := largest(f.values(check.Pass, check.Availability{}, figure)...).of; of != "" {
 		return of + " writes of " + timedClients
 	}
 	return "Writes of " + timedClients
 }
 
-// writeGaps tells a plain failover from one whose quorum needs a node that is still catching up.
+// writeGaps describes the longest pause in writes. If the pause was longer when the quorum depended on a node that was
+// still catching up, it reports that case separately.
 func (f family) writeGaps() string {
 	gap := func(f family) string { return f.longest("%s s", check.Availability{}, "longest_gap_s") }
 	plain := converted(f, func(p Proof) Proof {
@@ -157,11 +165,12 @@ func (f family) writeGaps() string {
 		return p
 	})
 	if gap(plain) != gap(f) {
-		return f.writes("longest_gap_s") + " paused up to " + gap(plain) + ", in a catch-up " + gap(f) + "."
+		return f.writesLabel("longest_gap_s") + " paused up to " + gap(plain) + ", in a catch-up " + gap(f) + "."
 	}
-	return f.longest(f.writes("longest_gap_s")+" paused up to %s s.", check.Availability{}, "longest_gap_s")
+	return f.longest(f.writesLabel("longest_gap_s")+" paused up to %s s.", check.Availability{}, "longest_gap_s")
 }
 
+// clientsWaited describes the longest client wait in one scenario. fault names that scenario's fault.
 func (f family) clientsWaited(scenario, fault string) string {
 	one := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Evidence.Scenario != scenario })
 	return one.longest("After "+fault+", "+timedClients+" waited up to %s s.", check.ClientGaps{}, "longest_gap_s")
@@ -171,16 +180,17 @@ func (f family) withoutQuorum() []string {
 	return []string{
 		f.total("Without a quorum, %s of ", check.NoAck{}, "acked_without_quorum") +
 			f.total("%s writes were acknowledged.", check.NoAck{}, "attempts"),
-		f.longest(f.writes("first_ok_s")+" resumed within %s s of a second node's start.", check.Availability{},
+		f.longest(f.writesLabel("first_ok_s")+" resumed within %s s of a second node's start.", check.Availability{},
 			"first_ok_s"),
 	}
 }
 
-// singleReplica contrasts the negative control at R1 with the scenarios that have none.
+// singleReplica contrasts the R1 scenario, in which writes are expected to fail, with the replicated scenarios. The
+// replicated scenarios are recognized by having no negative control.
 func (f family) singleReplica() []string {
-	scaled := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return count(p).controls > 0 })
+	replicated := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return count(p).controls > 0 })
 	return []string{
 		sumText("With the only replica down, all %s writes failed.", f.values(check.Fail, check.Availability{}, "attempts")),
-		scaled.lost("With three replicas, %s of %s writes were lost."),
+		replicated.lost("With three replicas, %s of %s writes were lost."),
 	}
 }

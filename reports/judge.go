@@ -67,8 +67,8 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 			p.SelfTests = append(p.SelfTests, selfTest(c, h, ev.Seed)...)
 		}
 	}
-	p.advise(h)
-	p.trace(h)
+	p.addAdvice(h)
+	p.traceCauses(h)
 	p.Status, p.Why = conclude(p)
 	if p.Status == StatusPass && ev.EachObject {
 		p.SelfTests = append(p.SelfTests, testObjects(p, h)...)

@@ -25,8 +25,8 @@ import (
 //go:embed stats/*.go text/*.go assets
 var sources embed.FS
 
-// checkerModules are the other modules that decide verdicts. Their source cannot be embedded, so their versions
-// stand for it.
+// checkerModules lists the third-party modules that affect verdicts. Their source cannot be embedded, so the digest
+// covers their versions instead.
 var checkerModules = map[string]string{"github.com/anishathalye/porcupine": "v1.3.1"}
 
 // checkerFiles returns the files in the digest, by their paths in the module.
@@ -47,7 +47,7 @@ func checkerFiles() map[string][]byte {
 	return files
 }
 
-// thisVersion returns the digest. It is the same in every program that has the same checkers.
+// thisVersion returns this program's value of [Proof.JudgedBy]. Programs with the same checkers have the same value.
 var thisVersion = sync.OnceValue(func() string {
 	sum, files := sha256.New(), checkerFiles()
 	for _, name := range slices.Sorted(maps.Keys(files)) {

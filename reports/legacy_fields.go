@@ -9,8 +9,12 @@ import (
 	"github.com/unibus/unibus/reports/internal/former"
 )
 
-// The types of this file are the layouts on disk. They have renamed fields under both names, for
-// programs that read the former ones, and so they also decode what earlier versions wrote.
+// This file defines the on-disk layouts of evidence, proofs and indexes. A field that was renamed is written under both
+// names, so that programs which read the old name keep working. The same types can therefore decode files from earlier
+// versions.
+//
+// Each file method converts to the on-disk layout, and each current method converts back. The comment on an old field
+// names the field that replaced it.
 
 type evidenceFile struct {
 	Evidence
@@ -27,8 +31,8 @@ func (f evidenceFile) current() Evidence {
 	return f.Evidence
 }
 
-// sameNames compares the former fields with the current ones.
-func (f evidenceFile) sameNames(c *comparison) {
+// compareAliases records in c any old field that disagrees with its replacement.
+func (f evidenceFile) compareAliases(c *comparison) {
 	if f.Subject != nil || f.Run != "" {
 		c.differ("subject", f.Subject, f.current().Build)
 		c.differ("run", f.Run, f.current().Plan.Run)
@@ -38,7 +42,7 @@ func (f evidenceFile) sameNames(c *comparison) {
 type proofFile struct {
 	Proof
 	Evidence evidenceFile  `json:"evidence"`
-	Claims   []ClaimResult `json:"claims"` // with the ids of the first release too
+	Claims   []ClaimResult `json:"claims"` // including the first release's claim IDs
 	Faults   []faultFile   `json:"faults"`
 	Controls []controlFile `json:"controls"` // SelfTests
 }
@@ -48,7 +52,7 @@ type faultFile struct {
 	Bystander string `json:"bystander,omitempty"` // Others
 }
 
-// controlFile is a [SelfTest] with the former names.
+// controlFile is a [SelfTest] with the old JSON keys.
 type controlFile struct {
 	Corruption string        `json:"name"`
 	Claim      string        `json:"claim"`
@@ -61,7 +65,7 @@ type controlFile struct {
 	Object     string        `json:"object,omitempty"`
 }
 
-// converted converts the elements of a slice. Nil stays nil.
+// converted applies convert to each element of from. It returns nil for a nil slice.
 func converted[A, B any](from []A, convert func(A) B) []B {
 	if from == nil {
 		return nil
@@ -90,7 +94,7 @@ func (f proofFile) current() Proof {
 	p.Evidence = f.Evidence.current()
 	p.Claims = converted(f.Claims, func(r ClaimResult) ClaimResult {
 		if !r.Claim.aboutApp() {
-			r.Claim.FormerID = "" // the evidence does not have it
+			r.Claim.FormerID = "" // added by Proof.file; the evidence does not have it
 		}
 		return r
 	})
@@ -104,10 +108,10 @@ func (f proofFile) current() Proof {
 	return p
 }
 
-// sameNames returns an error if the former fields say something else than the current ones.
-func (f proofFile) sameNames() error {
+// compareAliases returns an error if an old field disagrees with its replacement.
+func (f proofFile) compareAliases() error {
 	var c comparison
-	f.Evidence.sameNames(&c)
+	f.Evidence.compareAliases(&c)
 	if f.Controls != nil {
 		c.differ("controls", f.Controls, f.current().file().Controls)
 	}

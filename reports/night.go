@@ -7,27 +7,27 @@ import (
 	"time"
 )
 
-// Night is what the page of a nightly [Matrix] shows beside the proofs.
+// Night holds what the page of a nightly run's [Matrix] shows in addition to the proofs.
 type Night struct {
-	Problems []string  // why the night is red; none for a green one
-	Earlier  []Outcome // of other nights, the latest first
+	Problems []string  // why the nightly run failed; empty if it passed
+	Earlier  []Outcome // from earlier nightly runs, newest first
 	// Expected reports whether a build is known to fail in this way. It may be nil.
 	Expected func(Outcome) bool
 	Beside   []Beside
 }
 
-// Outcome is what is kept of one scenario on one build.
+// Outcome is the summary of one scenario on one build that is kept between nightly runs.
 type Outcome struct {
 	Build    string    `json:"build"`
 	Scenario string    `json:"scenario"`
 	Started  time.Time `json:"started"`
 	Status   Status    `json:"status"`
-	Failed   []string  `json:"failed,omitempty"`   // IDs of claims, sorted
-	Unjudged []string  `json:"unjudged,omitempty"` // the same of claims without a verdict
-	Figures  string    `json:"figures,omitempty"`  // for people
+	Failed   []string  `json:"failed,omitempty"`   // sorted IDs of the failed claims
+	Unjudged []string  `json:"unjudged,omitempty"` // sorted IDs of the claims without a verdict
+	Figures  string    `json:"figures,omitempty"`  // key measurements, as text
 }
 
-// OutcomeOf sums a proof up.
+// OutcomeOf summarizes a proof.
 func OutcomeOf(build string, p Proof) Outcome {
 	o := Outcome{Build: build, Scenario: p.Evidence.Scenario, Started: p.Evidence.Started, Status: p.Status,
 		Figures: highlightsOf(p).String()}
@@ -44,12 +44,13 @@ func OutcomeOf(build string, p Proof) Outcome {
 	return o
 }
 
-// String is the verdict, with the claims that failed.
+// String returns the verdict, followed by the IDs of the failed claims.
 func (o Outcome) String() string {
 	return joinSome(" ", o.Status.Word(), strings.Join(o.Failed, ", "))
 }
 
-// annotate adds the earlier nights to a cell. It returns what is new about it, or "".
+// annotate adds earlier outcomes to a matrix cell, and marks a known failure. It returns a description of the change
+// since the previous outcome, or "" if there is none. n may be nil.
 func (n *Night) annotate(c *matrixCell, tonight Outcome) string {
 	if n == nil {
 		return ""

@@ -9,7 +9,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// testObjects plants a loss in each stream, bucket and consumer of a run that has passed.
+// testObjects runs one self-test for each stream, bucket and consumer of a run that has passed. Each test removes one
+// message or delivery from a copy of the history, and expects some claim to fail. This exposes objects that no claim
+// covers, for which a pass would mean nothing.
 func testObjects(p Proof, h *history.History) (ts []SelfTest) {
 	defer func() {
 		if x := recover(); x != nil {
@@ -35,6 +37,7 @@ func testObjects(p Proof, h *history.History) (ts []SelfTest) {
 	return ts
 }
 
+// whyUnjudged explains that no claim detected the losses planted by tests, which must not be empty.
 func whyUnjudged(tests []SelfTest) string {
 	var names []string
 	for _, t := range tests {

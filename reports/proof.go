@@ -1,12 +1,24 @@
-// Package reports writes proof bundles, judges them, verifies them and draws their reports.
+// Package reports writes proof bundles, checks their claims, verifies them and renders their reports.
 //
-// A bundle is the folder of one scenario's run. It holds everything that is needed to judge the run
-// again, on another machine and without a cluster:
+// A bundle is the folder of one run of one scenario. It holds everything that is needed to check the run again, on
+// another machine and without a cluster:
 //
-//	Create ─> record, snapshots, logs ─> Seal ─> Finish        the harness
-//	                                      │        └─> proof.json, report.html, junit.xml
-//	                                      └─> history, events, evidence.json, MANIFEST
+//	Create ─> history, snapshots, logs ─> Seal ─> Finish       the harness
+//	                                       │        └─> proof.json, report.html, junit.xml
+//	                                       └─> history, events, evidence.json, MANIFEST
 //	Verify                                                     anyone, at any time
+//
+// The package uses these terms:
+//
+//   - The history is the recording of a run's operations and faults. The evidence is the history and the other files
+//     that the run produced. Sealing lists their digests in the manifest, so that later changes show.
+//   - A claim is a property that a checker tests against the history. To judge a bundle is to check all its claims. The
+//     result is the [Proof]. A witness is an event that a checker cites for a failure.
+//   - A negative control is a claim that is expected to fail. A self-test corrupts a copy of the history to confirm
+//     that a checker notices.
+//   - An output folder holds the bundles of one or more runs (see [Run]), and a journal of every attempt at a scenario
+//     (see [Attempts]).
+//   - The gate (package gate) decides from the bundles whether a build may be deployed.
 package reports
 
 import (

@@ -8,8 +8,13 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// A revision is a change of the rules by which some checkers may arrive at another verdict. For their
-// claims, a bundle from before the revision keeps its recorded verdicts.
+// This file lists the changes to the checkers' rules. Verification reruns a bundle's claims, and normally treats a
+// different verdict as a sign of tampering. But correcting a rule can also change the verdict of an honest bundle. So
+// each bundle stores the revision under which it was checked, and a different verdict is tolerated for the claims that
+// a later revision affects.
+
+// A revision is a rule change that can alter the verdicts of some checkers. A bundle from before the revision keeps its
+// recorded verdicts for the affected claims.
 type revision struct {
 	number   int // as in [Evidence.Rules]
 	checkers []check.Checker
@@ -82,16 +87,17 @@ var revisions = []revision{{
 		"A watcher need not get the revisions that were replaced before it started.",
 }}
 
-// rulesRevision is today's [Evidence.Rules].
+// rulesRevision is the value of [Evidence.Rules] that this version writes.
 var rulesRevision = revisions[len(revisions)-1].number
 
-// mayExcuseRemovals is false for the accounting of a stream that must keep every message.
+// mayExcuseRemovals reports whether c's checker may accept a missing message as legitimately removed. It is false only
+// for the accounting of a stream that must keep every message, where a loss fails under every revision.
 func mayExcuseRemovals(c Claim, s *Sealed) bool {
 	var accounting check.StreamAccounting
 	if c.Spec.Checker != accounting.Name() {
 		return true
 	}
-	_ = json.Unmarshal(c.Spec.Params, &accounting) // its checker has read them
+	_ = json.Unmarshal(c.Spec.Params, &accounting) // the checker has already validated the parameters
 	stream := ledger.New(s.History).Streams[accounting.Target]
 	return accounting.AsConfigured && stream != nil && stream.Removes()
 }
@@ -107,18 +113,20 @@ func revised(c Claim, s *Sealed) bool {
 	})
 }
 
-// onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
-func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
-	for i := range min(len(said.Claims), len(now.Claims)) {
-		if verdictOf(said.Claims[i]) == verdictOf(now.Claims[i]) {
+// onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
+// every disagreement.
+func onlyRulesDiffer(stored, recomputed Proof, s *Sealed) (explained bool) {
+	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
+		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
 			continue
 		}
-		if !revised(now.Claims[i].Claim, s) {
+		if !revised(recomputed.Claims[i].Claim, s) {
 			return false
 		}
 		explained = true
 	}
-	// A revised rule may notice a planted loss, for lack of which the run was inconclusive.
-	wasUnjudged := s.Evidence.EachObject && said.Status == StatusInconclusive && now.Status == StatusPass
+	// The run may have been inconclusive because a self-test's planted loss went undetected. A revised rule may detect
+	// it.
+	wasUnjudged := s.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
 	return explained || wasUnjudged && slices.ContainsFunc(s.Evidence.Claims, func(c Claim) bool { return revised(c, s) })
 }

@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// RunsFolder is where an output folder keeps its runs. It is hidden, so that proofs/*/ still names only bundles.
+// RunsFolder is the subfolder of an output folder that holds run records and replaced bundles. It is hidden, so that
+// the pattern proofs/*/ matches only bundles.
 const RunsFolder = ".runs"
 
 const (
@@ -20,46 +21,49 @@ const (
 	runFormat = "unibus-run/1"
 )
 
-// A Run is one of those that have written to an output folder. Its bundles stay at the top until a later run needs
-// their names:
+// A Run is the record of one run that has written to an output folder. Its bundles stay at the top level of the folder
+// until a later run needs their names:
 //
-//	proofs/cold-start          of run 1
-//	proofs/node-kill           of run 2
-//	proofs/.runs/1/node-kill   what run 2 has replaced
+//	proofs/cold-start          from run 1
+//	proofs/node-kill           from run 2
+//	proofs/.runs/1/node-kill   from run 1, replaced by run 2
 //	proofs/.runs/1/run.json, proofs/.runs/2/run.json
 //
-// A name at the top belongs to the newest run that lists it. Each move is one rename, and a bundle is found before and
-// after it. So a crash needs no recovery.
+// A top-level name belongs to the newest run that lists it. Each move is a single rename, and the bundle can be found
+// both before and after it, so no recovery is needed after a crash.
 type Run struct {
 	Info     RunInfo  `json:"run"`
 	Plan     Plan     `json:"plan"`
 	Families []string `json:"families"` // of the planned scenarios
-	// Scenarios are those that it writes to this folder. A run that was announced, and has not begun, has none.
+	// Scenarios lists the scenarios that the run writes to this folder. It is empty for an announcement: see
+	// [Run.Begin].
 	Scenarios []string `json:"scenarios"`
-	// Request is what the harness needs to resume it, and Resume the command for that. Both may be empty.
+	// Request holds the options that the harness needs to resume the run, and Resume is the command that does so. Both
+	// may be empty.
 	Request json.RawMessage `json:"request,omitempty"`
 	Resume  string          `json:"resume,omitempty"`
 
-	out    string
-	number int
-	taken  []string // the scenarios of later runs
+	out    string   // the output folder
+	number int      // names the run's subfolder in RunsFolder; higher is newer
+	taken  []string // scenarios of later runs, which own those top-level names
 	result runResult
 }
 
-// runResult is noted when the next run begins.
+// A runResult summarizes a run. It is stored when the next run begins.
 type runResult struct {
 	Summary string `json:"summary"`
 	Status  Status `json:"status"` // fail, if a claim has failed in any bundle
 }
 
+// runRecord is the layout of run.json.
 type runRecord struct {
 	Format string `json:"format"`
 	Run
 	Result runResult `json:"result,omitzero"`
 }
 
-// Runs lists the runs of an output folder, the last one to write first. It returns none if the folder was last
-// written without a record, as by releases up to 0.6.0.
+// Runs lists the runs of an output folder, most recent writer first. It returns none if the last run left no record, as
+// releases up to 0.6.0 did. That case is detected by an index that belongs to another run.
 func Runs(out string) ([]Run, error) {
 	runs, err := readRuns(out)
 	if err != nil || len(runs) == 0 {
@@ -71,13 +75,14 @@ func Runs(out string) ([]Run, error) {
 	return runs, nil
 }
 
+// readRuns reads all run records in out, newest first.
 func readRuns(out string) (runs []Run, _ error) {
 	numbers, err := runNumbers(out)
 	var taken []string
 	for _, n := range slices.Backward(numbers) {
 		r := Run{out: out, number: n, taken: taken}
 		switch err := r.read(); {
-		case errors.Is(err, ErrIncomplete): // it was removed, but for a user's files
+		case errors.Is(err, ErrIncomplete): // the run was pruned, and only a user's files remain
 		case err != nil:
 			return nil, fmt.Errorf("read the run in %s: %w; move that folder away to go on without it", r.Dir(), err)
 		default:
@@ -87,6 +92,7 @@ func readRuns(out string) (runs []Run, _ error) {
 	return runs, err
 }
 
+// runNumbers returns the numbers of the subfolders of RunsFolder, in ascending order.
 func runNumbers(out string) (numbers []int, _ error) {
 	entries, err := os.ReadDir(filepath.Join(out, RunsFolder))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -101,6 +107,7 @@ func runNumbers(out string) (numbers []int, _ error) {
 	return numbers, err
 }
 
+// read loads r's record. It rejects scenario names that are not plain folder names, because they are used as paths.
 func (r *Run) read() error {
 	text, err := readSmall(r.Dir(), runFile)
 	if err != nil {
@@ -130,10 +137,11 @@ func (r Run) write() error {
 	return writeJSON(filepath.Join(r.Dir(), runFile), runRecord{runFormat, r, r.result})
 }
 
-// Dir has the run's record, and the bundles that later runs have replaced.
+// Dir returns the folder that holds the run's record, and its bundles that later runs have replaced.
 func (r Run) Dir() string { return filepath.Join(r.out, RunsFolder, strconv.Itoa(r.number)) }
 
-// Bundles lists the folders of the run's bundles, wherever they are. It leaves out those that were never judged.
+// Bundles lists the folders of the run's bundles, at the top level or in [Run.Dir]. It omits bundles that never got a
+// proof.
 func (r Run) Bundles() (dirs []string) {
 	for _, name := range folderNames(r.Scenarios...) {
 		dir := filepath.Join(r.Dir(), name)
@@ -147,14 +155,14 @@ func (r Run) Bundles() (dirs []string) {
 	return dirs
 }
 
-// owns reports whether a folder at the top is the run's, if it exists.
+// owns reports whether the top-level folder with this name, if it exists, belongs to r.
 func (r Run) owns(name string) bool {
 	scenario := strings.TrimSuffix(name, StalledSuffix)
 	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.taken, scenario) &&
 		!exists(filepath.Join(r.Dir(), name))
 }
 
-// folderNames returns those that the bundles of scenarios may have, sorted.
+// folderNames returns the sorted folder names that the scenarios' bundles can have.
 func folderNames(scenarios ...string) (names []string) {
 	for _, s := range scenarios {
 		names = append(names, s, s+StalledSuffix)
@@ -163,7 +171,8 @@ func folderNames(scenarios ...string) (names []string) {
 	return slices.Compact(names)
 }
 
-// wasJudged is also true of a bundle that was damaged afterwards, so that [Verify] gets to see it.
+// wasJudged reports whether a proof was written for the bundle in dir. It stays true if the bundle is damaged
+// afterwards, so that [Verify] still sees the bundle and reports the damage.
 func wasJudged(dir string) bool {
 	if m, err := readManifest(dir); err == nil {
 		return m[ProofFile] != ""
@@ -176,7 +185,7 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// newestBundles lists those of the last run in a folder. Without a record that is all of them.
+// newestBundles lists the bundles of the newest run in out, or all bundles if the folder has no run records.
 func newestBundles(out string) ([]string, error) {
 	runs, err := Runs(out)
 	switch {

@@ -11,15 +11,19 @@ import (
 	"strings"
 )
 
+// This file prepares an output folder for a new run without overwriting earlier evidence. See [Run] for the layout of
+// the folder, and runs_prune.go for what is eventually deleted.
+
 const suiteLog = "ginkgo.log"
 
-// suiteFiles are what a run by Ginkgo writes beside its bundles and its index.
+// suiteFiles are the files that a Ginkgo run writes in addition to its bundles and its index.
 var suiteFiles = []string{JUnitFile, suiteLog}
 
-// Begin records the run as the newest of an output folder, which the caller has locked. It moves the bundles that the
-// run would replace, and removes earlier runs beyond the limit. The notes tell the user of both.
+// Begin records r as the newest run of the output folder out, which the caller must have locked. It moves away the
+// bundles that r would overwrite, and prunes earlier runs that exceed the limits. notes describes both for the user.
 //
-// A run without scenarios announces the next one, and moves all bundles. No earlier result then passes for its own.
+// A run without scenarios is an announcement of the next run. It moves away all bundles, so that no earlier result can
+// be mistaken for a result of the announced run.
 func (r Run) Begin(out string) (notes []string, err error) {
 	if notes, err = r.begin(out); err != nil {
 		return notes, fmt.Errorf("keep the earlier runs: %w", err)
@@ -34,7 +38,7 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err := CollectAttempts(out, out); err != nil { // before pruning deletes a bundle that the journal lacks
 		return nil, err
 	}
-	if err := adopt(out, folderNames(r.Scenarios...)); err != nil {
+	if err := adoptUnrecorded(out, folderNames(r.Scenarios...)); err != nil {
 		return nil, err
 	}
 	if err := r.fetchOtherShards(out); err != nil {
@@ -57,8 +61,8 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	return append(notes, removed...), err
 }
 
-// fetchOtherShards makes the shards that have already run in the folder its newest run again, in case another run came
-// between them and the shard r. All shards in one folder then form one run, which the gate can judge and resume.
+// fetchOtherShards handles a shard r whose sibling shards ran in this folder before some unrelated run did. It makes
+// the siblings the newest run again, so that all shards in the folder form one run that can be checked and resumed.
 func (r Run) fetchOtherShards(out string) error {
 	if r.Info.Shard == "" {
 		return nil
@@ -69,7 +73,7 @@ func (r Run) fetchOtherShards(out string) error {
 	}
 	for i, other := range runs {
 		switch {
-		case len(other.Scenarios) == 0: // an announcement: nothing before it may pass for part of the new run
+		case len(other.Scenarios) == 0: // an announcement: nothing before it may count as part of the new run
 			return nil
 		case other.Info.ID == r.Info.ID && i == 0:
 			return nil
@@ -80,6 +84,7 @@ func (r Run) fetchOtherShards(out string) error {
 	return nil
 }
 
+// add writes r's record under the next free number.
 func (r Run) add(out string) (err error) {
 	r.out, r.Scenarios = out, slices.Compact(slices.Sorted(slices.Values(r.Scenarios)))
 	if r.number, err = nextNumber(out); err != nil {
@@ -93,7 +98,8 @@ func nextNumber(out string) (int, error) {
 	return slices.Max(append(numbers, 0)) + 1, err
 }
 
-// vacate moves the bundles of scenarios, or all, to the runs that wrote them.
+// vacate frees the top-level names of scenarios, or all names if scenarios is empty. It moves each bundle into the
+// folder of the run that wrote it. runs must be sorted newest first.
 func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error) {
 	if err := removeIndex(out); err != nil {
 		return nil, err
@@ -112,14 +118,15 @@ func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error
 		if unchanged := i > 0 && len(names) == 0; unchanged && r.result.Summary != "" {
 			continue
 		}
-		if err := errors.Join(moveAll(names, out, r.Dir()), r.retire()); err != nil {
+		if err := errors.Join(moveAll(names, out, r.Dir()), r.archive()); err != nil {
 			return notes, err
 		}
 	}
 	return notes, nil
 }
 
-// removeIndex keeps the result of the last run from standing for one that is killed.
+// removeIndex deletes the previous run's index. If the new run is killed, that index would otherwise be taken for its
+// result.
 func removeIndex(out string) error {
 	if !exists(filepath.Join(out, IndexJSON)) {
 		return nil
@@ -127,7 +134,7 @@ func removeIndex(out string) error {
 	return removeFiles(out, IndexHTML, IndexMarkdown, IndexJSON)
 }
 
-// moveAll skips the names that do not exist.
+// moveAll moves the named entries between two folders, skipping those that do not exist.
 func moveAll(names []string, from, to string) error {
 	for _, name := range names {
 		if err := os.Rename(filepath.Join(from, name), filepath.Join(to, name)); err != nil && !os.IsNotExist(err) {
@@ -137,8 +144,8 @@ func moveAll(names []string, from, to string) error {
 	return nil
 }
 
-// retire notes the run's result, and gives it a page of its own.
-func (r Run) retire() error {
+// archive stores the run's result in its record, and writes an index page into the run's folder.
+func (r Run) archive() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
 	r.result = runResult{x.Summary, worstStatus(x.proofs())}
 	if slices.ContainsFunc(x.proofs(), Proof.Accuses) {
@@ -152,22 +159,22 @@ func (r Run) retire() error {
 	return errors.Join(page.write(r.Dir()), r.write())
 }
 
-// adopt makes records for the bundles that were written without one. A folder that is not named after its scenario may
-// be a user's copy. It is left alone, unless its name is needed.
-func adopt(out string, needed []string) error {
-	known, noRuns := readRuns(out)
-	dirs, noBundles := Bundles(out)
-	if err := cmp.Or(noRuns, noBundles); err != nil {
+// adoptUnrecorded creates run records for the top-level bundles that no record accounts for. A folder that is not named
+// after its scenario may be a user's copy, so it is left alone unless its name is in needed.
+func adoptUnrecorded(out string, needed []string) error {
+	known, runsErr := readRuns(out)
+	dirs, bundlesErr := Bundles(out)
+	if err := cmp.Or(runsErr, bundlesErr); err != nil {
 		return err
 	}
 	found := map[string]Run{}
 	for _, dir := range dirs {
-		ev, _, unsealed := readEvidence(dir)
+		ev, _, evidenceErr := readEvidence(dir)
 		name, id := filepath.Base(dir), ev.Plan.Run
 		if !slices.Contains(folderNames(ev.Scenario), name) && !slices.Contains(needed, name) {
 			continue
 		}
-		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (unsealed != nil || r.Info.ID == id) }) {
+		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (evidenceErr != nil || r.Info.ID == id) }) {
 			continue
 		}
 		r := found[id]
@@ -187,7 +194,7 @@ func adopt(out string, needed []string) error {
 	return nil
 }
 
-// include describes a run by its bundles.
+// include adds a bundle to a run that is being reconstructed. The earliest bundle supplies the run's details.
 func (r *Run) include(folder string, ev Evidence) {
 	if r.Scenarios == nil || ev.Started.Before(r.Info.Started) {
 		r.Info, r.Plan = RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}, ev.Plan

@@ -10,20 +10,21 @@ import (
 	"strings"
 )
 
-// An output folder keeps the replaced bundles of so many earlier runs. It keeps those of one run at any size.
+// Limits on the earlier runs whose replaced bundles an output folder keeps. One earlier run is always kept, whatever
+// its size.
 const (
 	keptRuns  = 20
 	keptBytes = 2 << 30
 )
 
-// prune removes earlier runs beyond the limits, the oldest first. Runs with a failure go last, and with them those
-// that no later run has superseded: the gate may judge such a run, and must then see the failures since.
+// prune deletes the bundles of earlier runs, oldest first, until the limits are met. Two kinds of run are deleted last:
+// failed runs, and runs that no later run has superseded, because the gate may still choose such a run.
 func prune(out string) (notes []string, _ error) {
 	runs, err := readRuns(out)
 	if err != nil {
 		return nil, err
 	}
-	var first, last []Run
+	var deleteFirst, deleteLast []Run
 	var total int64
 	sizes := map[int]int64{}
 	for _, r := range slices.Backward(runs[1:]) {
@@ -34,12 +35,12 @@ func prune(out string) (notes []string, _ error) {
 			err = errors.Join(err, r.remove(runs))
 		case current && size == 0:
 		case current || r.result.Status == StatusFail:
-			last = append(last, r)
+			deleteLast = append(deleteLast, r)
 		default:
-			first = append(first, r)
+			deleteFirst = append(deleteFirst, r)
 		}
 	}
-	for queue := slices.Concat(first, last); err == nil && len(queue) > 1; queue = queue[1:] {
+	for queue := slices.Concat(deleteFirst, deleteLast); err == nil && len(queue) > 1; queue = queue[1:] {
 		if len(queue) <= keptRuns && total <= keptBytes {
 			break
 		}
@@ -51,7 +52,7 @@ func prune(out string) (notes []string, _ error) {
 	return notes, err
 }
 
-// superseded reports whether one later run has all of the run's scenarios.
+// superseded reports whether a single later run includes all of r's scenarios.
 func (r Run) superseded(runs []Run) bool {
 	return slices.ContainsFunc(runs, func(other Run) bool {
 		lacks := func(scenario string) bool { return !slices.Contains(other.Scenarios, scenario) }
@@ -59,7 +60,7 @@ func (r Run) superseded(runs []Run) bool {
 	})
 }
 
-// size is that of the bundles in the run's folder, as far as they can be read.
+// size returns the total size of the readable bundles in [Run.Dir].
 func (r Run) size() (bytes int64) {
 	dirs, _ := Bundles(r.Dir())
 	for _, dir := range dirs {
@@ -69,8 +70,8 @@ func (r Run) size() (bytes int64) {
 	return bytes
 }
 
-// remove leaves the files that the run has not written. The record stays until the run is superseded, so that the
-// gate does not fall back to an older one.
+// remove deletes the bundles in [Run.Dir], but no file that the run did not write. The record is kept until the run is
+// superseded, so that the gate does not fall back to an older run.
 func (r Run) remove(runs []Run) error {
 	dirs, err := Bundles(r.Dir())
 	for _, dir := range dirs {
@@ -80,13 +81,14 @@ func (r Run) remove(runs []Run) error {
 	case err != nil:
 		return err
 	case !r.superseded(runs):
-		return r.retire()
+		return r.archive()
 	}
 	defer removeEmpty(r.Dir())
 	return removeFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)
 }
 
-// removeBundle goes by the manifest. A bundle that was never sealed keeps its logs: nothing says who wrote them.
+// removeBundle deletes the files in a bundle's manifest, and the standard bundle files. An unsealed bundle has no
+// manifest, so its logs stay: they cannot be told from a user's files.
 func removeBundle(dir string) error {
 	defer removeEmpty(dir)
 	m, _ := readManifest(dir)
@@ -94,7 +96,7 @@ func removeBundle(dir string) error {
 		[]string{HistoryFile, EventsFile, EvidenceFile, AttestationFile, ManifestFile})...)
 }
 
-// removeFiles skips those that are gone, and follows no link out of dir.
+// removeFiles deletes the named files in dir. It ignores missing files, and does not follow links out of dir.
 func removeFiles(dir string, names ...string) error {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
@@ -109,7 +111,7 @@ func removeFiles(dir string, names ...string) error {
 	return nil
 }
 
-// removeEmpty removes the folders of a tree that hold no file.
+// removeEmpty removes dir and its subfolders, except those that contain files.
 func removeEmpty(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -117,5 +119,5 @@ func removeEmpty(dir string) {
 			removeEmpty(filepath.Join(dir, e.Name()))
 		}
 	}
-	_ = os.Remove(dir) // it fails for one with a file
+	_ = os.Remove(dir) // fails if dir is not empty
 }

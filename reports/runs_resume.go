@@ -10,11 +10,20 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// unfinishedInfix and a number are added to the folder of an attempt that a resumed run makes again.
+// This file prepares an output folder for resuming a run. Resuming must never turn a failure into a pass, so what
+// happens to each existing bundle depends on its result:
+//
+//   - A pass or a failure stays, and the scenario is not rerun.
+//   - An attempt that could not run, or was cut short without showing a failure, moves into the run's folder. The
+//     scenario runs again.
+//   - An inconclusive first attempt gets [StalledSuffix], and the scenario is rerun once.
+
+// unfinishedInfix and a number are appended to the folder name of an unfinished attempt when its run is resumed.
 const unfinishedInfix = ".unfinished-"
 
-// Reopen makes a run of [Runs] the newest of its folder again, which the caller has locked. It returns the scenarios
-// that are to run, and frees their names. Their earlier attempts are kept.
+// Reopen makes r, which must come from [Runs], the newest run of its output folder again. The caller must have locked
+// the folder. Reopen returns the scenarios that still have to run, and frees their folder names. Their earlier attempts
+// are kept.
 func (r Run) Reopen() (pending []string, _ error) {
 	if err := r.moveToTop(); err != nil {
 		return nil, fmt.Errorf("resume the run: %w", err)
@@ -31,6 +40,7 @@ func (r Run) Reopen() (pending []string, _ error) {
 	return pending, nil
 }
 
+// moveToTop makes r the newest run, and moves its bundles back to the top level in place of those of later runs.
 func (r *Run) moveToTop() error {
 	runs, err := readRuns(r.out)
 	if err != nil {
@@ -51,7 +61,7 @@ func (r *Run) moveToTop() error {
 	return moveAll(folderNames(r.Scenarios...), r.Dir(), r.out)
 }
 
-// setAside moves a bundle away, unless its verdict stands.
+// setAside moves the bundle in dir away, unless its verdict is final.
 func (r Run) setAside(dir string) error {
 	if !exists(dir) {
 		return nil
@@ -70,7 +80,8 @@ func (r Run) setAside(dir string) error {
 	return nil
 }
 
-// finalProof also judges the evidence of a run that was killed after the seal. It may show a failure.
+// finalProof returns the proof of a sealed bundle. If the run was killed after sealing, finalProof first checks the
+// claims and writes the proof, because the evidence may show a failure.
 func finalProof(dir string) (Proof, error) {
 	if wasJudged(dir) {
 		return ReadProof(dir)
@@ -86,6 +97,7 @@ func finalProof(dir string) (Proof, error) {
 	return sealed.Finish()
 }
 
+// keepAttempt moves an unfinished attempt into the run's folder, under an unused name.
 func (r Run) keepAttempt(dir string) error {
 	for n := 1; ; n++ {
 		if to := filepath.Join(r.Dir(), fmt.Sprint(filepath.Base(dir), unfinishedInfix, n)); !exists(to) {
@@ -94,29 +106,31 @@ func (r Run) keepAttempt(dir string) error {
 	}
 }
 
-// Resumable reports whether [Run.Reopen] would find something to do.
+// Resumable reports whether the run can be resumed, and has a scenario without a final verdict.
 func (r Run) Resumable() bool {
-	standing := 0
+	final := 0
 	for _, dir := range r.Bundles() {
 		if p, err := ReadProof(dir); err == nil && !p.unfinished() && !p.repeatable() {
-			standing++
+			final++
 		}
 	}
-	return r.Request != nil && standing < len(r.Scenarios)
+	return r.Request != nil && final < len(r.Scenarios)
 }
 
-// unfinished reports whether the scenario could not run, or was interrupted before it had shown harm.
+// unfinished reports whether the scenario could not run, or was interrupted before it showed a failure.
 func (p Proof) unfinished() bool {
 	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
 }
 
-// repeatable reports whether another run may count in the place of this one.
+// repeatable reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
 func (p Proof) repeatable() bool {
 	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
 }
 
-// Accuses reports whether a claim has failed. An error of the harness makes such a proof inconclusive. It can explain
-// an outage, and replicas that had no time to catch up. It explains no crash, loss or wrong answer.
+// Accuses reports whether the proof shows a failure of the build, even if its status is not [StatusFail].
+//
+// A harness error makes a proof inconclusive, because it can explain an outage, or replicas that had no time to catch
+// up. It cannot explain a crash, data loss or a wrong answer, so those still count against the build.
 func (p Proof) Accuses() bool {
 	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
 		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()

@@ -9,13 +9,14 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// scoped is a figure with what its claim has measured. Most claims time only some streams or clients, and a
-// headline must not pass that off as the time of all.
+// A scoped is a measurement together with the streams or clients that it covers. Most claims time only some streams or
+// clients, and a headline must not present their result as if it covered all.
 type scoped struct {
 	Value float64 // 0 if it was not measured
 	of    string  // "ORDERS", or "pub*, kv*"; "" for all
 }
 
+// scopedBy returns value with the scope given by the claim's parameters.
 func scopedBy(claim Claim, value float64) scoped {
 	var names []string
 	pattern := func(prefix string) string { return prefix + "*" }
@@ -31,11 +32,11 @@ func scopedBy(claim Claim, value float64) scoped {
 	if c, ok := paramsOf[check.Disruption](claim); ok {
 		names = converted(c.Clients, pattern)
 	}
-	const brief = 80
-	return scoped{value, text.Ellipsis(strings.Join(names, ", "), brief)}
+	const maxLength = 80
+	return scoped{value, text.Ellipsis(strings.Join(names, ", "), maxLength)}
 }
 
-// largest returns the first of equal ones.
+// largest returns the measurement with the highest value, or the first of several equal ones.
 func largest(all ...scoped) (most scoped) {
 	for _, s := range all {
 		if s.Value > most.Value {
@@ -45,7 +46,7 @@ func largest(all ...scoped) (most scoped) {
 	return most
 }
 
-// seconds is "5.3 s (ORDERS)".
+// seconds formats s like "5.3 s (ORDERS)".
 func (s scoped) seconds() string {
 	if s.of == "" {
 		return text.Number(s.Value) + " s"

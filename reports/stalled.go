@@ -9,45 +9,50 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// StalledSuffix ends the folder of a run that was repeated. The repeat has the scenario's own folder.
+// A stall is a period in which the test machine's CPU or disk did not respond in time. A timing claim that is missed
+// during a stall says nothing about the build, so it is inconclusive, and the scenario may be rerun once. This file
+// decides whether stalls are a proof's only problem. The rule is strict, so that a rerun cannot hide a bug.
+
+// StalledSuffix is appended to the folder name of an attempt that was rerun. The rerun gets the scenario's plain name.
 const StalledSuffix = ".stalled"
 
 func (r ClaimResult) stalled() bool { return r.Result.Code == check.CodeStalled }
 
-// unread reports whether the claim lacks the data in which a loss would have shown.
-func (r ClaimResult) unread() bool {
+// lacksFinalRead reports whether the claim lacks a usable final read of the data, which would have revealed a loss.
+func (r ClaimResult) lacksFinalRead() bool {
 	return slices.Contains([]string{check.CodeNoDrain, check.CodeDrainPartial, check.CodeOpsAfterDrain,
 		check.CodeNoReplicas}, r.Result.Code)
 }
 
-// Stalled reports whether the proof is inconclusive for no other reason than stalls of the machine.
+// Stalled reports whether the proof is inconclusive only because the machine stalled.
 func (p Proof) Stalled() bool {
-	blind := func(t SelfTest) bool { return !t.Detected && !t.Skipped }
-	if p.Status != StatusInconclusive || len(p.Evidence.Errors) > 0 || slices.ContainsFunc(p.SelfTests, blind) {
+	undetected := func(t SelfTest) bool { return !t.Detected && !t.Skipped }
+	if p.Status != StatusInconclusive || len(p.Evidence.Errors) > 0 || slices.ContainsFunc(p.SelfTests, undetected) {
 		return false
 	}
 	stalled := false
 	for _, r := range p.Claims {
-		// This checker has another code where a stall explains the early end.
+		// The Preconditions checker reports a different code if a stall explains why the run ended early.
 		unexplainedEnd := r.Claim.Spec.Checker == check.Preconditions{}.Name() && r.Result.Code == check.CodeNoMark
 		switch {
 		case r.Satisfied || r.Claim.Information:
 		case r.stalled():
 			stalled = true
-		case unexplainedEnd || r.unread() || !p.cutOff(r):
+		case unexplainedEnd || r.lacksFinalRead() || !p.cutOff(r):
 			return false
 		}
 	}
 	return stalled
 }
 
-// Replaces reports whether p counts in the place of first. Only an inconclusive run is repeated, once.
+// Replaces reports whether p is a valid rerun of first, and counts instead of it. Only an inconclusive attempt may be
+// rerun, and only once.
 func (p Proof) Replaces(first Proof) bool {
 	return p.Evidence.Repeats != "" && p.Evidence.Repeats == first.EvidenceDigest &&
 		p.Evidence.Scenario == first.Evidence.Scenario && first.repeatable()
 }
 
-// stallsText sums up the stalls of a run; "" if they were not measured.
+// stallsText summarizes the stalls in h. It returns "" if stalls were not measured.
 func stallsText(h *history.History) string {
 	s, measured := h.Stalls()
 	if !measured {

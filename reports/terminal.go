@@ -10,12 +10,12 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// ansi colours the tones on a terminal.
+// ansi maps each tone to the escape sequence of its colour.
 var ansi = map[string]string{toneGood: "\x1b[32m", toneBad: "\x1b[1;31m", toneOpen: "\x1b[33m", toneMuted: "\x1b[2m"}
 
 const ansiEnd = "\x1b[0m"
 
-// screen is where text is printed.
+// A screen describes the width and colour support of an output.
 type screen struct {
 	columns int
 	colour  bool
@@ -30,7 +30,7 @@ func screenOf(w io.Writer) screen {
 
 func (s screen) wrap(prefix, line string) string { return text.Wrap(prefix, OneLine(line), s.columns) }
 
-// paint colours the first such word of lines that are already wrapped.
+// paint colours the first occurrence of word. lines must already be wrapped, because escape sequences have no width.
 func (s screen) paint(lines, word, tone string) string {
 	if !s.colour {
 		return lines
@@ -38,14 +38,14 @@ func (s screen) paint(lines, word, tone string) string {
 	return strings.Replace(lines, word, ansi[tone]+word+ansiEnd, 1)
 }
 
-// maxProblems is how many scenarios a headline explains, or how many failures of a single scenario.
+// maxProblems is how many scenarios a headline explains. The scenarios share the same number of diagnoses.
 const maxProblems = 5
 
-// Headline sums up a run: the scenarios that did not pass, the gravest first, each with its
-// diagnoses; then warnings and what was not examined; then lost writes, the longest gap and faults.
+// Headline summarizes a run. It lists the scenarios that did not pass with their diagnoses, most severe first. Then
+// come the warnings, what was not checked, and totals for lost writes, the longest gap and faults.
 func Headline(proofs []Proof) string { return strings.TrimSpace(plainScreen.headline(proofs)) }
 
-// PrintHeadline writes the [Headline] to w, as [PrintTable] writes the table.
+// PrintHeadline writes the [Headline] to w, with the same wrapping and colours as [PrintTable].
 func PrintHeadline(w io.Writer, proofs []Proof) error {
 	if _, err := io.WriteString(w, screenOf(w).headline(proofs)); err != nil {
 		return fmt.Errorf("print headline: %w", err)
@@ -83,7 +83,7 @@ func (s screen) headline(proofs []Proof) string {
 	return strings.Join(append(blocks, rest), "\n")
 }
 
-// notPassed returns the proofs that failed or are inconclusive, the gravest first.
+// notPassed returns the proofs that failed or are inconclusive, most severe first.
 func notPassed(proofs []Proof) []Proof {
 	sorted := slices.SortedStableFunc(slices.Values(proofs), worseProof)
 	return slices.DeleteFunc(sorted, func(p Proof) bool { return !p.doubtful() })

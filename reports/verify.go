@@ -146,7 +146,7 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 		}
 		return j, err
 	}
-	return j, file.sameNames()
+	return j, file.compareAliases()
 }
 
 // knowsCheckers returns an error if another version judged a claim that this one cannot judge.

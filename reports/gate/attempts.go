@@ -11,25 +11,25 @@ import (
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
-// This file applies the gate's rule to the attempts that are not part of the judged run:
+// This file applies the gate's rule to attempts outside the judged run, which is the run that the gate evaluates:
 //
 //	A failure of this binary stops the gate, unless the judged run started later and passed that same scenario.
 //
-// A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not outweigh the
-// failure, and neither must a retried shard, a resumed run or a lost bundle. Only a whole new run does, and even then
-// the gate names the failure. The run must have started after the failure, because otherwise one could leave a run
-// unfinished, and resume it whenever a scenario fails.
+// A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not outweigh
+// the failure, and neither must a retried shard, a resumed run or a lost bundle. Only a whole new run does, and even
+// then the gate mentions the failure. The run must have started after the failure, because otherwise one could leave a
+// run unfinished, and resume it whenever a scenario fails.
 //
-// The gate only names a failure that says nothing about this build: one of another binary, or one with other
-// [journal.Settings].
+// A failure that says nothing about this build does not stop the gate, and gets at most a note. That applies to
+// failures of another binary, and to failures under other [journal.Settings].
 
-// judgedRun is what the rule needs to know about the run that the gate judges.
+// judgedRun holds what the rule needs to know about the judged run.
 type judgedRun struct {
 	id      string
 	binary  string
 	started time.Time
 	proofs  map[string]*reports.Proof // by scenario
-	// evidence has the digests of the run's bundles. The gate has judged those itself.
+	// evidence is the set of evidence digests of the run's bundles, which the gate has already checked.
 	evidence map[string]bool
 }
 
@@ -55,8 +55,8 @@ func (g Gate) judgedRun(d *Decision, c Choice, bundles []judged, proofs map[stri
 	return run
 }
 
-// proofOfFile returns the run's proof of a user's file, or nil. 'chaos run Lost.yaml' calls the file "lost", and a run
-// with --regressions calls the same file "own-Lost".
+// proofOfFile returns the run's proof of a user's file, or nil. The same file has two scenario names: "lost" with
+// 'chaos run Lost.yaml', and "own-Lost" with --regressions.
 func (r judgedRun) proofOfFile(name string) *reports.Proof {
 	for scenario, p := range r.proofs {
 		if strings.EqualFold(scenario, "own-"+name) {
@@ -66,7 +66,7 @@ func (r judgedRun) proofOfFile(name string) *reports.Proof {
 	return nil
 }
 
-// earliest treats the zero time as not set.
+// earliest returns the earlier of two times. A zero known counts as not set.
 func earliest(known, t time.Time) time.Time {
 	if known.IsZero() || t.Before(known) {
 		return t
@@ -74,17 +74,17 @@ func earliest(known, t time.Time) time.Time {
 	return known
 }
 
-// checkAttempts applies the rule to each attempt of the choice.
+// checkAttempts applies the rule at the top of this file to each attempt outside the judged run.
 func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
-	g.Keys, g.Progress = nil, nil // bad news needs no signature
+	g.Keys, g.Progress = nil, nil // a failure counts even without a signature
 	stopped := map[string]bool{}  // the scenarios that have stopped the gate
 	for _, a := range c.attempts {
 		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) {
 			continue
 		}
-		counted := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)], run.proofOfFile(a.Scenario))
+		judgedProof := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)], run.proofOfFile(a.Scenario))
 		earlier := a.Started.Before(run.started)
-		passedSince := earlier && counted != nil && counted.Status == reports.StatusPass
+		passedSince := earlier && judgedProof != nil && judgedProof.Status == reports.StatusPass
 		thisBinary := a.Binary == run.binary
 		switch {
 		case !thisBinary && earlier:
@@ -98,18 +98,19 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 			d.note("Another binary has failed %s since %s", a)
 		case passedSince:
 			d.note("This binary failed %s in an earlier run %s", a)
-		case g.settingsExplain(a, counted, run):
+		case g.settingsExplain(a, judgedProof, run):
 			d.note("This binary failed %s with other settings %s", a)
 		case !stopped[a.Scenario] && g.accepts(a.Dir):
 			d.note("This binary failed %s in a way that the gate accepts %s", a)
 		default:
 			stopped[a.Scenario] = true
 			d.add(cmp.Or(a.Dir, a.Scenario), Failed, "This binary has failed %s %s. %s %s", a.Scenario, whenAndWhere(a),
-				a.Why, howToPass(counted != nil))
+				a.Why, howToPass(judgedProof != nil))
 		}
 	}
 }
 
+// note adds a note about an attempt. format takes the scenario and the result of whenAndWhere.
 func (d *Decision) note(format string, a reports.Attempt) {
 	d.Notes = append(d.Notes, fmt.Sprintf(format, a.Scenario, whenAndWhere(a))+".")
 }
@@ -128,6 +129,7 @@ func whenAndWhere(a reports.Attempt) string {
 	return "(" + facts + ")"
 }
 
+// howToPass tells the user how to get past a recorded failure.
 func howToPass(judgedRunHasIt bool) string {
 	if judgedRunHasIt {
 		return "The gate passes only on a whole new run. Shards form a new run only with another seed or --run-id."
@@ -136,7 +138,8 @@ func howToPass(judgedRunHasIt bool) string {
 		"failure was no fault of the build, use a new output folder."
 }
 
-// accepts reports whether a bundle passes by the gate's own judgement, as it can with accept_costs.
+// accepts reports whether the bundle in dir passes when the gate checks it. A bundle that was recorded as failed can
+// pass if the policy's accept_costs raises a limit.
 func (g Gate) accepts(dir string) bool {
 	if dir == "" {
 		return false
@@ -145,24 +148,25 @@ func (g Gate) accepts(dir string) bool {
 	return err == nil && p.Status == reports.StatusPass
 }
 
-// The settings of a run that chooses none. No setting is safer, so neither can explain a failure.
+// The default settings. They are the safest ones, so they can never explain a failure.
 const (
 	defaultSync       = "always"
 	defaultFileSystem = "journaled"
 )
 
-// settingsExplain reports whether a failed attempt had a setting that is neither the default nor that of the judged
-// run. counted is the run's proof of the same scenario. If it is nil, any scenario of the run stands in for it.
-func (g Gate) settingsExplain(a reports.Attempt, counted *reports.Proof, run judgedRun) bool {
-	if counted != nil && a.Settings.UpgradedFrom != counted.Evidence.UpgradedFrom {
+// settingsExplain reports whether a failed attempt used a setting that differs from both the default and the judged
+// run, or upgraded from another version. judgedProof is the judged run's proof of the same scenario. If it is nil, the
+// attempt is compared with all of that run's scenarios on the build under test.
+func (g Gate) settingsExplain(a reports.Attempt, judgedProof *reports.Proof, run judgedRun) bool {
+	if judgedProof != nil && a.Settings.UpgradedFrom != judgedProof.Evidence.UpgradedFrom {
 		return true
 	}
 	setsSync := func(scenario string) bool { return g.SetsSync != nil && g.SetsSync(scenario) }
 	otherSync := a.Settings.Sync != defaultSync && !setsSync(a.Scenario)
 	otherFileSystem := cmp.Or(a.Settings.FileSystem, defaultFileSystem) != defaultFileSystem
 	for scenario, p := range run.proofs {
-		standsIn := counted == nil && p.Evidence.Variant == ""
-		if p != counted && !standsIn {
+		standsIn := judgedProof == nil && p.Evidence.Variant == ""
+		if p != judgedProof && !standsIn {
 			continue
 		}
 		if p.Evidence.Build.Sync == a.Settings.Sync && !setsSync(scenario) {
@@ -175,7 +179,7 @@ func (g Gate) settingsExplain(a reports.Attempt, counted *reports.Proof, run jud
 	return otherSync || otherFileSystem
 }
 
-// whyMissing explains that the judged run has no usable bundle of a scenario that it planned.
+// whyMissing explains why the judged run has no usable bundle for a scenario that it planned.
 func (c Choice) whyMissing(runID, scenario string) string {
 	for _, a := range slices.Backward(c.attempts) {
 		if a.Run.ID != runID || a.Scenario != scenario {

@@ -1,6 +1,6 @@
 package gate
 
-// SubjectDigest was renamed.
+// SubjectDigest is the former name of [BuildDigest].
 //
 // Deprecated: use [BuildDigest].
 func SubjectDigest(arg string) (string, error) { return BuildDigest(arg) }

@@ -10,7 +10,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// An AcceptedCost raises the ratio or the margin of one [check.CostLimit].
+// An AcceptedCost is a policy entry that accepts a performance regression. It raises the ratio or the margin of the
+// [check.CostLimit] for one workload (Work) and metric (Figure). It never lowers a limit.
 type AcceptedCost struct {
 	Work   string  `yaml:"work"`
 	Figure string  `yaml:"figure"`
@@ -20,20 +21,21 @@ type AcceptedCost struct {
 }
 
 func checkAcceptedCosts(all []AcceptedCost) error {
-	const most = 1e12
-	inRange := func(v float64) bool { return v >= 0 && v <= most }
+	const maxValue = 1e12
+	inRange := func(v float64) bool { return v >= 0 && v <= maxValue }
 	for i, a := range all {
 		switch {
 		case a.Work == "" || a.Figure == "" || a.Why == "":
 			return fmt.Errorf("accept_costs entry %d must have work, figure and why", i+1)
 		case !inRange(a.Ratio) || !inRange(a.Margin) || a.Ratio+a.Margin == 0:
 			return fmt.Errorf("accept_costs entry %d (%s %s) needs a ratio or a margin above 0, up to %g", i+1, a.Work,
-				a.Figure, most)
+				a.Figure, maxValue)
 		}
 	}
 	return nil
 }
 
+// costOf returns the parameters of c if c is a cost claim.
 func costOf(c reports.Claim) (cost check.Cost, ok bool) {
 	if c.Spec.Checker != cost.Name() {
 		return cost, false
@@ -42,7 +44,7 @@ func costOf(c reports.Claim) (cost check.Cost, ok bool) {
 	return cost, err == nil
 }
 
-// withAcceptedCosts returns the claims with the policy's limits.
+// withAcceptedCosts returns a copy of claims with the cost limits raised as the policy allows.
 func (p Policy) withAcceptedCosts(claims []reports.Claim) []reports.Claim {
 	claims = slices.Clone(claims)
 	for _, a := range p.AcceptCosts {
@@ -59,7 +61,8 @@ func (p Policy) withAcceptedCosts(claims []reports.Claim) []reports.Claim {
 	return claims
 }
 
-// costs makes the table, and names what the policy has accepted. The scenario's own finding has the verdict.
+// costs fills in d.Costs, and adds a finding for each accepted cost that is met or unused. An exceeded limit needs no
+// finding here, because its scenario fails.
 func (d *Decision) costs(policy Policy, proofs map[string]*reports.Proof) {
 	for _, name := range slices.Sorted(maps.Keys(proofs)) {
 		for _, c := range proofs[name].Claims {

@@ -11,54 +11,62 @@ import (
 	"github.com/unibus/unibus/reports/internal/former"
 )
 
-// judgeLegacy judges a bundle in an earlier format, whose record need not have what the claims of
-// the catalogue ask for. Its own claims count. Without a trusted signature this version must arrive
-// at all their verdicts, must know the scenario, and must find no wrong data. Signed or not, it must
-// find no lost message. The proof's Why names what was believed, and what was not examined.
+// This file lets the gate evaluate bundles and policies from earlier releases, in which scenarios and claims may have
+// had other names.
+
+// judgeLegacy checks a bundle in an earlier format. Its history may lack what the current catalogue's claims need, so
+// the bundle's own claims decide. However, a forger could claim an old format to avoid the current claims. So a pass
+// becomes inconclusive if:
+//
+//   - the current claims find a lost message, or
+//   - the bundle has no trusted signature, and this version cannot confirm a recorded verdict, does not know the
+//     scenario, or fails a claim that counts according to failsLegacy.
+//
+// The proof's Why says what was taken on trust and what was not checked.
 func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 	p, signed := *v.Proof, len(g.Keys) > 0
 	ev := &p.Evidence
 	ev.Scenario, ev.Family, ev.Plan.Scenarios = g.name(ev.Scenario), g.name(ev.Family), g.names(ev.Plan.Scenarios)
-	own, err := v.Sealed.Judge()
+	rechecked, err := v.Sealed.Judge()
 	if err != nil {
 		return nil, err
 	}
-	doubt := func(format string, args ...any) {
+	downgrade := func(format string, args ...any) {
 		if p.Status == reports.StatusPass {
 			p.Status = reports.StatusInconclusive
 		}
 		p.Why = fmt.Sprintf(format, args...) + " The bundle says: " + p.Why
 	}
 	if !signed {
-		p.Claims, p.SelfTests = own.Claims, own.SelfTests
+		p.Claims, p.SelfTests = rechecked.Claims, rechecked.SelfTests
 		if len(v.NotConfirmed) > 0 {
-			doubt("Recorded verdicts (%s) count only with a signature: give --key, or run the scenario again.",
+			downgrade("Recorded verdicts (%s) count only with a signature: give --key, or run the scenario again.",
 				strings.Join(v.NotConfirmed, ", "))
 		}
 	}
-	today, err := g.judgeByCatalogue(v.Sealed)
+	current, err := g.judgeByCatalogue(v.Sealed)
 	switch {
 	case err != nil && !signed:
-		doubt("Its claims cannot be compared with this version's (%v), so it counts only with a signature: give "+
+		downgrade("Its claims cannot be compared with this version's (%v), so it counts only with a signature: give "+
 			"--key, or run the scenario again.", err)
 	case err != nil:
 		p.Why += fmt.Sprintf(" Not examined: the claims of this version (%v).", err)
 	default:
-		p.Evidence.Family = today.Evidence.Family
+		p.Evidence.Family = current.Evidence.Family
 	}
-	var open []string
-	for _, r := range today.Claims {
+	var notShown []string
+	for _, r := range current.Claims {
 		switch {
 		case r.Satisfied || r.Claim.Information:
-		case failsLegacy(r, &own, signed):
-			doubt("This version's claim %s fails (%s): %s", r.Claim.ID, r.Result.Code, r.Result.Reason)
+		case failsLegacy(r, &rechecked, signed):
+			downgrade("This version's claim %s fails (%s): %s", r.Claim.ID, r.Result.Code, r.Result.Reason)
 		default:
-			open = append(open, fmt.Sprintf("%s (%s: %s)", r.Claim.ID, r.Result.Verdict, r.Result.Code))
+			notShown = append(notShown, fmt.Sprintf("%s (%s: %s)", r.Claim.ID, r.Result.Verdict, r.Result.Code))
 		}
 	}
-	if len(open) > 0 {
+	if len(notShown) > 0 {
 		p.Why += " Not demanded of a bundle of an earlier format, and not shown by it: this version's claims " +
-			strings.Join(open, ", ") + "."
+			strings.Join(notShown, ", ") + "."
 	}
 	if !signed {
 		p.Why += " No signature was checked, so nothing shows that an earlier version wrote it."
@@ -66,28 +74,28 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 	return &p, nil
 }
 
-// failsLegacy reports whether the result of one of today's claims counts against a bundle of an earlier
-// format. own has the results of the bundle's own claims.
-func failsLegacy(today reports.ClaimResult, own *reports.Proof, signed bool) bool {
+// failsLegacy reports whether the result of a current claim counts against a bundle in an earlier format. rechecked has
+// the results of the bundle's own claims.
+func failsLegacy(current reports.ClaimResult, rechecked *reports.Proof, signed bool) bool {
 	switch {
-	case today.Result.Verdict != check.Fail || today.Claim.NegativeControl():
+	case current.Result.Verdict != check.Fail || current.Claim.NegativeControl():
 		return false
-	case today.Result.Code == check.CodeAckedMissing:
+	case current.Result.Code == check.CodeAckedMissing:
 		return true
 	case signed:
 		return false
 	}
-	return aboutData(today.Claim.Spec) || redefines(own, today.Claim)
+	return aboutData(current.Claim.Spec) || redefines(rechecked, current.Claim)
 }
 
-// redefines reports whether a proof has a claim of that id with another checker or expected verdict.
+// redefines reports whether p has a claim with c's ID but a different checker or expected verdict.
 func redefines(p *reports.Proof, c reports.Claim) bool {
 	i := claimIndex(p, c.ID)
 	if i < 0 {
 		return false
 	}
-	own := p.Claims[i].Claim
-	return own.Spec.Checker != c.Spec.Checker || own.Expect != c.Expect
+	recorded := p.Claims[i].Claim
+	return recorded.Spec.Checker != c.Spec.Checker || recorded.Expect != c.Expect
 }
 
 // aboutData reports whether a checker looks for lost or wrong data, which no version has allowed.
@@ -96,10 +104,11 @@ func aboutData(s check.Spec) bool {
 		s.Checker)
 }
 
-// judgeByCatalogue judges a record that has no inputs by the claims of a run with default settings.
+// judgeByCatalogue checks an old bundle against the current catalogue's claims. The bundle does not record its
+// scenario's inputs, so the defaults are assumed.
 func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
 	defer func() {
-		if x := recover(); x != nil { // a scenario may rely on what only its present steps record
+		if x := recover(); x != nil { // a scenario may rely on events that only its current steps record
 			p, err = reports.Proof{}, fmt.Errorf("the record lacks what they are derived from: %v", x)
 		}
 	}()
@@ -114,7 +123,7 @@ func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
 	return p, err
 }
 
-// name is the present name of a scenario or family.
+// name returns the current name of a scenario or family that may have been renamed.
 func (g Gate) name(name string) string {
 	if g.CurrentName == nil {
 		return name
@@ -129,7 +138,7 @@ func (g Gate) names(names []string) (current []string) {
 	return current
 }
 
-// renamedPolicy is the policy with the present names of scenarios and families.
+// renamedPolicy returns the policy with the current names of scenarios and families.
 func (g Gate) renamedPolicy() Policy {
 	p := g.Policy
 	p.Require, p.AllowNotRun = g.names(p.Require), g.names(p.AllowNotRun)
@@ -143,7 +152,8 @@ func (g Gate) renamedPolicy() Policy {
 	return p
 }
 
-// claimIndex finds a claim by its id, or else by the one that it has in another release; -1 if none.
+// claimIndex returns the index in p.Claims of the claim with this ID, or -1. It also matches the ID that the claim has
+// in another release.
 func claimIndex(p *reports.Proof, id string) int {
 	if i := slices.IndexFunc(p.Claims, func(r reports.ClaimResult) bool { return r.Claim.ID == id }); i >= 0 {
 		return i
@@ -153,11 +163,11 @@ func claimIndex(p *reports.Proof, id string) int {
 	})
 }
 
-// exitsClaim is made only about runs that recorded the exits of their servers.
+// exitsClaim is the ID of the claim that no server exited unexpectedly. Only runs that record exits have it.
 const exitsClaim = "no-unplanned-exit"
 
-// unwatched is the caveat of a proof that says nothing about exits, as those of earlier versions. Regressions
-// without operations are Go tests, which have no server to watch.
+// unwatched returns a caveat if p does not say whether a server exited, as in proofs from earlier versions. Otherwise
+// it returns "". A regression scenario without operations is a Go test, and has no server to watch.
 func unwatched(p *reports.Proof) string {
 	mentionsExits := claimIndex(p, exitsClaim) >= 0 || strings.Contains(p.Why, "panicked or exited")
 	goTest := p.Ops == 0 && slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario)

@@ -13,10 +13,14 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// firstPolicyFormat is the layout of the first release.
+// This file reads policies in the first release's format, and translates them to the current format. Requirements that
+// the current format cannot express are kept in unexported fields of the [Policy] and still enforced, so that an
+// upgrade does not weaken a policy.
+
+// firstPolicyFormat identifies the first release's policy format.
 const firstPolicyFormat = "unibus-policy/1"
 
-// firstPolicy is a file in firstPolicyFormat.
+// firstPolicy is the layout of a file in firstPolicyFormat.
 type firstPolicy struct {
 	Format   string        `yaml:"format"`
 	Name     string        `yaml:"name"`
@@ -35,18 +39,18 @@ type firstPolicy struct {
 	} `yaml:"bounds"`
 }
 
-// requirement asks for claims of a scenario or family. The current format has no word for it.
+// A requirement demands particular claims of a scenario or family. The current format has no equivalent.
 type requirement struct {
 	Scenario string    `yaml:"scenario"`
 	Variant  string    `yaml:"variant"`
-	Claims   yaml.Node `yaml:"claims"` // "all", or ids
+	Claims   yaml.Node `yaml:"claims"` // "all", or a list of claim IDs
 	Have     []string  `yaml:"have"`
 
-	ids     []string // of Claims
-	control bool     // they must be negative controls
+	ids     []string // Claims, decoded; nil for "all"
+	control bool     // the claims must be negative controls, which are expected to fail
 }
 
-// isFirstPolicy looks at the format only.
+// isFirstPolicy reports whether the YAML document b declares firstPolicyFormat.
 func isFirstPolicy(b []byte) bool {
 	var head struct {
 		Format string `yaml:"format"`
@@ -54,7 +58,7 @@ func isFirstPolicy(b []byte) bool {
 	return yaml.Unmarshal(b, &head) == nil && head.Format == firstPolicyFormat
 }
 
-// translate gives the policy in the current format, with what that cannot express beside it.
+// translate converts f to the current format.
 func (f firstPolicy) translate() (Policy, error) {
 	p := Policy{Format: PolicyFormat, Name: f.Name, MinSelfTests: f.Controls.MinMutations, BuildKind: f.SubjectKind,
 		Build: f.Subject, MaxAge: f.MaxAge, AllowBackends: slices.Compact(slices.Sorted(slices.Values(f.AllowBackends)))}
@@ -85,22 +89,22 @@ func (f firstPolicy) translate() (Policy, error) {
 	return p, nil
 }
 
-// requirements applies what a translated policy asks for beyond the current format.
+// requirements enforces the parts of a translated policy that the current format cannot express.
 func (d *Decision) requirements(policy Policy, proofs map[string]*reports.Proof) {
 	if policy.translation != "" {
 		d.add("policy", Passed, "%s", policy.translation)
 	}
 	for _, r := range policy.requirements {
 		what := "require " + r.Scenario
-		named := proofs[r.Scenario] != nil // a scenario hides the family of its name
-		others, found := false, false
+		named := proofs[r.Scenario] != nil // a scenario takes precedence over a family of the same name
+		otherVariant, found := false, false
 		for _, name := range slices.Sorted(maps.Keys(proofs)) {
 			p := proofs[name]
 			if !matches(r.Scenario, *p) || named && name != r.Scenario {
 				continue
 			}
 			if v := p.Evidence.Variant; v != r.Variant && !strings.HasPrefix(v, r.Variant+"@") {
-				others = true
+				otherVariant = true
 				continue
 			}
 			found = true
@@ -108,7 +112,7 @@ func (d *Decision) requirements(policy Policy, proofs map[string]*reports.Proof)
 				d.add(what, Inconclusive, "%s %s.", name, why)
 			}
 		}
-		if others && !found {
+		if otherVariant && !found {
 			d.add(what, Inconclusive, "It did not run on the variant %q.", r.Variant)
 		}
 	}

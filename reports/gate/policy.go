@@ -1,5 +1,12 @@
-// Package gate decides from proof bundles and a policy whether a build may be deployed. It trusts
-// no bundle: it judges the recorded evidence again, by its own catalogue of claims.
+// Package gate decides from proof bundles and a [Policy] whether a build may be deployed.
+//
+// A bundle is the folder with the evidence of one scenario, and a claim is a property that is checked against that
+// evidence. The gate does not trust the verdicts in a bundle. It checks the evidence again, using the claims in its
+// catalogue of scenarios. Bundles in an earlier format are an exception: see legacy.go.
+//
+// An output folder can hold several runs. [Gate.Choose] selects one, called the judged run, which must satisfy the
+// policy by itself. Failures of the same binary in other attempts can still block the deployment, so that rerunning a
+// scenario until it passes does not get a build through: see attempts.go.
 package gate
 
 import (

@@ -6,18 +6,19 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// judged is a verified bundle with the gate's own judgement.
+// judged is a verified bundle with the proof that the gate computed for it.
 type judged struct {
 	Bundle
 	proof *reports.Proof
 }
 
-// replaced reports whether the bundle is inconclusive, and its repeat is among all.
+// replaced reports whether b is an inconclusive attempt whose rerun is in all.
 func (b judged) replaced(all []judged) bool {
 	return slices.ContainsFunc(all, func(o judged) bool { return o.proof.Replaces(*b.proof) })
 }
 
-// lacksFirst reports whether the bundle repeats a run that is not among all as an inconclusive one.
+// lacksFirst reports whether b is a rerun whose first attempt is missing from all, or was not eligible for a rerun.
+// Such a rerun could be hiding a failure.
 func (b judged) lacksFirst(all []judged) bool {
 	return b.proof.Evidence.Repeats != "" &&
 		!slices.ContainsFunc(all, func(o judged) bool { return b.proof.Replaces(*o.proof) })

@@ -13,12 +13,15 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// A Choice is what the gate looks at in its folders: the bundles of the one run that it judges, and the record of all
-// other attempts.
+// This file chooses which run of an output folder the gate evaluates. The choice depends on what each run planned,
+// never on its result. For example, rerunning one scenario after a full run leaves the full run as the judged run. But
+// a newer full run is chosen even if it failed or was killed, so the gate cannot fall back to an older pass.
+
+// A Choice is the gate's input: the bundles of the judged run, and all attempts recorded in the same folders.
 type Choice struct {
 	Dirs []string // the bundles of the judged run
 
-	attempts []reports.Attempt // of all runs, the oldest first
+	attempts []reports.Attempt // of all runs, oldest first
 	runID    string            // of the judged run, if a folder records it
 	// notBefore is when the judged run started, if a folder records that. An earlier run may have had the same ID.
 	notBefore time.Time
@@ -26,8 +29,8 @@ type Choice struct {
 	resume    []string
 }
 
-// Choose is [Expand] for the gate. Of a folder with several runs it takes the newest that planned what the policy
-// requires, whatever became of that run. If none did, it takes the newest.
+// Choose is like [Expand], but selects one run from each folder that has several. It selects the newest run that
+// planned everything the policy requires, whatever its result. If there is no such run, it selects the newest run.
 func (g Gate) Choose(args []string) (Choice, error) {
 	var c Choice
 	for _, arg := range args {
@@ -40,8 +43,9 @@ func (g Gate) Choose(args []string) (Choice, error) {
 	return c, err
 }
 
+// chooseFrom adds the judged run of one folder to c.
 func (g Gate) chooseFrom(c *Choice, folder string) error {
-	runs, noRuns := reports.Runs(folder)
+	runs, runsErr := reports.Runs(folder)
 	if len(runs) > 0 {
 		if err := checkListed(folder); err != nil {
 			return err
@@ -53,8 +57,8 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 	if err != nil {
 		return err
 	}
-	if noRuns != nil {
-		return noRuns
+	if runsErr != nil {
+		return runsErr
 	}
 	if !hasJournal(folder) {
 		c.Dirs = append(c.Dirs, dirs...)
@@ -63,6 +67,7 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 	return g.chooseFromJournal(c, folder, dirs)
 }
 
+// chooseRecorded adds the judged run to c, for a folder that has run records. runs must be sorted newest first.
 func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 	chosen := g.renamedPolicy().newestPlanned(runs)
 	run := runs[chosen]
@@ -91,8 +96,8 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 	}
 }
 
-// chooseFromJournal is for a copy of a folder that lacks [reports.RunsFolder], as a CI artifact may. The bundles at the
-// top can then be of several runs, and the journal tells which bundle is of which run.
+// chooseFromJournal handles a copy of an output folder that lacks [reports.RunsFolder], as a CI artifact may. The
+// top-level bundles can belong to several runs, and the journal says which run wrote each.
 func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
 	attempts, err := reports.Attempts(folder)
 	if err != nil {
@@ -123,8 +128,8 @@ func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
 	return nil
 }
 
-// runOf describes the run of an attempt whose bundle is present. If the bundle is damaged, the run has no plan. The
-// gate then chooses the run, and reports the damage.
+// runOf reconstructs the run of an attempt whose bundle is present. If the bundle is damaged, the run has no plan. It
+// then satisfies plannedBy, so the gate can choose it and report the damage.
 func runOf(present reports.Attempt, all []reports.Attempt) reports.Run {
 	run := reports.Run{Info: reports.RunInfo{ID: present.Run.ID}}
 	if p, err := reports.ReadProof(present.Dir); err == nil {
@@ -138,8 +143,8 @@ func runOf(present reports.Attempt, all []reports.Attempt) reports.Run {
 	return run
 }
 
-// outputFolders returns the folders whose attempts count. A single bundle or an earlier run stands for the output
-// folder that it is part of, so that naming the good bundles one by one hides no failure.
+// outputFolders returns the folders whose attempts count. An argument that is a single bundle or an earlier run is
+// replaced by its enclosing output folder, so that listing only the good bundles cannot hide a failure.
 func outputFolders(args []string) []string {
 	var folders []string
 	for _, arg := range args {
@@ -152,7 +157,7 @@ func outputFolders(args []string) []string {
 		if err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder {
 			folder = filepath.Join(folder, "..", "..")
 		}
-		// A bundle that was copied by itself can lie anywhere, and its neighbours are none of the gate's business.
+		// A bundle that was copied on its own can be anywhere, and the folders next to it are unrelated.
 		copiedAlone := isBundle && !hasJournal(folder) && !exists(filepath.Join(folder, reports.RunsFolder))
 		if !copiedAlone && !slices.Contains(folders, folder) {
 			folders = append(folders, folder)
@@ -168,12 +173,12 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// newestPlanned returns the index of the run to judge, among runs that are sorted with the newest first.
+// newestPlanned returns the index of the judged run in runs, which must be sorted newest first.
 func (p Policy) newestPlanned(runs []reports.Run) int {
 	return max(slices.IndexFunc(runs, p.plannedBy), 0)
 }
 
-// plannedBy reports whether a run has set out to show all that the policy requires. A run without a plan may have.
+// plannedBy reports whether r planned everything that the policy requires. It is true if r's plan is unknown.
 func (p Policy) plannedBy(r reports.Run) bool {
 	required := slices.Clone(p.Require)
 	if p.RequireDefaults {
@@ -195,8 +200,8 @@ func plannedNames(r reports.Run) []string {
 	return slices.Concat(r.Plan.Scenarios, r.Families, slices.Collect(maps.Keys(r.Plan.LeftOut)))
 }
 
-// Judgeable is [Expand], plus the bundles of each earlier run that [Gate.Choose] would take under some policy. They
-// are the bundles that need a signature.
+// Judgeable returns the bundles that need a signature: the result of [Expand], plus the bundles of each earlier run
+// that [Gate.Choose] would select under some policy.
 func Judgeable(args []string) ([]string, error) {
 	dirs, err := Expand(args)
 	if err != nil {
@@ -217,8 +222,8 @@ func Judgeable(args []string) ([]string, error) {
 	return slices.Compact(dirs), nil
 }
 
-// strictestPolicy requires all that the run has planned. If a later run meets even this policy, the gate prefers that
-// later run under every policy.
+// strictestPolicy returns a policy that requires everything r planned. If a later run meets even this policy, the gate
+// prefers that later run under every policy.
 func strictestPolicy(r reports.Run) Policy {
 	return Policy{
 		Require:            plannedNames(r),

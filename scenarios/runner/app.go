@@ -11,13 +11,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// buildApps builds the applications of an experiment for the backend. It puts them into the experiment, and into
-// the scenario that runs it.
+// buildApps builds an experiment's applications for the session's backend. It stores the results in x, and replaces *sc
+// with a scenario that uses them.
 func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scenario) (err error) {
 	if x.plan == nil || x.plan.App == nil {
 		return nil
 	}
-	if err := s.buildProject(ctx, x); err != nil {
+	if err := s.buildComposeImages(ctx, x); err != nil {
 		return err
 	}
 	p := *x.plan
@@ -32,13 +32,14 @@ func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scena
 	return err
 }
 
-// ReadCompose reads a Compose project for this module's 'chaos init', even if it lacks its .env.
+// ReadCompose reads a Compose project for 'chaos init'. It works even if the project's .env file is missing.
 func ReadCompose(ctx context.Context, paths, profiles []string, text []byte) (*compose.Source, error) {
 	return compose.Preview(ctx, paths, profiles, text)
 }
 
-// withServices adds the services of a plan's Compose project to its applications.
-func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project, error) {
+// withComposeServices returns p with the services of its Compose project added as applications, and that project. The
+// project is nil if p has none.
+func withComposeServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project, error) {
 	if p.App == nil || p.App.Compose == nil {
 		return p, nil, nil
 	}
@@ -53,12 +54,13 @@ func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project
 	return p, project, p.Check()
 }
 
-func (s *session) buildProject(ctx context.Context, x *Experiment) error {
+// buildComposeImages builds the images of the experiment's Compose project, if it has one.
+func (s *session) buildComposeImages(ctx context.Context, x *Experiment) error {
 	if x.project == nil {
 		return nil
 	}
 	opts := s.buildOptions()
-	opts.Race = false // it needs a C library
+	opts.Race = false // the race detector needs a C library
 	pause, err := program.Pause(ctx, opts)
 	if err != nil {
 		return err

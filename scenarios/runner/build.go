@@ -18,7 +18,7 @@ import (
 
 // buildOptions are those for programs of the backend.
 func (s *session) buildOptions() program.Options {
-	return program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS, Race: s.opts.Race, Log: lines(s.note)}
+	return program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS, Race: s.opts.Race, Log: noteWriter(s.note)}
 }
 
 // server builds a server as an experiment or --sut names it.

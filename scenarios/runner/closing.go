@@ -10,14 +10,15 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
-// closingField is how many characters a field of the closing has, so that all fit on the last screen. A fix may name
-// several known bugs.
-const closingField, closingFix = 240, 600
+// Maximum lengths, in characters, of the fields in the closing summary, which should fit on one screen. The fix gets
+// more room because it may name several known bugs.
+const maxClosingField, maxClosingFix = 240, 600
 
-// closingLines is how many lines of output the closing has, and how many consequences.
-const closingLines = 3
+// maxClosingLines limits both the application output lines and the consequences in the closing summary.
+const maxClosingLines = 3
 
-// printClosing repeats the cause of the gravest failure of the run, whose diagnosis may have scrolled away.
+// printClosing ends the output with a summary of the run's most severe failure, because the full diagnosis may have
+// scrolled off the screen.
 func (s *session) printClosing(proofs []reports.Proof) {
 	p, failed := reports.Gravest(proofs)
 	if !failed {
@@ -25,36 +26,37 @@ func (s *session) printClosing(proofs []reports.Proof) {
 	}
 	failures := p.Failures()
 	d := failures[0]
-	upTo := func(length int, label, value string) {
+	printUpTo := func(length int, label, value string) {
 		if value != "" {
 			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), length))
 		}
 	}
-	field := func(label, value string) { upTo(closingField, label, value) }
+	printField := func(label, value string) { printUpTo(maxClosingField, label, value) }
 	_, _ = fmt.Fprintln(s.out)
 	say(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+d.Claim+":"))
-	field("What", d.Observed)
+	printField("What", d.Observed)
 	if len(d.Evidence) > 0 && !strings.Contains(d.Observed, d.Evidence[0].Text) {
-		field("Where", d.Evidence[0].Text)
+		printField("Where", d.Evidence[0].Text)
 	}
-	for _, line := range d.Output[max(0, len(d.Output)-closingLines):] {
-		field("Output", line)
+	for _, line := range d.Output[max(0, len(d.Output)-maxClosingLines):] {
+		printField("Output", line)
 	}
-	field("Fault", d.Fault)
-	for _, next := range failures[1:min(len(failures), 1+closingLines)] {
+	printField("Fault", d.Fault)
+	for _, next := range failures[1:min(len(failures), 1+maxClosingLines)] {
 		if next.Follows != "" && next.Follows == d.Claim {
-			field("Led to", next.Claim+": "+next.Observed)
+			printField("Led to", next.Claim+": "+next.Observed)
 		}
 	}
-	upTo(closingFix, "Fix", d.Fix)
+	printUpTo(maxClosingFix, "Fix", d.Fix)
 	if next := s.nextCommand(p); next != "" {
-		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // on one line, to be copied
+		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // not wrapped, so it can be copied
 	}
 	_, _ = fmt.Fprintln(s.out)
 }
 
-// nextCommand finds the faults that a failure needs, if the record does not show its cause. Otherwise it repeats the
-// run, to try the fix.
+// nextCommand suggests what to run after the failed proof p. If the scenario had faults and the diagnosis offers no
+// fix, it suggests 'chaos shrink', which is available for files and for random faults. Otherwise it returns the command
+// that reruns the scenario.
 func (s *session) nextCommand(p reports.Proof) string {
 	o := *s.opts
 	o.Backend = p.Evidence.Env.Backend
@@ -68,10 +70,11 @@ func (s *session) nextCommand(p reports.Proof) string {
 	return p.Evidence.Command
 }
 
-// fileArguments name a file, and the server that replaces its own.
+// fileArguments are the command-line arguments of a file run: the file's path, and the server that overrides the one
+// named in the file, if any.
 type fileArguments struct{ path, server string }
 
-// String is for 'chaos shrink'.
+// String formats the arguments for 'chaos shrink'.
 func (f fileArguments) String() string {
 	if f.server == "" {
 		return plan.Quoted(f.path)

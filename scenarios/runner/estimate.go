@@ -9,31 +9,37 @@ import (
 	"github.com/unibus/unibus/scenarios/suite"
 )
 
+// This file estimates the remaining time of a run. Each scenario declares its expected duration, which is called its
+// work here. Exclusive scenarios run one at a time, so their work adds up. The other scenarios run in parallel, so
+// their work is divided by a pace: the seconds of work completed per second of wall time. The pace starts at a default,
+// and moves towards the measured value as the run proceeds.
+
 const (
-	// usualPerCore is how many seconds of expected work a core gets done in a second, with the waits in the queue.
-	usualPerCore = 1.1
-	// trustAfter is when the measured pace counts as much as the usual one. The first scenarios mostly wait.
-	trustAfter = 10 * time.Minute
+	// defaultPacePerCore is the seconds of work that one core completes per second, including waits in the queue.
+	defaultPacePerCore = 1.1
+	// defaultPaceWeight is the measuring time after which the measured pace weighs as much as the default pace. An
+	// early measurement is misleading, because the first scenarios mostly wait.
+	defaultPaceWeight = 10 * time.Minute
 )
 
-// An estimate tells how long a run still takes. Scenarios that have the machine to themselves take their expected
-// time. The others share it, at a pace that is measured.
+// An estimate tracks the progress of a run's scenarios to predict the remaining time.
 type estimate struct {
-	simulated bool    // all share the machine, and there is no usual pace
-	usual     float64 // expected seconds that pass in a second
+	simulated bool    // no scenario is exclusive, and only the measured pace counts
+	usual     float64 // seconds of work per second, assumed before any measurement
 
-	shared, worked time.Duration // the time in which scenarios have shared the machine, and their progress
-	left           map[string]*workLeft
-	at             time.Time
+	shared, worked time.Duration        // wall time with parallel scenarios running; their completed work
+	left           map[string]*workLeft // by scenario name
+	at             time.Time            // time of the last call to observe
 }
 
+// workLeft is the state of one scenario.
 type workLeft struct {
 	time           time.Duration
 	alone, running bool
 }
 
 func newEstimate(list []engine.Scenario, procs, cores int, simulated bool) *estimate {
-	e := &estimate{simulated: simulated, usual: min(float64(procs), usualPerCore*float64(cores)),
+	e := &estimate{simulated: simulated, usual: min(float64(procs), defaultPacePerCore*float64(cores)),
 		left: map[string]*workLeft{}}
 	for _, s := range list {
 		alone := s.Alone || label.IsTimed(s)
@@ -42,17 +48,17 @@ func newEstimate(list []engine.Scenario, procs, cores int, simulated bool) *esti
 	return e
 }
 
-// observe takes the progress of a scenario.
+// observe credits the time since the last call to all running scenarios, and then applies the progress report p.
 func (e *estimate) observe(p engine.Progress, now time.Time) {
-	passed, sharing := now.Sub(e.at), false
+	elapsed, parallelRunning := now.Sub(e.at), false
 	for _, w := range e.left {
 		if w.running {
-			e.advance(w, passed)
-			sharing = sharing || !w.alone
+			e.advance(w, elapsed)
+			parallelRunning = parallelRunning || !w.alone
 		}
 	}
-	if e.at = now; sharing {
-		e.shared += passed
+	if e.at = now; parallelRunning {
+		e.shared += elapsed
 	}
 	if w := e.left[p.Scenario]; w != nil {
 		if w.running = p.Done == "" && !strings.HasPrefix(p.Phase, suite.Queued); p.Done != "" {
@@ -61,6 +67,7 @@ func (e *estimate) observe(p engine.Progress, now time.Time) {
 	}
 }
 
+// advance marks up to by of w's work as completed.
 func (e *estimate) advance(w *workLeft, by time.Duration) {
 	by = min(by, w.time)
 	if w.time -= by; !w.alone {
@@ -68,7 +75,7 @@ func (e *estimate) advance(w *workLeft, by time.Duration) {
 	}
 }
 
-// remaining returns 0 if it is unknown.
+// remaining returns the estimated time until the run ends, or 0 if there is no estimate yet.
 func (e *estimate) remaining() time.Duration {
 	var alone, shared, longest time.Duration
 	for _, w := range e.left {
@@ -78,7 +85,7 @@ func (e *estimate) remaining() time.Duration {
 			shared, longest = shared+w.time, max(longest, w.time)
 		}
 	}
-	prior := trustAfter
+	prior := defaultPaceWeight
 	if e.simulated {
 		prior, longest = 0, 0
 	}

@@ -12,10 +12,11 @@ import (
 	"github.com/unibus/unibus/scenarios/simulated"
 )
 
-// execute runs the scenarios in this process. A scenario that failed is not an error: its proof says so.
+// execute runs the scenarios in this process, and then reruns those during which the machine stalled. A failed scenario
+// is not an error; the failure is in its proof.
 func (s *session) execute(ctx context.Context) error {
 	began, procs := time.Now(), s.opts.Procs
-	simulator, err := executor.Simulator(ctx, s.cfg, lines(s.note))
+	simulator, err := executor.Simulator(ctx, s.cfg, noteWriter(s.note))
 	if err != nil {
 		return err
 	}
@@ -28,11 +29,11 @@ func (s *session) execute(ctx context.Context) error {
 	x := s.executor(simulator)
 	x.Command = s.commandWithoutMake
 	runErr := Parallel(ctx, procs, s.list, func(sc engine.Scenario) error {
-		one := x
-		if own, ok := s.own[sc.Name]; ok {
-			one.Experiment = own.job()
+		scenarioExecutor := x
+		if regression, ok := s.own[sc.Name]; ok {
+			scenarioExecutor.Experiment = regression.job()
 		}
-		_, err := one.Run(ctx, sc, display.show)
+		_, err := scenarioExecutor.Run(ctx, sc, display.show)
 		return err
 	})
 	_, err = x.RepeatStalled(ctx, display.show)
@@ -47,10 +48,10 @@ func (x Experiment) job() simulated.Job {
 	return simulated.Job{Experiment: x.File, Files: x.Files, Apps: x.machines}
 }
 
-// lines is a writer that makes a note of each write.
-type lines func(format string, a ...any)
+// noteWriter adapts a function that prints notes to [io.Writer]. Each write becomes one note.
+type noteWriter func(format string, a ...any)
 
-func (l lines) Write(p []byte) (int, error) {
+func (l noteWriter) Write(p []byte) (int, error) {
 	l("%s", strings.TrimRight(string(p), "\n"))
 	return len(p), nil
 }

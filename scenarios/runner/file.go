@@ -19,8 +19,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
-// server unless it is "". Mistakes in an experiment are an [*experiment.Problems].
+// RunFile runs the file at path, which holds an experiment, a JSON plan, or a finding saved by exploration. A non-empty
+// Options.SUT overrides the server named in the file. Mistakes in an experiment are returned as an
+// [*experiment.Problems].
 func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
 	o.file = fileArguments{path, o.SUT}
 	defer func() { o.file = fileArguments{} }()
@@ -34,47 +35,49 @@ func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error 
 	return err
 }
 
-// run runs the plan. Of a finding it also says whether it fails as the explored run did.
+// run runs the file's plan. For a finding, it also prints whether the run reproduced the finding.
 func (f planFile) run(ctx context.Context, o *Options, out io.Writer) error {
 	proofs, err := runPlan(ctx, o, out, f.plan, f.notes)
 	if f.finding != nil && len(proofs) > 0 && !o.JSON {
 		bundle := os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario))
-		say(out, "", verdictOn(*f.finding, proofs[0], bundle, f.path))
+		say(out, "", reproductionVerdict(*f.finding, proofs[0], bundle, f.path))
 	}
 	return f.locate(err)
 }
 
-// RunPlan is [RunFile] for a plan, and also returns its proof.
+// RunPlan is like [RunFile] for a plan in memory, and also returns the proof.
 func RunPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan) ([]reports.Proof, error) {
 	return runPlan(ctx, o, out, p, p.LeftOut)
 }
 
+// runPlan runs p with the seed in o, or with p's seed if o has none. It stores the seed that was used in o.
 func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes []string) ([]reports.Proof, error) {
 	x, err := newExperiment(ctx, o, p, notes)
 	if err != nil {
 		return nil, err
 	}
-	own := *o
-	if !own.Seeded && p.Seed != nil {
-		own.Seed, own.Seeded = *p.Seed, true
+	runOpts := *o
+	if !runOpts.Seeded && p.Seed != nil {
+		runOpts.Seed, runOpts.Seeded = *p.Seed, true
 	}
-	proofs, err := runExperiment(ctx, &own, out, x)
-	o.Seed, o.Seeded = own.Seed, own.Seeded
+	proofs, err := runExperiment(ctx, &runOpts, out, x)
+	o.Seed, o.Seeded = runOpts.Seed, runOpts.Seeded
 	return proofs, err
 }
 
-// newExperiment checks a plan, and fits it to the server and the backend of the options.
+// newExperiment validates p and adapts it to the server and backend in o.
 func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string) (Experiment, error) {
 	p, err := planfile.WithServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
 	if err := cmp.Or(err, p.Check()); err != nil {
 		return Experiment{}, err
 	}
 	if Simulated(o.Backend) {
-		if alone := p.WithoutProject(); alone.LacksApp && alone.Check() == nil { // or its steps need the project
-			p, notes = alone, append(notes, app.ProjectNotSimulated)
+
+		if bare := p.WithoutProject(); bare.LacksApp && bare.Check() == nil { // or its steps need the project
+			p, notes = bare, append(notes, app.ProjectNotSimulated)
 		}
 	}
-	p, project, err := withServices(ctx, p)
+	p, project, err := withComposeServices(ctx, p)
 	if err != nil {
 		return Experiment{}, err
 	}
@@ -91,21 +94,22 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 	return x, nil
 }
 
-// playable returns the steps of an experiment that a backend cannot play.
+// playable returns an error that lists the experiment's steps which the named backend cannot run, and suggests other
+// backends. It returns nil if the backend can run all steps.
 func (x Experiment) playable(name string) error {
 	if x.plan == nil {
 		return nil
 	}
 	return x.plan.Playable(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
-		var able []string
+		var capable []string
 		for _, other := range backend.All() {
 			if other.Missing().Missing(needs...) == "" && (!other.Simulated || x.File != nil) {
-				able = append(able, other.Name)
+				capable = append(capable, other.Name)
 			}
 		}
-		if len(able) == 0 {
+		if len(capable) == 0 {
 			return "no other backend can here"
 		}
-		return "use --backend " + strings.Join(able, " or ")
+		return "use --backend " + strings.Join(capable, " or ")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
+// readFinding reads a finding, which is a failure saved by exploration, and returns the plan that replays it.
 func readFinding(path string) (explore.Finding, plan.Plan, error) {
 	f, err := explore.ReadFinding(path)
 	if err != nil {
@@ -20,7 +21,9 @@ func readFinding(path string) (explore.Finding, plan.Plan, error) {
 	return f, p, err
 }
 
-func verdictOn(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {
+// reproductionVerdict returns a message that says whether the run with proof p reproduced finding f. bundle is that
+// run's bundle, and path is the finding's file.
+func reproductionVerdict(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {
 	what := fmt.Sprintf("The finding %s, on the backend %s:", f.Name(), p.Evidence.Env.Backend)
 	switch claims := f.ShownBy(p); {
 	case len(claims) > 0 && !f.LoggedIn(bundle):

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
+// countFounding returns the number of core scenarios in list.
 func countFounding(list []engine.Scenario) (n int) {
 	for _, s := range list {
 		if label.IsFounding(s) {
@@ -20,9 +21,14 @@ func countFounding(list []engine.Scenario) (n int) {
 	return n
 }
 
-// sortByStart puts the founding families first, so that their verdict is known early. Of these, the timed
-// ones lead: they have ended before any other family adds its traffic. The Go tests follow. Otherwise the longest
-// scenario is first: the last one to end decides how long the run takes.
+// sortByStart sorts scenarios into the order in which they start:
+//
+//   - Timed core scenarios, so that they finish before other scenarios add load to the machine.
+//   - The other core scenarios, so that their verdict is known early.
+//   - The Go tests.
+//   - All other scenarios.
+//
+// Within each group the longest scenario starts first, because the last one to end determines the run's duration.
 func sortByStart(list []engine.Scenario) {
 	rank := func(s engine.Scenario) int {
 		switch {
@@ -38,7 +44,8 @@ func sortByStart(list []engine.Scenario) {
 	slices.SortStableFunc(list, func(a, b engine.Scenario) int { return cmp.Or(rank(a)-rank(b), b.Seconds-a.Seconds) })
 }
 
-// display returns the display of the run. It sums up the founding families as soon as they have finished.
+// display returns the run's progress display. The display prints a summary of the core scenarios as soon as they have
+// finished, and interrupts the run at the first failure if --fail-fast is set.
 func (s *session) display() *display {
 	pending := s.pending()
 	d := newDisplay(s.out, s.opts.JSON, s.began, pending)

@@ -21,7 +21,7 @@ func Harness(version string) reports.Build {
 	return reports.Build{Kind: "chaos", Version: version, Digest: harnessDigest()}
 }
 
-// harnessDigest is "" if the program cannot be read.
+// harnessDigest returns the digest described at [Harness], or "" if the program cannot be read.
 var harnessDigest = sync.OnceValue(func() string {
 	if source := program.Contained(); source != nil {
 		return sourceDigest(source, runtime.Version()+" "+runtime.GOOS+"/"+runtime.GOARCH)

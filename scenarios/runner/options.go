@@ -1,7 +1,21 @@
-// Package runner runs scenarios from the choice of a backend to the report. [Run] does all of it:
+// Package runner carries out a run of the chaos harness: it chooses a backend, builds the programs, runs the selected
+// scenarios and writes the report. [Run] does all of it:
 //
 //	sweep ── build ──┬── docker, process: suite (Ginkgo, parallel processes) ──┬── report, status
 //	                 └── simulation: this process ──────────────────────────────┘
+//
+// The sweep removes what dead runs left behind. [RunFile] runs a user's file instead of built-in scenarios, [Resume]
+// continues an unfinished run, [Soak] runs many seeds, and [Shrink] minimizes a failing plan.
+//
+// The package uses these terms:
+//
+//   - A scenario is one test of a cluster under faults. The catalogue is the set of built-in scenarios. The core
+//     scenarios, which have the label "founding", start first.
+//   - An experiment is a scenario that a user describes in a file. A plan lists the steps of one scenario. A
+//     [reports.Plan] is different: it lists the scenarios of a run.
+//   - A claim is a property that a scenario checks. A proof holds the verdicts of a scenario's claims, and a bundle is
+//     the folder with the proof and its evidence.
+//   - The gate (package reports/gate) decides from the bundles whether a build may be deployed.
 //
 // Only one run at a time writes to an output folder: see [Lock].
 package runner

@@ -46,7 +46,7 @@ func Lock(dir string) (*os.File, error) {
 var errLocked = errors.New("another run writes to")
 
 // lockAfterKill is [Lock] that waits for the processes of a killed run, which still remove their clusters.
-func lockAfterKill(ctx context.Context, dir string, note lines) (f *os.File, err error) {
+func lockAfterKill(ctx context.Context, dir string, note noteWriter) (f *os.File, err error) {
 	ctx, cancel := context.WithTimeout(ctx, childGrace)
 	defer cancel()
 	announce := sync.OnceFunc(func() { note("waiting until a killed run has removed its clusters") })

@@ -18,62 +18,67 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
-// maxOwn limits the folder of a user's regressions. Each takes a cluster.
-const maxOwn = 200
+// This file runs user regressions: the experiments and plans in the folder given by --regressions. Each file becomes a
+// scenario named "own-" plus the file name without its extension. It is part of the same run as the built-in scenarios,
+// and uses that run's build and seed.
 
-func isOwn(sc engine.Scenario) bool { return sc.Family == regressions.OwnFamily }
+// maxUserRegressions limits the number of files in the folder, because each one starts a cluster.
+const maxUserRegressions = 200
 
-// selected returns the scenarios that the options name. All of the user's regressions are among them, unless the
-// options name some.
+func isUserRegression(sc engine.Scenario) bool { return sc.Family == regressions.OwnFamily }
+
+// selected returns the scenarios to run. If Options.Scenarios selects only built-in scenarios, all user regressions are
+// added. If it also names user regressions, only the named ones are included.
 func (s *session) selected() ([]engine.Scenario, error) {
-	var own []engine.Scenario
+	var user []engine.Scenario
 	for _, name := range slices.Sorted(maps.Keys(s.own)) {
-		own = append(own, s.own[name].Scenario)
+		user = append(user, s.own[name].Scenario)
 	}
 	o := s.opts
 	if list, err := scenarios.Select(scenarios.All(), o.Scenarios, o.Full); err == nil {
-		return slices.Concat(list, own), nil
+		return slices.Concat(list, user), nil
 	}
-	return scenarios.Select(slices.Concat(scenarios.All(), own), o.Scenarios, o.Full)
+	return scenarios.Select(slices.Concat(scenarios.All(), user), o.Scenarios, o.Full)
 }
 
-// readOwn reads the folder Options.Regressions. Each file of JSON or YAML in it must be able to run.
-func (s *session) readOwn(ctx context.Context) error {
+// readUserRegressions loads the folder Options.Regressions. Any JSON or YAML file in it that cannot run is an error.
+func (s *session) readUserRegressions(ctx context.Context) error {
 	dir := s.opts.Regressions
 	if dir == "" {
 		return nil
 	}
-	all, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
-	var files, others []string
-	for _, f := range all {
+	var files, ignored []string
+	for _, f := range entries {
 		switch name := f.Name(); {
 		case strings.HasPrefix(name, "."):
 		case !f.IsDir() && slices.Contains([]string{".json", ".yaml", ".yml"}, strings.ToLower(filepath.Ext(name))):
 			files = append(files, name)
 		default:
-			others = append(others, name)
+			ignored = append(ignored, name)
 		}
 	}
-	if len(files) == 0 || len(files) > maxOwn {
-		return fmt.Errorf("%s has %d files of JSON or YAML; it must have 1 to %d", dir, len(files), maxOwn)
+	if len(files) == 0 || len(files) > maxUserRegressions {
+		return fmt.Errorf("%s has %d files of JSON or YAML; it must have 1 to %d", dir, len(files), maxUserRegressions)
 	}
 	s.own = map[string]Experiment{}
 	for _, file := range files {
-		if err := s.addOwn(ctx, filepath.Join(dir, file)); err != nil {
+		if err := s.addUserRegression(ctx, filepath.Join(dir, file)); err != nil {
 			return err
 		}
 	}
 	s.note("the files in %s get the build and the seed of this run, in place of their own", dir)
-	if len(others) > 0 {
-		s.note("not run, because they are no files of JSON or YAML: %s", reports.OneLine(strings.Join(others, ", ")))
+	if len(ignored) > 0 {
+		s.note("not run, because they are no files of JSON or YAML: %s", reports.OneLine(strings.Join(ignored, ", ")))
 	}
 	return nil
 }
 
-func (s *session) addOwn(ctx context.Context, path string) error {
+// addUserRegression loads the file at path as a scenario.
+func (s *session) addUserRegression(ctx context.Context, path string) error {
 	f, err := readPlanFile(ctx, path, s.opts.SUT)
 	if err != nil {
 		return err
@@ -91,11 +96,12 @@ func (s *session) addOwn(ctx context.Context, path string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.own[p.Name], s.ownFiles = x, append(s.ownFiles, path)
+	s.own[p.Name], s.regressionFiles = x, append(s.regressionFiles, path)
 	return nil
 }
 
-// isBlank reports whether an experiment runs as an empty file does. A part without a line is a default.
+// isBlank reports whether an experiment is equivalent to an empty file. A section whose Line is 0 was not written by
+// the user, but filled in as a default.
 func isBlank(f *experiment.File) bool {
 	hasFaults := len(f.Faults) > 0 || f.Random != nil || f.Script != nil
 	hasSetup := f.Cluster.Line > 0 || len(f.Objects) > 0
@@ -103,10 +109,10 @@ func isBlank(f *experiment.File) bool {
 	return !hasFaults && !hasSetup && !hasClients
 }
 
-// buildOwn builds the applications of the user's regressions.
-func (s *session) buildOwn(ctx context.Context) error {
+// buildUserRegressions checks that the backend can run each selected user regression, and builds its applications.
+func (s *session) buildUserRegressions(ctx context.Context) error {
 	for i, sc := range s.list {
-		if !isOwn(sc) {
+		if !isUserRegression(sc) {
 			continue
 		}
 		x := s.own[sc.Name]
@@ -124,25 +130,26 @@ func (s *session) buildOwn(ctx context.Context) error {
 	return nil
 }
 
-// suiteThenOwn runs the catalogue's scenarios, and then in this process the user's, which the suite does not know.
-func (s *session) suiteThenOwn(ctx context.Context) (err error) {
+// runAllScenarios runs the built-in scenarios and then the user regressions. User regressions run in this process,
+// because the Ginkgo suite knows only the built-in scenarios.
+func (s *session) runAllScenarios(ctx context.Context) (err error) {
 	ctx, s.interrupt = context.WithCancelCause(ctx)
 	defer s.interrupt(nil)
-	catalogue, own := *s, *s
-	catalogue.list = slices.DeleteFunc(slices.Clone(s.list), isOwn)
-	own.list = slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool { return !isOwn(sc) })
-	own.cfg.Scenarios = nil
+	catalogue, user := *s, *s
+	catalogue.list = slices.DeleteFunc(slices.Clone(s.list), isUserRegression)
+	user.list = slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool { return !isUserRegression(sc) })
+	user.cfg.Scenarios = nil
 	if len(catalogue.list) > 0 {
 		err = catalogue.suite(ctx)
 	}
-	if len(own.list) > 0 && ctx.Err() == nil {
-		err = errors.Join(err, own.execute(ctx))
+	if len(user.list) > 0 && ctx.Err() == nil {
+		err = errors.Join(err, user.execute(ctx))
 	}
 	return err
 }
 
-// ownFolder is the part of a command that names Options.Regressions.
-func (s *session) ownFolder(flag string) string {
+// regressionsArgument returns flag followed by the quoted Options.Regressions, or "" if that option is not set.
+func (s *session) regressionsArgument(flag string) string {
 	if s.opts.Regressions == "" {
 		return ""
 	}

@@ -12,16 +12,17 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/run/planfile"
 )
 
-// A planFile is an experiment, a finding of exploration, or a plan as JSON.
+// A planFile is a loaded file that can be run: an experiment, a finding saved by exploration, or a JSON plan.
 type planFile struct {
 	path  string
 	plan  plan.Plan
 	notes []string // what the plan leaves out or changes
 
-	experiment *experiment.File // nil for another kind
-	finding    *explore.Finding // nil for another kind
+	experiment *experiment.File // nil unless the file is an experiment
+	finding    *explore.Finding // nil unless the file is a finding
 }
 
+// readPlanFile detects the kind of the file at path and loads it.
 func readPlanFile(ctx context.Context, path, server string) (planFile, error) {
 	if explore.IsFinding(path) {
 		found, p, err := readFinding(path)
@@ -40,7 +41,7 @@ func readPlanFile(ctx context.Context, path, server string) (planFile, error) {
 	return planFile{path: path, plan: x.Plan(), notes: x.Notes(), experiment: x}, nil
 }
 
-// locate gives an error the line that caused it, if the file is an experiment.
+// locate adds the line number of its cause to err, if the file is an experiment.
 func (f planFile) locate(err error) error {
 	x := f.experiment
 	switch {

@@ -8,20 +8,21 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
-// DefaultProcs is how many simulated clusters may run at once. For real ones see [MachineProcs].
+// DefaultProcs is how many simulated clusters may run in parallel. For real clusters, see [MachineProcs].
 const DefaultProcs = 6
 
-// MachineProcs is how many clusters may run at once on this machine, if all are mostly idle. One under
-// load takes about half a core. Package admission queues those that do not fit.
+// MachineProcs returns how many clusters may run in parallel on this machine, assuming that they are mostly idle. A
+// cluster under load needs about half a core; package admission queues the clusters that do not fit.
 func MachineProcs() int {
-	const most = 16 // each has a network, and Docker's default address pools have about 30
-	return min(idleClustersPerCPU*runtime.GOMAXPROCS(0), most)
+	const maxClusters = 16 // each cluster needs a network, and Docker's default address pools allow about 30
+	return min(idleClustersPerCPU*runtime.GOMAXPROCS(0), maxClusters)
 }
 
 const idleClustersPerCPU = 3
 
-// BackendProcs is [MachineProcs] for the backend with a name. It is lower if the backend's container engine has
-// fewer CPUs than this host, or too little memory. engineSize describes the engine, and is "" without one.
+// BackendProcs is like [MachineProcs] for the named backend. The result is lower if the backend's container engine has
+// fewer CPUs than this host, or too little memory. engineSize describes the engine's CPUs and memory, and is "" if
+// there is no engine.
 func BackendProcs(ctx context.Context, name string) (procs int, engineSize string) {
 	return procsWithin(backend.Named(name).Size(ctx))
 }
@@ -33,7 +34,7 @@ func procsWithin(size backend.Size) (procs int, engineSize string) {
 	return min(MachineProcs(), size.Clusters(idleClustersPerCPU)), engineSize
 }
 
-// fitProcs lowers the default of --procs to what the container engine can run. Any other value is the user's choice.
+// fitProcs lowers --procs to what the container engine can run, but only if --procs has its default value.
 func (s *session) fitProcs(size backend.Size) {
 	if procs, engineSize := procsWithin(size); s.opts.Procs == MachineProcs() && procs < s.opts.Procs {
 		s.note("the container engine has only %s, so fewer clusters run in parallel", engineSize)

@@ -14,10 +14,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// A request is what a run keeps in its record, so that it can be resumed.
+// A request holds a run's options and the digests of its inputs. It is stored in [reports.Run.Request], so that
+// --resume can restore the options and detect changed inputs.
 type request struct {
 	Scenarios   string              `json:"scenarios,omitempty"`
-	File        string              `json:"file,omitempty"` // in their place
+	File        string              `json:"file,omitempty"` // set if a file runs instead of Scenarios
 	SUT         string              `json:"sut"`
 	Previous    string              `json:"previous,omitempty"`
 	Backend     string              `json:"backend"`
@@ -28,10 +29,10 @@ type request struct {
 	Random      engine.RandomFaults `json:"random"`
 	Regressions string              `json:"regressions,omitempty"`
 	Procs       int                 `json:"procs"`
-	NATS        string              `json:"nats,omitempty"` // the embedded server, if make's variable chose it
+	NATS        string              `json:"nats,omitempty"` // nats-server version, if chosen with make's NATS=
 
-	Harness string            `json:"harness"`
-	Build   string            `json:"build"`
+	Harness string            `json:"harness"`          // digest of the chaos program
+	Build   string            `json:"build"`            // digest of the binary under test
 	Inputs  map[string]string `json:"inputs,omitempty"` // digests of the user's files, by path
 }
 
@@ -50,15 +51,15 @@ func (s *session) request() request {
 	if strings.ContainsRune(r.SUT, filepath.Separator) {
 		r.SUT = absolute(r.SUT)
 	}
-	for _, path := range append([]string{r.File, r.Previous}, s.ownFiles...) {
+	for _, path := range append([]string{r.File, r.Previous}, s.regressionFiles...) {
 		if program.IsFile(path) {
-			r.Inputs[absolute(path)], _ = program.Digest(path) // the run has read it
+			r.Inputs[absolute(path)], _ = program.Digest(path) // the run has already read this file
 		}
 	}
 	return r
 }
 
-// absolute leaves alone what is no file or folder.
+// absolute returns the absolute form of path if the path exists. It returns anything else unchanged.
 func absolute(path string) string {
 	if abs, err := filepath.Abs(path); err == nil && exists(path) {
 		return abs
@@ -66,9 +67,10 @@ func absolute(path string) string {
 	return path
 }
 
-// begin frees the names of the scenarios that are to run. Earlier bundles are kept: see [reports.Run].
+// begin records the run in the output folder, and moves away earlier bundles that the run would overwrite (see
+// [reports.Run]). For a resumed run it reopens the existing record instead.
 func (s *session) begin() (err error) {
-	if err := s.checkOut(); err != nil { // once more: the builds can take minutes
+	if err := s.checkOut(); err != nil { // check again, because the builds can take minutes
 		return err
 	}
 	if s.opts.resumed != nil {
@@ -96,7 +98,8 @@ func (s *session) begin() (err error) {
 	return err
 }
 
-// info describes the run so far. The time of a part that was killed is unknown.
+// info describes the run so far. For a resumed run, the duration adds up all sessions except those that were killed,
+// whose duration is unknown.
 func (s *session) info() reports.RunInfo {
 	info := reports.RunInfo{ID: s.cfg.Plan.Run, Seed: s.cfg.Seed, Started: s.began.UTC(), Backend: s.cfg.Backend,
 		Missing: s.missing(), Command: s.command(), Shard: s.shard.String()}

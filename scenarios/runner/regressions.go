@@ -17,8 +17,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// planForGate returns the scenarios of the run, and those that a policy can demand of it. It takes the Go tests out
-// of a run that lacks their source, and measurements out of a simulated one.
+// planForGate returns the plan that is stored in each proof: the run's scenarios, and the default and regression
+// scenarios that a gate policy can require.
+//
+// It also removes scenarios that cannot run from the session: cost measurements in the simulation, and the Go tests if
+// the source of the build under test is not available.
 func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	p := reports.Plan{Run: cmp.Or(s.opts.RunID, s.cfg.RunID), Scenarios: s.planned,
 		Regressions: slices.Collect(maps.Keys(s.own)), LeftOut: map[string]string{}}
@@ -41,19 +44,21 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	if !slices.ContainsFunc(p.Regressions, isTests) {
 		return p, nil
 	}
-	why := s.withoutSource(ctx)
+	why := s.whyNoGoTests(ctx)
 	if why == nil || ctx.Err() != nil {
 		return p, ctx.Err()
 	}
 	effect := ", so the built-in gate will not pass"
-	if s.cfg.Source == "" || s.backend().Simulated { // no other build would get the tests here
+	// The gate keeps requiring the Go tests, unless they could not run here with any build.
+	if s.cfg.Source == "" || s.backend().Simulated {
 		p.Regressions, effect = slices.DeleteFunc(p.Regressions, isTests), ""
 	}
 	err := s.leaveOut(&p, regressions.Tests, effect, why)
 	return p, err
 }
 
-// leaveOut takes a scenario out of the run, which must have another.
+// leaveOut removes the named scenario from the run and records why in p. It fails if no scenario is left. effect is
+// added to the note that tells the user.
 func (s *session) leaveOut(p *reports.Plan, name, effect string, why error) error {
 	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return sc.Name == name })
 	if len(s.list) == 0 {
@@ -67,8 +72,9 @@ func (s *session) leaveOut(p *reports.Plan, name, effect string, why error) erro
 	return nil
 }
 
-// withoutSource returns why no Go test can say anything about the build, or nil.
-func (s *session) withoutSource(ctx context.Context) error {
+// whyNoGoTests returns the reason why the Go tests cannot check the build under test, or nil if they can. The tests are
+// compiled from source, so they say nothing about a binary that was built from other source.
+func (s *session) whyNoGoTests(ctx context.Context) error {
 	if s.backend().Simulated {
 		return errNoGoTests
 	}
@@ -76,23 +82,24 @@ func (s *session) withoutSource(ctx context.Context) error {
 		return errors.New("the Go tests need a folder with the source of that version")
 	}
 	if !program.IsFile(s.opts.SUT) && (s.cfg.Source != "" || exists(filepath.Join(s.opts.SUT, "go.mod"))) {
-		return nil // the run builds it from that source
+		return nil // the run builds the binary from that source
 	}
 	if s.cfg.Source == "" {
 		return fmt.Errorf("no Go test can run: %w", program.ErrNoSource)
 	}
 	if !slices.Contains(s.planned, regressions.Tests) {
-		return nil // not worth a build
+		return nil // the tests will not run, so skip the build that compares the binaries
 	}
-	if s.isOfOtherSource(ctx) {
+	if s.builtFromOtherSource(ctx) {
 		return fmt.Errorf("%w; the Go tests count only for that of 'make build'", regressions.ErrOtherSource)
 	}
 	return nil
 }
 
-// isOfOtherSource reports whether the given binary is shown not to be that of the tree. A build that fails shows
-// nothing: the scenario then stays in the run, and reports the error.
-func (s *session) isOfOtherSource(ctx context.Context) bool {
+// builtFromOtherSource reports whether the binary under test is known not to come from the source tree, by rebuilding
+// it and comparing digests. If the rebuild fails, the result is false: the Go tests then stay in the run and report the
+// error.
+func (s *session) builtFromOtherSource(ctx context.Context) bool {
 	given, err := program.File(ctx, s.kind, s.opts.SUT)
 	if err != nil {
 		return false
@@ -100,6 +107,6 @@ func (s *session) isOfOtherSource(ctx context.Context) bool {
 	if given.Embeds == "" { // such as a script that starts the daemon
 		return true
 	}
-	again, _, err := program.SourceOf(ctx, given, s.buildOptions())
-	return err == nil && again.Digest != given.Digest
+	rebuilt, _, err := program.SourceOf(ctx, given, s.buildOptions())
+	return err == nil && rebuilt.Digest != given.Digest
 }

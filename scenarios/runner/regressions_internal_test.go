@@ -28,7 +28,7 @@ func withRegressions(t *testing.T, o Options, files map[string]string) (*session
 	o.Procs = 1
 	s := newSession(&o, io.Discard)
 	s.cfg.Backend = o.Backend
-	if err := s.readOwn(t.Context()); err != nil {
+	if err := s.readUserRegressions(t.Context()); err != nil {
 		return nil, err
 	}
 	return s, s.check()

@@ -27,7 +27,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 	idxErr := reports.WriteIndex(s.cfg.OutDir, info)
 	result, resume := verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr)), ""
 	if result != nil {
-		resume = s.goOn()
+		resume = s.resumeHint()
 	}
 	if s.opts.JSON {
 		if err := json.NewEncoder(s.out).Encode(map[string]any{"run": info, "proofs": s.summary(proofs),
@@ -83,7 +83,7 @@ func (s *session) command() string {
 		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env, Build: s.cfg.Build.Build})
 	}
 	if s.cfg.Source == "" || s.opts.Race || s.opts.FileSystem != "" {
-		return s.commandWithoutMake(s.opts.Scenarios) + s.ownFolder(" --regressions ")
+		return s.commandWithoutMake(s.opts.Scenarios) + s.regressionsArgument(" --regressions ")
 	}
 	c := fmt.Sprintf("make chaos SEED=%d", s.cfg.Seed)
 	if s.named {
@@ -98,7 +98,7 @@ func (s *session) command() string {
 	if s.opts.Full {
 		c += " FULL=1"
 	}
-	return c + s.ownFolder(" REGRESSIONS=") + " BACKEND=" + s.usedBackend()
+	return c + s.regressionsArgument(" REGRESSIONS=") + " BACKEND=" + s.usedBackend()
 }
 
 // usedBackend is the backend that repeats the run. Only "auto" moves some scenarios to processes again.
@@ -225,7 +225,8 @@ func (s *session) required(names []string) []string {
 	}
 	var out []string
 	for _, sc := range s.list {
-		if slices.Contains(names, sc.Name) && (slices.Contains(scenarios.RequiredFamilies, sc.Family) || isOwn(sc)) {
+		if slices.Contains(names, sc.Name) && (slices.Contains(scenarios.RequiredFamilies, sc.Family) ||
+			isUserRegression(sc)) {
 			out = append(out, sc.Name)
 		}
 	}

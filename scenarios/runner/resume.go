@@ -18,20 +18,25 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
-// A resumption is the run that a session goes on with.
+// This file implements 'chaos run --resume'. The gate treats a resumed run as one run, so the remaining scenarios must
+// run under the original conditions. The options are restored from the stored [request]. Resuming is refused if the
+// harness, the binary under test, an input file or the list of planned scenarios has changed.
+
+// A resumption identifies the earlier run that a session continues.
 type resumption struct {
 	run   reports.Run
-	asked request
-	lock  *os.File // of the output folder
+	asked request  // the options with which the run began
+	lock  *os.File // the output folder's lock
 	// allShards means that the user named no shard. The session then resumes every shard that shares the folder.
 	allShards bool
 }
 
-// Resume goes on with the newest run in Options.Out, or with the one of Options.RunID. It runs what is missing, was
-// interrupted or could not run, and repeats an inconclusive scenario once. A failure stays.
+// Resume continues the newest run in Options.Out, or the run with Options.RunID. It runs the scenarios that are
+// missing, were interrupted or could not run, and reruns an inconclusive scenario once. A failed scenario is not rerun.
 //
-// Options with their zero value come from the run's record. Others must agree with it, but SUT may be any name of the
-// same binary. The result is that of [Run], without proofs for a file.
+// Options that have their zero value are restored from the stored run. Other options must match the stored run, except
+// that SUT may name the same binary in another way, and Procs may differ. The results are the same as for [Run], but no
+// proofs are returned if the run was of a file.
 func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, err error) {
 	if !exists(filepath.Join(o.Out, reports.RunsFolder)) {
 		return nil, errNoRun(o.Out)
@@ -40,24 +45,25 @@ func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, 
 	if r.lock, err = lockAfterKill(ctx, o.Out, o.Notes(out)); err != nil {
 		return nil, err
 	}
-	defer func() { _ = r.lock.Close() }() // the session may have done so
+	defer func() { _ = r.lock.Close() }() // the session may already have closed it
 	if err := r.find(o); err != nil {
 		return nil, err
 	}
-	own := *o
-	if err := r.restore(&own); err != nil {
+	restored := *o
+	if err := r.restore(&restored); err != nil {
 		return nil, err
 	}
 	if r.asked.File != "" {
-		return nil, RunFile(ctx, &own, out, r.asked.File)
+		return nil, RunFile(ctx, &restored, out, r.asked.File)
 	}
-	return Run(ctx, &own, out)
+	return Run(ctx, &restored, out)
 }
 
 func errNoRun(dir string) error {
 	return fmt.Errorf("--resume: %s has no such run to go on with; start one without --resume", dir)
 }
 
+// find loads the run to resume, and checks that the same chaos program began it.
 func (r *resumption) find(o *Options) error {
 	runs, err := reports.Runs(o.Out)
 	if err != nil {
@@ -74,15 +80,16 @@ func (r *resumption) find(o *Options) error {
 	return sameDigest("chaos", r.asked.Harness, Harness(o.Version).Digest)
 }
 
-func sameDigest(what, was, is string) error {
-	if was == is {
+// sameDigest returns an error if the digest of what has changed since the run began.
+func sameDigest(what, recorded, current string) error {
+	if recorded == current {
 		return nil
 	}
 	return fmt.Errorf("--resume: the run began with another %s (%s, not %s); start a new run without --resume", what,
-		short(cmp.Or(was, "none")), short(cmp.Or(is, "none")))
+		short(cmp.Or(recorded, "none")), short(cmp.Or(current, "none")))
 }
 
-// restore gives the options the values of the run.
+// restore sets o to the options of the stored run. It fails if the user gave a conflicting option.
 func (r *resumption) restore(o *Options) error {
 	was, info := r.asked, r.run.Info
 	shard, err := ParseShard(o.Shard, os.Getenv)
@@ -93,11 +100,11 @@ func (r *resumption) restore(o *Options) error {
 		o.Backend = ""
 	}
 	seed, random := "", o.Random.Flags()
-	if o.Seeded { // 0 is a seed too
+	if o.Seeded { // 0 is a valid seed
 		seed = fmt.Sprint(o.Seed)
 	}
 	r.allShards = shard.Count == 0
-	if strings.HasSuffix(info.Shard, fmt.Sprint("/", shard.Count)) { // the record names only the last shard to begin
+	if strings.HasSuffix(info.Shard, fmt.Sprint("/", shard.Count)) { // only the shard that began last is stored
 		info.Shard = shard.String()
 	}
 	o.Shard, o.Previous, o.Regressions = shard.String(), absolute(o.Previous), absolute(o.Regressions)
@@ -118,6 +125,7 @@ func (r *resumption) restore(o *Options) error {
 	)
 }
 
+// inherit sets *given to the stored value was. It fails if *given is neither zero nor equal to was.
 func inherit[T comparable](what string, given *T, was T) error {
 	if cmp.Or(*given, was) != was {
 		return fmt.Errorf(`--resume: the run has %s "%v", not "%v"; leave that out, or start a new run`, what, was, *given)
@@ -126,7 +134,8 @@ func inherit[T comparable](what string, given *T, was T) error {
 	return nil
 }
 
-// reopen changes the folder only if the session would make the same run.
+// reopen prepares the output folder for the resumed run. It changes nothing unless the binary, the input files and the
+// planned scenarios still match the stored run.
 func (s *session) reopen() error {
 	r, now := s.opts.resumed, s.request()
 	err := sameDigest("binary under test", r.asked.Build, now.Build)
@@ -156,15 +165,16 @@ func (s *session) reopen() error {
 	return nil
 }
 
-// pending leaves out the scenarios whose bundles a resumed run keeps.
+// pending returns the scenarios that have no bundle yet. A resumed run keeps the bundles of finished scenarios.
 func (s *session) pending() []engine.Scenario {
 	return slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool {
 		return reports.IsBundle(filepath.Join(s.cfg.OutDir, sc.Name))
 	})
 }
 
-// goOn returns the command that resumes the run, or "" if that would do nothing.
-func (s *session) goOn() string {
+// resumeHint returns the command that resumes the run, or "" if there is nothing to resume.
+func (s *session) resumeHint() string {
+
 	if runs, _ := reports.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() { // the index reports an error
 		return ResumeCommand(runs[0], s.opts.Out)
 	}

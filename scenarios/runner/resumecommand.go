@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// ResumeCommand returns the command that resumes a run of the output folder out. The command works in the current
-// directory, also if the folder has been moved since the run began. ResumeCommand returns "" if this chaos cannot
-// resume the run, because another one began it.
+// ResumeCommand returns the command that resumes a run in the output folder out. The command works from the current
+// directory, even if the folder has been moved since the run began. ResumeCommand returns "" if the run cannot be
+// resumed because a different chaos program began it.
 func ResumeCommand(run reports.Run, out string) string {
 	var asked request
 	if json.Unmarshal(run.Request, &asked) != nil || asked.Harness != Harness("").Digest {
@@ -21,8 +21,9 @@ func ResumeCommand(run reports.Run, out string) string {
 	return asked.resumeCommand(out, run.Info.ID)
 }
 
-// resumeCommand prefers make, which most users know and which applies NATS=. But make runs the clone's own bin/chaos,
-// and passes its variables to the shell without quotes. In all other cases the command calls this program directly.
+// resumeCommand prefers a make command, because most users know make and it applies NATS=. However, make runs the
+// clone's bin/chaos and passes its variables to the shell unquoted. So the command calls this program directly if this
+// program is not that bin/chaos, if an argument needs quoting, or if the run is of a file.
 func (r request) resumeCommand(out, id string) string {
 	direct := plan.Quoted(os.Args[0]) + " run --resume --out " + plan.Quoted(out) + " --run-id " + plan.Quoted(id)
 	clone, err := program.Source()

@@ -39,8 +39,8 @@ type session struct {
 	// experiment is what runs instead of scenarios of the catalogue.
 	experiment Experiment
 	// own are the files of Options.Regressions, by the names of their scenarios.
-	own      map[string]Experiment
-	ownFiles []string
+	own             map[string]Experiment
+	regressionFiles []string
 	// interrupt ends the scenarios; nil where there is only one.
 	interrupt context.CancelCauseFunc
 	// quickStart means that founding scenarios come first, and wait for no build that they do not need.
@@ -115,7 +115,7 @@ func (s *session) close() {
 
 // run does everything, and leaves the output folder locked.
 func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
-	if err := s.readOwn(ctx); err != nil {
+	if err := s.readUserRegressions(ctx); err != nil {
 		return nil, fmt.Errorf("--regressions: %w", err)
 	}
 	if err := s.check(); err != nil {
@@ -128,7 +128,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}
-	runErr := s.suiteThenOwn(ctx)
+	runErr := s.runAllScenarios(ctx)
 	s.sweepOwn(ctx)
 	return s.report(ctx, runErr, time.Since(s.began))
 }
@@ -155,7 +155,7 @@ func (s *session) check() error {
 		return fmt.Errorf("--sut: %w", err)
 	}
 	for _, sc := range list {
-		if !isOwn(sc) && !scenarios.AppliesTo(s.kind, sc) {
+		if !isUserRegression(sc) && !scenarios.AppliesTo(s.kind, sc) {
 			s.skipped = append(s.skipped, sc.Name)
 			continue
 		}
@@ -227,13 +227,13 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.build(ctx); err != nil {
 		return err
 	}
-	if err := s.buildOwn(ctx); err != nil {
+	if err := s.buildUserRegressions(ctx); err != nil {
 		return err
 	}
 	if err := s.begin(); err != nil {
 		return err
 	}
-	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isOwn) {
+	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isUserRegression) {
 		s.cfg.Scenarios = append(s.cfg.Scenarios, sc.Name)
 	}
 	return nil

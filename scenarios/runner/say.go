@@ -8,13 +8,14 @@ import (
 	format "github.com/unibus/unibus/reports/text"
 )
 
-// say prints lines behind a prefix, in the width of the output.
+// say prints lines after prefix, wrapped to the width of w.
 func say(w io.Writer, prefix, lines string) { _, _ = io.WriteString(w, wrapped(w, prefix, lines)) }
 
+// wrapped returns the text that [say] prints. Lines after the first are indented by the width of prefix.
 func wrapped(w io.Writer, prefix, lines string) (s string) {
 	columns, _ := format.Columns(w)
 	for line := range strings.SplitSeq(reports.Printable(lines), "\n") {
-		if format.Width(prefix+line) <= columns { // it may be the row of a table
+		if format.Width(prefix+line) <= columns { // keep the spacing: the line may be a table row
 			s += strings.TrimRight(prefix+line, " ") + "\n"
 		} else {
 			s += format.Wrap(prefix, line, columns)

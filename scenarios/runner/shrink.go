@@ -21,12 +21,18 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// shortestFault is where shrinking stops. Each try takes a minute, and probes need time too.
+// This file implements 'chaos shrink', which minimizes a failing plan by rerunning it with fewer or shorter faults.
+// Failures depend on timing, so each candidate plan gets several tries. A candidate counts as failing only if it fails
+// a claim that the original plan failed; otherwise the search could drift to an unrelated bug. Plans with a script are
+// handled in shrink_script.go.
+
+// shortestFault is the duration below which faults are not shortened. Each try takes about a minute, and the probes
+// that confirm a fault need time too.
 const shortestFault = time.Second
 
-// Shrink makes a failing plan smaller: that of an experiment or a plan in a file, or for "" the random
-// faults of the options. A plan fails if one of the claims that failed at first fails again, in one of
-// so many tries. The error is a [reports.StatusError] if the whole plan passes.
+// Shrink minimizes the failing experiment or plan in file. If file is "", it minimizes the random faults that the
+// options describe. Each candidate runs up to tries times, and counts as failing if a claim that failed in the original
+// plan fails again. The error is a [reports.StatusError] if the original plan does not fail.
 func Shrink(ctx context.Context, o *Options, file string, tries int, out io.Writer) error {
 	if tries < 1 {
 		return fmt.Errorf("--tries is %d; it must be at least 1", tries)
@@ -38,17 +44,18 @@ func Shrink(ctx context.Context, o *Options, file string, tries int, out io.Writ
 	return s.file(ctx, file)
 }
 
-// A shrinker tries plans, each in a folder of its own.
+// A shrinker runs candidate plans, each try in a separate output folder.
 type shrinker struct {
 	opts   *Options
 	tries  int
 	out    io.Writer
-	claims []string // that failed in the first run
-	runs   int
-	unit   string // what it removes
+	claims []string // IDs of the claims that failed in the first failing run
+	runs   int      // tries so far, of all candidates
+	unit   string   // "faults" or "steps", for messages
 }
 
-// randomFaults ends with a command, which can only leave faults out.
+// randomFaults minimizes the random-faults scenario. The result is a command with --only-faults, so faults can be
+// removed but not shortened.
 func (s *shrinker) randomFaults(ctx context.Context) error {
 	o := s.opts
 	o.Scenarios = scenarios.RandomFaults
@@ -61,18 +68,18 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 	}
 	fails := func(keep []int) (bool, error) {
 		if len(keep) == 0 {
-			return false, nil // as an option it means the whole plan
+			return false, nil // an empty OnlyFaults would select all faults
 		}
 		what := fmt.Sprintf("%d faults: %s", len(keep), commas(keep))
-		return s.fails(ctx, what, func(one *Options) ([]reports.Proof, error) {
-			one.Random.OnlyFaults = keep
-			return Run(ctx, one, io.Discard)
+		return s.fails(ctx, what, func(tryOpts *Options) ([]reports.Proof, error) {
+			tryOpts.Random.OnlyFaults = keep
+			return Run(ctx, tryOpts, io.Discard)
 		})
 	}
 	all, small := scenarios.PlanRandomFaults(kind, o.Seed, o.Random).Numbers(), *o
 	return WithLock(o.Out, func() error {
-		if bad, err := fails(all); !bad {
-			return s.passes(len(all), err)
+		if failed, err := fails(all); !failed {
+			return s.errNotFailing(len(all), err)
 		}
 		if small.Random.OnlyFaults, err = planner.Reduce(all, fails); err != nil {
 			return err
@@ -82,7 +89,7 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 	})
 }
 
-// randomCommand is what a reader types to run the random faults of the options.
+// randomCommand returns the command that runs the random faults described by o.
 func (o Options) randomCommand() string {
 	return "chaos run " + scenarios.RandomFaults + o.randomFlags()
 }
@@ -117,60 +124,63 @@ func (o Options) backendFlag() string {
 	return " --backend " + o.Backend
 }
 
+// commas formats ns as "1,2,3".
 func commas(ns []int) string { return strings.ReplaceAll(strings.Trim(fmt.Sprint(ns), "[]"), " ", ",") }
 
-// file writes the smallest plan beside the file.
+// file minimizes the plan at path and saves the result next to that file.
 func (s *shrinker) file(ctx context.Context, path string) error {
 	p, err := planfile.Read(path, s.opts.SUT)
 	if err != nil {
 		return err
 	}
-	again := "chaos shrink " + fileArguments{path, s.opts.SUT}.String() // no file has the plan of a try
-	if p = s.opts.fixed(p); p.Script != nil {
-		p.Command = again
+
+	rerunCommand := "chaos shrink " + fileArguments{path, s.opts.SUT}.String() // no file has the plan of a try
+	if p = s.opts.pinRandomChoices(p); p.Script != nil {
+		p.Command = rerunCommand
 		return WithLock(s.opts.Out, func() error { return s.script(ctx, p, path) })
 	}
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p
-		if next.Steps, next.Command = steps, again; next.Check() != nil {
+		if next.Steps, next.Command = steps, rerunCommand; next.Check() != nil {
 			return false, nil //nolint:nilerr // a step needs one that was removed
 		}
-		return s.fails(ctx, next.Story(), func(one *Options) ([]reports.Proof, error) {
-			return RunPlan(ctx, one, io.Discard, next)
+		return s.fails(ctx, next.Story(), func(tryOpts *Options) ([]reports.Proof, error) {
+			return RunPlan(ctx, tryOpts, io.Discard, next)
 		})
 	}
-	whole := len(faultLines(p.Steps))
+	total := len(faultLines(p.Steps))
 	return WithLock(s.opts.Out, func() error {
-		if bad, err := fails(p.Steps); !bad {
-			return s.passes(whole, err)
+		if failed, err := fails(p.Steps); !failed {
+			return s.errNotFailing(total, err)
 		}
 		if p.Steps, err = planner.Shrink(p.Steps, shortestFault, fails); err != nil {
 			return err
 		}
-		if p.App != nil { // a plan in JSON has none
-			return s.report(whole, faultLines(p.Steps), "leave only these faults in "+path)
+		if p.App != nil { // a JSON plan cannot hold an application
+			return s.report(total, faultLines(p.Steps), "leave only these faults in "+path)
 		}
 		run, err := s.save(p, path)
 		if err != nil {
 			return err
 		}
-		return s.report(whole, faultLines(p.Steps), run)
+		return s.report(total, faultLines(p.Steps), run)
 	})
 }
 
-// save writes a plan beside the file that it comes from, and returns the command that runs it.
+// save writes p next to path, the file that it was derived from, and returns the command that runs p.
 func (s *shrinker) save(p plan.Plan, path string) (string, error) {
 	to := strings.TrimSuffix(path, filepath.Ext(path)) + ".small.json"
 	b, err := p.JSON()
 	if err == nil {
-		err = os.WriteFile(to, b, 0o600) // it has the configuration, with its passwords
+		err = os.WriteFile(to, b, 0o600) // the configuration in the plan may contain passwords
 	}
 	return plan.RunCommand(to) + s.opts.backendFlag(), err
 }
 
-// fixed leaves nothing of a plan to the seed that would change when steps are removed. It draws the
-// random steps, and gives each fault a label, from which it has its victims.
-func (o *Options) fixed(p plan.Plan) plan.Plan {
+// pinRandomChoices returns p in a form whose remaining steps do not change when other steps are removed. It fixes the
+// seed in both p and o, and expands random steps into concrete ones. It also labels each fault: a fault's victims are
+// derived from its label, and the default label depends on the step's position.
+func (o *Options) pinRandomChoices(p plan.Plan) plan.Plan {
 	switch {
 	case o.Seeded:
 	case p.Seed != nil:
@@ -182,12 +192,13 @@ func (o *Options) fixed(p plan.Plan) plan.Plan {
 	p = p.Drawn(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
 	for i, step := range p.Steps {
 		if planner.IsFault(step) && step.Label == "" {
-			p.Steps[i].Label = fmt.Sprintf("fault-%d-%s", i+1, step.Verb) // as the engine names it
+			p.Steps[i].Label = fmt.Sprintf("fault-%d-%s", i+1, step.Verb) // the engine's default label
 		}
 	}
 	return p
 }
 
+// faultLines returns one printable line for each fault among steps.
 func faultLines(steps []engine.StepSpec) (lines []string) {
 	for _, step := range steps {
 		if planner.IsFault(step) {
@@ -197,7 +208,8 @@ func faultLines(steps []engine.StepSpec) (lines []string) {
 	return lines
 }
 
-// fails runs a plan until it fails as the first one did, at most tries times.
+// fails runs a candidate up to s.tries times, and reports whether it failed one of s.claims. The first failing run sets
+// s.claims.
 func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([]reports.Proof, error)) (bool, error) {
 	for range s.tries {
 		p, err := s.try(ctx, what, run)
@@ -218,13 +230,14 @@ func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([
 	return false, nil
 }
 
+// try runs a candidate once, prints its status and returns its proof. what describes the candidate.
 func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]reports.Proof, error)) (
 	p reports.Proof, _ error) {
 	s.runs++
-	one := *s.opts
-	one.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
+	tryOpts := *s.opts
+	tryOpts.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
 	_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
-	proofs, err := run(&one)
+	proofs, err := run(&tryOpts)
 	if ctx.Err() != nil {
 		return p, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)
 	}
@@ -232,11 +245,12 @@ func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]r
 		return p, err
 	}
 	p = proofs[0]
-	s.opts.Backend = p.Evidence.Env.Backend // for the later tries, and the command at the end
+	s.opts.Backend = p.Evidence.Env.Backend // pin it for later tries and the final command
 	_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
 	return p, nil
 }
 
+// failedClaims returns the IDs of the claims that were expected to pass but failed.
 func failedClaims(p reports.Proof) (ids []string) {
 	for _, c := range p.Claims {
 		if c.Claim.Expect == check.Pass && c.Result.Verdict == check.Fail {
@@ -246,8 +260,8 @@ func failedClaims(p reports.Proof) (ids []string) {
 	return ids
 }
 
-// passes is the error for a whole plan that did not fail.
-func (s *shrinker) passes(faults int, err error) error {
+// errNotFailing returns the error for an original plan that did not fail, or err if it is not nil.
+func (s *shrinker) errNotFailing(faults int, err error) error {
 	if err != nil {
 		return err
 	}
@@ -255,9 +269,10 @@ func (s *shrinker) passes(faults int, err error) error {
 		"reduce", faults, s.unit, s.runs)
 }
 
-func (s *shrinker) report(whole int, left []string, again string) error {
+// report prints the minimized plan. total is the original number of faults or steps.
+func (s *shrinker) report(total int, left []string, again string) error {
 	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d %s, after %d runs; failing: %s\n%s\n\n"+
-		"run it again: %s\n", len(left), whole, s.unit, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
+		"run it again: %s\n", len(left), total, s.unit, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
 		again); err != nil {
 		return fmt.Errorf("print result: %w", err)
 	}

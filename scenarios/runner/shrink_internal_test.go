@@ -49,7 +49,7 @@ func TestVerdictOnAFinding(t *testing.T) {
 		": NOT REPRODUCED":              failing("", ""),
 		": UNDECIDED":                   failing("recovery", check.CodeNotConverged),
 	} {
-		if got := verdictOn(f, p, nil, "f.json"); !strings.Contains(got, want) {
+		if got := reproductionVerdict(f, p, nil, "f.json"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
@@ -62,7 +62,7 @@ func TestAStallIsReproducedOnlyWithItsError(t *testing.T) {
 		": REPRODUCED": "stream 'BUS > S1' could not be recovered", ": UNDECIDED": "stream 'BUS > S1' is catching up",
 	} {
 		bundle := fstest.MapFS{"logs/n2/daemon.log": {Data: []byte("[1] 2030/01/01 00:00:01.5 [WRN] " + line + "\n")}}
-		if got := verdictOn(f, failing("converged", f.Code), bundle, "f.json"); !strings.Contains(got, want) {
+		if got := reproductionVerdict(f, failing("converged", f.Code), bundle, "f.json"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -16,15 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// This file shrinks a script by removing entries. An entry is the steps from one item of the experiment file.
+// This file shrinks a script by removing entries. An entry is the group of steps that one item of the experiment file
+// expands to. A want is an assertion about the reply to a step.
 //
 // The shorter script must still show the failure that its author cares about. If a want fails, that is the first
-// failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps. The
-// want must also fail with the same symptom, for example with too low a value in the same field and not with an error.
+// failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps. The want
+// must also fail with the same symptom, for example with too low a value in the same field and not with an error.
 //
 // A want can also fail for a trivial reason. Without its publishes, a script that wants ten messages fails on any
-// server. So a shorter script counts only if its wants still hold under a control, which is a change that makes the
-// wants of the whole script hold.
+// server. So a shorter script counts only if its wants still hold under a control: a change that makes the wants of the
+// whole script hold, such as using the latest server or removing the faults.
 
 // A control is a change to a plan that should make its bug disappear.
 type control struct {
@@ -32,10 +33,11 @@ type control struct {
 	apply func(plan.Plan) plan.Plan
 }
 
+// controlsOf returns the controls that are worth trying for p.
 func controlsOf(p plan.Plan) (all []control) {
 	if p.Server != program.LatestServer {
 		all = append(all, control{"on " + program.LatestServer, func(p plan.Plan) plan.Plan {
-			p, _ = planfile.WithServer(p, program.LatestServer) // nats-server takes any plan
+			p, _ = planfile.WithServer(p, program.LatestServer) // cannot fail: nats-server accepts any plan
 			return p
 		}})
 	}
@@ -49,6 +51,7 @@ func controlsOf(p plan.Plan) (all []control) {
 	return all
 }
 
+// withSteps returns p with its script's steps replaced.
 func withSteps(p plan.Plan, steps []script.Step) plan.Plan {
 	p.Script = &script.Script{Steps: steps, Prompt: p.Script.Prompt}
 	return p
@@ -67,7 +70,7 @@ func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 	r := &scriptReducer{whole: p, entries: p.Script.Entries(), tries: s.tries, out: s.out,
 		run: func(what string, p plan.Plan) (scriptResult, error) { return s.runScript(ctx, what, p) }}
 	if fails, err := r.chooseFailure(); !fails {
-		return s.passes(len(r.entries), err)
+		return s.errNotFailing(len(r.entries), err)
 	}
 	left, err := r.reduce()
 	if err != nil {
@@ -87,6 +90,7 @@ func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 	return s.report(len(r.entries), lines, run)
 }
 
+// runScript runs p once. The result is empty if the run neither passed nor failed.
 func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (result scriptResult, _ error) {
 	var out string
 	proof, err := s.try(ctx, what, func(o *Options) ([]reports.Proof, error) {
@@ -128,7 +132,7 @@ type scriptReducer struct {
 	claims    []string
 	wantEntry int    // the entry with the failing want, or noWant
 	wantStep  int    // the index of the failing step within that entry
-	symptom   string // of the failing want
+	symptom   string // how the want failed
 }
 
 // chooseFailure runs the whole script until it fails, at most tries times, and notes the failure to keep. As long as
@@ -249,7 +253,8 @@ func (r *scriptReducer) planOf(kept []int) (p plan.Plan, want int) {
 	return withSteps(r.whole, steps), want
 }
 
-// stillFails reports whether the kept entries show the chosen failure in one of the tries. c may be nil.
+// stillFails reports whether the kept entries show the chosen failure in one of the tries. If c is not nil, their wants
+// must also hold under c.
 func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 	p, want := r.planOf(kept)
 	if p.Check() != nil || p.Script.Lacks(*r.whole.Script) {
@@ -272,6 +277,7 @@ func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 	return false, nil
 }
 
+// isChosenFailure reports whether result shows the failure to keep. want is the index of the failing want's step.
 func (r *scriptReducer) isChosenFailure(result scriptResult, want int) bool {
 	if r.wantEntry != noWant {
 		i := slices.IndexFunc(result.failedWants, func(w plan.FailedWant) bool { return w.Step == want })

@@ -18,11 +18,11 @@ import (
 )
 
 const (
-	soakInconclusive = 0.02 // share of the rounds that may be inconclusive
-	soakProblems     = 5    // rounds that did not pass, and that the closing lines repeat
+	soakInconclusiveLimit = 0.02 // a soak passes only if a smaller fraction of its rounds is inconclusive
+	maxSoakProblems       = 5    // how many rounds that did not pass are listed in the summary
 )
 
-// soak counts the results of the rounds.
+// A soak collects the results of its rounds. A round is one run with one seed.
 type soak struct {
 	flags *Options
 	out   io.Writer
@@ -34,9 +34,9 @@ type soak struct {
 	total int
 }
 
-// Soak runs random faults, or the scenarios of the options, with one seed after the other. Each round
-// has a process of its own, see [RunChild]. The error is a [reports.StatusError] if a round failed, or
-// too many were inconclusive.
+// Soak runs the scenarios in the options, by default random faults, with consecutive seeds. Each round runs in a
+// separate process; see [RunChild]. The error is a [reports.StatusError] if a round failed, too many rounds were
+// inconclusive, or the soak was interrupted.
 func Soak(ctx context.Context, f *Options, rounds int, out io.Writer) error {
 	if rounds < 1 {
 		return fmt.Errorf("--rounds is %d; it must be at least 1", rounds)
@@ -58,18 +58,20 @@ func Soak(ctx context.Context, f *Options, rounds int, out io.Writer) error {
 	})
 }
 
+// add records and prints a finished round.
 func (s *soak) add(r Round) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.done = append(s.done, r)
 	if s.flags.JSON {
-		_ = json.NewEncoder(s.out).Encode(r) // only a display; the verdict comes with the exit code
+		_ = json.NewEncoder(s.out).Encode(r) // progress only; the exit code carries the verdict
 		return
 	}
 	s.note("%d of %d  seed %-8d %-12s %5.0f s  %6d ops  %s", len(s.done), s.total, r.Seed, r.Status, r.Seconds, r.Ops,
-		notable(r))
+		roundDetails(r))
 }
 
+// verdict prints the summary and returns the error of [Soak]. Interrupted rounds are not counted.
 func (s *soak) verdict(ctx context.Context) error {
 	count := map[reports.Status]int{}
 	ops := 0
@@ -79,58 +81,58 @@ func (s *soak) verdict(ctx context.Context) error {
 	}
 	n := len(s.done) - count[Interrupted]
 	fails := count[reports.StatusFail]
-	silent := n - fails - count[reports.StatusPass]
+	noVerdict := n - fails - count[reports.StatusPass]
 	if !s.flags.JSON {
 		s.printProblems()
 		if i := count[Interrupted]; i > 0 {
 			_, _ = fmt.Fprintf(s.out, "\n%d more rounds were interrupted, and count for nothing.", i)
 		}
 		_, _ = fmt.Fprintf(s.out, "\n%d rounds in %v, %d operations: %d pass, %d fail, %d inconclusive or not run.",
-			n, time.Since(s.began).Round(time.Second), ops, count[reports.StatusPass], fails, silent)
-		if judged := n - silent; judged > fails { // otherwise the bound is 100 %
+			n, time.Since(s.began).Round(time.Second), ops, count[reports.StatusPass], fails, noVerdict)
+		if decided := n - noVerdict; decided > fails { // if all failed, the upper bound is 100 %
 			_, _ = fmt.Fprintf(s.out, " At 95 %% confidence fewer than %.1f %% of rounds fail, by the %d with a verdict.",
-				100*stats.UpperBound(fails, judged, stats.Confidence), judged)
+				100*stats.UpperBound(fails, decided, stats.Confidence), decided)
 		}
 		_, _ = fmt.Fprintln(s.out)
-		s.printNotExamined()
+		s.printNotChecked()
 	}
 	switch {
 	case fails > 0:
 		return reports.StatusFail.Errorf("%d of %d rounds failed", fails, n)
 	case ctx.Err() != nil:
 		return reports.StatusInconclusive.Errorf("interrupted after %d of %d rounds", n, s.total)
-	case float64(silent) >= soakInconclusive*float64(n) && silent > 0:
+	case float64(noVerdict) >= soakInconclusiveLimit*float64(n) && noVerdict > 0:
 		return reports.StatusInconclusive.Errorf("%d of %d rounds are inconclusive; fewer than %.0f %% may be",
-			silent, n, 100*soakInconclusive)
+			noVerdict, n, 100*soakInconclusiveLimit)
 	}
 	return nil
 }
 
-// printProblems repeats the first rounds that did not pass, failures first.
+// printProblems lists the first few rounds that did not pass, failures first.
 func (s *soak) printProblems() {
 	var lines []string
 	for _, status := range []reports.Status{reports.StatusFail, reports.StatusInconclusive, reports.StatusNotRun} {
 		for _, r := range s.done {
 			if r.Status == status {
-				lines = append(lines, fmt.Sprintf("\n%s seed %d: %s", status.Word(), r.Seed, notable(r)))
+				lines = append(lines, fmt.Sprintf("\n%s seed %d: %s", status.Word(), r.Seed, roundDetails(r)))
 			}
 		}
 	}
-	_, _ = fmt.Fprint(s.out, strings.Join(lines[:min(len(lines), soakProblems)], ""))
+	_, _ = fmt.Fprint(s.out, strings.Join(lines[:min(len(lines), maxSoakProblems)], ""))
 }
 
-// printNotExamined repeats what the passed rounds did not examine.
-func (s *soak) printNotExamined() {
+// printNotChecked lists, without duplicates, what the passing rounds did not check.
+func (s *soak) printNotChecked() {
 	seen := map[string]bool{"": true}
 	for _, r := range s.done {
 		if r.Status == reports.StatusPass && !seen[r.Why] {
 			seen[r.Why] = true
-			_, _ = fmt.Fprintln(s.out, notable(r))
+			_, _ = fmt.Fprintln(s.out, roundDetails(r))
 		}
 	}
 }
 
-// runRound runs one seed in a folder of its own.
+// runRound runs one seed in a separate folder. It deletes the bundles of a round that passed.
 func runRound(ctx context.Context, o Options, seed uint64) Round {
 	o.Seed, o.Out = seed, filepath.Join(o.Out, fmt.Sprintf("round-%d", seed))
 	r := RunChild(ctx, o)
@@ -142,11 +144,11 @@ func runRound(ctx context.Context, o Options, seed uint64) Round {
 	return r
 }
 
-// KeepIndex removes everything of a run but its journal and its index, which has the timings for 'chaos compare'. It
-// leaves a folder with earlier runs alone.
+// KeepIndex deletes everything in the output folder dir except the journal and the index, which has the timings for
+// 'chaos compare'. It deletes nothing if the folder also holds earlier runs.
 func KeepIndex(dir string) error {
 	if runs, err := reports.Runs(dir); err != nil || len(runs) > 1 {
-		return err // an earlier one may have failed
+		return err // an earlier run may have failed, and its evidence must stay
 	}
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
@@ -157,7 +159,7 @@ func KeepIndex(dir string) error {
 	return err
 }
 
-// notable says why a round did not pass and where its evidence is, or what a pass does not cover.
-func notable(r Round) string {
+// roundDetails says why a round did not pass and where its evidence is, or what a passing round did not check.
+func roundDetails(r Round) string {
 	return strings.TrimSpace(reports.Printable(strings.Join(strings.Fields(r.Why), " ")) + "  " + r.Bundle)
 }

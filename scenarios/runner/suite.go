@@ -52,7 +52,7 @@ func (s *session) suite(ctx context.Context) error {
 }
 
 func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) error {
-	opts := program.Options{Source: s.cfg.Source, Log: lines(s.note)}
+	opts := program.Options{Source: s.cfg.Source, Log: noteWriter(s.note)}
 	tests, err := program.Tests(ctx, suitePackage, opts)
 	if err != nil {
 		return err

@@ -1,4 +1,5 @@
-// Package admit takes a scenario through the machine's queue, and reports its wait as progress.
+// Package admit makes a scenario wait until the machine has capacity for its cluster, and reports the wait as the
+// scenario's progress. The machine-wide queue itself is implemented by package admission.
 package admit
 
 import (
@@ -11,18 +12,20 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
-// Queued begins the phase of a scenario that waits.
+// Queued is the prefix of [engine.Progress.Phase] while a scenario is waiting.
 const Queued = "queued: "
 
 const reportEvery = 5 * time.Second
 
-// Enter waits until the machine has room for the scenario's cluster. Without a folder for the queue it does
-// not wait. The only error is that ctx ended.
+// Enter waits until the machine has capacity for the scenario's cluster. The caller must call leave when the cluster is
+// gone. If the queue cannot be used, Enter reports that as progress and admits the scenario at once. It returns an
+// error only if ctx is done.
 func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (leave func(), err error) {
 	return EnterWithin(ctx, s, nil, progress)
 }
 
-// EnterWithin is [Enter] for a cluster that must also fit on another machine: see [admission.Queue.Fits].
+// EnterWithin is like [Enter] for a cluster that must also fit on another machine, such as a container engine's virtual
+// machine. See [admission.Queue.Fits].
 func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) int, progress func(engine.Progress)) (
 	leave func(), err error) {
 	machine, err := admission.Machine() //nolint:contextcheck // its samples of the pressure are short
@@ -38,15 +41,16 @@ func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) i
 	return leave, err
 }
 
-// FirstTurn is [queue.FirstTurn] for a scenario that has entered.
+// FirstTurn calls [queue.FirstTurn] for a scenario that [Enter] has admitted.
 func FirstTurn(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (_ context.Context, end func()) {
 	machine, err := admission.Machine()
 	if err != nil {
-		return ctx, func() {} // Enter has reported it
+		return ctx, func() {} // Enter has already reported the error
 	}
 	return queue.FirstTurn(ctx, machine.Dir, s.Name, label.IsTimed(s), reporter(s, Queued, progress))
 }
 
+// reporter returns a function that reports why s is waiting, at most once per reportEvery.
 func reporter(s engine.Scenario, prefix string, progress func(engine.Progress)) func(why string) {
 	var last time.Time
 	return func(why string) {

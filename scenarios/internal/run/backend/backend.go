@@ -1,5 +1,5 @@
-// Package backend is the list of the places where clusters run. Other code asks an entry what it
-// can do, and never compares its name.
+// Package backend lists the environments in which a cluster can run: containers, the simulation and child processes.
+// Each is described by a [Backend]. Callers should decide by its fields and capabilities, never by its name.
 package backend
 
 import (
@@ -19,38 +19,39 @@ import (
 // Auto is the value of --backend that leaves the choice to [Choose].
 const Auto = "auto"
 
-// Backend is one entry. Only Name, Nodes, Available and Missing are required.
+// Backend describes one environment for clusters. Only Name, Nodes, Available and Missing are required.
 type Backend struct {
 	Name  string
-	Nodes string // what its nodes are, for messages
-	GOOS  string // that programs are built for; "" for this host
-	// Simulated backends run the harness itself beside the nodes, in virtual time. They have no Open.
+	Nodes string // what the nodes are, for messages
+	GOOS  string // target OS of the nodes' programs; "" for this host's
+	// Simulated is set if the harness runs inside the simulation with the nodes, in virtual time. Open is then nil.
 	Simulated bool
 	HasAgent  bool // each node needs Helpers.Agent and Helpers.Pause
 
-	// Available returns why this machine cannot use it.
+	// Available returns an error if this machine cannot use the backend.
 	Available func(context.Context) error
-	// CheckMachine returns what the machine lacks at the moment for any of the backend's clusters, or nil.
+	// CheckMachine returns an error if the machine currently lacks the resources for a cluster.
 	CheckMachine func() error
-	// Missing says what it cannot do, and why.
+	// Missing returns the capabilities that the backend lacks, each with a reason.
 	Missing func() cluster.Capabilities
-	// Prepare does once what each Open would do for these programs.
+	// Prepare does the setup for these programs, such as building images, that each Open would otherwise repeat.
 	Prepare func(ctx context.Context, h Helpers, programs []string) (Prepared, error)
 	Open    func(context.Context, Helpers) (cluster.Backend, error)
-	// OpenHosts makes nodes that are hosts with systemd.
+	// OpenHosts is like Open, but each node is a host that runs systemd.
 	OpenHosts func(context.Context) (cluster.Backend, error)
-	// NoHosts says what OpenHosts lacks on this machine, or "".
+	// NoHosts returns why OpenHosts cannot work on this machine, or "" if it can.
 	NoHosts func() string
-	// Sweep removes what a run has left, or for "" what dead runs have. It describes that, or returns "".
+	// Sweep removes the resources that a run left behind, or those of all dead runs if runID is "". It returns a
+	// description of what it removed, or "" if there was nothing.
 	Sweep func(ctx context.Context, runID string) (string, error)
 
 	size func(context.Context) (cpus int, memory int64) // see [Backend.Size]
 }
 
-// Helpers are the paths of the programs that run beside nodes.
+// Helpers holds the paths of the helper programs that run alongside the nodes.
 type Helpers struct{ Agent, Pause, PowerFS string }
 
-// Prepared is what proofs say about a backend.
+// Prepared holds the container engine and images that a backend uses, which are recorded in proofs.
 type Prepared struct {
 	Engine string
 	Images map[string]string
@@ -59,13 +60,13 @@ type Prepared struct {
 // All lists the backends, the most realistic one first.
 func All() []Backend { return []Backend{Containers(), Simulation(), Processes()} }
 
-// Simulation runs nodes on simulated machines in this process.
+// Simulation returns the backend that runs nodes on simulated machines in this process.
 func Simulation() Backend {
 	return Backend{Name: inside.Name, Nodes: "simulated machines", GOOS: program.Simulated, Simulated: true,
 		Available: program.CheckSimulation, Missing: inside.Missing}
 }
 
-// Processes runs nodes as child processes.
+// Processes returns the backend that runs nodes as child processes.
 func Processes() Backend {
 	return Backend{
 		Name: process.Name, Nodes: "child processes on 127.0.0.1", Missing: process.Missing,
@@ -82,7 +83,7 @@ func Processes() Backend {
 	}
 }
 
-// Names lists the names of [All].
+// Names returns the names of all backends, in the order of [All].
 func Names() (names []string) {
 	for _, b := range All() {
 		names = append(names, b.Name)
@@ -90,7 +91,7 @@ func Names() (names []string) {
 	return names
 }
 
-// Named returns the backend with a name, or the zero value.
+// Named returns the backend with the given name, or the zero Backend if there is none.
 func Named(name string) Backend {
 	if i := slices.Index(Names(), name); i >= 0 {
 		return All()[i]
@@ -98,15 +99,15 @@ func Named(name string) Backend {
 	return Backend{}
 }
 
-// Choose returns the backend with a name, if it is available. [Auto] is the first of [All], or else the
-// other one, or else [Processes]. why is "" for the first of All, and otherwise says why it is not used.
-func Choose(ctx context.Context, name string, otherwise Backend) (b Backend, why string, err error) {
+// Choose returns the named backend, or an error if it is not available. For [Auto] it tries the most realistic backend,
+// then fallback, then [Processes]. why explains why the most realistic backend is not used, and is "" if it is.
+func Choose(ctx context.Context, name string, fallback Backend) (b Backend, why string, err error) {
 	best := All()[0]
 	if b, why = Named(name), "as asked"; name == Auto {
 		if err = best.Available(ctx); err == nil {
 			return best, "", nil
 		}
-		b, why = otherwise, err.Error()
+		b, why = fallback, err.Error()
 		if err := b.Available(ctx); err != nil && Processes().Available(ctx) == nil {
 			b, why = Processes(), why+"; "+err.Error()
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// Containers runs each node as a pod on a Docker engine.
+// Containers returns the backend that runs each node as a pod on a Docker engine.
 func Containers() Backend {
 	return Backend{
 		Name: docker.Name, Nodes: "containers", GOOS: "linux", HasAgent: true, Missing: docker.Missing,
@@ -39,7 +39,7 @@ func buildImages(ctx context.Context, h Helpers, programs []string) (Prepared, e
 	if err != nil {
 		return Prepared{}, err
 	}
-	defer func() { _ = d.Close() }() // only built images
+	defer func() { _ = d.Close() }() // no cluster was started
 	for _, path := range programs {
 		if err := d.Prepare(ctx, path); err != nil {
 			return Prepared{}, err
@@ -49,9 +49,9 @@ func buildImages(ctx context.Context, h Helpers, programs []string) (Prepared, e
 }
 
 func sweepEngine(ctx context.Context, runID string) (string, error) {
-	rep, err := docker.Sweep(ctx, docker.SweepOptions{RunID: runID})
-	if err != nil || rep.Containers+rep.Networks+rep.Volumes == 0 {
+	swept, err := docker.Sweep(ctx, docker.SweepOptions{RunID: runID})
+	if err != nil || swept.Containers+swept.Networks+swept.Volumes == 0 {
 		return "", err
 	}
-	return fmt.Sprintf("%d containers, %d networks, %d volumes", rep.Containers, rep.Networks, rep.Volumes), nil
+	return fmt.Sprintf("%d containers, %d networks, %d volumes", swept.Containers, swept.Networks, swept.Volumes), nil
 }

@@ -18,7 +18,7 @@ type Size struct {
 	Memory int64 // bytes
 }
 
-// Size returns the zero value for a backend whose nodes run directly on this host.
+// Size returns the size of the machine that runs b's nodes, or the zero Size if they run directly on this host.
 func (b Backend) Size(ctx context.Context) (s Size) {
 	if b.size != nil {
 		s.CPUs, s.Memory = b.size(ctx)
@@ -29,12 +29,12 @@ func (b Backend) Size(ctx context.Context) (s Size) {
 // Clusters returns how many clusters fit if each CPU carries perCPU of them. It is at least 1, and
 // [math.MaxInt] if the size is unknown.
 func (s Size) Clusters(perCPU int) int {
-	most := math.MaxInt
+	limit := math.MaxInt
 	if s.CPUs > 0 {
-		most = perCPU * s.CPUs
+		limit = perCPU * s.CPUs
 	}
 	if s.Memory > 0 {
-		most = min(most, int((s.Memory-memoryForEngine)/memoryPerCluster))
+		limit = min(limit, int((s.Memory-memoryForEngine)/memoryPerCluster))
 	}
-	return max(most, 1)
+	return max(limit, 1)
 }

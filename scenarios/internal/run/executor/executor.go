@@ -1,5 +1,9 @@
-// Package executor runs one scenario of a prepared run, on any backend. The Ginkgo suite, experiments and
-// the track record all go through [Executor.Run].
+// Package executor runs one scenario of a prepared run, on any backend. It waits for capacity on the machine, opens the
+// backend, runs the scenario, and records the attempt in the output folder's journal.
+//
+// The Ginkgo suite, user experiments and the track record (runs against old nats-server releases) all go through
+// [Executor.Run]. The result is a bundle: a folder with the scenario's evidence and its proof, which holds the
+// verdicts.
 package executor
 
 import (
@@ -25,25 +29,28 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// stagger keeps the first scenarios of a run in their order. They all come to the queue at the same moment.
+// stagger is the delay between the first scenarios of a run. They would otherwise all reach the machine's queue at the
+// same moment, and be admitted in random order.
 const stagger = 100 * time.Millisecond
 
-// Executor needs a Config, and for the simulation a Simulator.
+// An Executor runs scenarios. Config is required, and so is Simulator if the backend is simulated.
 type Executor struct {
 	Config    suite.Config
 	Simulator *simulated.Runner
 
-	// Experiment has the plan, files and applications of a scenario that the simulated harness does not know.
+	// Experiment holds the plan, files and applications of a user's scenario. The harness inside the simulation needs
+	// them because it knows only the built-in scenarios.
 	Experiment simulated.Job
-	// Command repeats a scenario on a real cluster, if make does not.
+	// Command returns the command that reruns a scenario on a real cluster. If it is nil, proofs name a make command.
 	Command func(scenario string) string
-	// OldRelease is for the track record: no TLS, no queue, and probes read the full health check.
+	// OldRelease is set for runs against old nats-server releases. They use no TLS, skip the machine's queue, and probe
+	// with the full health check.
 	OldRelease bool
 
-	repeats string // see [reports.Evidence]
+	repeats string // evidence digest of the attempt being rerun; see [reports.Evidence]
 }
 
-// Simulator compiles the programs of a run. It returns nil for a run on real clusters.
+// Simulator compiles a run's programs for the simulation. It returns nil if the run uses real clusters.
 func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulated.Runner, err error) {
 	if !backend.Named(cfg.Backend).Simulated {
 		return nil, nil
@@ -59,15 +66,15 @@ func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulat
 	return r, nil
 }
 
-// Run writes the bundle of a scenario, and removes its cluster. An error is the harness's; a scenario that
-// fails has a proof. progress may be nil.
+// Run runs a scenario, writes its bundle and removes its cluster. An error means that the harness failed; a failed
+// scenario is reported in the proof. progress may be nil.
 //
-// A resumed run has bundles already: see [reports.Run.Reopen]. Run returns a proof that is there. It repeats an
-// inconclusive run that was set aside, alone.
+// A resumed run already has some bundles (see [reports.Run.Reopen]). If the scenario has one, Run only returns its
+// proof. If an inconclusive attempt was set aside, Run reruns the scenario with the machine to itself.
 func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
 	dir := filepath.Join(x.Config.OutDir, s.Name)
 	if reports.IsBundle(dir) {
-		return x.kept(dir)
+		return x.existingProof(dir)
 	}
 	if first, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
 		x.repeats, s.Alone = first.EvidenceDigest, true
@@ -80,8 +87,8 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if x.OldRelease {
 		return x.execute(ctx, s, progress)
 	}
-	if place := slices.Index(x.Config.Scenarios, s.Name); place < x.Config.Env.Clusters {
-		await.Sleep(ctx, time.Duration(place)*stagger)
+	if position := slices.Index(x.Config.Scenarios, s.Name); position < x.Config.Env.Clusters {
+		await.Sleep(ctx, time.Duration(position)*stagger)
 	}
 	leave, err := admit.EnterWithin(ctx, s, backend.Named(x.Config.Backend).Size(ctx).Clusters, progress)
 	if err != nil {
@@ -96,7 +103,8 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	return x.execute(ctx, s, progress)
 }
 
-func (x Executor) kept(dir string) (reports.Proof, error) {
+// existingProof reads the proof in dir, which must belong to this run.
+func (x Executor) existingProof(dir string) (reports.Proof, error) {
 	p, err := reports.ReadProof(dir)
 	if err == nil && p.Evidence.Plan.Run != x.Config.Plan.Run {
 		return reports.Proof{}, fmt.Errorf("%s holds the bundle of another run: move it away", dir)
@@ -104,17 +112,18 @@ func (x Executor) kept(dir string) (reports.Proof, error) {
 	return p, err
 }
 
+// execute runs s on a real cluster, without waiting in the machine's queue.
 func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof,
 	error) {
-	set, err := x.open(ctx, &s, progress)
+	settings, err := x.open(ctx, &s, progress)
 	if err != nil {
 		return reports.Proof{}, err
 	}
 	p, err := x.record(s, func() (reports.Proof, error) {
-		p, _, err := engine.Execute(ctx, s, set)
+		p, _, err := engine.Execute(ctx, s, settings)
 		return p, err
 	})
-	return p, errors.Join(err, set.Backend.Close())
+	return p, errors.Join(err, settings.Backend.Close())
 }
 
 // record calls run as one attempt in the output folder's journal. Every scenario that any command runs passes through
@@ -138,42 +147,45 @@ func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (
 	}, run)
 }
 
-// Repeat runs a scenario once more, alone, if the machine stalled in it. Otherwise the proof is nil.
+// Repeat reruns a scenario with the machine to itself, if the first attempt was inconclusive only because the machine
+// stalled. Otherwise it returns a nil proof. A rerun is never rerun.
 func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (*reports.Proof,
 	error) {
 	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
 	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
 	}
-	set, err := x.open(ctx, &s, progress)
+	settings, err := x.open(ctx, &s, progress)
 	if err != nil {
 		return nil, err
 	}
 	var repeated *reports.Proof
 	_, err = x.record(s, func() (reports.Proof, error) {
 		var err error
-		if repeated, err = suite.Repeat(ctx, s, set); repeated == nil {
+		if repeated, err = suite.Repeat(ctx, s, settings); repeated == nil {
 			return reports.Proof{}, err
 		}
 		return *repeated, err
 	})
-	return repeated, errors.Join(err, set.Backend.Close())
+	return repeated, errors.Join(err, settings.Backend.Close())
 }
 
-// RepeatStalled is [Executor.Repeat] for each scenario of the catalogue. An experiment is not repeated: the user's
-// programs and commands run only once.
-func (x Executor) RepeatStalled(ctx context.Context, progress func(engine.Progress)) (all []reports.Proof, _ error) {
+// RepeatStalled calls [Executor.Repeat] for each built-in scenario of the run. Experiments are not rerun, so that the
+// user's programs and commands run only once.
+func (x Executor) RepeatStalled(ctx context.Context, progress func(engine.Progress)) (proofs []reports.Proof, _ error) {
 	list, errs := x.Config.Select()
 	for _, s := range list {
 		p, err := x.Repeat(ctx, s, progress)
 		if p != nil && err == nil {
-			all = append(all, *p)
+			proofs = append(proofs, *p)
 		}
 		errs = errors.Join(errs, err)
 	}
-	return all, errs
+	return proofs, errs
 }
 
+// open opens the backend for s and returns the engine's settings. It may set s.Command. The caller must close the
+// backend in the settings.
 func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(engine.Progress)) (engine.Settings,
 	error) {
 	if s.Command == nil && x.Command != nil {
@@ -187,12 +199,13 @@ func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(en
 		cfg.Backend = backend.Processes().Name
 		cfg.Env.Backend, cfg.Env.Engine, cfg.Env.Images = cfg.Backend, "", nil
 	}
-	set, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
-	set.Progress, set.PlainText, set.FullHealth = progress, x.OldRelease, x.OldRelease
-	set.Repeats = x.repeats
-	return set, err
+	settings, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	settings.Progress, settings.PlainText, settings.FullHealth = progress, x.OldRelease, x.OldRelease
+	settings.Repeats = x.repeats
+	return settings, err
 }
 
+// job describes s to the harness inside the simulation.
 func (x Executor) job(s engine.Scenario) simulated.Job {
 	c := x.Config
 	job := simulated.Job{
@@ -201,9 +214,9 @@ func (x Executor) job(s engine.Scenario) simulated.Job {
 		Build: c.Build.Resolve(), NATSServer: c.NATSServer.Resolve(), NoPrevious: c.NoPrevious,
 		Harness: c.Harness, Plan: c.Plan, Env: c.Env, Repeats: x.repeats,
 	}
-	if own := x.Experiment; own.Experiment != nil {
-		job.Experiment, job.Files, job.Apps = own.Experiment, own.Files, own.Apps
-		job.PlainText = s.Config == nil // otherwise as the user's configuration says
+	if experiment := x.Experiment; experiment.Experiment != nil {
+		job.Experiment, job.Files, job.Apps = experiment.Experiment, experiment.Files, experiment.Apps
+		job.PlainText = s.Config == nil // a user's configuration decides about TLS itself
 	}
 	for _, name := range s.Builds {
 		if job.Builds == nil {

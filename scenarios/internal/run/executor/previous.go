@@ -13,8 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// AddPrevious builds what an upgrade starts from, unless the run has it already. It returns the path of a
-// new build, or "". If the build fails, the scenario is reported as not run.
+// AddPrevious builds the previous version of the server and adds it to cfg, if s needs that version and cfg lacks it.
+// Upgrade scenarios start from it, and cost measurements compare with it. AddPrevious returns the path of the new
+// binary, or "" if it built none. A build error is stored in cfg.NoPrevious, and the scenario is then reported as not
+// run.
 func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say func(string)) string {
 	to := cfg.Build
 	if s.Control {
@@ -36,7 +38,7 @@ func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say 
 	return from.Path
 }
 
-// UsePrevious lets upgrades start from a build.
+// UsePrevious adds from to cfg as the build that upgrade scenarios start from.
 func UsePrevious(cfg *suite.Config, from cluster.Build, say func(string)) {
 	cfg.Previous = append(slices.Clip(cfg.Previous), suite.Binary{Build: from, File: from.Path})
 	origin := from.Source
@@ -46,11 +48,11 @@ func UsePrevious(cfg *suite.Config, from cluster.Build, say func(string)) {
 	say(fmt.Sprintf("upgrades begin with %s %s (%.19s) from %s", from.Kind, from.Version, from.Digest, origin))
 }
 
-// withPrevious calls [AddPrevious] when an upgrade is due, and builds the image. Compiling another server takes a
-// minute, for which the first scenarios of a run should not wait.
+// withPrevious returns cfg with the previous version that s needs, if any, and with that version's image. The build is
+// put off until here because it takes about a minute, which should not delay the first scenarios of a run.
 func withPrevious(ctx context.Context, cfg suite.Config, s engine.Scenario, progress func(engine.Progress)) (
 	suite.Config, error) {
-	if cfg.NoPrevious != "" { // the run has tried
+	if cfg.NoPrevious != "" { // an earlier build has failed
 		return cfg, nil
 	}
 	path := AddPrevious(ctx, &cfg, s, func(text string) {

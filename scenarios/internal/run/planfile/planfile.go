@@ -1,4 +1,5 @@
-// Package planfile reads the plan of an experiment or of a file in JSON, and fits it to a server.
+// Package planfile loads a plan, the list of a scenario's steps, from an experiment file or a JSON file. It also adapts
+// a plan to a server other than the one that the file names.
 package planfile
 
 import (
@@ -16,7 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Read returns the checked plan of an experiment, or one in JSON. server replaces its own, unless it is "".
+// Read loads and validates the plan in an experiment file or a JSON file. A non-empty server overrides the server named
+// in the file.
 func Read(path, server string) (plan.Plan, error) {
 	p, isPlan, err := ReadJSON(path)
 	if !isPlan {
@@ -34,11 +36,12 @@ func Read(path, server string) (plan.Plan, error) {
 	return p, err
 }
 
-// ReadJSON reads a plan, unless the file is an experiment.
+// ReadJSON reads a JSON plan. If isPlan is false, the caller should read the file as an experiment instead. A JSON
+// document is a plan if it has a top-level "format" or "plan" key.
 func ReadJSON(path string) (p plan.Plan, isPlan bool, err error) {
 	isJSON := strings.HasSuffix(strings.ToLower(path), ".json")
 	content, err := spelling.ReadFile(path, plan.MaxBytes)
-	if err != nil && isJSON { // else experiment.Read reports it
+	if err != nil && isJSON { // for other files, experiment.Read reports the error
 		return p, true, err
 	}
 	var head struct {
@@ -62,7 +65,8 @@ func ReadJSON(path string) (p plan.Plan, isPlan bool, err error) {
 	return p, true, nil
 }
 
-// WithServer returns the plan for a server, which may be another one than its own.
+// WithServer returns p adapted to run on server. It fails if p has a nats-server configuration and server is a program
+// that generates its own.
 func WithServer(p plan.Plan, server string) (plan.Plan, error) {
 	if server == p.Server {
 		return p, nil
@@ -78,7 +82,7 @@ func WithServer(p plan.Plan, server string) (plan.Plan, error) {
 	return p, nil
 }
 
-// kindOf is the program that a name of a server stands for.
+// kindOf returns the kind of program that server names. A name that cannot be parsed is taken to be nats-server.
 func kindOf(server string) cluster.Kind {
 	if kind, _, err := program.Parse(server); err == nil {
 		return kind
