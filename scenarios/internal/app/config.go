@@ -20,7 +20,7 @@ const (
 	// MaxInstances limits the total number of instances. It also limits the total number of setup,
 	// drive and verify entries.
 	MaxInstances = 32
-	// Unchecked, in place of a duration, disables [Checks.Start] or [Checks.Recovery].
+	// Unchecked disables [Checks.Start] or [Checks.Recovery] if it takes the place of the duration.
 	Unchecked = "any"
 )
 

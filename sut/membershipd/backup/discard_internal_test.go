@@ -61,7 +61,7 @@ func TestRerunAfterPartialUpload(t *testing.T) {
 				}
 				l := newLab(t, "", func(s plainServer) {
 					for range saved {
-						sure(s.Publish(ctx, subject, nil))
+						sure(s.Publish(t.Context(), subject, nil))
 					}
 					s.reaches("A", saved)
 				}, q, a)

@@ -218,9 +218,9 @@ func TestReplaceWithExternalOrigin(t *testing.T) {
 			var other plainServer
 			l := newLab(t, externalOrigin(c.apis), func(s plainServer) {
 				other = s.login("o")
-				sure(other.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Retention: c.retention}))
-				sure(other.Publish(ctx, "Q", nil))
-				sure(s.CreateStream(ctx, jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{
+				sure(other.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", Retention: c.retention}))
+				sure(other.Publish(t.Context(), "Q", nil))
+				sure(s.CreateStream(t.Context(), jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{
 					{Name: "Q", External: &jetstream.ExternalStream{APIPrefix: "other.API", DeliverPrefix: "deliver"}}}}))
 				s.reaches("A", 1)
 			})

@@ -316,7 +316,7 @@ func TestMoveOfLaggingSource(t *testing.T) {
 	servertest.Until(t, "S is paused", func() bool { return s.pauseDraining(ctx, a.c, queue) })
 	sure(a.Publish(ctx, "Q", []byte("job")))
 	catchUp := sync.OnceFunc(func() {
-		sure(0, s.resumeDraining(ctx, a.c, queue))
+		sure(0, s.resumeDraining(t.Context(), a.c, queue))
 		servertest.Until(t, "Q is empty", func() bool { return len(a.messages("Q")) == 0 })
 	})
 	sure(Move{From: a.c, To: b.c, Step: func(stream, what string) {

@@ -130,7 +130,7 @@ func (c *conn) dropsPublish(x *history.Traffic) bool {
 		return false
 	}
 	if c.tryHit(KillAtPublish, lane{stream: stream}, x) {
-		c.Instance.cutLocked(KillAtPublish)
+		c.cutLocked(KillAtPublish)
 		return true
 	}
 	return c.tryHitPublish(DropPublish, x, stream)
@@ -163,7 +163,7 @@ func (c *conn) handleAck(x *history.Traffic, f *frame) {
 		f.drop()
 		c.cut(CutBeforeAck)
 	case c.tryHit(KillAfterAck, l, x):
-		c.Instance.cutLocked(KillAfterAck)
+		c.cutLocked(KillAfterAck)
 		x.Fault = "" // the ack itself reaches the server
 	}
 	c.record(*x)
