@@ -151,7 +151,7 @@ type span struct {
 	untested     []string // versions in between without a verdict; the change may be in any of them
 }
 
-// describe says where the change is. verdict is that of the newer end, and noun is "release" or "version".
+// describe says where the change is. verdict is the newer version's verdict, and noun is "release" or "version".
 func (s span) describe(verdict, noun string) string {
 	if len(s.untested) == 0 {
 		return fmt.Sprintf("%s is the first %s %s, after %s", s.newer, verdict, noun, s.older)

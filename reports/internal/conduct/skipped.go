@@ -453,7 +453,7 @@ func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 	})
 }
 
-// evidence describes a skip. Its time is that of the fault behind the skip, so that reports name this fault even if
+// evidence describes a skip. It carries the time of the fault behind the skip, so that reports name this fault even if
 // the message was stored long before it.
 func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	m := s.message

@@ -15,7 +15,7 @@ import (
 // This file defines the typed values that expectations and replies are made of, and how they are compared.
 // It is copied into exported tests, so it imports only the standard library.
 
-// A ValueType says how to read [Value.Text]. The zero ValueType is that of an absent value.
+// A ValueType says how to read [Value.Text]. The zero ValueType means that the value is absent.
 type ValueType string
 
 // The types of values.
