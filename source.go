@@ -1,11 +1,12 @@
-// Package unibus embeds the source of this module. The command chaos builds its harness and helpers
-// from it wherever it is installed. Only a package in the root can embed these files.
+// Package unibus embeds the source of this module, so that an installed chaos can build its harness and helper
+// programs without a checkout. The package is in the module root because go:embed cannot reach files in a parent
+// directory.
 package unibus
 
 import "embed"
 
-// Source has the files that builds need, and those of chaos itself, which derives its digest from them. The
-// patterns name files, not whole trees: operators keep secrets below sut/deploy.
+// Source contains the files that chaos builds programs from, and the source of chaos itself, which determines its
+// digest. The patterns avoid matching whole trees, because operators keep secrets below sut/deploy.
 //
 //go:embed go.mod go.sum cmd/internal/buildinfo/release*.txt cmd/membershipd/version.sh
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml

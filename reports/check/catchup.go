@@ -120,7 +120,7 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 		if r.Crashed {
 			v = afterCrash
 		}
-		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.First, r.Again)
+		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.FirstSeq, r.Again)
 	}
 	return twice, afterCrash
 }

@@ -185,7 +185,7 @@ func (q Queue) full(running []queue.Entry) string {
 	case chosen > len(running):
 		return ""
 	case chosen > 0:
-		return fmt.Sprintf("%s allows %d at a time", queue.Variable, chosen)
+		return fmt.Sprintf("%s allows %d at a time", queue.EnvVar, chosen)
 	case lowered && len(running) >= most:
 		return fmt.Sprintf("clusters have starved on this machine, so at most %d run at a time", most)
 	case q.room > 0 && load > q.room:

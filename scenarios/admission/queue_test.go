@@ -226,7 +226,7 @@ func TestIdleClustersShareAPlace(t *testing.T) {
 func TestTheSetting(t *testing.T) {
 	dir := t.TempDir()
 	machine := func(setting string) Queue {
-		t.Setenv(queue.Variable, setting)
+		t.Setenv(queue.EnvVar, setting)
 		q, err := Machine()
 		if err != nil {
 			t.Fatal(err)
@@ -240,7 +240,7 @@ func TestTheSetting(t *testing.T) {
 	defer enter(t, machine("2"))()
 	full(t, machine("2"), "UNIBUS_CHAOS_QUEUE allows 2")
 	for _, bad := range []string{"0", "-1", "many", "1.5"} {
-		t.Setenv(queue.Variable, bad)
+		t.Setenv(queue.EnvVar, bad)
 		if _, err := Machine(); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}

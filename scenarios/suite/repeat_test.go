@@ -39,7 +39,7 @@ func fated(fates ...fate) engine.Scenario {
 }
 
 func TestOnlyAStalledRunIsRepeatedAndOnlyOnce(t *testing.T) {
-	t.Setenv(queue.Variable, "off")
+	t.Setenv(queue.EnvVar, "off")
 	passes, fails, stalls := fate{}, fate{timesOut: true}, fate{timesOut: true, machineStalls: true}
 	for name, c := range map[string]struct {
 		runs []fate

@@ -74,7 +74,7 @@ func serverFeature(name string, has func(*node) bool) feature {
 func withStreamFeatures(all map[string]feature) map[string]feature {
 	for keyword, streamFeature := range serverbugs.Features {
 		f := all[keyword]
-		f.name, f.stream = streamFeature.Name, streamFeature.In
+		f.name, f.stream = streamFeature.Name, streamFeature.UsedBy
 		all[keyword] = f
 	}
 	return all

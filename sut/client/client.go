@@ -195,7 +195,7 @@ func withPings(program []nats.Option) []nats.Option {
 		case n.PingInterval == unset && n.MaxPingsOut == unset:
 			n.PingInterval, n.MaxPingsOut = pingEvery, MaxPings*pingsPerInterval
 			if n.InProcessServer == nil { // the connection judges in the place of nats.go
-				n.CustomDialer, n.MaxPingsOut = watching(n), math.MaxInt32
+				n.CustomDialer, n.MaxPingsOut = newStaleCheckDialer(n), math.MaxInt32
 			}
 		case n.PingInterval == unset:
 			n.PingInterval = PingInterval

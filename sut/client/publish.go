@@ -13,143 +13,179 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// Publish stores a message in its stream once, within the times of [Repeat]. A message without a Nats-Msg-Id
-// gets a random one. The ack may say Duplicate.
+// This file retries a JetStream publish across a failover without storing the message twice.
 //
-// Publish always sends a message again that reached no leader. If an attempt may have arrived, it repeats only
-// after it has read that the stream's duplicate window is a minute or more. For that, js must be a
+// Failed attempts are of two kinds. An attempt that reached no leader had no effect, so it can always be retried. An
+// attempt that is unanswered, or whose connection broke, may have been stored. Retrying that is safe only if the
+// stream discards the second copy. All attempts therefore carry the same Nats-Msg-Id, and the stream's duplicate
+// window is read before each such retry (see dedup.go).
+//
+// Attempts overlap: a retry does not cancel earlier attempts, and the first ack ends the call. A rejection by the
+// stream is returned only when no other attempt can have been stored.
+
+// Publish stores msg in its stream at most once, and retries during a failover with the delays and timeouts of
+// [Repeat]. A message without a Nats-Msg-Id header is sent with a random ID. The ack may have Duplicate set after a
+// retry.
+//
+// Publish always retries an attempt that reached no leader. If an attempt may have arrived, Publish retries only after
+// it has confirmed that the stream's duplicate window is at least a minute. For that, js must be a
 // [jetstream.JetStream] whose user may read the stream's info.
 //
-// A [jetstream.APIError] means that the stream refused every attempt. After another error the message may be
-// stored. If an answer is missing, the error matches that of ctx, or [context.DeadlineExceeded].
+// A [jetstream.APIError] means that the stream rejected every attempt. After any other error, the message may or may
+// not be stored. If an attempt remained unanswered, the error wraps ctx.Err() or [context.DeadlineExceeded].
 func Publish(ctx context.Context, js jetstream.Publisher, msg *nats.Msg, opts ...jetstream.PublishOpt) (
 	*jetstream.PubAck, error) {
-	// An attempt can outlive the call, and nats.go writes the options into the header.
-	own := &nats.Msg{Subject: msg.Subject, Data: slices.Clone(msg.Data), Header: nats.Header{}}
-	maps.Copy(own.Header, msg.Header)
-	if own.Header.Get(jetstream.MsgIDHeader) == "" {
-		own.Header.Set(jetstream.MsgIDHeader, rand.Text())
+	// Copy the message, because an attempt can outlive the call, and nats.go writes the options into the header.
+	msgCopy := &nats.Msg{Subject: msg.Subject, Data: slices.Clone(msg.Data), Header: nats.Header{}}
+	maps.Copy(msgCopy.Header, msg.Header)
+	if msgCopy.Header.Get(jetstream.MsgIDHeader) == "" {
+		msgCopy.Header.Set(jetstream.MsgIDHeader, rand.Text())
 	}
-	ctx, cancel := limited(ctx)
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	p := publication{js: js, msg: own, opts: append(slices.Clone(opts), jetstream.WithRetryAttempts(0)),
-		began: time.Now(), next: time.NewTimer(0), answers: make(chan answer[attempt]), last: "no answer"}
-	defer p.next.Stop()
+	p := publishCall{
+		js:          js,
+		msg:         msgCopy,
+		opts:        append(slices.Clone(opts), jetstream.WithRetryAttempts(0)), // this file does the retries
+		startedAt:   time.Now(),
+		retryTimer:  time.NewTimer(0), // fires at once, for the first attempt
+		results:     make(chan result[attempt]),
+		lastErrText: "no answer",
+	}
+	defer p.retryTimer.Stop()
 	return p.run(ctx)
 }
 
-// publication is one call of Publish.
-type publication struct {
+// A publishCall is the state of one call of [Publish]. Only the goroutine in run changes it.
+type publishCall struct {
 	js   jetstream.Publisher
 	msg  *nats.Msg
 	opts []jetstream.PublishOpt
 
-	began    time.Time
-	next     *time.Timer
-	answers  chan answer[attempt]
-	settings chan answer[*jetstream.StreamConfig] // nil unless they are being read
-	giveUp   <-chan time.Time                     // nil unless the open attempts are taken for lost
+	startedAt    time.Time
+	retryTimer   *time.Timer
+	results      chan result[attempt]
+	streamConfig chan result[*jetstream.StreamConfig] // nil unless the configuration is being read
+	giveUp       <-chan time.Time                     // set after a sequence conflict; see handleFailure
 
-	sent, open int    // attempts, and those that wait for an answer
-	lost       bool   // an attempt has ended without an answer
-	noRepeat   bool   // see errNoRepeat
-	replicated bool   // the stream
-	failure    error  // the first that another attempt would not mend
-	last       string // the latest error
+	sent         int    // number of attempts begun
+	inFlight     int    // number of attempts that still wait for an answer
+	maybeStored  bool   // an attempt ended without an answer, so it may have been stored
+	retryUnsafe  bool   // the stream is not known to deduplicate; see errRetryUnsafe
+	replicated   bool   // the stream has more than one replica
+	permanentErr error  // the first error that a retry would not fix
+	lastErrText  string // the most recent error of any attempt
 }
 
+// An attempt is one transmission of the message.
 type attempt struct {
-	number int
+	number int // counts from 1
 	ack    *jetstream.PubAck
 }
 
-func (p *publication) run(ctx context.Context) (*jetstream.PubAck, error) {
+// run sends the message, and handles timers and results until the outcome is decided or ctx ends.
+func (p *publishCall) run(ctx context.Context) (*jetstream.PubAck, error) {
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
 		case <-p.giveUp:
-			return nil, p.unknown(context.DeadlineExceeded)
-		case <-p.next.C:
-			p.proceed(ctx)
-		case s := <-p.settings:
-			p.repeatWith(ctx, s)
-		case a := <-p.answers:
+			return nil, p.unknownOutcome(context.DeadlineExceeded)
+		case <-p.retryTimer.C:
+			p.sendOrReadConfig(ctx)
+		case s := <-p.streamConfig:
+			p.retryIfSafe(ctx, s)
+		case a := <-p.results:
 			if a.err == nil {
 				return a.value.ack, nil
 			}
-			p.note(a.value, a.err)
+			p.handleFailure(a.value, a.err)
 		}
 		switch {
-		case p.open > 0 || ctx.Err() != nil:
-		case p.lost && (p.noRepeat || p.failure != nil):
-			return nil, p.unknown(context.DeadlineExceeded)
-		case p.failure != nil:
-			return nil, p.failure
+		case p.inFlight > 0 || ctx.Err() != nil:
+			// An attempt may still succeed, or the loop is about to end.
+		case p.maybeStored && (p.retryUnsafe || p.permanentErr != nil):
+			// An attempt may be stored, and no retry can settle that. Report it like an unanswered attempt.
+			return nil, p.unknownOutcome(context.DeadlineExceeded)
+		case p.permanentErr != nil:
+			return nil, p.permanentErr
 		}
 	}
-	return nil, p.unknown(ctx.Err())
+	return nil, p.unknownOutcome(ctx.Err())
 }
 
-// unknown wraps no refusal, because another attempt may have taken effect.
-func (p *publication) unknown(why error) error { return fmt.Errorf("%w (%s)", why, p.last) }
+// unknownOutcome returns the error for a message that may or may not be stored. It quotes the last attempt's error
+// without wrapping it, because a wrapped [jetstream.APIError] would tell the caller that nothing was stored.
+func (p *publishCall) unknownOutcome(cause error) error {
+	return fmt.Errorf("%w (%s)", cause, p.lastErrText)
+}
 
-func (p *publication) maySend() bool { return p.failure == nil && time.Since(p.began) <= repeatFor }
+func (p *publishCall) maySend() bool {
+	return p.permanentErr == nil && time.Since(p.startedAt) <= retryPeriod
+}
 
-// proceed sends the message if no attempt can be stored. Otherwise it asks the stream first.
-func (p *publication) proceed(ctx context.Context) {
+// sendOrReadConfig sends the message if no earlier attempt can have been stored. Otherwise it starts to read the
+// stream's configuration, and retryIfSafe decides when that arrives.
+func (p *publishCall) sendOrReadConfig(ctx context.Context) {
 	switch {
 	case !p.maySend():
-	case p.open == 0 && !p.lost:
+	case p.inFlight == 0 && !p.maybeStored:
 		p.send(ctx)
-	case p.settings == nil && !p.noRepeat:
-		p.settings = make(chan answer[*jetstream.StreamConfig])
-		go deliver(ctx, func(ctx context.Context) (*jetstream.StreamConfig, error) {
-			return recognizing(ctx, p.js, p.msg)
-		}, p.settings)
+	case p.streamConfig == nil && !p.retryUnsafe:
+		p.streamConfig = make(chan result[*jetstream.StreamConfig])
+		go runAttempt(ctx, func(ctx context.Context) (*jetstream.StreamConfig, error) {
+			return deduplicatingStreamConfig(ctx, p.js, p.msg)
+		}, p.streamConfig)
 	}
 }
 
-func (p *publication) repeatWith(ctx context.Context, settings answer[*jetstream.StreamConfig]) {
-	p.settings = nil
+// retryIfSafe handles the result of deduplicatingStreamConfig, and sends the message again if the stream deduplicates.
+func (p *publishCall) retryIfSafe(ctx context.Context, streamConfig result[*jetstream.StreamConfig]) {
+	p.streamConfig = nil
 	switch {
-	case errors.Is(settings.err, errNoRepeat):
-		p.noRepeat = true
-	case settings.err != nil:
-		p.next.Reset(slowly(p.began))
+	case errors.Is(streamConfig.err, errRetryUnsafe):
+		p.retryUnsafe = true
+	case streamConfig.err != nil: // read the configuration again later
+		p.retryTimer.Reset(responseTimeout(p.startedAt))
 	case p.maySend():
-		p.replicated = settings.value.Replicas > 1
+		p.replicated = streamConfig.value.Replicas > 1
 		p.send(ctx)
 	}
 }
 
-func (p *publication) send(ctx context.Context) {
-	p.sent, p.open = p.sent+1, p.open+1
-	p.next.Reset(slowly(p.began))
-	number, msg := p.sent, &nats.Msg{Subject: p.msg.Subject, Data: p.msg.Data, Header: maps.Clone(p.msg.Header)}
-	go deliver(ctx, func(ctx context.Context) (attempt, error) {
+// send begins an attempt, and sets the retry timer in case the attempt gets no answer.
+func (p *publishCall) send(ctx context.Context) {
+	p.sent++
+	p.inFlight++
+	p.retryTimer.Reset(responseTimeout(p.startedAt))
+	number := p.sent
+	msg := &nats.Msg{Subject: p.msg.Subject, Data: p.msg.Data, Header: maps.Clone(p.msg.Header)}
+	go runAttempt(ctx, func(ctx context.Context) (attempt, error) {
 		ack, err := p.js.PublishMsg(ctx, msg, p.opts...)
-		return attempt{number, ack}, err
-	}, p.answers)
+		return attempt{number: number, ack: ack}, err
+	}, p.results)
 }
 
-// note takes in an attempt that has failed. A refusal says nothing about the other attempts: the server checks
-// seals, limits and more before the id.
-func (p *publication) note(a attempt, err error) {
-	p.open, p.last = p.open-1, err.Error()
+// handleFailure records a failed attempt, and schedules a retry if one can help. A rejection does not prove that the
+// other attempts were rejected too: the server checks whether the stream is sealed, its limits and more before it
+// checks the message ID.
+func (p *publishCall) handleFailure(a attempt, err error) {
+	p.inFlight--
+	p.lastErrText = err.Error()
 	switch {
-	case hasCode(err, codeInProcess):
-		p.next.Reset(slowly(p.began))
-	case isFailover(err):
-		p.lost = p.lost || !reachedNoLeader(err)
-		p.next.Reset(quickly(p.began))
-	case p.failure == nil:
-		p.failure = err
-	case !errors.As(err, new(*jetstream.APIError)):
-		p.lost = true
+	case hasCode(err, codeDuplicateInFlight): // an earlier attempt is being replicated
+		p.retryTimer.Reset(responseTimeout(p.startedAt))
+	case isFailover(err): // retryDelay is shorter than responseTimeout, the wait for an attempt without an answer
+		p.maybeStored = p.maybeStored || !reachedNoLeader(err)
+		p.retryTimer.Reset(retryDelay(p.startedAt))
+	case p.permanentErr == nil:
+		p.permanentErr = err
+	case !errors.As(err, new(*jetstream.APIError)): // not a rejection by the stream
+		p.maybeStored = true
 	}
-	// A replicated stream checks the id before the expected sequence. So it has taken no earlier attempt.
-	conflict := hasCode(err, jetstream.JSErrCodeStreamWrongLastSequence) || hasCode(err, codeContended)
+	// A replicated stream checks the message ID before the expected sequence. A conflict on the latest attempt thus
+	// shows that no earlier attempt had been stored by then, so wait only briefly for the unanswered ones.
+	conflict := hasCode(err, jetstream.JSErrCodeStreamWrongLastSequence) || hasCode(err, codeSubjectInFlight)
 	if conflict && p.replicated && a.number == p.sent {
-		p.giveUp = time.After(quickly(p.began))
+		p.giveUp = time.After(retryDelay(p.startedAt))
 	}
 }

@@ -12,86 +12,97 @@ import (
 )
 
 const (
-	afterSilence = 200 * time.Millisecond // until the second attempt; later pauses grow
-	afterRefusal = 20 * time.Millisecond
-	usualLimit   = 5 * time.Second // of a context without a deadline, as in package jetstream
-	repeatFor    = 30 * time.Second
+	minResponseTimeout = 200 * time.Millisecond // before an unanswered request is sent again
+	minRetryDelay      = 20 * time.Millisecond  // before a request that failed during a failover is sent again
+	defaultTimeout     = 5 * time.Second        // for a context without a deadline, as in package jetstream
+	retryPeriod        = 30 * time.Second       // no attempt begins later than this after the start of a call
 )
 
-// Repeat makes a request that changes nothing, such as a read; for a write see [Publish]. A request to a node that
-// has just died gets no answer, and would wait for its timeout. So Repeat calls attempt again after 0.2 s
-// without an answer, and sooner if there is no connection or no leader.
+// Repeat makes a read-only request, and retries it during a failover. To publish a message, use [Publish].
 //
-// Earlier attempts go on meanwhile, so attempt must be safe for concurrent use. The first answer counts,
-// also if it is an error. Repeat gives up when ctx ends, or after 5 s if ctx has no deadline. It begins no
-// attempt after 30 s.
+// A request to a node that has just died gets no answer, and would wait for its whole timeout. Repeat therefore calls
+// attempt again after 0.2 s without an answer, and sooner if attempt fails for lack of a connection or a leader. The
+// delays grow with the time since the call began.
+//
+// Earlier attempts keep running, so attempt must be safe for concurrent use. Repeat returns the first result that is
+// not a failover error, even if it is another error. It gives up when ctx ends, or after 5 s if ctx has no deadline.
+// It begins no new attempt after 30 s.
 func Repeat[T any](ctx context.Context, attempt func(context.Context) (T, error)) (T, error) {
-	return repeat(ctx, slowly, attempt)
+	return retry(ctx, responseTimeout, attempt)
 }
 
-// slowly and quickly return the pause before the next attempt of a call.
-func slowly(began time.Time) time.Duration  { return max(afterSilence, time.Since(began)) }
-func quickly(began time.Time) time.Duration { return max(afterRefusal, time.Since(began)/4) }
+// responseTimeout returns how long a call that began at start waits for an answer before it retries.
+func responseTimeout(start time.Time) time.Duration {
+	return max(minResponseTimeout, time.Since(start))
+}
 
-// limited gives a deadline to a context that has none.
-func limited(ctx context.Context) (context.Context, context.CancelFunc) {
+// retryDelay returns how long a call that began at start waits after a failover error before it retries.
+func retryDelay(start time.Time) time.Duration { return max(minRetryDelay, time.Since(start)/4) }
+
+// withDefaultTimeout returns a cancellable child of ctx, which ends after defaultTimeout if ctx has no deadline.
+func withDefaultTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, usualLimit)
+	return context.WithTimeout(ctx, defaultTimeout)
 }
 
-type answer[T any] struct {
+// A result is the outcome of one attempt of a request.
+type result[T any] struct {
 	value T
 	err   error
 }
 
-// deliver makes a request, and passes its answer on unless ctx ends.
-func deliver[T any](ctx context.Context, request func(context.Context) (T, error), to chan<- answer[T]) {
+// runAttempt calls request and sends its result on the channel to. It discards the result if ctx ends first.
+func runAttempt[T any](ctx context.Context, request func(context.Context) (T, error), to chan<- result[T]) {
 	value, err := request(ctx)
 	select {
-	case to <- answer[T]{value, err}:
+	case to <- result[T]{value, err}:
 	case <-ctx.Done():
 	}
 }
 
-// repeat is Repeat with a choice of how long to wait for an answer.
-func repeat[T any](ctx context.Context, patience func(began time.Time) time.Duration,
-	attempt func(context.Context) (T, error)) (none T, _ error) {
-	began := time.Now()
-	ctx, cancel := limited(ctx)
+// retry implements [Repeat]. wait returns how long to wait for an answer before the next attempt begins.
+func retry[T any](ctx context.Context, wait func(start time.Time) time.Duration,
+	attempt func(context.Context) (T, error)) (zero T, _ error) {
+	start := time.Now()
+	ctx, cancel := withDefaultTimeout(ctx)
 	defer cancel()
-	answers, next, last := make(chan answer[T]), time.NewTimer(0), "no answer"
-	defer next.Stop()
+	results := make(chan result[T])
+	lastErrText := "no answer"
+	retryTimer := time.NewTimer(0)
+	defer retryTimer.Stop()
 	for ctx.Err() == nil {
 		select {
 		case <-ctx.Done():
-		case <-next.C:
-			if time.Since(began) > repeatFor {
+		case <-retryTimer.C:
+			if time.Since(start) > retryPeriod { // begin no more attempts, but wait for those that are running
 				continue
 			}
-			next.Reset(patience(began))
-			go deliver(ctx, attempt, answers)
-		case a := <-answers:
+			retryTimer.Reset(wait(start))
+			go runAttempt(ctx, attempt, results)
+		case res := <-results:
 			switch {
-			case hasCode(a.err, codeInProcess): // an earlier attempt has arrived, and will be answered
-			case isFailover(a.err):
-				last = a.err.Error()
-				next.Reset(quickly(began))
+			// Publish uses retry too. This error means that an earlier attempt has arrived, and will be answered.
+			case hasCode(res.err, codeDuplicateInFlight):
+			case isFailover(res.err):
+				lastErrText = res.err.Error()
+				retryTimer.Reset(retryDelay(start))
 			default:
-				return a.value, a.err
+				return res.value, res.err
 			}
 		}
 	}
-	// The refusal is not wrapped: another attempt may have taken effect.
-	return none, fmt.Errorf("%w (%s)", ctx.Err(), last)
+	// The last error is quoted, not wrapped. A caller would take it as proof that the request had no effect, but
+	// another attempt may have succeeded.
+	return zero, fmt.Errorf("%w (%s)", ctx.Err(), lastErrText)
 }
 
-// Error codes of JetStream.
+// JetStream API error codes.
 const (
-	codeUnavailable jetstream.ErrorCode = 10008
-	codeInProcess   jetstream.ErrorCode = 10158 // a message with the same id is being replicated
-	codeContended   jetstream.ErrorCode = 10164 // another write to the expected subject is being replicated
+	codeUnavailable       jetstream.ErrorCode = 10008 // JetStream is temporarily unavailable
+	codeDuplicateInFlight jetstream.ErrorCode = 10158 // a message with the same id is being replicated
+	codeSubjectInFlight   jetstream.ErrorCode = 10164 // another write to the expected subject is being replicated
 )
 
 func hasCode(err error, code jetstream.ErrorCode) bool {
@@ -99,10 +110,11 @@ func hasCode(err error, code jetstream.ErrorCode) bool {
 	return ok && api.ErrorCode == code
 }
 
-// isFailover reports whether an error ends with a reconnect or an election.
+// isFailover reports whether err is temporary, and goes away after a reconnect or a leader election.
 func isFailover(err error) bool { return reachedNoLeader(err) || errors.Is(err, nats.ErrDisconnected) }
 
-// reachedNoLeader reports whether a request certainly had no effect, for lack of a connection or a leader.
+// reachedNoLeader reports whether err proves that the request had no effect, for lack of a connection or a leader.
+// [nats.ErrDisconnected] does not prove that: the request may have arrived before the connection broke.
 func reachedNoLeader(err error) bool {
 	return hasCode(err, codeUnavailable) || slices.ContainsFunc([]error{
 		nats.ErrNoResponders, jetstream.ErrNoStreamResponse, nats.ErrConnectionReconnecting, nats.ErrReconnectBufExceeded,

@@ -1,4 +1,4 @@
-// Package datadir forwards the names of release 5da7d72 to their present place.
+// Package datadir keeps code that was written for release 5da7d72 compiling. It forwards to sut/cluster/datadir.
 //
 // Deprecated: use sut/cluster/datadir.
 package datadir

@@ -1,4 +1,5 @@
-// Package knownbugs is what advice in a proof needs of the table of the known bugs of nats-server.
+// Package knownbugs exposes the table of known nats-server bugs to code outside sut, which cannot import
+// sut/internal/serverbugs. The advice in a run's proof uses it to name the bugs that may explain a failure.
 package knownbugs
 
 import (
@@ -11,34 +12,36 @@ import (
 type (
 	// Bug is one row of the table.
 	Bug = serverbugs.Bug
-	// Stream has the settings that bugs depend on.
+	// Stream holds the stream settings that determine which bugs apply.
 	Stream = serverbugs.Stream
-	// Origin is a stream that another one copies.
+	// Origin is the upstream of a mirror or source.
 	Origin = serverbugs.Origin
-	// Consumer has the settings of a consumer that bugs depend on.
+	// Consumer holds the consumer settings that determine which bugs apply.
 	Consumer = serverbugs.Consumer
 )
 
 var (
-	// Features has those of streams, by their words in the table.
+	// Features maps the words in Bug.Needs to stream features.
 	Features = serverbugs.Features
 	// Source is the table and the code that reads it.
 	Source = serverbugs.Source
 )
 
-// Version spells what a server says that it runs as the table does.
+// Version converts the version that a server reports to the table's format, such as "v2.12.8" or "v2.12.8-dev". It
+// returns "" if text is not a version.
 func Version(text string) string { return release.Parse(text).String() }
 
 // Find returns the bug with an ID, or the zero Bug.
 func Find(id string) Bug { return serverbugs.Find(id) }
 
-// Symptoms says how bugs show in a run. Callers must not change them.
+// Symptoms returns the failure codes that each bug can cause in a run. Callers must not modify the result.
 func Symptoms() []serverbugs.Symptom { return serverbugs.Symptoms() }
 
 //go:embed knownbugs.go
 var ownSource embed.FS
 
-// Sources returns the files of this package and of the internal packages behind it, by their folders in the module.
+// Sources returns the source files of this package and of the internal packages that it wraps, keyed by their
+// directories in the module. Package reports includes them in its digest of all code that can affect a report.
 func Sources() map[string]embed.FS {
 	return map[string]embed.FS{
 		"sut/knownbugs": ownSource, "sut/internal/release": release.Source, "sut/internal/serverbugs": serverbugs.Source,

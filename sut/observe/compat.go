@@ -1,4 +1,4 @@
-// Package observe forwards the names of release 5da7d72 to their present place.
+// Package observe keeps code that was written for release 5da7d72 compiling. It forwards to sut/cluster/observe.
 //
 // Deprecated: use sut/cluster/observe.
 package observe

@@ -10,15 +10,18 @@ import (
 	"github.com/unibus/unibus/sut/secret"
 )
 
-// Lifetimes of certificates whose request names none.
+// This file keeps the API of release 5da7d72 available.
+
+// Default certificate lifetimes.
 const (
-	// AuthorityLifetime is that of an authority.
+	// AuthorityLifetime is the default lifetime of a CA certificate.
 	AuthorityLifetime = authorityLifetime
-	// LeafLifetime is that of a node's or client's certificate. It begins a week before its issue.
+	// LeafLifetime is the default lifetime of a node or client certificate. It includes the week by which the certificate
+	// is backdated.
 	LeafLifetime = backdate + leafLifetime
 )
 
-// AuthorityRequest describes an authority. Name is required.
+// An AuthorityRequest describes a CA to create. Name is required.
 type AuthorityRequest struct {
 	Name      string // common name
 	Algorithm Algorithm
@@ -26,8 +29,7 @@ type AuthorityRequest struct {
 	Lifetime  time.Duration // 0 means AuthorityLifetime
 }
 
-// NewAuthorityFrom creates an authority with a key of its own. It is the NewAuthority of release
-// 5da7d72.
+// NewAuthorityFrom creates a CA with a new key. In release 5da7d72, this function was called NewAuthority.
 func NewAuthorityFrom(r AuthorityRequest) (*Authority, error) {
 	if r.Name == "" {
 		return nil, fmt.Errorf("create an authority: %w: it needs a name", ErrRequest)
@@ -35,7 +37,7 @@ func NewAuthorityFrom(r AuthorityRequest) (*Authority, error) {
 	return newAuthority(template(r.Name, r.NotBefore, cmp.Or(r.Lifetime, authorityLifetime)), r.Algorithm)
 }
 
-// LoadAuthority reads an authority from its two files. Only its owner may read the key's file.
+// LoadAuthority reads a CA from its certificate and key files. The key file must be readable only by its owner.
 func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 	cert, err := os.ReadFile(certFile)
 	if err != nil {
@@ -48,10 +50,10 @@ func LoadAuthority(certFile, keyFile string) (*Authority, error) {
 	return ParseAuthority(cert, key)
 }
 
-// Certificate returns the authority's own certificate.
+// Certificate returns the CA's certificate.
 func (a *Authority) Certificate() *x509.Certificate { return a.cert }
 
-// Write stores the authority's certificate and key as [Pair.Write] does.
+// Write stores the CA's certificate and key as [Pair.Write] does.
 func (a *Authority) Write(certFile, keyFile string) error {
 	key, err := a.KeyPEM()
 	if err != nil {
@@ -69,8 +71,8 @@ func (p Pair) NotAfter() (time.Time, error) {
 	return certs[0].NotAfter, nil
 }
 
-// Write stores the key and then the certificate with [WriteFile]. A reader between the two sees a
-// pair that does not match.
+// Write stores the key and then the certificate with [WriteFile]. A concurrent reader may see the new key with the old
+// certificate.
 func (p Pair) Write(certFile, keyFile string) error {
 	if err := WriteFile(keyFile, p.Key); err != nil {
 		return err

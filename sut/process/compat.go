@@ -1,4 +1,4 @@
-// Package process forwards the names of release 5da7d72 to their present place.
+// Package process keeps code that was written for release 5da7d72 compiling. It forwards to sut/cluster/process.
 //
 // Deprecated: use sut/cluster/process.
 package process

@@ -10,7 +10,7 @@ import (
 	"unicode/utf16"
 )
 
-// ReadFile is [Read] for a file. Every error names the file.
+// ReadFile is like [Read], but reads the file at path. Every error names the file.
 func ReadFile(path string, limit int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -32,8 +32,8 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	return text, nil
 }
 
-// Read returns text without a byte-order mark, and with "\n" between its lines. It converts UTF-16
-// to UTF-8. It refuses binary data, and input of more than limit bytes.
+// Read reads text and normalizes it: it converts UTF-16 to UTF-8, removes a byte-order mark, and converts line endings
+// to "\n". It rejects binary data, and input of more than limit bytes.
 func Read(r io.Reader, limit int64) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err != nil {
@@ -51,7 +51,7 @@ func Read(r io.Reader, limit int64) ([]byte, error) {
 		return nil, errors.New("not a text file: it has NUL bytes; save it as UTF-8")
 	}
 	text = bytes.TrimLeft(text, "\ufeff")
-	if !bytes.Contains(text, []byte("\n")) {
+	if !bytes.Contains(text, []byte("\n")) { // a lone "\r" ends a line only in a file without any "\n"
 		return bytes.ReplaceAll(text, []byte("\r"), []byte("\n")), nil
 	}
 	return bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), nil
@@ -64,8 +64,8 @@ func tooLarge(limit int64) error {
 	return fmt.Errorf("larger than the limit of %d bytes", limit)
 }
 
-// utf16Order recognises UTF-16 by its byte-order mark, or by a first character in ASCII. It returns
-// nil for other text.
+// utf16Order returns the byte order of UTF-16 text, which it recognises by a byte-order mark or by a first character
+// in the ASCII range. It returns nil for other text.
 func utf16Order(text []byte) binary.ByteOrder {
 	if len(text) < 2 {
 		return nil

@@ -2,7 +2,8 @@ package spelling
 
 import "embed"
 
-// Source is the code of this package. The checkers use it, so it is part of their digest.
+// Source is this package's source code. The checkers depend on the package, so it is part of the digest that
+// identifies their version.
 //
 // The files are listed by name because a pattern would also match tests. The daemon imports this package, and
 // its binary must not change when a test does.

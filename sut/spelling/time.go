@@ -11,8 +11,8 @@ var timestamp = regexp.MustCompile(`^(\d{4}-\d\d?-\d\d?)` +
 	`(?:(?:[Tt]| +)(\d\d?:\d\d?)(:\d\d?(?:[.,]\d+)?)?` +
 	` *(?:[Zz]|UTC|([-+](?:[01]\d|2[0-3]))(?::?([0-5]\d))?)?)?$`)
 
-// ParseTime reads RFC 3339, also with a space in place of the T. It needs neither the seconds nor the time of day.
-// A time without a zone is in UTC, as in YAML.
+// ParseTime parses an RFC 3339 time. It also accepts a space in place of the T, and the seconds or the whole time of
+// day may be omitted. A time without a zone is in UTC, as in YAML.
 func ParseTime(text string) (time.Time, error) {
 	if m := timestamp.FindStringSubmatch(text); m != nil {
 		day, clock := m[1], cmp.Or(m[2], "0:0")+cmp.Or(m[3], ":0")

@@ -150,7 +150,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 			found.damage(d)
 		}
 	}
-	out.Holes, out.Last, out.FalseTombstones = found.all, found.last, len(r.undated.of) > 0
+	out.Holes, out.Last, out.FalseTombstones = found.all, found.last, len(r.falseTombstones.seqs) > 0
 	return nil
 }
 

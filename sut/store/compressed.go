@@ -8,58 +8,75 @@ import (
 	"slices"
 )
 
-// nats-server up to 2.15.3 forgets at a start which blocks are compressed. It appends to such a file, or
-// truncates it, as if it were plain, and all messages in it become unreadable. The functions here hand
-// it plain blocks where it will do so. They remove no record, and leave damaged blocks as they are.
+// This file works around a bug of nats-server up to 2.15.3, which forgets on startup which blocks are compressed.
+// It appends to a compressed block, or truncates it, as if it were uncompressed, and all messages in the block
+// become unreadable. The functions here decompress such a block before the server opens it. They remove no record,
+// and leave damaged blocks unchanged.
+//
+// A block is one of a stream's message files, and a raw is one record in it: a message, or a tombstone that deletes
+// one.
 
-// PrepareAppend decompresses the last block of a stopped stream. It is compressed if the server died
-// before it wrote to the next one.
+// PrepareAppend decompresses the last non-empty block of a stopped stream, so that the server can append to it. That
+// block is compressed if the server died before it wrote to the next block.
 func (s Stream) PrepareAppend(ctx context.Context) error {
 	files, err := s.writtenBlocks()
 	if len(files) == 0 || !s.compressed(files[len(files)-1]) {
 		return err
 	}
-	return s.rewritePlain(ctx, files[len(files)-1], never)
+	return s.rewriteUncompressed(ctx, files[len(files)-1], noSplit)
 }
 
-// PrepareTruncate makes it safe for the server to cut a stopped stream off behind a sequence. It does that
-// before it replays its Raft log.
+// PrepareTruncate makes it safe for the server to truncate a stopped stream after seq, as it does before it replays
+// the stream's Raft log.
 //
-// The block with that sequence is decompressed. If it is the last one, what follows moves to a new block:
-// a truncation compresses the last block in the background, even if the server goes on writing to it. A
-// crash in between loses only what follows the sequence.
+// The block that will be the last one after the truncation is decompressed. If it is already the last block, the
+// records after seq move to a new block, because a truncation compresses the last block in the background even if the
+// server keeps writing to it. A crash during that move loses only records after seq.
 func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
 	files, err := s.writtenBlocks()
-	beyond := func(x raw) bool { return x.seq&^seqBits > seq }
-	compresses := s.Config.Compression == "s2" || s.Err != nil
+	// The high bits of a record's seq field (seqBits) are flags, such as tombstoneBit.
+	afterSeq := func(x raw) bool { return x.seq&^seqBits > seq }
+	compresses := s.Config.Compression == "s2" || s.Err != nil // assume so if the configuration is unreadable
+	// Search backwards for the last block that keeps a message. firstSeq is 0 if the block is compressed or begins with a
+	// tombstone, so a positive result also shows that the block is uncompressed.
 	for i, f := range slices.Backward(files) {
-		if first := s.firstSeq(f); first > seq {
-			continue
-		} else if first > 0 && !compresses {
-			return nil
+		first := s.firstSeq(f)
+		if first > seq {
+			continue // the truncation removes the whole block
 		}
-		var stays, goes bool
-		switch err := s.records(ctx, []blockFile{f}, func(x raw) error {
-			stays, goes = stays || x.seq&tombstoneBit == 0 && !beyond(x), goes || beyond(x)
+		if first > 0 && !compresses {
+			return nil // the block is uncompressed, and will stay so
+		}
+		var hasKept, hasTruncated bool // the block has a message up to seq; it has a record after seq
+		errRead := s.records(ctx, []blockFile{f}, func(x raw) error {
+			if afterSeq(x) {
+				hasTruncated = true
+			} else if x.seq&tombstoneBit == 0 {
+				hasKept = true
+			}
 			return nil
-		}); {
-		case err != nil:
-			return err
-		case !stays:
+		})
+		if errRead != nil {
+			return errRead
+		}
+		switch {
+		case !hasKept:
 			continue
-		case goes && compresses && i == len(files)-1:
-			return s.rewritePlain(ctx, f, beyond)
+		case hasTruncated && compresses && i == len(files)-1:
+			return s.rewriteUncompressed(ctx, f, afterSeq)
 		case s.compressed(f):
-			return s.rewritePlain(ctx, f, never)
+			return s.rewriteUncompressed(ctx, f, noSplit)
 		}
 		break
 	}
 	return err
 }
 
-func never(raw) bool { return false }
+// noSplit makes [Stream.rewriteUncompressed] keep all records in one block.
+func noSplit(raw) bool { return false }
 
-// writtenBlocks leaves out the empty files at the end, as the server's recovery does.
+// writtenBlocks lists the stream's blocks without the empty files at the end, which the server's recovery also
+// ignores.
 func (s Stream) writtenBlocks() ([]blockFile, error) {
 	files, err := blockFiles(blockDir(s.Dir))
 	for ; len(files) > 0; files = files[:len(files)-1] {
@@ -75,14 +92,18 @@ func (s Stream) compressed(f blockFile) bool {
 	return ok && bytes.HasPrefix(head[:], compressMagic)
 }
 
-// rewritePlain writes a block again. The next block begins with the first record that splits selects.
-func (s Stream) rewritePlain(ctx context.Context, f blockFile, splits func(raw) bool) error {
+// rewriteUncompressed replaces f with an uncompressed block, unless f is damaged. If splitAt reports true for any
+// record but the first, that record and all later ones go to the next block, so f must then be the last block.
+func (s Stream) rewriteUncompressed(ctx context.Context, f blockFile, splitAt func(raw) bool) error {
+	// With Last set, an incomplete record at the end, as a crash leaves it, does not count as damage.
 	if damage, err := s.Verify(Block{Number: f.index, Path: f.path, Last: true}); damage != nil || err != nil {
 		return err
 	}
 	w := &writer{stream: s, dir: blockDir(s.Dir), index: f.index}
 	err := s.records(ctx, []blockFile{f}, func(x raw) error {
-		if w.index == f.index && w.file != nil && splits(x) {
+		inFirstBlock, hasRecords := w.index == f.index, w.file != nil
+		if inFirstBlock && hasRecords && splitAt(x) {
+			// index.db does not know the new block, so DropCaches removes it.
 			w.index++
 			if err := errors.Join(w.close(), s.DropCaches()); err != nil {
 				return err
@@ -93,6 +114,7 @@ func (s Stream) rewritePlain(ctx context.Context, f blockFile, splits func(raw) 
 	if err := errors.Join(err, w.close()); err != nil {
 		return err
 	}
+	// Move the new blocks into place in order, and make each move durable before the next.
 	for _, b := range w.done {
 		if err := errors.Join(s.installBlock(b), syncDir(w.dir)); err != nil {
 			return err

@@ -114,7 +114,7 @@ func (s Stream) consumerDamage() (all []Damage) {
 // DropUndecryptable moves the consumers that do not decrypt to aside. The server creates them again from
 // the meta group, with the state in their Raft log.
 func (s Stream) DropUndecryptable(aside string) error {
-	if err := s.locked(); err != nil {
+	if err := s.checkDecryptable(); err != nil {
 		return err
 	}
 	for _, name := range s.undecryptable() {
@@ -141,7 +141,7 @@ func stays(key keyFile, file string) bool {
 }
 
 func decodeConsumer(name string, b []byte) (Consumer, error) {
-	state, err := decodeState(b)
+	state, err := decodeConsumerState(b)
 	if err != nil {
 		return Consumer{}, err
 	}

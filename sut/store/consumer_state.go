@@ -6,55 +6,71 @@ import (
 	"path/filepath"
 )
 
-// consumerState is the content of consumerFile, as the server's encodeConsumerState writes it: a row of varints.
+// This file decodes, edits and encodes o.dat, in which nats-server stores a consumer's deliveries and acks. Recovery
+// uses it to rewind a consumer that has recorded deliveries of messages which a crash removed from the stream.
+
+// consumerState is the decoded content of a consumer's o.dat. The server's encodeConsumerState writes a two-byte
+// header, followed by varints:
+//
+//	ack floor (consumer, stream sequence), delivered (consumer, stream sequence)
+//	pending count, [base time], then for each: stream sequence, consumer sequence, time
+//	redelivered count, then for each: stream sequence, count
+//
+// In the file, the sequences in both lists are relative to the ack floor. Here they are absolute.
 type consumerState struct {
-	floor, delivered position
-	since            uint64 // the time that those of the deliveries are relative to
-	pending          []delivery
+	floor, delivered sequencePair
+	baseTime         uint64 // the times of the pending deliveries are relative to this
+	pending          []pendingDelivery
 	redelivered      []redelivery
 }
 
-// A position has a consumer's own sequence, and that of its stream.
-type position struct{ own, stream uint64 }
+// A sequencePair is a consumer sequence and the corresponding stream sequence.
+type sequencePair struct{ consumer, stream uint64 }
 
-type delivery struct {
-	position
+// A pendingDelivery is a delivery that has not been acked.
+type pendingDelivery struct {
+	sequencePair
 
-	time uint64
+	time uint64 // as encoded; only copied, never interpreted
 }
 
+// A redelivery is the redelivery count of the message with a stream sequence.
 type redelivery struct{ stream, count uint64 }
 
-func decodeState(b []byte) (c consumerState, _ error) {
+// decodeConsumerState decodes the decrypted content of o.dat. Errors wrap [ErrConsumer]. If the content ends within
+// the list of redeliveries, the complete entries are returned without an error.
+func decodeConsumerState(b []byte) (c consumerState, _ error) {
 	if len(b) < consumerHeader || b[0] != consumerMagic || b[1] != consumerVersion {
 		return c, fmt.Errorf("%w: unknown header", ErrConsumer)
 	}
 	b = b[consumerHeader:]
-	short := false
+	truncated := false
 	next := func() uint64 {
 		v, n := binary.Uvarint(b)
 		if n <= 0 {
-			short = true
+			truncated = true
 			return 0
 		}
 		b = b[n:]
 		return v
 	}
-	c.floor, c.delivered = position{next(), next()}, position{next(), next()}
+	c.floor = sequencePair{consumer: next(), stream: next()}
+	c.delivered = sequencePair{consumer: next(), stream: next()}
 	pending := next()
 	if pending > 0 {
-		c.since = next()
+		c.baseTime = next()
 	}
-	short = short || pending > maxConsumerCount
-	for ; pending > 0 && !short; pending-- {
-		c.pending = append(c.pending, delivery{position{stream: c.floor.stream + next(), own: c.floor.own + next()}, next()})
+	truncated = truncated || pending > maxConsumerCount // an implausible count is treated the same way
+	for ; pending > 0 && !truncated; pending-- {
+		seqs := sequencePair{stream: c.floor.stream + next(), consumer: c.floor.consumer + next()}
+		c.pending = append(c.pending, pendingDelivery{sequencePair: seqs, time: next()})
 	}
-	if short {
+	if truncated {
 		return c, fmt.Errorf("%w: it is cut short", ErrConsumer)
 	}
-	for n := next(); n > 0 && !short; n-- {
-		r := redelivery{c.floor.stream + next(), next()}
-		if !short {
+	for n := next(); n > 0 && !truncated; n-- {
+		r := redelivery{stream: c.floor.stream + next(), count: next()}
+		if !truncated {
 			c.redelivered = append(c.redelivered, r)
 		}
 	}
@@ -68,12 +84,12 @@ func (c *consumerState) encode() []byte {
 			b = binary.AppendUvarint(b, n)
 		}
 	}
-	put(c.floor.own, c.floor.stream, c.delivered.own, c.delivered.stream, uint64(len(c.pending)))
+	put(c.floor.consumer, c.floor.stream, c.delivered.consumer, c.delivered.stream, uint64(len(c.pending)))
 	if len(c.pending) > 0 {
-		put(c.since)
+		put(c.baseTime)
 	}
 	for _, d := range c.pending {
-		put(d.stream-c.floor.stream, d.own-c.floor.own, d.time)
+		put(d.stream-c.floor.stream, d.consumer-c.floor.consumer, d.time)
 	}
 	put(uint64(len(c.redelivered)))
 	for _, r := range c.redelivered {
@@ -82,28 +98,32 @@ func (c *consumerState) encode() []byte {
 	return b
 }
 
-// rewind forgets the deliveries after a sequence of the stream.
+// rewind removes the deliveries of all messages after the stream sequence last. Earlier messages stay acked or
+// pending.
 func (c *consumerState) rewind(last uint64) {
-	was := *c
-	c.delivered.stream, c.pending, c.redelivered = last, nil, nil
-	for _, d := range was.pending {
+	old := *c
+	c.delivered.stream = last
+	c.pending, c.redelivered = nil, nil
+	for _, d := range old.pending {
 		if d.stream <= last {
 			c.pending = append(c.pending, d)
 		} else {
-			c.delivered.own = min(c.delivered.own, d.own-1)
+			// Continue the consumer sequence before the first delivery that is removed.
+			c.delivered.consumer = min(c.delivered.consumer, d.consumer-1)
 		}
 	}
-	for _, r := range was.redelivered {
+	for _, r := range old.redelivered {
 		if r.stream <= last {
 			c.redelivered = append(c.redelivered, r)
 		}
 	}
-	if len(c.pending) == 0 {
+	if len(c.pending) == 0 { // everything that was delivered is acked
 		c.floor = c.delivered
 	}
 }
 
-// editConsumer changes the state of a consumer of a stopped stream.
+// editConsumer applies edit to the stored state of the named consumer, and replaces its o.dat atomically. The stream
+// must be stopped.
 func (s Stream) editConsumer(name string, edit func(*consumerState)) error {
 	path := filepath.Join(s.Dir, consumersDir, name, consumerFile)
 	key, err := s.consumerKey(name).read()
@@ -111,13 +131,14 @@ func (s Stream) editConsumer(name string, edit func(*consumerState)) error {
 		return err
 	}
 	b, err := readFile(path, maxConsumerFile)
-	if err == nil {
-		b, err = key.open(b)
-	}
 	if err != nil {
 		return err
 	}
-	state, err := decodeState(b)
+	b, err = key.open(b)
+	if err != nil {
+		return err
+	}
+	state, err := decodeConsumerState(b)
 	if err != nil {
 		return err
 	}

@@ -11,11 +11,23 @@ import (
 	"path/filepath"
 )
 
-// Convert brings a stopped store to Key and its cipher, from plain files, Previous or the other cipher.
-// A new key replaces only the key files. Damage stays as it is. It calls progress before each block, and
-// returns at once if there is nothing to do. After a crash, call [Keys.FinishRepairs] and then this again.
+// This file encrypts an existing store, or changes its key or cipher. [Keys] describes the files involved.
 //
-// nats-server 2.15 converts, too. But it overwrites blocks in place and without a sync, and it does not
+// If only the configured key changes, the data keys stay, and only the key files are rewritten. Otherwise the files
+// get a new data key. Their new content is written under a temporary suffix, and then installed together with the key
+// file (see install.go), so that a crash never separates a file from its key.
+//
+// A keyFile is the location of one data key. Reading it gives a *dataKey, which is nil if the files are unencrypted; a
+// nil key leaves data unchanged. In a stream's directory, meta.inf is the configuration, meta.sum its checksum,
+// index.db a summary of the blocks, and o.dat a consumer's state. A file whose key file is damaged (isKeyDamage)
+// cannot be decrypted, so it is skipped.
+
+// Convert encrypts the stopped store in root with k.Key and the configured cipher. The store may be unencrypted, or
+// use k.Previous or the other cipher. Files whose key file is damaged are left unchanged. Convert calls progress
+// before each block, and returns at once if there is nothing to do. After a crash, call [Keys.FinishRepairs] and then
+// Convert again.
+//
+// nats-server 2.15 can convert a store too, but it overwrites blocks in place and without an fsync, and it does not
 // apply prev_key to Raft logs and consumers.
 func (k Keys) Convert(ctx context.Context, root string, progress func(s Stream, block, blocks int)) error {
 	if k.Key == "" || k.converted(root) {
@@ -24,25 +36,28 @@ func (k Keys) Convert(ctx context.Context, root string, progress func(s Stream, 
 	if err := k.Unlock(root); err != nil {
 		return err
 	}
-	all, err := k.all(root)
+	streams, err := k.logsAndStreams(root)
 	if err != nil {
 		return err
 	}
-	for _, s := range all {
+	for _, s := range streams {
 		if err := s.convert(ctx, progress); err != nil {
 			return fmt.Errorf("encrypt %s: %w", s.Target(), err)
 		}
 	}
-	return keyCheck{Samples: [][]byte{k.sample()}, Converted: true}.write(root)
+	// Record that the store now needs only k.Key; see unlock.go.
+	return keyCheck{Samples: [][]byte{k.newSample()}, Converted: true}.write(root)
 }
 
+// convert converts the blocks, consumers, metadata and index of one stream or Raft log.
 func (s Stream) convert(ctx context.Context, progress func(Stream, int, int)) error {
 	blocks, err := blockFiles(blockDir(s.Dir))
 	if err != nil {
 		return err
 	}
 	for i, b := range blocks {
-		if progress(s, i+1, len(blocks)); ctx.Err() != nil {
+		progress(s, i+1, len(blocks))
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 		if err := s.convertBlock(b); err != nil {
@@ -58,9 +73,13 @@ func (s Stream) convert(ctx context.Context, progress func(Stream, int, int)) er
 			return err
 		}
 	}
+	// Read index.db first, because convertMeta may replace the data key that encrypts it.
 	index, errIndex := s.indexContent(blockDir(s.Dir))
-	if err := s.metaKey().convertMeta(s.Name); err != nil || errIndex != nil { // the server can make an index
+	if err := s.metaKey().convertMeta(s.Name); err != nil {
 		return err
+	}
+	if errIndex != nil {
+		return nil //nolint:nilerr // the server can rebuild the index
 	}
 	key, err := s.metaKey().read()
 	if err != nil {
@@ -70,11 +89,12 @@ func (s Stream) convert(ctx context.Context, progress func(Stream, int, int)) er
 	return replaceFile(filepath.Join(blockDir(s.Dir), indexFile), append(index, checksum(s.Name, index)...))
 }
 
-// suits reports whether files can keep their data key.
-func (f keyFile) suits(d *dataKey) bool { return d != nil && d.aes == f.keys.AES }
+// usesWantedCipher reports whether d is a data key for the cipher that the server expects for f. If so, the files that
+// d encrypts need not be rewritten.
+func (f keyFile) usesWantedCipher(d *dataKey) bool { return d != nil && d.aes == f.keys.AES }
 
-// rotate encrypts a data key with the present key.
-func (f keyFile) rotate(d *dataKey) error {
+// rewrap rewrites the key file with the current key if it is still encrypted with the previous key.
+func (f keyFile) rewrap(d *dataKey) error {
 	if !d.previous {
 		return nil
 	}
@@ -93,19 +113,20 @@ func (s Stream) convertBlock(b blockFile) error {
 		return nil
 	case err != nil:
 		return err
-	case f.suits(old):
-		return f.rotate(old)
+	case f.usesWantedCipher(old):
+		return f.rewrap(old)
 	}
-	key := f.fresh()
-	old.crypt(content)
-	key.crypt(content)
+	key := f.newKey()
+	old.crypt(content) // decrypts
+	key.crypt(content) // encrypts
 	if err := writeSynced(b.path+newSuffix, content); err != nil {
 		return err
 	}
 	return f.install(key, newSuffix)
 }
 
-// convertMeta converts the files of a meta.key. name is that in their checksum.
+// convertMeta converts a meta.key, and the metadata and consumer state that it encrypts. name is the key of their
+// checksum: the stream's name, or "STREAM/CONSUMER".
 func (f keyFile) convertMeta(name string) error {
 	old, err := f.read()
 	switch {
@@ -113,11 +134,11 @@ func (f keyFile) convertMeta(name string) error {
 		return nil
 	case err != nil:
 		return err
-	case f.suits(old):
-		return f.rotate(old)
+	case f.usesWantedCipher(old):
+		return f.rewrap(old)
 	}
 	files := map[string][]byte{}
-	for _, path := range encryptedBy(f.path) {
+	for _, path := range filesEncryptedBy(f.path) {
 		b, err := readFile(path, maxConsumerFile)
 		if err == nil {
 			files[filepath.Base(path)] = b
@@ -126,15 +147,15 @@ func (f keyFile) convertMeta(name string) error {
 		}
 	}
 	if old == nil && !json.Valid(files[metaFile]) {
-		return nil // its key file may be missing
+		return nil // perhaps encrypted with a key file that is missing; do not encrypt it twice
 	}
-	key := f.fresh()
+	key := f.newKey()
 	reseal(files, name, old, key)
-	for _, path := range encryptedBy(f.path) {
+	for _, path := range filesEncryptedBy(f.path) {
 		if b, ok := files[filepath.Base(path)]; ok {
 			err = errors.Join(err, writeSynced(path+stagedSuffix, b))
 		} else {
-			err = errors.Join(err, os.RemoveAll(path+stagedSuffix)) // of an interrupted attempt
+			err = errors.Join(err, os.RemoveAll(path+stagedSuffix)) // left by an interrupted conversion
 		}
 	}
 	if err != nil {
@@ -143,16 +164,17 @@ func (f keyFile) convertMeta(name string) error {
 	return f.install(key, stagedSuffix)
 }
 
-// reseal changes the data key of files, by their names. A wrong checksum stays wrong.
+// reseal re-encrypts meta.inf and o.dat in files, which maps file names to contents, and skips a file that does not
+// decrypt. It updates meta.sum only if that was valid, so that a conversion does not hide damage.
 func reseal(files map[string][]byte, name string, from, to *dataKey) {
 	sum := func() string { return hex.EncodeToString(checksum(name, files[metaFile])) }
-	whole := sum() == string(files[metaSumFile])
+	sumWasValid := sum() == string(files[metaSumFile])
 	for _, file := range []string{metaFile, consumerFile} {
 		if plain, err := from.open(files[file]); err == nil && len(plain) > 0 {
 			files[file] = to.seal(plain)
 		}
 	}
-	if whole {
+	if sumWasValid {
 		files[metaSumFile] = []byte(sum())
 	}
 }

@@ -44,7 +44,7 @@ type Damage struct {
 
 	zeros     bool // it begins like a page that never reached the disk
 	unwritten bool // see lacksSectors
-	inGroup   bool // see tearsGroup
+	inGroup   bool // see isTornGroupCommit
 }
 
 // Copy is one node's replica of a stream.

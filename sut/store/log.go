@@ -195,7 +195,7 @@ func (s Source) then(last uint64, rest Source) Source {
 }
 
 func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir string) error {
-	if err := s.locked(); err != nil {
+	if err := s.checkDecryptable(); err != nil {
 		return err
 	}
 	if err := errors.Join(os.RemoveAll(dir), s.dropDamagedLogKey()); err != nil {

@@ -13,19 +13,24 @@ import (
 	"time"
 )
 
+// This file reads and writes the tar archive of a stream's directory, which is the backup format of nats-server before
+// 2.15. The archive holds the configuration (meta.inf) and its checksum (meta.sum), the message blocks, and a
+// directory for each consumer with its state (o.dat).
+
+// A [Packer] starts a new block when either limit is reached.
 const (
-	packedBlock = 4 << 20 // bytes
-	packedSpan  = 1 << 20 // sequences of one block: the server visits each one that is missing
+	packedBlockSize = 4 << 20 // bytes
+	packedBlockSpan = 1 << 20 // sequences; the server iterates over every missing sequence within a block
 )
 
-// Unpack writes the tar archive of a stream's folder into dir. That is the snapshot of a nats-server
-// before 2.15, after decompression.
+// Unpack extracts the tar archive of a stream's directory into dir, and opens the result as the stream name. Such an
+// archive is what a stream snapshot from nats-server before 2.15 contains after decompression.
 func Unpack(r io.Reader, name, dir string) (Stream, error) {
 	for in := tar.NewReader(r); ; {
 		h, err := in.Next()
 		switch {
 		case errors.Is(err, io.EOF):
-			s := Keys{}.open("", name, dir)
+			s := Keys{}.open("" /* account */, name, dir) // without encryption keys
 			return s, s.Err
 		case err != nil:
 			return Stream{}, err
@@ -50,88 +55,104 @@ func unpackFile(name string, content io.Reader) error {
 	return errors.Join(err, f.Close())
 }
 
-// A Packer writes an archive for [Unpack]. It has no index: nats-server builds one from the blocks.
+// A Packer writes a stream archive in the format that [Unpack] reads. The archive has no index.db, because nats-server
+// rebuilds the index from the blocks.
 type Packer struct {
 	out         *tar.Writer
 	stream      string
-	records     encoder
-	index       uint32 // of the open block
-	first, last uint64 // its sequences
+	records     encoder // its buf holds the encoded records of the current block
+	index       uint32  // the number of the current block; 0 before the first record
+	first, last uint64  // the sequences in the current block
 }
 
-// NewPacker begins the archive of a stream, whose configuration is JSON.
+// NewPacker starts the archive of the named stream on w. config is the stream's configuration as JSON.
 func NewPacker(w io.Writer, stream string, config []byte) (*Packer, error) {
 	p := &Packer{out: tar.NewWriter(w), stream: stream}
-	return p, p.metadata("", stream, config)
+	return p, p.writeMetadata("", stream, config)
 }
 
-// AddConsumer adds a consumer that has made so many deliveries. Its pending messages are the latest
-// of them, and are due again.
+// AddConsumer adds a consumer with the JSON configuration config. deliveries is the consumer's delivered sequence. c
+// has only stream sequences, so its pending messages are recorded as the most recent deliveries, with a time of zero,
+// which makes them due for redelivery.
 func (p *Packer) AddConsumer(c Consumer, deliveries uint64, config []byte) error {
+	// See consumerState for the layout.
 	pending := uint64(len(c.Pending))
-	numbers := []uint64{deliveries - pending, c.AckFloor, deliveries, c.Delivered, pending}
+	numbers := []uint64{
+		deliveries - pending, c.AckFloor, // ack floor: consumer and stream sequence
+		deliveries, c.Delivered, // delivered: likewise
+		pending,
+	}
 	if pending > 0 {
-		numbers = append(numbers, 0) // the time that the others are relative to
+		numbers = append(numbers, 0) // the base time
 	}
 	for i, seq := range c.Pending {
-		numbers = append(numbers, seq-c.AckFloor, uint64(i)+1, 0)
+		numbers = append(numbers, seq-c.AckFloor, uint64(i)+1, 0) // stream sequence, consumer sequence, time
 	}
 	numbers = append(numbers, uint64(len(c.Redelivered)))
 	for _, seq := range c.Redelivered {
-		numbers = append(numbers, seq-c.AckFloor, 1)
+		numbers = append(numbers, seq-c.AckFloor, 1) // stream sequence, redelivery count
 	}
 	state := []byte{consumerMagic, consumerVersion}
 	for _, n := range numbers {
 		state = binary.AppendUvarint(state, n)
 	}
 	dir := path.Join(consumersDir, c.Name)
-	return errors.Join(p.metadata(dir, p.stream+"/"+c.Name, config), p.file(path.Join(dir, consumerFile), state))
+	return errors.Join(p.writeMetadata(dir, p.stream+"/"+c.Name, config), p.writeFile(path.Join(dir, consumerFile), state))
 }
 
-// Add adds the next message.
+// Add appends a message. Messages must be added in order of sequence.
 func (p *Packer) Add(m Message) error {
 	return p.add(raw{seq: m.Seq, ts: m.Time, subject: []byte(m.Subject), header: m.Header, payload: m.Payload})
 }
 
-// Finish ends the archive at the stream's last sequence, which may be that of a deleted message.
+// Finish completes the archive. last is the stream's last sequence. If that message was deleted, Finish writes a
+// placeholder record, so that the restored stream does not reuse the sequence.
 func (p *Packer) Finish(last uint64) (err error) {
 	if last > p.last {
+		// erasedBit, a flag in a record's sequence field, marks a placeholder without content.
 		err = p.add(raw{seq: last | erasedBit, ts: time.Now().UnixNano()})
 	}
 	return errors.Join(err, p.flush(), p.out.Close())
 }
 
+// add appends a record to the current block, after starting a new block if necessary.
 func (p *Packer) add(r raw) error {
-	p.last = r.seq &^ seqBits
-	if p.index == 0 || len(p.records.buf) >= packedBlock || p.last-p.first >= packedSpan {
+	p.last = r.seq &^ seqBits // without the flags
+	blockIsFull := len(p.records.buf) >= packedBlockSize || p.last-p.first >= packedBlockSpan
+	if p.index == 0 || blockIsFull {
+		// The encoder must know the next block's number, from which the key of the records' checksums is derived.
 		if err := errors.Join(p.flush(), p.records.block(p.stream, p.index+1)); err != nil {
 			return err
 		}
-		p.index, p.first = p.index+1, p.last
+		p.index++
+		p.first = p.last
 	}
 	p.records.add(r)
 	return nil
 }
 
+// flush writes the current block to the archive, unless it is empty.
 func (p *Packer) flush() error {
 	block := p.records.buf
-	if p.records.buf = block[:0]; len(block) == 0 {
+	p.records.buf = block[:0]
+	if len(block) == 0 {
 		return nil
 	}
-	return p.file(fmt.Sprintf("%s/%d.blk", blockDir(""), p.index), block)
+	return p.writeFile(fmt.Sprintf("%s/%d.blk", blockDir(""), p.index), block)
 }
 
-func (p *Packer) metadata(dir, key string, config []byte) error {
+// writeMetadata writes meta.inf and meta.sum to dir. key is the name from which the checksum's key is derived.
+func (p *Packer) writeMetadata(dir, key string, config []byte) error {
 	h, err := newHash(key)
 	if err != nil {
 		return err
 	}
 	_, _ = h.Write(config) // a hash never fails to write
-	return errors.Join(p.file(path.Join(dir, metaFile), config),
-		p.file(path.Join(dir, metaSumFile), hex.AppendEncode(nil, h.Sum(nil))))
+	return errors.Join(p.writeFile(path.Join(dir, metaFile), config),
+		p.writeFile(path.Join(dir, metaSumFile), hex.AppendEncode(nil, h.Sum(nil))))
 }
 
-func (p *Packer) file(name string, content []byte) error {
+func (p *Packer) writeFile(name string, content []byte) error {
 	if err := p.out.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(content))}); err != nil {
 		return err
 	}

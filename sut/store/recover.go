@@ -40,16 +40,16 @@ type block struct {
 
 // recovery computes the live messages of a stream, as nats-server does when it starts.
 type recovery struct {
-	stream   Stream
-	dir      string // of the blocks
-	asOf     time.Time
-	load     loader
-	blocks   []*block
-	full     []*block // those with messages or placeholders
-	subjects map[string]uint32
-	ttls     map[uint64]int64 // messages with a time to live of their own, in seconds; -1 for never
-	damage   []Damage
-	undated  falseTombstones
+	stream          Stream
+	dir             string // of the blocks
+	asOf            time.Time
+	load            loader
+	blocks          []*block
+	full            []*block // those with messages or placeholders
+	subjects        map[string]uint32
+	ttls            map[uint64]int64 // messages with a time to live of their own, in seconds; -1 for never
+	damage          []Damage
+	falseTombstones falseTombstones
 
 	first, last uint64
 	msgs, bytes uint64
@@ -77,7 +77,7 @@ func recoverStream(ctx context.Context, s Stream, asOf time.Time) (*recovery, er
 	}
 	marked := mark.Read(s.Dir)
 	if marked == (mark.Mark{}) {
-		clear(r.undated.of) // only membershipd drops them
+		clear(r.falseTombstones.seqs) // only membershipd drops them
 	}
 	if err := r.loadState(); err != nil {
 		return nil, err
@@ -93,7 +93,7 @@ func recoverStream(ctx context.Context, s Stream, asOf time.Time) (*recovery, er
 
 // files lists the blocks. It returns ErrEncrypted without their key.
 func (r *recovery) files() ([]blockFile, error) {
-	if err := r.stream.locked(); err != nil {
+	if err := r.stream.checkDecryptable(); err != nil {
 		return nil, err
 	}
 	return blockFiles(r.dir)
@@ -123,7 +123,7 @@ func (r *recovery) readBlock(f blockFile) error {
 	b.reset(indexBlock{})
 	gaps := scan(l.buf, h, r.newest(), func(x raw) {
 		r.add(b, x)
-		r.undated.see(x)
+		r.falseTombstones.observe(x)
 		if r.visit != nil {
 			r.visit(x)
 		}
@@ -138,7 +138,7 @@ func (r *recovery) readBlock(f blockFile) error {
 		d := Damage{Block: f.index, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
 		d.zeros = bytes.HasPrefix(l.stored[g.off:], make([]byte, fixedLen))
 		d.unwritten = int64(len(l.buf)) == l.fileSize && lacksSectors(l, g)
-		d.inGroup = int64(len(l.buf)) == l.fileSize && tearsGroup(l, g)
+		d.inGroup = int64(len(l.buf)) == l.fileSize && isTornGroupCommit(l, g)
 		if g.overrun && l.why == "" && !d.zeros {
 			d.Kind = Torn
 		}
@@ -397,7 +397,7 @@ func (r *recovery) rebuild() {
 		r.msgs, r.bytes = r.msgs+b.msgs, r.bytes+b.bytes
 	}
 	for _, seq := range tombs {
-		if !r.undated.of[seq] {
+		if !r.falseTombstones.seqs[seq] {
 			r.remove(seq)
 		}
 	}
@@ -577,7 +577,7 @@ func (r *recovery) applyMark(m mark.Mark) {
 		return
 	}
 	r.live(func(b *block, p *rec) bool {
-		gone := p.seq < m.First && m.First <= r.last+1
+		gone := p.seq < m.FirstSeq && m.FirstSeq <= r.last+1
 		if gone {
 			r.drop(b, p)
 		}

@@ -86,7 +86,7 @@ func (s Stream) DropCaches() error {
 // dropDamagedLogKey removes a meta.key that keeps the server from opening a Raft log. It encrypts only
 // files that the server writes again.
 func (s Stream) dropDamagedLogKey() error {
-	if key := s.metaKey(); s.isLog() && key.damaged() && s.locked() == nil {
+	if key := s.metaKey(); s.isLog() && key.damaged() && s.checkDecryptable() == nil {
 		return errors.Join(os.Remove(key.path), syncDir(s.Dir))
 	}
 	return nil
@@ -108,7 +108,7 @@ func (s Stream) SyncEnd() error {
 // DropMetadata moves damaged metadata to aside. The server writes them again from the stream's
 // configuration in the meta group.
 func (s Stream) DropMetadata(aside string) error {
-	if err := s.locked(); err != nil {
+	if err := s.checkDecryptable(); err != nil {
 		return err
 	}
 	names := []string{metaSumFile, metaFile}
@@ -127,7 +127,7 @@ func (s Stream) DropMetadata(aside string) error {
 // rewrite replaces the blocks of a hole. The new ones have the valid records that keep selects, and
 // those of more.
 func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *fetched, aside string) error {
-	if err := s.locked(); err != nil {
+	if err := s.checkDecryptable(); err != nil {
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
 	dir := blockDir(s.Dir)
@@ -371,7 +371,7 @@ func (w *writer) add(x raw) error {
 			return err
 		}
 		b := newBlock{blockFile: blockFile{w.index, path}}
-		if b.key = w.stream.blockKey(b.blockFile).fresh(); b.key != nil {
+		if b.key = w.stream.blockKey(b.blockFile).newKey(); b.key != nil {
 			w.cipher = b.key.stream()
 		}
 		w.file, w.size, w.done = f, 0, append(w.done, b)

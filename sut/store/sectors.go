@@ -6,30 +6,43 @@ import (
 	"github.com/unibus/unibus/sut/internal/mark"
 )
 
-// sectorSize is the most that a disk writes as a whole.
+// This file has the heuristics that tell a write torn by a power failure from corruption of synced data. A sector that
+// never reached the disk reads as zeros, so they look for zeros that are aligned to sectors in a gap, which is a part
+// of a block without a valid record.
+//
+// They look for zeros in block.stored, the bytes as they are in the file, because decryption would turn zeros into
+// noise. A record's length comes from block.buf, the decoded bytes.
+
+// sectorSize is the unit that a disk is assumed to write atomically, in bytes.
 const sectorSize = 512
 
-// lacksSectors reports whether a gap is the last record of a block, with zeros in place of whole sectors.
-// Zeros in a payload do not count: they begin and end elsewhere.
-func lacksSectors(l loaded, g gap) bool {
-	end := len(l.stored)
-	zeros := func(from, to int) bool { return len(bytes.TrimLeft(l.stored[from:to], "\x00")) == 0 }
-	if g.off+g.size != end {
+// lacksSectors reports whether g looks like a single torn write: it is the block's last record, and has zeros in place
+// of whole sectors. A run of zeros that extends beyond the sector boundaries is taken for payload, and does not count.
+func lacksSectors(block loaded, g gap) bool {
+	end := len(block.stored)
+	allZero := func(from, to int) bool { return len(bytes.TrimLeft(block.stored[from:to], "\x00")) == 0 }
+	if g.off+g.size != end { // valid records follow the gap
 		return false
 	}
-	second := min(g.off-g.off%sectorSize+sectorSize, end)
-	if zeros(g.off, second) { // with its length; whole sectors of zeros may have had any number of records
-		return g.off%sectorSize != 0 || !zeros(g.off, end)
+	nextSector := min(g.off-g.off%sectorSize+sectorSize, end)
+	if allZero(g.off, nextSector) {
+		// The record's length is lost too. If the gap consists only of whole zeroed sectors, it may have held any
+		// number of records, so it does not count.
+		onlyWholeZeroedSectors := g.off%sectorSize == 0 && allZero(g.off, end)
+		return !onlyWholeZeroedSectors
 	}
-	if size, _, _, ok := frame(l.buf, g.off); ok && size != g.size { // more than one write is damaged
+	// frame reads the record's length, and fails if that length is impossible.
+	if size, _, _, ok := frame(block.buf, g.off); ok && size != g.size { // more than one write is damaged
 		return false
 	}
-	for from := second; from < end; from += sectorSize {
+	// Find each run of zeroed sectors, block.stored[from:to]. It counts if it reaches the end of the file, or if the
+	// bytes on both sides of it are not zero.
+	for from := nextSector; from < end; from += sectorSize {
 		to := from
-		for to < end && zeros(to, min(to+sectorSize, end)) {
+		for to < end && allZero(to, min(to+sectorSize, end)) {
 			to += sectorSize
 		}
-		if to > from && (to >= end || l.stored[from-1] != 0 && l.stored[to] != 0) {
+		if to > from && (to >= end || (block.stored[from-1] != 0 && block.stored[to] != 0)) {
 			return true
 		}
 		from = to
@@ -37,18 +50,24 @@ func lacksSectors(l loaded, g gap) bool {
 	return false
 }
 
-// tearsGroup reports whether a gap can be sectors of the last group commit that never reached the disk: its first
-// record touches a sector of zeros. A payload can have those too, so the caller must rule out synced records.
-func tearsGroup(l loaded, g gap) bool {
-	if len(l.stored)-g.off > mark.MaxGroup {
+// isTornGroupCommit reports whether g may consist of sectors of the last group commit that never reached the disk. A
+// group commit appends several records and syncs them with one fsync, so valid records may follow the gap. The gap must
+// begin within [mark.MaxGroupCommitBytes] bytes of the block's end, and its first record must overlap a zeroed sector.
+// A payload can contain such zeros too, so the caller must rule out that the record was synced.
+func isTornGroupCommit(block loaded, g gap) bool {
+	if len(block.stored)-g.off > mark.MaxGroupCommitBytes {
 		return false
 	}
-	size, _, _, framed := frame(l.buf, g.off)
+	size, _, _, framed := frame(block.buf, g.off)
 	if !framed {
-		size = fixedLen
+		size = fixedLen // the length is unreadable, so consider only the fixed part of the record's header
 	}
-	for at := g.off - g.off%sectorSize; at < g.off+min(size, g.size); at += sectorSize {
-		if len(bytes.TrimLeft(l.stored[max(at, g.off):min(at+sectorSize, len(l.stored))], "\x00")) == 0 {
+	firstSector := g.off - g.off%sectorSize
+	recordEnd := g.off + min(size, g.size)
+	for at := firstSector; at < recordEnd; at += sectorSize {
+		// The first sector may begin with earlier, valid records, and the file may end within the last sector.
+		from, to := max(at, g.off), min(at+sectorSize, len(block.stored))
+		if len(bytes.TrimLeft(block.stored[from:to], "\x00")) == 0 {
 			return true
 		}
 	}

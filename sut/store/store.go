@@ -246,7 +246,7 @@ func (s Stream) readMeta(with keyFile, file string) (Config, error) {
 	dir, name := s.Dir, s.Name
 	key, err := with.read()
 	if err != nil {
-		return Config{}, cmp.Or(s.locked(), fmt.Errorf("%w: %w", ErrMeta, err))
+		return Config{}, cmp.Or(s.checkDecryptable(), fmt.Errorf("%w: %w", ErrMeta, err))
 	}
 	b, err := readFile(filepath.Join(dir, file), maxMetaFile)
 	if err != nil {

@@ -8,17 +8,26 @@ import (
 	"slices"
 )
 
-// keyCheckFile lies in store_dir, beside the store.
+// This file tells a wrong encryption key from a damaged key file.
+//
+// Both fail to decrypt in the same way, but a repair replaces damaged files, and with a wrong key it would discard
+// intact data. The store therefore has a key check file, with one sample for each key that may be in use. Only a
+// caller whose keys decrypt every sample may treat a key file that does not decrypt as damaged.
+//
+// A key file holds a random data key, encrypted with the configured key; see [Keys]. A sample has the same format, so
+// decrypting it (unwrap) proves that the caller has the key that encrypted it (wrap). Keys.Previous is the old key
+// during a key rotation.
+
+// keyCheckFile is the name of the key check file. It is in store_dir, next to the jetstream directory.
 const keyCheckFile = "key-check.json"
 
-// A keyCheck says which keys a store needs. A damaged key file looks like one of another key. It may be
-// taken for damaged, and replaced, only by someone who has all of these.
+// A keyCheck is the content of keyCheckFile. It records which keys the store needs.
 type keyCheck struct {
-	Samples   [][]byte `json:"samples"`   // for each key a key file that encrypts nothing
-	Converted bool     `json:"converted"` // all files have the key and cipher of the only sample
+	Samples   [][]byte `json:"samples"`   // for each key, the content of a key file with an unused data key
+	Converted bool     `json:"converted"` // all files use the key and cipher of the only sample
 }
 
-// readKeyCheck returns one without samples if the file is missing or damaged.
+// readKeyCheck reads the key check file in root. It returns the zero value if the file is missing or damaged.
 func readKeyCheck(root string) (c keyCheck) {
 	if b, err := readFile(filepath.Join(root, keyCheckFile), maxMetaFile); err != nil || json.Unmarshal(b, &c) != nil {
 		return keyCheck{}
@@ -27,22 +36,23 @@ func readKeyCheck(root string) (c keyCheck) {
 }
 
 func (c keyCheck) write(root string) error {
-	b, _ := json.Marshal(c) // bytes and a boolean always can be
+	b, _ := json.Marshal(c) // cannot fail for these types
 	return replaceFile(filepath.Join(root, keyCheckFile), b)
 }
 
-func (k Keys) sample() []byte { return k.wrap(newDataKey(k.AES), keyCheckFile) }
+// newSample returns a sample that only k.Key decrypts.
+func (k Keys) newSample() []byte { return k.wrap(newDataKey(k.AES), keyCheckFile) }
 
-// passes reports whether these are all keys that the store needs.
-func (k Keys) passes(c keyCheck) bool {
+// decryptsAllSamples reports whether c proves that k has every key that the store needs.
+func (k Keys) decryptsAllSamples(c keyCheck) bool {
 	return len(c.Samples) > 0 && !slices.ContainsFunc(c.Samples, func(b []byte) bool {
 		_, err := k.unwrap(b, keyCheckFile)
 		return err != nil
 	})
 }
 
-// converted reports whether the store has nothing but Key and its cipher. It looks at one key file of each
-// stream, because someone may have put an older copy there.
+// converted reports whether the whole store uses k.Key and the configured cipher. Besides the key check file, it
+// checks each stream's meta.key, because someone may have copied an older stream directory into the store.
 func (k Keys) converted(root string) bool {
 	c := readKeyCheck(root)
 	if !c.Converted || len(c.Samples) != 1 {
@@ -51,15 +61,18 @@ func (k Keys) converted(root string) bool {
 	if d, err := k.unwrap(c.Samples[0], keyCheckFile); err != nil || d.previous || d.aes != k.AES {
 		return false
 	}
-	all, err := k.all(root)
+	all, err := k.logsAndStreams(root)
 	return err == nil && !slices.ContainsFunc(all, func(s Stream) bool {
 		d, _ := s.metaKey().read() // s.Err has the error
-		return s.Err == nil && (!s.metaKey().suits(d) || d.previous)
+		if s.Err != nil {
+			return false // unreadable metadata say nothing about the conversion
+		}
+		return !s.metaKey().usesWantedCipher(d) || d.previous
 	})
 }
 
-// all lists the Raft logs and the streams. A store that does not exist yet has none.
-func (k Keys) all(root string) ([]Stream, error) {
+// logsAndStreams returns the store's Raft logs and streams. A store that does not exist yet has none.
+func (k Keys) logsAndStreams(root string) ([]Stream, error) {
 	logs, err := k.RaftGroups(root)
 	if errors.Is(err, ErrNoStore) {
 		return nil, nil
@@ -68,23 +81,23 @@ func (k Keys) all(root string) ([]Stream, error) {
 	return slices.Concat(logs, streams), errors.Join(err, errStreams)
 }
 
-// Check returns ErrEncrypted if a part of the store in a store_dir may need another key. Otherwise, what
-// does not decrypt is damaged. It only reads.
+// Check returns an error that wraps ErrEncrypted if any part of the store may need a key that k lacks. root is the
+// server's store_dir. If Check returns nil, any file that does not decrypt is damaged. Check writes nothing.
 func (k Keys) Check(root string) error {
-	all, err := k.all(root)
+	all, err := k.logsAndStreams(root)
 	if err != nil {
 		return err
 	}
-	complete := k.Key == "" || k.passes(readKeyCheck(root))
+	haveAllKeys := k.Key == "" || k.decryptsAllSamples(readKeyCheck(root))
 	for _, s := range all {
-		if err := s.locked(); err != nil {
+		if err := s.checkDecryptable(); err != nil {
 			return fmt.Errorf("%w: %s", err, s.Dir)
 		}
-		if complete {
+		if haveAllKeys {
 			continue
 		}
 		for f := range s.keyFiles {
-			if _, err := f.read(); errors.Is(err, errKeyUnfit) {
+			if _, err := f.read(); errors.Is(err, errKeyMismatch) {
 				return fmt.Errorf("%w with another key in part, or this file is damaged: %s", ErrEncrypted, f.path)
 			}
 		}
@@ -92,15 +105,15 @@ func (k Keys) Check(root string) error {
 	return nil
 }
 
-// Unlock is Check for someone who is about to write. Until [Keys.Convert] is through, the store then needs
-// both keys.
+// Unlock calls [Keys.Check], and prepares the store for writing with k. Unless the store is already converted, it
+// records that the store needs both k.Key and k.Previous, until [Keys.Convert] has finished.
 func (k Keys) Unlock(root string) error {
 	if err := k.Check(root); err != nil || k.Key == "" || k.converted(root) {
 		return err
 	}
-	c := keyCheck{Samples: [][]byte{k.sample()}}
+	c := keyCheck{Samples: [][]byte{k.newSample()}}
 	if k.Previous != "" {
-		c.Samples = append(c.Samples, Keys{Key: k.Previous}.sample())
+		c.Samples = append(c.Samples, Keys{Key: k.Previous}.newSample())
 	}
 	return c.write(root)
 }

@@ -15,20 +15,24 @@ import (
 	"github.com/minio/highwayhash"
 )
 
-// A Block is one file of a stream or Raft log.
+// This file checks the checksums of a single block (message file), also while the server runs. Two fast paths confirm
+// an intact block. Any other block is read by a recovery (recover.go), which imitates the server's start and
+// classifies the damage.
+
+// A Block is one message block file of a stream or Raft log.
 type Block struct {
 	Number  uint32
 	Path    string
 	Last    bool   // the server may be appending to it
-	Written uint64 // the bytes of messages that it must have at least; 0 if unknown
+	Written uint64 // the minimum number of message bytes that the block must contain; 0 if unknown
 }
 
-// Block returns the block with a number, whether its file exists or not.
+// Block returns the block with the given number, whether or not its file exists.
 func (s Stream) Block(number uint32) Block {
 	return Block{Number: number, Path: filepath.Join(s.Dir, msgsDir, strconv.FormatUint(uint64(number), 10)+blockSuffix)}
 }
 
-// BlockNumbers lists the blocks that have a file, in order.
+// BlockNumbers returns the numbers of the stream's block files, in ascending order.
 func (s Stream) BlockNumbers() (all []uint32, err error) {
 	files, err := blockFiles(filepath.Join(s.Dir, msgsDir))
 	for _, f := range files {
@@ -37,26 +41,29 @@ func (s Stream) BlockNumbers() (all []uint32, err error) {
 	return all, err
 }
 
-// Verify returns the first damage in one block, or nil. The server may be running. A record that it
-// changes at the same time counts as damaged, but one that it appends does not. An error says nothing
-// about the block.
+// Verify checks the records of one block, and returns the first damage, or nil. An error means that the block could
+// not be checked, not that it is damaged.
+//
+// The server may be running. A record that it overwrites during the check is reported as damaged, but an incomplete
+// record at the end of the last block is not.
 func (s Stream) Verify(b Block) (*Damage, error) {
-	if s.plainAndWhole(b) || s.whole(b) {
+	// The server may be waiting, so try two fast paths first. They can only confirm that a block is intact.
+	if s.intactStreaming(b) || s.intactInMemory(b) {
 		return nil, nil
 	}
 	r := newRecovery(s, time.Time{})
-	if err := r.readBlock(blockFile{b.Number, b.Path}); err != nil {
+	if err := r.readBlock(blockFile{index: b.Number, path: b.Path}); err != nil {
 		return nil, err
 	}
-	found := r.blocks[0].damage
+	found := r.blocks[0].damage // the only block that was read
 	if _, err := os.Stat(b.Path); os.IsNotExist(err) {
 		found = nil // damage only if it should have messages
 	}
 	for _, d := range found {
-		if strings.Contains(d.Why, syscall.EMFILE.Error()) {
+		if strings.Contains(d.Why, syscall.EMFILE.Error()) { // out of file descriptors, which is not damage
 			return nil, fmt.Errorf("verify %s: %s", s.Target(), d.Why)
 		}
-		if d.Kind != Torn || !b.Last {
+		if d.Kind != Torn || !b.Last { // an incomplete write at the end of the last block may still be in progress
 			return &d, nil
 		}
 	}
@@ -70,17 +77,18 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 	return nil, nil
 }
 
-// windowSize fits into a processor's cache. A buffer for a whole block costs more than its checksums do.
-const windowSize = 256 << 10
+// readBufferSize is small enough for the CPU cache. Filling a buffer for a whole block would cost more than computing
+// the block's checksums.
+const readBufferSize = 256 << 10
 
-var windows = sync.Pool{New: func() any { return new([windowSize]byte) }}
+var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
 
-// plainAndWhole is whole for the usual block: it is neither encrypted nor compressed, and each of its records fits
-// into a window. It is false for any other.
-func (s Stream) plainAndWhole(b Block) bool {
-	var e encoder
-	file := blockFile{b.Number, b.Path}
-	if key, err := s.blockKey(file).read(); key != nil || err != nil {
+// intactStreaming reports whether b is intact, and reads it through a small buffer. It returns false also for a block
+// that is encrypted or compressed, or that has a record larger than readBufferSize.
+func (s Stream) intactStreaming(b Block) bool {
+	var e encoder // used only for its hash, whose key depends on the stream's name and the block's number
+	file := blockFile{index: b.Number, path: b.Path}
+	if key, err := s.blockKey(file).read(); key != nil || err != nil { // encrypted
 		return false
 	}
 	if err := e.block(s.Name, b.Number); err != nil {
@@ -91,29 +99,32 @@ func (s Stream) plainAndWhole(b Block) bool {
 		return false
 	}
 	defer func() { _ = f.Close() }() // opened for reading
-	window, _ := windows.Get().(*[windowSize]byte)
-	defer windows.Put(window)
-	var messages uint64
+	buf, _ := readBuffers.Get().(*[readBufferSize]byte)
+	defer readBuffers.Put(buf)
+	var messageBytes uint64
 	for offset := 0; offset < maxBlockFile; {
-		n, err := f.ReadAt(window[:], int64(offset))
-		valid, bytes := validPrefix(window[:n], e.hash)
-		offset, messages = offset+valid, messages+bytes
+		n, err := f.ReadAt(buf[:], int64(offset))
+		valid, bytes := validPrefix(buf[:n], e.hash)
+		offset += valid
+		messageBytes += bytes
 		if err != nil || valid == 0 {
-			return errors.Is(err, io.EOF) && valid == n && messages >= b.Written
+			// The block is intact only if valid records fill it to the end of the file.
+			return errors.Is(err, io.EOF) && valid == n && messageBytes >= b.Written
 		}
 	}
 	return false
 }
 
-// validPrefix returns the length of the valid records at the start of buf, and how many of these bytes are messages.
-func validPrefix(buf []byte, h *highwayhash.Digest64) (length int, messages uint64) {
+// validPrefix returns the length of the valid records at the start of buf, and how many of those bytes belong to
+// messages rather than to tombstones or placeholders.
+func validPrefix(buf []byte, h *highwayhash.Digest64) (length int, messageBytes uint64) {
 	for {
 		r, why := parse(buf, length, h)
 		if why != "" {
-			return length, messages
+			return length, messageBytes
 		}
-		if r.seq&seqBits == 0 {
-			messages += uint64(r.size) //nolint:gosec // it is positive
+		if r.seq&seqBits == 0 { // flags in the sequence mark a tombstone or a placeholder
+			messageBytes += uint64(r.size) //nolint:gosec // it is positive
 		}
 		length += r.size
 	}
@@ -121,23 +132,25 @@ func validPrefix(buf []byte, h *highwayhash.Digest64) (length int, messages uint
 
 var loaders = sync.Pool{New: func() any { return new(loader) }}
 
-// whole is the fast path of Verify, for which a server may be waiting. It keeps nothing of the records.
-func (s Stream) whole(b Block) bool {
+// intactInMemory reports whether b is intact. It loads, decrypts and decompresses the whole block, but unlike a
+// recovery it keeps no state for each record.
+func (s Stream) intactInMemory(b Block) bool {
 	load, _ := loaders.Get().(*loader)
 	defer loaders.Put(load)
-	var e encoder
-	l, err := load.load(s, blockFile{b.Number, b.Path})
-	if err != nil || l.why != "" {
+	var e encoder // used only for its hash
+	l, err := load.load(s, blockFile{index: b.Number, path: b.Path})
+	if err != nil || l.why != "" { // unreadable, or cannot be decoded
 		return false
 	}
 	if err := e.block(s.Name, b.Number); err != nil {
 		return false
 	}
-	valid, messages := validPrefix(l.buf, e.hash)
-	return valid == len(l.buf) && messages >= b.Written
+	valid, messageBytes := validPrefix(l.buf, e.hash)
+	return valid == len(l.buf) && messageBytes >= b.Written
 }
 
-// skipped offers a block of a current index to skip. If skip takes it, the index stands in for the file.
+// skipped reports whether the caller's skip function chooses to trust x, the block's entry in a current index.db,
+// instead of having the block f read. An empty block, or one whose key file is unreadable, is never skipped.
 func (r *recovery) skipped(f blockFile, x indexBlock, skip func(Block) bool) bool {
 	if skip == nil || x.msgs() == 0 {
 		return false

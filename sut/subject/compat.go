@@ -1,4 +1,5 @@
-// Package subject forwards the names of release 5da7d72 to their present place.
+// Package subject keeps code that was written for release 5da7d72 compiling. It forwards to the two packages that
+// replace it.
 //
 // Deprecated: use sut/cluster/program and sut/cluster/launch.
 package subject

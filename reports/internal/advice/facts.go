@@ -18,7 +18,7 @@ const (
 // has reports whether a word of the table of known bugs holds for the stream. A word is a feature of streams, one of
 // [facts], or the kind of a fault.
 func (s *stream) has(word string) bool {
-	if feature, ok := knownbugs.Features[word]; ok && feature.In(&s.Stream) {
+	if feature, ok := knownbugs.Features[word]; ok && feature.UsedBy(&s.Stream) {
 		return true
 	}
 	if holds, ok := facts[word]; ok && holds(s) {

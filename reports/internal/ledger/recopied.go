@@ -14,9 +14,9 @@ import (
 
 // A Recopy is a message that clients saw at two sequences of a copy.
 type Recopy struct {
-	Value        string
-	First, Again uint64
-	At           int64 // when the message was seen at Again
+	Value           string
+	FirstSeq, Again uint64
+	At              int64 // when the message was seen at Again
 	// Crashed reports whether a node may have lost its position in the origin in the meantime.
 	Crashed bool
 }

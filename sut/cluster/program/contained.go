@@ -47,7 +47,7 @@ func difference(tree string) string {
 		names := []string{name}
 		if d.IsDir() && name != "." {
 			names, _ = fs.Glob(other, path.Join(name, "[a-z]*.go")) // the pattern is well-formed
-		} else if d.IsDir() || pin.Differs() && (name == "go.mod" || name == "go.sum") {
+		} else if d.IsDir() || pin.HasChanges() && (name == "go.mod" || name == "go.sum") {
 			return nil
 		}
 		for _, n := range names {

@@ -43,7 +43,7 @@ func serverOf(info *debug.BuildInfo) string {
 // choose selects the nats-server for builds of a tree. Without a name it is the choice of make, or else the
 // server of this program. A tree that lacks that pin, such as an earlier commit, keeps the server in its go.mod.
 func (b *builder) choose(tree, name string) (err error) {
-	b.pin, err = pins.Find(tree, cmp.Or(name, os.Getenv(pins.Variable), linkedServer()))
+	b.pin, err = pins.Find(tree, cmp.Or(name, os.Getenv(pins.EnvVar), linkedServer()))
 	if name == "" && errors.Is(err, pins.ErrNotPinned) {
 		b.pin, err = pins.Default(tree)
 	}
@@ -52,10 +52,10 @@ func (b *builder) choose(tree, name string) (err error) {
 
 // moduleOf returns the folder with the go.mod and go.sum that build a tree with the chosen server.
 func (b *builder) moduleOf(tree string) (string, error) {
-	if !b.pin.Differs() {
+	if !b.pin.HasChanges() {
 		return tree, nil
 	}
-	return b.pin.Apply(b.Cache)
+	return b.pin.WriteModFiles(b.Cache)
 }
 
 // buildOwn builds a package of a tree with the chosen server.
@@ -82,7 +82,7 @@ func (b *builder) treeWith(ctx context.Context, version string) string {
 
 // pinned is a part of the names in the cache.
 func (b *builder) pinned() string {
-	if !b.pin.Differs() {
+	if !b.pin.HasChanges() {
 		return ""
 	}
 	return "-nats-" + b.pin.Version

@@ -32,7 +32,7 @@ func TestInstalledEmbedsTheChosenServer(t *testing.T) {
 		{newer, "membershipd", newer, "membershipd+" + newer},
 		{newer, "membershipd+" + LatestServer, LatestServer, "membershipd+" + LatestServer},
 	} {
-		t.Setenv(pins.Variable, c.ofMake)
+		t.Setenv(pins.EnvVar, c.ofMake)
 		b, err := Resolve(t.Context(), c.sut, o)
 		if err != nil {
 			t.Fatal(err)

@@ -37,10 +37,10 @@ func SourceOf(ctx context.Context, of cluster.Build, o Options) (again cluster.B
 	again.Source = o.Source
 	module, err := b.moduleOf(o.Source)
 	flags := "GOFLAGS=-trimpath"
-	if b.pin.Differs() {
+	if b.pin.HasChanges() {
 		flags += ` "-overlay=` + filepath.Join(module, "overlay.json") + `"`
 	}
-	return again, append(b.env(), flags, pins.Variable+"="+of.Embeds), err
+	return again, append(b.env(), flags, pins.EnvVar+"="+of.Embeds), err
 }
 
 func rebuild(ctx context.Context, of cluster.Build, o Options) (cluster.Build, error) {

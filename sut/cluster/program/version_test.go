@@ -52,14 +52,14 @@ func TestVersionFollowsTheSources(t *testing.T) {
 }
 
 func TestLatestServerIsInGoMod(t *testing.T) {
-	if p, err := pins.Find("../../..", program.LatestServer); err != nil || p.Differs() {
+	if p, err := pins.Find("../../..", program.LatestServer); err != nil || p.HasChanges() {
 		t.Errorf("go.mod does not have nats-server %s: %v", program.LatestServer, err)
 	}
 }
 
 // TestMakeChoosesTheServer: the go command ignores an overlay whose paths it spells otherwise.
 func TestMakeChoosesTheServer(t *testing.T) {
-	if got, want := ownVersion(t), cmp.Or(os.Getenv(pins.Variable), program.LatestServer); got != want {
+	if got, want := ownVersion(t), cmp.Or(os.Getenv(pins.EnvVar), program.LatestServer); got != want {
 		t.Errorf("the tests have nats-server %s, and the programs that they build %s: use 'make test NATS=%[1]s'", got, want)
 	}
 }

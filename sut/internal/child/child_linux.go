@@ -2,5 +2,5 @@ package child
 
 import "syscall"
 
-// DiesWithParent has the kernel kill the child if its parent dies first.
+// DiesWithParent returns process attributes that make the kernel kill the child when its parent dies.
 func DiesWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package child
 
 import "syscall"
 
-// DiesWithParent has no effect here: only Linux has a signal for a parent's death.
+// DiesWithParent returns nil, because the parent-death signal is used only on Linux.
 func DiesWithParent() *syscall.SysProcAttr { return nil }

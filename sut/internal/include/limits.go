@@ -1,7 +1,6 @@
 package include
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -20,16 +19,16 @@ const (
 var errTooLarge = fmt.Errorf("the configuration is too large: with its includes and variables it may have "+
 	"%d MiB, %d files, %d values and %d levels", maxBytes>>20, maxFiles, maxValues, maxDepth)
 
-// Budget counts the files of one configuration against the limits.
+// A Budget counts the files of one configuration against the size limits. The zero value is ready to use.
 type Budget struct{ files, bytes, values int }
 
-// Read returns the text of one more file.
+// Read returns the text of a file, normalized by [spelling.ReadFile], and charges it to the budget.
 func (b *Budget) Read(path string) (string, error) {
 	content, err := spelling.ReadFile(path, maxBytes)
 	b.files++
 	b.bytes += len(content)
 	for _, c := range content {
-		if strings.IndexByte("[{,;\n", c) >= 0 { // an estimate that bounds the parser's memory
+		if strings.IndexByte("[{,;\n", c) >= 0 { // estimates the number of values, to limit the parser's memory
 			b.values++
 		}
 	}
@@ -39,10 +38,15 @@ func (b *Budget) Read(path string) (string, error) {
 	return string(content), err
 }
 
-// CheckFile reads a file, which those in chain include, and all that it includes.
+// CheckFile reads the file at path and, recursively, the files that it includes. It returns an error if a file is
+// unreadable, the includes form a cycle, or the budget is exceeded. chain lists the files through which path was
+// included.
 func (b *Budget) CheckFile(path string, chain ...string) error {
+	if err := CheckCycle(path, chain); err != nil {
+		return err
+	}
 	text, err := b.Read(path)
-	if err := cmp.Or(CheckCycle(path, chain), err); err != nil {
+	if err != nil {
 		return err
 	}
 	for _, d := range Find(path, text) {
@@ -53,32 +57,35 @@ func (b *Budget) CheckFile(path string, chain ...string) error {
 	return nil
 }
 
-// CheckValues holds what the parser has returned against the limits.
+// CheckValues returns an error if a parsed configuration exceeds the limits. Checking the files is not enough, because
+// variables that refer to each other can double the configuration's size with every line.
 func CheckValues(parsed map[string]any) error {
-	if !fits(parsed, 0, new(maxValues), new(maxBytes)) {
+	if !withinLimits(parsed, 0, new(maxValues), new(maxBytes)) {
 		return errTooLarge
 	}
 	return nil
 }
 
-// fits counts a value against what is left of the limits. Variables can double it with every line.
-func fits(v any, depth int, values, bytes *int) bool {
-	var inner []any
+// withinLimits subtracts v and its children from the remaining numbers of values and bytes, and reports whether they
+// fit.
+func withinLimits(v any, depth int, values, bytes *int) bool {
+	var children []any
 	switch v := v.(type) {
-	case interface{ Value() any }:
-		return fits(v.Value(), depth, values, bytes)
+	case interface{ Value() any }: // a parser token, which wraps a value
+		return withinLimits(v.Value(), depth, values, bytes)
 	case string:
 		*bytes -= len(v)
 	case map[string]any:
 		for key, value := range v {
-			inner, *bytes = append(inner, value), *bytes-len(key)
+			children = append(children, value)
+			*bytes -= len(key)
 		}
 	case []any:
-		inner = v
+		children = v
 	}
 	*values--
 	if *values < 0 || *bytes < 0 || depth > maxDepth {
 		return false
 	}
-	return !slices.ContainsFunc(inner, func(v any) bool { return !fits(v, depth+1, values, bytes) })
+	return !slices.ContainsFunc(children, func(v any) bool { return !withinLimits(v, depth+1, values, bytes) })
 }

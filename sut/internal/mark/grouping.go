@@ -5,31 +5,36 @@ import (
 	"path/filepath"
 )
 
-// MaxGroup is the most that group commit appends to a block between two syncs, in bytes. It may only grow.
-const MaxGroup = 1 << 20
+// MaxGroupCommitBytes is the maximum number of bytes that a group commit appends to a block between two fsyncs. It must
+// never be lowered, because recovery also applies it to stores that earlier releases wrote.
+const MaxGroupCommitBytes = 1 << 20
 
-// GroupingFile exists while a stream syncs several messages at once. A power failure can then leave a gap before
-// intact records, up to [MaxGroup] bytes from the end of the last block. The file has a [Position] before which
-// all is synced. An earlier one is still true, so only a step back needs a sync.
-func GroupingFile(streamDir string) string { return filepath.Join(streamDir, "grouping") }
+// GroupCommitFile returns the path of a file that exists while the stream uses group commit, that is, syncs several
+// messages with one fsync. A power failure can then leave a gap before intact records, up to [MaxGroupCommitBytes]
+// bytes from the end of the last block.
+//
+// The file holds a [Position] before which everything is synced. An older position is still true, so a write needs an
+// fsync only if it moves the position back.
+func GroupCommitFile(streamDir string) string { return filepath.Join(streamDir, "grouping") }
 
-// A Position is a place in the blocks of a store.
+// A Position is a byte offset in one of a store's blocks.
 type Position struct {
 	Block  uint32
 	Offset int64
 }
 
-// Before reports whether a store reaches p first.
+// Before reports whether p precedes q.
 func (p Position) Before(q Position) bool {
 	return p.Block < q.Block || p.Block == q.Block && p.Offset < q.Offset
 }
 
-// Bytes returns the content of a [GroupingFile], in the layout of a [Mark].
+// Bytes returns the content of a [GroupCommitFile], in the layout of a [Mark].
 func (p Position) Bytes() []byte { return encode(p.Block, uint64(p.Offset)) } //nolint:gosec // a size
 
-// ReadGrouping returns the zero position for a file that is torn, or empty like those of release 0.6.0.
-func ReadGrouping(streamDir string) (synced Position, _ error) {
-	b, err := os.ReadFile(GroupingFile(streamDir))
+// ReadGroupCommitPos returns the position in the stream's [GroupCommitFile]. It returns the zero Position if the file
+// is torn or empty, as release 0.6.0 left it, and an error if the file is missing or unreadable.
+func ReadGroupCommitPos(streamDir string) (synced Position, _ error) {
+	b, err := os.ReadFile(GroupCommitFile(streamDir))
 	block, offset := decode(b)
 	return Position{block, int64(offset)}, err //nolint:gosec // a size
 }

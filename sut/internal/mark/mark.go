@@ -1,4 +1,6 @@
-// Package mark has the files in which membershipd states what the blocks of a store do not show.
+// Package mark reads and writes the small files in which membershipd records facts that a file store's blocks do not
+// show, such as how far the blocks are synced. The running daemon writes these files, and recovery reads them after a
+// crash.
 package mark
 
 import (
@@ -9,39 +11,43 @@ import (
 	"path/filepath"
 )
 
-// A Mark states two facts that the blocks of a store do not show. An earlier mark is still true, so only a
-// step back needs a sync. Repairs remove its file with the other caches. Little endian:
+// A Mark is the content of a stream's msgs/mark.db. Both of its fields are lower bounds, so an older mark is still
+// true, and a write needs an fsync only if it lowers a field. A repair removes the file together with index.db.
+//
+// The layout is little endian, with sizes in bytes:
 //
 //	block(4) first(8) crc32(4)
 type Mark struct {
-	// All blocks before this one are synced. A power failure can cut the store short, but leaves no gap.
+	// Block is a block number. All earlier blocks are synced, so a power failure can shorten the store, but cannot leave
+	// a gap in those blocks.
 	Block uint32
-	// All messages before this one are removed. The server drops their tombstones, though not always their
-	// records.
-	First uint64
+	// FirstSeq is a sequence. All earlier messages are deleted. The server drops their tombstones, but not always their
+	// records, so without the mark they could reappear.
+	FirstSeq uint64
 }
 
-// CleanStopFile is in the data directory from a clean stop until the next start.
+// CleanStopFile is the name of a file that exists in the data directory from a clean shutdown until the next start.
 const CleanStopFile = "clean-stop.json"
 
-const body = 12
+// payloadSize is the size of an encoded mark without its checksum.
+const payloadSize = 12
 
 func path(streamDir string) string { return filepath.Join(streamDir, "msgs", "mark.db") }
 
-// Read takes an unreadable file for the zero mark, which states nothing.
+// Read returns the stream's mark. If the file is missing or damaged, it returns the zero Mark, which claims nothing.
 func Read(streamDir string) Mark {
 	b, _ := os.ReadFile(path(streamDir))
 	block, first := decode(b)
 	return Mark{block, first}
 }
 
-// Write replaces the mark in place.
+// Write overwrites the stream's mark in place, and syncs the file if sync is set. The checksum detects a torn write.
 func (m Mark) Write(streamDir string, sync bool) error {
 	f, err := os.OpenFile(path(streamDir), os.O_WRONLY|os.O_CREATE, 0o600)
 	if err != nil {
 		return err
 	}
-	if _, err = f.Write(encode(m.Block, m.First)); err == nil && sync {
+	if _, err = f.Write(encode(m.Block, m.FirstSeq)); err == nil && sync {
 		err = f.Sync()
 	}
 	return errors.Join(err, f.Close())
@@ -52,9 +58,12 @@ func encode(block uint32, n uint64) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// decode returns zeros unless the checksum is right.
+// decode reverses encode. It returns zeros if the length or the checksum is wrong.
 func decode(b []byte) (block uint32, n uint64) {
-	if len(b) != body+crc32.Size || crc32.ChecksumIEEE(b[:body]) != binary.LittleEndian.Uint32(b[body:]) {
+	if len(b) != payloadSize+crc32.Size {
+		return 0, 0
+	}
+	if crc32.ChecksumIEEE(b[:payloadSize]) != binary.LittleEndian.Uint32(b[payloadSize:]) {
 		return 0, 0
 	}
 	return binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:])

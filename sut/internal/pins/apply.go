@@ -10,18 +10,24 @@ import (
 	"path/filepath"
 )
 
-// appliedPin is the stem of the pin's own files in the folder of [Pin.Apply].
-const appliedPin = "pin"
+// A pin holds the changes to go.mod and go.sum that select another nats-server version (pins.go). This file writes the
+// changed files to a cache, so that a build can use them without modifying the source tree. The directory's name
+// includes a digest of its inputs, so that different trees and pins do not share one.
 
-// Apply returns a folder in cache with the merged go.mod and go.sum. The go command takes them with
-// -modfile=FOLDER/go.mod, or with -overlay=FOLDER/overlay.json. Only the overlay is safe in GOFLAGS, because
-// it has no effect on other modules.
-func (p Pin) Apply(cache string) (string, error) {
+// appliedPinStem names the copy of the pin, pin.mod and pin.sum, in the directory that [Pin.WriteModFiles] returns.
+// [Find] reads the copy, so the directory can also stand for a pin that was never saved.
+const appliedPinStem = "pin"
+
+// WriteModFiles writes the merged go.mod and go.sum to a subdirectory of cache, and returns that directory. Pass them
+// to the go command with -modfile=DIR/go.mod or with -overlay=DIR/overlay.json. Only the overlay is safe in GOFLAGS,
+// because it has no effect on other modules.
+func (p Pin) WriteModFiles(cache string) (string, error) {
 	m, err := p.merged()
 	if err != nil {
 		return "", err
 	}
-	// The go command spells its working directory with or without symbolic links, depending on $PWD.
+	// Depending on $PWD, the go command sees the tree's path with or without symbolic links resolved, so the overlay
+	// must list both.
 	tree, err := filepath.Abs(p.tree)
 	if err != nil {
 		return "", err
@@ -41,15 +47,15 @@ func (p Pin) Apply(cache string) (string, error) {
 		replace[filepath.Join(resolved, name)] = filepath.Join(dir, name)
 	}
 	overlay, err := json.Marshal(struct{ Replace map[string]string }{replace})
-	err = errors.Join(err, replaceFile(filepath.Join(dir, "overlay.json"), overlay), m.write(filepath.Join(dir, "go")))
-	if p.Differs() {
-		err = errors.Join(err, p.changes.write(filepath.Join(dir, appliedPin)))
+	err = errors.Join(err, writeIfChanged(filepath.Join(dir, "overlay.json"), overlay), m.write(filepath.Join(dir, "go")))
+	if p.HasChanges() {
+		err = errors.Join(err, p.changes.write(filepath.Join(dir, appliedPinStem)))
 	}
 	return dir, err
 }
 
-// replaceFile never shows a part of the file to a build that runs at the same time.
-func replaceFile(path string, content []byte) error {
+// writeIfChanged never shows a part of the file to a build that runs at the same time.
+func writeIfChanged(path string, content []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return nil
 	}

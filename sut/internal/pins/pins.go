@@ -1,9 +1,9 @@
-// Package pins builds this module with another nats-server than the one in go.mod. A newer server may
-// need a newer Go, which go.mod would impose on every program that imports a package of this module.
+// Package pins builds this module with a different nats-server version from the one in go.mod. A newer server may need
+// a newer Go, and requiring it in go.mod would impose that Go on every program that imports this module.
 //
-// A pin is two files in this folder, which 'make seam NATS=VERSION PIN=1' writes. VERSION.mod has the Go
-// release and the requirements that differ from go.mod, and VERSION.sum has their checksums. Each build
-// merges them with the go.mod and go.sum of its tree.
+// A pin is a pair of files in this directory, which 'make seam NATS=VERSION PIN=1' writes. VERSION.mod has the Go
+// version and the requirements that differ from go.mod, and VERSION.sum has their checksums. Each build merges them
+// with the go.mod and go.sum of its source tree; see [Pin.WriteModFiles].
 package pins
 
 import (
@@ -21,40 +21,40 @@ import (
 )
 
 const (
-	// Folder has the pins of a source tree.
+	// Folder is the directory of the pins, relative to the root of a source tree.
 	Folder = "sut/internal/pins"
-	// Server is the module of nats-server.
+	// Server is nats-server's module path.
 	Server = "github.com/nats-io/nats-server/v2"
-	// Newest is a name for the highest version that a tree can embed.
+	// Newest is the name under which [Find] returns the highest version that a source tree can embed.
 	Newest = "newest"
-	// Variable is the environment variable in which make passes its choice on, as a name for [Find].
-	// The daemon inherits it, and refuses unknown variables that begin with UNIBUS_.
-	Variable = "EMBEDDED_NATS"
+	// EnvVar is the environment variable in which make passes on the chosen server, as a name for [Find]. It lacks the
+	// prefix UNIBUS_, because the daemon inherits it and rejects unknown variables with that prefix.
+	EnvVar = "EMBEDDED_NATS"
 )
 
-// ErrNotPinned means that a tree has no checksums for a version.
+// ErrNotPinned means that a source tree has no pin for a nats-server version.
 var ErrNotPinned = errors.New("is not pinned")
 
-// A Pin is what a tree needs beyond go.mod and go.sum to embed one nats-server.
+// A Pin holds the changes to a source tree's go.mod and go.sum that are needed to embed one nats-server version.
 type Pin struct {
 	Version string // of nats-server
 
-	tree    string
+	tree    string // the root of the source tree
 	changes module // the zero value for the server in go.mod
 }
 
-// Differs is false for the server in go.mod.
-func (p Pin) Differs() bool { return p.changes.File != nil }
+// HasChanges reports whether p has changes to apply to go.mod. It is false for the result of [Default].
+func (p Pin) HasChanges() bool { return p.changes.File != nil }
 
-// Toolchain is the value of GOTOOLCHAIN, or "" if the user's Go builds this server.
+// Toolchain returns the value for GOTOOLCHAIN, or "" if the user's Go toolchain can build this server.
 func (p Pin) Toolchain() string {
-	if !p.Differs() || p.changes.Toolchain == nil {
+	if !p.HasChanges() || p.changes.Toolchain == nil {
 		return ""
 	}
 	return p.changes.Toolchain.Name
 }
 
-// Default returns the server in the go.mod of a tree.
+// Default returns a Pin without changes, for the server that the tree's go.mod requires.
 func Default(tree string) (Pin, error) {
 	base, err := readModule(filepath.Join(tree, "go"))
 	if err != nil {
@@ -63,33 +63,35 @@ func Default(tree string) (Pin, error) {
 	return Pin{Version: base.required(Server), tree: tree}, nil
 }
 
-// All returns the servers that a tree can embed, oldest first. The one in go.mod is among them.
+// All returns the servers that the source tree can embed, oldest first, including the one in go.mod.
 func All(tree string) ([]Pin, error) {
-	first, err := Default(tree)
+	defaultPin, err := Default(tree)
 	if err != nil {
 		return nil, err
 	}
 	var all []Pin
 	files, _ := fs.Glob(os.DirFS(tree), Folder+"/v*.mod") // the pattern is well-formed
 	for _, file := range files {
-		p, err := read(tree, filepath.Join(tree, strings.TrimSuffix(file, ".mod")))
+		p, err := readPin(tree, filepath.Join(tree, strings.TrimSuffix(file, ".mod")))
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, p)
 	}
-	// The source in a program that was built with a pin has that server in go.mod. Only the pin names its Go.
-	if !slices.ContainsFunc(all, func(p Pin) bool { return p.Version == first.Version }) {
-		all = append(all, first)
+	// A program that was built with a pin embeds a source tree whose go.mod already requires the pinned server.
+	// Prefer the pin in that case, because only the pin names the Go toolchain.
+	if !slices.ContainsFunc(all, func(p Pin) bool { return p.Version == defaultPin.Version }) {
+		all = append(all, defaultPin)
 	}
 	slices.SortStableFunc(all, func(a, b Pin) int { return semver.Compare(a.Version, b.Version) })
 	return all, nil
 }
 
-// Find takes a version, [Newest], or a folder that [Pin.Apply] has returned.
+// Find returns the pin that name selects: a version, [Newest], or a directory that [Pin.WriteModFiles] has returned.
+// For any other name, the error wraps [ErrNotPinned].
 func Find(tree, name string) (Pin, error) {
-	if _, err := os.Stat(filepath.Join(name, appliedPin+".mod")); err == nil && filepath.IsAbs(name) {
-		return read(tree, filepath.Join(name, appliedPin))
+	if _, err := os.Stat(filepath.Join(name, appliedPinStem+".mod")); err == nil && filepath.IsAbs(name) {
+		return readPin(tree, filepath.Join(name, appliedPinStem))
 	}
 	all, err := All(tree)
 	if err != nil {
@@ -108,7 +110,8 @@ func Find(tree, name string) (Pin, error) {
 	return Pin{}, fmt.Errorf("nats-server %q %w: use %s or %s", name, ErrNotPinned, strings.Join(versions, ", "), Newest)
 }
 
-func read(tree, stem string) (Pin, error) {
+// readPin reads a pin from the files stem.mod and stem.sum.
+func readPin(tree, stem string) (Pin, error) {
 	changes, err := readModule(stem)
 	if err != nil {
 		return Pin{}, err
@@ -116,19 +119,20 @@ func read(tree, stem string) (Pin, error) {
 	return Pin{Version: changes.required(Server), tree: tree, changes: changes}, nil
 }
 
-// Save adds the pin to its tree.
+// Save writes the pin's files to [Folder] in its source tree.
 func (p Pin) Save() error {
-	if !p.Differs() {
+	if !p.HasChanges() {
 		return nil
 	}
 	return p.changes.write(filepath.Join(p.tree, Folder, p.Version))
 }
 
-// merged returns the tree's module with this server. Of other modules it takes the higher version, as the go
-// command does, so that an upgrade in go.mod reaches every build.
+// merged returns the tree's go.mod and go.sum with the pin applied. The server gets exactly the pinned version. Other
+// modules get the higher of the two versions, as with the go command, so that an upgrade in go.mod reaches every
+// build.
 func (p Pin) merged() (module, error) {
 	m, err := readModule(filepath.Join(p.tree, "go"))
-	if err != nil || !p.Differs() {
+	if err != nil || !p.HasChanges() {
 		return m, err
 	}
 	if need := p.changes.Go; need != nil && version.Compare("go"+need.Version, "go"+m.Go.Version) > 0 {
@@ -142,11 +146,11 @@ func (p Pin) merged() (module, error) {
 	for _, r := range p.changes.Replace {
 		err = errors.Join(err, m.AddReplace(r.Old.Path, r.Old.Version, r.New.Path, r.New.Version))
 	}
-	m.sums += p.changes.sumsBeyond(m)
+	m.sums += p.changes.sumsMissingFrom(m)
 	return m, err
 }
 
-// A module is a go.mod and its go.sum. The paths of the two files have the same stem.
+// A module is a parsed go.mod and the text of its go.sum. On disk they are stem.mod and stem.sum for some path stem.
 type module struct {
 	*modfile.File
 
@@ -169,10 +173,10 @@ func readModule(stem string) (module, error) {
 func (m module) text() []byte { return modfile.Format(m.Syntax) }
 
 func (m module) write(stem string) error {
-	return errors.Join(replaceFile(stem+".sum", []byte(m.sums)), replaceFile(stem+".mod", m.text()))
+	return errors.Join(writeIfChanged(stem+".sum", []byte(m.sums)), writeIfChanged(stem+".mod", m.text()))
 }
 
-// required returns the version of a requirement, or "".
+// required returns the version of the module path that m requires, or "".
 func (m module) required(path string) string {
 	for _, r := range m.Require {
 		if r.Mod.Path == path {
@@ -182,8 +186,8 @@ func (m module) required(path string) string {
 	return ""
 }
 
-// sumsBeyond returns the lines of checksums that the other module lacks.
-func (m module) sumsBeyond(other module) string {
+// sumsMissingFrom returns the go.sum lines that m has and other lacks.
+func (m module) sumsMissingFrom(other module) string {
 	known := slices.Collect(strings.Lines(other.sums))
 	return strings.Join(slices.DeleteFunc(slices.Collect(strings.Lines(m.sums)), func(line string) bool {
 		return slices.Contains(known, line)

@@ -26,11 +26,11 @@ func folderWith(t *testing.T, files map[string]string) string {
 
 func apply(t *testing.T, tree, name string) string {
 	t.Helper()
-	p, err := pins.Try(t.Context(), tree, name)
+	p, err := pins.FindOrCompute(t.Context(), tree, name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	dir, err := p.Apply(t.TempDir())
+	dir, err := p.WriteModFiles(t.TempDir())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -58,7 +58,7 @@ func TestFind(t *testing.T) {
 		apply(t, tree, "v2.1.10"): "v2.1.10 go1.22.3",
 	} {
 		p, err := pins.Find(tree, name)
-		if got := p.Version + " " + p.Toolchain(); err != nil || got != want || p.Differs() == (name == "v2.1.3") {
+		if got := p.Version + " " + p.Toolchain(); err != nil || got != want || p.HasChanges() == (name == "v2.1.3") {
 			t.Errorf("%s: got %q, %v; want %q", name, got, err, want)
 		}
 	}
@@ -109,7 +109,7 @@ func TestOverlayChangesOnlyItsTree(t *testing.T) {
 	if text, err := os.ReadFile(filepath.Join(tree, "go.mod")); string(text) != files["go.mod"] {
 		t.Errorf("go.mod has changed (%v):\n%s", err, text)
 	}
-	if _, err := pins.Try(t.Context(), tree, other); err == nil {
+	if _, err := pins.FindOrCompute(t.Context(), tree, other); err == nil {
 		t.Error("another module passes for nats-server")
 	}
 }
@@ -120,7 +120,7 @@ func TestPinsOfThisTreeAreNewerThanGoMod(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if all[0].Differs() || len(all) > 1 && all[1].Version == all[0].Version {
+	if all[0].HasChanges() || len(all) > 1 && all[1].Version == all[0].Version {
 		t.Errorf("go.mod has caught up with %s: delete its pin", all[0].Version)
 	}
 }

@@ -5,7 +5,10 @@ import (
 	"time"
 )
 
-// Stream has the settings that bugs depend on.
+// Many known nats-server bugs affect only streams that use certain features. This file recognizes those features in a
+// stream's configuration, so that a user is told only about the bugs that can affect their streams.
+
+// Stream holds the parts of a stream's configuration that determine which bugs can affect it.
 type Stream struct {
 	Replicas       int        `json:"num_replicas"`
 	Storage        string     `json:"storage"`
@@ -25,13 +28,13 @@ type Stream struct {
 	Consumers      []Consumer `json:"-"`
 }
 
-// Origin is a stream that another one copies.
+// Origin is the upstream of a mirror or source.
 type Origin struct {
 	Name       string     `json:"name"`
 	Transforms []struct{} `json:"subject_transforms"`
 }
 
-// Consumer has the settings of a consumer that bugs depend on.
+// Consumer holds the parts of a consumer's configuration that determine which bugs can affect it.
 type Consumer struct {
 	AckPolicy   string          `json:"ack_policy"`
 	Filter      string          `json:"filter_subject"`
@@ -44,13 +47,13 @@ type Consumer struct {
 	Inactive    time.Duration   `json:"inactive_threshold"`
 }
 
-// A Feature is something of a stream that a bug needs.
+// A Feature is a property that a stream must have for a bug to affect it.
 type Feature struct {
-	Name string
-	In   func(*Stream) bool
+	Name   string             // for display
+	UsedBy func(*Stream) bool // reports whether the stream uses the feature
 }
 
-// Features has those of streams, by their words in the table. Package checkup has those of servers.
+// Features maps the words in [Bug.Needs] to stream features. Package checkup defines the server features.
 var Features = map[string]Feature{
 	"consumers": {"consumers", func(c *Stream) bool { return len(c.Consumers) > 0 }},
 	"file":      {"file storage", func(c *Stream) bool { return c.Storage == "file" }},
@@ -86,12 +89,14 @@ var Features = map[string]Feature{
 
 	"replay-original": inConsumers("the replay policy original", func(c Consumer) bool { return c.Replay == "original" }),
 
-	// The consumer of a source is on its origin, wherever the copy is.
+	// The ack policy flow_control marks the consumer of a source. That consumer is on the upstream stream, so it
+	// shows that the stream is sourced even if the sourcing stream is elsewhere.
 	"sourced": inConsumers("a filtered source of it", func(c Consumer) bool {
 		return c.AckPolicy == "flow_control" && (c.Filter != "" || len(c.Filters) > 0)
 	}),
 }
 
+// inConsumers returns a feature that a stream has if has reports true for any of its consumers.
 func inConsumers(name string, has func(Consumer) bool) Feature {
 	return Feature{name, func(s *Stream) bool { return slices.ContainsFunc(s.Consumers, has) }}
 }

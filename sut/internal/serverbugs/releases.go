@@ -23,10 +23,12 @@ func Releases() []string {
 	return all
 }
 
+// sameLine reports whether two versions belong to the same release line, such as v2.11.
 func sameLine(a, b string) bool { return semver.MajorMinor(a) == semver.MajorMinor(b) }
 
-// Fix returns the release that rids the version of a bug, or "" if it has not the bug or there is
-// none. An early build may have the bugs of its release already, and may lack its fixes.
+// Fix returns the release to which v must be upgraded to fix b. It returns "" if v is not affected or no fix is known.
+// A pre-release counts as affected in both doubtful cases: it may already have its release's bugs, and may still lack
+// its release's fixes.
 func Fix(b Bug, v release.Version) string {
 	for _, version := range []string{v.Release, v.String()} {
 		if b.Affects(version) {

@@ -9,14 +9,14 @@ import (
 	"strings"
 )
 
-// digest returns 12 hex digits. Its rules must stay as they are: the tree of a release has recorded the result, and
-// a later chaos computes it again.
+// digest returns a hash of the daemon's sources as 12 hex digits. The algorithm must not change: each release has
+// recorded its digest, and later versions of chaos compute it again from that release's source tree.
 func digest(tree fs.FS) (string, error) {
 	patterns, err := Patterns(tree)
 	if err != nil {
 		return "", err
 	}
-	names, err := files(tree, patterns...)
+	names, err := globSources(tree, patterns...)
 	if err != nil {
 		return "", err
 	}
@@ -30,32 +30,36 @@ func digest(tree fs.FS) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		_, _ = fmt.Fprintf(h, "%q %d %s", name, len(content), content) // a hash takes all
+		_, _ = fmt.Fprintf(h, "%q %d %s", name, len(content), content) // a hash never fails to write
 	}
 	return fmt.Sprintf("%.6x", h.Sum(nil)), nil
 }
 
-// readUnpinned returns the entries of go.mod or go.sum that no pin sets. A chaos that was built with a pin contains
-// the merged files, which must give the same version. An upgrade of a pinned module still shows in go.sum.
+// readUnpinned returns the entries of go.mod or go.sum that no pin overrides. A pin is a pair of .mod and .sum files
+// with the entries that select another nats-server version (see package pins). A chaos binary that was built with a pin
+// embeds go.mod and go.sum with those entries merged in, and they must give the same digest as the originals. An
+// upgrade of a pinned module still changes the digest, through go.sum.
 func readUnpinned(tree fs.FS, name string) ([]byte, error) {
-	own, err := entries(tree, name)
+	kept, err := moduleEntries(tree, name)
 	if err != nil {
 		return nil, err
 	}
-	pinned, err := entries(tree, pins+path.Ext(name))
+	pinned, err := moduleEntries(tree, pinsGlob+path.Ext(name)) // the .mod or .sum files of all pins
 	if err != nil {
 		return nil, err
 	}
 	for _, entry := range pinned {
-		key := entry[:strings.LastIndexByte(entry, ' ')+1] // the last word is the version or the checksum
-		own = slices.DeleteFunc(own, func(e string) bool { return e[:strings.LastIndexByte(e, ' ')+1] == key })
+		// The key is the entry without its last word: the module in go.mod, and the module and version in go.sum.
+		key := entry[:strings.LastIndexByte(entry, ' ')+1]
+		kept = slices.DeleteFunc(kept, func(e string) bool { return e[:strings.LastIndexByte(e, ' ')+1] == key })
 	}
-	return []byte(strings.Join(own, "\n")), nil
+	return []byte(strings.Join(kept, "\n")), nil
 }
 
-// entries returns the sorted lines of module files, without comments, brackets and the word "require".
-func entries(tree fs.FS, pattern string) (all []string, _ error) {
-	names, err := files(tree, pattern)
+// moduleEntries returns the sorted lines of the .mod or .sum files that match pattern, without comments, parentheses
+// and the word "require".
+func moduleEntries(tree fs.FS, pattern string) (all []string, _ error) {
+	names, err := globSources(tree, pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -66,6 +70,7 @@ func entries(tree fs.FS, pattern string) (all []string, _ error) {
 		}
 		for line := range strings.Lines(string(text)) {
 			words := strings.Fields(strings.TrimPrefix(line, "require "))
+			// The leading space lets " //" also match a comment that fills the whole line.
 			line, _, _ = strings.Cut(" "+strings.Join(words, " "), " //")
 			if line = strings.Trim(line, " ()"); line != "" {
 				all = append(all, line)

@@ -1,5 +1,8 @@
-// Package sources derives the daemon's version from the content of its sources, so that every copy of
-// them gives the same binary. It asks neither git nor the go command.
+// Package sources derives membershipd's version from a digest of its source files, so that every copy of the same
+// sources builds the same binary. It needs neither git nor the go command.
+//
+// [Patterns] finds the files by following imports from the daemon's main package. [Record] stores their digest for a
+// release, and [Version] compares the current digest with that record.
 package sources
 
 import (
@@ -14,31 +17,32 @@ import (
 )
 
 const (
-	// Folder is this package. The trees of releases up to 0.5.0 lack it.
+	// Folder is this package's directory in a source tree. Releases up to 0.5.0 lack it.
 	Folder = "sut/internal/sources"
 
-	module = "github.com/unibus/unibus/"
-	daemon = "cmd/membershipd"
-	pins   = "sut/internal/pins/v*"
-	// compiled matches the names that the go command does not ignore.
-	compiled = "[^._]*"
+	modulePrefix = "github.com/unibus/unibus/"
+	daemonDir    = "cmd/membershipd"
+	pinsGlob     = "sut/internal/pins/v*" // changes to go.mod and go.sum that select another nats-server version
+	// compiledGlob matches the file names that the go command does not ignore.
+	compiledGlob = "[^._]*"
 )
 
 var embedDirective = regexp.MustCompile(`\n[ \t]*//go:embed (.*)`)
 
-// Patterns returns globs for the files of which the daemon is built, on any platform. They also match its tests.
+// Patterns returns glob patterns for all files from which the daemon is built, on any platform. The patterns also
+// match test files.
 func Patterns(tree fs.FS) ([]string, error) {
-	patterns := []string{"go.mod", "go.sum", pins + ".mod", pins + ".sum"}
-	packages := []string{daemon}
+	patterns := []string{"go.mod", "go.sum", pinsGlob + ".mod", pinsGlob + ".sum"}
+	packages := []string{daemonDir}
 	for i := 0; i < len(packages); i++ {
-		goFiles := path.Join(packages[i], compiled+".go")
-		patterns = append(patterns, goFiles, path.Join(packages[i], compiled+".s"))
-		names, err := files(tree, goFiles)
+		goFiles := path.Join(packages[i], compiledGlob+".go")
+		patterns = append(patterns, goFiles, path.Join(packages[i], compiledGlob+".s"))
+		names, err := globSources(tree, goFiles)
 		if err != nil {
 			return nil, err
 		}
 		for _, name := range names {
-			imported, embedded, err := needs(tree, name)
+			imported, embedded, err := dependencies(tree, name)
 			if err != nil {
 				return nil, err
 			}
@@ -53,8 +57,9 @@ func Patterns(tree fs.FS) ([]string, error) {
 	return patterns, nil
 }
 
-// needs returns the folders of this module that a Go file imports, and globs for what it embeds.
-func needs(tree fs.FS, name string) (imported, embedded []string, err error) {
+// dependencies returns the directories of this module's packages that the Go file name imports, and glob patterns for
+// the files that it embeds.
+func dependencies(tree fs.FS, name string) (imported, embedded []string, err error) {
 	text, err := fs.ReadFile(tree, name)
 	if err != nil {
 		return nil, nil, err
@@ -64,7 +69,7 @@ func needs(tree fs.FS, name string) (imported, embedded []string, err error) {
 		return nil, nil, err
 	}
 	for _, spec := range file.Imports {
-		if dir, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module); own {
+		if dir, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), modulePrefix); own {
 			imported = append(imported, dir)
 		}
 		if spec.Path.Value != `"embed"` {
@@ -79,8 +84,8 @@ func needs(tree fs.FS, name string) (imported, embedded []string, err error) {
 	return imported, embedded, nil
 }
 
-// files returns the sorted names that match, without tests.
-func files(tree fs.FS, patterns ...string) (names []string, _ error) {
+// globSources returns the sorted names of the files that match any of the patterns, except for test files.
+func globSources(tree fs.FS, patterns ...string) (names []string, _ error) {
 	for _, pattern := range patterns {
 		matches, err := fs.Glob(tree, pattern)
 		if err != nil {

@@ -18,9 +18,10 @@ const root = "../../.."
 
 func smallTree() fstest.MapFS {
 	return fstest.MapFS{
-		"go.mod": {Data: []byte("require (\n\tpinned v1\n\tother v1\n)\n")}, "go.sum": {}, nextFile: {Data: []byte("1.2.0")},
+		"go.mod": {Data: []byte("require (\n\tpinned v1\n\tother v1\n)\n")}, "go.sum": {},
+		nextReleaseFile:            {Data: []byte("1.2.0")},
 		"sut/internal/pins/v2.mod": {Data: []byte("require pinned v2\n")},
-		"cmd/membershipd/main.go":  {Data: []byte(`package main; import "` + module + `lib"`)},
+		"cmd/membershipd/main.go":  {Data: []byte(`package main; import "` + modulePrefix + `lib"`)},
 		"lib/lib.go":               {Data: []byte("package lib\nimport \"embed\"\n//go:embed data/*.txt\nvar f embed.FS")},
 	}
 }
@@ -47,14 +48,14 @@ func TestPatternsHaveWhatGoCompiles(t *testing.T) {
 	const format = `{{if and .Module .Module.Main}}{{range .GoFiles}}{{$.ImportPath}}/{{.}} {{end}}
 		{{range .SFiles}}{{$.ImportPath}}/{{.}} {{end}}{{range .EmbedFiles}}{{$.ImportPath}}/{{.}} {{end}}{{end}}`
 	out, errList := exec.CommandContext(t.Context(), "go", "list", "-buildvcs=false", "-deps", "-f", format,
-		module+daemon).Output()
+		modulePrefix+daemonDir).Output()
 	patterns, errPatterns := Patterns(os.DirFS(root))
-	names, err := files(os.DirFS(root), patterns...)
+	names, err := globSources(os.DirFS(root), patterns...)
 	if err := errors.Join(errList, errPatterns, err); err != nil {
 		t.Fatal(err)
 	}
 	for name := range strings.FieldsSeq(string(out)) {
-		if !slices.Contains(names, strings.TrimPrefix(name, module)) {
+		if !slices.Contains(names, strings.TrimPrefix(name, modulePrefix)) {
 			t.Errorf("the version does not follow %s", name)
 		}
 	}
@@ -69,7 +70,7 @@ func TestContainedSourceHasTheSameVersion(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, pin := range all {
-		merged, err := pin.Apply(t.TempDir())
+		merged, err := pin.WriteModFiles(t.TempDir())
 		if err != nil {
 			t.Fatal(err)
 		}

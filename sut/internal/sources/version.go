@@ -8,18 +8,23 @@ import (
 	"strings"
 )
 
+// This file derives the daemon's version from its source tree alone, without git. A release records its number
+// together with a digest of the sources. Any later edit changes the digest, so a modified tree cannot pass for the
+// release.
+
 const (
-	// ReleasedFile has the number of a release and the digest of its sources. It may be missing.
+	// ReleasedFile holds a release's version number and the digest of its sources. It may be missing.
 	ReleasedFile = "cmd/internal/buildinfo/released.txt"
-	// nextFile has the number of the release that the sources lead to.
-	nextFile = "cmd/internal/buildinfo/release.txt"
+	// nextReleaseFile holds the version number of the release that is being developed.
+	nextReleaseFile = "cmd/internal/buildinfo/release.txt"
 )
 
 var preRelease = regexp.MustCompile(`-[0-9A-Za-z.-]+$`)
 
-// Version returns the plain number for the sources of a release, and RELEASE-dev+DIGEST for any others.
+// Version returns the release's version number if the sources match [ReleasedFile]. Otherwise it returns the next
+// release's number and the digest, as in 1.3.0-dev+0123456789ab.
 func Version(tree fs.FS) (string, error) {
-	next, sum, err := identify(tree)
+	next, sum, err := nextReleaseAndDigest(tree)
 	if err != nil {
 		return "", err
 	}
@@ -33,20 +38,21 @@ func Version(tree fs.FS) (string, error) {
 	return next + "-dev+" + sum, nil
 }
 
-// Record returns the content of [ReleasedFile] that makes these sources a release, such as 1.2.0 or 1.2.0-rc.1.
+// Record returns the content of [ReleasedFile] that marks the current sources as the release number, such as 1.2.0 or
+// 1.2.0-rc.1. Apart from a pre-release suffix, number must be the release that is being developed.
 func Record(tree fs.FS, number string) ([]byte, error) {
-	next, sum, err := identify(tree)
+	next, sum, err := nextReleaseAndDigest(tree)
 	if err != nil {
 		return nil, err
 	}
 	if preRelease.ReplaceAllString(number, "") != next {
-		return nil, fmt.Errorf("cannot release %q: %s has %s", number, nextFile, next)
+		return nil, fmt.Errorf("cannot release %q: %s has %s", number, nextReleaseFile, next)
 	}
 	return []byte(number + " " + sum + "\n"), nil
 }
 
-func identify(tree fs.FS) (next, sum string, _ error) {
-	text, err := fs.ReadFile(tree, nextFile)
+func nextReleaseAndDigest(tree fs.FS) (next, sum string, _ error) {
+	text, err := fs.ReadFile(tree, nextReleaseFile)
 	if err == nil {
 		sum, err = digest(tree)
 	}

@@ -49,7 +49,7 @@ func TestStoredGroupingNoteOpens(t *testing.T) {
 			n := &nodes{t: t, dirs: [3]string{t.TempDir()}}
 			must(t, os.CopyFS(n.dirs[0], os.DirFS("testdata/77cd8d2a/grouping")))
 			s, _ := store.Find(n.dirs[0], "BUS/KV_conf", false)
-			synced, err := mark.ReadGrouping(s.Dir)
+			synced, err := mark.ReadGroupCommitPos(s.Dir)
 			must(t, err)
 			if want := (mark.Position{Block: 1, Offset: 5 * recordSize}); synced != want {
 				t.Errorf("the note has the position %+v, want %+v", synced, want)

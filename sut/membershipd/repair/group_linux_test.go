@@ -55,7 +55,7 @@ func TestTornGroupIsNoLoss(t *testing.T) {
 				must(t, os.Remove(filepath.Join(n.copyOf(0).Dir, "msgs", "index.db")))
 			}
 			if !x.calm {
-				must(t, os.WriteFile(mark.GroupingFile(n.copyOf(0).Dir), synced.Bytes(), 0o600))
+				must(t, os.WriteFile(mark.GroupCommitFile(n.copyOf(0).Dir), synced.Bytes(), 0o600))
 			}
 			g, _ := n.alone(0)
 			c, err := n.copyOf(0).Read(t.Context())
@@ -92,7 +92,7 @@ func TestConsumerGoesBackToTheEndOfItsStream(t *testing.T) {
 	})
 	n.edit(0, 8, func(b []byte, off int) []byte { return b[:off] })
 	must(t, os.Remove(filepath.Join(n.copyOf(0).Dir, "msgs", "index.db")))
-	must(t, os.WriteFile(mark.GroupingFile(n.copyOf(0).Dir), nil, 0o600))
+	must(t, os.WriteFile(mark.GroupCommitFile(n.copyOf(0).Dir), nil, 0o600))
 	n.alone(0)
 	withConsumer(func(c jetstream.Consumer) {
 		i := c.CachedInfo()

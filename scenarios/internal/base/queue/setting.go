@@ -7,7 +7,7 @@ import (
 )
 
 // Variable is the environment variable with the user's [Setting].
-const Variable = "UNIBUS_CHAOS_QUEUE"
+const EnvVar = "UNIBUS_CHAOS_QUEUE"
 
 // Setting is how a run uses the machine's queue. With the zero value the queue measures the machine.
 type Setting struct {
@@ -17,7 +17,7 @@ type Setting struct {
 
 // ReadSetting reads [Variable].
 func ReadSetting() (Setting, error) {
-	text := os.Getenv(Variable)
+	text := os.Getenv(EnvVar)
 	switch text {
 	case "", "auto":
 		return Setting{}, nil
@@ -27,7 +27,7 @@ func ReadSetting() (Setting, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 {
 		return Setting{}, fmt.Errorf("%s is %q: set it to auto, off, or the number of clusters that may run at a time",
-			Variable, text)
+			EnvVar, text)
 	}
 	return Setting{Clusters: n}, nil
 }

@@ -35,7 +35,7 @@ func create(t *testing.T, dir string, timed bool) context.Context {
 }
 
 func TestNoClusterStartsBesideATimedOne(t *testing.T) {
-	t.Setenv(queue.Variable, "")
+	t.Setenv(queue.EnvVar, "")
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		var first, second, timed context.Context
@@ -64,7 +64,7 @@ func TestNoClusterStartsBesideATimedOne(t *testing.T) {
 }
 
 func TestAClusterThatHangsHoldsUpNoOther(t *testing.T) {
-	t.Setenv(queue.Variable, "")
+	t.Setenv(queue.EnvVar, "")
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
 		create(t, dir, true)

@@ -1,6 +1,9 @@
-// Choose serves NATS=NAME of the Makefile, in the root of the source tree. It prints the version of
-// nats-server or "-" if it is not pinned, the Go toolchain or "-" for the user's own, and the folder of
-// [pins.Pin.Apply].
+// Choose tells the Makefile how to build with the nats-server that NATS=NAME selects. It resolves NAME to a pin, which
+// holds the changes to go.mod for that server. It must run in the root of the source tree, and prints three fields:
+//
+//	the nats-server version, or "-" if it is not pinned
+//	the Go toolchain, or "-" for the user's toolchain
+//	a directory with overlay.json, which makes the go command use the changed go.mod
 package main
 
 import (
@@ -41,10 +44,13 @@ func run(ctx context.Context, name string) error {
 	if err != nil {
 		return err
 	}
-	dir, err := p.Apply(filepath.Join(cache, "unibus", "programs"))
+	dir, err := p.WriteModFiles(filepath.Join(cache, "unibus", "programs"))
 	if err != nil {
 		return err
 	}
+	// The Makefile passes the version on to programs that look the pin up again. They would not find an unpinned
+	// release by its version, and would find the wrong source for a folder. Given "-", it passes the directory
+	// instead.
 	if _, err := pins.Find(".", p.Version); err != nil || !pins.IsRelease(name) {
 		p.Version = "-"
 	}
@@ -52,9 +58,10 @@ func run(ctx context.Context, name string) error {
 	return err
 }
 
+// find returns the pin for name. If the flags allow it, it computes a pin that the source tree does not have.
 func find(ctx context.Context, name string) (pins.Pin, error) {
 	if *folder || *unpinned && pins.IsRelease(name) {
-		return pins.Try(ctx, ".", name)
+		return pins.FindOrCompute(ctx, ".", name)
 	}
 	if *unpinned {
 		return pins.Pin{}, fmt.Errorf("cannot pin %q: only a release has a checksum", name)

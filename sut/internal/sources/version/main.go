@@ -14,7 +14,8 @@ import (
 func main() {
 	release := flag.String("release", "", "record these sources as the release with this `number`")
 	tag := flag.String("tag", "", "fail unless these sources are the release with this `tag`")
-	if flag.Parse(); flag.NArg() > 0 {
+	flag.Parse()
+	if flag.NArg() > 0 {
 		flag.Usage()
 		os.Exit(2)
 	}

@@ -89,13 +89,13 @@ func (n *node) crashInSecondGroup(value []byte) crash {
 	})
 	n.ask(msgs)
 	s := n.stored(dir)
-	return crash{node: n, copy: s, note: n.read(mark.GroupingFile(s.Dir)), synced: len(n.read(s.Block(1).Path)),
+	return crash{node: n, copy: s, note: n.read(mark.GroupCommitFile(s.Dir)), synced: len(n.read(s.Block(1).Path)),
 		block: n.read(n.stored(n.dir).Block(1).Path)}
 }
 
 // recover does what a start does if it finds that block.
 func (c crash) recover(block []byte) (cut int64, left store.Copy) {
-	c.must(os.WriteFile(mark.GroupingFile(c.copy.Dir), c.note, 0o600))
+	c.must(os.WriteFile(mark.GroupCommitFile(c.copy.Dir), c.note, 0o600))
 	c.must(os.WriteFile(c.copy.Block(1).Path, block, 0o600))
 	cut, err := c.copy.RecoverGroup()
 	c.must(err)

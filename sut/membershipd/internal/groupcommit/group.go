@@ -102,7 +102,7 @@ func (g *group) join(predict func() (seam.Change, bool)) bool {
 		}
 	}
 	change, known := predict()
-	if !known || g.earlierBytes+g.bytes+change.Appends > mark.MaxGroup || !g.appender.OnlyAppends(change) {
+	if !known || g.earlierBytes+g.bytes+change.Appends > mark.MaxGroupCommitBytes || !g.appender.OnlyAppends(change) {
 		return false
 	}
 	g.bytes += change.Appends

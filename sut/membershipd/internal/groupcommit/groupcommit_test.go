@@ -93,7 +93,7 @@ func TestNothingLeavesOrExpiresDuringAGroup(t *testing.T) {
 		await.Sleep(t.Context(), quiet)
 		sent, _, _ := copies.Pending()
 		_, expired := store.LoadMsg(4, nil)
-		_, unannounced := os.Stat(mark.GroupingFile(n.end.Dir()))
+		_, unannounced := os.Stat(mark.GroupCommitFile(n.end.Dir()))
 		if sent > 0 || expired != nil || unannounced != nil {
 			t.Errorf("%d messages have left; %v; %v", sent, expired, unannounced)
 		}
@@ -103,7 +103,7 @@ func TestNothingLeavesOrExpiresDuringAGroup(t *testing.T) {
 	n.ask(msgs)
 	servertest.Until(t, "the message has expired", func() bool { return store.State().Msgs == 5 })
 	servertest.Until(t, "the note for the next start is gone", func() bool {
-		_, err := os.Stat(mark.GroupingFile(n.end.Dir()))
+		_, err := os.Stat(mark.GroupCommitFile(n.end.Dir()))
 		return err != nil
 	})
 }
@@ -195,7 +195,7 @@ func (n *node) watchEarlierBlocks() {
 		if afterBatch { // the server ends it with a sync that compacts blocks, and reports no update for that
 			before = now
 		}
-		if unwritten > mark.MaxGroup || unwritten > 0 && now != before {
+		if unwritten > mark.MaxGroupCommitBytes || unwritten > 0 && now != before {
 			n.Errorf("at sequence %d, with %d bytes unwritten, the blocks\n%s\nbecome\n%s", seq, unwritten, before, now)
 		}
 		before, afterBatch = now, !n.end.SyncsEachWrite()

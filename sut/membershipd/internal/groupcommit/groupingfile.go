@@ -40,7 +40,7 @@ func (f *groupingFile) set(synced mark.Position) (err error) {
 }
 
 func (f *groupingFile) create(synced mark.Position) (err error) {
-	if f.file, err = os.OpenFile(mark.GroupingFile(f.dir), os.O_WRONLY|os.O_CREATE, durable.FileMode); err != nil {
+	if f.file, err = os.OpenFile(mark.GroupCommitFile(f.dir), os.O_WRONLY|os.O_CREATE, durable.FileMode); err != nil {
 		return err
 	}
 	return errors.Join(f.write(synced, true), durable.SyncDir(f.dir))

@@ -21,7 +21,7 @@ func TestEachDeletionAfterAnEvictionMovesTheMark(t *testing.T) {
 			first := store.State().FirstSeq
 			_, err := store.RemoveMsg(first + 1)
 			must(t, err)
-			if got := mark.Read(appender(t, store).Dir()).First; got != first {
+			if got := mark.Read(appender(t, store).Dir()).FirstSeq; got != first {
 				t.Errorf("replicated %t, round %d: the mark begins at %d, want %d", replicated, round, got, first)
 			}
 		}

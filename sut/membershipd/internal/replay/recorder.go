@@ -264,7 +264,7 @@ func (r *recorder) updateMark(sync bool) error {
 	if r.extent.Blocks == 0 {
 		return nil
 	}
-	next := mark.Mark{Block: r.mark.Block, First: r.extent.FirstSeq}
+	next := mark.Mark{Block: r.mark.Block, FirstSeq: r.extent.FirstSeq}
 	if r.tracksSyncedBlocks() {
 		next.Block = r.extent.Last
 	}
@@ -292,13 +292,13 @@ func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 	if err := r.appender.SyncDeferred(); err != nil {
 		return err
 	}
-	movesBack := next.Block < r.mark.Block || next.First < r.mark.First
+	movesBack := next.Block < r.mark.Block || next.FirstSeq < r.mark.FirstSeq
 	if err := next.Write(r.appender.Dir(), sync || movesBack); err != nil {
 		return err
 	}
 	r.mark = next
-	if sync || next.First < r.syncedFirstSeq {
-		r.syncedFirstSeq = next.First
+	if sync || next.FirstSeq < r.syncedFirstSeq {
+		r.syncedFirstSeq = next.FirstSeq
 	}
 	return nil
 }
@@ -307,7 +307,7 @@ func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 // startup.
 func (r *recorder) removeResurrected() error {
 	r.mu.Lock()
-	markedFirstSeq := r.mark.First
+	markedFirstSeq := r.mark.FirstSeq
 	extent := r.extent
 	r.mu.Unlock()
 	switch {
@@ -405,7 +405,7 @@ func (r *recorder) flushIfIdle() {
 	if r.unflushed && !r.active {
 		r.unflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
 	}
-	if r.enabled() && r.markNeedsWrite && r.extent.FirstSeq > r.mark.First && r.extent.FirstSeq > 1 {
+	if r.enabled() && r.markNeedsWrite && r.extent.FirstSeq > r.mark.FirstSeq && r.extent.FirstSeq > 1 {
 		// Otherwise a restart would consider the expired messages lost, and ask the other replicas for them.
 		_ = r.updateMark(false)
 	}

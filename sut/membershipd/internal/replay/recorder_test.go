@@ -76,7 +76,7 @@ func TestRoomMovesTheMark(t *testing.T) {
 		}
 		_, err := store.EraseMsg(3)
 		must(t, err)
-		if got := mark.Read(appender(t, store).Dir()).First; got != 2 {
+		if got := mark.Read(appender(t, store).Dir()).FirstSeq; got != 2 {
 			t.Errorf("replicated %t: the mark begins at %d, want 2", replicated, got)
 		}
 	}
@@ -157,7 +157,7 @@ func TestMarkEndsWithItsWorkaround(t *testing.T) {
 	srv, store := logged(t, `"max_msgs":1`)
 	dir := appender(t, store).Dir()
 	off, err := workaround.New([]string{"limit-forgotten", "replay-applied"})
-	must(t, errors.Join(err, mark.Mark{Block: 1, First: 1}.Write(dir, false)))
+	must(t, errors.Join(err, mark.Mark{Block: 1, FirstSeq: 1}.Write(dir, false)))
 	keeper := newKeeper(srv)
 	keeper.Workarounds = off
 	m, _ := seam.MachineOf(srv, "$G", "S")

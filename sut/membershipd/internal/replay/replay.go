@@ -92,7 +92,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	logs := k.logs[account+"/"+stream]
 	// Read both before removeResurrected, which can move or clear the mark.
 	gapless := rec.gapless()
-	markedFirstSeq := mark.Read(rec.appender.Dir()).First
+	markedFirstSeq := mark.Read(rec.appender.Dir()).FirstSeq
 	// The removals below repeat earlier removals that a crash has undone.
 	defer replica.absences.Repeat()()
 	if err := rec.removeResurrected(); err != nil || len(logs) == 0 {
