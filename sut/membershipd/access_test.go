@@ -156,7 +156,7 @@ func (c *testCluster) testDiscovery(t *testing.T, addr string) {
 		t.Fatal(err)
 	}
 	for i := range testShape {
-		m, err := sub.NextMsg(servertest.Patience)
+		m, err := sub.NextMsg(servertest.WaitTimeout)
 		if err != nil {
 			t.Fatalf("answer %d: %v", i+1, err)
 		}

@@ -78,7 +78,7 @@ func FuzzRequests(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n uint8, body []byte) {
 		subject := subjects[int(n)%len(subjects)]
 		before, _ := index.Revisions()
-		ctx, cancel := context.WithTimeout(context.Background(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), servertest.WaitTimeout)
 		defer cancel()
 		m, err := nc.RequestWithContext(ctx, subject, body)
 		if err != nil {

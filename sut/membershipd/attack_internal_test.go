@@ -104,7 +104,7 @@ func (s *stage) byHand(t *testing.T, key nkeys.KeyPair, text string) string {
 	sig, err2 := key.Sign([]byte(info.Nonce))
 	_, err3 := fmt.Fprintf(conn, "CONNECT {\"nkey\":%q,\"sig\":%q,\"headers\":true,\"protocol\":1}\r\n%sPING\r\n", pub,
 		base64.RawURLEncoding.EncodeToString(sig), text)
-	if err := errors.Join(err1, err2, err3, conn.SetReadDeadline(time.Now().Add(servertest.Patience))); err != nil {
+	if err := errors.Join(err1, err2, err3, conn.SetReadDeadline(time.Now().Add(servertest.WaitTimeout))); err != nil {
 		t.Fatal(err)
 	}
 	var said strings.Builder
@@ -187,7 +187,7 @@ func TestAnswersGoToTheAsker(t *testing.T) {
 			t.Errorf("%s: there is a stream that collects payments", what)
 		}
 	}
-	if m, err := rita.Request("svc.echo", []byte("hello"), servertest.Patience); err != nil || string(m.Data) != "hello" {
+	if m, err := rita.Request("svc.echo", []byte("hello"), servertest.WaitTimeout); err != nil || string(m.Data) != "hello" {
 		t.Errorf("an honest request: %v", err)
 	}
 	s.storeTrace(t, s.add(t, s.admin, "tina", "reader"))
@@ -215,7 +215,7 @@ func (s *stage) storeTrace(t *testing.T, key nkeys.KeyPair) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		servertest.Ask(t, "the stream answers", func(ctx context.Context) bool {
+		servertest.RetryUntil(t, "the stream answers", func(ctx context.Context) bool {
 			_, err := nc.RequestWithContext(ctx, "$JS.API.DIRECT.GET.LOGS.svc.logs.1", nil)
 			return err == nil
 		})

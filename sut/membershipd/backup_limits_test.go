@@ -234,7 +234,7 @@ func (l backupLab) testRefusals(t *testing.T) {
 	if err := l.replace(t.Context(), f, false, quiet, "A", "B"); err != nil {
 		t.Errorf("replace streams that have each other's subjects: %v", err)
 	}
-	servertest.Ask(t, "a large stream fits", func(ctx context.Context) bool { // nodes report their storage seldom
+	servertest.RetryUntil(t, "a large stream fits", func(ctx context.Context) bool { // nodes report their storage seldom
 		_, err := l.js.JetStream.CreateStream(ctx, jetstream.StreamConfig{Name: "D", Replicas: testShape,
 			MaxBytes: l.configs[0].MaxStore / 2})
 		return err == nil
@@ -249,7 +249,7 @@ func (l backupLab) testNodeDown(t *testing.T) {
 	down := l.create(t, jetstream.StreamConfig{Name: "SCRATCH"}, 1).CachedInfo().Cluster.Leader
 	l.create(t, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.a"}, Replicas: testShape}, 1, 2, 3)
 	ackFirst(ctx, t, l.js, 2)
-	servertest.Ask(t, "a consumer is placed on "+down, func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "a consumer is placed on "+down, func(ctx context.Context) bool {
 		_ = l.js.DeleteConsumer(ctx, "ORDERS", "single") // there is none at first
 		c, err := l.js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "single", Replicas: 1})
 		return err == nil && c.CachedInfo().Cluster.Leader == down
@@ -260,7 +260,7 @@ func (l backupLab) testNodeDown(t *testing.T) {
 	l.nodes[dead].killAndWait()
 	l.client = l.dial(t, l.admin, alive)
 	l.js = membershipd.NewPatientJetStream(t, l.client.Conn())
-	servertest.Ask(t, "the other nodes elect leaders", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the other nodes elect leaders", func(ctx context.Context) bool {
 		worker, err := l.js.Consumer(ctx, "ORDERS", "worker")
 		s, err2 := l.js.Stream(ctx, "ORDERS")
 		_, err3 := l.client.Export(ctx)

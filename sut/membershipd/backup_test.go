@@ -26,7 +26,7 @@ import (
 // user, and restores them.
 func (c *testCluster) testBackup(t *testing.T) {
 	t.Run("backup", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*servertest.Patience) // each restore waits for the replicas
+		ctx, cancel := context.WithTimeout(t.Context(), 3*servertest.WaitTimeout) // each restore waits for the replicas
 		defer cancel()
 		admin := c.dial(t, c.admin, 0)
 		key0, err := client.LoadSeed(c.identities[0])

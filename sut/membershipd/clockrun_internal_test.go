@@ -162,7 +162,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 			"/"+stream+":")
 	})
 	nc := c.nodes[0].running.Load().Control
-	servertest.Ask(t, "the node leads the consumer", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the node leads the consumer", func(ctx context.Context) bool {
 		info, err := worker.Info(ctx)
 		if err != nil || info.Cluster == nil {
 			return false
@@ -177,7 +177,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 		return false
 	})
 	var info *jetstream.ConsumerInfo
-	servertest.Ask(t, "the consumer answers", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the consumer answers", func(ctx context.Context) bool {
 		info, err = worker.Info(ctx)
 		return err == nil
 	})
@@ -216,7 +216,7 @@ func TestOutvotedNodeKeepsItsMessages(t *testing.T) {
 	c.clock[1].Store(int64(time.Hour))
 	untilTrue(t, "the right one leaves", c.left[2].Load)
 	c.stop(2)
-	servertest.Ask(t, "the others drop messages", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the others drop messages", func(ctx context.Context) bool {
 		return s.Purge(ctx, jetstream.WithPurgeKeep(left)) == nil
 	})
 	for i := range 2 { // a polite stop takes snapshots, which know only what is left

@@ -216,7 +216,7 @@ func (n *testNode) stop(t *testing.T) time.Duration {
 	n.signal(syscall.SIGTERM)
 	select {
 	case <-n.done:
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		t.Fatal("the node does not stop")
 	}
 	if code := n.cmd.ProcessState.ExitCode(); code != 0 {
@@ -227,7 +227,7 @@ func (n *testNode) stop(t *testing.T) time.Duration {
 
 // ask requests an HTTP endpoint of a node. The code is 0 without an answer.
 func (c *testCluster) ask(i int, page string) (int, string) {
-	client := http.Client{Timeout: servertest.Patience}
+	client := http.Client{Timeout: servertest.WaitTimeout}
 	resp, err := client.Get("http://" + c.configs[i].HTTPListen + "/" + page)
 	if err != nil {
 		return 0, err.Error()
@@ -343,7 +343,7 @@ func (c *testCluster) wantSetting(t *testing.T, client *control.Client, name, va
 	var s control.Setting
 	var err error
 	servertest.Eventually(func() bool { // on a busy machine an election can happen at any time
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 		defer cancel()
 		s, err = client.Get(ctx, name)
 		var e *control.Error
@@ -409,7 +409,7 @@ func (c *testCluster) testStatus(t *testing.T) {
 
 func (c *testCluster) testControl(t *testing.T) {
 	t.Run("control", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 		defer cancel()
 		admin, user := c.dial(t, c.admin, 0), c.dial(t, c.user, 1)
 		first, err := admin.Put(ctx, "a", "one", ptr(0))
@@ -555,7 +555,7 @@ func (c *testCluster) testOwnNode(t *testing.T) {
 			t.Helper()
 			for _, i := range nodes {
 				for range 8 {
-					ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+					ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 					s, err := clients[i].Status(ctx)
 					cancel()
 					if err != nil || s.Node != c.configs[i].Name {

@@ -56,7 +56,7 @@ func testExpectedID(t *testing.T, js jetstream.JetStream) {
 			t.Fatalf("%+v: %+v, %v", c, ack, err)
 		}
 	}
-	servertest.Ask(t, "a whole chain is stored", func(ctx context.Context) bool { return publishChain(ctx, t, js) })
+	servertest.RetryUntil(t, "a whole chain is stored", func(ctx context.Context) bool { return publishChain(ctx, t, js) })
 }
 
 // publishChain sends messages that each expect one that is not acknowledged yet. It returns false if the cluster was
@@ -121,11 +121,11 @@ func (s *stage) testPushConsumer(t *testing.T, nc *nats.Conn, js jetstream.JetSt
 		if owner := c.CachedInfo().Config.Metadata[firewall.OwnerKey]; owner != "app" {
 			t.Errorf("the consumer belongs to %q", owner)
 		}
-		if m, err := sub.NextMsg(servertest.Patience); err != nil || string(m.Data) != "pushed" {
+		if m, err := sub.NextMsg(servertest.WaitTimeout); err != nil || string(m.Data) != "pushed" {
 			t.Fatalf("the consumer delivers %v, %v", m, err)
 		}
 		s.role(t, less)
-		servertest.Ask(t, "the consumer is deleted", func(ctx context.Context) bool {
+		servertest.RetryUntil(t, "the consumer is deleted", func(ctx context.Context) bool {
 			_, err := streams.Client{NC: s.owner}.ConsumerInfo(ctx, "ORDERS", name)
 			return streams.NotFound(err)
 		})

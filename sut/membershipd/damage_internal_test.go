@@ -123,7 +123,7 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 		s.AuditedBytes < damagedMsgs*(32<<10) {
 		t.Errorf("the status says %+v", s)
 	}
-	servertest.Ask(t, "the audit trail has the repair", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the audit trail has the repair", func(ctx context.Context) bool {
 		m, err := (streams.Client{NC: c.nodes[0].running.Load().Control}).Last(ctx, streams.AuditStream,
 			streams.AuditSubject("store"))
 		var r control.AuditRecord
@@ -171,7 +171,7 @@ func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
 	c.ready(0, 2)
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	// No node answers the first request if n2 led the stream.
-	servertest.Ask(t, "the stream is deleted", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the stream is deleted", func(ctx context.Context) bool {
 		return errors.Is(js.DeleteStream(ctx, "AGAIN"), jetstream.ErrStreamNotFound)
 	})
 	c.fillStreamWith("AGAIN", 2)
@@ -210,7 +210,7 @@ func TestNoLossInADeletedStream(t *testing.T) {
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	for _, name := range names[:2] {
 		// No node answers the first request if n2 led the stream.
-		servertest.Ask(t, "the stream is deleted", func(ctx context.Context) bool {
+		servertest.RetryUntil(t, "the stream is deleted", func(ctx context.Context) bool {
 			return errors.Is(js.DeleteStream(ctx, name), jetstream.ErrStreamNotFound)
 		})
 	}

@@ -56,7 +56,7 @@ func (s *drawnStream) publish(h nats.Header) (ack jetstream.PubAck) {
 }
 
 func (c *inProcess) machine(node int, stream string) (seam.Machine, bool) {
-	return seam.MachineOf(c.nodes[node].running.Load().server.NATS, streams.AccountBus, stream)
+	return seam.FindStream(c.nodes[node].running.Load().server.NATS, streams.AccountBus, stream)
 }
 
 // image copies the streams of users, or their Raft logs. It returns the copy of each directory.

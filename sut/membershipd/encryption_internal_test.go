@@ -101,7 +101,7 @@ func (c vaultCluster) fill() {
 		c.must(err)
 	}
 	var consumer jetstream.Consumer
-	servertest.Ask(c.t, "the consumer exists", func(ctx context.Context) bool {
+	servertest.RetryUntil(c.t, "the consumer exists", func(ctx context.Context) bool {
 		consumer, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
 		return err == nil
 	})

@@ -24,7 +24,7 @@ func (s *stage) wantEnforced(t *testing.T, enforce bool) {
 	if err := servertest.Flush(nc); err != nil {
 		t.Fatal(err)
 	}
-	wait := servertest.Patience
+	wait := servertest.WaitTimeout
 	if enforce {
 		wait = quiet // no message may arrive
 	}

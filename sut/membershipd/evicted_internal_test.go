@@ -98,7 +98,7 @@ func (s *comparedStream) wantRefill(want seqset.Set) {
 }
 
 func (s *comparedStream) deleteConsumer() {
-	servertest.Ask(s, "the consumer is deleted", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the consumer is deleted", func(ctx context.Context) bool {
 		return errors.Is(s.js.DeleteConsumer(ctx, s.cfg.Name, "c"), jetstream.ErrConsumerNotFound)
 	})
 }
@@ -119,7 +119,7 @@ func (s *comparedStream) evictFirstOn(stopExpiry func(node int) (resume func()),
 }
 
 func (s *comparedStream) put(seq uint64, suffix string, ttl time.Duration) {
-	servertest.Ask(s, "a publish is acknowledged", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "a publish is acknowledged", func(ctx context.Context) bool {
 		_, err := s.js.Publish(ctx, s.cfg.Name+suffix, nil, jetstream.WithMsgID(fmt.Sprint(seq)), jetstream.WithMsgTTL(ttl))
 		return err == nil
 	})
@@ -145,7 +145,7 @@ func (s *comparedStream) delayExpiry(node int) (resume func()) {
 	var delay sync.WaitGroup
 	var waits atomic.Bool
 	delay.Add(1)
-	timer := s.member(node, "").Machine().Expiry()
+	timer := s.member(node, "").StreamReplica().Expiry()
 	untilTrue(s, "the timer waits", func() bool {
 		timer.Before(func() { waits.Store(true); delay.Wait() })
 		return waits.Load()
@@ -154,8 +154,8 @@ func (s *comparedStream) delayExpiry(node int) (resume func()) {
 }
 
 func (s *comparedStream) holdExpiry(node int) (resume func()) {
-	expiry := s.member(node, "").Machine().Expiry()
-	expiry.Hold()
+	expiry := s.member(node, "").StreamReplica().Expiry()
+	expiry.Suspend()
 	return expiry.Resume
 }
 

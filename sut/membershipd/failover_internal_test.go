@@ -26,7 +26,7 @@ func TestRoutesWakeTheFailureDetector(t *testing.T) {
 		}
 		select {
 		case <-wake:
-		case <-time.After(servertest.Patience):
+		case <-time.After(servertest.WaitTimeout):
 			t.Fatalf("no wake-up when a route %s", event)
 		}
 	}

@@ -88,7 +88,7 @@ func (a application) testService(t *testing.T) {
 	service, err := micro.AddService(a.nc, micro.Config{Name: "shop", Version: "1.0.0"})
 	a.must(t, err)
 	for _, subject := range []string{"$SRV.PING.shop", "$SRV.INFO.shop", "$SRV.STATS.shop." + service.Info().ID} {
-		_, err := a.nc.Request(subject, nil, servertest.Patience)
+		_, err := a.nc.Request(subject, nil, servertest.WaitTimeout)
 		a.must(t, err)
 	}
 	if !maySubscribe(t, a.nc, "$SRV.PING") || maySubscribe(t, a.nc, "$SRV.PING.other") {
@@ -113,7 +113,7 @@ func (a application) testLists(t *testing.T) {
 		``: {own, 3}, `{"offset":2}`: {own[2:], 3}, `{"offset":9}`: {nil, 3}, `{"offset":-1}`: {own, 3},
 		`{"subject":"orders.1"}`: {own[2:], 1}, `{"subject":"foreign.1"}`: {}, `{`: {},
 	} {
-		m, err := a.nc.Request("$JS.API.STREAM.NAMES", []byte(request), servertest.Patience)
+		m, err := a.nc.Request("$JS.API.STREAM.NAMES", []byte(request), servertest.WaitTimeout)
 		a.must(t, err)
 		var got struct {
 			Streams []string

@@ -94,7 +94,7 @@ func TestDiskThatHangs(t *testing.T) {
 	if _, err := c.login(users["third"], 1); err != nil {
 		t.Errorf("a user who may: %v", err)
 	}
-	web := http.Client{Timeout: servertest.Patience}
+	web := http.Client{Timeout: servertest.WaitTimeout}
 	for _, path := range []string{"/livez", "/statusz", "/metrics"} {
 		resp, err := web.Get("http://" + c.confs[1].HTTPListen + path) //nolint:noctx // has a timeout
 		if err != nil {
@@ -119,7 +119,7 @@ func TestDiskThatHangs(t *testing.T) {
 		if !errors.Is(err, ErrDiskLost) {
 			t.Errorf("it ended: %v", err)
 		}
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		t.Fatal("it does not end")
 	}
 	if _, err := claimDataDir(c.confs[1]); err == nil {

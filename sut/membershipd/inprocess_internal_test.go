@@ -239,7 +239,7 @@ func fullyLinked(node *testNode, p health.Peer) bool {
 }
 
 // untilTrue waits for a condition.
-var untilTrue = servertest.Until
+var untilTrue = servertest.WaitUntil
 
 func (c *inProcess) url(i int) string { return "nats://" + c.confs[i].ClientListen }
 
@@ -257,7 +257,7 @@ func (c *inProcess) api(key nkeys.KeyPair, nodes ...int) *control.Client {
 func DialControl(t testing.TB, key nkeys.KeyPair, urls []string) (conn *control.Client) {
 	t.Helper()
 	// By default, the client leaves a node that is silent for seconds. Its limit for a login is fixed.
-	patient := []nats.Option{nats.PingInterval(servertest.Patience), nats.FlusherTimeout(servertest.Patience)}
+	patient := []nats.Option{nats.PingInterval(servertest.WaitTimeout), nats.FlusherTimeout(servertest.WaitTimeout)}
 	untilTrue(t, "a node answers the login", func() bool {
 		var err error
 		conn, err = control.Dial(context.Background(), client.Options{Servers: urls, Key: key, NATS: patient})

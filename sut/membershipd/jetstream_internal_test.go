@@ -70,7 +70,7 @@ func NextMessage(t testing.TB, c jetstream.Consumer) (m jetstream.Msg) {
 
 // insist asks until there is an answer.
 func insist[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, servertest.Patience)
+	ctx, cancel := context.WithTimeout(ctx, servertest.WaitTimeout)
 	defer cancel()
 	for limit := answerWait; ; {
 		attempt, cancel := context.WithTimeout(ctx, limit)

@@ -121,7 +121,7 @@ func TestTheOperatorDecides(t *testing.T) {
 	wantControl(t, old.resolve("n9"), control.NotFound)
 
 	// One replica has deleted what another has lost.
-	unclear.absences(2).Add(seqset.Range(5, 5), nil)
+	unclear.absences(2).AddGaps(seqset.Range(5, 5), nil)
 	unclear.deleteOn(5, 1, 2)
 	unclear.checkSoon()
 	// One has another message at the same sequence.
@@ -216,7 +216,7 @@ func (s *comparedStream) connect(node int) {
 // fill publishes up to a count. Nine of these messages fill a small block.
 func (s *comparedStream) fill(count int) {
 	s.padding = 3400
-	servertest.Ask(s, "the messages are stored", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the messages are stored", func(ctx context.Context) bool {
 		for before := -1; before < s.sent && s.sent < count; {
 			before = s.sent
 			s.publish(ctx)
@@ -227,7 +227,7 @@ func (s *comparedStream) fill(count int) {
 
 // request repeats a call of the stream's API until it is answered.
 func (s *comparedStream) request(verb, body string) {
-	servertest.Ask(s, verb+" is answered", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, verb+" is answered", func(ctx context.Context) bool {
 		_, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.STREAM."+verb+"."+s.cfg.Name, []byte(body))
 		return err == nil
 	})
@@ -272,7 +272,7 @@ func (s *comparedStream) resolve(keep string) (err error) {
 	admin := s.c.api(s.c.admin, 1)
 	defer admin.Close()
 	untilTrue(s, "the cluster answers", func() bool {
-		ctx, cancel := context.WithTimeout(s.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(s.Context(), servertest.WaitTimeout)
 		defer cancel()
 		err = admin.Resolve(ctx, control.ResolveRequest{Stream: "BUS/" + s.cfg.Name, Keep: keep})
 		e, refused := errors.AsType[*control.Error](err)

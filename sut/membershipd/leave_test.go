@@ -17,7 +17,7 @@ import (
 // routes is replaced: the new node uses the new one.
 func (c *testCluster) testMembers(t *testing.T) {
 	t.Run("another node", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.WaitTimeout)
 		defer cancel()
 		admin := c.dial(t, c.admin, 0)
 		_, err := admin.RemoveNode(ctx, control.NodeRequest{Name: "n2"})

@@ -97,7 +97,7 @@ func (m *membership) meet(ctx context.Context, routeTLS *tls.Config) (met, formi
 func (m *membership) attach(events *seam.Events) {
 	events.Joining = func() bool { return !m.joined.Load() }
 	events.On(seam.RouteChanges, func(seam.Event) { m.routesChanged.Send() })
-	events.On(seam.RouteRefused, func(seam.Event) { m.routeRefused.Store(new(time.Now())) })
+	events.On(seam.RouteAuthFailed, func(seam.Event) { m.routeRefused.Store(new(time.Now())) })
 }
 
 func (m *membership) newBootstrap(s *embedded.Server, js streams.Client) *streams.Bootstrap {

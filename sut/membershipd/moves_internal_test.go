@@ -41,7 +41,7 @@ func TestANodeSaysWhyItMovesLeaders(t *testing.T) {
 		if c.loggedMove("no-leader", "campaign", audit) {
 			return true
 		}
-		raft, node := seam.OpenRaft(srv), seam.NodesOf(srv, streams.AccountControl, streams.AuditStream)[0]
+		raft, node := seam.RaftOf(srv), seam.NodesOf(srv, streams.AccountControl, streams.AuditStream)[0]
 		raft.StepDown(node, raft.AwaitStatus(node))
 		return false
 	})

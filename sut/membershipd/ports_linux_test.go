@@ -47,7 +47,7 @@ func TestStoreKeepsItsDescriptors(t *testing.T) {
 		conn, err := net.Dial("tcp", address)
 		check(err)
 		crowd = append(crowd, conn)
-		_ = conn.SetDeadline(time.Now().Add(servertest.Patience))
+		_ = conn.SetDeadline(time.Now().Add(servertest.WaitTimeout))
 		_, _ = io.WriteString(conn, greeting)
 		buffer := make([]byte, 100)
 		n, err := conn.Read(buffer)

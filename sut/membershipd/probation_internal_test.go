@@ -73,9 +73,9 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 			return consumer.Leader()
 		})
 		term := consumer.Term()
-		watch.MissesEdit(streams.AccountBus, replica.Machine())
+		watch.MissesEdit(streams.AccountBus, replica.StreamReplica())
 		untilTrue(t, "it has stepped down, and serves again", func() bool {
-			return consumer.Term() > term && !watch.Holds(replica.Machine()) && !consumer.IsObserver()
+			return consumer.Term() > term && !watch.Holds(replica.StreamReplica()) && !consumer.IsObserver()
 		})
 	})
 	t.Run("alone", func(t *testing.T) {
@@ -95,7 +95,7 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	untilTrue(t, "n3 would lead no consumer", unlimited.member(2, "c").Node.IsObserver)
 	news.keepsForUnknownConsumers(2)
 	aged.connect(2)
-	servertest.Ask(t, "n3 neither reads nor campaigns", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "n3 neither reads nor campaigns", func(ctx context.Context) bool {
 		return !aged.answersDirect(ctx) && aged.member(2, "c").Node.IsObserver()
 	})
 	replica := aged.member(2, "")
@@ -114,12 +114,12 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	c.nodes[0].server.Probation.CompareWith(func(string) bool { return true })
 	c.start(1)
 	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
-	c.nodes[0].server.Probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
-	servertest.Ask(t, "a direct get is answered", aged.answersDirect)
+	c.nodes[0].server.Probation.Compared(aged.member(0, "").StreamReplica(), time.Now(), probation.Agrees)
+	servertest.RetryUntil(t, "a direct get is answered", aged.answersDirect)
 	// A job keeps its own subject. So nats.go would take a late one for the answer to the next request.
 	jobs, err := aged.js.Conn().SubscribeSync(aged.js.Conn().NewInbox())
 	aged.must(err)
-	servertest.Ask(t, "a job is delivered", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "a job is delivered", func(ctx context.Context) bool {
 		const pull = "$JS.API.CONSUMER.MSG.NEXT.aged.c"
 		aged.must(aged.js.Conn().PublishRequest(pull, jobs.Subject, []byte(`{"no_wait":true}`)))
 		m, err := jobs.NextMsgWithContext(ctx)
@@ -138,7 +138,7 @@ func (s *comparedStream) keepsForUnknownConsumers(node int) {
 		done := server.SequencePair{Consumer: 10, Stream: 10}
 		s.must(consumer.ForceUpdate(&server.ConsumerState{Delivered: done, AckFloor: done}))
 	}
-	s.must(replica.Machine().AddStandIn(nil).Delete()) // like the deletion of any consumer
+	s.must(replica.StreamReplica().AddStandIn(nil).Delete()) // like the deletion of any consumer
 	if held := s.held(node); held.Len() != 10 {
 		s.Errorf("the replica keeps only %v, although another consumer may exist by now", held)
 	}
@@ -199,8 +199,8 @@ func (s *comparedStream) answersDirect(ctx context.Context) bool {
 // the clock.
 func (s *comparedStream) outdate(node int) {
 	replica := s.member(node, "")
-	expiry := replica.Machine().Expiry()
-	expiry.Hold()
+	expiry := replica.StreamReplica().Expiry()
+	expiry.Suspend()
 	cfg := replica.StreamConfig()
 	cfg.MaxAge, cfg.Duplicates = time.Second, time.Second
 	s.must(replica.Store().UpdateConfig(&cfg))

@@ -21,7 +21,7 @@ import (
 // testRecovery loses two of three hosts for good. The third one goes on, and the cluster grows back.
 func (c *testCluster) testRecovery(t *testing.T) {
 	t.Run("two of three hosts are lost", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.WaitTimeout)
 		defer cancel()
 		js := c.jetstream(t, 0)
 		if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"},

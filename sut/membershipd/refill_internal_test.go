@@ -72,7 +72,7 @@ func (s *comparedStream) regainsFailedJob() {
 		state := s.consumerState(healingNode)
 		return state.Redelivered[1] > 0 && state.Pending[1] == nil
 	}
-	servertest.Ask(s, "the first job has failed", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the first job has failed", func(ctx context.Context) bool {
 		if m, err := s.consumer.Next(jetstream.FetchContext(ctx)); err == nil {
 			_ = m.Nak() // or its ack wait ends
 		}
@@ -140,7 +140,7 @@ func (s *comparedStream) loseFront(node int) {
 func (s *comparedStream) checkInterest(node int) {
 	replica := s.member(node, "")
 	all := func(seam.Ledger) bool { return true }
-	floor, err := replica.Machine().Ledgers().CheckInterest(new(replica.Store().State()), all)
+	floor, err := replica.StreamReplica().Consumers().CheckInterest(new(replica.Store().State()), all)
 	if err == nil && floor > 0 && s.cfg.Retention == jetstream.InterestPolicy {
 		_, err = replica.Store().Compact(floor)
 	}
@@ -170,7 +170,7 @@ func (s *comparedStream) wantDeliveries(node int, want seqset.Set) {
 func (s *comparedStream) receive(want seqset.Set) {
 	s.Helper()
 	left := slices.Clone(want)
-	servertest.Ask(s, "all messages are delivered", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "all messages are delivered", func(ctx context.Context) bool {
 		if m, err := s.consumer.Next(jetstream.FetchContext(ctx)); err == nil {
 			meta, err := m.Metadata()
 			s.must(err)

@@ -139,7 +139,7 @@ func newComparedStream(t *testing.T, c *inProcess, cfg jetstream.StreamConfig) *
 	for node := range c.nodes {
 		s.member(node, "c")
 	}
-	servertest.Ask(t, "ten messages are stored", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "ten messages are stored", func(ctx context.Context) bool {
 		s.publish(ctx)
 		return s.sent == 10
 	})
@@ -166,7 +166,7 @@ func (s *comparedStream) publish(ctx context.Context) {
 }
 
 func (s *comparedStream) member(node int, consumer string) (m seam.Member) {
-	js := seam.OpenJetStream(s.c.nodes[node].running.Load().server.NATS)
+	js := seam.JetStreamOf(s.c.nodes[node].running.Load().server.NATS)
 	untilTrue(s, "the replica runs", func() bool {
 		for _, a := range js.Assets() {
 			if a.Stream == s.cfg.Name && a.ConsumerName == consumer {
@@ -218,7 +218,7 @@ func (s *comparedStream) remove(seq uint64, nodes ...int) {
 func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
 	for _, node := range nodes {
 		s.absences(node)
-		applying := s.member(node, "").Machine().Isolation()
+		applying := s.member(node, "").StreamReplica().IsolationLock()
 		applying.Lock()
 		s.remove(seq, node)
 		applying.Unlock()
@@ -227,7 +227,7 @@ func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
 
 func (s *comparedStream) absences(node int) (r *absence.Record) {
 	untilTrue(s, "the replica is followed", func() bool {
-		r = s.c.nodes[node].server.Keeper.Absences(s.member(node, "").Machine())
+		r = s.c.nodes[node].server.Keeper.Absences(s.member(node, "").StreamReplica())
 		return r != nil
 	})
 	return r
@@ -292,7 +292,7 @@ func (s *comparedStream) raisesNoAlarm(ctx context.Context) {
 func (s *comparedStream) healsBusyLeader() {
 	s.lead(healingNode, "")
 	s.remove(5, healingNode)
-	servertest.Ask(s, "the replica is healed", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the replica is healed", func(ctx context.Context) bool {
 		s.publish(ctx)
 		return s.healed()
 	})
@@ -325,7 +325,7 @@ func (s *comparedStream) keepsWhatOnlyItHas() {
 func (s *comparedStream) dropsLeftover() {
 	s.lead(haltingNode, "")
 	var ack *jetstream.PubAck
-	servertest.Ask(s, "a publish is acknowledged", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "a publish is acknowledged", func(ctx context.Context) bool {
 		ack, _ = s.js.Publish(ctx, "markers.0", nil, jetstream.WithMsgTTL(time.Second))
 		return ack != nil
 	})
@@ -376,7 +376,7 @@ func (s *comparedStream) healsConsumer() {
 	s.checkSoon()
 	untilTrue(s, "the replica is healed", s.healed)
 	s.lead(healingNode, "c")
-	servertest.Ask(s, "the first message is delivered", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the first message is delivered", func(ctx context.Context) bool {
 		_, _ = s.consumer.Next(jetstream.FetchContext(ctx))
 		state, _, err := s.member(healingNode, "c").ConsumerState()
 		return err == nil && state.Pending[1] != nil
@@ -397,7 +397,7 @@ func (s *comparedStream) fences() {
 			s.c.loggedMove("fence", "step-down", "consumer BUS/fenced/c")
 	})
 	answers := 0
-	servertest.Ask(s, "other replicas answer direct gets", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "other replicas answer direct gets", func(ctx context.Context) bool {
 		m, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.DIRECT.GET.fenced", []byte(`{"seq":5}`))
 		if err == nil && len(m.Data) == 0 {
 			s.Fatalf("the fenced replica answers %v", m.Header)
@@ -418,7 +418,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 		_ = s.member(node, "").Node.StepDown() // fails on a follower
 	}
 	for node, seq := range last {
-		raft := seam.OpenRaft(s.c.nodes[node].running.Load().server.NATS)
+		raft := seam.RaftOf(s.c.nodes[node].running.Load().server.NATS)
 		replica := s.member(node, "")
 		_, err := raft.TakeSnapshot(replica)
 		s.must(err)
@@ -440,7 +440,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 	for node := range last {
 		s.member(node, "").Node.SetObserver(false)
 	}
-	servertest.Ask(s, "the stream takes a message", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the stream takes a message", func(ctx context.Context) bool {
 		s.publish(ctx)
 		return s.sent == 11
 	})

@@ -186,9 +186,9 @@ func TestAScaleDownWaitsForAConsumerThatDiffers(t *testing.T) {
 	c := taggedCluster(t, DefaultConfig().OnCorruption)
 	s := newScaledStream(t, c, placementChange{name: "log", replicas: 3, keepsBad: true})
 	consumer := s.stallScaleDownTo(badNode)
-	consumer.Machine().Ledgers().Named("c", func(l seam.Ledger) { l.AckHere(5, 5) })
+	consumer.StreamReplica().Consumers().WithConsumer("c", func(l seam.Ledger) { l.AckLocally(5, 5) })
 	suspect := fmt.Sprintf(`{"verb":"suspect","group":%q,"spans":%s}`, consumer.Node.Group(), s.encode(seqset.Range(5, 5)))
-	servertest.Ask(t, "n3 has found the difference", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "n3 has found the difference", func(ctx context.Context) bool {
 		_, _ = c.nodes[0].running.Load().System.RequestWithContext(ctx, "unibus.compare."+consumer.Node.ID(),
 			[]byte(suspect))
 		status := s.status(badNode)
@@ -301,7 +301,7 @@ func (s *scaledStream) create() {
 
 // assigned returns the IDs of the nodes to which the stream or a consumer is assigned, as n2 knows them.
 func (s *scaledStream) assigned(consumer string) []string {
-	for _, a := range seam.OpenJetStream(s.c.nodes[1].running.Load().server.NATS).Assets() {
+	for _, a := range seam.JetStreamOf(s.c.nodes[1].running.Load().server.NATS).Assets() {
 		if a.Stream == s.name && a.ConsumerName == consumer {
 			return slices.Clone(a.Peers)
 		}
@@ -327,7 +327,7 @@ func (s *scaledStream) addConsumer(name string, replicas int) {
 }
 
 func (s *scaledStream) deliverFirstMessages(name string) {
-	servertest.Ask(s, "the first messages are delivered", func(ctx context.Context) bool {
+	servertest.RetryUntil(s, "the first messages are delivered", func(ctx context.Context) bool {
 		consumer, err := s.js.Consumer(ctx, s.name, name)
 		if err != nil {
 			return false
@@ -492,7 +492,7 @@ func (s *scaledStream) awaitPlacement() {
 		return len(peers) == s.cfg.Replicas && (!hasBad || s.keepsBad)
 	})
 	for _, name := range slices.Concat(s.onBadNode, s.elsewhere) {
-		servertest.Ask(s, s.name+": consumer "+name+" has a leader", func(ctx context.Context) bool {
+		servertest.RetryUntil(s, s.name+": consumer "+name+" has a leader", func(ctx context.Context) bool {
 			consumer, err := s.js.Consumer(ctx, s.name, name)
 			return err == nil && consumer.CachedInfo().Cluster.Leader != ""
 		})

@@ -144,7 +144,7 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 	n.cache.Use((&embedded.Server{NATS: n.srv}).Clients())
 	n.srv.Start()
 	t.Cleanup(n.stop)
-	if !n.srv.ReadyForConnections(servertest.Patience) {
+	if !n.srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	if n.conn, err = servertest.Dial("nats://"+address, as(t, s.admin), nats.RootCAs(s.files.TLSCA),

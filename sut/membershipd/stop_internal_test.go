@@ -63,7 +63,7 @@ func TestClientsAreClosedBeforeRoutes(t *testing.T) {
 			if len(m.Data) > 0 {
 				n++
 			}
-		case <-time.After(servertest.Patience):
+		case <-time.After(servertest.WaitTimeout):
 			t.Fatalf("%d of %d messages arrived", n, all)
 		}
 	}

@@ -42,7 +42,7 @@ func (s *storage) rewriteAfterFailure(ctx context.Context) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if !workaround.FromContext(ctx).Use(workaround.KillUnsynced) {
+	if !workaround.FromContext(ctx).CountIfOn(workaround.SyncAfterCrash) {
 		return nil // a note stays for a start with the workaround
 	}
 	if err == nil {

@@ -493,7 +493,7 @@ func (c *inProcess) testInboxes(t *testing.T, admin *control.Client) {
 		}
 		heard = append(heard, sub)
 	}
-	servertest.Ask(t, "the service answers", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the service answers", func(ctx context.Context) bool {
 		m, err := asker.RequestWithContext(ctx, "svc.echo", []byte("secret"))
 		return err == nil && string(m.Data) == "secret"
 	})
@@ -651,7 +651,7 @@ func (c *inProcess) testAudit(t *testing.T, admin *control.Client) {
 		streams.BucketUsers: {"users.disable", by}, streams.BucketRoles: {"roles.put", by},
 		streams.BucketRooms: {"rooms.create", by}, streams.BucketMembers: {"rooms.revoke", `"user":"olga"`},
 	} {
-		servertest.Ask(t, want[0]+" is in the audit trail", func(ctx context.Context) bool {
+		servertest.RetryUntil(t, want[0]+" is in the audit trail", func(ctx context.Context) bool {
 			m, err := js.Last(ctx, streams.AuditStream, streams.AuditSubject(bucket))
 			return err == nil && strings.Contains(string(m.Data), `"`+want[0]+`"`) &&
 				strings.Contains(string(m.Data), want[1])

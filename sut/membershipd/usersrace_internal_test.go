@@ -57,7 +57,7 @@ func (c *inProcess) wantEverywhere(t *testing.T, b access.Bucket, ch control.Cha
 			now[b] < ch.Revision {
 			t.Errorf("%s says that it has revision %d, and has %d: %+v", conf.Name, ch.Revision, now[b], ch)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 		if err := c.nodes[i].access.users.WaitApplied(ctx, b, ch.Revision); err != nil {
 			t.Errorf("%s does not follow: %+v", conf.Name, ch)
 		}

@@ -27,7 +27,7 @@ func DescribeServer(disable []string) (health.Server, error) {
 		return health.Server{}, err
 	}
 	s := serverBuild{set, untested}.status()
-	s.Bugs = workaround.Lacks()
+	s.Bugs = workaround.UnguardedBugs()
 	for i, row := range set.List() {
 		w := &s.Workarounds[i]
 		w.Harm, w.Bug, w.FixedIn, w.Kept = string(row.Harm), row.Bug, row.FixedIn, row.Kept
@@ -72,10 +72,10 @@ func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild
 			ErrConfig, err)
 	case err != nil:
 		return serverBuild{}, fmt.Errorf("%w; the data directory was not touched; build with nats-server %s", err,
-			strings.Join(seam.Tested(), " or "))
+			strings.Join(seam.TestedVersions(), " or "))
 	case untested:
 		log.Warn("the daemon is not tested with this nats-server: a workaround may fail unnoticed",
-			"nats_server", server.VERSION, "tested", strings.Join(seam.Tested(), " "))
+			"nats_server", server.VERSION, "tested", strings.Join(seam.TestedVersions(), " "))
 	}
 	set := workaround.FromContext(ctx)
 	for _, w := range set.List() {
@@ -89,9 +89,9 @@ func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild
 // status returns the server's part of the node status. It omits the descriptions of bugs, because monitoring systems
 // request the status often.
 func (b serverBuild) status() health.Server {
-	s := health.Server{Version: server.VERSION, Untested: b.untested, MissingFixes: len(workaround.Lacks())}
+	s := health.Server{Version: server.VERSION, Untested: b.untested, MissingFixes: len(workaround.UnguardedBugs())}
 	if s.MissingFixes > 0 {
-		s.FixedIn = workaround.Newest
+		s.FixedIn = workaround.AllFixesVersion
 	}
 	for _, w := range b.workarounds.List() {
 		s.Workarounds = append(s.Workarounds, health.Workaround{Name: w.Name, State: string(w.State), Actions: w.Actions})

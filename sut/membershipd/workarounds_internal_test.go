@@ -19,7 +19,7 @@ import (
 
 func TestFailedCheckLeavesTheDataDirectoryAlone(t *testing.T) {
 	t.Parallel()
-	for _, refusal := range []error{seam.ErrServer, seam.ErrUntested} {
+	for _, refusal := range []error{seam.ErrServerMismatch, seam.ErrUntested} {
 		cfg := newInProcess(t, nil).confs[0]
 		cfg.checkSeam = func(bool) (bool, error) { return true, refusal }
 		// Both commands would lock this directory, and finish its recovery.
@@ -29,7 +29,7 @@ func TestFailedCheckLeavesTheDataDirectoryAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 		_, errRecover := Recover(ctx, cfg)
 		errRun := d.Run(ctx)
 		cancel()

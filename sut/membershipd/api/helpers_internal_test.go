@@ -71,7 +71,7 @@ func startServer(t *testing.T, o *server.Options) streams.Client {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	})
-	if !srv.ReadyForConnections(servertest.Patience) {
+	if !srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	nc, err := servertest.Dial("", nats.InProcessServer(srv))
@@ -187,7 +187,7 @@ func userKey(t testing.TB) string {
 	return key
 }
 
-var untilTrue = servertest.Until
+var untilTrue = servertest.WaitUntil
 
 func wantControl(t testing.TB, err error, want control.Code) {
 	t.Helper()

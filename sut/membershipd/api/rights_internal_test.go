@@ -89,7 +89,7 @@ func TestRightsAreThoseOfTheMoment(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servertest.Patience)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servertest.WaitTimeout)
 			defer cancel()
 			_, err := w.handle(ctx, who, body)
 			answers <- answer{what, err}

@@ -26,7 +26,7 @@ func TestAStoredRoleIsGivenOnlyIfItsBucketAnswers(t *testing.T) {
 	c.add(a, "ann", "admin")
 	c.add(a, "bob", "admin")
 	roles := streams.BucketStream(users.BucketNames[access.Roles])
-	if _, err := c.js.NC.Request("$JS.API.STREAM.DELETE."+roles, nil, servertest.Patience); err != nil {
+	if _, err := c.js.NC.Request("$JS.API.STREAM.DELETE."+roles, nil, servertest.WaitTimeout); err != nil {
 		t.Fatal(err)
 	}
 	eve := control.UserAddRequest{Name: "eve", Key: userKey(t), Role: "clerk"}

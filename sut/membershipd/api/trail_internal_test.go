@@ -206,7 +206,7 @@ func TestTwoAuditors(t *testing.T) {
 	for range 2 {
 		both.Go(func() {
 			b := testAuditor(js, slog.New(slog.DiscardHandler), nil)
-			for deadline := time.Now().Add(servertest.Patience); time.Now().Before(deadline); {
+			for deadline := time.Now().Add(servertest.WaitTimeout); time.Now().Before(deadline); {
 				if b.catchUp(t.Context(), streams.BucketSettings) == nil && b.audited(streams.BucketSettings) == 11 {
 					return
 				}
@@ -265,7 +265,7 @@ func TestRoomInEveryCluster(t *testing.T) {
 	js := oneServer(t, true)
 	a := testAuditor(js, slog.New(slog.DiscardHandler), func() {})
 	for size := 3; size <= MaxClusterSize; size++ {
-		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 		if err := a.waitForRecords(ctx, streams.BucketSettings,
 			"new", streams.History(streams.BucketSettings)-size*writesPerKey); err != nil {
 			t.Errorf("%d nodes: %v", size, err)

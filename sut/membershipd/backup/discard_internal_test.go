@@ -78,7 +78,7 @@ func TestRerunAfterPartialUpload(t *testing.T) {
 					}
 					return
 				}
-				servertest.Until(t, "A drains Q", func() bool { return l.lost("A", newest) == 0 && l.lost("Q", newest) == 1 })
+				servertest.WaitUntil(t, "A drains Q", func() bool { return l.lost("A", newest) == 0 && l.lost("Q", newest) == 1 })
 				err := l.rerun(ctx, s)
 				if !strings.Contains(fmt.Sprint(err), errKept.Error()) || l.lost("A", newest) > 0 {
 					t.Errorf("the rerun has not kept the only copy of a message: %v", err)

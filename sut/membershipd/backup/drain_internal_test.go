@@ -34,7 +34,7 @@ func newDrainLab(t *testing.T, config string, retention jetstream.RetentionPolic
 		a = jetstream.StreamConfig{Name: "A", Mirror: &jetstream.StreamSource{Name: "Q"}}
 	}
 	return newLab(t, config, func(s plainServer) {
-		servertest.Until(t, "A reads Q", func() bool { return len(sure(listConsumerInfos(t.Context(), s.c, "Q"))) == 1 })
+		servertest.WaitUntil(t, "A reads Q", func() bool { return len(sure(listConsumerInfos(t.Context(), s.c, "Q"))) == 1 })
 		sure(s.Publish(t.Context(), "Q", nil))
 		s.reaches("A", 1)
 	}, jetstream.StreamConfig{Name: "Q", Retention: retention}, a)
@@ -48,7 +48,7 @@ func (l restoreLab) replaceA() Choice {
 
 // awaitCopying fails unless a new message of Q arrives in A.
 func (l restoreLab) awaitCopying() {
-	servertest.Until(l.t, "A copies Q", func() bool {
+	servertest.WaitUntil(l.t, "A copies Q", func() bool {
 		sure(l.Publish(l.t.Context(), "Q", []byte("late")))
 		return l.lost("A", []string{"late"}) == 0
 	})
@@ -117,7 +117,7 @@ func TestPausedSourceHasNotCaughtUp(t *testing.T) {
 	t.Parallel()
 	ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, false)
 	a := sure(getStreamWithRetry(ctx, l.c, "A")).config
-	servertest.Until(t, "A is paused", func() bool { return a.pauseDraining(ctx, l.c, a.Sources) })
+	servertest.WaitUntil(t, "A is paused", func() bool { return a.pauseDraining(ctx, l.c, a.Sources) })
 	sure(0, sure(l.Stream(ctx, "A")).DeleteMsg(ctx, 1))
 	sure(l.Publish(ctx, "Q", nil))
 	if position := caughtUpPositions(ctx, l.c, "A", true)[a.Sources[0].key()]; position > 1 {
@@ -151,13 +151,13 @@ func TestRerunKeepsDrainedMessages(t *testing.T) {
 			t.Parallel()
 			ctx, l := t.Context(), newDrainLab(t, "", jetstream.WorkQueuePolicy, mirror)
 			consumers := func() int { return len(sure(listConsumerInfos(ctx, l.c, "Q"))) }
-			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
+			servertest.WaitUntil(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
 			sure(0, l.DeleteStream(ctx, "A"))
-			servertest.Until(t, "nothing reads Q", func() bool { return consumers() == 0 })
+			servertest.WaitUntil(t, "nothing reads Q", func() bool { return consumers() == 0 })
 			sure(l.Publish(ctx, "Q", []byte("new")))
 			choice, a := Choice{Streams: []string{"A"}}, l.file.Streams[indexOf(l.file.Streams, "A")]
 			sure(l.file.newRestoration(l.c, choice, nil).uploadAndVerify(ctx, a, nil, func(string, int64) {}, func() {}))
-			servertest.Until(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
+			servertest.WaitUntil(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
 
 			rerun := l.file.newRestoration(l.c, choice, nil)
 			rerun.began = time.Now().Add(-uploadAbandonedAfter)
@@ -232,7 +232,7 @@ func TestReplaceWithExternalOrigin(t *testing.T) {
 			sure(other.Publish(ctx, "Q", []byte("new")))
 			l.reaches("A", 2)
 			if c.kept {
-				servertest.Until(t, "Q is empty", func() bool { return len(other.messages("Q")) == 0 })
+				servertest.WaitUntil(t, "Q is empty", func() bool { return len(other.messages("Q")) == 0 })
 			}
 			err := r.discardReplaced(ctx, "A")
 			if kept := l.lost("A", []string{"new"}) == 0; kept != c.kept || errors.Is(err, errKept) != c.kept {

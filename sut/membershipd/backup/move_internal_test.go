@@ -313,11 +313,11 @@ func TestMoveOfLaggingSource(t *testing.T) {
 		jetstream.StreamConfig{Name: "S", Subjects: []string{"S"},
 			Sources: []*jetstream.StreamSource{{Name: "Q", FilterSubject: "Q"}}})
 	s, queue := sure(getStreamWithRetry(ctx, a.c, "S")).config, []origin{{Name: "Q"}}
-	servertest.Until(t, "S is paused", func() bool { return s.pauseDraining(ctx, a.c, queue) })
+	servertest.WaitUntil(t, "S is paused", func() bool { return s.pauseDraining(ctx, a.c, queue) })
 	sure(a.Publish(ctx, "Q", []byte("job")))
 	catchUp := sync.OnceFunc(func() {
 		sure(0, s.resumeDraining(t.Context(), a.c, queue))
-		servertest.Until(t, "Q is empty", func() bool { return len(a.messages("Q")) == 0 })
+		servertest.WaitUntil(t, "Q is empty", func() bool { return len(a.messages("Q")) == 0 })
 	})
 	sure(Move{From: a.c, To: b.c, Step: func(stream, what string) {
 		if stream == "S" && what == "verified" {
@@ -347,7 +347,7 @@ func TestMoveBackKeepsNewMessages(t *testing.T) {
 		publish(s, "O", payload)
 		settings.Sources = []*jetstream.StreamSource{{Name: "O"}}
 		sure(s.UpdateStream(ctx, settings))
-		servertest.Until(s.t, "S copies O", func() bool { return s.lost("S", []string{payload}) == 0 })
+		servertest.WaitUntil(s.t, "S copies O", func() bool { return s.lost("S", []string{payload}) == 0 })
 	}
 	for name, c := range map[string]struct {
 		change func(left, moved plainServer)

@@ -58,7 +58,7 @@ func (l restoreLab) interruptB(choice Choice) error {
 	ctx = WithStatus(ctx, func(s Status) {
 		if s.Pass == "restoring" && s.Stream == "B" {
 			once.Do(func() {
-				servertest.Until(l.t, "A accepts a message", func() bool { return l.serves("A") })
+				servertest.WaitUntil(l.t, "A accepts a message", func() bool { return l.serves("A") })
 				interrupt()
 			})
 		}

@@ -313,7 +313,7 @@ func startPeer(t *testing.T, c testNode) *peer {
 		t.Fatal(err)
 	}
 	o := &server.Options{ServerName: c.Name, NoSigs: true, AlwaysEnableNonce: true,
-		AuthTimeout:                servertest.Patience.Seconds(),
+		AuthTimeout:                servertest.WaitTimeout.Seconds(),
 		CustomClientAuthentication: anyKey{}}
 	o.Host, o.Port = hostPort(t, c.ClientListen)
 	o.Cluster.Name = "unibus"
@@ -335,7 +335,7 @@ func startPeer(t *testing.T, c testNode) *peer {
 			t.Logf("log of %s:\n%s", c.Name, p.log.lines.String())
 		}
 	})
-	if !p.srv.ReadyForConnections(servertest.Patience) {
+	if !p.srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatalf("%s does not start", c.Name)
 	}
 	return p
@@ -344,12 +344,12 @@ func startPeer(t *testing.T, c testNode) *peer {
 // speaks dials like a node or client and returns the first line it is told; TLS 1.3 shows a refusal
 // of the dialer's certificate only then.
 func speaks(addr string, c *tls.Config) (string, error) {
-	conn, err := net.DialTimeout("tcp", addr, servertest.Patience)
+	conn, err := net.DialTimeout("tcp", addr, servertest.WaitTimeout)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close() //nolint:errcheck // only read
-	if err := conn.SetDeadline(time.Now().Add(servertest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(servertest.WaitTimeout)); err != nil {
 		return "", err
 	}
 	if c != nil {
@@ -366,7 +366,7 @@ func TestRoutesNeedTheirOwnAuthority(t *testing.T) {
 	l := newLab(t)
 	routes := threeRoutes(t)
 	one, two := startPeer(t, l.config(0, routes)), startPeer(t, l.config(1, routes))
-	servertest.Until(t, "routes between the two", func() bool {
+	servertest.WaitUntil(t, "routes between the two", func() bool {
 		return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0
 	})
 
@@ -415,8 +415,8 @@ func TestRoutesNeedTheirOwnAuthority(t *testing.T) {
 		l.write(c, l.issue(stranger.clients, pki.Request{Usage: pki.Server}), stranger.clients.PEM(),
 			l.issue(l.clients, pki.Request{}), l.clients.PEM())
 		three := startPeer(t, c)
-		servertest.Until(t, "its calls refused", func() bool { return three.log.contains("TLS route handshake error") })
-		servertest.Until(t, "its answers refused", func() bool { return one.log.contains("TLS route handshake error") })
+		servertest.WaitUntil(t, "its calls refused", func() bool { return three.log.contains("TLS route handshake error") })
+		servertest.WaitUntil(t, "its answers refused", func() bool { return one.log.contains("TLS route handshake error") })
 		if n := three.srv.NumRoutes(); n != 0 {
 			t.Errorf("it has %d routes", n)
 		}
@@ -466,7 +466,7 @@ func TestClientListener(t *testing.T) {
 		"that does not insist on anything": {client.Options{}, false},
 	} {
 		tc.o.Servers, tc.o.Key = []string{"nats://" + p.cfg.ClientListen}, key
-		tc.o.NATS = []nats.Option{nats.Timeout(servertest.Patience)}
+		tc.o.NATS = []nats.Option{nats.Timeout(servertest.WaitTimeout)}
 		conn, err := client.Connect(t.Context(), tc.o)
 		if (err == nil) != tc.ok {
 			t.Errorf("a client %s: %v", name, err)
@@ -494,7 +494,7 @@ func TestRotation(t *testing.T) {
 	l := newLab(t)
 	routes := threeRoutes(t)
 	one, two := startPeer(t, l.config(0, routes)), startPeer(t, l.config(1, routes))
-	servertest.Until(t, "routes between the two", func() bool {
+	servertest.WaitUntil(t, "routes between the two", func() bool {
 		return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0
 	})
 	ctx, stop := context.WithCancel(t.Context())
@@ -514,7 +514,7 @@ func TestRotation(t *testing.T) {
 	closed := make(chan error, 1)
 	conn, err := client.Connect(t.Context(), client.Options{
 		Servers: []string{"nats://" + one.cfg.ClientListen}, Key: key, RootCAs: old.clients.Pool(),
-		NATS: []nats.Option{nats.Timeout(servertest.Patience), nats.PingInterval(servertest.Patience),
+		NATS: []nats.Option{nats.Timeout(servertest.WaitTimeout), nats.PingInterval(servertest.WaitTimeout),
 			nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { closed <- err })},
 	})
 	if err != nil {
@@ -523,7 +523,7 @@ func TestRotation(t *testing.T) {
 	defer conn.Close()
 	var routed []string
 	since := time.Now()
-	servertest.Until(t, "routes that have settled: the pool's, and one for the system account", func() bool {
+	servertest.WaitUntil(t, "routes that have settled: the pool's, and one for the system account", func() bool {
 		if now := routeIDs(t, one.srv); !slices.Equal(now, routed) {
 			routed, since = now, time.Now()
 		}
@@ -545,17 +545,17 @@ func TestRotation(t *testing.T) {
 		l.put(p.cfg.TLSCA, pki.Bundle(old.clients, fresh.clients))
 		l.put(p.cfg.ClusterTLSCA, pki.Bundle(old.routes, fresh.routes))
 	}
-	servertest.Until(t, "both bundles in force", loaded(1))
+	servertest.WaitUntil(t, "both bundles in force", loaded(1))
 	for _, p := range both {
 		fresh.client(p.cfg, pki.Request{Usage: pki.Server})
 		fresh.route(p.cfg, fresh.routes, pki.Request{})
 	}
-	servertest.Until(t, "new leaves in force", loaded(2))
+	servertest.WaitUntil(t, "new leaves in force", loaded(2))
 	for _, p := range both {
 		l.put(p.cfg.TLSCA, fresh.clients.PEM())
 		l.put(p.cfg.ClusterTLSCA, fresh.routes.PEM())
 	}
-	servertest.Until(t, "the old authority gone", loaded(3))
+	servertest.WaitUntil(t, "the old authority gone", loaded(3))
 
 	if _, err := speaks(routes[0], &tls.Config{RootCAs: old.routes.Pool(),
 		ServerName: "127.0.0.1", Certificates: []tls.Certificate{
@@ -590,7 +590,7 @@ func TestRotation(t *testing.T) {
 		before := one.certs.Of(Routes).current.Load()
 		l.put(one.cfg.ClusterTLSCert, []byte("garbage"))
 		reloads <- struct{}{}
-		servertest.Until(t, "the failure reported", func() bool {
+		servertest.WaitUntil(t, "the failure reported", func() bool {
 			s := one.certs.Status(time.Now()).Routes
 			return s.ReloadError != "" && s.ReloadFailures > 0 && strings.Contains(s.Warning, "cannot be used")
 		})
@@ -598,14 +598,14 @@ func TestRotation(t *testing.T) {
 			t.Error("the old ones are not kept, or nothing is said")
 		}
 		fresh.route(one.cfg, fresh.routes, pki.Request{})
-		servertest.Until(t, "the repair noticed", func() bool {
+		servertest.WaitUntil(t, "the repair noticed", func() bool {
 			return one.certs.Status(
 				time.Now()).Routes.ReloadError == ""
 		})
 	})
 	t.Run("a new route after all that", func(t *testing.T) {
 		three := startPeer(t, fresh.config(2, routes))
-		servertest.Until(t, "routes to both", func() bool {
+		servertest.WaitUntil(t, "routes to both", func() bool {
 			return three.srv.NumRoutes() >= 2*one.srv.NumRoutes()/2 &&
 				three.srv.NumRoutes() > 0
 		})
@@ -622,7 +622,7 @@ func (l *lab) dialedWith(addr string, authorities *lab) string {
 		l.t.Fatal(err)
 	}
 	defer ln.Close() //nolint:errcheck // nothing is written
-	give := time.AfterFunc(servertest.Patience, func() { _ = ln.Close() })
+	give := time.AfterFunc(servertest.WaitTimeout, func() { _ = ln.Close() })
 	defer give.Stop()
 	conn, err := ln.Accept()
 	if err != nil {

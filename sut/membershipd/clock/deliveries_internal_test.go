@@ -27,11 +27,11 @@ func withDelayedMessage(t *testing.T) (*server.Server, *server.Account) {
 	srv := servertest.Start(t, opts)
 	nc := servertest.Connect(t, srv, nats.UserInfo("u", ""))
 	defer nc.Close()
-	js := must(nc.JetStream(nats.MaxWait(servertest.Patience)))
+	js := must(nc.JetStream(nats.MaxWait(servertest.WaitTimeout)))
 	must(js.AddStream(&nats.StreamConfig{Name: "JOBS"}))
 	must(js.Publish("JOBS", nil))
 	job := must(must(js.PullSubscribe("JOBS", "workers")).Fetch(1))[0]
-	must(nc.Request(job.Reply, []byte("-NAK 1h"), servertest.Patience))
+	must(nc.Request(job.Reply, []byte("-NAK 1h"), servertest.WaitTimeout))
 	return srv, must(srv.LookupAccount(streams.AccountBus))
 }
 

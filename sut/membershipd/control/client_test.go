@@ -23,7 +23,7 @@ func TestAcknowledgementIsNoAnswer(t *testing.T) {
 	}
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
-	if !srv.ReadyForConnections(servertest.Patience) {
+	if !srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	nc, err := servertest.Dial(srv.ClientURL())

@@ -185,7 +185,7 @@ func TestAttacks(t *testing.T) {
 				}
 				works := !guarded && !a.refused
 				harm := s.harm(a.within)
-				for end := time.Now().Add(servertest.Patience); works && harm == "" && time.Now().Before(end); {
+				for end := time.Now().Add(servertest.WaitTimeout); works && harm == "" && time.Now().Before(end); {
 					harm = s.harm(a.within) // a busy machine is slow to do harm
 				}
 				if works != (harm != "") {
@@ -250,7 +250,7 @@ func TestNoStreamAnswersForTheDaemon(t *testing.T) {
 		"a.unibus.v1": true} {
 		limit := time.Second // a refused request gets no answer
 		if allowed {
-			limit = servertest.Patience
+			limit = servertest.WaitTimeout
 		}
 		ctx, cancel := contextOf(t, limit)
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{subject}})

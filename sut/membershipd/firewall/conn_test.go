@@ -49,7 +49,7 @@ func TestNothingIsChanged(t *testing.T) {
 		}
 	}
 	for i := range n {
-		m, err := sub.NextMsg(servertest.Patience)
+		m, err := sub.NextMsg(servertest.WaitTimeout)
 		if err != nil {
 			t.Fatal(i, err)
 		}

@@ -30,7 +30,7 @@ func TestUnmodifiedClient(t *testing.T) {
 		}
 	}
 	for _, size := range []int{0, 1, 100, 5000, 16 << 10, 100 << 10, 1000 << 10} {
-		m, err := nc.Request("svc.echo", []byte(strings.Repeat("x", size)), servertest.Patience)
+		m, err := nc.Request("svc.echo", []byte(strings.Repeat("x", size)), servertest.WaitTimeout)
 		must("request", err)
 		if len(m.Data) != size || !strings.HasPrefix(m.Subject, "_INBOX.") {
 			t.Errorf("%d bytes of %d came back on %s", len(m.Data), size, m.Subject)
@@ -39,10 +39,10 @@ func TestUnmodifiedClient(t *testing.T) {
 	self, err := nc.SubscribeSync(nc.NewInbox())
 	must("subscribe", err)
 	must("publish to itself", nc.Publish(self.Subject, nil))
-	if m, err := self.NextMsg(servertest.Patience); err != nil || m.Subject != self.Subject {
+	if m, err := self.NextMsg(servertest.WaitTimeout); err != nil || m.Subject != self.Subject {
 		t.Errorf("a message to itself: %v", err)
 	}
-	if _, err := nc.Request("svc.none", nil, servertest.Patience); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := nc.Request("svc.none", nil, servertest.WaitTimeout); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("no service: %v", err)
 	}
 	js := servertest.JetStream(t, nc)
@@ -60,14 +60,14 @@ func TestUnmodifiedClient(t *testing.T) {
 	m, err := servertest.Next(pull)
 	must("fetch", err)
 	must("acknowledge", m.DoubleAck(ctx))
-	legacy, err := nc.JetStream(nats.MaxWait(servertest.Patience))
+	legacy, err := nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
 	must("JetStream", err)
 	push := []nats.SubOpt{nats.Durable("push"), nats.DeliverAll(), nats.AckNone()}
 	for i, opts := range [][]nats.SubOpt{{nats.OrderedConsumer()}, {nats.DeliverAll(), nats.AckNone()}, push, push} {
 		sub, err := legacy.SubscribeSync("orders.>", append(opts, nats.BindStream("ORDERS"))...)
 		must("a push consumer", err)
 		if i < 3 { // the last one continues where the one before it stopped
-			_, err = sub.NextMsg(servertest.Patience)
+			_, err = sub.NextMsg(servertest.WaitTimeout)
 			must("a pushed message", err)
 		}
 		info, err := sub.ConsumerInfo()
@@ -78,9 +78,9 @@ func TestUnmodifiedClient(t *testing.T) {
 		if i == 2 { // the durable consumer stays
 			nc.Close()
 			nc = plain()
-			legacy, err = nc.JetStream(nats.MaxWait(servertest.Patience))
+			legacy, err = nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
 			must("JetStream", err)
-			servertest.Until(t, "the server notices the close", func() bool {
+			servertest.WaitUntil(t, "the server notices the close", func() bool {
 				info, err := legacy.ConsumerInfo("ORDERS", "push")
 				return err != nil || !info.PushBound
 			})

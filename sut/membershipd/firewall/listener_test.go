@@ -22,7 +22,7 @@ import (
 // does not use them any more. Then read Install, and getServerListener in server.go.
 func TestFitsThisServer(t *testing.T) {
 	srv := start(t, true, nil)
-	if err := dial(t, srv, alice).FlushTimeout(servertest.Patience); err != nil {
+	if err := dial(t, srv, alice).FlushTimeout(servertest.WaitTimeout); err != nil {
 		t.Error("clients do not come through the firewall:", err)
 	}
 	if got := srv.Addr().String(); !strings.HasPrefix(got, "127.0.0.1:") {
@@ -64,7 +64,7 @@ func TestTLS(t *testing.T) {
 		if err := nc.Publish("room.x", make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
-		if m, err := sub.NextMsg(servertest.Patience); err != nil || len(m.Data) != size {
+		if m, err := sub.NextMsg(servertest.WaitTimeout); err != nil || len(m.Data) != size {
 			t.Fatalf("%d bytes: %v", size, err)
 		}
 	}
@@ -84,7 +84,7 @@ func TestSilentClient(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close() //nolint:errcheck // the test has ended
-		if err := conn.SetReadDeadline(time.Now().Add(servertest.Patience)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(servertest.WaitTimeout)); err != nil {
 			t.Fatal(err)
 		}
 		got, err := io.ReadAll(conn)
@@ -105,7 +105,7 @@ func TestLameDuck(t *testing.T) {
 	for what, done := range map[string]chan struct{}{"told": told, "closed": closed} {
 		select {
 		case <-done:
-		case <-time.After(servertest.Patience):
+		case <-time.After(servertest.WaitTimeout):
 			t.Errorf("the client is not %s", what)
 		}
 	}
@@ -127,7 +127,7 @@ func TestShutdownBeforeStart(t *testing.T) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		t.Error("the shutdown hangs")
 	}
 }
@@ -149,7 +149,7 @@ func TestAddressInUse(t *testing.T) {
 		if _, ok := errors.AsType[*net.OpError](err); !ok {
 			t.Error(err)
 		}
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		t.Error("nothing is said")
 	}
 }
@@ -161,7 +161,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	srv.Start()
-	if !srv.ReadyForConnections(servertest.Patience) {
+	if !srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	greeted := func() (net.Conn, bool) {
@@ -171,7 +171,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.Close() }) // some are closed already
-		_ = c.SetReadDeadline(time.Now().Add(servertest.Patience))
+		_ = c.SetReadDeadline(time.Now().Add(servertest.WaitTimeout))
 		line, _ := bufio.NewReader(c).ReadString('\n')
 		accepted := strings.HasPrefix(line, "INFO ")
 		if !accepted && !strings.HasPrefix(line, "-ERR 'maximum connections exceeded") {
@@ -192,7 +192,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(servertest.Patience); ; {
+	for deadline := time.Now().Add(servertest.WaitTimeout); ; {
 		if _, ok := greeted(); ok {
 			return
 		}

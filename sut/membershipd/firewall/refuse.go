@@ -58,7 +58,7 @@ func (c *Conn) refuse(why error) error {
 	c.log.Warn("close a client's connection", "address", c.Client().String(), "reason", why)
 	switch client := c.client.Load(); {
 	case client != nil:
-		seam.Dismiss(*client, why.Error())
+		seam.CloseWithError(*client, why.Error())
 	case c.handshaken.Load():
 		tell(c.Conn, why)
 	default:

@@ -26,7 +26,7 @@ func answers(t testing.TB, srv *server.Server, text string) []string {
 		t.Fatal(err)
 	}
 	defer conn.Close() //nolint:errcheck // all is read
-	_ = conn.SetDeadline(time.Now().Add(servertest.Patience))
+	_ = conn.SetDeadline(time.Now().Add(servertest.WaitTimeout))
 	if _, err := io.WriteString(conn, text); err != nil {
 		t.Fatal(err)
 	}

@@ -97,7 +97,7 @@ func startWith(t testing.TB, o firewall.Options, changes ...func(*server.Options
 func run(t testing.TB, srv *server.Server) *server.Server {
 	t.Helper()
 	srv.Start()
-	if !srv.ReadyForConnections(servertest.Patience) {
+	if !srv.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	return srv
@@ -125,7 +125,7 @@ func prepare(t testing.TB, guarded bool, changes ...func(*server.Options)) (*ser
 		DisableJetStreamBanner:     true,
 		CustomClientAuthentication: logins{guarded}, LameDuckDuration: 300 * time.Millisecond,
 		LameDuckGracePeriod: 50 * time.Millisecond,
-		AuthTimeout:         servertest.Patience.Seconds(),
+		AuthTimeout:         servertest.WaitTimeout.Seconds(),
 	}
 	for _, change := range changes {
 		change(o)
@@ -175,7 +175,7 @@ func say(t testing.TB, srv *server.Server, name, text string) string {
 	t.Helper()
 	conn := speak(t, srv, name)
 	defer conn.Close() //nolint:errcheck // the test has ended
-	if err := conn.SetDeadline(time.Now().Add(servertest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(servertest.WaitTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.WriteString(conn, text+"PING\r\n"); err != nil {

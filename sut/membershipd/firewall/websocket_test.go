@@ -41,7 +41,7 @@ func TestWebsocketHasTheSameRules(t *testing.T) {
 		}
 		t.Cleanup(nc.Close)
 		data := bytes.Repeat([]byte("INFO {}\r\n"), 30_000) // no payload is translated
-		if m, err := nc.Request("svc.echo", data, servertest.Patience); err != nil || !bytes.Equal(m.Data, data) {
+		if m, err := nc.Request("svc.echo", data, servertest.WaitTimeout); err != nil || !bytes.Equal(m.Data, data) {
 			t.Errorf("compression %t: no equal echo: %v", compress, err)
 		}
 		if err := nc.PublishRequest("svc.echo", room, nil); err != nil || servertest.Flush(nc) != nil ||

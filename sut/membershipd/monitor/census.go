@@ -103,14 +103,14 @@ func (c *Census) Fresh() health.Data {
 
 // Run looks until ctx ends.
 func (c *Census) Run(ctx context.Context) error {
-	if err := seam.Resolved(); err != nil {
+	if err := seam.CheckLayout(); err != nil {
 		return fmt.Errorf("examine the streams: %w", err)
 	}
 	var js *seam.JetStream // it remembers the list of assets
 	wasWhole := false
 	for {
 		l := &look{began: time.Now()}
-		if running := seam.OpenJetStream(c.srv); running != nil {
+		if running := seam.JetStreamOf(c.srv); running != nil {
 			js = cmp.Or(js, running)
 			l.data = c.take(js, l.began)
 		}
@@ -138,9 +138,9 @@ func (c *Census) Run(ctx context.Context) error {
 
 // source is what a Census needs of a server.
 type source interface {
-	Meta() seam.Replica
+	Meta() seam.ReplicaStatus
 	Assets() []seam.Asset
-	Replica(seam.Asset) seam.Replica
+	Replica(seam.Asset) seam.ReplicaStatus
 	NodeName(id string) string
 	Withdraw(seam.Asset)
 }
@@ -205,7 +205,7 @@ func (c *Census) trackOf(a seam.Asset) *track {
 
 // examine judges this node's copy of an asset. It returns how many replicas have a vote, which are
 // fewer than the assigned ones while new ones are filled.
-func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica, p *placement,
+func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.ReplicaStatus, p *placement,
 	now time.Time) (voters int) {
 	if r.Err == nil && !r.Exists {
 		r.Err = a.Err
@@ -217,7 +217,7 @@ func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica,
 	switch {
 	case v == whole: // nothing to report
 	case young && !r.Exists && wasRefused(a): // its client has got the error, and it has no data
-	case young && v != failed && v != copying && !r.Catching: // it is still starting, or electing its first leader
+	case young && v != failed && v != copying && !r.InRaftCatchUp: // it is still starting, or electing its first leader
 	case wasWhole && lostOnlyPeer && (v == leaderless || v == behind):
 		t.verdict = whole // the other replica is down, and has committed nothing without this one
 	case v == leaderless && !p.noQuorum():

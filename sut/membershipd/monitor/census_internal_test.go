@@ -33,12 +33,12 @@ var (
 	start = time.Unix(1e9, 0)
 )
 
-func at(processed, commit uint64) seam.Replica {
-	return seam.Replica{Exists: true, Running: true, Node: member{voters: three}, Processed: processed,
+func at(processed, commit uint64) seam.ReplicaStatus {
+	return seam.ReplicaStatus{Exists: true, Running: true, Node: member{voters: three}, Processed: processed,
 		Commit: commit}
 }
 
-func in(m member) seam.Replica {
+func in(m member) seam.ReplicaStatus {
 	r := at(9, 9)
 	r.Node = m
 	return r
@@ -46,17 +46,17 @@ func in(m member) seam.Replica {
 
 // world is a server whose assets all have the same replica.
 type world struct {
-	meta, replica seam.Replica
+	meta, replica seam.ReplicaStatus
 	assets        []seam.Asset
 	up            map[string]bool
 	withdrawals   int
 }
 
-func (w *world) Meta() seam.Replica              { return w.meta }
-func (w *world) Assets() []seam.Asset            { return w.assets }
-func (w *world) Replica(seam.Asset) seam.Replica { return w.replica }
-func (w *world) Withdraw(seam.Asset)             { w.withdrawals++ }
-func (*world) NodeName(id string) string         { return id }
+func (w *world) Meta() seam.ReplicaStatus              { return w.meta }
+func (w *world) Assets() []seam.Asset                  { return w.assets }
+func (w *world) Replica(seam.Asset) seam.ReplicaStatus { return w.replica }
+func (w *world) Withdraw(seam.Asset)                   { w.withdrawals++ }
+func (*world) NodeName(id string) string               { return id }
 
 func stream(name string, peers ...string) seam.Asset {
 	return seam.Asset{Account: "BUS", Stream: name, Peers: peers}
@@ -70,11 +70,11 @@ func newWorld(assets ...seam.Asset) (w *world, look func(second int) health.Data
 }
 
 func TestCensusOfOneReplica(t *testing.T) {
-	type looks = []seam.Replica // two seconds apart
-	var gone seam.Replica
+	type looks = []seam.ReplicaStatus // two seconds apart
+	var gone seam.ReplicaStatus
 	good, orphan := at(9, 9), in(member{leaderless: true, voters: three})
 	copies, catches, short, broken := good, good, good, good
-	copies.Copying, catches.Catching, short.Goal, broken.Err = true, true, 50, errors.New("disk")
+	copies.InStreamCatchUp, catches.InRaftCatchUp, short.CatchUpIndex, broken.Err = true, true, 50, errors.New("disk")
 	for _, tc := range []struct {
 		name  string
 		young bool

@@ -66,6 +66,6 @@ func testEvaluatorHangs(t *testing.T) {
 	done := make(chan struct{})
 	go func() { e.Run(ctx); close(done) }()
 	defer func() { cancel(); close(release); <-done }()
-	servertest.Until(t, "the node is ready", func() bool { return e.View().Ready })
-	servertest.Until(t, "it is not ready while its evaluator hangs", func() bool { return !e.View().Ready })
+	servertest.WaitUntil(t, "the node is ready", func() bool { return e.View().Ready })
+	servertest.WaitUntil(t, "it is not ready while its evaluator hangs", func() bool { return !e.View().Ready })
 }

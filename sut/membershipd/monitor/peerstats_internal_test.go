@@ -131,16 +131,16 @@ func TestResourcesAreAskedFor(t *testing.T) {
 			if m.Subject != "$SYS.REQ.SERVER.A.STATSZ" || m.Reply != "" || len(m.Data) != 0 {
 				t.Errorf("asked %s with reply %q: %s", m.Subject, m.Reply, m.Data)
 			}
-		case <-time.After(servertest.Patience):
+		case <-time.After(servertest.WaitTimeout):
 			t.Fatal("no request for statistics")
 		}
 	}
 	next()
 	next()
 	tell("A")
-	servertest.Until(t, "the statistics arrive", func() bool { return r.Reported("n2", 1) })
+	servertest.WaitUntil(t, "the statistics arrive", func() bool { return r.Reported("n2", 1) })
 	stale.Store(true)
-	servertest.Until(t, "the new route is seen", func() bool { return len(asked) > 0 && rid.Load() == 2 })
+	servertest.WaitUntil(t, "the new route is seen", func() bool { return len(asked) > 0 && rid.Load() == 2 })
 	for len(asked) > 0 {
 		<-asked
 	}
@@ -149,7 +149,7 @@ func TestResourcesAreAskedFor(t *testing.T) {
 		t.Error("what was told before the new route counts")
 	}
 	tell("A")
-	servertest.Until(t, "newer statistics arrive", func() bool { return r.Reported("n2", 2) })
+	servertest.WaitUntil(t, "newer statistics arrive", func() bool { return r.Reported("n2", 2) })
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)

@@ -37,7 +37,7 @@ func TestOnlyANewRefusedConsumerIsWithdrawn(t *testing.T) {
 		"the other is elsewhere":    {func(w *world) { w.assets[1].Stream = "ORDERS" }, 0},
 	} {
 		w, look := newWorld(refusal())
-		w.replica = seam.Replica{}
+		w.replica = seam.ReplicaStatus{}
 		tc.change(w)
 		if look(11); w.withdrawals != tc.want {
 			t.Errorf("%s: %d withdrawals, want %d", name, w.withdrawals, tc.want)
@@ -47,7 +47,7 @@ func TestOnlyANewRefusedConsumerIsWithdrawn(t *testing.T) {
 
 func TestANodeThatHasJustStartedWithdrawsToo(t *testing.T) {
 	w, look := newWorld(refusal())
-	w.replica, w.assets[0].Created = seam.Replica{}, start.Add(-time.Second)
+	w.replica, w.assets[0].Created = seam.ReplicaStatus{}, start.Add(-time.Second)
 	if look(1); w.withdrawals != 1 {
 		t.Errorf("%d withdrawals", w.withdrawals)
 	}
@@ -55,7 +55,7 @@ func TestANodeThatHasJustStartedWithdrawsToo(t *testing.T) {
 
 func TestARefusedConsumerCountsOnlyIfItStays(t *testing.T) {
 	w, look := newWorld(refusal())
-	w.replica = seam.Replica{}
+	w.replica = seam.ReplicaStatus{}
 	if d := look(11); d.Behind.Count != 0 {
 		t.Errorf("a client's mistake makes the node unhealthy: %+v", d.Behind)
 	}

@@ -13,7 +13,7 @@ import (
 // A shutdown can remove the meta group between two questions of the observer. Its clock is read between them.
 func TestAShutdownOvertakesTheObserver(t *testing.T) {
 	srv := servertest.Start(t, servertest.Cluster(t, 3, "")[0])
-	servertest.Until(t, "the meta group runs", func() bool { return seam.MetaNode(srv) != nil })
+	servertest.WaitUntil(t, "the meta group runs", func() bool { return seam.MetaNode(srv) != nil })
 	// A call that has begun still holds the server's JetStream, which the shutdown takes apart.
 	field := reflect.ValueOf(srv).Elem().FieldByName("js")
 	js := reflect.NewAt(field.Type(), field.Addr().UnsafePointer())

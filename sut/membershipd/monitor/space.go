@@ -68,10 +68,10 @@ func (s *Space) measure() (limits []health.Limit, err error) {
 			limits = append(limits, health.JudgeLimit(name, uint64(max(used, 0)), uint64(most)))
 		}
 	}
-	js := seam.OpenJetStream(s.srv)
+	js := seam.JetStreamOf(s.srv)
 	config := s.srv.JetStreamConfig()
 	if js == nil || config == nil {
-		return nil, seam.Resolved()
+		return nil, seam.CheckLayout()
 	}
 	if bus, err := s.srv.LookupAccount(streams.AccountBus); err == nil {
 		usage := bus.JetStreamUsage()

@@ -41,7 +41,7 @@ type track struct {
 }
 
 // judge gives no grace to a replica that was never seen whole.
-func (t *track) judge(r seam.Replica, replicated bool, now time.Time) verdict {
+func (t *track) judge(r seam.ReplicaStatus, replicated bool, now time.Time) verdict {
 	t.verdict = state(r, replicated)
 	if t.verdict == whole {
 		t.advance(r, now)
@@ -61,7 +61,7 @@ func (t *track) judge(r seam.Replica, replicated bool, now time.Time) verdict {
 	return t.verdict
 }
 
-func (t *track) advance(r seam.Replica, now time.Time) {
+func (t *track) advance(r seam.ReplicaStatus, now time.Time) {
 	switch {
 	case r.Processed >= r.Commit:
 		t.wholeAt, t.markAt = now, time.Time{}
@@ -73,13 +73,13 @@ func (t *track) advance(r seam.Replica, now time.Time) {
 }
 
 // state returns what one look shows, apart from the lag behind the commit index.
-func state(r seam.Replica, replicated bool) verdict {
+func state(r seam.ReplicaStatus, replicated bool) verdict {
 	switch {
 	case r.Err != nil:
 		return failed
 	case !r.Exists:
 		return absent
-	case r.Copying:
+	case r.InStreamCatchUp:
 		return copying
 	case !replicated && (r.Node == nil || !r.Node.Leaderless()): // a single replica has a group while it is scaled
 		return whole
@@ -87,7 +87,7 @@ func state(r seam.Replica, replicated bool) verdict {
 		return absent
 	case r.Node.Leaderless():
 		return leaderless
-	case r.Catching, !r.Node.Leader() && r.Processed < r.Goal: // Healthy would log this at each look
+	case r.InRaftCatchUp, !r.Node.Leader() && r.Processed < r.CatchUpIndex: // Healthy would log this at each look
 		return behind
 	case !r.Node.Healthy(), !slices.Contains(r.Node.VotingPeerNames(), r.Node.ID()):
 		return behind
@@ -96,7 +96,7 @@ func state(r seam.Replica, replicated bool) verdict {
 }
 
 // describe says why a replica is not whole.
-func (t *track) describe(r seam.Replica) string {
+func (t *track) describe(r seam.ReplicaStatus) string {
 	switch t.verdict {
 	case failed:
 		return "this node's replica has failed: " + escape(r.Err.Error())
@@ -114,7 +114,7 @@ func (t *track) describe(r seam.Replica) string {
 		}
 		return fmt.Sprintf("being copied, %s of %s", health.Size(has), health.Size(t.size))
 	default:
-		if goal := max(r.Goal, r.Commit); goal > r.Processed {
+		if goal := max(r.CatchUpIndex, r.Commit); goal > r.Processed {
 			return fmt.Sprintf("catching up, at entry %d of %d", r.Processed, goal)
 		}
 		return "this node's replica is not confirmed by its leader yet"

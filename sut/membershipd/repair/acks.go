@@ -24,7 +24,7 @@ const replayedWithin = time.Minute
 // until the next start.
 func RecheckAcks(ctx context.Context, srv *server.Server, ready func() bool) error {
 	set := workaround.FromContext(ctx)
-	if !set.On(workaround.JobStays) || !await.Until(ctx, time.Second, ready) || !await.Sleep(ctx, replayedWithin) {
+	if !set.On(workaround.RemoveAckedJobs) || !await.Until(ctx, time.Second, ready) || !await.Sleep(ctx, replayedWithin) {
 		return nil
 	}
 	account, err := srv.LookupAccount(streams.AccountBus)
@@ -36,21 +36,21 @@ func RecheckAcks(ctx context.Context, srv *server.Server, ready func() bool) err
 
 // forgetChecks makes the server's next periodic check of each stream begin at its first message.
 func forgetChecks(set *workaround.Set, account *server.Account) error {
-	for _, m := range seam.Machines(account) {
-		consumers := m.Ledgers()
+	for _, m := range seam.StreamReplicas(account) {
+		consumers := m.Consumers()
 		messages, isQueue := m.Store(), m.Config().Retention == server.WorkQueuePolicy
 		consumers.All(func(c seam.Ledger) {
-			set.CountIf(isQueue && passedJob(messages, c), workaround.JobStays)
-			*c.CheckFloor() = 0
+			set.CountIf(isQueue && passedJob(messages, c), workaround.RemoveAckedJobs)
+			*c.InterestFloor() = 0
 		})
 	}
-	return seam.Resolved()
+	return seam.CheckLayout()
 }
 
 // passedJob reports whether a queue has a job of this consumer that no check would visit.
 func passedJob(jobs server.StreamStore, c seam.Ledger) bool {
 	return slices.ContainsFunc(seam.FiltersOf(c.Config()), func(filter string) bool {
 		_, seq, err := jobs.LoadNextMsg(filter, strings.ContainsAny(filter, "*>"), 0, nil)
-		return err == nil && seq < *c.CheckFloor()
+		return err == nil && seq < *c.InterestFloor()
 	})
 }

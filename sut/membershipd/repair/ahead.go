@@ -20,9 +20,9 @@ func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, er
 	}
 	used := g.inUse(store.Stream{Account: account, Name: stream})
 	if used == nil {
-		return math.MaxUint64, seam.Resolved()
+		return math.MaxUint64, seam.CheckLayout()
 	}
-	number, last, newest := used.Reaching(seq)
+	number, last, newest := used.FirstAtOrAfter(seq)
 	s, ok := g.find(account+"/"+stream, false)
 	if number == 0 || !ok {
 		return seq, nil

@@ -178,7 +178,7 @@ func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
 // always would take the missing messages for deleted, and never get them from the leader.
 func (g *Guard) dropIndexAhead(set *workaround.Set, d *damage) error {
 	if !d.found.IndexAhead || d.Config.Replicas < 2 || len(d.found.Holes) > 0 || // a repair removes it last
-		!set.Use(workaround.IndexAhead) {
+		!set.CountIfOn(workaround.IndexAhead) {
 		return nil
 	}
 	g.log.Warn("a stream ends before its index does: the server gets the rest again", "stream", d.Target(), "last",

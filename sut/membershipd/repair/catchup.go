@@ -60,13 +60,13 @@ func (c *Catchup) Run(ctx context.Context) {
 		return
 	}
 	// On the tick the probes are in flight, and a replica of their bucket would lag at every look.
-	for tick.WaitBetween(ctx, catchupInterval) {
+	for tick.WaitHalfway(ctx, catchupInterval) {
 		c.help(set)
 	}
 }
 
 func (c *Catchup) help(set *workaround.Set) {
-	if raft := seam.OpenRaft(c.srv); raft != nil && !slices.ContainsFunc(raft.Groups(), leadsLaggard) {
+	if raft := seam.RaftOf(c.srv); raft != nil && !slices.ContainsFunc(raft.Groups(), leadsLaggard) {
 		clear(c.looks)
 		return // a list of all streams costs much more than that look
 	}

@@ -33,11 +33,11 @@ const (
 func (g *Guard) afterCrash(set *workaround.Set) error {
 	logs, streams, err := g.listStore()
 	var unsynced []store.Stream
-	if set.On(workaround.KillUnsynced) {
+	if set.On(workaround.SyncAfterCrash) {
 		unsynced = slices.Concat(logs, streams)
 	}
 	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
-		set.CountIf(len(unsynced) > 0, workaround.KillUnsynced)
+		set.CountIf(len(unsynced) > 0, workaround.SyncAfterCrash)
 		g.rewriteLastBlocks(unsynced)
 		g.dropTTLIndexes(set, streams)
 	}
@@ -67,7 +67,7 @@ func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 // fixConsumerChecksums corrects consumer metadata checksums that an interrupted update left wrong. It is needed after
 // a clean stop too, because an older server keeps running with a wrong checksum.
 func (g *Guard) fixConsumerChecksums(set *workaround.Set, streams []store.Stream) error {
-	if !set.On(workaround.UpdateCrash) {
+	if !set.On(workaround.FixMetaChecksum) {
 		return nil
 	}
 	for _, s := range streams {
@@ -76,7 +76,7 @@ func (g *Guard) fixConsumerChecksums(set *workaround.Set, streams []store.Stream
 			return fmt.Errorf("correct the checksum of a consumer of %s: %w", s.Target(), err)
 		}
 		for _, name := range names {
-			set.Count(workaround.UpdateCrash)
+			set.Count(workaround.FixMetaChecksum)
 			g.log.Warn("the checksum of a consumer's metadata was corrected", "stream", s.Target(), "consumer", name)
 		}
 	}
@@ -110,12 +110,12 @@ func (g *Guard) rewriteLastBlocks(all []store.Stream) {
 // dropTTLIndexes deletes each stream's TTL index, so that the server rebuilds it from the messages. After a crash, the
 // index on disk may lack an expired message whose removal was not saved. That message would never expire.
 func (g *Guard) dropTTLIndexes(set *workaround.Set, streams []store.Stream) {
-	if !set.On(workaround.TTLForgotten) {
+	if !set.On(workaround.RebuildTTLIndex) {
 		return
 	}
 	for _, s := range streams {
 		err := os.Remove(filepath.Join(s.Dir, ttlIndexFile))
-		set.CountIf(err == nil, workaround.TTLForgotten)
+		set.CountIf(err == nil, workaround.RebuildTTLIndex)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			g.log.Warn("cannot drop the list of TTLs", "stream", s.Target(), "error", err)
 		}

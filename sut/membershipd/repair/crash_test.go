@@ -48,7 +48,7 @@ func TestReturnedMessageExpiresAgain(t *testing.T) {
 		srv := startServer(t, n.dirs[0])
 		js := servertest.JetStream(t, dial(t, srv))
 		first(js)
-		servertest.Until(t, "the message expires", func() bool {
+		servertest.WaitUntil(t, "the message expires", func() bool {
 			s, err := js.Stream(ctx, stream)
 			return err == nil && s.CachedInfo().State.Msgs == messages
 		})

@@ -44,9 +44,9 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	waitCtx, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
 	ready := await.Until(waitCtx, confirmPoll, g.cfg.Ready)
-	js := seam.OpenJetStream(g.server.Load())
+	js := seam.JetStreamOf(g.server.Load())
 	if js == nil || ctx.Err() != nil { // the next start decides
-		return seam.Resolved()
+		return seam.CheckLayout()
 	}
 	assigned := js.Assets()
 	for _, k := range unconfirmed {

@@ -174,7 +174,7 @@ func TestDamageRightAfterTheSnapshot(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.setReplicas(0, 1)
 	srv := startServer(t, n.dirs[0])
-	_, err := dial(t, srv).Request(stream, nil, servertest.Patience)
+	_, err := dial(t, srv).Request(stream, nil, servertest.WaitTimeout)
 	must(t, err)
 	srv.Shutdown()
 	n.setReplicas(0, 3)

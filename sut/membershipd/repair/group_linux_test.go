@@ -75,7 +75,7 @@ func TestConsumerGoesBackToTheEndOfItsStream(t *testing.T) {
 	withConsumer := func(use func(jetstream.Consumer)) {
 		s := startServer(t, n.dirs[0])
 		c, err := servertest.JetStream(t, dial(t, s)).CreateConsumer(t.Context(), stream,
-			jetstream.ConsumerConfig{Durable: "c", AckWait: servertest.Patience})
+			jetstream.ConsumerConfig{Durable: "c", AckWait: servertest.WaitTimeout})
 		must(t, err)
 		use(c)
 		s.Shutdown()

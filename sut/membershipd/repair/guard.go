@@ -214,7 +214,7 @@ func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damag
 // useSentSnapshots prevents that nats-server removes messages that it cannot get back.
 func (g *Guard) useSentSnapshots(ctx context.Context) error {
 	set := workaround.FromContext(ctx)
-	if !set.On(workaround.SentSnapshot) {
+	if !set.On(workaround.KeepUnloggedMessages) {
 		return nil
 	}
 	logs, err := g.logs()
@@ -227,7 +227,7 @@ func (g *Guard) useSentSnapshots(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("prepare the Raft log %s: %w", l.Name, errUse))
 		}
 		if used {
-			set.Count(workaround.SentSnapshot)
+			set.Count(workaround.KeepUnloggedMessages)
 			g.log.Info("this node starts from the snapshot that the stream's leader sent", "raft_log", l.Name, "stream",
 				l.Owner())
 		}

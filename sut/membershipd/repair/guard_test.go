@@ -43,7 +43,7 @@ func startServer(t *testing.T, storeDir string) *server.Server {
 	must(t, err)
 	s.Start()
 	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(servertest.Patience) {
+	if !s.ReadyForConnections(servertest.WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	return s
@@ -199,7 +199,7 @@ func (n *nodes) await(done <-chan error) {
 	select {
 	case err := <-done:
 		must(n.t, err)
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		n.t.Fatal("the guard does not let the node start")
 	}
 }

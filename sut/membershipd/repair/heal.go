@@ -141,9 +141,9 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 // healMetadata keeps them if it can. Without them the server opens the stream late, and with all its limits.
 func (g *Guard) healMetadata(ctx context.Context, d *damage) error {
 	set := workaround.FromContext(ctx)
-	if meta, ok := g.find(streams.MetaGroup, true); ok && set.On(workaround.UpdateCrash) {
+	if meta, ok := g.find(streams.MetaGroup, true); ok && set.On(workaround.FixMetaChecksum) {
 		if confirmed, err := d.ConfirmMetadata(ctx, meta); confirmed || err != nil {
-			set.CountIf(confirmed, workaround.UpdateCrash)
+			set.CountIf(confirmed, workaround.FixMetaChecksum)
 			return err
 		}
 	}

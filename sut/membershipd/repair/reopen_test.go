@@ -189,16 +189,16 @@ func TestReplayedJobIsRemoved(t *testing.T) {
 	s := newSingle(t, jetstream.StreamConfig{Retention: jetstream.WorkQueuePolicy}, "workers")
 	s.publish()
 	s.consume("workers", 1)
-	m, _ := seam.MachineOf(s.srv, "$G", "Q")
-	consumers := m.Ledgers()
+	m, _ := seam.FindStream(s.srv, "$G", "Q")
+	consumers := m.Consumers()
 	all := func(seam.Ledger) bool { return true }
 	check := func() { _, _ = consumers.CheckInterest(new(m.Store().State()), all) } // fails while the store is behind
-	servertest.Until(t, "the job is removed", func() bool { return m.Store().State().Msgs == 0 })
+	servertest.WaitUntil(t, "the job is removed", func() bool { return m.Store().State().Msgs == 0 })
 	must(t, m.Store().Truncate(0))
 	check()
 	_, _, err := m.Store().StoreMsg("Q", nil, nil, 0)
 	must(t, err)
-	if set := workaround.FromContext(t.Context()); set.On(workaround.JobStays) {
+	if set := workaround.FromContext(t.Context()); set.On(workaround.RemoveAckedJobs) {
 		must(t, repair.ForgetChecks(set, s.srv.GlobalAccount()))
 	}
 	check()

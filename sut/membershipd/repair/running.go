@@ -21,7 +21,7 @@ func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 // inUse returns the server's view of a stream's blocks. It is nil for a Raft log, and while the server does not
 // have the stream open.
 func (g *Guard) inUse(s store.Stream) *seam.Blocks {
-	return seam.OpenBlocks(g.server.Load(), s.Account, s.Name)
+	return seam.FindBlocks(g.server.Load(), s.Account, s.Name)
 }
 
 // Recovered records which messages the server dropped while it opened a stream, so that they are not later reported as
@@ -33,9 +33,9 @@ func (g *Guard) Recovered(account, stream string) {
 		return
 	}
 	if g.held.Bytes() > 0 { // the server must not open a held block just to learn its size
-		used.TellSizes()
+		used.LoadFileSizes()
 	}
-	dropped := used.Dropped() // after a crash, an outdated index counts messages that were deleted
+	dropped := used.LostSeqs() // after a crash, an outdated index counts messages that were deleted
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.droppedAtStart[s.Target()] = dropped
@@ -44,7 +44,7 @@ func (g *Guard) Recovered(account, stream string) {
 // dropped returns the sequences that the server has dropped from s because it did not find them in their blocks,
 // except for those that it dropped while opening the stream.
 func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
-	all := used.Dropped()
+	all := used.LostSeqs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.DeleteFunc(all, func(seq uint64) bool {
@@ -81,7 +81,7 @@ func (g *Guard) filesAreComplete(s store.Stream, q question) bool {
 	if used == nil {
 		// The stream is not open, so the audit at the start still holds. But with an unknown release of the server,
 		// inUse is nil for open streams too.
-		return seam.Resolved() == nil
+		return seam.CheckLayout() == nil
 	}
 	for _, number := range used.Between(q.After, q.Before) {
 		b := s.Block(number)
@@ -116,7 +116,7 @@ func (g *Guard) flushReplayed(s store.Stream) (flushed bool) {
 	if srv == nil || g.frozen.Load() {
 		return false
 	}
-	replica, runs := seam.MachineOf(srv, s.Account, s.Name)
+	replica, runs := seam.FindStream(srv, s.Account, s.Name)
 	if !runs || !hasReplayed(replica.Group()) {
 		return false
 	}
@@ -144,9 +144,9 @@ func verifyInUse(s store.Stream, b *store.Block, used *seam.Blocks) (*store.Dama
 	if used == nil {
 		return s.Verify(*b)
 	}
-	b.Written = used.Written(b.Number)
+	b.Written = used.WrittenBytes(b.Number)
 	found, err := s.Verify(*b)
-	if found != nil && found.Kind == store.Miscount && used.Written(b.Number) < b.Written {
+	if found != nil && found.Kind == store.Miscount && used.WrittenBytes(b.Number) < b.Written {
 		found = nil // the server has removed messages meanwhile
 	}
 	return found, err

@@ -176,7 +176,7 @@ func TestScrubBesideAServerThatRewrites(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	servertest.Until(t, "a pass ends", func() bool { return g.Status().Scrub.LastPass.After(now) })
+	servertest.WaitUntil(t, "a pass ends", func() bool { return g.Status().Scrub.LastPass.After(now) })
 	if stop() || len(g.Status().Damaged) > 0 {
 		t.Errorf("a false alarm: %+v", g.Status())
 	}
@@ -189,7 +189,7 @@ func TestScrubResumes(t *testing.T) {
 	srv := n.run(0, g)
 	scrub := func() int64 {
 		defer inBackground(t, g.Scrub)()
-		servertest.Until(t, "a block is done", func() bool { return g.Status().Scrub.DoneBytes > 0 })
+		servertest.WaitUntil(t, "a block is done", func() bool { return g.Status().Scrub.DoneBytes > 0 })
 		return g.Status().Scrub.ReadBytes
 	}
 	scrub()
@@ -218,7 +218,7 @@ func TestOneNodeRestartsAtATime(t *testing.T) {
 	refused := func(i int, by string) {
 		t.Helper()
 		stop := inBackground(t, func(ctx context.Context) bool { return guards[i].WaitForTurn(ctx, nc) })
-		servertest.Until(t, "it waits for "+by, func() bool { return strings.HasPrefix(guards[i].Status().Scrub.Waits, by) })
+		servertest.WaitUntil(t, "it waits for "+by, func() bool { return strings.HasPrefix(guards[i].Status().Scrub.Waits, by) })
 		stop()
 	}
 	refused(2, "n1") // which is not ready
@@ -239,7 +239,7 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 	must(t, err)
 	vouches := func() bool {
 		m, err := nc.Request(repair.Subject, []byte(`{"node":"n2","target":"$G/S","after":199,"before":202}`),
-			servertest.Patience)
+			servertest.WaitTimeout)
 		must(t, err)
 		return strings.Contains(string(m.Data), `"whole":true`)
 	}
@@ -249,11 +249,11 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 	if removed(n); vouches() {
 		t.Error("it vouches for a missing block")
 	}
-	servertest.Until(t, "the server misses the block", func() bool {
+	servertest.WaitUntil(t, "the server misses the block", func() bool {
 		runtime.GC() // empties its cache
-		_, err := nc.Request("$JS.API.STREAM.MSG.GET.S", []byte(`{"seq":200}`), servertest.Patience)
+		_, err := nc.Request("$JS.API.STREAM.MSG.GET.S", []byte(`{"seq":200}`), servertest.WaitTimeout)
 		must(t, err)
-		info, err := nc.Request("$JS.API.STREAM.INFO.S", nil, servertest.Patience)
+		info, err := nc.Request("$JS.API.STREAM.INFO.S", nil, servertest.WaitTimeout)
 		must(t, err)
 		return !strings.Contains(string(info.Data), fmt.Sprintf(`"messages":%d`, messages))
 	})
@@ -261,5 +261,5 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 		t.Error("it vouches for a block that the server has given up")
 	}
 	defer inBackground(t, g.Scrub)()
-	servertest.Until(t, "the scrub reports it", func() bool { return len(g.Status().Lost) == 1 })
+	servertest.WaitUntil(t, "the scrub reports it", func() bool { return len(g.Status().Lost) == 1 })
 }

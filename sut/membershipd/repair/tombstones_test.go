@@ -60,9 +60,9 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 				remove(seq)
 			}
 			remove(x.before)
-			end := seam.OpenAppender(queue)
+			end := seam.AppenderOf(queue)
 			for x.fullBlock && end.Extent().Size < perBlock*30 {
-				must(t, end.Tombstone(1))
+				must(t, end.WriteTombstone(1))
 			}
 			syncs, err := seamtest.Field[atomic.Bool](reflect.ValueOf(queue).Elem(), "syncOnFlush")
 			must(t, err)
@@ -97,12 +97,12 @@ func TestAVanishingBlockGetsNoTime(t *testing.T) {
 	must(t, err)
 	_, err = js.Publish(t.Context(), "Q", nil)
 	must(t, err)
-	end := seam.OpenAppender(queueOf(srv))
+	end := seam.AppenderOf(queueOf(srv))
 	for end.Extent().Last < 3 {
-		must(t, end.Tombstone(1))
+		must(t, end.WriteTombstone(1))
 	}
 	must(t, os.Truncate(filepath.Join(end.Dir(), "msgs", "2.blk"), 0))
-	end.OrderTimes()
+	end.FixEmptyBlockTimes()
 	block := reflect.ValueOf(queueOf(srv)).Elem().FieldByName("blks").Index(1).Elem()
 	if at := block.FieldByName("last").FieldByName("ts").Int(); at != 0 {
 		t.Errorf("the block has the time %d", at)
@@ -110,6 +110,6 @@ func TestAVanishingBlockGetsNoTime(t *testing.T) {
 }
 
 func queueOf(srv *server.Server) server.StreamStore {
-	m, _ := seam.MachineOf(srv, "$G", "Q")
+	m, _ := seam.FindStream(srv, "$G", "Q")
 	return m.Store()
 }

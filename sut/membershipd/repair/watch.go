@@ -98,7 +98,7 @@ func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, ac
 
 // poll looks for readers that are waiting at a gate. It does not poll while the server's disk is idle. After it finds
 // a reader it polls quickly, and then backs off exponentially.
-func (w *watch) poll(ctx context.Context, disk seam.Disk) {
+func (w *watch) poll(ctx context.Context, disk seam.DiskSemaphore) {
 	pause := maxPollInterval
 	for await.Sleep(ctx, pause) {
 		pause = min(2*pause, maxPollInterval+time.Duration(w.gates.Len())*pollPerGate)
@@ -138,7 +138,7 @@ func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	}
 	b.round = w.round
 	if last {
-		b.Use(func(bool) { w.pin(b) })
+		b.WithLock(func(bool) { w.pin(b) })
 	} else {
 		b.pin = nil
 	}
@@ -183,7 +183,7 @@ func (w *watch) canWatch(err error) bool {
 // protect shuts a gate on b if it lacks one. If the file is missing or empty although the server has written to it,
 // protect checks the block at once instead.
 func (w *watch) protect(ctx context.Context, b *watched) {
-	b.Use(func(last bool) {
+	b.WithLock(func(last bool) {
 		if ctx.Err() != nil {
 			if !last {
 				b.Close() // the server's shutdown would sync every open file
@@ -193,7 +193,7 @@ func (w *watch) protect(ctx context.Context, b *watched) {
 		info, err := os.Stat(b.path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size() == 0: // no read would reach a gate
-			if b.Written() > 0 && !w.frozen.Load() {
+			if b.WrittenBytes() > 0 && !w.frozen.Load() {
 				w.check(b, last)
 			}
 		case err == nil && w.lacksGate(b):
@@ -212,7 +212,7 @@ func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 		Busy:  b.Locked,
 		Check: func() bool { return w.check(b, last) },
 		Opened: func() {
-			b.Use(func(bool) { b.gated.Store(false) })
+			b.WithLock(func(bool) { b.gated.Store(false) })
 			w.protect(ctx, b)
 		},
 	}))
@@ -226,7 +226,7 @@ func (w *watch) check(b *watched, last bool) bool {
 	if now.Sub(verifiedAt).Abs() < checkValidFor && unchangedSince(b.path, verifiedAt.Add(-timestampSlack)) {
 		return true
 	}
-	block := store.Block{Path: b.path, Last: last, Written: b.Written()}
+	block := store.Block{Path: b.path, Last: last, Written: b.WrittenBytes()}
 	if s, ok := w.locate(&block); ok {
 		if found := verifyWithRetries(s, block); found != nil {
 			w.set.Count(workaround.BadRecord)

@@ -43,7 +43,7 @@ func (n *nodes) watch(i, size int) watched {
 	must(n.t, err)
 	go func() { _ = w.Watch(n.t.Context(), hub, func() bool { return !w.stalled.Load() }, "$G") }()
 	if workaround.FromContext(n.t.Context()).On(workaround.BadRecord) {
-		servertest.Until(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
+		servertest.WaitUntil(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
 	}
 	return w
 }
@@ -57,7 +57,7 @@ func (w watched) readUntilFrozen(t *testing.T, seq int) {
 	for len(w.Status().Damaged) == 0 {
 		runtime.GC() // empties the server's cache
 		must(t, w.nc.PublishRequest("$JS.API.STREAM.MSG.GET.S", "answer", fmt.Appendf(nil, `{"seq":%d}`, seq)))
-		servertest.Until(t, "it answers or freezes", func() bool { return len(answers)+len(w.Status().Damaged) > 0 })
+		servertest.WaitUntil(t, "it answers or freezes", func() bool { return len(answers)+len(w.Status().Damaged) > 0 })
 		if len(answers) == 0 {
 			return
 		}
@@ -105,16 +105,16 @@ func TestFrozenNodesTakeTurns(t *testing.T) {
 		w.readUntilFrozen(t, 200)
 	}
 	n.watch(2, 3)
-	servertest.Until(t, "one stops", func() bool { return len(both[0].failed)+len(both[1].failed) > 0 })
+	servertest.WaitUntil(t, "one stops", func() bool { return len(both[0].failed)+len(both[1].failed) > 0 })
 	other := both[min(len(both[0].failed), 1)]
-	servertest.Until(t, "the other waits for it", func() bool {
+	servertest.WaitUntil(t, "the other waits for it", func() bool {
 		return strings.Contains(other.Status().Scrub.Waits, "restart")
 	})
 	if len(other.failed) > 0 {
 		t.Error("both have stopped")
 	}
 	other.stalled.Store(true)
-	servertest.Until(t, "it stops when it serves nobody", func() bool { return len(other.failed) > 0 })
+	servertest.WaitUntil(t, "it stops when it serves nobody", func() bool { return len(other.failed) > 0 })
 }
 
 func TestEmptiedBlockIsFoundWithoutARead(t *testing.T) {
@@ -122,7 +122,7 @@ func TestEmptiedBlockIsFoundWithoutARead(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	w := n.watch(0, 1)
 	must(t, os.Truncate(n.block(2), 0))
-	servertest.Until(t, "the node stops", func() bool { return len(w.failed) > 0 })
+	servertest.WaitUntil(t, "the node stops", func() bool { return len(w.failed) > 0 })
 }
 
 func TestWatchedBlocksCanBeCopiedAndRead(t *testing.T) {
@@ -134,12 +134,12 @@ func TestWatchedBlocksCanBeCopiedAndRead(t *testing.T) {
 		must(t, err)
 		must(t, f.Close())
 		runtime.GC() // empties the server's cache
-		m, err := w.nc.Request("$JS.API.STREAM.MSG.GET.S", fmt.Appendf(nil, `{"seq":%d}`, seq), servertest.Patience)
+		m, err := w.nc.Request("$JS.API.STREAM.MSG.GET.S", fmt.Appendf(nil, `{"seq":%d}`, seq), servertest.WaitTimeout)
 		must(t, err)
 		if strings.Contains(string(m.Data), `"error"`) {
 			t.Fatalf("message %d: %s", seq, m.Data)
 		}
-		servertest.Until(t, "the blocks have gates again", func() bool { return w.Gates() == 3 })
+		servertest.WaitUntil(t, "the blocks have gates again", func() bool { return w.Gates() == 3 })
 	}
 }
 
@@ -150,8 +150,8 @@ func TestGateComesAndGoesWithItsStream(t *testing.T) {
 		subject, body string
 		gates         int
 	}{{"$JS.API.STREAM.CREATE.NEW", `{"name":"NEW"}`, 3}, {"NEW", "", 4}, {"$JS.API.STREAM.DELETE.NEW", "", 3}} {
-		_, err := w.nc.Request(step.subject, []byte(step.body), servertest.Patience)
+		_, err := w.nc.Request(step.subject, []byte(step.body), servertest.WaitTimeout)
 		must(t, err)
-		servertest.Until(t, "the gates follow "+step.subject, func() bool { return w.Gates() == step.gates })
+		servertest.WaitUntil(t, "the gates follow "+step.subject, func() bool { return w.Gates() == step.gates })
 	}
 }

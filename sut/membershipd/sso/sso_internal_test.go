@@ -185,7 +185,7 @@ func TestRunFetchesTheKeys(t *testing.T) {
 		i.Run(ctx)
 	}()
 	f.down.Store(false)
-	servertest.Until(t, "the keys are fetched", func() bool { return i.verifier.Load() != nil })
+	servertest.WaitUntil(t, "the keys are fetched", func() bool { return i.verifier.Load() != nil })
 	stop()
 	<-done
 }

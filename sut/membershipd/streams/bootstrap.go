@@ -165,7 +165,7 @@ func (b *Bootstrap) step(ctx context.Context) (todo bool, err error) {
 	if !LeadsMeta(f) {
 		return true, nil
 	}
-	if node := leftOut(f); node != "" && workaround.FromContext(ctx).Use(workaround.MemberRefused) {
+	if node := leftOut(f); node != "" && workaround.FromContext(ctx).CountIfOn(workaround.MemberRefused) {
 		b.log.Info("adding a node to the new cluster", "peer", node)
 		return true, b.addMember(store.PeerID(node))
 	}

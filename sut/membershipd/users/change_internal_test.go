@@ -24,7 +24,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-const patience = servertest.Patience
+const patience = servertest.WaitTimeout
 
 // bus is one server whose users come from a Cache.
 type bus struct {

@@ -51,7 +51,7 @@ func TestABacklogFitsUnlessTheNodeIsFull(t *testing.T) {
 	}
 
 	go b.cache.memory.Run(t.Context())
-	servertest.Until(t, "the small node closes a connection", func() bool { return b.srv.NumClients() < 2 })
+	servertest.WaitUntil(t, "the small node closes a connection", func() bool { return b.srv.NumClients() < 2 })
 	if err := servertest.Flush(producer.Conn); err != nil {
 		t.Errorf("the producer is closed: %v", err)
 	}

@@ -12,7 +12,7 @@
 //     example, gives no reasons for the sequences that it lists as deleted.
 //
 // Unseen is the safe answer in case of doubt, because only Removed lets a vote delete another replica's copy. The
-// lists are saved in absent.json in the stream's directory. A sequence stays listed until Settle is called for it,
+// lists are saved in absent.json in the stream's directory. A sequence stays listed until MarkRemoved is called for it,
 // once the replicas agree that it is gone.
 //
 // changes.go classifies removals as they happen. evictions.go additionally tracks the messages that the stream's
@@ -55,24 +55,24 @@ const (
 	maxSpans = 4096          // in a set of unseen or evicted sequences; see insertBounded
 )
 
-// A Record tracks why one stream replica lacks messages. A nil Record is empty, and supports all methods except Add,
-// Opened and Repeat.
+// A Record tracks why one stream replica lacks messages. A nil Record is empty, and supports all methods except
+// AddGaps, InitPresumedEvictions and IgnoreRemovals.
 type Record struct {
-	store     server.StreamStore
-	config    func() server.StreamConfig
-	expiry    *seam.Expiry
-	isolation *sync.RWMutex // see isApplying
-	path      string        // "" for a stream in memory
-	repeating atomic.Bool   // see Repeat
+	store            server.StreamStore
+	config           func() server.StreamConfig
+	expiry           *seam.Expiry  // tells whether the store's expiry timer is suspended
+	isolation        *sync.RWMutex // nats-server holds it during a publish, a deletion or a purge
+	path             string        // "" for a stream in memory
+	ignoringRemovals atomic.Bool   // see IgnoreRemovals
 
 	saveMu sync.Mutex // guards saved and the file; acquired before mu
 	saved  savedState // the file's current contents
 
-	mu           sync.Mutex
-	gaps         gaps
-	evicted      evictionState
-	agreedLimits limits // see NoteAgreement; zero if unknown
-	lastStored   uint64 // the highest sequence accounted for; the store skipped any later ones, so they are unseen
+	mu            sync.Mutex
+	gaps          gaps
+	evicted       evictionState
+	agreedLimits  limits // the stream's limits when the replica last agreed with its peers; zero if unknown
+	lastStoredSeq uint64 // the highest sequence accounted for; the store skipped any later ones, so they are unseen
 }
 
 // savedState is the format of absent.json. Other releases read it, so only add fields.
@@ -92,21 +92,23 @@ type gaps struct {
 	Unseen seqset.Set `json:"unseen,omitempty"`
 }
 
-func (g gaps) without(s seqset.Set) gaps { return gaps{g.Lost.Without(s), g.Unseen.Without(s)} }
+func (g gaps) without(s seqset.Set) gaps {
+	return gaps{Lost: g.Lost.Without(s), Unseen: g.Unseen.Without(s)}
+}
 
 func (g gaps) empty() bool { return len(g.Lost)+len(g.Unseen) == 0 }
 
-// Follow returns a Record that tracks a replica's changes from now on. dir is the stream's directory, or "" for a
-// stream in memory.
+// Track returns a Record that tracks the changes of m, this node's replica of a stream, from now on. dir is the
+// stream's directory, or "" for a stream in memory.
 //
-// If opened is true, the server has just opened the stream from its files, and Follow loads the saved record.
+// If opened is true, the server has just opened the stream from its files, and Track loads the saved record.
 // Otherwise, or if that record is unreadable, everything that the replica lacks so far counts as unseen.
-func Follow(m seam.Machine, dir string, opened bool) *Record {
-	r := &Record{store: m.Store(), config: m.Config, expiry: m.Expiry(), isolation: m.Isolation()}
+func Track(m seam.Machine, dir string, opened bool) *Record {
+	r := &Record{store: m.Store(), config: m.Config, expiry: m.Expiry(), isolation: m.IsolationLock()}
 	if dir != "" {
 		r.path = filepath.Join(dir, fileName)
 	}
-	r.lastStored = r.state().LastSeq
+	r.lastStoredSeq = r.state().LastSeq
 	r.evicted.limits = limitsOf(m.Config())
 	loaded := false
 	if opened {
@@ -146,7 +148,7 @@ func (r *Record) Why(seq uint64) Reason {
 		return Unreached
 	case r.gaps.Lost.Has(seq):
 		return Lost
-	case seq > r.lastStored || r.gaps.Unseen.Has(seq):
+	case seq > r.lastStoredSeq || r.gaps.Unseen.Has(seq):
 		return Unseen
 	}
 	return Removed
@@ -172,16 +174,16 @@ func (r *Record) HasUnseen() bool {
 	return len(r.gaps.Unseen) > 0
 }
 
-// Add records the messages that were found missing when the stream started.
-func (r *Record) Add(lost, unseen seqset.Set) {
+// AddGaps records the messages that were found missing when the stream started.
+func (r *Record) AddGaps(lost, unseen seqset.Set) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.gaps.Lost = seqset.Union(r.gaps.Lost.Without(unseen), lost)
 	r.addUnseen(unseen)
 }
 
-// Settle marks sequences as Removed, because a comparison has shown that no replica is to keep them.
-func (r *Record) Settle(gone seqset.Set) error {
+// MarkRemoved marks sequences as Removed, because a comparison has shown that no replica is to keep them.
+func (r *Record) MarkRemoved(gone seqset.Set) error {
 	if r == nil || len(gone) == 0 {
 		return nil
 	}
@@ -190,7 +192,8 @@ func (r *Record) Settle(gone seqset.Set) error {
 	last := r.state().LastSeq
 	uneven := evictsUnevenly(r.config())
 	r.mu.Lock()
-	r.skipTo(min(last, gone[len(gone)-1].Last))
+	// Account for skipped sequences first. Why would otherwise go on reporting those in gone as Unseen.
+	r.markUnseenUpTo(min(last, gone[len(gone)-1].Last))
 	r.gaps = r.gaps.without(gone)
 	r.evicted.forget(gone)
 	// Remember them as evicted: a replica that applies the log again may evict differently, and keep one of them.
@@ -198,6 +201,7 @@ func (r *Record) Settle(gone seqset.Set) error {
 		r.evicted.settled = seqset.Union(r.evicted.settled, gone)
 	}
 	r.mu.Unlock()
+	// The file lists no gaps, so it has nothing to correct.
 	if r.saved.empty() {
 		return nil
 	}
@@ -218,7 +222,11 @@ func (r *Record) Save() error {
 func (r *Record) save() error {
 	last := r.state().LastSeq
 	r.mu.Lock()
-	state := savedState{gaps{r.gaps.Lost, seqset.Union(r.gaps.Unseen, seqset.Range(r.lastStored+1, last))}, r.agreedLimits}
+	skipped := seqset.Range(r.lastStoredSeq+1, last)
+	state := savedState{
+		gaps:   gaps{Lost: r.gaps.Lost, Unseen: seqset.Union(r.gaps.Unseen, skipped)},
+		Agreed: r.agreedLimits,
+	}
 	r.mu.Unlock()
 	if r.path == "" || state.equal(r.saved) {
 		return nil
@@ -245,6 +253,10 @@ func (r *Record) load() error {
 	}
 	r.agreedLimits = r.saved.Agreed
 	absent := r.missingFromStore() // a repair may have brought messages back
-	r.gaps = gaps{seqset.Union(r.saved.Lost).Within(absent), seqset.Union(r.saved.Unseen).Within(absent)}
+	// Union sorts and merges the spans, which come from a file.
+	r.gaps = gaps{
+		Lost:   seqset.Union(r.saved.Lost).Intersect(absent),
+		Unseen: seqset.Union(r.saved.Unseen).Intersect(absent),
+	}
 	return nil
 }

@@ -12,12 +12,17 @@ import (
 // The store's callback says that messages are gone, but not why. A removal is explained if the stream is applying a
 // publish, a deletion or a purge at that moment, or if its limits or expiry can account for it. Any other removal
 // makes the sequence Unseen, as does a sequence that the store skips.
+//
+// The Record explains to other replicas why this replica lacks a message. It lists the Lost sequences, which the
+// Raft log shows without a removal, and the Unseen ones, for which no cause is known. Every other missing sequence
+// counts as Removed on purpose, which allows a vote to delete the other replicas' copies. So doubt must lead to
+// Unseen.
 
-// Repeat makes the record ignore removals until done is called. Use it while repeating removals that a crash has
-// undone, which would otherwise count as unexplained.
-func (r *Record) Repeat() (done func()) {
-	r.repeating.Store(true)
-	return func() { r.repeating.Store(false) }
+// IgnoreRemovals makes the record ignore removals until done is called. Use it while repeating removals that a
+// crash has undone, which would otherwise count as unexplained.
+func (r *Record) IgnoreRemovals() (done func()) {
+	r.ignoringRemovals.Store(true)
+	return func() { r.ignoringRemovals.Store(false) }
 }
 
 // onStoreUpdate is the store's callback. delta is the change in the number of messages, and seq is the affected
@@ -27,14 +32,14 @@ func (r *Record) onStoreUpdate(delta int64, seq uint64, subject string) {
 	case delta > 0:
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		r.skipTo(seq - 1)
-		r.lastStored = max(r.lastStored, seq)
-	case r.repeating.Load():
+		r.markUnseenUpTo(seq - 1) // any sequences that the store has skipped
+		r.lastStoredSeq = max(r.lastStoredSeq, seq)
+	case r.ignoringRemovals.Load():
 	case seq > 0:
 		r.noteEviction(seq)
 		r.removedOne(seq, subject)
 	default:
-		r.noteEviction(0)
+		r.noteEviction(seq) // seq is 0
 		r.removedSeveral(delta < 0)
 	}
 }
@@ -54,16 +59,17 @@ func (r *Record) removedOne(seq uint64, subject string) {
 // limitsExplain reports whether expiry or a limit of the stream may have removed a message.
 func (r *Record) limitsExplain(seq uint64, subject string) bool {
 	cfg := r.config()
+	// With per-message TTLs, any message can expire at any time.
 	if ExpiresUnlogged(cfg) {
 		return true
 	}
-	if TrimsFront(cfg) && seq < r.state().FirstSeq {
+	if LimitsRemoveOldest(cfg) && seq < r.state().FirstSeq {
 		return true
 	}
 	return cfg.MaxMsgsPer > 0 && r.superseded(seq, subject)
 }
 
-// superseded reports whether a subject has a later message.
+// superseded reports whether a subject has a later message, so that max_msgs_per_subject may have removed seq.
 func (r *Record) superseded(seq uint64, subject string) bool {
 	last, err := seam.Read(r.store.LoadLastMsg(subject, nil))
 	return err == nil && last.Seq > seq
@@ -78,16 +84,16 @@ func (r *Record) removedSeveral(anyRemoved bool) {
 	applying := r.isApplying()
 	if !applying && anyRemoved {
 		unseen = r.missingFromStore()
-		if TrimsFront(r.config()) {
-			unseen = unseen.Within(seqset.Range(state.FirstSeq, state.LastSeq))
+		if LimitsRemoveOldest(r.config()) {
+			unseen = unseen.Intersect(seqset.Range(state.FirstSeq, state.LastSeq))
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case r.state().LastSeq < r.lastStored: // truncated: the sequences will be used again
-		cut := seqset.Range(state.LastSeq+1, seqset.Endless)
-		r.lastStored = state.LastSeq
+	case r.state().LastSeq < r.lastStoredSeq: // truncated: the sequences will be used again
+		cut := seqset.Range(state.LastSeq+1, seqset.MaxSeq)
+		r.lastStoredSeq = state.LastSeq
 		r.gaps = r.gaps.without(cut)
 		r.evicted.forget(cut)
 	case applying: // a purge may have covered the lost messages, so their loss is no longer proven
@@ -108,16 +114,16 @@ func (r *Record) isApplying() bool {
 	return !idle
 }
 
-// TrimsFront reports whether a stream's limits remove its oldest messages.
-func TrimsFront(cfg server.StreamConfig) bool {
+// LimitsRemoveOldest reports whether a stream's limits remove its oldest messages.
+func LimitsRemoveOldest(cfg server.StreamConfig) bool {
 	return cfg.MaxAge > 0 || cfg.Discard == server.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
 }
 
-// skipTo marks the sequences after r.lastStored, up to seq, as unseen. The caller must hold r.mu.
-func (r *Record) skipTo(seq uint64) {
-	if seq > r.lastStored {
-		r.addUnseen(seqset.Range(r.lastStored+1, seq))
-		r.lastStored = seq
+// markUnseenUpTo marks the sequences after r.lastStoredSeq, up to seq, as unseen. The caller must hold r.mu.
+func (r *Record) markUnseenUpTo(seq uint64) {
+	if seq > r.lastStoredSeq {
+		r.addUnseen(seqset.Range(r.lastStoredSeq+1, seq))
+		r.lastStoredSeq = seq
 	}
 }
 

@@ -16,6 +16,9 @@ import (
 // compare uses these records to avoid treating that as damage.
 //
 // Evictions are tracked only in memory. After a restart, a replica can only presume which messages it had evicted.
+//
+// A resync replaces a replica's contents with those of its peers. A replica is on probation from its return until
+// it has been compared with them.
 
 // Evictions is a replica's report of the messages that the stream's limits have evicted. Nodes of different releases
 // exchange it, so only add fields.
@@ -35,10 +38,10 @@ type Evictions struct {
 // the same messages.
 type evictionState struct {
 	recent   seqset.Set // evicted since the start
-	settled  seqset.Set // missing on all replicas; see Settle
+	settled  seqset.Set // missing on all replicas; see MarkRemoved
 	presumed seqset.Set // see Evictions.Presumed
 
-	limits  limits // as of the last call of Opened or NoteLimits
+	limits  limits // as of the last call of InitPresumedEvictions or NoteLimits
 	routine routineEvictions
 }
 
@@ -81,31 +84,33 @@ func evictsUnevenly(cfg server.StreamConfig) bool {
 	return hasLimit && (ExpiresUnlogged(cfg) || cfg.Retention != server.LimitsPolicy)
 }
 
-// Opened initializes the presumed evictions when a stream starts. Call it after Add.
+// InitPresumedEvictions initializes the presumed evictions when a stream starts. Call it after AddGaps has recorded the
+// gaps.
 //
 // A store's files do not distinguish evictions from other removals, so every removed message that a limit could have
 // evicted is presumed evicted. Nothing is presumed if the limits have changed since the replica last agreed with its
 // peers.
-func (r *Record) Opened(cfg server.StreamConfig) {
+func (r *Record) InitPresumedEvictions(cfg server.StreamConfig) {
 	var gone seqset.Set
 	if evictsUnevenly(cfg) {
 		gone = r.missingFromStore()
 	}
 	// max_msgs and max_bytes evict only the oldest messages.
 	if cfg.MaxMsgsPer <= 1 {
-		gone = gone.Within(seqset.Range(1, r.state().FirstSeq))
+		gone = gone.Intersect(seqset.Range(1, r.state().FirstSeq))
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.agreedLimits != (limits{}) && r.agreedLimits != limitsOf(cfg) {
 		gone = nil
 	}
+	// The gaps are messages that are missing without a known removal. Presuming them evicted would hide a loss.
 	r.evicted = evictionState{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
 }
 
-// NoteAgreement saves the limits under which a comparison has found the replica to agree with its peers. Opened uses
-// them after a restart.
-func (r *Record) NoteAgreement() error {
+// SaveAgreedLimits saves the limits under which a comparison has found the replica to agree with its peers.
+// InitPresumedEvictions uses them after a restart.
+func (r *Record) SaveAgreedLimits() error {
 	if r == nil || !evictsUnevenly(r.config()) {
 		return nil
 	}
@@ -113,9 +118,9 @@ func (r *Record) NoteAgreement() error {
 	defer r.saveMu.Unlock()
 	r.mu.Lock()
 	r.agreedLimits = r.evicted.limits
-	known := r.agreedLimits == r.saved.Agreed
+	alreadySaved := r.agreedLimits == r.saved.Agreed
 	r.mu.Unlock()
-	if known {
+	if alreadySaved {
 		return nil
 	}
 	return r.save()
@@ -125,11 +130,11 @@ func (r *Record) NoteAgreement() error {
 // expiry is suspended, because the replica may then be full of overdue messages, or may have missed a configuration
 // update.
 func (r *Record) noteEviction(seq uint64) {
-	if !r.isApplying() {
+	if !r.isApplying() { // only a publish evicts; this removal came from elsewhere, such as the expiry timer
 		return
 	}
 	cfg := r.config()
-	if !evictsUnevenly(cfg) || r.expiry.Held() {
+	if !evictsUnevenly(cfg) || r.expiry.Held() { // Held: expiry is suspended
 		return
 	}
 	state := r.state()
@@ -137,7 +142,7 @@ func (r *Record) noteEviction(seq uint64) {
 	defer r.mu.Unlock()
 	// The store reports evictions before the new message that caused them. So this is an eviction only if the store
 	// has a message that it has not reported yet.
-	if state.LastSeq <= r.lastStored {
+	if state.LastSeq <= r.lastStoredSeq {
 		return
 	}
 	gone := seqset.Range(seq, seq)
@@ -165,12 +170,12 @@ func (r *Record) RoutineEvictions(seqs seqset.Set) (_ seqset.Set, last time.Time
 	if r.evicted.routine.limits != current {
 		return nil, last
 	}
-	return seqs.Within(r.evicted.routine.seqs), r.evicted.routine.lastAt
+	return seqs.Intersect(r.evicted.routine.seqs), r.evicted.routine.lastAt
 }
 
-// ResetRoutine makes the evictions so far count as not routine. Call it for a replica on probation, which may have
-// been full only because it had missed an update.
-func (r *Record) ResetRoutine() {
+// ResetRoutineEvictions makes the evictions so far count as not routine. Call it for a replica on probation, which may
+// have been full only because it had missed an update.
+func (r *Record) ResetRoutineEvictions() {
 	if r == nil {
 		return
 	}
@@ -198,9 +203,9 @@ func (r *Record) Evictions(seqs seqset.Set) Evictions {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Merged spans may cover sequences that are missing for other reasons.
-	recent := seqs.Within(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen)
-	return Evictions{Known: seqset.Union(recent, seqs.Within(r.evicted.settled)),
-		Presumed: seqs.Within(r.evicted.presumed)}
+	recent := seqs.Intersect(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen)
+	return Evictions{Known: seqset.Union(recent, seqs.Intersect(r.evicted.settled)),
+		Presumed: seqs.Intersect(r.evicted.presumed)}
 }
 
 // NoteLimits records the stream's current limits. If they have changed since the last call and the replica is on
@@ -229,6 +234,7 @@ func (r *Record) PresumeEvicted(evicted seqset.Set) {
 	r.evicted.presumed = seqset.Union(r.evicted.presumed, evicted)
 }
 
+// forget removes the sequences s from every set of evictions.
 func (e *evictionState) forget(s seqset.Set) {
 	e.recent = e.recent.Without(s)
 	e.settled = e.settled.Without(s)

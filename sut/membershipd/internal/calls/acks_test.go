@@ -24,10 +24,10 @@ func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
 			third, _ := c.next(name)
 			c.next(name)
 			c.pending(name, 1, 3, 5)
-			_, err := c.js.Conn().Request(fmt.Sprintf("$JS.ACK.%s.c.1.2.20.1.0", name), []byte(body), servertest.Patience)
+			_, err := c.js.Conn().Request(fmt.Sprintf("$JS.ACK.%s.c.1.2.20.1.0", name), []byte(body), servertest.WaitTimeout)
 			c.check(err)
 			c.pending(name, left...)
-			c.check(third.AckSync(nats.AckWait(servertest.Patience)))
+			c.check(third.AckSync(nats.AckWait(servertest.WaitTimeout)))
 			c.pending(name, 5)
 		}
 	}
@@ -46,12 +46,12 @@ func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
 		},
 		"removed": func(c *cluster, name string) {
 			msgs := c.deliver(name, "", cumulative, "abcd")
-			c.check(msgs[1].Nak(nats.AckWait(servertest.Patience)))
+			c.check(msgs[1].Nak(nats.AckWait(servertest.WaitTimeout)))
 			again, _ := c.next(name)
 			c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":2}`))
 			c.holds(name, 3, 4)
-			c.check(again.AckSync(nats.AckWait(servertest.Patience)))
-			c.check(msgs[2].AckSync(nats.AckWait(servertest.Patience)))
+			c.check(again.AckSync(nats.AckWait(servertest.WaitTimeout)))
+			c.check(msgs[2].AckSync(nats.AckWait(servertest.WaitTimeout)))
 			c.pending(name, 4)
 		},
 	})
@@ -66,6 +66,6 @@ func TestAnAckBelowAPassedFloorCounts(t *testing.T) {
 		*(*uint64)(consumer.FieldByName("asflr").Addr().UnsafePointer()) = 1
 		return true
 	})
-	c.check(msgs[0].AckSync(nats.AckWait(servertest.Patience)))
+	c.check(msgs[0].AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.pending(name)
 }

@@ -25,9 +25,9 @@ const replicateAckWaitAfter = time.Second
 func (l *consumerLeader) replicateAckWaits(s *stream) {
 	until := time.Now().Add(-replicateAckWaitAfter).UnixNano()
 	for seq, p := range l.Pending() {
-		if l.ackWaitsReplicated < p.Timestamp && p.Timestamp <= until && !l.Overdue(seq) {
+		if l.ackWaitsReplicated < p.Timestamp && p.Timestamp <= until && !l.AwaitsRedelivery(seq) {
 			s.workarounds.Count(workaround.AckWait)
-			l.Postpone(p.Sequence, seq, p.Timestamp)
+			l.SetAckWaitStart(p.Sequence, seq, p.Timestamp)
 		}
 	}
 	l.ackWaitsReplicated = until

@@ -158,7 +158,7 @@ func (a *admission) checkDownstreamMsgSize(account string, origin *server.Stream
 // standalone server rejects such a consumer itself, but a cluster can accept it.
 func (a *admission) checkConsumer(c *seam.Call, stream string) *server.ApiError {
 	var isWorkQueue bool
-	a.js.With(c.Account.Name, stream, func(s seam.Assignment) {
+	a.js.WithAssignment(c.Account.Name, stream, func(s seam.Assignment) {
 		isWorkQueue = s.Config.Retention == server.WorkQueuePolicy
 	})
 	var request server.CreateConsumerRequest

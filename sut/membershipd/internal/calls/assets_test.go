@@ -10,7 +10,7 @@ import (
 // The guards keep their handles, and each remembers its last list of assets.
 func TestRememberedAssetsFollowEachChange(t *testing.T) {
 	c := newCluster(t, true)
-	kept := seam.OpenJetStream(c.servers[0])
+	kept := seam.JetStreamOf(c.servers[0])
 	for _, change := range []func(){
 		func() { c.create("A", "") },
 		func() { c.check(c.consumer("A", "c", "")) },
@@ -23,7 +23,7 @@ func TestRememberedAssetsFollowEachChange(t *testing.T) {
 		before := kept.Assets()
 		change()
 		c.until("the list has changed, equals a new one, and is returned again", func() bool {
-			list, again, fresh := kept.Assets(), kept.Assets(), seam.OpenJetStream(c.servers[0]).Assets()
+			list, again, fresh := kept.Assets(), kept.Assets(), seam.JetStreamOf(c.servers[0]).Assets()
 			return !reflect.DeepEqual(list, before) && reflect.DeepEqual(list, fresh) &&
 				min(len(list), len(again)) > 0 && &list[0] == &again[0]
 		})

@@ -34,7 +34,7 @@ type assignmentMonitor struct {
 // entries. Otherwise its assignments may be outdated or partly applied.
 func (m *assignmentMonitor) metaIsCurrent() bool {
 	meta := m.js.Meta()
-	return meta.Running && !meta.Catching && meta.Processed >= meta.Commit && !meta.Node.Leaderless()
+	return meta.Running && !meta.InRaftCatchUp && meta.Processed >= meta.Commit && !meta.Node.Leaderless()
 }
 
 // scan visits every stream and consumer in the cluster, and runs the workarounds that depend on assignments.
@@ -76,7 +76,7 @@ func (m *assignmentMonitor) forgetRestore(a seam.Asset) {
 	if !m.workarounds.On(workaround.FailedAssignment) {
 		return
 	}
-	m.js.With(a.Account, a.Stream, func(now seam.Assignment) {
+	m.js.WithAssignment(a.Account, a.Stream, func(now seam.Assignment) {
 		if now.Group == a.Group {
 			now.ForgetRestore()
 		}
@@ -91,7 +91,7 @@ func (m *assignmentMonitor) pruneStreams(assigned map[streamName]bool) {
 		if assigned[name] {
 			return false
 		}
-		_, exists := seam.MachineOf(m.srv, name.Account, name.Stream)
+		_, exists := seam.FindStream(m.srv, name.Account, name.Stream)
 		return !exists
 	})
 }
@@ -141,7 +141,7 @@ func (m *assignmentMonitor) clearRestoreState(a seam.Asset) {
 // meantime.
 func (g *Guard) noteFailedRestore(name streamName) {
 	if js := g.assigner.Load(); js != nil {
-		go js.With(name.Account, name.Stream, func(a seam.Assignment) {
+		go js.WithAssignment(name.Account, name.Stream, func(a seam.Assignment) {
 			if a.LogDeleted() {
 				g.failedRestores.Store(a.Group, true)
 			}

@@ -41,8 +41,8 @@ func TestIdleReplicasStart(t *testing.T) {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
 			js := c.assigner(srv)
 			meta := js.Meta().Node
-			js.With("BUS", "idle", func(a seam.Assignment) { _ = a.Propose(meta, &good) }) // only the leader can
-			_, exists := seam.MachineOf(srv, "BUS", "idle")
+			js.WithAssignment("BUS", "idle", func(a seam.Assignment) { _ = a.Propose(meta, &good) }) // only the leader can
+			_, exists := seam.FindStream(srv, "BUS", "idle")
 			return exists
 		})
 	})
@@ -70,7 +70,7 @@ func TestIdleReplicasStart(t *testing.T) {
 }
 
 func (c *cluster) assigner(srv *server.Server) *seam.Assigner {
-	return seam.OpenAssigner(srv)
+	return seam.AssignerOf(srv)
 }
 
 // sealInVain gives all nodes an assignment that no replica accepts.
@@ -90,8 +90,8 @@ func (c *cluster) failAgain(srv *server.Server, name string) (group string) {
 	var failed seam.Assignment
 	c.until("the stream has failed", func() bool {
 		meta := js.Meta()
-		js.With("BUS", name, func(a seam.Assignment) { failed = a })
-		_, exists := seam.MachineOf(srv, "BUS", name)
+		js.WithAssignment("BUS", name, func(a seam.Assignment) { failed = a })
+		_, exists := seam.FindStream(srv, "BUS", name)
 		return meta.Running && meta.Node.Current() && meta.Processed >= meta.Commit && failed.Err != nil && !exists
 	})
 	processStreamAssignment(reflect.ValueOf(js).Elem().FieldByName("js").UnsafePointer(),
@@ -104,8 +104,8 @@ func processStreamAssignment(js, sa unsafe.Pointer)
 
 // assignedConfig returns a stream's settings in the meta group, or those that its leader has just proposed.
 func assignedConfig(srv *server.Server, stream string) (config server.StreamConfig) {
-	if js := seam.OpenAssigner(srv); js != nil {
-		js.With("BUS", stream, func(a seam.Assignment) { config = *a.Config })
+	if js := seam.AssignerOf(srv); js != nil {
+		js.WithAssignment("BUS", stream, func(a seam.Assignment) { config = *a.Config })
 	}
 	return config
 }

@@ -33,7 +33,7 @@ func (g *Guard) measureStorageLimits() {
 	if !g.workarounds.On(workaround.BatchAtLimit) {
 		return
 	}
-	js, node := seam.OpenJetStream(g.srv), g.srv.JetStreamConfig()
+	js, node := seam.JetStreamOf(g.srv), g.srv.JetStreamConfig()
 	bus, err := g.srv.LookupAccount(streams.AccountBus)
 	if js == nil || node == nil || err != nil {
 		return // the server is shutting down

@@ -84,7 +84,7 @@ func (b *batchTracker) onArrival(m seam.Arrival) {
 		b.trimQueue(0)
 		return
 	}
-	b.trimQueue(m.Ahead)
+	b.trimQueue(m.QueuedAhead)
 	added := growth{bytes: m.Size + recordOverhead}
 	if b.serverMiscounts(&config) {
 		added.subjects = subjectCounts{storedSubject(config.SubjectTransform, m.Subject): 1}
@@ -191,7 +191,7 @@ func (b *batchTracker) exceedsSubjectLimit(staged *batch, commit seam.Arrival, l
 // a commit. Messages that were queued before a configuration update turned tracking on have unknown
 // subjects, and all count.
 func (b *batchTracker) queuedAhead(commit seam.Arrival, subject string) uint64 {
-	count := uint64(commit.Ahead - len(b.queued)) //nolint:gosec // see trimQueue
+	count := uint64(commit.QueuedAhead - len(b.queued)) //nolint:gosec // see trimQueue
 	for _, g := range b.queued {
 		if g.subjects == nil && g.bytes > 0 {
 			count++

@@ -83,7 +83,7 @@ func (c *cluster) sendBatch(stream, letters string) *nats.Subscription {
 
 func (c *cluster) answer(to *nats.Subscription) (ack server.JSPubAckResponse) {
 	c.Helper()
-	m, err := to.NextMsg(servertest.Patience)
+	m, err := to.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	c.check(json.Unmarshal(m.Data, &ack))
 	return ack

@@ -76,13 +76,13 @@ func (g *Guard) assignments() *seam.Assigner {
 	if js := g.assigner.Load(); js != nil {
 		return js
 	}
-	return seam.OpenAssigner(g.srv)
+	return seam.AssignerOf(g.srv)
 }
 
 // streamFor returns the Guard's state for the local replica of a stream, or nil if there is no such
 // replica. The first call for each replica installs the callbacks on its store and its inbound queue.
 func (g *Guard) streamFor(name streamName) *stream {
-	replica, ok := seam.MachineOf(g.srv, name.Account, name.Stream)
+	replica, ok := seam.FindStream(g.srv, name.Account, name.Stream)
 	if !ok {
 		return nil
 	}
@@ -108,7 +108,7 @@ func (g *Guard) streamFor(name streamName) *stream {
 // last, so call Start before any other use of seam.Intercept. sys is a connection in the system
 // account.
 func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, nodeHealthy func() bool) error {
-	assigner, raft := seam.OpenAssigner(g.srv), seam.OpenRaft(g.srv)
+	assigner, raft := seam.AssignerOf(g.srv), seam.RaftOf(g.srv)
 	if assigner == nil || raft == nil {
 		return nil // the server is shutting down
 	}

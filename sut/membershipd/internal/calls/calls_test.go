@@ -80,7 +80,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 			c.publish(origin, "yy")
 			full := fmt.Sprintf(`,"subjects":null,"mirror":{"name":%q,"filter_subject":"%[1]s.y"},"discard":"new"`, origin)
 			c.create(name, full+`,"max_msgs":1,"num_replicas":1`)
-			servertest.Ask(c, "the mirror refuses a message", func(ctx context.Context) bool {
+			servertest.RetryUntil(c, "the mirror refuses a message", func(ctx context.Context) bool {
 				info, err := c.js.Stream(ctx, name)
 				return err == nil && info.CachedInfo().State.Msgs == 1 && info.CachedInfo().Mirror.Lag == 0
 			})
@@ -138,7 +138,7 @@ func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 	c.publish(origin, "y")
 	c.until("the mirror has copied", func() bool {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, _ := seam.MachineOf(srv, "BUS", "mirror")
+			m, _ := seam.FindStream(srv, "BUS", "mirror")
 			return m.Store().State().Msgs == 1
 		})
 	})
@@ -195,7 +195,7 @@ func TestRestores(t *testing.T) {
 			c.until("the stream is withdrawn, or serves", func() bool {
 				gone, running := 0, 0
 				for _, srv := range c.servers {
-					js := seam.OpenJetStream(srv)
+					js := seam.JetStreamOf(srv)
 					if !slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool { return a.Stream == name }) {
 						gone++
 					} else if js.Replica(seam.Asset{Account: "BUS", Stream: name}).Running {
@@ -229,7 +229,7 @@ func TestRestores(t *testing.T) {
 		"snapshot": func(c *cluster, name string) {
 			c.restore(name, "", c.backup(name, ""))
 			c.holds(name, 2, 2)
-			m, _ := seam.MachineOf(c.servers[0], "BUS", name)
+			m, _ := seam.FindStream(c.servers[0], "BUS", name)
 			c.until("the first leader has begun with a Raft snapshot of the messages", func() bool {
 				last, _ := c.firstSnapshots.Load(m.Node().Group())
 				return last == uint64(2)
@@ -242,13 +242,13 @@ func TestRestores(t *testing.T) {
 			c.check(c.edit(name, `,"num_replicas":1`))
 			c.until("its Raft group has ended", func() bool {
 				return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-					return seam.OpenJetStream(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
+					return seam.JetStreamOf(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
 				})
 			})
 			// The next assignment can overtake the request for it.
 			c.until("the replica would apply another log", func() bool {
 				return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-					return seam.OpenJetStream(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Running
+					return seam.JetStreamOf(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Running
 				})
 			})
 			c.check(c.edit(name, ""))
@@ -278,7 +278,7 @@ func TestRestartDropsAnUnfinishedRestore(t *testing.T) {
 		c.restore(name, more, chunks[:len(chunks)-1])
 		c.until("a node has the messages", func() bool {
 			return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-				m, ok := seam.MachineOf(srv, "BUS", name)
+				m, ok := seam.FindStream(srv, "BUS", name)
 				return ok && m.Store().State().Msgs == 2
 			})
 		})
@@ -287,7 +287,7 @@ func TestRestartDropsAnUnfinishedRestore(t *testing.T) {
 	c.start(true)
 	for name := range unfinished {
 		for _, srv := range c.servers {
-			if m, ok := seam.MachineOf(srv, "BUS", name); ok && m.Store().State().Msgs > 0 {
+			if m, ok := seam.FindStream(srv, "BUS", name); ok && m.Store().State().Msgs > 0 {
 				c.Errorf("%s keeps a part of %s", srv.Name(), name)
 			}
 		}
@@ -310,7 +310,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 	c.everyNodeKnows(sub.Subject)
 	c.check(c.api("STREAM.SNAPSHOT."+name, `{"deliver_subject":"`+sub.Subject+`"}`))
 	for len(chunks) == 0 || len(chunks[len(chunks)-1]) > 0 {
-		msg, err := sub.NextMsg(servertest.Patience)
+		msg, err := sub.NextMsg(servertest.WaitTimeout)
 		c.check(err)
 		chunks = append(chunks, msg.Data)
 		_ = msg.Respond(nil) // not each asks for it
@@ -318,7 +318,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 	c.check(c.api("STREAM.DELETE."+name, ""))
 	for _, srv := range c.servers {
 		c.until("the stream is deleted", func() bool {
-			_, exists := seam.MachineOf(srv, "BUS", name)
+			_, exists := seam.FindStream(srv, "BUS", name)
 			return !exists
 		})
 	}
@@ -327,7 +327,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 
 func (c *cluster) restore(name, more string, chunks [][]byte) (subject string) {
 	request := []byte(`{"config":` + settings(name, more) + `}`)
-	msg, err := c.js.Conn().Request("$JS.API.STREAM.RESTORE."+name, request, servertest.Patience)
+	msg, err := c.js.Conn().Request("$JS.API.STREAM.RESTORE."+name, request, servertest.WaitTimeout)
 	c.check(err)
 	var answer server.JSApiStreamRestoreResponse
 	c.check(json.Unmarshal(msg.Data, &answer))
@@ -340,7 +340,7 @@ func (c *cluster) restore(name, more string, chunks [][]byte) (subject string) {
 }
 
 func (c *cluster) upload(subject string, chunk []byte) error {
-	msg, err := c.js.Conn().Request(subject, chunk, servertest.Patience)
+	msg, err := c.js.Conn().Request(subject, chunk, servertest.WaitTimeout)
 	if err != nil || len(msg.Data) == 0 {
 		return err
 	}
@@ -361,7 +361,7 @@ func (c *cluster) depose(name string) {
 
 // assignment returns zero values if a server has not heard of the stream.
 func (c *cluster) assignment(srv *server.Server, name string) (assigned seam.Assignment, node server.RaftNode) {
-	js := seam.OpenAssigner(srv)
-	js.With("BUS", name, func(a seam.Assignment) { assigned, node = a, a.Node() })
+	js := seam.AssignerOf(srv)
+	js.WithAssignment("BUS", name, func(a seam.Assignment) { assigned, node = a, a.Node() })
 	return assigned, node
 }

@@ -69,5 +69,5 @@ func TestIDsOutlastAJump(t *testing.T) {
 	}
 
 	delay.Store(0)
-	servertest.Until(t, "the id leaves the window", stored)
+	servertest.WaitUntil(t, "the id leaves the window", stored)
 }

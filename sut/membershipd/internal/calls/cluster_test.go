@@ -23,7 +23,7 @@ import (
 )
 
 // lostAfter is when a request counts as lost in an election. A wait has time to repeat it.
-const lostAfter = servertest.Patience / 4
+const lostAfter = servertest.WaitTimeout / 4
 
 const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
 system_account: SYS`
@@ -54,7 +54,7 @@ func clusterOf(t *testing.T, size int, guarded bool) *cluster {
 	t.Parallel()
 	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), beforeApply: new(sync.Map),
 		warnings: new(sync.Map)}
-	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.Patience
+	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.WaitTimeout
 	t.Cleanup(c.stop)
 	c.start(guarded)
 	c.insist("all nodes take replicas", func(c *cluster) error {
@@ -145,7 +145,7 @@ func (c *cluster) start(guarded bool) {
 }
 
 func (c *cluster) noteElection(srv *server.Server, stream string) {
-	m, ok := seam.MachineOf(srv, "BUS", stream)
+	m, ok := seam.FindStream(srv, "BUS", stream)
 	if !ok {
 		return
 	}
@@ -202,7 +202,7 @@ func (c *cluster) createFrom(name, config string) {
 	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
 	for _, srv := range c.servers { // a meta leader without a replica may lag, and would answer "stream not found"
 		c.until("the meta leader knows "+name, func() bool {
-			js := seam.OpenJetStream(srv)
+			js := seam.JetStreamOf(srv)
 			return js == nil || !srv.JetStreamIsLeader() ||
 				slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool { return a.Stream == name })
 		})
@@ -266,7 +266,7 @@ func (c *cluster) everywhere(stream, what string, good func(seam.Machine) bool) 
 	c.until("each replica of "+stream+" "+what, func() bool {
 		have, want := 0, 1
 		for _, srv := range c.servers {
-			if m, ok := seam.MachineOf(srv, "BUS", stream); ok && !m.Unassigned("") && good(m) {
+			if m, ok := seam.FindStream(srv, "BUS", stream); ok && !m.Unassigned("") && good(m) {
 				have, want = have+1, m.Config().Replicas
 			}
 		}
@@ -291,7 +291,7 @@ func (c *cluster) healthy() {
 
 func (c *cluster) until(what string, done func() bool) {
 	c.Helper()
-	servertest.Until(c, what, done)
+	servertest.WaitUntil(c, what, done)
 }
 
 // insist repeats a call of the API that is refused or lost.

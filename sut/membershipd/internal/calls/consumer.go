@@ -99,12 +99,12 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 	l.parkedFrom = c.Pending()
 	for _, seq := range removed {
 		s.workarounds.Count(workaround.AckAllRemoved)
-		advisory := c.Forget(seq)
+		advisory := c.DropPending(seq)
 		if cumulative {
 			l.parked[seq] = &server.Pending{Sequence: advisory.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
-			c.Postpone(advisory.ConsumerSeq, seq, l.parked[seq].Timestamp)
+			c.SetAckWaitStart(advisory.ConsumerSeq, seq, l.parked[seq].Timestamp)
 		} else {
-			c.Ack(advisory.ConsumerSeq, seq)
+			c.AckOnAllReplicas(advisory.ConsumerSeq, seq)
 		}
 		if removedSeq != 0 {
 			advisory.Type = server.JSConsumerDeliveryTerminatedAdvisoryType
@@ -112,7 +112,7 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 			advisory.Time = time.Now().UTC()
 			advisory.Stream = s.name
 			advisory.Reason = "Unacknowledged message was deleted"
-			c.Announce(advisory)
+			c.AdviseTerminated(advisory)
 		}
 	}
 	if cumulative && !l.releaseScheduled {
@@ -124,7 +124,7 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 // afterPurge calls f with the consumer locked, after any purge in progress has released the stream's lock.
 func (s *stream) afterPurge(c seam.Ledger, f func()) {
 	s.replica.Node() // waits for the stream's lock
-	c.Locked(func(seam.Ledger) { f() })
+	c.WithLock(func(seam.Ledger) { f() })
 }
 
 // parkInStore moves the ack waits of removed messages into the future in the local store. Every
@@ -169,7 +169,7 @@ func (g *Guard) parkInherited(e seam.Event) {
 	}
 	var consumer seam.Ledger
 	var inherits bool
-	s.ledgers.Named(e.Consumer, func(c seam.Ledger) { consumer, inherits = c, mayHaveParked(c) })
+	s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) { consumer, inherits = c, mayHaveParked(c) })
 	if !inherits {
 		return
 	}
@@ -191,7 +191,7 @@ func mayHaveParked(c seam.Ledger) bool {
 // awaitsScan scans the consumer if it leads and has loaded its store, and reports whether a scan is
 // still needed. It returns false for a closed consumer.
 func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
-	c.Locked(func(c seam.Ledger) {
+	c.WithLock(func(c seam.Ledger) {
 		scanned := false
 		if l := s.leaderOf(c); l != nil {
 			scanned = l.scanRemovals(s)
@@ -232,7 +232,7 @@ func hasParked(pending map[uint64]*server.Pending) bool {
 
 // tick does the periodic work for a consumer that this node leads.
 func (l *consumerLeader) tick(s *stream) {
-	if s.workarounds.On(workaround.ListedRemoved) {
+	if s.workarounds.On(workaround.TrimSkipList) {
 		l.skipRemoved(s)
 	}
 	if l.Config().AckPolicy == server.AckNone {
@@ -269,7 +269,7 @@ func (l *consumerLeader) releaseParked() {
 	first := l.FirstPending()
 	for _, seq := range slices.Sorted(maps.Keys(l.parked)) {
 		if seq < first {
-			l.Ack(l.parked[seq].Sequence, seq)
+			l.AckOnAllReplicas(l.parked[seq].Sequence, seq)
 			delete(l.parked, seq)
 		}
 	}
@@ -301,5 +301,5 @@ func (l *consumerLeader) storeParked() {
 
 // vetAcks turns on the workaround AckAllStale for a consumer; see [seam.Ledger.VetAcks].
 func (s *stream) vetAcks(c seam.Ledger) {
-	c.VetAcks(func() { s.workarounds.Count(workaround.AckAllStale) })
+	c.CorrectAcks(func() { s.workarounds.Count(workaround.AckAllStale) })
 }

@@ -15,13 +15,13 @@ import (
 //   - InterestMoved updates the consumer's stand-in (standin.go).
 //
 // A server that is starting or catching up may run the callbacks out of order or skip them; see [seam.Cues].
-func (g *Guard) hookConsumerAssignments(cues *seam.Cues) {
+func (g *Guard) hookConsumerAssignments(cues *seam.AssignmentHooks) {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return // the server is shutting down
 	}
 	self := meta.ID()
-	cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
+	cues.Around(meta, func(c seam.ConsumerEntry) (before, after func()) {
 		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
 		assignedHere := slices.Contains(c.Group.Peers, self)
 		ifOpen := func(f func(*stream)) {

@@ -51,7 +51,7 @@ func TestOnlyAcksMoveTheFloor(t *testing.T) {
 				c.check(err)
 				c.everyNodeKnows(advisories.Subject)
 				remove(c, name)
-				_, err = advisories.NextMsg(servertest.Patience)
+				_, err = advisories.NextMsg(servertest.WaitTimeout)
 				c.check(err)
 				c.comesAgain(name, msgs[0], 1)
 				c.check(msgs[0].Respond(server.AckAck))
@@ -74,7 +74,7 @@ func TestOnlyAcksMoveTheFloor(t *testing.T) {
 			msgs := c.deliver(name, more, "", "abba")
 			removals["purge"](c, name)
 			c.pending(name, 1, 4)
-			c.check(msgs[3].AckSync(nats.AckWait(servertest.Patience)))
+			c.check(msgs[3].AckSync(nats.AckWait(servertest.WaitTimeout)))
 			c.comesAgain(name, msgs[0], 1)
 			c.check(msgs[0].Respond(server.AckAck))
 			c.pending(name)
@@ -98,7 +98,7 @@ func bulk(c *cluster, name string) {
 // on 2.15.3 would apply it to the earlier ones too.
 func inherited(c *cluster, name string) {
 	msgs := c.deliver(name, "", `,"ack_policy":"all"`, "aaba")
-	c.check(msgs[0].AckSync(nats.AckWait(servertest.Patience)))
+	c.check(msgs[0].AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":3}`))
 	c.holds(name, 3, 4)
 	var term uint64
@@ -140,7 +140,7 @@ func paced(c *cluster, name string) {
 	sub, err := c.js.Conn().SubscribeSync("paced")
 	c.check(err)
 	for {
-		msg, err := sub.NextMsg(servertest.Patience)
+		msg, err := sub.NextMsg(servertest.WaitTimeout)
 		c.check(err)
 		meta, err := msg.Metadata()
 		c.check(err)
@@ -168,7 +168,7 @@ func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
 	next := func(seq uint64) *nats.Msg {
 		var msg *nats.Msg
 		c.until(fmt.Sprint("message ", seq, " comes"), func() bool {
-			msg, err = sub.NextMsg(servertest.Patience)
+			msg, err = sub.NextMsg(servertest.WaitTimeout)
 			c.check(err)
 			meta, err := msg.Metadata()
 			c.check(err)
@@ -180,7 +180,7 @@ func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
 	c.leads(name, "holds the redelivery back", func(consumer reflect.Value) bool {
 		return consumer.FieldByName("rdc").MapIndex(reflect.ValueOf(uint64(2))).IsValid()
 	})
-	c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
+	c.check(msg.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	next(3) // it needs the room of the second one
 	c.leads(name, "waits for two other acks", func(consumer reflect.Value) bool {
 		pending := consumer.FieldByName("pending")
@@ -199,10 +199,10 @@ func held(c *cluster, name string) {
 	sub, err := c.js.Conn().SubscribeSync(name)
 	c.check(err)
 	c.check(c.consumer(name, "c", `,"rate_limit_bps":8,"deliver_subject":"held"`))
-	msg, err := sub.NextMsg(servertest.Patience)
+	msg, err := sub.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	c.everyNodeKnows(msg.Reply)
-	c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
+	c.check(msg.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.leads(name, "holds a message back", func(l reflect.Value) bool { return l.FieldByName("sseq").Uint() == 3 })
 	removals["purge"](c, name)
 	c.stores(name, "owes the second message", func(state *server.ConsumerState) bool {
@@ -217,8 +217,8 @@ func (c *cluster) leads(name, what string, good func(consumer reflect.Value) boo
 	consumers, _ := streams.Type.Elem().Elem().FieldByName("consumers")
 	c.until("the leader "+what, func() (ok bool) {
 		for _, srv := range c.servers {
-			if m, exists := seam.MachineOf(srv, "BUS", name); exists {
-				ledgers := m.Ledgers()
+			if m, exists := seam.FindStream(srv, "BUS", name); exists {
+				ledgers := m.Consumers()
 				ledgers.All(func(l seam.Ledger) {
 					consumer := reflect.NewAt(consumers.Type.Elem().Elem(), reflect.ValueOf(l).Field(0).UnsafePointer())
 					ok = ok || l.Term() != 0 && good(consumer.Elem())
@@ -255,7 +255,7 @@ func (c *cluster) comesAgain(name string, msg *nats.Msg, want uint64) {
 			return applied >= committed
 		})
 	}
-	c.check(msg.Nak(nats.AckWait(servertest.Patience)))
+	c.check(msg.Nak(nats.AckWait(servertest.WaitTimeout)))
 	if _, seq := c.next(name); seq != want {
 		c.Fatalf("after a nak of %d comes %d", want, seq)
 	}
@@ -272,8 +272,8 @@ func (c *cluster) pending(name string, want ...uint64) {
 func (c *cluster) stores(name, what string, good func(*server.ConsumerState) bool) {
 	c.Helper()
 	c.everywhere(name, what, func(m seam.Machine) (ok bool) {
-		ledgers := m.Ledgers()
-		ledgers.Each("", func(l seam.Ledger) {
+		ledgers := m.Consumers()
+		ledgers.EachAcking("", func(l seam.Ledger) {
 			state, err := l.Store().State()
 			ok = err == nil && good(state)
 		})

@@ -19,7 +19,7 @@ func TestDeletedDetailsHaveALimit(t *testing.T) {
 			c.holds(name, 2, 3)
 			c.check(c.api("STREAM.INFO."+name, details))
 			for _, srv := range c.servers { // as a mirror does
-				if m, ok := seam.MachineOf(srv, "BUS", name); ok {
+				if m, ok := seam.FindStream(srv, "BUS", name); ok {
 					c.check(m.Store().SkipMsgs(4, 10_000_000))
 				}
 			}

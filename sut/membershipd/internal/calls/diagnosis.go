@@ -108,6 +108,6 @@ func (m *assignmentMonitor) stoppedAtGap(a seam.Asset, s *stream) bool {
 
 // assignmentOf returns the current assignment of an asset's stream, or the zero value if the stream is gone.
 func (m *assignmentMonitor) assignmentOf(a seam.Asset) (assigned seam.Assignment) {
-	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { assigned = now })
+	m.js.WithAssignment(a.Account, a.Stream, func(now seam.Assignment) { assigned = now })
 	return assigned
 }

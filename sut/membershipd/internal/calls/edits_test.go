@@ -137,7 +137,7 @@ func editBehindBacklog(c *cluster, name string) {
 		}
 		return m.Store().State().LastSeq == 1 && leader != seam.Machine{}
 	})
-	applying := leader.Isolation()
+	applying := leader.IsolationLock()
 	applying.Lock()
 	resume := sync.OnceFunc(applying.Unlock)
 	defer resume()
@@ -156,13 +156,13 @@ func editBehindBacklog(c *cluster, name string) {
 
 func TestANodeWithoutTheBarrierAnswersItsPeers(t *testing.T) {
 	c := newCluster(t, true)
-	set, err := workaround.New([]string{workaround.EditBarrier.String()})
+	set, err := workaround.New([]string{workaround.ConfigUpdateBarrier.String()})
 	c.check(err)
 	c.create("S", "")
 	c.orderEdits(set).Store("S", func(seam.Machine) error { return errors.New("the disk fails") })
 	c.check(c.edit("S", `,"max_msgs":1`))
 	answer, err := c.connect(c.servers[0], "SYS").Request("unibus.internal.edit.n1",
-		[]byte(`{"account":"BUS","stream":"S","step":"checkpoint"}`), servertest.Patience)
+		[]byte(`{"account":"BUS","stream":"S","step":"checkpoint"}`), servertest.WaitTimeout)
 	c.check(err)
 	if !strings.Contains(string(answer.Data), `"failed":true`) {
 		t.Errorf("it has tried no checkpoint: %s", answer.Data)

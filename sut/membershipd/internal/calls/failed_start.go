@@ -49,13 +49,13 @@ func (g *Guard) keepConsumerLog(e seam.Event) {
 		stopGroup(js, a)
 		return
 	}
-	js.Detach(a)
+	js.DetachRaftNode(a)
 	js.StartWithStreamReplicas(a)
 }
 
 // stopGroup detaches an asset's local Raft node from its assignment and stops it, which leaves its log on disk.
 func stopGroup(js *seam.Assigner, a seam.Asset) {
-	if node := js.Detach(a); node != nil {
+	if node := js.DetachRaftNode(a); node != nil {
 		node.Stop()
 		node.WaitForStop()
 	}

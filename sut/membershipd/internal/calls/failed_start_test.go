@@ -58,7 +58,7 @@ func (c *cluster) beginScaleDown(name string) {
 	c.check(c.js.Conn().PublishRequest("$JS.API.STREAM.UPDATE."+name, "nobody", edit))
 	c.until("all replicas have the edit", func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, _ := seam.MachineOf(srv, "BUS", name)
+			m, _ := seam.FindStream(srv, "BUS", name)
 			return m.Config().Replicas != 1
 		})
 	})
@@ -72,7 +72,7 @@ func (c *cluster) limitAckPending(name string, limit int) {
 		for _, srv := range c.servers {
 			js := c.assigner(srv)
 			meta := js.Meta().Node
-			js.With("BUS", name, func(a seam.Assignment) {
+			js.WithAssignment("BUS", name, func(a seam.Assignment) {
 				proposed = proposed || a.Propose(meta, &config) == nil && a.ProposeConsumers(meta, "") == nil
 			})
 		}

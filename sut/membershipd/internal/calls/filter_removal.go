@@ -24,14 +24,14 @@ func unfiltered(c *server.ConsumerConfig) bool {
 // in between.
 func (s *stream) beforeFilterRemoval(consumer string) {
 	var filtered *seam.Ledger
-	s.ledgers.Named(consumer, func(c seam.Ledger) {
+	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
 		if !unfiltered(c.Config()) {
 			filtered = &c
 		}
 	})
 	if filtered != nil {
 		s.workarounds.Count(workaround.PendingRefiltered)
-		filtered.HearAll()
+		filtered.SignalForAll()
 	}
 }
 
@@ -43,9 +43,9 @@ func (s *stream) resubscribe(consumer string) {
 	defer s.resubscribeMu.Unlock()
 	var stale *seam.Ledger
 	var filters []string
-	s.ledgers.Named(consumer, func(c seam.Ledger) {
+	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
 		filters = seam.FiltersOf(c.Config())
-		if !slices.Equal(c.Signals(), filters) {
+		if !slices.Equal(c.SignalFilters(), filters) {
 			stale = &c
 		}
 	})
@@ -53,10 +53,10 @@ func (s *stream) resubscribe(consumer string) {
 		return
 	}
 	s.workarounds.Count(workaround.PendingRefiltered)
-	stale.Hear(filters)
-	stale.Locked(func(c seam.Ledger) {
+	stale.SignalFor(filters)
+	stale.WithLock(func(c seam.Ledger) {
 		if c.Term() != 0 {
-			c.Recount()
+			c.RecountPending()
 			c.Wake()
 		}
 	})

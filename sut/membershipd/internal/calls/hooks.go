@@ -10,7 +10,7 @@ import (
 func (g *Guard) Attach(events *seam.Events) {
 	events.On(seam.RoutesListen, func(seam.Event) {
 		g.watchAssignments()
-		g.hookConsumerAssignments(&events.Cues)
+		g.hookConsumerAssignments(&events.AssignmentHooks)
 	})
 	events.On(seam.RestoreBegins, byName(func(name streamName) { g.restoring.Store(name, true) }))
 	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamLeads, seam.ConsumerLeads} {
@@ -39,13 +39,13 @@ func (g *Guard) hooks() []hook {
 		{seam.StreamOpened, workaround.BlockTimes, g.withStream((*stream).fixBlockTimes)},
 		{seam.StreamFailed, workaround.UnstartedLog, byName(g.keepStreamLog)},
 		{seam.StreamStarts, workaround.RestoreReceiver, g.leadOrStop},
-		{seam.StreamAwaits, workaround.InterestMoved, byName(func(name streamName) { g.syncStandIns(name) })},
+		{seam.StreamAwaitsConsumers, workaround.InterestMoved, byName(func(name streamName) { g.syncStandIns(name) })},
 		{seam.StreamLeads, workaround.RestoreCommit, byName(g.unmarkRestore)},
 		{seam.StreamLeads, workaround.RestoreReceiver, byName(g.releaseLog)},
 		// A scale-down to one replica ends with this event, before the server applies the next assignment.
-		{seam.StreamLeads, workaround.FailedAssignment, g.withStream(func(s *stream) { s.replica.AllowGroup() })},
+		{seam.StreamLeads, workaround.FailedAssignment, g.withStream(func(s *stream) { s.replica.ClearMonitorFlag() })},
 		{seam.StreamLeads, workaround.MirrorStart, g.withStream((*stream).leadMirror)},
-		{seam.StreamLeads, workaround.SourceTwice, g.withStream((*stream).startSources)},
+		{seam.StreamLeads, workaround.SourceDuplicates, g.withStream((*stream).startSources)},
 
 		{seam.RestoreBegins, workaround.RestoreReceiver, byName(g.holdLog)},
 		{seam.RestoreBegins, workaround.RestoreCommit, byName(g.markRestore)},
@@ -53,13 +53,13 @@ func (g *Guard) hooks() []hook {
 		{seam.RestoreFailed, workaround.FailedAssignment, byName(g.noteFailedRestore)},
 
 		{seam.ConsumerStarts, workaround.InterestMoved, standIn},
-		{seam.ConsumerLeaves, workaround.InterestMoved, standIn},
+		{seam.ConsumerRemoving, workaround.InterestMoved, standIn},
 		{seam.ConsumerFailed, workaround.UnstartedLog, g.keepConsumerLog},
 		{seam.ConsumerRetried, workaround.RestoredConsumer, g.abortStaleRetry},
 		{seam.ConsumerLeads, workaround.ConsumerStart, g.selectStart},
 		{seam.ConsumerLeads, workaround.InterestMoved, standIn},
 		{seam.ConsumerLeads, workaround.AckWait, g.withConsumer((*stream).restartAckWaits)},
-		{seam.ConsumerLeads, workaround.RedeliveredStays, g.withConsumer((*stream).clearStaleRedeliveries)},
+		{seam.ConsumerLeads, workaround.StaleRedeliveryCount, g.withConsumer((*stream).clearStaleRedeliveries)},
 		{seam.ConsumerLeads, workaround.PendingCount, g.withConsumer((*stream).recountAfterElection)},
 		{seam.ConsumerLeads, workaround.AckAllStale, g.withConsumer((*stream).vetAcks)},
 		{seam.ConsumerLeads, workaround.AckAllRemoved, g.parkInherited},
@@ -85,7 +85,7 @@ func (g *Guard) withStream(f func(*stream)) func(seam.Event) {
 func (g *Guard) withConsumer(f func(*stream, seam.Ledger)) func(seam.Event) {
 	return func(e seam.Event) {
 		if s := g.streamFor(nameOf(e)); s != nil && s.opened.Load() {
-			s.ledgers.Named(e.Consumer, func(c seam.Ledger) { f(s, c) })
+			s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) { f(s, c) })
 		}
 	}
 }

@@ -32,10 +32,10 @@ const (
 // stream's first sequence.
 func searchesEarly(c seam.Ledger, first uint64) bool {
 	stored, err := c.Store().State()
-	if err != nil || *c.CheckFloor() == 0 {
+	if err != nil || *c.InterestFloor() == 0 {
 		return true
 	}
-	from := max(*c.CheckFloor(), first)
+	from := max(*c.InterestFloor(), first)
 	return from <= stored.AckFloor.Stream && stored.Delivered.Stream < from+maxEarlySearch
 }
 
@@ -45,8 +45,8 @@ func (s *stream) checkInterest() {
 	if !s.opened.Load() || s.replica.Config().Retention != server.InterestPolicy {
 		return
 	}
-	if s.workarounds.On(workaround.RedeliveredStays) {
-		s.ledgers.Each("", s.clearStaleRedeliveries)
+	if s.workarounds.On(workaround.StaleRedeliveryCount) {
+		s.ledgers.EachAcking("", s.clearStaleRedeliveries)
 	}
 	switch {
 	case !s.ownsInterestCheck && s.hasMaxDeliver() && s.workarounds.On(workaround.InterestFailedJobs):
@@ -65,7 +65,7 @@ func (s *stream) checkInterest() {
 
 // hasMaxDeliver reports whether any consumer that expects acks has max_deliver set.
 func (s *stream) hasMaxDeliver() (limited bool) {
-	s.ledgers.Each("", func(c seam.Ledger) { limited = limited || c.Config().MaxDeliver > 0 })
+	s.ledgers.EachAcking("", func(c seam.Ledger) { limited = limited || c.Config().MaxDeliver > 0 })
 	return limited
 }
 
@@ -79,7 +79,7 @@ func (s *stream) removeAcknowledged() {
 	floor, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
 		return full || searchesEarly(c, state.FirstSeq)
 	})
-	s.ledgers.Each("", func(c seam.Ledger) {
+	s.ledgers.EachAcking("", func(c seam.Ledger) {
 		stored, errState := c.Store().State()
 		if errState != nil {
 			err = errState

@@ -33,8 +33,8 @@ func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 		_, err := js.CreateConsumer(t.Context(), "S", jetstream.ConsumerConfig{Durable: name, MaxDeliver: 5})
 		check(err)
 	}
-	m, _ := seam.MachineOf(srv, "$G", "S")
-	s := &stream{store: m.Store(), ledgers: m.Ledgers()}
+	m, _ := seam.FindStream(srv, "$G", "S")
+	s := &stream{store: m.Store(), ledgers: m.Consumers()}
 	write := func() { _, _, err := s.store.StoreMsg("S", nil, nil, 0); check(err) }
 	for range backlog {
 		write()
@@ -42,7 +42,7 @@ func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 	progress := func(name string, floor, delivered uint64) { // the stream misses these acks
 		state := &server.ConsumerState{Pending: map[uint64]*server.Pending{floor + 1: {Sequence: floor + 1}}}
 		state.AckFloor.Stream, state.Delivered.Stream = floor, delivered
-		s.ledgers.Named(name, func(c seam.Ledger) { *c.Floor(), err = floor, c.Store().ForceUpdate(state) })
+		s.ledgers.WithConsumer(name, func(c seam.Ledger) { *c.AckFloor(), err = floor, c.Store().ForceUpdate(state) })
 		check(err)
 	}
 	block := reflect.ValueOf(s.store).Elem().FieldByName("lmb").Elem()

@@ -29,7 +29,7 @@ func TestALateAckEndsFailedJobs(t *testing.T) {
 			c.check(msgs[1].Nak())
 			c.check(msgs[2].Nak())
 			_, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".c", []byte(`{"batch":1,"expires":100000000}`),
-				servertest.Patience) // the leader gives them up when it looks for a message
+				servertest.WaitTimeout) // the leader gives them up when it looks for a message
 			c.check(err)
 			c.pending(name, 1)
 			c.check(msgs[0].Ack())
@@ -49,7 +49,7 @@ func TestALateAckEndsFailedJobs(t *testing.T) {
 func (c *cluster) failFirstJob(name string) {
 	msgs := c.deliver(name, "", `,"max_deliver":1`, "ab")
 	c.check(msgs[0].Nak())
-	c.check(msgs[1].AckSync(nats.AckWait(servertest.Patience)))
+	c.check(msgs[1].AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.publish(name, "c")
 	later, _ := c.next(name)
 	c.pending(name, 3)
@@ -87,8 +87,8 @@ func restoredLaggard(c *cluster, name string) {
 	}
 	c.check(c.consumer(name, "c", ""))
 	consumers := func(m seam.Machine) (names []string) {
-		all := m.Ledgers()
-		all.Each("", func(l seam.Ledger) { names = append(names, l.Config().Durable) })
+		all := m.Consumers()
+		all.EachAcking("", func(l seam.Ledger) { names = append(names, l.Config().Durable) })
 		return names
 	}
 	c.everywhere(name, "has the consumers", func(m seam.Machine) bool { return len(consumers(m)) > ahead })
@@ -122,11 +122,11 @@ func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
 	c.next(name)
 	second, _ := c.next(name)
 	c.next(name)
-	c.check(second.AckSync(nats.AckWait(servertest.Patience)))
+	c.check(second.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	stores := func(what string, good func(server.ConsumerStore, *server.ConsumerState) bool) {
 		c.everywhere(name, what, func(m seam.Machine) (ok bool) {
-			ledgers := m.Ledgers()
-			ledgers.Named("c", func(l seam.Ledger) {
+			ledgers := m.Consumers()
+			ledgers.WithConsumer("c", func(l seam.Ledger) {
 				state, err := l.Store().State()
 				ok = err == nil && good(l.Store(), state)
 			})

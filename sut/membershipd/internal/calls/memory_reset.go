@@ -31,7 +31,7 @@ const boundSubject = "unibus.assignment.bound."
 // as described above.
 func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 	node := seam.RaftNode(m.srv, a.Group)
-	if node == nil || !m.workarounds.On(workaround.MemoryAfresh) {
+	if node == nil || !m.workarounds.On(workaround.ResetMemoryReplica) {
 		return
 	}
 	status, _ := m.raft.Status(node)
@@ -51,7 +51,7 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 	case err != nil:
 		log.Warn("cannot reset an in-memory replica yet; will retry", "error", err)
 	case done:
-		m.workarounds.Count(workaround.MemoryAfresh)
+		m.workarounds.Count(workaround.ResetMemoryReplica)
 		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
 			"last_index", status.LastIndex, "committed", status.Commit)
 	}
@@ -69,19 +69,19 @@ func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, m
 		}
 		log.Warn("discarding the state of an in-memory consumer", "delivered", state.Delivered.Stream,
 			"ack_floor", state.AckFloor.Stream, "unacknowledged", len(state.Pending))
-		return m.raft.StartAfresh(member, status)
+		return m.raft.ResetFollower(member, status)
 	}
 	currentState := func() (s server.StreamState) { member.Store().FastState(&s); return s }
 	before := currentState()
 	if before.Msgs == 0 {
-		return m.raft.StartAfresh(member, status)
+		return m.raft.ResetFollower(member, status)
 	}
 	file, err := m.quarantine.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
 	if err != nil {
 		return false, fmt.Errorf("quarantine the replica's messages: %w", err)
 	}
 	defer m.quarantine.Refresh()
-	done, err := m.raft.StartAfresh(member, status)
+	done, err := m.raft.ResetFollower(member, status)
 	if !done && currentState().LastSeq == before.LastSeq { // nothing was erased, and a retry writes a new file
 		return false, errors.Join(err, file.Remove())
 	}
@@ -96,7 +96,7 @@ func (m *assignmentMonitor) leaderLacksCommits(ctx context.Context, a seam.Asset
 		return false
 	}
 	bound, err := ask[*seam.Position](ctx, m.sys, boundSubject+status.Leader,
-		seam.Follower{Group: a.Group, Term: status.Term, Last: status.Last()})
+		seam.MatchLimitRequest{Group: a.Group, Term: status.Term, Last: status.Last()})
 	return err == nil && bound != nil && bound.Index < status.Commit
 }
 

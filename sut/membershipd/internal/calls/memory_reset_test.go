@@ -61,7 +61,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.holds(name, 2, 2)
 			members := c.outlive(name, "")
 			learner := members[0]
-			c.check(learner.Empty(0))
+			c.check(learner.RemoveAllMessages(0))
 			c.locked(learner.Node, func(fields reflect.Value) {
 				removePeer(fields.Addr().UnsafePointer(), learner.Node.ID())
 				for _, name := range []string{"commit", "processed", "applied"} {
@@ -82,7 +82,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 
 // keptAside checks the first node's files of a stream. Each letter ends the subject of a message.
 func (c *cluster) keptAside(stream, letters string) {
-	if off(workaround.MemoryAfresh) {
+	if off(workaround.ResetMemoryReplica) {
 		return
 	}
 	paths, err := filepath.Glob(filepath.Join(c.options[0].StoreDir, "diverged", "*", "BUS", stream, "messages.jsonl"))
@@ -102,7 +102,7 @@ func (c *cluster) keptAside(stream, letters string) {
 // outlive makes observers of the members of a group, and empties all but the first.
 func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 	for _, srv := range c.servers {
-		js := seam.OpenJetStream(srv)
+		js := seam.JetStreamOf(srv)
 		var m seam.Member
 		c.until("the member has applied entries", func() bool {
 			for _, a := range js.Assets() {
@@ -125,10 +125,10 @@ func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 			c.check(err)
 			*term++
 		})
-		raft := seam.OpenRaft(c.servers[i+1])
+		raft := seam.RaftOf(c.servers[i+1])
 		c.until("the member is empty", func() bool {
 			s, _ := raft.Status(m.Node)
-			done, err := raft.StartAfresh(m, s)
+			done, err := raft.ResetFollower(m, s)
 			c.check(err)
 			return done
 		})

@@ -242,7 +242,7 @@ func (b *bucket) awaitLeader(former *server.Server) (leader *server.Server) {
 		return m.Node() == nil || !m.Node().Leaderless()
 	})
 	probe := &nats.Msg{Subject: "$O." + b.name + ".probe", Header: nats.Header{server.JSExpectedStream: {"another"}}}
-	servertest.Ask(b, "the leader answers", func(ctx context.Context) bool {
+	servertest.RetryUntil(b, "the leader answers", func(ctx context.Context) bool {
 		_, err := b.js.Conn().RequestMsgWithContext(ctx, probe)
 		return err == nil
 	})
@@ -334,7 +334,7 @@ func (b *bucket) refuses(publish *nats.Subscription) {
 // has waits for all replicas, because any of them may serve the download.
 func (b *bucket) has(object, want string) {
 	b.Helper()
-	leader, _ := seam.MachineOf(b.awaitLeader(nil), "BUS", b.stream)
+	leader, _ := seam.FindStream(b.awaitLeader(nil), "BUS", b.stream)
 	state := leader.Store().State()
 	b.holds(b.stream, state.Msgs, state.LastSeq)
 	if got, err := b.store.GetString(b.Context(), object); err != nil || got != want {

@@ -59,8 +59,8 @@ func (s *stream) fixPacedState(c seam.Ledger) {
 
 // lowerFloor moves the leader's ack floor back below its first pending message.
 func (s *stream) lowerFloor(c seam.Ledger) {
-	s.workarounds.CountIf(*c.Floor() >= c.FirstPending(), workaround.PacedSkip)
-	c.LowerFloor()
+	s.workarounds.CountIf(*c.AckFloor() >= c.FirstPending(), workaround.PacedSkip)
+	c.LowerAckFloor()
 }
 
 // reapplyAcks acks again each message that a client acked while its redelivery was being delayed. The
@@ -76,6 +76,6 @@ func (s *stream) reapplyAcks(c seam.Ledger) {
 			continue
 		}
 		s.workarounds.Count(workaround.PacedSkip)
-		c.Ack(c.Forget(seq).ConsumerSeq, seq) // also clears the redelivery count in the stores
+		c.AckOnAllReplicas(c.DropPending(seq).ConsumerSeq, seq) // also clears the redelivery count in the stores
 	}
 }

@@ -51,7 +51,7 @@ func (m *assignmentMonitor) subscribe() error {
 	return errors.Join(serve(m.sys, reportSubject+m.self, m.reportReplica),
 		serve(m.sys, amendSubject+m.self, m.handleAmendment),
 		serve(m.sys, leftSubject+m.self, m.hasLeft), serve(m.sys, logSubject+m.self, m.endOfLog),
-		serve(m.sys, boundSubject+m.self, m.raft.Bound), serve(m.sys, progressSubject+m.self, m.localProgress))
+		serve(m.sys, boundSubject+m.self, m.raft.MatchLimit), serve(m.sys, progressSubject+m.self, m.localProgress))
 }
 
 // collectReports returns the reports of the stream's replicas that respond, including the local replica.
@@ -68,7 +68,7 @@ func (m *assignmentMonitor) collectReports(ctx context.Context, a seam.Asset) (r
 // the stopped Raft group from the assignment, so that the next assignment can start the replica.
 func (m *assignmentMonitor) reportReplica(name streamName) (r replicaReport) {
 	runs := m.streamFor(name) != nil
-	m.js.With(name.Account, name.Stream, func(a seam.Assignment) {
+	m.js.WithAssignment(name.Account, name.Stream, func(a seam.Assignment) {
 		r.Failed = a.Err != nil
 		if !runs {
 			a.ForgetStoppedGroup()
@@ -117,7 +117,7 @@ func (m *assignmentMonitor) handleAmendment(change amendment) (proposed bool) {
 	if meta == nil || !m.srv.JetStreamIsLeader() {
 		return false
 	}
-	m.js.With(change.Account, change.Stream, func(a seam.Assignment) {
+	m.js.WithAssignment(change.Account, change.Stream, func(a seam.Assignment) {
 		if change.appliesTo(a) {
 			proposed = change.propose(meta, a) == nil
 		}

@@ -40,7 +40,7 @@ func (s *stream) recountAfterElection(c seam.Ledger) {
 func (s *stream) countBetweenWrites(c seam.Ledger) {
 	s.isolation.RLock()
 	defer s.isolation.RUnlock()
-	c.Locked(func(c seam.Ledger) {
+	c.WithLock(func(c seam.Ledger) {
 		if l := s.leaderOf(c); l != nil && !l.countedBetweenWrites {
 			l.countedBetweenWrites = l.count(s)
 		}
@@ -63,9 +63,9 @@ func (l *consumerLeader) recountIfDue(s *stream) {
 // count recomputes num_pending from the stream's store. It returns false, and changes nothing, while a
 // last_per_subject consumer is still delivering its initial messages.
 func (l *consumerLeader) count(s *stream) bool {
-	before := l.Undelivered()
-	counted := l.Recount()
-	s.workarounds.CountIf(l.Undelivered() != before, workaround.PendingCount)
+	before := l.NumPending()
+	counted := l.RecountPending()
+	s.workarounds.CountIf(l.NumPending() != before, workaround.PendingCount)
 	return counted
 }
 
@@ -86,13 +86,13 @@ func (s *stream) sampleIdle() bool {
 // a consumer, it builds a skip list with the last sequence of each subject. At every listed message
 // that has been removed since, the server would stall until the next publish or pull request.
 func (l *consumerLeader) skipRemoved(s *stream) {
-	l.PassListed(func(seq uint64) bool {
+	l.TrimSkipList(func(seq uint64) bool {
 		_, err := s.store.LoadMsg(seq, nil)
-		s.workarounds.CountIf(seam.IsAbsent(err), workaround.ListedRemoved)
+		s.workarounds.CountIf(seam.IsAbsent(err), workaround.TrimSkipList)
 		return seam.IsAbsent(err)
 	})
-	if l.hadSkipList || l.Listing() { // the server also stalls after the last listed message
+	if l.hadSkipList || l.HasSkipList() { // the server also stalls after the last listed message
 		l.Wake()
 	}
-	l.hadSkipList = l.Listing()
+	l.hadSkipList = l.HasSkipList()
 }

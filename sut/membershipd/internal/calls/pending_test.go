@@ -113,7 +113,7 @@ func purgeListed(c *cluster, name string) {
 	c.holds(name, 1, 9)
 	sub, err := c.js.Conn().SubscribeSync(name)
 	c.check(err)
-	msg, err := sub.NextMsg(servertest.Patience)
+	msg, err := sub.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 9 {
 		c.Errorf("the consumer delivers %+v (%v)", meta, err)

@@ -22,9 +22,9 @@ func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 	}
 	other, leader := others[0], others[1]
 	preferredOn := func(srv *server.Server, name string) (preferred string) {
-		js := seam.OpenAssigner(srv)
+		js := seam.AssignerOf(srv)
 		c.until(srv.Name()+" has the assignment", func() (has bool) {
-			js.With("BUS", name, func(a seam.Assignment) { has, preferred = true, a.Preferred })
+			js.WithAssignment("BUS", name, func(a seam.Assignment) { has, preferred = true, a.Preferred })
 			return has
 		})
 		return preferred

@@ -26,8 +26,8 @@ func (s *stream) clearStaleRedeliveries(c seam.Ledger) {
 	for seq, redeliveries := range state.Redelivered {
 		reachedMaxDeliver := config.MaxDeliver > 0 && redeliveries >= uint64(config.MaxDeliver)
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !reachedMaxDeliver {
-			s.workarounds.Count(workaround.RedeliveredStays)
-			c.AckHere(0, seq)
+			s.workarounds.Count(workaround.StaleRedeliveryCount)
+			c.AckLocally(0, seq)
 		}
 	}
 }

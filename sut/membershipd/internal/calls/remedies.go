@@ -88,7 +88,7 @@ func (f failure) deleteUnlessUsed(ctx context.Context) error {
 // detachLog makes the server apply the Raft log again. A new assignment has that effect only if the
 // old Raft node was detached first.
 func (f failure) detachLog(ctx context.Context) error {
-	f.monitor.js.Detach(f.asset)
+	f.monitor.js.DetachRaftNode(f.asset)
 	return f.assignAgain(ctx)
 }
 

@@ -31,7 +31,7 @@ func resetParked(c *cluster, name, more string) {
 	c.check(c.consumer(name, "c", `,"ack_policy":"flow_control","deliver_subject":"`+name+`"`))
 	ack := func(delivery, seq string) {
 		c.until("flow control asks", func() bool {
-			msg, err := sub.NextMsg(servertest.Patience)
+			msg, err := sub.NextMsg(servertest.WaitTimeout)
 			c.check(err)
 			if msg.Header.Get("Status") == "" || msg.Reply == "" {
 				return false
@@ -72,11 +72,11 @@ func resetPostponed(c *cluster, name string) {
 	c.everyNodeKnows(answers.Subject)
 	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.RESET."+name+".c", answers.Subject, nil))
 	c.leads(name, "has the reset", func(l reflect.Value) bool { return l.FieldByName("rsm").Len() > 0 })
-	leader.Locked(func(l seam.Ledger) {
-		l.Postpone(3, 3, l.Pending()[3].Timestamp)
+	leader.WithLock(func(l seam.Ledger) {
+		l.SetAckWaitStart(3, 3, l.Pending()[3].Timestamp)
 		resume()
 	})
-	_, err = answers.NextMsg(servertest.Patience)
+	_, err = answers.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	c.next(name)
 	c.pending(name, 2)
@@ -95,7 +95,7 @@ func (c *cluster) stopProposing(name string) (leader seam.Ledger, resume func())
 		return true
 	})
 	c.everywhere(name, "has the consumer", func(m seam.Machine) bool {
-		ledgers := m.Ledgers()
+		ledgers := m.Consumers()
 		ledgers.All(func(l seam.Ledger) {
 			if l.Term() != 0 {
 				leader = l

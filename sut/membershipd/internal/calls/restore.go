@@ -44,7 +44,7 @@ func (g *Guard) markRestore(name streamName) {
 // raftNodeOf returns the local Raft node of a stream's assignment, or nil. The stream itself need not exist yet.
 func (g *Guard) raftNodeOf(name streamName) (node server.RaftNode) {
 	if js := g.assignments(); js != nil {
-		js.With(name.Account, name.Stream, func(a seam.Assignment) { node = a.Node() })
+		js.WithAssignment(name.Account, name.Stream, func(a seam.Assignment) { node = a.Node() })
 	}
 	return node
 }
@@ -76,12 +76,12 @@ func (g *Guard) completeRestore(name streamName) {
 // withholdRestoreResponse takes over the response that ends a restore, and reports whether answer is
 // one. The response to a stream creation has the same type, but is sent from the system account, and
 // so does not match.
-func (g *Guard) withholdRestoreResponse(answer seam.Answer) bool {
+func (g *Guard) withholdRestoreResponse(answer seam.APIResponse) bool {
 	var info struct{ Config struct{ Name string } }
 	_ = json.Unmarshal([]byte(answer.Body), &info) // after an error the name is empty, and matches no restore
 	send, isRestore := g.restoreResponders.LoadAndDelete(streamName{answer.Account.Name, info.Config.Name})
 	if isRestore {
-		go send.(func(seam.Answer))(answer)
+		go send.(func(seam.APIResponse))(answer)
 	}
 	return isRestore
 }

@@ -35,7 +35,7 @@ func (r receivedRestore) watchCatchUps(ctx context.Context) {
 		return
 	}
 	var subject string
-	js.With(r.name.Account, r.name.Stream, func(a seam.Assignment) { subject = a.CatchUpSubject() })
+	js.WithAssignment(r.name.Account, r.name.Stream, func(a seam.Assignment) { subject = a.CatchUpSubject() })
 	var seenPeers sync.Map
 	sub, err := sys.Subscribe(subject, func(msg *nats.Msg) {
 		var request catchUpRequest

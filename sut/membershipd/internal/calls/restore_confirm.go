@@ -74,7 +74,7 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		r.index, _, _ = node.Progress()
 		r.watchCatchUps(catchUpCtx)
 	}
-	g.restoreResponders.Store(name, func(answer seam.Answer) {
+	g.restoreResponders.Store(name, func(answer seam.APIResponse) {
 		defer stop()
 		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitReplicas} {
 			if err == nil {
@@ -87,7 +87,7 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		}
 		_ = answer.Send(g.srv) // fails only if the server is shutting down
 	})
-	seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
+	seam.WithholdResponses(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
 }
 
 // saveConsumers writes the state of every consumer to its store now. The server would do so only
@@ -145,7 +145,7 @@ func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
 	c := replicaProgress{Assignments: m.js.Meta().Processed, Copying: true}
 	if s := m.streamFor(name); s != nil && s.opened.Load() {
 		c.LastSeq = s.state().LastSeq
-		c.Copying = m.js.Replica(seam.Asset{Account: name.Account, Stream: name.Stream}).Copying
+		c.Copying = m.js.Replica(seam.Asset{Account: name.Account, Stream: name.Stream}).InStreamCatchUp
 	}
 	return c
 }

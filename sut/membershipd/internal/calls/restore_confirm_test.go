@@ -24,7 +24,7 @@ func TestARestoreSucceedsOnceItIsDurable(t *testing.T) {
 			c.restore(name, more, c.saveAndDelete(name))
 			complete := 0
 			for _, srv := range c.servers {
-				m, has := seam.MachineOf(srv, "BUS", name)
+				m, has := seam.FindStream(srv, "BUS", name)
 				has = has && m.Store().State().Msgs == 2 && m.Store().State().Consumers >= consumers
 				for i := range consumers {
 					has = has && !m.Unassigned(fmt.Sprint("c", i))
@@ -61,7 +61,7 @@ func TestADroppedCatchUpOfARestoreIsRepeated(t *testing.T) {
 	c.check(servertest.Flush(sys))
 	seen := map[string]bool{}
 	for n, _, _ := requests.Pending(); n > 0; n-- { // a follower's own retry has another reply subject
-		msg, err := requests.NextMsg(servertest.Patience)
+		msg, err := requests.NextMsg(servertest.WaitTimeout)
 		c.check(err)
 		if seen[msg.Reply] {
 			return

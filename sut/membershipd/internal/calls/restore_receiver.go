@@ -67,7 +67,7 @@ func (g *Guard) stopAwaitingRestore(group string) {
 // which the server ignores. A meta leader that has no replica of a restored stream copies the restore
 // into the next assignment, for example when it replaces a peer.
 func (m *assignmentMonitor) awaitsRestoreAgain(a seam.Asset) (restores bool) {
-	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { restores = now.Restores() })
+	m.js.WithAssignment(a.Account, a.Stream, func(now seam.Assignment) { restores = now.RestorePending() })
 	return restores && m.js.Replica(a).Running
 }
 

@@ -28,9 +28,9 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 	}
 	var receiver *server.Server
 	for _, srv := range c.servers {
-		js := seam.OpenAssigner(srv)
+		js := seam.AssignerOf(srv)
 		c.until("the node has the assignment", func() (has bool) {
-			js.With("BUS", name, func(a seam.Assignment) {
+			js.WithAssignment("BUS", name, func(a seam.Assignment) {
 				has = true
 				if slices.Contains(a.Peers, srv.NodeName()) {
 					receiver = srv
@@ -138,7 +138,7 @@ func missRestore(t *testing.T, beforeApply func(member server.RaftNode)) {
 	node.SetScaleUp(false)
 	c.check(node.CampaignImmediately())
 	c.publish(name, "a")
-	m, _ := seam.MachineOf(other, "BUS", name)
+	m, _ := seam.FindStream(other, "BUS", name)
 	c.check(node.SendSnapshot(node.Term(), m.State())) // without a stream, the server panics at it
 	c.beforeApply.Store(assigned.Group+receiver.Name(), beforeApply)
 	meta.ResumeApply()
@@ -165,7 +165,7 @@ func TestAPeerIsReplacedJustAfterARestore(t *testing.T) {
 	c.check(c.api("STREAM.PEER.REMOVE."+name, fmt.Sprintf(`{"peer":%q}`, removed.Name())))
 	c.until("the third node has a replica", func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			_, has := seam.MachineOf(srv, "BUS", name)
+			_, has := seam.FindStream(srv, "BUS", name)
 			return has == (srv == removed)
 		})
 	})

@@ -33,7 +33,7 @@ func (s *stream) startSources() {
 	go func() { // the server starts its timer only after this hook returns
 		ctx, cancel := context.WithTimeout(context.Background(), maxSourceDelay)
 		defer cancel()
-		s.workarounds.CountIf(await.Until(ctx, sourceTimerPoll, delay.End), workaround.SourceTwice)
+		s.workarounds.CountIf(await.Until(ctx, sourceTimerPoll, delay.FireNow), workaround.SourceDuplicates)
 	}()
 }
 

@@ -35,7 +35,7 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 		})
 		return leader >= 0
 	})
-	m, _ := seam.MachineOf(c.servers[leader], "BUS", name)
+	m, _ := seam.FindStream(c.servers[leader], "BUS", name)
 	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
 	streams, _ := js.Type.Elem().FieldByName("streams")
 	fields := reflect.NewAt(streams.Type.Elem().Elem(), reflect.ValueOf(m).Field(0).UnsafePointer()).Elem()

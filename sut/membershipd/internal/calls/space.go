@@ -103,7 +103,7 @@ func isRemoval(header []byte) bool {
 func (a *admission) chargeStream(c *seam.Call, name string) error {
 	var config server.StreamConfig
 	var exists bool
-	a.js.With(c.Account.Name, name, func(seam.Assignment) { exists = true })
+	a.js.WithAssignment(c.Account.Name, name, func(seam.Assignment) { exists = true })
 	if exists || json.Unmarshal(c.Body, &config) != nil || config.Storage == server.MemoryStorage {
 		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
@@ -146,7 +146,7 @@ func (a *admission) chargeConsumer(c *seam.Call, stream string) error {
 	var request server.CreateConsumerRequest
 	var onDisk bool
 	var peers []string
-	a.js.With(c.Account.Name, stream, func(s seam.Assignment) {
+	a.js.WithAssignment(c.Account.Name, stream, func(s seam.Assignment) {
 		onDisk, peers = s.Config.Storage == server.FileStorage, s.Peers
 	})
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {

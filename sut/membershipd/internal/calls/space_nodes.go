@@ -22,7 +22,7 @@ func nodesOf(js *seam.Assigner, peers []string) (nodes space.Nodes) {
 func (g *Guard) cacheNodes(name streamName) {
 	if js, s := g.assignments(), g.streamFor(name); js != nil && s != nil {
 		var peers []string
-		js.With(name.Account, name.Stream, func(a seam.Assignment) { peers = a.Peers })
+		js.WithAssignment(name.Account, name.Stream, func(a seam.Assignment) { peers = a.Peers })
 		s.nodes.Store(new(nodesOf(js, peers)))
 	}
 }

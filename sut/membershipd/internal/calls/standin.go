@@ -46,7 +46,7 @@ func (g *Guard) needsStandIn(a seam.Asset) bool {
 // so for all consumers that need a stand-in.
 func (g *Guard) syncStandIns(name streamName, consumers ...string) {
 	js := g.assignments()
-	replica, exists := seam.MachineOf(g.srv, name.Account, name.Stream)
+	replica, exists := seam.FindStream(g.srv, name.Account, name.Stream)
 	if !g.workarounds.On(workaround.InterestMoved) || js == nil || !exists ||
 		replica.Config().Retention != server.InterestPolicy {
 		return
@@ -90,8 +90,8 @@ func (s *stream) releaseDelivered(consumer string) {
 	}
 	var ledger *seam.Ledger
 	var delivered uint64
-	s.ledgers.Named(consumer, func(c seam.Ledger) {
-		c.LowerFloor() // from now on, only the ack floor protects the pending messages
+	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
+		c.LowerAckFloor() // from now on, only the ack floor protects the pending messages
 		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
 			ledger, delivered = &c, stored.Delivered.Stream
 		}

@@ -59,7 +59,7 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.createWithTwoMessages(name, onlyA+`,"replay_policy":"original","ack_wait":3600000000000`)
 			c.next(name)
 			second, _ := c.next(name)
-			c.check(second.AckSync(nats.AckWait(servertest.Patience)))
+			c.check(second.AckSync(nats.AckWait(servertest.WaitTimeout)))
 			c.holds(name, 1, 2) // so the stand-ins have given up both, and only the consumer keeps the first
 			c.shrinkWithoutRemovals(name)
 		},
@@ -77,7 +77,7 @@ func (c *cluster) createWithTwoMessages(name, consumer string) {
 // shrinkWithoutRemovals watches all replicas, because any may lead until it has left.
 func (c *cluster) shrinkWithoutRemovals(name string) {
 	for _, srv := range c.servers {
-		m, _ := seam.MachineOf(srv, "BUS", name)
+		m, _ := seam.FindStream(srv, "BUS", name)
 		seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
 			if hosts(srv, name) {
 				c.Errorf("%s has removed messages (sequence %d)", srv.Name(), seq)
@@ -122,15 +122,15 @@ func TestAnInterestStreamKeepsMessagesForAConsumerThatCannotStart(t *testing.T) 
 }
 
 func hosts(srv *server.Server, stream string) bool {
-	_, has := seam.MachineOf(srv, "BUS", stream)
+	_, has := seam.FindStream(srv, "BUS", stream)
 	return has
 }
 
 func (c *cluster) consumerReplicas(stream string) (n int) {
 	for _, srv := range c.servers {
-		if m, ok := seam.MachineOf(srv, "BUS", stream); ok {
-			ledgers := m.Ledgers()
-			ledgers.Named("c", func(seam.Ledger) { n++ })
+		if m, ok := seam.FindStream(srv, "BUS", stream); ok {
+			ledgers := m.Consumers()
+			ledgers.WithConsumer("c", func(seam.Ledger) { n++ })
 		}
 	}
 	return n
@@ -145,7 +145,7 @@ func (c *cluster) editSoon(name, more string) {
 func (c *cluster) move(stream string) *server.Server {
 	old := c.servers[slices.IndexFunc(c.servers, func(srv *server.Server) bool { return hosts(srv, stream) })]
 	msg, err := c.connect(old, "SYS").Request(fmt.Sprintf(server.JSApiServerStreamMoveT, "BUS", stream),
-		fmt.Appendf(nil, `{"server":%q}`, old.Name()), servertest.Patience)
+		fmt.Appendf(nil, `{"server":%q}`, old.Name()), servertest.WaitTimeout)
 	c.check(err)
 	var answer server.ApiResponse
 	c.check(json.Unmarshal(msg.Data, &answer))
@@ -164,7 +164,7 @@ func (c *cluster) publishUntil(stream string, done func() bool) {
 	})
 	c.holds(stream, pairs, 2*pairs)
 	first, _ := c.next(stream)
-	c.check(first.AckSync(nats.AckWait(servertest.Patience)))
+	c.check(first.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.holds(stream, pairs-1, 2*pairs)
 }
 
@@ -183,17 +183,17 @@ func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
 	c.check(err)
 	c.everyNodeKnows(paced.Subject)
 	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+name+".c", paced.Subject, []byte("2")))
-	first, err := paced.NextMsg(servertest.Patience)
+	first, err := paced.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	c.leads(name, "holds the second message", func(consumer reflect.Value) bool {
 		return consumer.FieldByName("sseq").Uint() == 3
 	})
 	for range 2 {
-		msg, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".quick", nil, servertest.Patience)
+		msg, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".quick", nil, servertest.WaitTimeout)
 		c.check(err)
-		c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
+		c.check(msg.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	}
-	c.check(first.AckSync(nats.AckWait(servertest.Patience)))
+	c.check(first.AckSync(nats.AckWait(servertest.WaitTimeout)))
 	c.holds(name, 1, 2)
 	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
 	c.holds(name, 0, 2)
@@ -206,8 +206,8 @@ func TestAnInterestStreamKeepsMessagesAfterAFilterIsRemoved(t *testing.T) {
 			edit := func(filter string) {
 				c.check(c.consumer(name, "c", filter))
 				c.everywhere(name, "has the edit", func(m seam.Machine) (ok bool) {
-					ledgers := m.Ledgers()
-					ledgers.Named("c", func(l seam.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
+					ledgers := m.Consumers()
+					ledgers.WithConsumer("c", func(l seam.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
 					return ok
 				})
 			}

@@ -32,9 +32,9 @@ func (g *Guard) selectStart(e seam.Event) {
 // setEphemeralStart corrects the start of an ephemeral consumer with one replica, by passing its first
 // sequence to setStart. The server logs no election for such a consumer, so selectStart never runs for
 // it.
-func (s *stream) setEphemeralStart(c seam.NewConsumer, setStart func(first uint64)) {
+func (s *stream) setEphemeralStart(c seam.ConsumerEntry, setStart func(first uint64)) {
 	var exists bool
-	s.ledgers.Named(c.Name, func(seam.Ledger) { exists = true })
+	s.ledgers.WithConsumer(c.Name, func(seam.Ledger) { exists = true })
 	if first := s.seqAtTime(*c.Config.OptStartTime); first > 0 && !exists {
 		s.workarounds.Count(workaround.ConsumerStart)
 		setStart(first)

@@ -52,7 +52,7 @@ func TestEphemeralConsumersBeginAtTheirStartTime(t *testing.T) {
 			c.check(err)
 			c.everyNodeKnows(name)
 			c.ephemeral(name, c.straddled(name, ""), `,"deliver_subject":"pushed"`)
-			msg, err := sub.NextMsg(servertest.Patience)
+			msg, err := sub.NextMsg(servertest.WaitTimeout)
 			c.check(err)
 			if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 2 || meta.NumPending != 2 {
 				c.Errorf("the consumer begins with %+v (%v)", meta, err)

@@ -27,12 +27,12 @@ type stream struct {
 	once          sync.Once   // runs open
 	opened        atomic.Bool // open has succeeded, and has set store and the fields up to isolation
 	store         server.StreamStore
-	blocks        *seam.Blocks    // nil for memory storage
-	bucket        *objects.Bucket // nil unless the stream is a guarded object store
-	ledgers       seam.Ledgers    // the stream's local consumers
-	dedupeTimer   *seam.IDTimer   // expires IDs from the duplicate window
-	isolation     *sync.RWMutex   // held by the server during each publish, deletion and purge
-	leaders       sync.Map        // seam.Ledger -> *consumerLeader
+	blocks        *seam.Blocks     // nil for memory storage
+	bucket        *objects.Bucket  // nil unless the stream is a guarded object store
+	ledgers       seam.ConsumerSet // the stream's local consumers
+	dedupeTimer   *seam.IDTimer    // expires IDs from the duplicate window
+	isolation     *sync.RWMutex    // held by the server during each publish, deletion and purge
+	leaders       sync.Map         // seam.Ledger -> *consumerLeader
 	standIns      standIns
 	resubscribeMu sync.Mutex // serializes resubscribe
 
@@ -49,12 +49,12 @@ type stream struct {
 // open installs the per-stream workarounds. It leaves s.opened false if the replica has no store.
 func (s *stream) open() {
 	s.store = s.replica.Store()
-	s.ledgers = s.replica.Ledgers()
+	s.ledgers = s.replica.Consumers()
 	if s.store == nil {
 		return
 	}
 	s.dedupeTimer = s.replica.IDTimer()
-	s.isolation = s.replica.Isolation()
+	s.isolation = s.replica.IsolationLock()
 	s.blocks = s.replica.Blocks()
 	// Turn the server's interest check off until checkInterest has seen whether a consumer has max_deliver.
 	if s.replica.Config().Retention == server.InterestPolicy && s.workarounds.On(workaround.InterestFailedJobs) {
@@ -69,7 +69,7 @@ func (s *stream) open() {
 			// After truncating the store, the server looks up the start of the duplicate window by time.
 			s.fixBlockTimes()
 		}
-		s.ledgers.Each(subject, func(c seam.Ledger) { s.handleRemoval(c, seq) })
+		s.ledgers.EachAcking(subject, func(c seam.Ledger) { s.handleRemoval(c, seq) })
 	})
 }
 
@@ -82,7 +82,7 @@ func (s *stream) state() (state server.StreamState) {
 // search for a start time skip messages (workaround BlockTimes).
 func (s *stream) fixBlockTimes() {
 	if s.blocks != nil && s.workarounds.On(workaround.BlockTimes) {
-		s.workarounds.CountIf(s.blocks.OrderTimes(), workaround.BlockTimes)
+		s.workarounds.CountIf(s.blocks.FixEmptyBlockTimes(), workaround.BlockTimes)
 	}
 }
 
@@ -103,7 +103,7 @@ func (s *stream) tick(keepIDsFor func() time.Duration) {
 	var unsignaled []string
 	var uncounted []seam.Ledger
 	s.ledgers.All(func(c seam.Ledger) {
-		if len(c.Signals()) == 0 {
+		if len(c.SignalFilters()) == 0 {
 			unsignaled = append(unsignaled, c.Name())
 		}
 		if l := s.leaderOf(c); l != nil {
@@ -130,7 +130,7 @@ func (s *stream) tick(keepIDsFor func() time.Duration) {
 	// Drop the state of consumers that this node no longer leads.
 	for key, l := range s.leaders.Range {
 		var leads bool
-		key.(seam.Ledger).Locked(func(c seam.Ledger) { leads = c.Term() != 0 })
+		key.(seam.Ledger).WithLock(func(c seam.Ledger) { leads = c.Term() != 0 })
 		if !leads {
 			s.leaders.CompareAndDelete(key, l)
 		}

@@ -35,18 +35,18 @@ func (s *stream) orderTimers() {
 	if !s.workarounds.On(workaround.TimerOrder) {
 		return
 	}
-	writes := s.replica.Writes()
-	s.replica.OnTimers(func(t seam.Timers, m seam.Timed) {
+	writes := s.replica.WriteLock()
+	s.replica.OnTimerMessages(func(t seam.TimerPublisher, m seam.TimerMessage) {
 		// If the subject transform would move a marker to another subject, the marker would empty the
 		// wrong subject. Expire the message without a marker.
-		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
+		if m.ScheduleSeq == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			s.expireLast(t, m.Subject)
 			return
 		}
 		// A full stream with "discard: new" rejects its own markers. The server ignores that error, so
 		// nothing would ever expire. Remove the expired message first, and retry the marker.
 		err := s.fireInOrder(writes, t, m, 0)
-		if m.Schedule == 0 && (errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)) {
+		if m.ScheduleSeq == 0 && (errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)) {
 			_ = s.fireInOrder(writes, t, m, s.expireLast(t, m.Subject))
 		}
 	})
@@ -54,7 +54,7 @@ func (s *stream) orderTimers() {
 
 // expireLast starts removing the last message on a subject if that message has expired. It returns the
 // message's sequence, or 0 if it removes nothing.
-func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
+func (s *stream) expireLast(t seam.TimerPublisher, subject string) uint64 {
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
@@ -67,7 +67,7 @@ func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
 // fireInOrder publishes a timer message or drops it as superseded. It retries until that is decided,
 // or until this replica no longer leads. If removing is not 0, it first waits for the removal of that
 // sequence to make room.
-func (s *stream) fireInOrder(writes sync.Locker, t seam.Timers, m seam.Timed, removing uint64) error {
+func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removing uint64) error {
 	for poll := time.Tick(commitPoll); t.Leads(); <-poll {
 		if decided, err := s.tryFire(writes, t, m, removing); decided {
 			return err
@@ -78,7 +78,7 @@ func (s *stream) fireInOrder(writes sync.Locker, t seam.Timers, m seam.Timed, re
 
 // tryFire makes one attempt for fireInOrder. It returns false if a write to the subject is proposed
 // but not yet applied, so that it is not known whether the timer message is superseded.
-func (s *stream) tryFire(writes sync.Locker, t seam.Timers, m seam.Timed, removing uint64) (bool, error) {
+func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removing uint64) (bool, error) {
 	subject := cmp.Or(seam.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
 	defer writes.Unlock()
@@ -87,7 +87,7 @@ func (s *stream) tryFire(writes sync.Locker, t seam.Timers, m seam.Timed, removi
 	}
 	node := s.replica.Node()
 	// Check this before reading the store. In the other order, a write applied in between would be missed by both.
-	undecided := node != nil && t.InFlight(subject) && !seam.Drained(node)
+	undecided := node != nil && t.InFlight(subject) && !seam.ProposalsApplied(node)
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	switch {
 	case errors.Is(err, server.ErrStoreClosed):
@@ -116,14 +116,14 @@ func (s *stream) awaitRemoval(seq uint64) {
 
 // supersedes reports whether last, the last message on the subject that m would empty, must be kept,
 // so that m has to be dropped.
-func (s *stream) supersedes(last *seam.Message, m seam.Timed) bool {
+func (s *stream) supersedes(last *seam.Message, m seam.TimerMessage) bool {
 	switch {
 	case last == nil:
 		return false
-	case m.Schedule == 0:
+	case m.ScheduleSeq == 0:
 		return !last.Expired(new(s.replica.Config()), time.Now())
 	}
-	return last.Seq > m.Schedule && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
+	return last.Seq > m.ScheduleSeq && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
 }
 
 // storedSubject returns the subject under which a stream with the given subject transform stores a message.

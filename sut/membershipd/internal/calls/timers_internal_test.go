@@ -27,9 +27,9 @@ func TestAMarkerRemovesNoUnreadableMessage(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}); err != nil {
 		t.Fatal(err)
 	}
-	replica, _ := seam.MachineOf(srv, "$G", "S")
+	replica, _ := seam.FindStream(srv, "$G", "S")
 	s := &stream{replica: replica, store: unreadable{}, log: slog.New(slog.DiscardHandler)}
-	_, err := s.tryFire(new(sync.Mutex), seam.Timers{}, seam.Timed{Subject: "S"}, 0)
+	_, err := s.tryFire(new(sync.Mutex), seam.TimerPublisher{}, seam.TimerMessage{Subject: "S"}, 0)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v, want the error of the store", err)
 	}

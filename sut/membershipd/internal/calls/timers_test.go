@@ -20,7 +20,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 	var once sync.Once
 	done := make(chan struct{})
 	for _, srv := range c.servers {
-		m, ok := seam.MachineOf(srv, "BUS", stream)
+		m, ok := seam.FindStream(srv, "BUS", stream)
 		if !ok || !srv.JetStreamIsStreamLeader("BUS", stream) {
 			continue
 		}
@@ -28,7 +28,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 		c.check(err)
 		own := reflect.ValueOf(*handler)
 		proposed := func() bool {
-			return m.Store().State().LastSeq > 1 || m.Node() != nil && !seam.Drained(m.Node())
+			return m.Store().State().LastSeq > 1 || m.Node() != nil && !seam.ProposalsApplied(m.Node())
 		}
 		m.Store().RegisterProcessJetStreamMsg(reflect.MakeFunc(own.Type(), func(in []reflect.Value) []reflect.Value {
 			once.Do(func() {
@@ -56,7 +56,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 func (c *cluster) write(subject string, h nats.Header) {
 	c.Helper()
 	c.everyNodeKnows(subject)
-	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, servertest.Patience)
+	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, servertest.WaitTimeout)
 	c.check(err)
 }
 

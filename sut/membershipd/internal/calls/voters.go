@@ -151,7 +151,7 @@ func (m *assignmentMonitor) admitJoiningPeer(ctx context.Context, a seam.Asset) 
 	if !status.Joining || status.LastIndex == 0 || !m.workarounds.On(workaround.StrayVoters) {
 		return
 	}
-	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.Admit(node, status) {
+	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.AllowCampaign(node, status) {
 		m.workarounds.Count(workaround.StrayVoters)
 		m.log.Warn("letting a joining Raft peer campaign: it has the newest log and there is no leader",
 			"account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)

@@ -140,7 +140,7 @@ func TestNewMembersElectALeader(t *testing.T) {
 // dismissLeader makes observers of all members of a stream's group, and returns them.
 func (c *cluster) dismissLeader(name string) (nodes []server.RaftNode) {
 	for _, srv := range c.servers {
-		m, _ := seam.MachineOf(srv, "BUS", name)
+		m, _ := seam.FindStream(srv, "BUS", name)
 		nodes = append(nodes, m.Group())
 		m.Group().SetObserver(true)
 	}

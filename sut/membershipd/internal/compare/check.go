@@ -115,14 +115,14 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	if len(seqs) > 0 && previous == nil {
 		// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
 		if r.stream == nil {
-			c.Probation.Compared(r.Machine(), time.Now(), probation.Pending)
+			c.Probation.Compared(r.StreamReplica(), time.Now(), probation.Pending)
 		}
 		end := rd.surveys[rd.self].End
 		await.Sleep(ctx, confirmDelay)
 		if rd, err = c.runRound(ctx, r, seqs.Sample(), false); err != nil {
 			return nil, err
 		}
-		seqs = seqs.Within(rd.outvoted(rd.self))
+		seqs = seqs.Intersect(rd.outvoted(rd.self))
 		// At each roll-up, a consumer's leader stores its deliveries ahead of its log, so its end can differ briefly
 		// and repeatedly. A difference in the ends is confirmed only if the local end has not moved.
 		if r.stream != nil && rd.surveys[rd.self].End != end {
@@ -137,7 +137,7 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 		case len(jobs) > 0:
 			c.setFinding(r, &finding{location: describeRange(jobs), ambiguity: awaitingReplica,
 				status: r.resolveHint(awaitingReplica)})
-		case previous != nil && previous.fenced && !r.replaced && len(rd.unproven.Within(suspected)) > 0:
+		case previous != nil && previous.fenced && !r.replaced && len(rd.unproven.Intersect(suspected)) > 0:
 			// Keep the fence. The difference is still there, and counts again once the migration has ended.
 		default:
 			c.clearFinding(r, rd, suspected)
@@ -224,10 +224,10 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	if !rd.decided() && len(rd.disputes) == 0 {
 		return
 	}
-	record := c.Absences(r.Machine())
-	err := errors.Join(c.dropLeftovers(r, rd), record.Settle(rd.settled))
+	record := c.Absences(r.StreamReplica())
+	err := errors.Join(c.dropLeftovers(r, rd), record.MarkRemoved(rd.settled))
 	if r.stream == nil {
-		err = errors.Join(err, record.NoteAgreement())
+		err = errors.Join(err, record.SaveAgreedLimits())
 	}
 	if err != nil {
 		c.Log.Debug("cannot clean up after a comparison; the next check retries", "what", r.name, "error", err)
@@ -260,7 +260,7 @@ func (c *Comparer) dropLeftovers(r *replica, rd *round) error {
 	case !c.Heal || r.stream != nil && r.Node.Leader():
 		return nil
 	case r.stream != nil:
-		return r.DropRemoved(slices.Collect(rd.leftovers.All))
+		return r.DropRemovedPending(slices.Collect(rd.leftovers.All))
 	}
 	if _, err := c.quarantine(r, rd.skipped); err != nil {
 		return err

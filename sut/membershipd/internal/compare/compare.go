@@ -105,7 +105,7 @@ func New(cfg Config) *Comparer {
 
 // Run schedules checks, runs the content scan and serves the other nodes' requests, until ctx is done.
 func (c *Comparer) Run(ctx context.Context) error {
-	js, raft := seam.OpenJetStream(c.Server), seam.OpenRaft(c.Server)
+	js, raft := seam.JetStreamOf(c.Server), seam.RaftOf(c.Server)
 	if js == nil || raft == nil {
 		return nil // the server is shutting down
 	}

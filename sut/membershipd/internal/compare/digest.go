@@ -79,7 +79,7 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 	}
 	// A background read verifies each block first, because the server freezes a stream when it hits damage. Other
 	// reads treat all sequences as verified.
-	verified := seqset.Span{Last: seqset.Endless}
+	verified := seqset.Span{Last: seqset.MaxSeq}
 	if req.Background && len(req.Spans) > 0 {
 		c.withLock(func() { verified = r.verified.take(req.Spans[0].First) })
 		defer c.withLock(func() { r.verified.put(verified) })
@@ -87,7 +87,7 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 	for seq := range req.Spans.All {
 		if seq < verified.First || seq > verified.Last {
 			if verified.Last > 0 {
-				r.DoneReading(verified.Last) // let the server drop the finished block from its cache
+				r.ReleaseCache(verified.Last) // let the server drop the finished block from its cache
 			}
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {
@@ -115,12 +115,12 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 // collectEvidence returns evidence for the first n of seqs. It saves the absence record, so that the replica gives
 // the same reasons after a restart.
 func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evidenceList, _ error) {
-	blocks := r.Machine().Blocks()
+	blocks := r.StreamReplica().Blocks()
 	var unreadable []uint64
 	if blocks != nil {
-		unreadable = blocks.Dropped()
+		unreadable = blocks.LostSeqs()
 	}
-	record := c.Absences(r.Machine())
+	record := c.Absences(r.StreamReplica())
 	load := r.Loader()
 	for seq := range seqs.All {
 		if len(list) == n {
@@ -237,7 +237,7 @@ func (d consumerState) isOutstanding(seq uint64) bool {
 
 // outstanding returns all sequences for which isOutstanding is true, including all future ones.
 func (d consumerState) outstanding() seqset.Set {
-	seqs := seqset.Range(d.Delivered.Stream+1, seqset.Endless)
+	seqs := seqset.Range(d.Delivered.Stream+1, seqset.MaxSeq)
 	for seq := range d.Pending {
 		if d.isOutstanding(seq) {
 			seqs = append(seqs, seqset.Span{First: seq, Last: seq})

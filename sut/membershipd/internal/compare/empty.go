@@ -32,8 +32,8 @@ func (c *Comparer) empty(ctx context.Context, r *replica, failed uint64) error {
 	if err := c.dropIndexes(r); err != nil {
 		return err
 	}
-	defer c.Emptied(r.Machine())
-	return r.Empty(failed)
+	defer c.Emptied(r.StreamReplica())
+	return r.RemoveAllMessages(failed)
 }
 
 // resyncConsumers replaces the stream's local consumer followers with their leaders' state, if the stream's missing
@@ -60,7 +60,7 @@ func (c *Comparer) resyncConsumers(ctx context.Context, stream *replica) {
 // max_deliver, it forgets that the message has used up its deliveries. With cumulative acks, it postpones the
 // redelivery forever.
 func (r *replica) actsOnGaps() (acts bool) {
-	r.Machine().Ledgers().Named(r.asset.ConsumerName, func(l seam.Ledger) {
+	r.StreamReplica().Consumers().WithConsumer(r.asset.ConsumerName, func(l seam.Ledger) {
 		cfg := l.Config()
 		acts = cfg.AckPolicy != server.AckNone && (cfg.MaxDeliver > 0 || cfg.AckPolicy != server.AckExplicit)
 	})
@@ -70,12 +70,12 @@ func (r *replica) actsOnGaps() (acts bool) {
 // dropIndexes removes a file store's index files and its list of lost messages. The refilled store reuses the block
 // numbers, so stale indexes would appear to describe the new blocks.
 func (c *Comparer) dropIndexes(r *replica) error {
-	blocks := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
+	blocks := seam.FindBlocks(c.Server, r.asset.Account, r.asset.Stream)
 	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)
 	if r.stream != nil || blocks == nil || !found {
 		return nil
 	}
-	blocks.ForgetDropped()
+	blocks.ClearLostSeqs()
 	for _, name := range seam.DerivedFiles {
 		if err := os.RemoveAll(filepath.Join(files.Dir, name)); err != nil {
 			return err

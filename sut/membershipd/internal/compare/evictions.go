@@ -44,8 +44,8 @@ func (rd *round) allowEvictions(ctx context.Context, lacking []seqset.Set) error
 		e := rd.classifyEvictions(part, responses, lacking)
 		rd.evicted = seqset.Union(rd.evicted, e.allowed)
 		rd.evictedByMajority = seqset.Union(rd.evictedByMajority, e.byMajority.Without(lacking[rd.self]))
-		rd.resyncDeferred = rd.resyncDeferred || len(e.deferred.Within(lacking[rd.self])) > 0
-		rd.c.Absences(rd.r.Machine()).PresumeEvicted(e.allowed)
+		rd.resyncDeferred = rd.resyncDeferred || len(e.deferred.Intersect(lacking[rd.self])) > 0
+		rd.c.Absences(rd.r.StreamReplica()).PresumeEvicted(e.allowed)
 	}
 	return nil
 }
@@ -64,14 +64,14 @@ func (t *tally) classifyEvictions(seqs seqset.Set, responses []response, lacking
 	known := make([]seqset.Set, len(responses))
 	gone := make([]seqset.Set, len(responses))
 	for i, resp := range responses {
-		gone[i] = seqs.Within(lacking[i])
-		known[i] = resp.Evictions.Known.Within(gone[i])
+		gone[i] = seqs.Intersect(lacking[i])
+		known[i] = resp.Evictions.Known.Intersect(gone[i])
 		evicted = seqset.Union(evicted, known[i], resp.Evictions.Presumed)
 		needed = seqset.Union(needed, resp.Outstanding)
 		unwanted = seqset.Union(unwanted, gone[i].Without(resp.Evictions.Wanted))
 	}
-	toRestore := evicted.Within(needed).Without(t.inMajority(gone))
-	return evictionVerdict{allowed: evicted.Without(toRestore.Without(unwanted)), deferred: toRestore.Within(unwanted),
+	toRestore := evicted.Intersect(needed).Without(t.inMajority(gone))
+	return evictionVerdict{allowed: evicted.Without(toRestore.Without(unwanted)), deferred: toRestore.Intersect(unwanted),
 		byMajority: t.inMajority(known)}
 }
 
@@ -81,7 +81,7 @@ func (t *tally) inMajority(sets []seqset.Set) seqset.Set {
 	moreThan := make([]seqset.Set, t.groupSize/2+1) // moreThan[n] holds the sequences in more than n sets
 	for _, set := range sets {
 		for n := t.groupSize / 2; n > 0; n-- {
-			moreThan[n] = seqset.Union(moreThan[n], moreThan[n-1].Within(set))
+			moreThan[n] = seqset.Union(moreThan[n], moreThan[n-1].Intersect(set))
 		}
 		moreThan[0] = seqset.Union(moreThan[0], set)
 	}
@@ -94,13 +94,13 @@ func (c *Comparer) refreshEvictions(r *replica) bool {
 	if r.stream != nil {
 		return false
 	}
-	record := c.Absences(r.Machine())
-	onProbation := c.Probation.Holds(r.Machine())
+	record := c.Absences(r.StreamReplica())
+	onProbation := c.Probation.Holds(r.StreamReplica())
 	record.NoteLimits(onProbation)
 	var refilled bool
 	c.withLock(func() { refilled = r.replaced })
 	if onProbation && !refilled {
-		record.ResetRoutine()
+		record.ResetRoutineEvictions()
 	}
 	return record.MayHaveEvictions()
 }
@@ -111,7 +111,7 @@ func (c *Comparer) refreshEvictions(r *replica) bool {
 // evicted messages only once it has evicted nothing for evictionQuietPeriod, and has not been resynced for
 // maxResyncBackoff.
 func (c *Comparer) evictionsOf(r *replica, seqs seqset.Set) response {
-	record := c.Absences(r.Machine())
+	record := c.Absences(r.StreamReplica())
 	resp := response{Evicts: c.refreshEvictions(r), Evictions: record.Evictions(seqs),
 		Outstanding: r.neededByConsumers(seqs)}
 	var lastResyncAt time.Time
@@ -133,10 +133,10 @@ func (r *replica) neededByConsumers(seqs seqset.Set) (needed seqset.Set) {
 	if r.StreamConfig().Retention != server.LimitsPolicy {
 		return seqs
 	}
-	r.Machine().Ledgers().All(func(l seam.Ledger) {
+	r.StreamReplica().Consumers().All(func(l seam.Ledger) {
 		if state, err := l.Store().State(); err == nil { // an error means that the consumer has closed
 			needed = append(needed, consumerState{ConsumerState: state}.outstanding()...)
 		}
 	})
-	return seqs.Within(seqset.Union(needed))
+	return seqs.Intersect(seqset.Union(needed))
 }

@@ -77,7 +77,7 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		hasSuccessor := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
 			return p.ID != c.self && p.Current
 		})
-		hearsLeader := s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence
+		hearsLeader := s.State == server.Follower && time.Since(s.LeaderHeardAt) < seam.LeaderSilenceTimeout
 		if hasSuccessor || hearsLeader || nodesUp < s.Quorum {
 			f.waiverClockStart = time.Now()
 		}

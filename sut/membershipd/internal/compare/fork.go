@@ -41,7 +41,7 @@ func (c *Comparer) detectFork(ctx context.Context, node server.RaftNode, l *fork
 	ctx, cancel := context.WithTimeout(ctx, confirmDelay)
 	defer cancel()
 	resp, err := c.ask(ctx, s.Leader, request{Verb: verbBound,
-		Follower: seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()}})
+		Follower: seam.MatchLimitRequest{Group: node.Group(), Term: s.Term, Last: s.Last()}})
 	if err == nil && resp.Bound != nil {
 		// The two logs can match at no later index, and in no later term, than the leader's bound.
 		committedBeyondBound := resp.Bound.Index < s.Commit
@@ -110,9 +110,9 @@ func (c *Comparer) rejoin(ctx context.Context, r *replica) error {
 	if err := c.dropIndexes(r); err != nil {
 		return err
 	}
-	done, err := c.raft.StartAfresh(r.Member, s)
+	done, err := c.raft.ResetFollower(r.Member, s)
 	if done && r.stream == nil {
-		c.Emptied(r.Machine())
+		c.Emptied(r.StreamReplica())
 	}
 	if done {
 		c.Log.Warn("this node gives up its own history of a replica, and copies the leader", "what", r.name)

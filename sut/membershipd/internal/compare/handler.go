@@ -31,7 +31,7 @@ var errNotCurrent = errors.New("the replica is not current")
 // handle executes a request from any node, including this one.
 func (c *Comparer) handle(ctx context.Context, req request) (resp response, err error) {
 	if req.Verb == verbBound {
-		return response{Bound: c.raft.Bound(req.Follower)}, nil
+		return response{Bound: c.raft.MatchLimit(req.Follower)}, nil
 	}
 	r := c.find(req.Group)
 	// Fetch and choose must also work on a replica that is not comparable, such as one without a leader.
@@ -80,7 +80,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 			return resp, errors.New("the replica does not lead")
 		}
 		resp.Snapshot, err = c.raft.TakeSnapshot(r.Member)
-		c.js.Log(r.Member).SpreadCommit()
+		c.js.Log(r.Member).SendHeartbeat()
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
@@ -100,7 +100,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 func (c *Comparer) isComparable(r *replica) bool {
 	current := c.js.Replica(r.asset)
 	running := current.Node == r.Node && current.Err == nil && current.Running
-	if !running || current.Copying || !isCaughtUp(current) {
+	if !running || current.InStreamCatchUp || !isCaughtUp(current) {
 		return false
 	}
 	if r.resyncing.Load() || r.fork.forked.Load() {
@@ -110,12 +110,12 @@ func (c *Comparer) isComparable(r *replica) bool {
 }
 
 // isCaughtUp reports whether the group has a leader and the local replica has caught up with it.
-func isCaughtUp(l seam.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
+func isCaughtUp(l seam.ReplicaStatus) bool { return l.CaughtUp() && !l.Node.Leaderless() }
 
 // relevantLogs returns the Raft logs whose entries can change a replica: its own, the meta group's, its stream's if
 // it is a consumer, and the logs of the consumers whose acks remove its messages.
-func (c *Comparer) relevantLogs(r *replica) []seam.Replica {
-	logs := []seam.Replica{c.js.Log(r.Member)}
+func (c *Comparer) relevantLogs(r *replica) []seam.ReplicaStatus {
+	logs := []seam.ReplicaStatus{c.js.Log(r.Member)}
 	if !c.metaFork.forked.Load() {
 		logs = append(logs, c.js.Meta())
 	}
@@ -125,7 +125,7 @@ func (c *Comparer) relevantLogs(r *replica) []seam.Replica {
 	for _, consumer := range r.removingConsumers() {
 		logs = append(logs, c.js.Log(consumer))
 	}
-	return slices.DeleteFunc(logs, func(l seam.Replica) bool { return l.Node == nil })
+	return slices.DeleteFunc(logs, func(l seam.ReplicaStatus) bool { return l.Node == nil })
 }
 
 // removingConsumers returns the local replicated consumers whose acks remove the stream's messages. Only work queues
@@ -146,7 +146,7 @@ func (c *Comparer) waitForWatermark(ctx context.Context, r *replica, m watermark
 		return true
 	}
 	for _, l := range c.relevantLogs(r) {
-		l.SpreadCommit()
+		l.SendHeartbeat()
 	}
 	return waitWhileProgressing(ctx, func() (left uint64) {
 		for _, l := range c.relevantLogs(r) {
@@ -167,14 +167,16 @@ func (c *Comparer) drain(ctx context.Context, r *replica) {
 }
 
 // isAheadOf reports whether log l has yet to apply entries that the watermark covers.
-func (m watermark) isAheadOf(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
+func (m watermark) isAheadOf(l seam.ReplicaStatus) bool {
+	return l.Processed < m.Commits[l.Node.Group()]
+}
 
 // lacksAcks reports whether log l may be missing acks that other replicas have applied.
 //
 // That includes a new consumer that has applied nothing because it awaits its first leader. Until that leader has
 // chosen the start sequence, the consumer appears to need every message, even messages that other replicas have
 // removed as acknowledged.
-func (m watermark) lacksAcks(l seam.Replica) bool { return l.Processed == 0 || m.isAheadOf(l) }
+func (m watermark) lacksAcks(l seam.ReplicaStatus) bool { return l.Processed == 0 || m.isAheadOf(l) }
 
 // waitWhileProgressing waits until remaining returns 0. It returns false if ctx is done, or if the value has not
 // decreased for applyTimeout. A fixed deadline would be too short for a large backlog.

@@ -32,7 +32,7 @@ func TestAConsumerWithoutAStartPutsOffTheVote(t *testing.T) {
 		lacks                bool
 	}{{0, 0, true}, {3, 2, true}, {3, 3, false}, {0, 2, false}} {
 		asked := watermark{Commits: map[string]uint64{"C": c.committed}}
-		if got := asked.lacksAcks(seam.Replica{Node: consumerNode{}, Processed: c.processed}); got != c.lacks {
+		if got := asked.lacksAcks(seam.ReplicaStatus{Node: consumerNode{}, Processed: c.processed}); got != c.lacks {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

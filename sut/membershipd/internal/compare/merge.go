@@ -53,13 +53,13 @@ func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
 		// Keep the file, and let the server fetch the rest from the leader.
 		return errors.Join(err, c.Leadership.Replay(r.Member, leadership.Healing))
 	}
-	c.Absences(r.Machine()).PresumeEvicted(rd.evicted) // the refill has cleared the record
+	c.Absences(r.StreamReplica()).PresumeEvicted(rd.evicted) // the refill has cleared the record
 
 	// Replace the earlier snapshot even during a shutdown, because it lists the restored messages as deleted.
 	if _, err := c.snapshotPaused(context.WithoutCancel(ctx), r); err != nil {
 		return err
 	}
-	return errors.Join(c.Absences(r.Machine()).Settle(rd.removedByVote()), file.Remove())
+	return errors.Join(c.Absences(r.StreamReplica()).MarkRemoved(rd.removedByVote()), file.Remove())
 }
 
 // snapshotPaused takes a snapshot of a paused follower's state, and installs it as the follower's Raft snapshot.
@@ -87,7 +87,7 @@ func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamR
 	if err := c.empty(ctx, r, state.Failed); err != nil {
 		return err
 	}
-	defer r.Rederive()
+	defer r.ResetDerivedState()
 	defer r.Store().ApplySourcesState(state.Sources)
 	if err := c.Diverged.Read(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
 		return err

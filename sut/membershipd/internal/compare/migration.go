@@ -29,7 +29,7 @@ var errMigrating = errors.New("the replica is being scaled or moved")
 // needsVerdict reports whether a replica has a finding, is suspected of differing, or is on probation.
 func (c *Comparer) needsVerdict(r *replica) (needed bool) {
 	c.withLock(func() { needed = r.finding != nil || len(r.suspected) > 0 })
-	return needed || r.stream == nil && c.Probation.Holds(r.Machine())
+	return needed || r.stream == nil && c.Probation.Holds(r.StreamReplica())
 }
 
 // hasAllConsumers reports whether this node has a replica of every consumer whose acks remove the stream's messages.

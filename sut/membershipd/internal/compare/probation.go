@@ -33,7 +33,7 @@ func (c *Comparer) checkNow(group string) bool {
 
 // reportToProbation passes a check's result to the stream's probation, if it has one. rd is nil if the check failed.
 func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round, err error, began time.Time) {
-	if r.stream != nil || !c.Probation.Holds(r.Machine()) {
+	if r.stream != nil || !c.Probation.Holds(r.StreamReplica()) {
 		return
 	}
 	var f finding
@@ -50,15 +50,15 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	case f.decided && f.ambiguity == unambiguous && c.Heal:
 		result = probation.Pending
 	case rd == nil:
-		record := c.Absences(r.Machine())
+		record := c.Absences(r.StreamReplica())
 		result = failedCheck{err: err, lost: len(record.Lost()) > 0, unseen: record.HasUnseen(),
 			leads: r.Node.Leader()}.result()
 	case !c.waitForMeta(ctx, rd.after):
 		result = probation.Unanswered
-	case rd.responders < rd.groupSize && len(c.Absences(r.Machine()).Lost()) > 0 && len(rd.disputes) == 0:
+	case rd.responders < rd.groupSize && len(c.Absences(r.StreamReplica()).Lost()) > 0 && len(rd.disputes) == 0:
 		result = probation.Unanswered // the replica that did not respond may have the lost messages
 	}
-	c.Probation.Compared(r.Machine(), began, result)
+	c.Probation.Compared(r.StreamReplica(), began, result)
 }
 
 // A failedCheck describes a replica on probation whose comparison has ended with an error.
@@ -101,7 +101,7 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs se
 	var abandoned bool
 	c.withLock(func() { abandoned = r.lostJobsAbandoned })
 	maxAge := r.StreamConfig().MaxAge
-	if rd.responders == rd.groupSize || abandoned || !c.Probation.Holds(r.Machine()) {
+	if rd.responders == rd.groupSize || abandoned || !c.Probation.Holds(r.StreamReplica()) {
 		return nil, nil
 	}
 	if maxAge > 0 && time.Since(c.createdAt) > maxAge { // the jobs have expired
@@ -113,7 +113,7 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs se
 		if err != nil {
 			return nil, err
 		}
-		seqs = seqset.Union(seqs, c.Absences(r.Machine()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
+		seqs = seqset.Union(seqs, c.Absences(r.StreamReplica()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
 	}
 	for err == nil && len(seqs) > 0 {
 		_, err = rd.readPage(ctx, &seqs, true, func(seq uint64, digests []uint64, ev evidenceList) {

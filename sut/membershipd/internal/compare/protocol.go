@@ -51,10 +51,10 @@ type request struct {
 	Background bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead has verified
 	Brief      bool       `json:"brief,omitempty"`  // a survey may omit response.State
 
-	Snapshot     seam.Position `json:"snapshot,omitzero"` // verbFetch: the requester's snapshot
-	Follower     seam.Follower `json:"follower,omitzero"` // verbBound
-	WantEvidence bool          `json:"testify,omitempty"` // verbRead: include response.Evidence
-	Chosen       string        `json:"chosen,omitempty"`  // verbChoose: the chosen node's peer ID
+	Snapshot     seam.Position          `json:"snapshot,omitzero"` // verbFetch: the requester's snapshot
+	Follower     seam.MatchLimitRequest `json:"follower,omitzero"` // verbBound
+	WantEvidence bool                   `json:"testify,omitempty"` // verbRead: include response.Evidence
+	Chosen       string                 `json:"chosen,omitempty"`  // verbChoose: the chosen node's peer ID
 }
 
 // A response is the reply to a request. Which fields are set depends on the verb.

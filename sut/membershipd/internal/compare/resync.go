@@ -170,13 +170,13 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 	if r.stream == nil {
 		err = c.empty(ctx, r, 0)
 	} else {
-		err = r.Adopt(s)
+		err = r.SetConsumerState(s)
 	}
 	if err := c.Leadership.Replay(r.Member, leadership.Healing); err != nil {
 		return err
 	}
-	await.Until(ctx, copyPollInterval, func() bool { return r.closed() || !seam.Paused(r.Node) })
+	await.Until(ctx, copyPollInterval, func() bool { return r.closed() || !seam.IsApplyPaused(r.Node) })
 	// Reset the derived state again: a background check in the server may have run across the refill.
-	r.Rederive()
+	r.ResetDerivedState()
 	return err
 }

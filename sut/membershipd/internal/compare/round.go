@@ -231,7 +231,7 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	case rd.awaitsRemoval(digests[rd.self]):
 		rd.leftovers.Add(seq, seq)
 		// Only a replica on probation quarantines it. Any other replica has been serving the message.
-		if lost && digests[rd.self] == digestAcked && rd.c.Probation.Holds(rd.r.Machine()) {
+		if lost && digests[rd.self] == digestAcked && rd.c.Probation.Holds(rd.r.StreamReplica()) {
 			rd.skipped.Add(seq, seq)
 		}
 	// Without Heal, leftovers are never dropped, and two nodes would keep notifying each other.

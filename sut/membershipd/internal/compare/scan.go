@@ -152,7 +152,7 @@ func (c *Comparer) scanTurn(ctx context.Context, r *replica, cur *cursor) (wait 
 		if err != nil {
 			return maxRetryDelay, err
 		}
-		cur.seqs = all.Within(seqset.Range(cur.done+1, cur.goal))
+		cur.seqs = all.Intersect(seqset.Range(cur.done+1, cur.goal))
 	}
 	first := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.First, b.First) }).First
 	cur.moveTo(max(first, cur.done+1))

@@ -92,7 +92,7 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 			return fmt.Errorf("%s is down", name)
 		}
 		resp, err := c.ask(ctx, node, request{Verb: verbFetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
-			After: watermark{Commits: map[string]uint64{group: index}}, Snapshot: c.raft.SnapshotAt(r.Node)})
+			After: watermark{Commits: map[string]uint64{group: index}}, Snapshot: c.raft.SnapshotPosition(r.Node)})
 		if err != nil || resp.End == 0 {
 			return err
 		}
@@ -127,7 +127,7 @@ func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
 	logged, committed, _ := r.Node.Progress()
 	stillApplying := c.js.Replica(r.asset).Processed < committed
 	load := r.Loader()
-	for seq := range req.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.Endless)).All {
+	for seq := range req.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.MaxSeq)).All {
 		m, err := load(seq)
 		if err != nil {
 			return resp, err

@@ -86,7 +86,7 @@ func TestDiskProbeThatHangs(t *testing.T) {
 		defer close(ended)
 		p.Run(ctx)
 	}()
-	servertest.Until(t, "the disk counts as lost", func() bool { return p.Lost() != nil })
+	servertest.WaitUntil(t, "the disk counts as lost", func() bool { return p.Lost() != nil })
 	if err := p.Lost(); !errors.Is(err, ErrLost) {
 		t.Errorf("of a disk that hangs: %v", err)
 	}

@@ -88,7 +88,7 @@ type edit struct {
 // Run runs the barrier until ctx ends. If the workaround is off, this node intercepts no calls, but still takes part
 // in the rounds of another meta leader.
 func Run(ctx context.Context, cfg Config) error {
-	js := seam.OpenAssigner(cfg.Server)
+	js := seam.AssignerOf(cfg.Server)
 	if js == nil {
 		return nil // the server is stopping
 	}
@@ -106,11 +106,11 @@ func Run(ctx context.Context, cfg Config) error {
 }
 
 func (b *barrier) interceptAll(ctx context.Context) error {
-	if !workaround.FromContext(ctx).On(workaround.EditBarrier) {
+	if !workaround.FromContext(ctx).On(workaround.ConfigUpdateBarrier) {
 		return nil
 	}
 	if meta := seam.MetaNode(b.Server); meta != nil {
-		b.js.OnEdits(meta, b.beforeEdit)
+		b.js.OnConfigUpdates(meta, b.beforeEdit)
 	}
 	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesWriteSemantics, changesWriteSemantics),
 		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
@@ -122,7 +122,7 @@ func (b *barrier) interceptAll(ctx context.Context) error {
 
 // assignment returns the stream's assignment in the meta group. Its Config is nil if the stream does not exist.
 func (b *barrier) assignment(t target) (stream seam.Assignment) {
-	b.js.With(t.Account, t.Stream, func(a seam.Assignment) { stream = a })
+	b.js.WithAssignment(t.Account, t.Stream, func(a seam.Assignment) { stream = a })
 	return stream
 }
 

@@ -82,7 +82,7 @@ func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout/2) // leave half for the disk and the network
 	defer cancel()
-	m, ok := seam.MachineOf(b.Server, r.Account, r.Stream)
+	m, ok := seam.FindStream(b.Server, r.Account, r.Stream)
 	resp := response{Replica: ok}
 	switch {
 	case !ok:
@@ -129,7 +129,7 @@ func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
 	// Looking up the replica takes locks. The goroutine has some time, because the server writes the new configuration
 	// to disk before it evicts anything.
 	go func() {
-		m, ok := seam.MachineOf(b.Server, account, next.Name)
+		m, ok := seam.FindStream(b.Server, account, next.Name)
 		if ok && (old != nil || limitsOf(new(m.Config())) != limitsOf(next)) {
 			b.Missed(account, m)
 		}
@@ -146,7 +146,7 @@ func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool 
 	if !node.Leader() {
 		return false
 	}
-	writes := m.Writes()
+	writes := m.WriteLock()
 	writes.Lock()
 	context.AfterFunc(ctx, writes.Unlock)
 	return true
@@ -154,7 +154,7 @@ func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool 
 
 // drain waits until a leader has applied all its proposals, or ctx ends. It returns the commit index in either case.
 func drain(ctx context.Context, node server.RaftNode) (committed uint64, drained bool) {
-	drained = await.Until(ctx, pollInterval, func() bool { return seam.Drained(node) })
+	drained = await.Until(ctx, pollInterval, func() bool { return seam.ProposalsApplied(node) })
 	_, committed, _ = node.Progress()
 	return committed, drained
 }

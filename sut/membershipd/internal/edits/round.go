@@ -51,7 +51,7 @@ type answer struct {
 // runRound runs the calls while the stream's writes are held. If the hold or the checkpoint fails, it refuses the
 // risky calls and runs the others anyway.
 func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
-	workaround.FromContext(ctx).Count(workaround.EditBarrier)
+	workaround.FromContext(ctx).Count(workaround.ConfigUpdateBarrier)
 	r := &round{barrier: b, target: t}
 	defer r.release()
 	risky := func(e edit) bool { return b.applies(e.risky, t, e.Call) }

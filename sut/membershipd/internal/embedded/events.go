@@ -20,14 +20,14 @@ func NewEvents(log *slog.Logger, set *workaround.Set, fail func(error)) *seam.Ev
 	stop := func(e seam.Event) { fail(fmt.Errorf("%w: %s", ErrFailed, e.Line)) }
 	events.On(seam.Fatal, stop)
 	events.On(seam.WriteFailed, func(e seam.Event) {
-		if set.Use(workaround.WriteError) {
+		if set.CountIfOn(workaround.WriteError) {
 			stop(e)
 		}
 	})
 	events.On(seam.DiskFull, func(e seam.Event) {
 		// Abort the stream's goroutine. It would otherwise continue with the next entry, find a gap, and delete the
 		// Raft log. Shutting the server down is too slow to prevent that.
-		if set.Use(workaround.LogDeleted) {
+		if set.CountIfOn(workaround.LogDeleted) {
 			stop(e)
 			e.Abort()
 		}

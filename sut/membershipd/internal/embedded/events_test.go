@@ -69,7 +69,7 @@ func TestStreamThatTakesNoMoreWritesStopsTheNode(t *testing.T) {
 	must(t, err)
 	must(t, os.Mkdir(s.secondBlock(), 0o700))
 	must(t, s.js.Conn().Publish("S", fillsABlock)) // a failed write gets no answer
-	servertest.Until(t, "the log has the server's error", s.logged.Load)
+	servertest.WaitUntil(t, "the log has the server's error", s.logged.Load)
 	if s.failed.Load() {
 		return
 	}

@@ -41,11 +41,11 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	}
 	s = &Server{cfg: cfg}
 	set := workaround.FromContext(serverCtx)
-	if set.Use(workaround.MirrorReads) {
+	if set.CountIfOn(workaround.MirrorReads) {
 		seam.ShortenSourceWait()
 	}
 	// Without this flag, a replica that catches up from a snapshot does not learn its position in each source.
-	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: set.On(workaround.SourceForgotten)}
+	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: set.On(workaround.SaveSourcePositions)}
 	if s.NATS, err = server.NewServer(cfg.Options); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
 	}
@@ -53,7 +53,7 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	if cfg.Alone {
-		seam.AllowAlone(s.NATS)
+		seam.AllowSingleNode(s.NATS)
 	}
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(set, bad) })
@@ -121,7 +121,7 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 	opened, err := opening.Prepare(keys, s.cfg.DataDir, set)
 	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, Limits: opened.Limits,
 		Crashed: crashed, Workarounds: set, Tend: func(m seam.Machine) { s.groups.Tend(m) }})
-	s.cfg.Events.On(seam.StreamOpens, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
+	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
 		// This must precede Finish, which restores the limits: removed messages must not count towards them.
 		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream))

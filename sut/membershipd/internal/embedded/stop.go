@@ -98,7 +98,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 // short wait the listing continues in the background.
 func (s *Server) openPartsCounter() func() int {
 	const listTimeout = 100 * time.Millisecond
-	parts := sync.OnceValue(func() seam.Parts { return seam.PartsOf(s.NATS, streams.AccountBus) })
+	parts := sync.OnceValue(func() seam.Parts { return seam.TrackShutdown(s.NATS, streams.AccountBus) })
 	await.AtMost(listTimeout, func() { parts() })
 	return func() int { return parts().Left() }
 }

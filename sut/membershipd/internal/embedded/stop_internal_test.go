@@ -43,7 +43,7 @@ func slowServer(t *testing.T, each time.Duration) *Server {
 			t.Fatal(err)
 		}
 	}
-	for _, m := range seam.Machines(bus) { // a store that closes reports its bytes as free
+	for _, m := range seam.StreamReplicas(bus) { // a store that closes reports its bytes as free
 		m.Store().RegisterStorageUpdates(func(int64, int64, uint64, string) { await.Sleep(t.Context(), each) })
 	}
 	log := slog.New(slog.DiscardHandler)

@@ -36,8 +36,8 @@ func (s *Server) GuardPorts(ctx context.Context) {
 
 // CoalesceHeartbeats sends the heartbeats of idle Raft groups together, until ctx ends.
 func (s *Server) CoalesceHeartbeats(ctx context.Context) {
-	c := seam.Coalescer{Server: s.NATS}
-	for tick.Wait(ctx, seam.RaftHeartbeat) {
-		c.Beat(ctx, time.Now())
+	c := seam.HeartbeatBatcher{Server: s.NATS}
+	for tick.Wait(ctx, seam.HeartbeatInterval) {
+		c.SendHeartbeats(ctx, time.Now())
 	}
 }

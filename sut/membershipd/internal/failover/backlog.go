@@ -25,7 +25,7 @@ const maxRouteSilence = 10 * time.Second
 
 // runPassive is [Run] for a node without fast failover. It only keeps busy routes open.
 func runPassive(ctx context.Context, srv *server.Server) {
-	routes := seam.OpenRoutes(srv)
+	routes := seam.RoutesOf(srv)
 	d := newDetector(srv, DefaultAfter, slog.New(slog.DiscardHandler), func() {})
 	workarounds := workaround.FromContext(ctx)
 	for workarounds.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {

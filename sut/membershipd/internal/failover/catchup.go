@@ -39,5 +39,5 @@ func (c catchupRetries) due(group, self string, s seam.RaftStatus, v view) bool 
 		return false
 	}
 	delete(c, group)
-	return s.CatchupStalled > minTurn+roundTrips*v[s.Leader].rtt && len(v.lost(self, s.Members)) > 0
+	return s.CatchupStalledFor > minTurn+roundTrips*v[s.Leader].rtt && len(v.lost(self, s.Members)) > 0
 }

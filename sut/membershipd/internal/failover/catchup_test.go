@@ -9,7 +9,7 @@ import (
 
 func TestStalledCatchupIsRepeatedOnce(t *testing.T) {
 	s := seam.RaftStatus{Leader: "b", Members: []string{"a", "b", "c"}, LastIndex: 7,
-		CatchupStalled: 500 * time.Millisecond}
+		CatchupStalledFor: 500 * time.Millisecond}
 	for name, c := range map[string]struct {
 		repeated catchupRetries
 		hears    view

@@ -174,13 +174,13 @@ func (c *cluster) except(nodes ...int) (others []int) {
 }
 
 func (c *cluster) groups(node int) []server.RaftNode {
-	raft := seam.OpenRaft(c.servers[node])
+	raft := seam.RaftOf(c.servers[node])
 	return raft.Groups()
 }
 
 // member returns a node's member of a stream's group.
 func (c *cluster) member(stream string, node int) server.RaftNode {
-	replica, _ := seam.MachineOf(c.servers[node], "BUS", stream)
+	replica, _ := seam.FindStream(c.servers[node], "BUS", stream)
 	return replica.Node()
 }
 
@@ -196,7 +196,7 @@ func (c *cluster) leaderOf(stream string, nodes ...int) int {
 
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
-	servertest.Until(c.t, what, done)
+	servertest.WaitUntil(c.t, what, done)
 }
 
 func (c *cluster) check(err error) {

@@ -54,7 +54,7 @@ func (e *elector) truncateConflict(ctx context.Context, node server.RaftNode, s 
 	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
 	defer cancel()
 	bound, err := sysreq.JSON[*seam.Position](ctx, e.System, subjectBound+s.Leader,
-		seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()})
+		seam.MatchLimitRequest{Group: node.Group(), Term: s.Term, Last: s.Last()})
 	if err != nil || bound == nil {
 		return
 	}

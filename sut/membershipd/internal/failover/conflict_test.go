@@ -24,7 +24,7 @@ func TestDeposedLeaderDropsItsTail(t *testing.T) {
 		return applied >= last
 	})
 
-	replica, _ := seam.MachineOf(c.servers[deposed], "BUS", "S0")
+	replica, _ := seam.FindStream(c.servers[deposed], "BUS", "S0")
 	for seq := uint64(1); seq <= entries; seq++ {
 		m, err := seam.Read(replica.Store().LoadMsg(seq, nil))
 		c.check(err)
@@ -42,7 +42,7 @@ func TestAMemberAppliesWhatAnotherKnowsToBeCommitted(t *testing.T) {
 	c.set(closed, node, c.except(node)...)
 	member := c.member("S0", node)
 	term, last := member.Term(), c.propose(node, 3, "")
-	raft := seam.OpenRaft(c.servers[node])
+	raft := seam.RaftOf(c.servers[node])
 	c.until("it steps down", func() bool { s, ok := raft.Status(member); return ok && raft.StepDown(member, s) })
 	for _, tc := range []struct {
 		known seam.Position
@@ -57,7 +57,7 @@ func TestAMemberAppliesWhatAnotherKnowsToBeCommitted(t *testing.T) {
 			t.Fatalf("after %+v it has committed %d, want %d", tc.known, commit, tc.want)
 		}
 	}
-	replica, _ := seam.MachineOf(c.servers[node], "BUS", "S0")
+	replica, _ := seam.FindStream(c.servers[node], "BUS", "S0")
 	c.until("the store has the messages", func() bool { return replica.Store().State().Msgs == 3 })
 }
 

@@ -60,7 +60,7 @@ func (v view) answering() view {
 // nothing.
 func (v view) follows(s seam.RaftStatus) bool {
 	leader, ok := v[s.Leader]
-	return ok && s.Heard.After(leader.lastLostAt)
+	return ok && s.LeaderHeardAt.After(leader.lastLostAt)
 }
 
 // lost returns the members, other than self, that are not in the view.

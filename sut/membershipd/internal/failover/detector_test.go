@@ -95,7 +95,7 @@ func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
 func TestPausedLeaderIsFollowedButNotAsked(t *testing.T) {
 	s := newScript("1ms")
 	s.lostAfter = DefaultAfter
-	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
+	member := seam.RaftStatus{Leader: n2, LeaderHeardAt: s.clock}
 	for range time.Second / tickInterval {
 		s.pass(tickInterval)
 	}
@@ -145,7 +145,7 @@ func TestClosingRouteIsNoSignOfLife(t *testing.T) {
 
 func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 	s := newScript("1ms")
-	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
+	member := seam.RaftStatus{Leader: n2, LeaderHeardAt: s.clock}
 	if !s.refresh().follows(member) {
 		t.Fatal("a live leader is not followed")
 	}
@@ -154,7 +154,7 @@ func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 	if !s.hears() || s.refresh().follows(member) {
 		t.Error("want the new process heard, and its former leadership forgotten")
 	}
-	member.Heard = s.clock
+	member.LeaderHeardAt = s.clock
 	if !s.refresh().follows(member) {
 		t.Error("the new process leads, and is not followed")
 	}

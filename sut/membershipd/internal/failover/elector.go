@@ -93,10 +93,10 @@ func (e *elector) round(ctx context.Context, v view) {
 			}
 		case postpone:
 			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
-				e.raft.Postpone(el.node, el.status, now.Sub(el.quorumSeenAt))
+				e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 			}
 		case yield:
-			e.raft.Postpone(el.node, el.status, now.Sub(el.quorumSeenAt))
+			e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 		case wait:
 		}
 	}
@@ -138,11 +138,11 @@ func (e *elector) survey(v view) (leaderless []*election) {
 		case v.follows(s) && v[s.Leader].silent:
 			// The election timer runs from the group's last heartbeat, and could expire before the leader is
 			// lost.
-			e.raft.KeepFollowing(node, s)
-		case v.follows(s) && !s.Eligible && !s.Catching && s.LeaderSilent():
+			e.raft.ResetElectionTimer(node, s)
+		case v.follows(s) && !s.Eligible && !s.CatchingUp && s.LeaderSilent():
 			// The leader's node is up, but may have left the group. This member has no election timer, so it
 			// would follow that leader forever and refuse every pre-vote. Postpone makes it forget the leader.
-			e.raft.Postpone(node, s, 0)
+			e.raft.PostponeElection(node, s, 0)
 		case v.follows(s):
 			e.speedUpCatchup(node, s, answering)
 		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupGracePeriod:

@@ -47,18 +47,18 @@ func Run(ctx context.Context, cfg Config) error {
 		runPassive(ctx, cfg.Server)
 		return nil
 	}
-	raft := seam.OpenRaft(cfg.Server)
+	raft := seam.RaftOf(cfg.Server)
 	if raft == nil {
 		return nil // the server is stopping
 	}
-	routes := seam.OpenRoutes(cfg.Server)
+	routes := seam.RoutesOf(cfg.Server)
 	d := newDetector(cfg.Server, cfg.After, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchupRetries: catchupRetries{},
 		conflicts: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
 	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, handedOverAt: map[string]time.Time{}}
 	for subject, answer := range map[string]nats.MsgHandler{
 		subjectPrevote: sysreq.Handler(e.answer),
-		subjectBound:   sysreq.Handler(raft.Bound),
+		subjectBound:   sysreq.Handler(raft.MatchLimit),
 		subjectReach:   sysreq.Handler(h.answer),
 	} {
 		sub, err := cfg.System.Subscribe(subject+e.self, answer)

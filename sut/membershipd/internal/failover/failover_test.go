@@ -31,7 +31,7 @@ func (c *cluster) populate() (leader int) {
 		})
 	})
 	for i := range streams {
-		servertest.Ask(c.t, "a stream and its consumer exist", func(ctx context.Context) bool {
+		servertest.RetryUntil(c.t, "a stream and its consumer exist", func(ctx context.Context) bool {
 			s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint("S", i), Replicas: min(len(c.servers), 5)})
 			if err == nil {
 				_, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
@@ -115,7 +115,7 @@ func TestCutLinkDeposesNoLeader(t *testing.T) {
 	leader := c.populate()
 	follower, before := c.except(leader)[0], c.led(0, 1, 2)
 	c.stop[c.except(leader, follower)[0]]() // so it takes no handover
-	raft, meta := seam.OpenRaft(c.servers[follower]), seam.MetaNode(c.servers[follower])
+	raft, meta := seam.RaftOf(c.servers[follower]), seam.MetaNode(c.servers[follower])
 	silent := func() bool { return raft.AwaitStatus(meta).LeaderSilent() || meta.Leaderless() }
 	c.set(closed, leader, follower)
 	c.until("the follower has long missed its leader", silent)
@@ -160,7 +160,7 @@ func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 	c.set(closed, 0, 1, 2)
 	reported := map[string]bool{}
 	for len(reported) < streams {
-		m, err := lost.NextMsg(servertest.Patience)
+		m, err := lost.NextMsg(servertest.WaitTimeout)
 		c.check(err)
 		reported[m.Subject] = true
 	}
@@ -199,7 +199,7 @@ func sendBacklog(t *testing.T, prepare func(c *cluster, node int)) {
 		c.check(nc.Publish("burst", make([]byte, size)))
 	}
 	for i := range messages {
-		if _, err := sub.NextMsg(servertest.Patience); err != nil {
+		if _, err := sub.NextMsg(servertest.WaitTimeout); err != nil {
 			t.Fatalf("%d of %d messages came: %v", i, messages, err)
 		}
 	}

@@ -59,7 +59,7 @@ type handover struct {
 }
 
 func (h *handover) run(ctx context.Context) {
-	for tick.WaitBetween(ctx, tickInterval) { // between ticks, when all nodes' detectors are up to date
+	for tick.WaitHalfway(ctx, tickInterval) { // between ticks, when all nodes' detectors are up to date
 		maps.DeleteFunc(h.handedOverAt, func(_ string, at time.Time) bool { return time.Since(at) > handoverCooldown })
 		if nodes := h.betterNodes(ctx); len(nodes) > 0 {
 			h.transfer(h.successors(ctx, nodes))
@@ -135,7 +135,7 @@ func (h *handover) transfer(successors map[string][]string) {
 	count := 0
 	for _, group := range slices.Sorted(maps.Keys(successors)) {
 		node := seam.RaftNode(h.Server, group)
-		if node == nil || h.raft.AwaitStatus(node).Barred { // for example, during a restore
+		if node == nil || h.raft.AwaitStatus(node).CampaignBlocked { // for example, during a restore
 			continue
 		}
 		successor := successors[group][count%len(successors[group])]
@@ -174,6 +174,6 @@ func (h *handover) answer(req reachRequest) reachResponse {
 }
 
 func (h *handover) couldLead(s seam.RaftStatus) bool {
-	keepsUp := s.State == server.Follower && s.LastTerm == s.Term && !s.Catching
-	return keepsUp && !s.Barred && isMember(h.self, s)
+	keepsUp := s.State == server.Follower && s.LastTerm == s.Term && !s.CatchingUp
+	return keepsUp && !s.CampaignBlocked && isMember(h.self, s)
 }

@@ -28,7 +28,7 @@ func TestDeposedLeaderEndsItsPulls(t *testing.T) {
 	c.check(nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S0.C", "reply", nil))
 	c.check(servertest.Flush(nc))
 	c.set(open, deposed, c.except(deposed)...)
-	m, err := answers.NextMsg(servertest.Patience)
+	m, err := answers.NextMsg(servertest.WaitTimeout)
 	c.check(err)
 	if got := m.Header.Get("Description"); got != "Leadership Change" {
 		t.Errorf("the pull ends with %q", got)

@@ -31,7 +31,7 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 	c.check(err)
 	everyReplicaHasIt := func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, ok := seam.MachineOf(srv, "BUS", "M")
+			m, ok := seam.FindStream(srv, "BUS", "M")
 			return !ok || m.Store().State().Msgs != 1
 		})
 	}
@@ -69,13 +69,13 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 
 // empty makes a follower in memory what a restart would.
 func (c *cluster) empty(node int, group string) {
-	js := seam.OpenJetStream(c.servers[node])
-	raft := seam.OpenRaft(c.servers[node])
+	js := seam.JetStreamOf(c.servers[node])
+	raft := seam.RaftOf(c.servers[node])
 	assets := js.Assets()
 	m := js.Member(assets[slices.IndexFunc(assets, func(a seam.Asset) bool { return a.Group == group })])
 	c.until("the member is empty", func() bool {
 		s, _ := raft.Status(m.Node)
-		done, err := raft.StartAfresh(m, s)
+		done, err := raft.ResetFollower(m, s)
 		c.check(err)
 		return done
 	})

@@ -17,7 +17,7 @@ import (
 
 // passiveTimeout is how long a passive member may not have heard its leader and still count as following it. It
 // exceeds two heartbeat intervals, because a healthy leader skips one heartbeat after a write.
-const passiveTimeout = 2*seam.RaftHeartbeat + tickInterval
+const passiveTimeout = 2*seam.HeartbeatInterval + tickInterval
 
 // askPassive returns a passive node's ballots for all groups of the given accounts, or nil if the node does not
 // answer.

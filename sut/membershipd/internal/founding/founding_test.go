@@ -26,7 +26,7 @@ func TestAllNodesAreMembersBeforeTheFirstElection(t *testing.T) {
 	})
 	meta := seam.MetaNode(servers[0])
 	for _, srv := range servers {
-		servertest.Until(t, srv.Name()+" is a member", func() bool { return slices.Contains(meta.PeerNames(), srv.Node()) })
+		servertest.WaitUntil(t, srv.Name()+" is a member", func() bool { return slices.Contains(meta.PeerNames(), srv.Node()) })
 	}
 }
 

@@ -14,9 +14,9 @@ func TestInfoWaitsForTheSyncOfABatch(t *testing.T) {
 	n := newNode(t, config{AllowAtomicPublish: true})
 	ctx, cancel := context.WithTimeout(t.Context(), noAnswerFor)
 	defer cancel()
-	n.replica.Isolation().Lock()
+	n.replica.IsolationLock().Lock()
 	_, err := n.stream.Info(ctx)
-	n.replica.Isolation().Unlock()
+	n.replica.IsolationLock().Unlock()
 	if !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("during a batch, the info ends with %v", err)
 	}

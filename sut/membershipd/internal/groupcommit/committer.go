@@ -50,7 +50,7 @@ type committer struct {
 
 func newCommitter(m seam.Machine, store server.StreamStore, workarounds *workaround.Set) *committer {
 	c := &committer{stream: m, workarounds: workarounds, wake: tick.NewSignal(), store: store,
-		appender: seam.OpenAppender(store), intake: m.Intake(), outbox: m.NewOutbox(),
+		appender: seam.AppenderOf(store), intake: m.Intake(), outbox: m.NewOutbox(),
 		idleTimer: time.NewTimer(idleTimeout), consumers: seam.NewConsumerFiles(store)}
 	c.groupingFile.dir = c.appender.Dir()
 	c.intake.OnArrivals(func() {
@@ -70,22 +70,22 @@ func (c *committer) tend() {
 		c.wake.Send()
 	}
 	if c.isWorkQueue() {
-		c.stream.Ledgers().All(c.divertAcks)
+		c.stream.Consumers().All(c.divertAcks)
 	}
 }
 
 // adoptConsumer hooks into a new consumer. It must be called before the consumer chooses its start sequence.
 func (c *committer) adoptConsumer(consumer string) {
-	c.consumers.GuardNew()
+	c.consumers.HookNew()
 	if c.isWorkQueue() {
-		c.stream.Ledgers().Named(consumer, c.divertAcks)
+		c.stream.Consumers().WithConsumer(consumer, c.divertAcks)
 	}
 }
 
 // run commits groups until the stream is closed or ctx is done. It returns an error if a write or sync fails.
 func (c *committer) run(ctx context.Context) error {
 	defer c.groupingFile.close()
-	for ended := c.stream.Ended(); ; {
+	for ended := c.stream.Done(); ; {
 		select {
 		case <-c.wake:
 			if err := c.commitNextGroup(); err != nil {
@@ -109,8 +109,8 @@ func (c *committer) commitNextGroup() error {
 	// Claim the queue before waiting for the lock, or the server would take the publishes that arrive
 	// meanwhile.
 	c.takeOver()
-	c.stream.Writes().Lock()
-	defer c.stream.Writes().Unlock()
+	c.stream.WriteLock().Lock()
+	defer c.stream.WriteLock().Unlock()
 	if !canGroupCommit(c.stream) {
 		c.handBack()
 		return nil
@@ -151,7 +151,7 @@ func (c *committer) handBack() {
 	c.active.Store(false)
 	c.intake.Release()
 	for ack, ok := c.nextAck(); ok; ack, ok = c.nextAck() {
-		ack.Pass()
+		ack.PassToServer()
 	}
 }
 
@@ -187,7 +187,7 @@ func (c *committer) nextAck() (ack seam.Ack, ok bool) {
 // between a deferred write and its sync. It returns the number of bytes that are still in the block's cache,
 // such as the tombstones for a publish outside a group.
 func (c *committer) recordSyncedPosition() (unsynced uint64, _ error) {
-	block, size, cached, err := c.appender.Written()
+	block, size, cached, err := c.appender.WritePosition()
 	if err != nil {
 		return 0, err
 	}
@@ -209,8 +209,8 @@ func (c *committer) betweenGroups(f func()) {
 		f()
 		return
 	}
-	c.stream.Writes().RLock()
-	defer c.stream.Writes().RUnlock()
+	c.stream.WriteLock().RLock()
+	defer c.stream.WriteLock().RUnlock()
 	if !c.failed {
 		f()
 	}
@@ -221,8 +221,8 @@ func (c *committer) betweenGroups(f func()) {
 func (c *committer) betweenGroupsAndBatches(f func()) {
 	c.betweenGroups(func() {
 		if c.stream.Node() == nil {
-			c.stream.Isolation().RLock()
-			defer c.stream.Isolation().RUnlock()
+			c.stream.IsolationLock().RLock()
+			defer c.stream.IsolationLock().RUnlock()
 		}
 		f()
 	})

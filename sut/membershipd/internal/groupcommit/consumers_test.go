@@ -45,7 +45,7 @@ func TestConsumerStateFollowsTheSync(t *testing.T) {
 				n.must(err)
 				n.must(n.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT.S.worker", inbox.Subject, nil))
 			}
-			servertest.Until(t, "the consumer's file is done with message 1", func() bool { return n.savedAsDone(1) })
+			servertest.WaitUntil(t, "the consumer's file is done with message 1", func() bool { return n.savedAsDone(1) })
 			if _, unwritten := n.files(); unwritten > 0 {
 				t.Errorf("%d bytes of the group are only in memory", unwritten)
 			}
@@ -67,7 +67,7 @@ func TestEvictionIsAnnouncedAfterTheSync(t *testing.T) {
 		t.Error("the advisory has left during the group")
 	}
 	resume()
-	_, err = advisories.NextMsg(servertest.Patience)
+	_, err = advisories.NextMsg(servertest.WaitTimeout)
 	n.must(err)
 }
 

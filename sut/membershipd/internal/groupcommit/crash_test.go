@@ -79,7 +79,7 @@ func (n *node) crashInSecondGroup(value []byte) crash {
 	seam.AfterUpdates(n.replica.Store(), func(msgs int64, seq uint64, _ string) {
 		var err error
 		if msgs < 0 {
-			err = n.end.Tombstone(seq) // as package replay does
+			err = n.end.WriteTombstone(seq) // as package replay does
 		} else if seq == 4 {
 			err = os.CopyFS(dir, os.DirFS(n.dir))
 		}

@@ -45,9 +45,9 @@ func (n *node) failGroup(msgs []*nats.Msg) *nats.Subscription {
 	block := reflect.ValueOf(n.replica.Store()).Elem().FieldByName("lmb").Elem()
 	file, err := seamtest.Field[*os.File](block, "mfd")
 	n.must(err)
-	n.replica.Writes().Lock()
+	n.replica.WriteLock().Lock()
 	*file, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0) // it takes writes, and refuses a sync
-	n.replica.Writes().Unlock()
+	n.replica.WriteLock().Unlock()
 	n.must(err)
 
 	answers := n.together(msgs)
@@ -56,7 +56,7 @@ func (n *node) failGroup(msgs []*nats.Msg) *nats.Subscription {
 		if !errors.Is(err, syscall.EINVAL) {
 			n.Errorf("the node stops with %v", err)
 		}
-	case <-time.After(servertest.Patience):
+	case <-time.After(servertest.WaitTimeout):
 		n.Fatal("the node does not stop")
 	}
 	return answers

@@ -26,7 +26,7 @@ type group struct {
 	config   server.StreamConfig
 	mayDefer bool // if false, the group has one change, which the server syncs
 
-	deferral     *seam.Deferral // nil unless writes are being deferred
+	deferral     *seam.GroupCommit // nil unless writes are being deferred
 	changes      int
 	bytes        uint64 // upper bound on what the deferred changes append
 	earlierBytes uint64 // unsynced bytes from before the group, which share its sync
@@ -59,10 +59,10 @@ func (g *group) applyNextPublish() error {
 // applyNextAck applies the next plain ack. It passes naks and other responses on to the server.
 func (g *group) applyNextAck() error {
 	for ack, ok := g.nextAck(); ok; ack, ok = g.nextAck() {
-		if seq := ack.Job(); seq != 0 {
+		if seq := ack.AckedSeq(); seq != 0 {
 			return g.applyAck(ack, seq)
 		}
-		ack.Pass()
+		ack.PassToServer()
 	}
 	return nil
 }
@@ -102,17 +102,17 @@ func (g *group) join(predict func() (seam.Change, bool)) bool {
 		}
 	}
 	change, known := predict()
-	if !known || g.earlierBytes+g.bytes+change.Appends > mark.MaxGroupCommitBytes || !g.appender.OnlyAppends(change) {
+	if !known || g.earlierBytes+g.bytes+change.AppendedBytes > mark.MaxGroupCommitBytes || !g.appender.OnlyAppends(change) {
 		return false
 	}
-	g.bytes += change.Appends
+	g.bytes += change.AppendedBytes
 	return true
 }
 
 // begin starts the deferral, and reports whether changes may join it. If it returns false, it may still have
 // started an empty deferral, which commit ends.
 func (g *group) begin() bool {
-	if g.deferral = g.appender.Defer(); g.deferral == nil {
+	if g.deferral = g.appender.BeginGroupCommit(); g.deferral == nil {
 		return false
 	}
 	g.consumers.Follow(g.deferral)
@@ -132,7 +132,7 @@ func (g *group) commit() error {
 	if g.deferral == nil {
 		return nil
 	}
-	g.consumers.GuardNew() // no event announces a new ephemeral consumer
+	g.consumers.HookNew() // no event announces a new ephemeral consumer
 	if err := g.deferral.Commit(); err != nil {
 		return err
 	}

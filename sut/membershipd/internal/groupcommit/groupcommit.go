@@ -29,7 +29,7 @@ type Streams struct {
 func New(srv *server.Server, events *seam.Events, workarounds *workaround.Set, fail func(error)) *Streams {
 	s := &Streams{srv: srv, workarounds: workarounds, fail: fail, committers: map[seam.Machine]*committer{}}
 	events.On(seam.StreamLeads, func(e seam.Event) {
-		if m, ok := seam.MachineOf(srv, e.Account, e.Stream); ok {
+		if m, ok := seam.FindStream(srv, e.Account, e.Stream); ok {
 			s.Tend(m)
 		}
 	})
@@ -111,7 +111,7 @@ func (s *Streams) find(m seam.Machine) *committer {
 }
 
 func (s *Streams) findByName(account, stream string) *committer {
-	m, _ := seam.MachineOf(s.srv, account, stream)
+	m, _ := seam.FindStream(s.srv, account, stream)
 	return s.find(m)
 }
 

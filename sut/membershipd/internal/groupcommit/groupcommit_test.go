@@ -101,8 +101,8 @@ func TestNothingLeavesOrExpiresDuringAGroup(t *testing.T) {
 	msgs := publishes(6)
 	msgs[3].Header = nats.Header{server.JSMessageTTL: {"1s"}}
 	n.ask(msgs)
-	servertest.Until(t, "the message has expired", func() bool { return store.State().Msgs == 5 })
-	servertest.Until(t, "the note for the next start is gone", func() bool {
+	servertest.WaitUntil(t, "the message has expired", func() bool { return store.State().Msgs == 5 })
+	servertest.WaitUntil(t, "the note for the next start is gone", func() bool {
 		_, err := os.Stat(mark.GroupCommitFile(n.end.Dir()))
 		return err != nil
 	})
@@ -122,7 +122,7 @@ func TestExpiryThatMeetsAGroupFollowsIt(t *testing.T) {
 	})
 	n.ask(publishes(1))
 	n.ask(publishes(5))
-	servertest.Until(t, "all has expired", func() bool { return store.State().Msgs == 0 })
+	servertest.WaitUntil(t, "all has expired", func() bool { return store.State().Msgs == 0 })
 }
 
 // A server without group commit gets the same seeded writes.

@@ -59,8 +59,8 @@ func newEncryptedNode(t *testing.T, key string, c config, disable ...string) *no
 	c.Name, c.Subjects = "S", []string{"s.*"}
 	n.stream, err = n.js.CreateStream(t.Context(), c)
 	n.must(err)
-	n.replica, _ = seam.MachineOf(srv, server.DEFAULT_GLOBAL_ACCOUNT, c.Name)
-	n.end = seam.OpenAppender(n.replica.Store())
+	n.replica, _ = seam.FindStream(srv, server.DEFAULT_GLOBAL_ACCOUNT, c.Name)
+	n.end = seam.AppenderOf(n.replica.Store())
 	n.streams.Tend(n.replica)
 	return n
 }
@@ -77,8 +77,8 @@ func (n *node) together(msgs []*nats.Msg) *nats.Subscription {
 	nc := n.js.Conn()
 	answers, err := nc.SubscribeSync(nats.NewInbox())
 	n.must(err)
-	n.replica.Writes().Lock()
-	defer n.replica.Writes().Unlock()
+	n.replica.WriteLock().Lock()
+	defer n.replica.WriteLock().Unlock()
 	for _, m := range msgs {
 		m.Reply = answers.Subject
 		n.must(nc.PublishMsg(m))
@@ -91,7 +91,7 @@ func (n *node) together(msgs []*nats.Msg) *nats.Subscription {
 func (n *node) ask(msgs []*nats.Msg) (answers []string) {
 	sub := n.together(msgs)
 	for range msgs {
-		m, err := sub.NextMsg(servertest.Patience)
+		m, err := sub.NextMsg(servertest.WaitTimeout)
 		n.must(err)
 		answers = append(answers, string(m.Data))
 	}
@@ -101,10 +101,10 @@ func (n *node) ask(msgs []*nats.Msg) (answers []string) {
 // fetchAcks takes jobs, and returns their acks unsent.
 func (n *node) fetchAcks(count int) (acks []*nats.Msg) {
 	worker, err := n.stream.CreateConsumer(n.Context(),
-		jetstream.ConsumerConfig{Durable: "worker", AckWait: servertest.Patience})
+		jetstream.ConsumerConfig{Durable: "worker", AckWait: servertest.WaitTimeout})
 	n.must(err)
 	// The server answers the call before its pause ends. Until then no group would form.
-	servertest.Until(n.T, "the pause has ended", func() bool { return !n.streams.Paused(n.replica) })
+	servertest.WaitUntil(n.T, "the pause has ended", func() bool { return !n.streams.Paused(n.replica) })
 	n.streams.Tend(n.replica)
 	for range count {
 		job, err := servertest.Next(worker)

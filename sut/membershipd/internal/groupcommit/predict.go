@@ -35,12 +35,12 @@ func canGroupCommit(m seam.Machine) bool {
 		return false
 	}
 	store := m.Store()
-	return store != nil && m.Node() == nil && seam.OpenAppender(store).SyncsEachWrite()
+	return store != nil && m.Node() == nil && seam.AppenderOf(store).SyncsEachWrite()
 }
 
 // predictPublish returns an upper bound on the effect of a publish, which the server may also refuse. known is
 // false if the effect cannot be predicted.
-func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.Taken) (_ seam.Change, known bool) {
+func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.TakenPublish) (_ seam.Change, known bool) {
 	if seam.Header(p.Header, server.JSMsgRollup) != "" {
 		return seam.Change{}, false
 	}
@@ -53,7 +53,7 @@ func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.T
 		return seam.Change{}, false
 	}
 	removes, known := appendLimitEvictions(replaced, store, cfg, size)
-	return seam.Change{Stores: true, Appends: size + seam.TombstoneSize*uint64(len(removes)), Removes: removes}, known
+	return seam.Change{StoresMessage: true, AppendedBytes: size + seam.TombstoneSize*uint64(len(removes)), Removes: removes}, known
 }
 
 // predictAck returns the effect of acking the work queue message seq. The ack of a message that is gone has no
@@ -63,7 +63,7 @@ func predictAck(store server.StreamStore, seq uint64) (_ seam.Change, known bool
 	if err != nil {
 		return seam.Change{}, seam.IsAbsent(err)
 	}
-	return seam.Change{Appends: seam.TombstoneSize, Removes: []seam.Removal{removalOf(m)}}, true
+	return seam.Change{AppendedBytes: seam.TombstoneSize, Removes: []seam.Removal{removalOf(m)}}, true
 }
 
 // predictSubjectEviction returns the message, if any, that max_msgs_per_subject evicts for a new message on

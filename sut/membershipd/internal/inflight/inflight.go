@@ -44,7 +44,7 @@ func New(srv *server.Server, events *seam.Events) *Tracker {
 // track starts recording the pull requests of a consumer whose local replica has become the leader. If the replica has
 // led before, the requests of the earlier term are discarded.
 func (t *Tracker) track(e seam.Event) {
-	replica, ok := seam.MachineOf(t.srv, e.Account, e.Stream)
+	replica, ok := seam.FindStream(t.srv, e.Account, e.Stream)
 	if !ok {
 		return
 	}

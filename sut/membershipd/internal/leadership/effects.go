@@ -39,7 +39,7 @@ func (e effect) targetOf(m seam.Member) (target, bool) {
 	if e == lead || e == applying {
 		return target{effect: e, node: m.Node}, m.Node != nil
 	}
-	return target{effect: e, stream: m.Machine()}, m.IsStream()
+	return target{effect: e, stream: m.StreamReplica()}, m.IsStream()
 }
 
 // closed reports whether the target's Raft node or stream has stopped. It takes no lock, so it may be called under
@@ -55,7 +55,7 @@ func (t target) closed() bool {
 func (h *hold) impose(m seam.Member, reason Reason) error {
 	switch h.effect {
 	case lead:
-		if !seam.Observes(h.node) {
+		if !seam.IsObserver(h.node) {
 			h.node.SetObserver(true)
 			h.setByUs = true
 		}
@@ -73,10 +73,10 @@ func (h *hold) impose(m seam.Member, reason Reason) error {
 func (h *hold) pauseLog(reason Reason) error {
 	switch {
 	case reason == Restore: // the node that receives a restore is the leader
-		seam.HoldFollower(h.node)
+		seam.PauseOnceFollower(h.node)
 	case h.node.State() == server.Leader:
 		return errLeads
-	case seam.Paused(h.node) && !h.setByUs: // the server has paused it, and will resume it
+	case seam.IsApplyPaused(h.node) && !h.setByUs: // the server has paused it, and will resume it
 		return nil
 	default:
 		if err := h.node.PauseApply(); err != nil {

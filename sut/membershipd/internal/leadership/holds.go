@@ -21,9 +21,9 @@ type hold struct {
 	// stream that hangs delays no other.
 	mu      sync.Mutex
 	reasons map[Reason]bool
-	setByUs bool        // the daemon set the Raft node's flag, and so must clear it
-	pauses  seam.Pauses // the paused consumers, for the effect deliveries
-	removed bool        // no longer in Owner.holds; see lockHold
+	setByUs bool                 // the daemon set the Raft node's flag, and so must clear it
+	pauses  seam.PausedConsumers // the paused consumers, for the effect deliveries
+	removed bool                 // no longer in Owner.holds; see lockHold
 }
 
 // Hold imposes the reason's effects on a replica; see the reasons table. If m has no Node, only the effects on a
@@ -69,7 +69,7 @@ func (o *Owner) Extend(stream seam.Member, consumer string) {
 // pause pauses the consumer if its stream's deliveries are withheld, and reports whether the consumer is paused.
 func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
 	o.forEachHold(stream, []effect{deliveries}, func(h *hold) {
-		paused = len(h.reasons) > 0 && h.pauses.Begin(stream, consumer)
+		paused = len(h.reasons) > 0 && h.pauses.PauseOne(stream, consumer)
 	})
 	return paused
 }
@@ -156,7 +156,7 @@ func (o *Owner) holdOf(t target) *hold {
 		o.sweepAt = 2 * len(o.holds)
 	}
 	if o.holds[t] == nil {
-		o.holds[t] = &hold{target: t, reasons: map[Reason]bool{}, pauses: seam.Pauses{}}
+		o.holds[t] = &hold{target: t, reasons: map[Reason]bool{}, pauses: seam.PausedConsumers{}}
 	}
 	return o.holds[t]
 }

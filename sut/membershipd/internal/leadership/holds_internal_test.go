@@ -33,7 +33,7 @@ func newCluster(t *testing.T) *cluster {
 		c.servers = append(c.servers, servertest.Start(t, o))
 	}
 	c.js = servertest.JetStream(t, servertest.Connect(t, c.servers[0]))
-	servertest.Ask(t, "the stream exists", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the stream exists", func(ctx context.Context) bool {
 		_, err := c.js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 3, AllowDirect: true})
 		return err == nil
 	})
@@ -43,7 +43,7 @@ func newCluster(t *testing.T) *cluster {
 }
 
 func (c *cluster) addConsumer(cfg jetstream.ConsumerConfig) {
-	servertest.Ask(c, "the consumer exists", func(ctx context.Context) bool {
+	servertest.RetryUntil(c, "the consumer exists", func(ctx context.Context) bool {
 		_, err := c.js.CreateConsumer(ctx, "S", cfg)
 		return err == nil
 	})
@@ -58,9 +58,9 @@ func (c *cluster) must(errs ...error) {
 
 // find returns a new Owner, and its server's replica of the stream or of a consumer.
 func (c *cluster) find(consumer string, fits func(*server.Server, seam.Member) bool) (o *Owner, m seam.Member) {
-	servertest.Until(c, "such a replica runs", func() bool {
+	servertest.WaitUntil(c, "such a replica runs", func() bool {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			js := seam.OpenJetStream(srv)
+			js := seam.JetStreamOf(srv)
 			return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
 				o, m = New(srv, slog.New(slog.DiscardHandler)), js.Member(a)
 				return a.ConsumerName == consumer && m.Node != nil && m.Node.Healthy() && fits(srv, m)
@@ -79,7 +79,7 @@ func hasSingle(srv *server.Server, _ seam.Member) bool {
 }
 
 func (c *cluster) single() (info *jetstream.ConsumerInfo) {
-	servertest.Ask(c, "the consumer answers", func(ctx context.Context) bool {
+	servertest.RetryUntil(c, "the consumer answers", func(ctx context.Context) bool {
 		consumer, err := c.js.Consumer(ctx, "S", "single")
 		if err == nil {
 			info = consumer.CachedInfo()
@@ -95,7 +95,7 @@ func (c *cluster) withholds(o *Owner, m seam.Member, e effect) bool {
 	case lead:
 		return m.Node.IsObserver()
 	case applying:
-		return seam.Paused(m.Node)
+		return seam.IsApplyPaused(m.Node)
 	case deliveries:
 		return c.single().Paused
 	default:
@@ -159,7 +159,7 @@ func (c *cluster) overlapAtOnce() {
 // The server overwrites a consumer's local configuration whenever it applies the consumer's assignment.
 func TestAnUpdateDoesNotResumeAHeldConsumer(t *testing.T) {
 	c := newCluster(t)
-	servertest.Ask(t, "a message is stored", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "a message is stored", func(ctx context.Context) bool {
 		_, err := c.js.Publish(ctx, "S", nil)
 		return err == nil
 	})
@@ -179,7 +179,7 @@ func TestAnUpdateDoesNotResumeAHeldConsumer(t *testing.T) {
 		t.Fatal("the consumer delivers although deliveries are withheld")
 	}
 	o.Release(m, Outvoted)
-	servertest.Ask(t, "the released consumer delivers", fetch)
+	servertest.RetryUntil(t, "the released consumer delivers", fetch)
 }
 
 func TestTheServerKeepsItsOwnState(t *testing.T) {
@@ -210,7 +210,7 @@ func TestTheServerKeepsItsOwnState(t *testing.T) {
 	o, m = c.find("", hasSingle)
 	stays("a user's pause", Outvoted, deliveries, func() {
 		until := time.Now().Add(time.Hour)
-		servertest.Ask(t, "the user pauses the consumer", func(ctx context.Context) bool {
+		servertest.RetryUntil(t, "the user pauses the consumer", func(ctx context.Context) bool {
 			_, err := c.js.PauseConsumer(ctx, "S", "single", until)
 			return err == nil && c.single().PauseRemaining > time.Minute //nolint:contextcheck // it asks on its own
 		})
@@ -234,13 +234,13 @@ func (c *cluster) setWriteErr(m seam.Member, to error) {
 func TestNoHoldIsLeftBehind(t *testing.T) {
 	c := newCluster(t)
 	o, m := c.find("", leads)
-	if err := o.Hold(m, Healing); err == nil || len(o.holds) > 0 || seam.Paused(m.Node) {
+	if err := o.Hold(m, Healing); err == nil || len(o.holds) > 0 || seam.IsApplyPaused(m.Node) {
 		t.Errorf("a leader is paused for its healing: %v", err)
 	}
 	c.must(o.Hold(m, Probation), o.Hold(m, Restore))
-	servertest.Ask(t, "the stream is deleted", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the stream is deleted", func(ctx context.Context) bool {
 		_ = c.js.DeleteStream(ctx, "S") // an earlier attempt may have succeeded
-		return m.Machine().Closed() && m.Node.State() == server.Closed
+		return m.StreamReplica().Closed() && m.Node.State() == server.Closed
 	})
 	c.must(o.Hold(seam.Member{Node: seam.MetaNode(o.srv)}, Fence))
 	if len(o.holds) != 1 {

@@ -139,7 +139,7 @@ func (j *journal) write(b batch) {
 // namesOfGroups maps Raft group names to stream and consumer names.
 func namesOfGroups(srv *server.Server) map[string]string {
 	names := map[string]string{}
-	if js := seam.OpenJetStream(srv); js != nil {
+	if js := seam.JetStreamOf(srv); js != nil {
 		for _, a := range js.Assets() {
 			names[a.Group] = a.Name()
 		}

@@ -19,7 +19,7 @@ func TestOnlyRealMovesCount(t *testing.T) {
 	c := newCluster(t)
 	campaignOf := func(o *Owner, node server.RaftNode) uint64 {
 		_ = o.Campaign(node, StrayVoter) // it fails on a leader
-		servertest.Until(t, "the campaign has begun, or will not", func() bool {
+		servertest.WaitUntil(t, "the campaign has begun, or will not", func() bool {
 			_, watched := o.candidates.Load(node)
 			return !watched
 		})
@@ -31,7 +31,7 @@ func TestOnlyRealMovesCount(t *testing.T) {
 		t.Errorf("a follower that is held has moved leaders: %v", o.Moves())
 	}
 	o.Release(m, Fence)
-	servertest.Until(t, "a campaign comes before the leader's heartbeat", func() bool {
+	servertest.WaitUntil(t, "a campaign comes before the leader's heartbeat", func() bool {
 		o, m = c.find("c", follows)
 		return campaignOf(o, m.Node) == 1
 	})

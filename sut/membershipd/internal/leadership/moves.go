@@ -58,7 +58,7 @@ func (o *Owner) watchCampaign(node server.RaftNode, term uint64, reason Reason) 
 		case <-time.After(campaignPollInterval):
 		}
 	}
-	if raft := seam.OpenRaft(o.srv); raft != nil {
+	if raft := seam.RaftOf(o.srv); raft != nil {
 		if s := raft.AwaitStatus(node); s.Term > term && s.Vote == node.ID() {
 			o.record(reason, campaign, node.Group())
 		}
@@ -110,7 +110,7 @@ func (o *Owner) StopRaft(reason Reason) {
 }
 
 func (o *Owner) raftNodes() []server.RaftNode {
-	if raft := seam.OpenRaft(o.srv); raft != nil {
+	if raft := seam.RaftOf(o.srv); raft != nil {
 		return raft.Groups()
 	}
 	return nil

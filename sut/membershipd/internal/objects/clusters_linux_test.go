@@ -177,7 +177,7 @@ func (c *cluster) cpuTime(b *testing.B) (total time.Duration) {
 
 func (c *cluster) connect(b *testing.B, node int) jetstream.JetStream {
 	var nc *nats.Conn
-	servertest.Until(b, c.name+" accepts a client", func() bool {
+	servertest.WaitUntil(b, c.name+" accepts a client", func() bool {
 		nc, _ = servertest.Dial("nats://"+c.clients[node], c.login...)
 		return nc != nil
 	})
@@ -198,7 +198,7 @@ func newBuckets(b *testing.B, clusters []*cluster, replicas int, atLeader bool) 
 	for _, c := range clusters {
 		config := jetstream.ObjectStoreConfig{Bucket: nuid.Next(), Replicas: replicas}
 		admin, node := c.connect(b, 0), -1
-		servertest.Ask(b, "the bucket has a leader", func(ctx context.Context) bool {
+		servertest.RetryUntil(b, "the bucket has a leader", func(ctx context.Context) bool {
 			if _, err := admin.CreateObjectStore(ctx, config); err != nil {
 				return false
 			}

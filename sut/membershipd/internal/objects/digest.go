@@ -88,7 +88,7 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 func (l *leader) releaseCache(d *digest, seq uint64) {
 	d.cached = append(d.cached, seq)
 	if len(d.cached) > releaseLag {
-		l.replica.Member().DoneReadingNew(d.cached[0])
+		l.replica.Member().ReleaseWriteCache(d.cached[0])
 		d.cached = d.cached[1:]
 	}
 }

@@ -36,7 +36,7 @@ type index struct {
 func newIndex(b *Bucket) *index {
 	var state server.StreamState
 	b.store.FastState(&state)
-	return &index{bucket: b, subjects: map[string][]string{}, searched: seqset.Range(state.LastSeq+1, seqset.Endless)}
+	return &index{bucket: b, subjects: map[string][]string{}, searched: seqset.Range(state.LastSeq+1, seqset.MaxSeq)}
 }
 
 // add notes that the record on recordSubject refers to chunkSubject. It ignores a record without chunks.
@@ -77,7 +77,7 @@ func (x *index) lookup(chunkSubject string) (recordSubjects []string, old bool, 
 
 // search indexes the stored records from seq on, until it finds one that refers to the chunk subject wanted.
 func (x *index) search(wanted string, seq uint64) error {
-	for seq < seqset.Endless && x.subjects[wanted] == nil {
+	for seq < seqset.MaxSeq && x.subjects[wanted] == nil {
 		if x.searched.Has(seq) {
 			seq = x.searched.From(seq)[0].Last + 1
 			continue
@@ -87,7 +87,7 @@ func (x *index) search(wanted string, seq uint64) error {
 			return err
 		}
 		if m == nil {
-			x.searched.Insert(seqset.Span{First: seq, Last: seqset.Endless})
+			x.searched.Insert(seqset.Span{First: seq, Last: seqset.MaxSeq})
 			return nil
 		}
 		// A full index is replaced only in the next round, and until then it must not keep growing.

@@ -169,7 +169,7 @@ func (l *leader) awaitArrivals() bool {
 	target := l.arrivals.Load()
 	return l.await(func() bool {
 		later := l.arrivals.Load() - target // read first: an arrival between the two reads can then only delay the result
-		return int64(l.replica.Unfinished()) <= later
+		return int64(l.replica.PendingArrivals()) <= later
 	})
 }
 

@@ -69,7 +69,7 @@ type Bucket struct {
 // replica takes publishes.
 func Guard(replica seam.Machine, workarounds *workaround.Set) *Bucket {
 	name, isBucket := strings.CutPrefix(replica.Config().Name, "OBJ_") // only the name marks a stream as a bucket
-	if !isBucket || !workarounds.On(workaround.ObjectDestroyed) {
+	if !isBucket || !workarounds.On(workaround.ProtectObjects) {
 		return nil
 	}
 	b := &Bucket{

@@ -88,7 +88,7 @@ func newFixture(t *testing.T) *fixture {
 	must(t, err)
 	f.stream, err = f.js.Stream(t.Context(), "OBJ_b")
 	must(t, err)
-	f.replica, _ = seam.MachineOf(f.srv, server.DEFAULT_GLOBAL_ACCOUNT, "OBJ_b")
+	f.replica, _ = seam.FindStream(f.srv, server.DEFAULT_GLOBAL_ACCOUNT, "OBJ_b")
 	return f
 }
 
@@ -269,15 +269,15 @@ func (f *fixture) sendWhileStreamIsStalled(count int, send func(i int, reply str
 	must(f.T, err)
 	must(f.T, answers.SetPendingLimits(-1, -1))
 	func() {
-		f.replica.Writes().Lock()
-		defer f.replica.Writes().Unlock()
+		f.replica.WriteLock().Lock()
+		defer f.replica.WriteLock().Unlock()
 		for i := range count {
 			send(i, answers.Subject)
 		}
 		must(f.T, servertest.Flush(f.js.Conn()))
 	}()
 	for range count {
-		m, err := answers.NextMsg(servertest.Patience)
+		m, err := answers.NextMsg(servertest.WaitTimeout)
 		must(f.T, err)
 		var ack server.JSPubAckResponse
 		must(f.T, json.Unmarshal(m.Data, &ack))
@@ -311,7 +311,7 @@ func TestRequestsBeyondTheMemoryLimitAreRefused(t *testing.T) {
 		t.Errorf("the refusals are %v, want 429 for the %d records beyond the limit", refusals, beyond)
 	}
 	must(t, f.purge("$O.b.M.x"))
-	servertest.Until(t, "all reservations are returned", func() bool { return f.bucket.waitingBytes.Load() == occupied })
+	servertest.WaitUntil(t, "all reservations are returned", func() bool { return f.bucket.waitingBytes.Load() == occupied })
 
 	f.bucket.waitingBytes.Store(maxWaitingBytes)
 	if err := f.purge("$O.b.C.x"); err == nil || !strings.Contains(err.Error(), "retry with fewer") {
@@ -430,7 +430,7 @@ func TestARecordCannotNameChunksWhosePurgeIsOnItsWay(t *testing.T) {
 		answer := make(chan error, 1)
 		go func() { answer <- request() }()
 		var work requests
-		servertest.Until(t, "the request arrives", func() bool {
+		servertest.WaitUntil(t, "the request arrives", func() bool {
 			l.takeQueue(&work)
 			return len(work.records)+len(work.purges) > 0
 		})
@@ -456,7 +456,7 @@ func TestTheGoroutineEndsWithTheStream(t *testing.T) {
 	f := newFixture(t).guard()
 	f.putChunksFirst(1)
 	must(t, f.js.DeleteObjectStore(t.Context(), "b"))
-	servertest.Until(t, "the goroutine ends", func() bool {
+	servertest.WaitUntil(t, "the goroutine ends", func() bool {
 		f.bucket.mu.Lock()
 		defer f.bucket.mu.Unlock()
 		return !f.bucket.running

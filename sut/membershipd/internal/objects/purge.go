@@ -108,7 +108,7 @@ func (l *leader) checkUnused(chunkSubject string) error {
 			return err
 		}
 		if current == chunkSubject {
-			l.workarounds.Count(workaround.ObjectDestroyed)
+			l.workarounds.Count(workaround.ProtectObjects)
 			return errInUse
 		}
 	}
@@ -131,7 +131,7 @@ func (l *leader) forgetAppliedPurges() {
 	if len(l.purging) == 0 {
 		return
 	}
-	if node := l.replica.Node(); node == nil || seam.Drained(node) {
+	if node := l.replica.Node(); node == nil || seam.ProposalsApplied(node) {
 		clear(l.purging)
 	}
 	maps.DeleteFunc(l.purging, func(chunkSubject string, _ uint64) bool { return l.countOn(chunkSubject) == 0 })

@@ -91,7 +91,7 @@ func (l *leader) verify(r record, currentChunks string) error {
 		return err
 	}
 	if purged {
-		l.workarounds.Count(workaround.ObjectDestroyed)
+		l.workarounds.Count(workaround.ProtectObjects)
 		return errPurged
 	}
 	if r.chunkSubject == currentChunks { // only the metadata changes
@@ -106,7 +106,7 @@ func (l *leader) verify(r record, currentChunks string) error {
 		return err
 	}
 	if !r.matches(d) {
-		l.workarounds.Count(workaround.ObjectDestroyed)
+		l.workarounds.Count(workaround.ProtectObjects)
 		return fmt.Errorf("the object is unchanged: the stored chunks (%d of %d bytes) do not match its new digest; "+
 			"an election or a limit may have interrupted the upload, so put it again", d.size, r.Size)
 	}

@@ -44,12 +44,12 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 	}
 	all := Streams{}
 	for _, s := range found {
-		if !set.On(workaround.OpenLimits) {
+		if !set.On(workaround.LiftLimitsOnOpen) {
 			all[s.Target()] = stream{Stream: s, set: set}
 			continue
 		}
 		lifted, err := s.LiftLimits()
-		set.CountIf(lifted, workaround.OpenLimits)
+		set.CountIf(lifted, workaround.LiftLimitsOnOpen)
 		if err != nil {
 			return nil, fmt.Errorf("lift the limits of %s for the start: %w", s.Target(), err)
 		}
@@ -82,16 +82,16 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 		return nil
 	}
 	opened, err := seam.FindOpened(srv, account, name)
-	step := func(id workaround.ID, do func(seam.Opened) (bool, error)) {
+	step := func(id workaround.ID, do func(seam.OpenedStream) (bool, error)) {
 		if err == nil && s.set.On(id) {
 			var acted bool
 			acted, err = do(opened)
 			s.set.CountIf(acted, id)
 		}
 	}
-	step(workaround.BlockForgotten, s.adoptBlocks)
-	step(workaround.BlockTimes, seam.Opened.DateBlocks)
-	step(workaround.OpenLimits, s.finishRollup)
+	step(workaround.AdoptEmptiedBlocks, s.adoptBlocks)
+	step(workaround.BlockTimes, seam.OpenedStream.FixBlockTimes)
+	step(workaround.LiftLimitsOnOpen, s.finishRollup)
 	if err == nil && s.lifted {
 		err = opened.SetLimits(s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge)
 	}
@@ -101,7 +101,7 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 	return nil
 }
 
-func (s stream) adoptBlocks(opened seam.Opened) (bool, error) {
+func (s stream) adoptBlocks(opened seam.OpenedStream) (bool, error) {
 	numbers, err := s.BlockNumbers()
 	if err != nil {
 		return false, err
@@ -111,7 +111,7 @@ func (s stream) adoptBlocks(opened seam.Opened) (bool, error) {
 
 // finishRollup completes an interrupted roll-up in a single-replica stream, which has no Raft log to replay it from.
 // The metadata file's modification time serves as the time of the last configuration update.
-func (s stream) finishRollup(opened seam.Opened) (bool, error) {
+func (s stream) finishRollup(opened seam.OpenedStream) (bool, error) {
 	if meta, err := os.Stat(filepath.Join(s.Dir, server.JetStreamMetaFile)); err == nil && s.Config.Replicas == 1 {
 		return opened.FinishRollup(meta.ModTime())
 	}

@@ -63,7 +63,7 @@ func (n *node) start() {
 	})
 	n.nc = servertest.Connect(n.t, n.srv)
 	var err error
-	n.js, err = n.nc.JetStream(nats.MaxWait(servertest.Patience))
+	n.js, err = n.nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
 	n.must(nil, err)
 }
 
@@ -82,7 +82,7 @@ func (n *node) info() *nats.StreamInfo {
 }
 
 func (n *node) untilLeft(msgs uint64) {
-	servertest.Until(n.t, fmt.Sprint(msgs, " messages are left"), func() bool { return n.info().State.Msgs == msgs })
+	servertest.WaitUntil(n.t, fmt.Sprint(msgs, " messages are left"), func() bool { return n.info().State.Msgs == msgs })
 }
 
 // crash returns a node with the files of this one, without indexes and without the last bytes.
@@ -179,7 +179,7 @@ func TestErasedEndOfABlock(t *testing.T) {
 			n := &node{t: t, dir: t.TempDir()}
 			n.start()
 			n.create(`"max_bytes":127000,"duplicate_window":3600000000000` + fields)
-			m, _ := seam.MachineOf(n.srv, "$G", "S")
+			m, _ := seam.FindStream(n.srv, "$G", "S")
 			config := m.Config()
 			config.MaxAge = 0 // until the crash
 			stored, _ := n.keys.Find(n.dir, "$G/S", false)
@@ -213,7 +213,7 @@ func TestErasedEndOfABlock(t *testing.T) {
 
 func (n *node) create(fields string) {
 	n.must(n.nc.Request("$JS.API.STREAM.CREATE.S", fmt.Appendf(nil, `{"name":"S","subjects":["*"],%s}`, fields),
-		servertest.Patience))
+		servertest.WaitTimeout))
 }
 
 func (n *node) reserved() uint64 {
@@ -264,9 +264,9 @@ func TestEmptiedBlock(t *testing.T) {
 				second, err := os.ReadFile(stored.Block(2).Path)
 				n.must(nil, err)
 				remove(4, 5, 6)
-				m, _ := seam.MachineOf(n.srv, "$G", "S")
-				end := seam.OpenAppender(m.Store())
-				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
+				m, _ := seam.FindStream(n.srv, "$G", "S")
+				end := seam.AppenderOf(m.Store())
+				n.must(nil, end.WriteTombstone(6)) // as package replay does, for the last message of a block
 				n.srv.Shutdown()
 				if tc.unlisted { // as by nats-server 2.15.3, which also keeps the deleted messages in the file
 					n.must(nil, os.Remove(stored.Block(2).Path))

@@ -72,7 +72,7 @@ func (r *replica) reviewConsumers() {
 // the fence.
 func (w *Watch) onConsumerStart(e seam.Event) {
 	r := w.holdIfStarting(e)
-	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
+	m, ok := seam.FindStream(w.Server, e.Account, e.Stream)
 	if r == nil && ok && w.Leadership.Holds(m.Member(), leadership.Differs) {
 		r, _ = w.beginProbation(e.Account, m)
 	}

@@ -136,8 +136,8 @@ func (w *Watch) metaLeaderSilent() bool {
 	}
 	if s, known := w.raft.Status(meta); !known || meta.Leader() {
 		w.contact.leaderHeardAt = time.Now()
-	} else if s.Heard.After(w.contact.leaderHeardAt) {
-		w.contact.leaderHeardAt = s.Heard
+	} else if s.LeaderHeardAt.After(w.contact.leaderHeardAt) {
+		w.contact.leaderHeardAt = s.LeaderHeardAt
 	}
 	return time.Since(w.contact.leaderHeardAt) > contactTimeout
 }
@@ -155,7 +155,7 @@ func (w *Watch) inContactWithGroup(node server.RaftNode) bool {
 	if node.Leader() && node.Quorum() {
 		return true
 	}
-	return s.State == server.Follower && time.Since(s.Heard) < contactTimeout
+	return s.State == server.Follower && time.Since(s.LeaderHeardAt) < contactTimeout
 }
 
 // updatableStreams yields the replicated application streams, each with its max_age. That includes streams without
@@ -165,7 +165,7 @@ func (w *Watch) updatableStreams(yield func(seam.Machine, time.Duration) bool) {
 	if err != nil {
 		return // the server is stopping
 	}
-	for _, m := range seam.Machines(account) {
+	for _, m := range seam.StreamReplicas(account) {
 		if cfg := m.Config(); cfg.Replicas > 1 && !yield(m, cfg.MaxAge) {
 			return
 		}

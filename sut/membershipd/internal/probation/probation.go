@@ -46,7 +46,7 @@ import (
 const (
 	// contactTimeout is how long a node may go without hearing a leader before it may have missed a configuration
 	// update.
-	contactTimeout = seam.LeaderSilence
+	contactTimeout = seam.LeaderSilenceTimeout
 	// configTimeout is how long to wait for a meta leader. A stream can have a quorum while the meta group has none,
 	// and then goes on with the configuration that it has.
 	configTimeout = 10 * time.Second
@@ -111,7 +111,7 @@ func (w *Watch) Run(ctx context.Context) error {
 	if !w.Workarounds.On(workaround.Probation) {
 		return nil
 	}
-	js, raft := seam.OpenJetStream(w.Server), seam.OpenRaft(w.Server)
+	js, raft := seam.JetStreamOf(w.Server), seam.RaftOf(w.Server)
 	if js == nil || raft == nil {
 		return nil // the server is shutting down
 	}
@@ -199,17 +199,17 @@ func (w *Watch) hearsLeader(node server.RaftNode) bool {
 	if s.State != server.Follower {
 		return false
 	}
-	return time.Since(s.Heard) < contactTimeout || s.Catching && !catchUpStalled(s)
+	return time.Since(s.LeaderHeardAt) < contactTimeout || s.CatchingUp && !catchUpStalled(s)
 }
 
-func catchUpStalled(s seam.RaftStatus) bool { return s.CatchupStalled > contactTimeout }
+func catchUpStalled(s seam.RaftStatus) bool { return s.CatchupStalledFor > contactTimeout }
 
 // announceCommit makes a new leader send its commit index right away, once per term. Its followers would otherwise
 // wait a second for the next heartbeat.
-func announceCommit(l seam.Replica, announcedTerm *uint64) {
+func announceCommit(l seam.ReplicaStatus, announcedTerm *uint64) {
 	if l.Node != nil && l.Node.Leader() && l.Node.Term() != *announcedTerm {
 		*announcedTerm = l.Node.Term()
-		l.SpreadCommit()
+		l.SendHeartbeat()
 	}
 }
 

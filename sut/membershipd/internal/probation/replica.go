@@ -111,7 +111,7 @@ func (r *replica) suspend() {
 			return
 		}
 		if !r.suspended.Swap(true) {
-			r.expiry.Hold()
+			r.expiry.Suspend()
 			r.withhold(r.stream)
 		}
 	})
@@ -138,7 +138,7 @@ func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
 		return false
 	}
 	node := r.machine.Group()
-	if machine, _ := seam.MachineOf(w.Server, r.asset.Account, r.asset.Stream); machine != r.machine || node == nil {
+	if machine, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); machine != r.machine || node == nil {
 		// The stream was deleted or recreated, or has no Raft group. With the current configuration, no group means
 		// that it is no longer replicated.
 		return machine != r.machine || v.configCurrent || time.Since(v.leaderHeardAt) > configTimeout
@@ -156,7 +156,7 @@ func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
 	}
 	announceCommit(log, &r.announcedTerm)
 	switch {
-	case node.Leaderless() || log.Copying || !log.CaughtUp():
+	case node.Leaderless() || log.InStreamCatchUp || !log.CaughtUp():
 		r.caughtUpAt = time.Time{}
 	case !hasLeader: // wait, but do not start over
 	case r.caughtUpAt.Before(since):
@@ -186,11 +186,11 @@ func (w *Watch) stalledFor(r *replica) time.Duration {
 //
 // A leader that has such a write is heard within two heartbeats, so the wait ends then. A node that took part in
 // electing the meta leader expects no such write.
-func (r *replica) knowsNextWrite(log seam.Replica, v *metaView) bool {
-	if log.Goal > 0 && log.Commit >= log.Goal || !r.machine.Config().AllowMsgTTL {
+func (r *replica) knowsNextWrite(log seam.ReplicaStatus, v *metaView) bool {
+	if log.CatchUpIndex > 0 && log.Commit >= log.CatchUpIndex || !r.machine.Config().AllowMsgTTL {
 		return true
 	}
-	return v.voted && log.Goal == 0 || time.Since(v.configCurrentAt) > 2*seam.RaftHeartbeat
+	return v.voted && log.CatchUpIndex == 0 || time.Since(v.configCurrentAt) > 2*seam.HeartbeatInterval
 }
 
 // mayServe reports whether a replica that has caught up may serve, because it agrees with its peers or has waited

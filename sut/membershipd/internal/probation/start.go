@@ -19,7 +19,7 @@ import (
 func (w *Watch) Attach(events *seam.Events) {
 	if !w.Workarounds.On(workaround.Probation) {
 		events.On(seam.StreamStarts, func(e seam.Event) {
-			if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
+			if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
 				w.Applies(m)
 			}
 		})
@@ -34,7 +34,7 @@ func (w *Watch) Attach(events *seam.Events) {
 	events.On(seam.ConsumerStarts, w.onConsumerStart)
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
 		w.holdIfStarting(e)
-		if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
+		if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
 			w.Leadership.Extend(m.Member(), e.Consumer) // also covers a fenced replica that is not on probation
 		}
 	})
@@ -44,7 +44,7 @@ func (w *Watch) Attach(events *seam.Events) {
 // meta group, it begins a probation for every replicated stream. That includes replicas that the node creates from
 // scratch, because they were in memory or on a disk that is gone.
 func (w *Watch) holdIfStarting(e seam.Event) *replica {
-	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
+	m, ok := seam.FindStream(w.Server, e.Account, e.Stream)
 	if !ok || w.configSynced.Load() {
 		return w.find(m)
 	}
@@ -86,7 +86,7 @@ func staleConfigMatters(account string, c server.StreamConfig) bool {
 // gets, these cannot be left to another replica. A request is dropped once its client has probably timed out.
 func (w *Watch) interceptGets(ctx context.Context) error {
 	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
-		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Stream())
+		m, _ := seam.FindStream(w.Server, c.Account.Name, c.Stream())
 		r := w.find(m)
 		if r == nil || !r.suspended.Load() || !isLeader(m) {
 			c.Proceed()

@@ -50,12 +50,12 @@ func certificate(t *testing.T, a *pki.Authority) tls.Certificate {
 // firstLine connects like a node or a client and returns the first line that it receives. With TLS
 // 1.3 the dialer learns only then that its certificate was refused.
 func firstLine(addr string, c *tls.Config) (string, error) {
-	conn, err := net.DialTimeout("tcp", addr, servertest.Patience)
+	conn, err := net.DialTimeout("tcp", addr, servertest.WaitTimeout)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close() //nolint:errcheck // only read
-	if err := conn.SetDeadline(time.Now().Add(servertest.Patience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(servertest.WaitTimeout)); err != nil {
 		return "", err
 	}
 	if c != nil {
@@ -79,7 +79,7 @@ func TestRendezvousIsMutual(t *testing.T) {
 		t.Cleanup(func() { _ = p.Release() })
 		routes[i] = p.Addr
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 	defer cancel()
 	met := make(chan string, len(routes))
 	start := func(i int) {
@@ -181,7 +181,7 @@ func TestRendezvousGreetsBeforeItRecords(t *testing.T) {
 		}
 		close(greeted)
 	}()
-	ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), servertest.WaitTimeout)
 	defer cancel()
 	cfg := Config{Cluster: "unibus", Changed: func() {}}
 	cfg.Name, cfg.Listen, cfg.Routes = "n1", "127.0.0.1:0", []string{"127.0.0.1:0", l.Addr().String()}
@@ -199,12 +199,12 @@ func TestRendezvousGreetsBeforeItRecords(t *testing.T) {
 
 // hello claims to be the third node and returns whether it was greeted.
 func hello(addr string, c *tls.Config) bool {
-	conn, err := net.DialTimeout("tcp", addr, servertest.Patience)
+	conn, err := net.DialTimeout("tcp", addr, servertest.WaitTimeout)
 	if err != nil {
 		return false
 	}
 	defer conn.Close() //nolint:errcheck // nothing depends on it
-	if conn.SetDeadline(time.Now().Add(servertest.Patience)) != nil {
+	if conn.SetDeadline(time.Now().Add(servertest.WaitTimeout)) != nil {
 		return false
 	}
 	if c != nil {

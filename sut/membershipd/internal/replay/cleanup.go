@@ -93,12 +93,12 @@ func (k *Keeper) clean(ctx context.Context, m seam.Machine, replica *trackedRepl
 	if !c.Pending() {
 		return nil
 	}
-	if idle && !snapshotCovers(m, c.Began) { // a busy replica waits for the server's next snapshot
+	if idle && !snapshotCovers(m, c.PlannedExtent) { // a busy replica waits for the server's next snapshot
 		if err := k.Checkpoint(m); err != nil {
 			return err
 		}
 	}
-	if !snapshotCovers(m, c.Began) {
+	if !snapshotCovers(m, c.PlannedExtent) {
 		return nil
 	}
 	return c.run(ctx, replica.recorder)

@@ -107,16 +107,16 @@ func mount(t *testing.T, disk *powerfs.FS) (dir string) {
 // beforeEachWrite returns copies of a disk from before each change or sync that work makes, and from its end.
 func beforeEachWrite(t *testing.T, disk *powerfs.FS, work func() error) (moments []*powerfs.FS) {
 	trap, done := cluster.DiskFault{ID: "next", Kind: cluster.DiskCrash, Nth: 1}, make(chan error, 1)
-	must(t, disk.SetFault(trap, servertest.Patience))
+	must(t, disk.SetFault(trap, servertest.WaitTimeout))
 	defer disk.ClearFault(trap.ID)
 	go func() { done <- work() }()
 	for ended := false; !ended; {
-		servertest.Until(t, "the work writes or ends", func() bool {
+		servertest.WaitUntil(t, "the work writes or ends", func() bool {
 			ended = len(done) > 0
 			return ended || disk.Stalled() != nil
 		})
 		moments = append(moments, disk.Clone(time.Now))
-		must(t, disk.SetFault(trap, servertest.Patience)) // the write goes ahead
+		must(t, disk.SetFault(trap, servertest.WaitTimeout)) // the write goes ahead
 	}
 	must(t, <-done)
 	return moments

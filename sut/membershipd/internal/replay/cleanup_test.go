@@ -51,13 +51,13 @@ func (x aging) open(t *testing.T, dir string) (*server.Server, *aged) {
 	o.JetStreamKey, o.JetStreamMaxStore = x.key, 1<<20
 	srv := servertest.Start(t, o)
 	_, err := servertest.Connect(t, srv).Request("$JS.API.STREAM.CREATE.S",
-		[]byte(`{"name":"S","max_bytes":127000,`+x.settings+`}`), servertest.Patience)
+		[]byte(`{"name":"S","max_bytes":127000,`+x.settings+`}`), servertest.WaitTimeout)
 	must(t, err)
 	return srv, followed(t, srv)
 }
 
 func followed(t *testing.T, srv *server.Server) *aged {
-	m, _ := seam.MachineOf(srv, "$G", "S")
+	m, _ := seam.FindStream(srv, "$G", "S")
 	a := &aged{m.Store(), t, m, newKeeper(srv)}
 	must(t, a.keeper.Recovered(t.Context(), "$G", "S"))
 	return a
@@ -103,13 +103,13 @@ func (a *aged) clean() error {
 }
 
 func (a *aged) blocks() []string {
-	paths, _ := filepath.Glob(filepath.Join(seam.OpenAppender(a.StreamStore).Dir(), "msgs", "*.blk"))
+	paths, _ := filepath.Glob(filepath.Join(seam.AppenderOf(a.StreamStore).Dir(), "msgs", "*.blk"))
 	return paths
 }
 
 // awaitCompression waits for the server, which compresses full blocks in the background.
 func (a *aged) awaitCompression() {
-	servertest.Until(a.t, "only the last block is not compressed", func() bool {
+	servertest.WaitUntil(a.t, "only the last block is not compressed", func() bool {
 		plain := slices.DeleteFunc(a.blocks(), func(path string) bool {
 			content, _ := os.ReadFile(path)
 			return bytes.HasPrefix(content, []byte("cmp"))
@@ -170,9 +170,9 @@ func TestCleanupWaitsForARaftSnapshot(t *testing.T) {
 	for range 8 {
 		p.publishBody(make([]byte, smallBlock/3))
 	}
-	servertest.Until(t, "the replicas are at rest", p.atRest)
+	servertest.WaitUntil(t, "the replicas are at rest", p.atRest)
 	a := followed(t, p.servers[0])
-	servertest.Until(t, "a snapshot has all entries", func() bool {
+	servertest.WaitUntil(t, "a snapshot has all entries", func() bool {
 		must(t, a.keeper.Checkpoint(a.replica))
 		entries, _ := a.replica.Node().Size()
 		return entries == 0
@@ -181,15 +181,15 @@ func TestCleanupWaitsForARaftSnapshot(t *testing.T) {
 		_, err := a.RemoveMsg(seq)
 		must(t, err)
 	}
-	end := seam.OpenAppender(a.StreamStore)
+	end := seam.AppenderOf(a.StreamStore)
 	for last := end.Extent().Last; end.Extent().Last < last+2; {
-		must(t, end.Tombstone(2))
+		must(t, end.WriteTombstone(2))
 	}
 	if must(t, a.clean()); !end.TombstonesSince(0).Has(6) && !snapshotLacks(t, a.replica, 6) {
 		t.Error("a tombstone is gone before the snapshot has its removal")
 	}
 	p.publish()
-	servertest.Until(t, "the tombstones go", func() bool { must(t, a.clean()); return !end.TombstonesSince(0).Has(6) })
+	servertest.WaitUntil(t, "the tombstones go", func() bool { must(t, a.clean()); return !end.TombstonesSince(0).Has(6) })
 }
 
 func snapshotLacks(t *testing.T, m seam.Machine, seq uint64) bool {

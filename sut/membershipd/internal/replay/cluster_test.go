@@ -44,7 +44,7 @@ func (p *pair) create(replicas int) {
 }
 
 func (p *pair) createAs(cfg jetstream.StreamConfig) {
-	servertest.Ask(p.t, "the stream exists", func(ctx context.Context) bool {
+	servertest.RetryUntil(p.t, "the stream exists", func(ctx context.Context) bool {
 		_, err := p.js.CreateStream(ctx, cfg)
 		return err == nil
 	})
@@ -54,7 +54,7 @@ func (p *pair) publish() { p.publishBody(nil) }
 
 func (p *pair) publishBody(body []byte) {
 	id := jetstream.WithMsgID(nats.NewInbox())
-	servertest.Ask(p.t, "a message is stored", func(ctx context.Context) bool {
+	servertest.RetryUntil(p.t, "a message is stored", func(ctx context.Context) bool {
 		_, err := p.js.Publish(ctx, "S", body, id)
 		return err == nil
 	})
@@ -64,7 +64,7 @@ func (p *pair) publishBody(body []byte) {
 func (p *pair) atRest() bool {
 	var indexes []uint64
 	for _, srv := range p.servers {
-		m, ok := seam.MachineOf(srv, "$G", "S")
+		m, ok := seam.FindStream(srv, "$G", "S")
 		if !ok || m.Node() == nil || m.Node().Leaderless() {
 			return false
 		}
@@ -82,12 +82,12 @@ func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
 	for range 4 {
 		p.publish()
 	}
-	servertest.Until(t, "the replicas are at rest", p.atRest)
-	m, _ := seam.MachineOf(p.servers[0], "$G", "S")
+	servertest.WaitUntil(t, "the replicas are at rest", p.atRest)
+	m, _ := seam.FindStream(p.servers[0], "$G", "S")
 	keeper := newKeeper(p.servers[0])
 	check := func(what string, deleted seqset.Set) {
 		var state *server.StreamReplicatedState
-		servertest.Until(t, "a snapshot has the last message", func() bool {
+		servertest.WaitUntil(t, "a snapshot has the last message", func() bool {
 			must(t, keeper.Checkpoint(m))
 			_, encoded, _ := m.Node().LoadLastSnapshot()
 			state, _ = server.DecodeStreamState(encoded)
@@ -102,10 +102,10 @@ func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
 		must(t, err)
 	}
 	check("a snapshot before the loss is known", seqset.Range(2, 3))
-	keeper.Absences(m).Add(seqset.Range(2, 2), nil)
+	keeper.Absences(m).AddGaps(seqset.Range(2, 2), nil)
 	check("the snapshot that stays", seqset.Range(3, 3))
 	p.publish()
-	servertest.Until(t, "the replicas are at rest", p.atRest)
+	servertest.WaitUntil(t, "the replicas are at rest", p.atRest)
 	check("a new snapshot", seqset.Range(3, 3))
 }
 
@@ -120,23 +120,23 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 	p.publish()
 	var early []byte
 	for _, srv := range p.servers {
-		if m, ok := seam.MachineOf(srv, "$G", "S"); ok {
+		if m, ok := seam.FindStream(srv, "$G", "S"); ok {
 			early = m.State()
 		}
 	}
 	p.publish()
-	servertest.Ask(t, "the stream is scaled", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the stream is scaled", func(ctx context.Context) bool {
 		_, err := p.js.UpdateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 2})
 		return err == nil
 	})
-	servertest.Ask(t, "both have a replica", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "both have a replica", func(ctx context.Context) bool {
 		s, err := p.js.Stream(ctx, "S")
 		return err == nil && len(s.CachedInfo().Cluster.Replicas) == 1 && s.CachedInfo().Cluster.Replicas[0].Current
 	})
-	servertest.Until(t, "the replicas are at rest", p.atRest)
+	servertest.WaitUntil(t, "the replicas are at rest", p.atRest)
 	var dirs [2]string
 	for i, srv := range p.servers {
-		servertest.Until(t, "no file goes away while it is copied", func() bool {
+		servertest.WaitUntil(t, "no file goes away while it is copied", func() bool {
 			dirs[i] = t.TempDir()
 			return os.CopyFS(dirs[i]+"/jetstream", os.DirFS(srv.StoreDir())) == nil
 		})
@@ -149,7 +149,7 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 		srv.Shutdown()
 	}
 	p = startPair(t, dirs[:]...)
-	servertest.Ask(t, "the stream has all messages", func(ctx context.Context) bool {
+	servertest.RetryUntil(t, "the stream has all messages", func(ctx context.Context) bool {
 		if p.stranded[0].Load() && p.stranded[1].Load() {
 			t.Fatal("each replica waits for messages from the other")
 		}

@@ -16,7 +16,7 @@ func TestStoredAbsencesOpen(t *testing.T) {
 	t.Parallel()
 	m, check := newMachine(t)
 	check(m.Store().SkipMsgs(1, 5))
-	record := absence.Follow(m, storedStream, true)
+	record := absence.Track(m, storedStream, true)
 	for i, want := range []absence.Reason{absence.Removed, absence.Lost, absence.Lost, absence.Removed, absence.Unseen} {
 		if got := record.Why(uint64(i + 1)); got != want {
 			t.Errorf("message %d is absent for the reason %d, want %d", i+1, got, want)

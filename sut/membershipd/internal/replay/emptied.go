@@ -15,7 +15,7 @@ import (
 //
 // A failure is only logged. The node must be able to start on a full disk, so that an operator can free space.
 func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
-	m, _ := seam.MachineOf(k.Server, account, stream)
+	m, _ := seam.FindStream(k.Server, account, stream)
 	replica := k.find(m)
 	if replica == nil || !replica.recorder.enabled() {
 		return
@@ -23,7 +23,7 @@ func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 	replica.recorder.mu.Lock()
 	defer replica.recorder.mu.Unlock()
 	rewrote, err := replica.recorder.emptied.RewriteAll()
-	k.Workarounds.CountIf(rewrote, workaround.LimitForgotten)
+	k.Workarounds.CountIf(rewrote, workaround.RecordRemovals)
 	if err != nil {
 		k.Log.Error("cannot drop the records of removed messages, which a crash could bring back", "account", account,
 			"stream", stream, "error", err)
@@ -50,7 +50,7 @@ func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 	switch seq {
 	case 0:
 		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.extent, after))
-		r.workarounds.CountIf(rewrote, workaround.LimitForgotten)
+		r.workarounds.CountIf(rewrote, workaround.RecordRemovals)
 		return err
 	case after.LastSeq: // the server has written this tombstone, to remember the last sequence
 		return nil
@@ -67,8 +67,8 @@ func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 func (r *recorder) finishFullPurge() (err error) {
 	extent := r.appender.Extent()
 	emptied := extent.LastSeq > 0 && extent.Msgs == 0
-	if emptied && min(extent.FirstSeq, extent.Begins) <= extent.LastSeq {
-		r.workarounds.Count(workaround.PurgedCounted)
+	if emptied && min(extent.FirstSeq, extent.LastBlockFirstSeq) <= extent.LastSeq {
+		r.workarounds.Count(workaround.FinishFullPurge)
 		_, err = r.store.Compact(extent.LastSeq + 1) // begins a new block
 	}
 	return err

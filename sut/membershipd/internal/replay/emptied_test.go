@@ -18,7 +18,7 @@ func TestPurgeUpToADeletedMessage(t *testing.T) {
 	nc := servertest.Connect(t, srv)
 	ask := func(subject string, bodies ...string) (answer string) {
 		for _, body := range bodies {
-			m, err := nc.Request(subject, []byte(body), servertest.Patience)
+			m, err := nc.Request(subject, []byte(body), servertest.WaitTimeout)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -33,7 +33,7 @@ func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg
 	published := seqset.Range(t.snapshot.LastSeq+1, t.lastSeq)
 	removed, purgedUpTo := t.removed()
 	unexplained := seqset.Union(seqset.Held(&t.snapshot), published).
-		Within(seqset.Range(markedFirstSeq, extent.LastSeq)).Without(held).Without(removed)
+		Intersect(seqset.Range(markedFirstSeq, extent.LastSeq)).Without(held).Without(removed)
 	hasInteriorGap := len(unexplained) > 0 && unexplained[len(unexplained)-1].Last > extent.FirstSeq
 	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || hasInteriorGap) {
 		unexplained = unexplained.Without(appender.TombstonesSince(t.snapshot.LastSeq))
@@ -47,7 +47,7 @@ func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg
 	if markedFirstSeq > 0 && t.crashed {
 		cfg.MaxAge = 0
 	}
-	if absence.TrimsFront(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
+	if absence.LimitsRemoveOldest(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
 		maybeRemoved = seqset.Union(maybeRemoved, seqset.Range(1, extent.FirstSeq))
 	}
 	// With max_msgs_per_subject, each publish in the tail can have replaced one message whose tombstone the
@@ -90,8 +90,8 @@ func (r *trackedReplica) recordMissing(t *tail, cfg server.StreamConfig, markedF
 	if err != nil {
 		return err
 	}
-	r.absences.Add(lost, unseen)
-	r.absences.Opened(cfg)
+	r.absences.AddGaps(lost, unseen)
+	r.absences.InitPresumedEvictions(cfg)
 	if len(lost) > 0 {
 		log.Warn("the store lacks messages that its Raft log shows: the other replicas will be asked",
 			"from", lost[0].First, "to", lost[len(lost)-1].Last)
@@ -116,12 +116,12 @@ func (k *Keeper) ConfineLoss(m seam.Machine) {
 	if len(lost) == 0 {
 		return
 	}
-	raft := seam.OpenRaft(k.Server)
+	raft := seam.RaftOf(k.Server)
 	node := m.Group()
 	if raft == nil || node == nil {
 		return
 	}
-	if err := raft.Undelete(node, lost); err != nil {
+	if err := raft.UndeleteInSnapshot(node, lost); err != nil {
 		k.Log.Warn("a Raft snapshot lists lost messages as deleted; will retry",
 			"stream", m.Config().Name, "error", err)
 	}

@@ -25,7 +25,7 @@ func TestOnlyWhatNothingExplainsIsLost(t *testing.T) {
 		}
 	}
 	_, err := messages.RemoveMsg(7)
-	files := seam.OpenAppender(messages)
+	files := seam.AppenderOf(messages)
 	check(err)
 	purge := func(subject string) []removal {
 		request := server.JSApiStreamPurgeRequest{Subject: subject, Sequence: 5}

@@ -55,16 +55,16 @@ func startNode(t *testing.T, dir string, settings nodeSettings) *node {
 		return n.guardStart(srv, dir, store.Keys{Key: settings.key})
 	})
 	var exists bool
-	if n.replica, exists = seam.MachineOf(n.srv, "$G", "S"); !exists {
+	if n.replica, exists = seam.FindStream(n.srv, "$G", "S"); !exists {
 		n.configure("CREATE", settings.stream)
-		n.replica, _ = seam.MachineOf(n.srv, "$G", "S")
+		n.replica, _ = seam.FindStream(n.srv, "$G", "S")
 		if settings.daemon {
 			must(t, n.keeper.Recovered(t.Context(), "$G", "S"))
 		}
 	}
 	n.store = n.replica.Store()
 	if !settings.daemon { // plain nats-server would loop for ever on some seeds: see the workaround subject-spin
-		seam.OpenAppender(n.store).KeepSubjectsCurrent(n.store, func() {})
+		seam.AppenderOf(n.store).KeepSubjectsCurrent(n.store, func() {})
 	}
 	n.expire()
 	fileConfig, err := seamtest.Field[server.FileStoreConfig](reflect.ValueOf(n.store).Elem(), "fcfg")
@@ -97,7 +97,7 @@ func (n *node) guardStart(srv *server.Server, dir string, keys store.Keys) error
 		}
 	}
 	events := seam.NewEvents(log)
-	events.On(seam.StreamOpens, func(e seam.Event) { report(streams.Begin(e.Account, e.Stream)) })
+	events.On(seam.StreamOpening, func(e seam.Event) { report(streams.Begin(e.Account, e.Stream)) })
 	events.On(seam.StreamOpened, func(e seam.Event) {
 		report(n.keeper.Recovered(context.WithoutCancel(n.t.Context()), e.Account, e.Stream))
 		report(streams.Finish(srv, e.Account, e.Stream))
@@ -117,7 +117,7 @@ func (n *node) configure(verb string, cfg server.StreamConfig) {
 	must(n.t, err)
 	nc := servertest.Connect(n.t, n.srv)
 	defer nc.Close()
-	answer, err := nc.Request("$JS.API.STREAM."+verb+".S", request, servertest.Patience)
+	answer, err := nc.Request("$JS.API.STREAM."+verb+".S", request, servertest.WaitTimeout)
 	must(n.t, err)
 	if strings.Contains(string(answer.Data), `"error"`) {
 		n.t.Fatalf("%s: %s", verb, answer.Data)
@@ -128,7 +128,7 @@ func (n *node) configure(verb string, cfg server.StreamConfig) {
 func (n *node) expire() {
 	expiry := n.replica.Expiry()
 	expiry.Resume()
-	expiry.Hold()
+	expiry.Suspend()
 }
 
 // sync does what the store's timer does every two minutes: it compacts the blocks, and syncs them.

@@ -49,7 +49,7 @@ type sourcePositions struct {
 
 // restorePositions reads positionsFile and applies it to the store. It returns nil if the workaround is off.
 func restorePositions(r *recorder, replicated bool, warn func(error)) *sourcePositions {
-	if !r.workarounds.On(workaround.SourceForgotten) {
+	if !r.workarounds.On(workaround.SaveSourcePositions) {
 		return nil
 	}
 	p := &sourcePositions{store: r.store, appender: r.appender, workarounds: r.workarounds, warn: warn}
@@ -98,7 +98,7 @@ func (p *sourcePositions) save(removedSeq uint64) {
 		}
 	}
 	if behind {
-		p.workarounds.Count(workaround.SourceForgotten)
+		p.workarounds.Count(workaround.SaveSourcePositions)
 		p.store.ApplySourcesState(current)
 	}
 	if !maps.Equal(current, p.saved) {

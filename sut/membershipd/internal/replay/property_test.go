@@ -38,7 +38,7 @@ func (d killedDisk) dir() string { return string(d) }
 
 func (d killedDisk) crash(t *testing.T, _ uint64) disk {
 	var copied string
-	servertest.Until(t, "no file goes away while it is copied", func() bool {
+	servertest.WaitUntil(t, "no file goes away while it is copied", func() bool {
 		copied = t.TempDir()
 		return os.CopyFS(copied, os.DirFS(d.dir())) == nil
 	})

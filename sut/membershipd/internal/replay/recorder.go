@@ -69,7 +69,7 @@ type recorder struct {
 }
 
 func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn func(error)) (_ *recorder, err error) {
-	appender := seam.OpenAppender(store)
+	appender := seam.AppenderOf(store)
 	extent := appender.Extent()
 	r := &recorder{store: store, appender: appender, workarounds: workarounds, mark: mark.Read(appender.Dir()),
 		lastReportedSeq: extent.LastSeq, extent: extent, emptied: appender.EmptiedBlocks(), markNeedsWrite: true,
@@ -77,17 +77,17 @@ func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn fun
 	if !r.enabled() {
 		err = r.clearMark() // a mark that is no longer updated could become false
 	}
-	if workarounds.On(workaround.SubjectSpin) {
-		appender.KeepSubjectsCurrent(store, func() { workarounds.Count(workaround.SubjectSpin) })
+	if workarounds.On(workaround.SubjectLimitLoop) {
+		appender.KeepSubjectsCurrent(store, func() { workarounds.Count(workaround.SubjectLimitLoop) })
 	}
-	if workarounds.On(workaround.TombstoneDropped) {
+	if workarounds.On(workaround.CompactBlockHeads) {
 		appender.BeforePeriodicSync(func() { warn(r.beforePeriodicSync()) })
 	}
 	return r, err
 }
 
 // enabled reports whether the recorder writes tombstones and the mark.
-func (r *recorder) enabled() bool { return r != nil && r.workarounds.On(workaround.LimitForgotten) }
+func (r *recorder) enabled() bool { return r != nil && r.workarounds.On(workaround.RecordRemovals) }
 
 // onStoreUpdate is the store's update callback. msgDelta is the change in the number of messages. seq is the
 // message that was stored or removed, or 0 if several messages were removed.
@@ -98,7 +98,7 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 	if msgDelta < 0 {
 		r.sources.save(seq)
 	}
-	if seq == 0 && r.workarounds.On(workaround.PurgedCounted) {
+	if seq == 0 && r.workarounds.On(workaround.FinishFullPurge) {
 		if err := r.finishFullPurge(); err != nil {
 			return err
 		}
@@ -229,8 +229,8 @@ func (r *recorder) explainLastSeq(after seam.Extent) (isEviction, skipped bool) 
 }
 
 func (r *recorder) writeTombstone(seq uint64) error {
-	r.workarounds.Count(workaround.LimitForgotten)
-	return r.appender.Tombstone(seq)
+	r.workarounds.Count(workaround.RecordRemovals)
+	return r.appender.WriteTombstone(seq)
 }
 
 // backfillTombstones writes tombstones, once, for the gaps in the stream, which may stem from evictions before
@@ -268,7 +268,7 @@ func (r *recorder) updateMark(sync bool) error {
 	if r.tracksSyncedBlocks() {
 		next.Block = r.extent.Last
 	}
-	claimsMoreBlocks := next.Block > r.mark.Block && r.extent.Previous >= max(r.mark.Block, 1)
+	claimsMoreBlocks := next.Block > r.mark.Block && r.extent.PreviousBlock >= max(r.mark.Block, 1)
 	if next.Block < r.mark.Block || claimsMoreBlocks {
 		if err := r.syncStore(r.store); err != nil {
 			return err
@@ -314,7 +314,7 @@ func (r *recorder) removeResurrected() error {
 	case markedFirstSeq > extent.LastSeq+1: // the store lost its newest messages, and may reuse their sequences
 		return r.clearMark()
 	case markedFirstSeq > extent.FirstSeq && extent.Msgs > 0:
-		r.workarounds.Count(workaround.LimitForgotten)
+		r.workarounds.Count(workaround.RecordRemovals)
 		_, err := r.store.Compact(markedFirstSeq)
 		return err
 	}
@@ -357,11 +357,11 @@ func (r *recorder) flush() error {
 // block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so
 // the cleaner may drop such records.
 func (r *recorder) flushBounds() error {
-	if extent := r.appender.Extent(); extent.Begins > extent.LastSeq {
+	if extent := r.appender.Extent(); extent.LastBlockFirstSeq > extent.LastSeq {
 		last, err := loadMsg(r.store, extent.LastSeq)
 		if last == nil && err == nil {
 			r.mu.Lock()
-			err = r.appender.Tombstone(extent.LastSeq)
+			err = r.appender.WriteTombstone(extent.LastSeq)
 			r.extent = r.appender.Extent()
 			r.mu.Unlock()
 		}
@@ -376,7 +376,7 @@ func (r *recorder) flushBounds() error {
 // parameter because r is nil for a memory store.
 func (r *recorder) syncStore(store server.StreamStore) error {
 	// FlushAllPending compacts blocks only in a store that relies on a Raft log. Otherwise it just flushes.
-	if r != nil && r.workarounds.On(workaround.TombstoneDropped) && r.appender.ReliesOnLog() {
+	if r != nil && r.workarounds.On(workaround.CompactBlockHeads) && r.appender.ReliesOnLog() {
 		if err := r.compactHeads(); err != nil {
 			return err
 		}
@@ -386,7 +386,7 @@ func (r *recorder) syncStore(store server.StreamStore) error {
 
 func (r *recorder) compactHeads() error {
 	compacted, err := r.appender.CompactHeads()
-	r.workarounds.CountIf(compacted, workaround.TombstoneDropped)
+	r.workarounds.CountIf(compacted, workaround.CompactBlockHeads)
 	return err
 }
 

@@ -45,9 +45,9 @@ func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) 
 	t.Helper()
 	srv := serve(t, t.TempDir())
 	nc := servertest.Connect(t, srv)
-	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), servertest.Patience)
+	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), servertest.WaitTimeout)
 	must(t, err)
-	m, _ := seam.MachineOf(srv, "$G", "S")
+	m, _ := seam.FindStream(srv, "$G", "S")
 	reliesOnLog(t, m.Store()).Store(true)
 	return srv, m.Store()
 }
@@ -160,7 +160,7 @@ func TestMarkEndsWithItsWorkaround(t *testing.T) {
 	must(t, errors.Join(err, mark.Mark{Block: 1, FirstSeq: 1}.Write(dir, false)))
 	keeper := newKeeper(srv)
 	keeper.Workarounds = off
-	m, _ := seam.MachineOf(srv, "$G", "S")
+	m, _ := seam.FindStream(srv, "$G", "S")
 	for range 3 {
 		_, _, err := store.StoreMsg("S", nil, nil, 0)
 		must(t, errors.Join(err, keeper.Checkpoint(m)))

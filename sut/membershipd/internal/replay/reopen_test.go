@@ -62,7 +62,7 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	timer, err := seamtest.Field[*time.Timer](reflect.ValueOf(store).Elem(), "syncTmr")
 	must(t, err)
 	(*timer).Reset(0)
-	servertest.Until(t, "a sync compacts the third block", func() bool {
+	servertest.WaitUntil(t, "a sync compacts the third block", func() bool {
 		info, err := os.Stat(filepath.Join(srv.StoreDir(), "$G/streams/S/msgs/3.blk"))
 		return err == nil && info.Size() < 20_000
 	})
@@ -108,12 +108,12 @@ func reopened(t *testing.T, srv *server.Server, store server.StreamStore) server
 	must(t, os.RemoveAll(filepath.Join(dir, "jetstream/$G/streams/S/msgs/index.db")))
 	next := serve(t, dir)
 	must(t, newKeeper(next).Recovered(t.Context(), "$G", "S"))
-	m, _ := seam.MachineOf(next, "$G", "S")
+	m, _ := seam.FindStream(next, "$G", "S")
 	return m.Store()
 }
 
 func appender(t *testing.T, store server.StreamStore) *seam.Appender {
-	return seam.OpenAppender(store)
+	return seam.AppenderOf(store)
 }
 
 func sequences(store server.StreamStore) (live []uint64) {

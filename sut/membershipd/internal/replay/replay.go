@@ -78,7 +78,7 @@ func New(cfg Config) *Keeper {
 // If the applied entries cannot be skipped safely, Recovered logs why and lets the server replay from the old
 // snapshot.
 func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
-	m, ok := seam.MachineOf(k.Server, account, stream)
+	m, ok := seam.FindStream(k.Server, account, stream)
 	if !ok {
 		return nil
 	}
@@ -94,7 +94,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	gapless := rec.gapless()
 	markedFirstSeq := mark.Read(rec.appender.Dir()).FirstSeq
 	// The removals below repeat earlier removals that a crash has undone.
-	defer replica.absences.Repeat()()
+	defer replica.absences.IgnoreRemovals()()
 	if err := rec.removeResurrected(); err != nil || len(logs) == 0 {
 		return err
 	}
@@ -132,7 +132,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		if err := rec.flush(); err != nil {
 			logFailure(err)
 		}
-		exists := func() bool { current, _ := seam.MachineOf(k.Server, account, stream); return current == m }
+		exists := func() bool { current, _ := seam.FindStream(k.Server, account, stream); return current == m }
 		go restoreMsgIDs(ctx, m, t.steps[:skipped], exists)
 	}
 	replayed := t.steps[skipped:]
@@ -170,7 +170,7 @@ func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 // before the next sweep. The stream may never appear on this server.
 func (k *Keeper) trackWhenCreated(ctx context.Context, account, stream string) {
 	for pause := time.Millisecond; pause < sweepInterval/4 && await.Sleep(ctx, pause); pause += pause / 4 {
-		if m, ok := seam.MachineOf(k.Server, account, stream); ok {
+		if m, ok := seam.FindStream(k.Server, account, stream); ok {
 			_, _ = k.track(m, false) // the next sweep reports any error
 			k.Tend(m)
 			return
@@ -188,7 +188,7 @@ func (k *Keeper) sweep(accounts []string) error {
 		if err != nil {
 			return nil //nolint:nilerr // the server is stopping
 		}
-		for _, m := range seam.Machines(account) {
+		for _, m := range seam.StreamReplicas(account) {
 			delete(gone, m)
 			replica, err := k.track(m, false)
 			if err != nil {
@@ -237,7 +237,7 @@ func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err e
 		replica.recorder.sources = restorePositions(replica.recorder, m.Config().Replicas > 1, warn)
 		dir = replica.recorder.appender.Dir()
 	}
-	replica.absences = absence.Follow(m, dir, atStartup)
+	replica.absences = absence.Track(m, dir, atStartup)
 	seam.AfterUpdates(messages, func(msgDelta int64, seq uint64, _ string) {
 		err := replica.recorder.onStoreUpdate(msgDelta, seq)
 		if err == nil && msgDelta > 0 && replica.expirer.enabled() {

@@ -30,7 +30,7 @@ import (
 const raftStartPollInterval = 10 * time.Millisecond
 
 var (
-	errDisabled          = fmt.Errorf("the workaround %s is off", workaround.ReplayApplied)
+	errDisabled          = fmt.Errorf("the workaround %s is off", workaround.SkipAppliedEntries)
 	errMayHaveGaps       = errors.New("the last blocks are not known to be complete")
 	errNotKnownCommitted = errors.New("the store's last messages are in no entry that is known to be committed")
 )
@@ -40,10 +40,10 @@ var (
 // to the snapshot, or log the next messages after a gap that new replicas cannot cross.
 func (t *tail) coverLocalWrites(rec *recorder) error {
 	if !t.singlePeer || t.lastSeq > t.snapshot.LastSeq || rec.appender.Extent().LastSeq <= t.lastSeq ||
-		!rec.workarounds.On(workaround.SentSnapshot) {
+		!rec.workarounds.On(workaround.KeepUnloggedMessages) {
 		return nil
 	}
-	rec.workarounds.Count(workaround.SentSnapshot)
+	rec.workarounds.Count(workaround.KeepUnloggedMessages)
 	encoded, err := rec.store.EncodedStreamState(t.snapshot.Failed, true)
 	if err := errors.Join(err, rec.syncStore(rec.store), store.Stream{Dir: rec.appender.Dir()}.SyncEnd()); err != nil {
 		return err
@@ -68,7 +68,7 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 	if len(t.steps) == 0 || storeLastSeq <= t.snapshot.LastSeq {
 		return 0, nil
 	}
-	if !rec.workarounds.On(workaround.ReplayApplied) {
+	if !rec.workarounds.On(workaround.SkipAppliedEntries) {
 		return 0, errDisabled
 	}
 	if !gapless {
@@ -102,7 +102,7 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 	if err := t.log.InstallSnapshot(lastApplied.entry, state); err != nil {
 		return 0, err
 	}
-	rec.workarounds.Count(workaround.ReplayApplied)
+	rec.workarounds.Count(workaround.SkipAppliedEntries)
 	return len(applied), nil
 }
 
@@ -189,10 +189,10 @@ func (t *tail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set,
 			pending = append(pending, s.removals...)
 		}
 	}
-	if !slices.ContainsFunc(pending, removal.isPurgeWithKeep) || !workarounds.On(workaround.ReplayApplied) {
+	if !slices.ContainsFunc(pending, removal.isPurgeWithKeep) || !workarounds.On(workaround.SkipAppliedEntries) {
 		return
 	}
-	workarounds.Count(workaround.ReplayApplied)
+	workarounds.Count(workaround.SkipAppliedEntries)
 	// What a purge keeps depends on the removals before it.
 	pending = slices.Insert(pending, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
 	messages := m.Store()
@@ -222,7 +222,7 @@ func restoreMsgIDs(ctx context.Context, m seam.Machine, skipped []step, exists f
 	if len(ids) == 0 || !await.Until(ctx, raftStartPollInterval, startedOrGone) {
 		return
 	}
-	m.Remember(ids)
+	m.AddMsgIDs(ids)
 }
 
 func appliedIndex(m seam.Machine) (index uint64) {

@@ -48,8 +48,8 @@ func newMachine(t *testing.T) (seam.Machine, func(...error)) {
 	}
 	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
 	nc := servertest.Connect(t, srv)
-	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), servertest.Patience)
+	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), servertest.WaitTimeout)
 	check(err)
-	m, _ := seam.MachineOf(srv, "$G", "S")
+	m, _ := seam.FindStream(srv, "$G", "S")
 	return m, check
 }

@@ -13,6 +13,10 @@ import (
 // This file intercepts requests to the JetStream API and the server's responses. The server dispatches each request to
 // an internal subscription. Intercept replaces that subscription with one that calls our handler first, so repeated
 // calls for a subject build a chain that ends in the server's handler.
+//
+// The subscriptions are kept in a sublist, the server's subject tree: each level maps a token to a node, which has
+// subscriptions and the next level. An expression such as *subHandler.of(s) is a private field of the server's value s
+// (layout.go), and functions such as getRequestInfo are the server's own (links.go).
 
 // A Call is an intercepted request to the JetStream API. Every node of the cluster receives the request, and the
 // responsible leader responds.
@@ -59,11 +63,12 @@ func Intercept(srv *server.Server, subject string, handle func(*Call)) error {
 	defer handlers.Unlock()
 	subs := subscriptionsOf(handlers, subject)
 	if len(subs) != 1 {
-		return fmt.Errorf("%w: %s has no handler for %s", ErrServer, server.VERSION, subject)
+		return fmt.Errorf("%w: %s has no handler for %s", ErrServerMismatch, server.VERSION, subject)
 	}
 	wrapper := newSubscription()
-	for previous := range subs {
-		*subSubject.of(wrapper), *subHandler.of(wrapper) = []byte(subject), subHandler.of(previous).precededBy(handle, srv)
+	for previous := range subs { // the only one
+		*subSubject.of(wrapper) = []byte(subject)
+		*subHandler.of(wrapper) = subHandler.of(previous).precededBy(handle, srv)
 	}
 	clear(subs)
 	subs[wrapper] = struct{}{}
@@ -108,7 +113,7 @@ func decodeRequest(srv *server.Server, c *client, raw []byte) (*requestInfo, err
 		return e.(*requestInfo), nil
 	}
 	sender, account, header, _, err := getRequestInfo(srv, c, raw)
-	return &requestInfo{sender, account, header}, err
+	return &requestInfo{sender: sender, account: account, header: header}, err
 }
 
 // A borrowedClient lets a Call use the client of an API worker, which holds the request's parse state. The worker
@@ -160,21 +165,22 @@ func (h apiHandler) precededBy(handle func(*Call), srv *server.Server) apiHandle
 	}
 }
 
-// An Answer is a response of the JetStream API to a client.
-type Answer struct {
+// An APIResponse is a response of the JetStream API to a client.
+type APIResponse struct {
 	Account       *server.Account
 	Subject, Body string
 }
 
-// Send sends a response that was withheld by [WithholdAnswers].
-func (a Answer) Send(srv *server.Server) error {
+// Send sends a response that was withheld by [WithholdResponses].
+func (a APIResponse) Send(srv *server.Server) error {
 	return sendInternalAccountMsg(srv, a.Account, a.Subject, a.Body)
 }
 
-// WithholdAnswers calls withhold for each API response of the given type, such as server.JSApiStreamCreateResponseType.
-// If withhold returns true, the server does not send the response. withhold runs under the lock of the server's send
-// queue, so it must not block or call the server. It replaces the function of any earlier call, whatever its type.
-func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool) {
+// WithholdResponses calls withhold for each API response of the given type, such as
+// server.JSApiStreamCreateResponseType. If withhold returns true, the server does not send the response. withhold runs
+// under the lock of the server's send queue, so it must not block or call the server. It replaces the function of any
+// earlier call, whatever its type.
+func WithholdResponses(srv *server.Server, kind string, withhold func(APIResponse) bool) {
 	queue, ok := serverQueues.of(srv).Load(sendQueueName)
 	if !ok {
 		return // the server is shutting down
@@ -182,10 +188,11 @@ func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool
 	prefix := fmt.Sprintf(`{"type":%q`, kind)
 	sendQueue.setFilter(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
 		text, _ := (*sendBody.of(m)).(string)
-		if !strings.HasPrefix(text, prefix) || *sendClient.of(m) == nil {
+		sender := *sendClient.of(m)
+		if !strings.HasPrefix(text, prefix) || sender == nil {
 			return false
 		}
-		return withhold(Answer{*clientAccount.of(*sendClient.of(m)), *sendSubject.of(m), text})
+		return withhold(APIResponse{Account: *clientAccount.of(sender), Subject: *sendSubject.of(m), Body: text})
 	})
 }
 

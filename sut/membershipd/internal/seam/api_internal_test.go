@@ -20,7 +20,7 @@ func TestIntercept(t *testing.T) {
 		}
 	}
 	srv, nc := standalone(t)
-	js, err := nc.JetStream(nats.MaxWait(servertest.Patience))
+	js, err := nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
 	must(err)
 
 	for _, edit := range [][2]string{{"second", "third"}, {"first", "second"}} {
@@ -43,7 +43,7 @@ func TestIntercept(t *testing.T) {
 	}
 	must(Intercept(srv, server.JSApiConsumerCreateEx, (*Call).Proceed))
 	for _, subject := range []string{"$JS.API.STREAM", "$JS.API.NONE", "$JS.API.STREAM.CREATE.>"} {
-		if err := Intercept(srv, subject, (*Call).Proceed); !errors.Is(err, ErrServer) {
+		if err := Intercept(srv, subject, (*Call).Proceed); !errors.Is(err, ErrServerMismatch) {
 			t.Errorf("%s: %v", subject, err)
 		}
 	}
@@ -59,7 +59,7 @@ func TestHandlersDecodeARequestOnce(t *testing.T) {
 	}
 	var earlier *server.ClientInfo
 	for range 10 {
-		if _, err := nc.Request("$JS.API.STREAM.INFO.NONE", nil, servertest.Patience); err != nil {
+		if _, err := nc.Request("$JS.API.STREAM.INFO.NONE", nil, servertest.WaitTimeout); err != nil {
 			t.Fatal(err)
 		}
 		first, second := <-senders, <-senders

@@ -16,6 +16,10 @@ import (
 	"golang.org/x/mod/semver"
 )
 
+// This file decides at startup whether the daemon may run with the nats-server that it was built with. The package
+// relies on the server's private fields, functions and log lines, which any release can change. CheckLayout (fields.go)
+// checks the fields, and the self-test (selftest.go) starts a temporary cluster to check the log lines.
+
 // ErrUntested means that the embedded nats-server is neither a tested release nor a later patch release of one.
 var ErrUntested = errors.New("the daemon is not tested with this version of nats-server")
 
@@ -24,8 +28,8 @@ var ErrUntested = errors.New("the daemon is not tested with this version of nats
 //go:embed tested/*.sum
 var digests embed.FS
 
-// Tested returns the releases of nats-server that the daemon is tested with, such as v2.15.3, oldest first.
-func Tested() (versions []string) {
+// TestedVersions returns the releases of nats-server that the daemon is tested with, such as v2.15.3, oldest first.
+func TestedVersions() (versions []string) {
 	files, _ := fs.ReadDir(digests, "tested") // an embedded directory is always readable
 	for _, f := range files {
 		versions = append(versions, strings.TrimSuffix(f.Name(), ".sum"))
@@ -41,8 +45,8 @@ func Tested() (versions []string) {
 // allowUntested is set. Every server must have all the private fields in layout.go, and an untested or modified server
 // must also pass a self-test.
 func Check(allowUntested bool) (untested bool, err error) {
-	untested, err = checkVersion("v"+server.VERSION, Tested(), allowUntested)
-	if err := cmp.Or(Resolved(), err); err != nil {
+	untested, err = checkVersion("v"+server.VERSION, TestedVersions(), allowUntested)
+	if err := cmp.Or(CheckLayout(), err); err != nil {
 		return untested, err
 	}
 	// The simulation runs on wasip1. Skip the self-test there, because injected faults would hit its servers too.
@@ -71,7 +75,8 @@ func checkVersion(version string, tested []string, allowUntested bool) (untested
 	patched := func(release string) bool {
 		return semver.MajorMinor(release) == semver.MajorMinor(version) && semver.Compare(release, version) < 0
 	}
-	if allowUntested || semver.Prerelease(version) == "" && slices.ContainsFunc(tested, patched) {
+	isLaterPatch := semver.Prerelease(version) == "" && slices.ContainsFunc(tested, patched)
+	if allowUntested || isLaterPatch {
 		return true, nil
 	}
 	return true, fmt.Errorf("%w: it has %s, and is tested with %s", ErrUntested, version, strings.Join(tested, ", "))

@@ -23,7 +23,7 @@ func TestJudgeVersions(t *testing.T) {
 
 func TestServerHasEachField(t *testing.T) {
 	t.Parallel()
-	if err := Resolved(); err != nil {
+	if err := CheckLayout(); err != nil {
 		t.Error(err)
 	}
 }
@@ -44,7 +44,7 @@ func TestSelfTestNamesRewordedLines(t *testing.T) {
 	}
 	err := selfTest()
 	for _, x := range logPatterns {
-		if !errors.Is(err, ErrServer) ||
+		if !errors.Is(err, ErrServerMismatch) ||
 			strings.Contains(err.Error(), `"`+x.format) != slices.Contains(selfTestEvents, x.kind) {
 			t.Errorf("%q: got %v", x.format, err)
 		}
@@ -66,11 +66,12 @@ func TestCheckNamesEveryMissingField(t *testing.T) {
 	_, err := Check(true)
 	for name := range strings.FieldsSeq("raft.gone raft.term raft.commit.seq unknown.closed consumer.mset stream.msgs " +
 		"memStore.pmsgcb jsPubMsg.subj ddentry") {
-		if !errors.Is(err, ErrServer) || !strings.Contains(err.Error(), name) {
+		if !errors.Is(err, ErrServerMismatch) || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
-	if _, err := SetListener(nil, nil); !errors.Is(err, ErrServer) || OpenJetStream(nil) != nil || Machines(nil) != nil {
+	if _, err := SetListener(nil, nil); !errors.Is(err, ErrServerMismatch) || JetStreamOf(nil) != nil ||
+		StreamReplicas(nil) != nil {
 		t.Errorf("the package reaches into a server that it does not know: %v", err)
 	}
 }

@@ -10,8 +10,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Dismiss queues an -ERR with the given text after the client's pending output, and then closes the connection.
-func Dismiss(c server.ClientAuthentication, text string) {
+// This file controls client connections in ways that the server's public API does not offer. A
+// server.ClientAuthentication, which the server passes to a custom authenticator, is really its private type client.
+//
+// An expression such as *clientSubs.of(c) is a private field of c (layout.go), and functions such as sendErr are the
+// server's own (links.go). CheckLayout fails if the server lacks one of those fields.
+
+// CloseWithError queues an -ERR with the given text after the client's pending output, and then closes the connection.
+func CloseWithError(c server.ClientAuthentication, text string) {
 	if client, err := clientOf(c); err == nil {
 		sendErr(client, text)
 		closeConnection(client, server.ProtocolViolation)
@@ -21,7 +27,7 @@ func Dismiss(c server.ClientAuthentication, text string) {
 // AdvertiseWebsocket makes a server advertise to the cluster a websocket port that it does not listen on itself. Call
 // it before the server starts. The returned function lists the cluster's websocket addresses.
 func AdvertiseWebsocket(srv *server.Server, o *server.WebsocketOpts) (all func() []string, err error) {
-	if err := Resolved(); err != nil {
+	if err := CheckLayout(); err != nil {
 		return nil, err
 	}
 	*serverWebsockets.of(srv), err = getConnectURLs(srv, o.Advertise, o.Host, o.Port)
@@ -37,7 +43,7 @@ func AdvertiseWebsocket(srv *server.Server, o *server.WebsocketOpts) (all func()
 // On shutdown, the server waits for its accept loop to end. If that loop never ran, call ended in its place. ended
 // blocks until the server has received the signal.
 func SetListener(srv *server.Server, l net.Listener) (ended func(), err error) {
-	if err := Resolved(); err != nil {
+	if err := CheckLayout(); err != nil {
 		return nil, err
 	}
 	*serverListener.of(srv) = l
@@ -48,9 +54,9 @@ func SetListener(srv *server.Server, l net.Listener) (ended func(), err error) {
 // clientOf returns the server's client behind c. It fails if c is another implementation of the interface.
 func clientOf(c server.ClientAuthentication) (*client, error) {
 	if t := reflect.TypeOf(c); t.Kind() != reflect.Pointer || t.Elem() != clientType {
-		return nil, fmt.Errorf("%w: a client is a %T", ErrServer, c)
+		return nil, fmt.Errorf("%w: a client is a %T", ErrServerMismatch, c)
 	}
-	return pointerIn[client](c), Resolved()
+	return pointerIn[client](c), CheckLayout()
 }
 
 // SetPermissions atomically replaces the permissions of a connected client. It removes the subscriptions that are no
@@ -72,7 +78,9 @@ func SetPermissions(c server.ClientAuthentication, p *server.Permissions) error 
 	copyPermissions(live, prepared)
 	// Keep the reply subjects that the client may still publish to, unless the response permission was added or
 	// removed.
-	if replies := clientReplies.of(live); (*replies == nil) != (p.Response == nil) {
+	replies := clientReplies.of(live)
+	hadResponses, hasResponses := *replies != nil, p.Response != nil
+	if hadResponses != hasResponses {
 		*replies = *clientReplies.of(prepared)
 	}
 	clientLock.of(live).Unlock()

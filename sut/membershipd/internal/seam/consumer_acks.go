@@ -13,7 +13,8 @@ import (
 //
 // An ack's subject carries a stream sequence and a consumer sequence. If the message is pending, the server uses the
 // consumer sequence of its first delivery. But the message may not be pending: it was removed from the stream, has
-// exhausted max_deliver, or was delivered by an earlier consumer of the same name. Then two things go wrong:
+// exhausted max_deliver, or was delivered by an earlier consumer of the same name. Then two things go wrong in
+// the server's (*consumer).processAckMsgLocked and the stores that it updates:
 //
 //   - The leader takes the consumer sequence in the subject as its ack floor. It confirms but ignores later acks up to
 //     that sequence, even for messages that are still pending.
@@ -22,17 +23,21 @@ import (
 // For example, messages 1 and 2 are delivered with consumer sequences 1 and 2, and message 1 is redelivered with 3.
 // If message 1 is above the ack floor but no longer pending when that delivery is acked, the floor rises to consumer
 // sequence 3, and the ack of message 2 is ignored. So we lower the consumer sequence in the first ack to 1.
+//
+// In the code, seq is a stream sequence and delivery a consumer sequence; the leader has an ack floor for each. An
+// expression such as *ackSubject.of(ack) is an unexported field of the server's value ack.
 
 // An ack subject has a short form, and a long form that adds a domain and an account. These are the number of tokens in
 // the short form, and the index of the consumer sequence in each form.
 const (
-	shortAckTokens, deliveryInShortAck = 9, 6
-	deliveryInLongAck                  = 8
+	shortAckTokens     = 9
+	deliveryInShortAck = 6
+	deliveryInLongAck  = 8
 )
 
-// VetAcks starts correcting acks for messages that are not pending, which the server mishandles under the ack policy
-// all. It calls corrected for each such ack. It does nothing for other ack policies, or if it was called before.
-func (l Ledger) VetAcks(corrected func()) {
+// CorrectAcks starts correcting acks for messages that are not pending, which the server mishandles under the ack
+// policy all. It calls corrected for each such ack. It does nothing for other ack policies, or if it was called before.
+func (l Ledger) CorrectAcks(corrected func()) {
 	// The ack queue has a size limit only once a filter is installed.
 	if queue := *consumerAcks.of(l.c); l.Config().AckPolicy == server.AckAll && *ackQueue.limit.of(queue) == 0 {
 		ackQueue.setFilter(queue, (&ackCorrector{ledger: l, queue: queue, corrected: corrected}).hold)
@@ -50,10 +55,11 @@ type ackCorrector struct {
 	exhausted exhaustedMessages // guarded by the consumer's lock
 }
 
-// hold is the queue's filter. It keeps every ack, and the first ack of a batch starts the goroutine for that batch.
+// hold is the queue's filter. It takes every ack and returns true, so that the queue does not enqueue it. The first ack
+// of a batch starts the goroutine for that batch.
 func (d *ackCorrector) hold(ack *jsAckMsg) bool {
 	if d.held = append(d.held, ack); len(d.held) == 1 {
-		go d.ledger.Locked(d.correctHeld)
+		go d.ledger.WithLock(d.correctHeld)
 	}
 	return true
 }
@@ -68,9 +74,9 @@ func (d *ackCorrector) correctHeld(l Ledger) {
 	if !consumerLeader.of(l.c).Load() {
 		return // the server also drops its queued acks when it stops leading
 	}
-	var highest uint64
+	var highest uint64 // the highest acked stream sequence that the consumer has reached
 	for _, ack := range acks {
-		if !isAck((*ackMsg.of(ack))[max(*ackHeader.of(ack), 0):]) {
+		if !isAck(ackBody(ack)) {
 			continue
 		}
 		if seq := d.correct(l, ackSubject.of(ack)); seq < *consumerNextSeq.of(l.c) {
@@ -88,26 +94,32 @@ func (d *ackCorrector) correctHeld(l Ledger) {
 // accept the ack, it also records in the stores an ack of the last pending message that the ack covers.
 func (d *ackCorrector) correct(l Ledger, subject *string) uint64 {
 	seq, delivery, _, _, _ := ackReplyInfo(*subject)
-	if seq <= *l.Floor() && l.Pending()[seq] != nil {
-		l.LowerFloor()
+	// A pending message at or below the floor shows that the floor is too high, and the server would ignore this ack.
+	if seq <= *l.AckFloor() && l.Pending()[seq] != nil {
+		l.LowerAckFloor()
 	}
-	if seq <= *l.Floor() || l.Pending()[seq] != nil {
+	if seq <= *l.AckFloor() || l.Pending()[seq] != nil { // the server handles these acks correctly
 		return seq
 	}
 	d.corrected()
-	var lastCovered uint64
+	var lastCovered uint64 // the last pending message before seq
+	// An ack for an earlier consumer of this name can have a consumer sequence that this one has not reached.
 	delivery = min(delivery, *consumerNextDelivery.of(l.c)-1)
 	for other, p := range l.Pending() {
 		if other > seq {
-			delivery = min(delivery, p.Sequence-1)
+			delivery = min(delivery, p.Sequence-1) // p.Sequence is the consumer sequence of its first delivery
 		} else {
 			lastCovered = max(lastCovered, other)
 		}
 	}
+	// The server reads the sequences from the subject, so rewriting it is the correction.
 	*subject = withDelivery(*subject, delivery)
-	accepted := delivery > *consumerDeliveryFloor.of(l.c) && (seq < *consumerNextSeq.of(l.c) || l.Config().FlowControl)
+	// The leader accepts an ack above its floor, but without flow control only for a sequence that it has reached.
+	aboveFloor := delivery > *consumerDeliveryFloor.of(l.c)
+	reached := seq < *consumerNextSeq.of(l.c)
+	accepted := aboveFloor && (reached || l.Config().FlowControl)
 	if accepted && lastCovered > 0 {
-		l.Ack(l.Pending()[lastCovered].Sequence, lastCovered)
+		l.AckOnAllReplicas(l.Pending()[lastCovered].Sequence, lastCovered)
 	}
 	return seq
 }
@@ -118,10 +130,11 @@ func (d *ackCorrector) ackExhausted(l Ledger, upTo uint64) {
 	if l.Config().MaxDeliver <= 0 {
 		return
 	}
-	exhausted := d.exhausted.take(*consumerRedelivered.of(l.c), l.Pending(), *l.Floor(), upTo)
+	exhausted := d.exhausted.take(*consumerRedelivered.of(l.c), l.Pending(), *l.AckFloor(), upTo)
 	for _, seq := range exhausted {
-		l.Ack(*consumerDeliveryFloor.of(l.c), seq)
+		l.AckOnAllReplicas(*consumerDeliveryFloor.of(l.c), seq)
 	}
+	// Without a Raft log, no applied entry tells the stream about these acks, so do that here.
 	if stream := *consumerStream.of(l.c); len(exhausted) > 0 && !l.replicated() {
 		go func() { // we hold the consumer's lock, which must not be taken before the stream's
 			for _, seq := range exhausted {
@@ -129,6 +142,12 @@ func (d *ackCorrector) ackExhausted(l Ledger, upTo uint64) {
 			}
 		}()
 	}
+}
+
+// ackBody returns the body of a client's response, without its header.
+func ackBody(ack *jsAckMsg) []byte {
+	headerLen := max(*ackHeader.of(ack), 0) // negative if there is no header
+	return (*ackMsg.of(ack))[headerLen:]
 }
 
 // isAck reports whether the server treats a message with this body as an ack. That includes +NXT and +TERM, but not a
@@ -153,14 +172,15 @@ func withDelivery(subject string, delivery uint64) string {
 // them, but they are not pending. Each search resumes where the previous one ended, so the cost of an ack is limited by
 // the number of sequences that it newly covers.
 type exhaustedMessages struct {
-	counts  map[uint64]uint64 // the map searched last; the server replaces it in each term and after a reset
-	cleared uint64            // counts has no exhausted message up to this sequence
+	counts       map[uint64]uint64 // the map searched last; the server replaces it in each term and after a reset
+	searchedUpTo uint64            // counts has no exhausted message up to this sequence
 }
 
 // take removes the exhausted messages up to the sequence upTo from counts, and returns their sequences in order.
 // counts, pending and floor are the leader's redelivery counts, pending messages and ack floor.
 func (f *exhaustedMessages) take(counts map[uint64]uint64, pending map[uint64]*server.Pending,
 	floor, upTo uint64) []uint64 {
+	// Start over if the server has replaced the map. Go can compare the identity of maps only through reflect.
 	if reflect.ValueOf(counts).UnsafePointer() != reflect.ValueOf(f.counts).UnsafePointer() {
 		*f = exhaustedMessages{counts: counts}
 	}
@@ -172,8 +192,8 @@ func (f *exhaustedMessages) take(counts map[uint64]uint64, pending map[uint64]*s
 		}
 	}
 	// Walk the range of sequences or the map, whichever is smaller.
-	if upTo <= f.cleared+uint64(len(counts)) {
-		for seq := f.cleared + 1; seq <= upTo; seq++ {
+	if upTo <= f.searchedUpTo+uint64(len(counts)) {
+		for seq := f.searchedUpTo + 1; seq <= upTo; seq++ {
 			check(seq)
 		}
 	} else {
@@ -182,6 +202,7 @@ func (f *exhaustedMessages) take(counts map[uint64]uint64, pending map[uint64]*s
 		}
 		slices.Sort(exhausted)
 	}
-	f.cleared = min(max(f.cleared, upTo), floor) // a message above the ack floor may still become exhausted
+	// A message above the ack floor may still become exhausted, so the next search must cover it again.
+	f.searchedUpTo = min(max(f.searchedUpTo, upTo), floor)
 	return exhausted
 }

@@ -10,15 +10,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file is part of group commit. During a GroupCommit (store_deferral.go), a stream's store applies writes in
+// memory and syncs them together later. The hook that protects consumers is a wrapper around each consumer store's
+// cipher. An expression such as stateCipher.of(c) points to a private field of the server's consumer store c
+// (layout.go).
+
 // ConsumerFiles keeps the state files of a stream's consumers from reaching the disk before the stream's own writes.
 //
-// Consumers see the writes of a [Deferral] at once, before they are synced. If such a write evicts a message, a
+// Consumers see the writes of a [GroupCommit] at once, before they are synced. If such a write evicts a message, a
 // consumer treats the message as acked, or skips it. A power failure could then undo the eviction but keep the
-// consumer's state. So before a consumer writes its state file, it syncs the Deferral, or waits for the sync that is in
-// progress.
+// consumer's state. So before a consumer writes its state file, it syncs the GroupCommit, or waits for the sync that is
+// in progress.
 type ConsumerFiles struct {
 	store    server.StreamStore
-	deferral atomic.Pointer[Deferral] // the latest, which may have ended
+	deferral atomic.Pointer[GroupCommit] // the latest, which may have ended
 
 	mu     sync.Mutex
 	newest server.ConsumerStore // the most recently created consumer store that has the hook
@@ -27,14 +32,14 @@ type ConsumerFiles struct {
 // NewConsumerFiles returns the ConsumerFiles for a stream's store. Call it at most once for each store.
 func NewConsumerFiles(store server.StreamStore) *ConsumerFiles { return &ConsumerFiles{store: store} }
 
-// Follow makes the consumers sync d before they write their state. Call it before the first write of each Deferral.
-func (f *ConsumerFiles) Follow(d *Deferral) {
+// Follow makes the consumers sync d before they write their state. Call it before the first write of each GroupCommit.
+func (f *ConsumerFiles) Follow(d *GroupCommit) {
 	f.deferral.Store(d)
-	f.GuardNew()
+	f.HookNew()
 }
 
-// GuardNew installs the hook in consumers that were created since the last call of Follow or GuardNew.
-func (f *ConsumerFiles) GuardNew() {
+// HookNew installs the hook in consumers that were created since the last call of Follow or HookNew.
+func (f *ConsumerFiles) HookNew() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var fileStores []server.ConsumerStore
@@ -43,11 +48,12 @@ func (f *ConsumerFiles) GuardNew() {
 			fileStores = append(fileStores, c)
 		}
 	}
+	// If the newest store has the hook, all older ones have it too.
 	if len(fileStores) == 0 || fileStores[len(fileStores)-1] == f.newest {
 		return
 	}
 	for _, c := range fileStores {
-		f.guard(pointerIn[consumerFileStore](c))
+		f.guard(pointerIn[consumerFileStore](c)) // pointerIn unwraps the interface to the private type
 		f.newest = c
 	}
 }
@@ -57,16 +63,17 @@ func (f *ConsumerFiles) guard(c *consumerFileStore) {
 	stateLock.of(c).Lock()
 	defer stateLock.of(c).Unlock()
 	switch aead := stateCipher.of(c); (*aead).(type) {
-	case syncingCipher:
-	case nil:
-		*aead = syncingCipher{noCipher{}, f, c}
+	case syncingCipher: // wrapped already
+	case nil: // the store is not encrypted
+		*aead = syncingCipher{AEAD: noCipher{}, files: f, store: c}
 	default:
-		*aead = syncingCipher{*aead, f, c}
+		*aead = syncingCipher{AEAD: *aead, files: f, store: c}
 	}
 }
 
-// A syncingCipher syncs the current Deferral before it encrypts a consumer's state. The cipher serves as the hook
-// because the server calls nothing else that we can replace between encoding the state and writing it.
+// A syncingCipher syncs the current GroupCommit before it encrypts a consumer's state. The cipher serves as the hook
+// because the server calls nothing else that we can replace between encoding the state and writing it; see its
+// consumerFileStore.encryptState.
 type syncingCipher struct {
 	cipher.AEAD
 

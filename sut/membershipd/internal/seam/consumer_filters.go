@@ -6,25 +6,33 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Signals returns the consumer's record of its signal subscriptions: the subjects for which the stream wakes the
-// consumer when it stores a message.
-func (l Ledger) Signals() []string { return *consumerSignals.of(l.c) }
+// This file corrects two things that the server derives from a consumer's filters: the subjects for which the stream
+// wakes (signals) the consumer, and the consumer's first message.
+//
+// Package seam reaches into nats-server: *consumerFilters.of(c) is a private field of the server's consumer c
+// (layout.go), and swapSigSubs and selectStartingSeqNo are the server's own methods (links.go). A Ledger wraps such a
+// consumer, and a Machine a stream.
 
-// HearAll makes the stream signal the consumer for every message. It leaves [Ledger.Signals] empty, so that the
-// consumer's next configuration update does not remove that subscription. The caller must not hold the consumer's lock.
-func (l Ledger) HearAll() {
-	l.Hear(nil)
-	l.Locked(func(l Ledger) { *consumerSignals.of(l.c) = nil })
+// SignalFilters returns the consumer's record of its signal subscriptions: the subjects for which the stream wakes the
+// consumer when it stores a message.
+func (l Ledger) SignalFilters() []string { return *consumerSignals.of(l.c) }
+
+// SignalForAll makes the stream signal the consumer for every message. The server's swapSigSubs removes only the
+// subscriptions that the consumer has on record, so SignalForAll leaves that record empty, and the subscription
+// survives the consumer's next configuration update. The caller must not hold the consumer's lock.
+func (l Ledger) SignalForAll() {
+	l.SignalFor(nil)
+	l.WithLock(func(l Ledger) { *consumerSignals.of(l.c) = nil })
 }
 
-// Hear makes the stream signal the consumer for the messages that match filters, or for all messages if filters is nil.
-// The caller must not hold the consumer's lock.
-func (l Ledger) Hear(filters []string) {
+// SignalFor makes the stream signal the consumer for the messages that match filters, or for all messages if filters is
+// nil. The caller must not hold the consumer's lock.
+func (l Ledger) SignalFor(filters []string) {
 	var stream *stream
-	l.Locked(func(l Ledger) {
+	l.WithLock(func(l Ledger) {
 		stream = *consumerStream.of(l.c)
-		if len(l.Signals()) == 0 {
-			*consumerSignals.of(l.c) = []string{">"} // so that the swap removes a subscription left by HearAll
+		if len(l.SignalFilters()) == 0 {
+			*consumerSignals.of(l.c) = []string{">"} // so that the swap removes a subscription left by SignalForAll
 		}
 	})
 	if stream != nil {
@@ -51,16 +59,19 @@ func (m Machine) SelectStart(consumer string) (selected bool) {
 	if !byTime && config.DeliverPolicy != server.DeliverLastPerSubject {
 		return false
 	}
+	// The next consumer sequence is 0 until the server has selected a start.
 	if isNew := *consumerNextDelivery.of(c) == 0 && store != nil && !store.HasState(); !isNew {
 		return false
 	}
 	if byTime {
-		*consumerFilters.of(c) = nil
+		*consumerFilters.of(c) = nil // restored below
 	}
 	if selectStartingSeqNo(c) != nil {
 		*consumerNextDelivery.of(c) = 0 // the server retries, and reports the error
 	}
 	*consumerFilters.of(c) = filters
+	// The skip list of a last_per_subject consumer has the last sequence of each subject, as of the consumer's start.
+	// After the list, the consumer continues from its resume sequence.
 	if listed := *(Ledger{c}).skipList(); len(listed) > 0 {
 		*skipListResume.of(*consumerSkipList.of(c)) = listed[len(listed)-1] // no later message matches the filters
 	}

@@ -13,10 +13,16 @@ import (
 // This file controls when a stream with interest or work queue retention removes acked messages. Besides removing a
 // message on its ack, the server runs interest checks: each consumer scans the stream for messages that it has acked,
 // starting at its check floor. The server only ever raises that floor.
+//
+// The server starts these checks in stream.checkInterestState, and consumer.checkStateForInterestStream (linked here as
+// checkStateForInterest) runs the check for one consumer. The daemon can take the checks over, or add placeholder
+// consumers, to keep a replica from removing messages that are still needed.
+//
+// X.of(v) returns a pointer to the private field X of the server's object v (layout.go).
 
-// EndInterestChecks disables the server's interest checks for this stream, by setting the flag that says that a check
-// is running. It returns false if the flag was already set. After it returns true, the caller must run the checks with
-// [Ledgers.CheckInterest].
+// EndInterestChecks disables the server's interest checks for the stream replica m, by setting stream.cisrun. That flag
+// says that a check is running, and the server starts no check while it is set. EndInterestChecks returns false if the
+// flag was already set. After it returns true, the caller must run the checks with [ConsumerSet.CheckInterest].
 func (m Machine) EndInterestChecks() bool {
 	return streamInterestCheck.of(m.stream).CompareAndSwap(false, true)
 }
@@ -24,13 +30,13 @@ func (m Machine) EndInterestChecks() bool {
 // ResumeInterestChecks undoes a call of EndInterestChecks that returned true.
 func (m Machine) ResumeInterestChecks() { streamInterestCheck.of(m.stream).Store(false) }
 
-// CheckInterest makes each consumer for which choose returns true remove the messages that it has acked. It returns the
-// lowest check floor of all consumers, below which none of them will deliver anything, or 0 if there is no such
-// sequence.
-func (l Ledgers) CheckInterest(state *server.StreamState, choose func(Ledger) bool) (floor uint64, err error) {
+// CheckInterest makes each of the stream's local consumers (a Ledger) for which choose returns true remove the messages
+// that it has acked. It returns the lowest check floor of all consumers, below which none of them will deliver
+// anything, or 0 if there is no such sequence.
+func (l ConsumerSet) CheckInterest(state *server.StreamState, choose func(Ledger) bool) (floor uint64, err error) {
 	for i, c := range consumersOf(l.stream) {
 		var chosen bool
-		Ledger{c}.Locked(func(l Ledger) { chosen = choose(l) })
+		Ledger{c}.WithLock(func(l Ledger) { chosen = choose(l) })
 		if chosen {
 			err = errors.Join(err, checkStateForInterest(c, state))
 		}
@@ -43,13 +49,13 @@ func (l Ledgers) CheckInterest(state *server.StreamState, choose func(Ledger) bo
 	return floor, err
 }
 
-// CheckFloor returns a pointer to the stream sequence at which the consumer's next interest check begins.
-func (l Ledger) CheckFloor() *uint64 { return consumerCheckFloor.of(l.c) }
+// InterestFloor returns a pointer to the stream sequence at which the consumer's next interest check begins.
+func (l Ledger) InterestFloor() *uint64 { return consumerCheckFloor.of(l.c) }
 
 // SortByAckFloor sorts the stream's list of consumers by ascending ack floor. The server assigns the consumers of a
 // restored stream in the order of that list. Followers create them one by one, and an interest stream keeps only what
 // its consumers so far need, so the consumer that needs the oldest messages must come first.
-func (l Ledgers) SortByAckFloor() {
+func (l ConsumerSet) SortByAckFloor() {
 	floors := map[*consumer]uint64{}
 	for _, c := range consumersOf(l.stream) {
 		consumerLock.of(c).RLock()
@@ -85,16 +91,22 @@ func (m Machine) AddStandIn(filters []string) StandIn { return m.addStandIn(newC
 // when the replica decides whether to store a new message.
 func (m Machine) AddPassiveStandIn() StandIn {
 	c := newConsumer()
+	// The server matches new messages against these subjects (consumer.sigSubs), so no new message matches.
 	*consumerSignals.of(c) = []string{standInSubject}
 	return m.addStandIn(c, nil)
 }
 
+// addStandIn fills in the blank consumer c, and adds it to the stream.
 func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
-	*consumerName.of(c), *consumerStreamName.of(c) = nuid.Next(), m.Config().Name
+	*consumerName.of(c) = nuid.Next()
+	*consumerStreamName.of(c) = m.Config().Name
 	*consumerConfig.of(c) = server.ConsumerConfig{Direct: true, AckPolicy: server.AckNone, FilterSubjects: filters,
 		DeliverSubject: standInSubject} // a pull consumer would need a request queue
-	*consumerDirect.of(c), *consumerNextSeq.of(c), *consumerNextDelivery.of(c) = true, 1, 1
-	consumerLeader.of(c).Store(true) // for a follower, the server would read the ack floor from a store
+	*consumerDirect.of(c) = true
+	*consumerNextSeq.of(c), *consumerNextDelivery.of(c) = 1, 1 // nothing is delivered yet
+	// Claim to be the leader. For a follower, the server would read the ack floor from a store, and a stand-in has
+	// none.
+	consumerLeader.of(c).Store(true)
 	for _, subject := range filters {
 		f := newFilter()
 		*filterSubject.of(f), *filterTokens.of(f) = subject, strings.Split(subject, ".")
@@ -109,7 +121,7 @@ func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
 	if streamClosed.of(m.stream).Load() {
 		*consumerClosed.of(c) = true // like the stream's other consumers
 	} else {
-		setConsumer(m.stream, c)
+		setConsumer(m.stream, c) // the server's function that adds c to the stream's consumer list
 	}
 	return StandIn{c}
 }
@@ -118,11 +130,12 @@ func (m Machine) addStandIn(c *consumer, filters []string) StandIn {
 // removes those that have been acked in the meantime. The caller must not hold that consumer's lock.
 func (s StandIn) Release(owner Ledger, delivered uint64, state *server.StreamState) {
 	consumerLock.of(s.consumer).Lock()
-	before := *consumerAckFloor.of(s.consumer)
+	oldAckFloor := *consumerAckFloor.of(s.consumer)
 	*consumerAckFloor.of(s.consumer), *consumerCheckFloor.of(s.consumer) = delivered, delivered+1
 	consumerLock.of(s.consumer).Unlock()
-	if before < delivered {
-		owner.Locked(func(l Ledger) { *consumerCheckFloor.of(l.c) = min(*consumerCheckFloor.of(l.c), before+1) })
+	if oldAckFloor < delivered {
+		// The owner's earlier checks may have passed messages that only the stand-in kept, so check them again.
+		owner.WithLock(func(l Ledger) { *consumerCheckFloor.of(l.c) = min(*consumerCheckFloor.of(l.c), oldAckFloor+1) })
 		_ = checkStateForInterest(owner.c, state) // the periodic check retries
 	}
 }

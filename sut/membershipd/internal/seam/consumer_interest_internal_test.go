@@ -23,13 +23,13 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 		accounts { A: { users: [{user: A}], jetstream { max_consumers: 1, max_ack_pending: 1 } } }`))
 	srv := servertest.Start(t, options)
 	nc := servertest.Connect(t, srv, nats.UserInfo("A", ""))
-	js, err := nc.JetStream(nats.MaxWait(servertest.Patience))
+	js, err := nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
 	must(err)
 	config := &nats.StreamConfig{Name: "S", Subjects: []string{">"}, NoAck: true, Retention: nats.InterestPolicy,
 		MaxConsumers: 1, ConsumerLimits: nats.StreamConsumerLimits{InactiveThreshold: 1, MaxAckPending: 1}}
 	_, err = js.AddStream(config)
 	must(err)
-	m, _ := MachineOf(srv, "A", "S")
+	m, _ := FindStream(srv, "A", "S")
 	holds := func(want uint64) {
 		t.Helper()
 		if got := m.Store().State().Msgs; got != want {
@@ -40,7 +40,7 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 	wide := m.AddStandIn([]string{"a.>", "b", "c"})
 	m.AddStandIn([]string{"a.*", "b"})
 	for _, subject := range []string{"a.x", "a.x.y", "b", "c", "unwanted"} {
-		must(Timers{Machine: m}.Publish(Timed{Subject: subject}))
+		must(TimerPublisher{Machine: m}.Publish(TimerMessage{Subject: subject}))
 	}
 	holds(4)
 

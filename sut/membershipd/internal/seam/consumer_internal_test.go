@@ -21,7 +21,7 @@ func standalone(t *testing.T) (*server.Server, *nats.Conn) {
 func request(t *testing.T, nc *nats.Conn, api, body string) {
 	t.Helper()
 	var response server.ApiResponse
-	answer, err := nc.Request("$JS.API."+api, []byte(body), servertest.Patience)
+	answer, err := nc.Request("$JS.API."+api, []byte(body), servertest.WaitTimeout)
 	if err != nil || json.Unmarshal(answer.Data, &response) != nil || response.Error != nil {
 		t.Fatal(api, err, response.Error)
 	}
@@ -36,9 +36,9 @@ func TestEachLeavesTheListOfConsumersUnlocked(t *testing.T) {
 		request(t, nc, "CONSUMER.DURABLE.CREATE.S."+name, fmt.Sprintf(
 			`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%[1]q,"ack_policy":"explicit"}}`, name))
 	}
-	m, _ := MachineOf(srv, "$G", "S")
+	m, _ := FindStream(srv, "$G", "S")
 	var visited []string
-	m.Ledgers().Each("b", func(l Ledger) {
+	m.Consumers().EachAcking("b", func(l Ledger) {
 		if list := streamConsumersLock.of(m.stream); servertest.Eventually(list.TryLock) {
 			visited = append(visited, l.Name())
 			list.Unlock()

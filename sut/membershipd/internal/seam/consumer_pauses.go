@@ -12,14 +12,16 @@ import (
 //
 //   - PauseUntil in the consumer's local configuration. The server overwrites it whenever it applies the consumer's
 //     assignment: after a client's update, and at each step of a scale or a move.
-//   - A placeholder among the consumer's pending resets, since a consumer delivers nothing while a reset is pending.
-//     The server drops pending resets when the consumer's leader changes.
+//   - A placeholder among the consumer's pending resets, since a consumer delivers nothing while a reset is pending
+//     (nats-server's consumer.rsm). The server drops pending resets when the consumer's leader changes.
+//
+// An expression such as consumerConfig.of(c) points to a private field of the server (layout.go).
 
 // pauseMarker is the placeholder's reply subject. It contains spaces, so no real reset has this subject.
 const pauseMarker = "paused by the daemon"
 
-// Pauses records the paused consumers of one stream replica.
-type Pauses map[*consumer]pausedConsumer
+// PausedConsumers records the paused consumers of one stream replica.
+type PausedConsumers map[*consumer]pausedConsumer
 
 type pausedConsumer struct {
 	configured, imposed *time.Time // the consumer's PauseUntil, and the value that replaces it during the pause
@@ -29,28 +31,30 @@ type pausedConsumer struct {
 // Set pauses or resumes the consumers of a stream replica that have no replica on another server. A paused consumer
 // stays paused if it gains replicas. Repeat the call to renew the pause: PauseUntil is only a minute ahead, because a
 // backup may copy it.
-func (p Pauses) Set(m Member, pause bool) {
+func (p PausedConsumers) Set(m Member, pause bool) {
 	for _, c := range consumersOf(m.stream) {
 		p.set(m, c, pause)
 	}
 }
 
-// Begin is Set for a single consumer. It reports whether the consumer is paused.
-func (p Pauses) Begin(m Member, consumer string) bool {
+// PauseOne is Set for a single consumer. It reports whether the consumer is paused.
+func (p PausedConsumers) PauseOne(m Member, consumer string) bool {
 	c := lookupConsumer(m.stream, consumer)
 	return c != nil && p.set(m, c, true)
 }
 
-func (p Pauses) set(m Member, c *consumer, pause bool) bool {
+// set starts, renews or ends the pause of one consumer, and reports whether the consumer is paused afterwards.
+func (p PausedConsumers) set(m Member, c *consumer, pause bool) bool {
 	previous, wasPaused := p[c]
 	if !wasPaused && (!pause || hasOtherReplicas(c)) {
 		return false
 	}
+	// The saved state keeps a paused consumer from losing its pending messages: see consumer_saved.go.
 	saved := previous.saved
 	if !wasPaused {
 		saved = saveState(c, streamState(m.stream).FirstSeq)
 	}
-	Ledger{c}.Locked(func(l Ledger) {
+	Ledger{c}.WithLock(func(l Ledger) {
 		saved.restoreStore(l)
 		if !pause {
 			saved.restoreLeader(l)
@@ -60,16 +64,18 @@ func (p Pauses) set(m Member, c *consumer, pause bool) bool {
 	consumerLock.of(c).Lock()
 	defer consumerLock.of(c).Unlock()
 	cfg := consumerConfig.of(c)
+	// Undo our value first, unless the server has overwritten it with the configured one.
 	if wasPaused && cfg.PauseUntil == previous.imposed {
 		cfg.PauseUntil = previous.configured
 	}
-	consumerResets.set(c, pauseMarker, pause)
+	consumerResets.set(c, pauseMarker, pause) // adds or removes the placeholder
 	if !pause {
 		delete(p, c)
-		signalNewMessages(c)
+		signalNewMessages(c) // wakes the consumer's delivery loop
 		return false
 	}
 	configured := cfg.PauseUntil
+	// Keep a user's pause that lasts longer than ours.
 	if until := time.Now().Add(time.Minute).UTC(); configured == nil || configured.Before(until) {
 		cfg.PauseUntil = &until
 	}

@@ -2,14 +2,22 @@ package seam
 
 import "github.com/nats-io/nats-server/v2/server"
 
-// leaderChangedHeader is the status with which the server tells a client to resend its pull request.
+// This file lets package inflight observe a consumer's pull requests, and answer them in place of the server. When a
+// consumer leader is deposed, its successor may never have seen the requests that were waiting. Their clients would
+// wait in vain until the requests time out, unless they are told to pull again.
+//
+// An expression such as *pullReply.of(r) is an unexported field of the server's value r. The method under reads such a
+// field while it holds the given lock.
+
+// leaderChangedHeader is the status with which the server tells a client to resend its pull request. The server sends
+// the same bytes in (*consumer).checkPendingRequests.
 const leaderChangedHeader = "NATS/1.0 409 Leadership Change\r\n\r\n"
 
 // A PullConsumer is this server's replica of a replicated pull consumer.
 type PullConsumer struct {
 	Node server.RaftNode
 
-	replica  Machine
+	replica  Machine // this server's replica of the consumer's stream
 	consumer *consumer
 	requests *ipQueue[*nextMsgReq]
 }
@@ -21,7 +29,7 @@ func (m Machine) PullConsumer(name string) (PullConsumer, bool) {
 	if c == nil {
 		return PullConsumer{}, false
 	}
-	p := PullConsumer{consumerNode(c), m, c, consumerPulls.under(consumerLock, c)}
+	p := PullConsumer{Node: consumerNode(c), replica: m, consumer: c, requests: consumerPulls.readLocked(consumerLock, c)}
 	return p, p.Node != nil && p.requests != nil
 }
 
@@ -31,11 +39,16 @@ func (p PullConsumer) OnPulls(f func(reply string)) {
 }
 
 // Serves reports whether this replica is subscribed to pull requests.
-func (p PullConsumer) Serves() bool { return consumerPullSub.under(consumerLock, p.consumer) != nil }
+func (p PullConsumer) Serves() bool {
+	return consumerPullSub.readLocked(consumerLock, p.consumer) != nil
+}
 
 // AnswerLeaderChanged ends the pull request that has this reply subject with the status 409 Leadership Change.
 func (p PullConsumer) AnswerLeaderChanged(reply string) {
-	answer, queue := newOutMsg(), *outItems.of(*streamOut.of(p.replica.stream))
-	*outSubject.of(answer), *outHeader.of(answer) = reply, []byte(leaderChangedHeader)
+	// Like the server, send a header-only message through the stream's queue of outgoing messages.
+	answer := newOutMsg()
+	queue := *outItems.of(*streamOut.of(p.replica.stream))
+	*outSubject.of(answer) = reply
+	*outHeader.of(answer) = []byte(leaderChangedHeader)
 	outQueue.deliver(queue, answer)
 }

@@ -8,21 +8,29 @@ import (
 
 // This file protects the state of a paused consumer whose stream replica has lost its first messages.
 //
-// When a consumer takes the lead, even a paused one, the server drops its pending messages below the stream's first
-// sequence and raises its ack floor. If the replica has only lost those messages, a resync brings them back, but the
-// consumer would never redeliver them. So the pause saves the state beforehand. It repairs the consumer's store at
-// each renewal, since a move copies the state from there, and the leader's memory at the end. If the messages are
-// really gone, the server then drops them again.
+// When a consumer takes the lead, even a paused one, the server's (*consumer).checkPending drops its pending messages
+// below the stream's first sequence and raises its ack floor. If the replica has only lost those messages, a resync
+// brings them back, but the consumer would never redeliver them. So the pause saves the state beforehand. At each
+// renewal it repairs the consumer's store, because the server copies the state from there if it moves the consumer to
+// other nodes. At the end it repairs the leader's memory. If the messages are really gone, the server then drops them
+// again.
 //
 // Clients can still acknowledge these messages during the pause, and an ack takes a message out of the store just as
 // the drop does. Two facts tell them apart: the server drops all of the messages at once, and it does so once each
 // time the consumer takes the lead.
+//
+// For example, messages 1 to 3 are pending, and the damaged replica starts at 4. The new leader drops all three, and
+// restoreStore puts them back. If a client then acks them, that happens in the same leadership, and is kept.
+//
+// The daemon pauses such a consumer until its stream replica has been checked or resynced, and renews the pause
+// periodically (consumer_pauses.go). An expression such as *consumerQuit.of(c) is an unexported field of the server's
+// consumer c.
 
 // savedState is the latest undamaged state of a paused consumer. It is zero if the server has nothing to drop.
 type savedState struct {
-	state    *server.ConsumerState
-	firstSeq uint64    // of the stream replica at the start of the pause
-	lastAck  time.Time // the time of the consumer's latest ack, as of the previous renewal
+	state     *server.ConsumerState
+	firstSeq  uint64    // of the stream replica at the start of the pause
+	lastAckAt time.Time // the time of the consumer's latest ack, as of the previous renewal
 
 	// repairedLead is the quit channel of the leadership whose drop has been undone. The term would not do: a consumer
 	// without a Raft group has term 1, and so may the first leader of its new group.
@@ -31,7 +39,7 @@ type savedState struct {
 
 // saveState returns the consumer's stored state if its ack floor leaves a gap below the stream's first sequence.
 func saveState(c *consumer, firstSeq uint64) (saved savedState) {
-	Ledger{c}.Locked(func(l Ledger) {
+	Ledger{c}.WithLock(func(l Ledger) {
 		state, err := l.Store().State()
 		if err == nil && state.Delivered.Consumer > 0 && state.AckFloor.Stream+1 < firstSeq {
 			saved = savedState{state: state, firstSeq: firstSeq}
@@ -60,14 +68,18 @@ func (s *savedState) restoreStore(l Ledger) {
 	if state == nil {
 		return
 	}
-	lead, lastAck := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
-	ackedSinceRepair := lead != nil && lead == s.repairedLead && !lastAck.Equal(s.lastAck)
-	s.lastAck = lastAck
-	if ackedSinceRepair || !s.hasLostPending(s.state) || s.hasLostPending(state) {
+	// The server makes a new quit channel each time the consumer takes the lead, so the channel identifies a
+	// leadership.
+	lead, lastAckAt := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
+	ackedSinceRepair := lead != nil && lead == s.repairedLead && !lastAckAt.Equal(s.lastAckAt)
+	s.lastAckAt = lastAckAt
+	nothingToDrop := !s.hasLostPending(s.state)
+	notDropped := s.hasLostPending(state) // a drop would have taken all of them
+	if ackedSinceRepair || nothingToDrop || notDropped {
 		s.state = state
 		return
 	}
-	if l.Term() == 0 {
+	if l.Term() == 0 { // a follower
 		return
 	}
 	for seq, pending := range s.state.Pending {
@@ -97,10 +109,11 @@ func (s *savedState) hasLostPending(state *server.ConsumerState) bool {
 	return false
 }
 
-// restoreLeader makes a leader continue from the state in its store, as after an election.
+// restoreLeader makes a leader continue from the state in its store, as the server's (*consumer).applyState does after
+// an election. The delivered sequences need no update, because the drop does not change them.
 func (s *savedState) restoreLeader(l Ledger) {
 	state := s.current(l)
-	if state == nil || l.Term() == 0 {
+	if state == nil || l.Term() == 0 { // the term is 0 on a follower
 		return
 	}
 	*consumerPending.of(l.c), *consumerRedelivered.of(l.c) = state.Pending, state.Redelivered
@@ -108,6 +121,7 @@ func (s *savedState) restoreLeader(l Ledger) {
 	if len(state.Pending) == 0 {
 		return
 	}
+	// Make the server check now which ack waits have expired.
 	*consumerAckTimerEnd.of(l.c) = time.Now()
 	if timer := consumerAckTimer.of(l.c); *timer != nil {
 		(*timer).Reset(0)

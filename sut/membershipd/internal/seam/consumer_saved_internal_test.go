@@ -20,7 +20,7 @@ func TestAPauseRestoresDroppedMessagesButKeepsAcks(t *testing.T) {
 		`{"stream_name":"S","config":{"durable_name":"c","ack_policy":"explicit","ack_wait":3600000000000}}`)
 	ask := func(subject string) *nats.Msg {
 		t.Helper()
-		answer, err := nc.Request(subject, nil, servertest.Patience)
+		answer, err := nc.Request(subject, nil, servertest.WaitTimeout)
 		if err != nil {
 			t.Fatal(subject, err)
 		}
@@ -31,11 +31,11 @@ func TestAPauseRestoresDroppedMessagesButKeepsAcks(t *testing.T) {
 		ask("a")
 		ackSubjects[seq+1] = ask("$JS.API.CONSUMER.MSG.NEXT.S.c").Reply
 	}
-	m, _ := MachineOf(srv, "$G", "S")
+	m, _ := FindStream(srv, "$G", "S")
 	if _, err := m.Store().Compact(4); err != nil {
 		t.Fatal(err)
 	}
-	c, pauses := lookupConsumer(m.stream, "c"), Pauses{}
+	c, pauses := lookupConsumer(m.stream, "c"), PausedConsumers{}
 	renewAndExpect := func(step string, want ...uint64) {
 		t.Helper()
 		pauses.Set(m.Member(), true)
@@ -53,7 +53,7 @@ func TestAPauseRestoresDroppedMessagesButKeepsAcks(t *testing.T) {
 	ask(ackSubjects[2])
 	renewAndExpect("an ack", 1, 3, 4, 5)
 
-	Ledger{c}.Locked(func(l Ledger) { // as after another election
+	Ledger{c}.WithLock(func(l Ledger) { // as after another election
 		saved := pauses[c].saved
 		saved.restoreLeader(l)
 		previous := *consumerQuit.of(c)

@@ -20,20 +20,20 @@ type Kind int
 const (
 	noEvent Kind = iota
 
-	RoutesListen     // the meta group is running, but has not heard from another node yet
-	RoutesUnverified // the routes' TLS settings skip the standard verification
-	RouteChanges     // a route is about to open or close
-	RouteRefused     // another node has rejected the route password
-	RouteUnanswered  // the first attempt to connect a route found the other node's port closed
-	RouteHungUp      // the other node has closed a route during a write
+	RoutesListen      // the meta group is running, but has not heard from another node yet
+	RoutesUnverified  // the routes' TLS settings skip the standard verification
+	RouteChanges      // a route is about to open or close
+	RouteAuthFailed   // another node has rejected the route password
+	RouteDialFailed   // the first attempt to connect a route found the other node's port closed
+	RouteClosedByPeer // the other node has closed a route during a write
 
-	StreamOpens      // the starting server has read a stream's metadata, and opens its store next
-	StreamOpened     // the server has opened the stream's store, and starts its Raft group next
-	StreamStarts     // the stream's Raft group is running, and this goroutine applies its log next
-	StreamLeads      // this node has won a stream's election
-	StreamFailed     // a replica did not start; the server deletes its Raft log next
-	StreamAwaits     // an interest stream waits for its consumers, and applies its log next
-	StreamLeaderless // a replica needs to catch up but has no leader; repeats every five seconds
+	StreamOpening         // the starting server has read a stream's metadata, and opens its store next
+	StreamOpened          // the server has opened the stream's store, and starts its Raft group next
+	StreamStarts          // the stream's Raft group is running, and this goroutine applies its log next
+	StreamLeads           // this node has won a stream's election
+	StreamFailed          // a replica did not start; the server deletes its Raft log next
+	StreamAwaitsConsumers // an interest stream waits for its consumers, and applies its log next
+	StreamLeaderless      // a replica needs to catch up but has no leader; repeats every five seconds
 
 	RestoreBegins // the server begins to restore a stream from a backup
 	RestoreEnds   // the restore is complete, and the server responds to the client next
@@ -41,7 +41,7 @@ const (
 
 	ConsumerStarts   // the consumer's Raft group is running, and this goroutine applies its log next
 	ConsumerLeads    // this node has won a consumer's election, and selects the starting sequence next
-	ConsumerLeaves   // the server removes its replica of the consumer next
+	ConsumerRemoving // the server removes its replica of the consumer next
 	ConsumerFailed   // a replica did not start; the server deletes its Raft log next
 	ConsumerRetried  // the server asks again for the assignment of a restored consumer
 	ConsumerOrphaned // the server has skipped an assignment, because the stream does not exist
@@ -71,7 +71,9 @@ func (Event) Block() { select {} }
 
 // Events is the logger of one server. It forwards the server's log lines, and runs hooks for those that are events.
 type Events struct {
-	Cues Cues
+	// AssignmentHooks runs functions around a consumer's assignment, by provoking ConsumerOrphaned lines: see
+	// meta_entries.go.
+	AssignmentHooks AssignmentHooks
 	// Joining, if set, reports whether the other nodes may still be starting. Such a node has not opened its port yet,
 	// or closes the route over which it asked whether it may start. The server logs both as errors, which we log as
 	// information while Joining returns true. If a port stays closed, the server's later attempts are still logged as
@@ -96,11 +98,12 @@ const quietDebug = -1
 
 // Attach makes e the server's logger. Debug lines always become events, but are logged only if debug is set.
 func (e *Events) Attach(srv *server.Server, debug bool) error {
-	if err := Resolved(); err != nil {
+	if err := CheckLayout(); err != nil {
 		return err
 	}
 	e.debug = debug
-	srv.SetLoggerV2(e, debug, false, false)
+	const trace, traceSystem = false, false
+	srv.SetLoggerV2(e, debug, trace, traceSystem)
 	atomic.CompareAndSwapInt32(serverDebug.of(srv), 0, quietDebug)
 	return nil
 }
@@ -124,7 +127,7 @@ func (e *Events) Tracef(format string, v ...any) { e.log.Debug(renderLine(format
 func (e *Events) Debugf(format string, v ...any) {
 	event := matchLine(atDebug, format, v)
 	// A cue is a line that we provoked ourselves, so it is neither logged nor passed to the hooks.
-	if event.Kind == ConsumerOrphaned && e.Cues.run(event.Stream) {
+	if event.Kind == ConsumerOrphaned && e.AssignmentHooks.run(event.Stream) {
 		return
 	}
 	if e.debug {
@@ -140,7 +143,8 @@ func (e *Events) Noticef(format string, v ...any) {
 
 // Warnf implements server.Logger.
 func (e *Events) Warnf(format string, v ...any) {
-	if event := matchLine(atWarn, format, v); event.Kind != RoutesUnverified { // see certs.UnverifiedRoutes
+	// Drop the warning about unverified routes, which the daemon verifies itself: see certs.UnverifiedRoutes.
+	if event := matchLine(atWarn, format, v); event.Kind != RoutesUnverified {
 		e.logThenRunHooks(slog.LevelWarn, event, renderLine(format, v))
 	}
 }
@@ -148,7 +152,7 @@ func (e *Events) Warnf(format string, v ...any) {
 // Errorf implements server.Logger.
 func (e *Events) Errorf(format string, v ...any) {
 	event := matchLine(atError, format, v)
-	peerClosed := event.Kind == RouteUnanswered || event.Kind == RouteHungUp
+	peerClosed := event.Kind == RouteDialFailed || event.Kind == RouteClosedByPeer
 	if peerClosed && e.Joining != nil && e.Joining() {
 		e.log.Info("another node is not up yet", "why", event.Err)
 		e.runHooks(event)

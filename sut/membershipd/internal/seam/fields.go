@@ -21,20 +21,24 @@ import (
 //	term := *raftTerm.of(n) // n.term
 //
 // A release may therefore add or reorder fields. If it removes a field or changes its type, the lookup does not panic:
-// it records the error for Resolved, and yields an offset that must not be used.
+// it records the error for CheckLayout, and yields an offset that must not be used.
+//
+// The server's private types cannot be named here. Each has a placeholder of the same name in layout.go, such as raft
+// above, which is only ever used through pointers. "The server's S" is the type that the placeholder S stands for.
 
 // layoutErrors lists the lookups in layout.go that failed. It is complete before main runs.
 var layoutErrors []error
 
-// Resolved returns nil if the embedded server has all the private fields that this package uses. Otherwise it returns
-// an error that wraps [ErrServer] and lists the differences, and the package's lookups find no stream or Raft group.
+// CheckLayout returns nil if the embedded server has all the private fields that this package uses. Otherwise it
+// returns an error that wraps [ErrServerMismatch] and lists the differences, and the package's lookups find no stream
+// or Raft group.
 //
-// [Check] includes this check. Code that may run on a server outside a node, without Check, calls Resolved itself.
-func Resolved() error {
+// [Check] includes this check. Code that may run on a server outside a node, without Check, calls CheckLayout itself.
+func CheckLayout() error {
 	if len(layoutErrors) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has %w", ErrServer, server.VERSION, errors.Join(layoutErrors...))
+	return fmt.Errorf("%w: %s has %w", ErrServerMismatch, server.VERSION, errors.Join(layoutErrors...))
 }
 
 // opaque is the underlying type of the placeholders for the server's private types. It is not empty, because pointers
@@ -47,8 +51,8 @@ type field[S, T any] uintptr
 // of returns the address of the field in p. It takes no lock.
 func (f field[S, T]) of(p *S) *T { return (*T)(unsafe.Add(unsafe.Pointer(p), f)) }
 
-// under returns the value of the field in p, which it reads while holding p's lock for reading.
-func (f field[S, T]) under(lock field[S, sync.RWMutex], p *S) T {
+// readLocked returns the value of the field in p, which it reads while holding p's lock for reading.
+func (f field[S, T]) readLocked(lock field[S, sync.RWMutex], p *S) T {
 	lock.of(p).RLock()
 	defer lock.of(p).RUnlock()
 	return *f.of(p)

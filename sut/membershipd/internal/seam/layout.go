@@ -14,8 +14,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server/thw"
 )
 
-// This file lists the private types and fields of nats-server that the package uses. In each call of find, the string
-// is the server's name for the field, and the variable is ours. See fields.go for how the lookup works.
+// This file lists the private types and fields of nats-server that the daemon's workarounds read or write. Each
+// variable looks up one field by reflection at startup, checks its type, and records its offset:
+//
+//	var raftTerm = find[raft, uint64]("term") // the field term of the server's type raft
+//	term := *raftTerm.of(n)
+//
+// If a release of nats-server removes a field or changes its type, the lookup fails and [CheckLayout] reports it.
+// Besides find, allocator returns a function that allocates a private type, and copier one that copies the named
+// fields. See fields.go for how they work.
 
 // Each of these types is a placeholder for the server's private type of the same name, so the names must not change.
 // Only pointers to them are meaningful. To allocate one, see allocator.
@@ -78,7 +85,7 @@ var (
 	serverJS            = find[server.Server, atomic.Pointer[jetStream]]("js")
 	serverDebug         = find[server.Server, int32]("logging.debug")
 	serverQueues        = find[server.Server, sync.Map]("ipQueues")
-	serverDisk          = find[server.Server, *diskIOSemaphore]("dios")
+	serverDisk          = find[server.Server, *diskIOSemaphore]("dios") // limits concurrent disk I/O
 	serverGroupsLock    = find[server.Server, sync.RWMutex]("rnMu")
 	serverGroups        = find[server.Server, map[string]server.RaftNode]("raftNodes")
 	serverRoutes        = find[server.Server, map[string][]*client]("routes")
@@ -128,7 +135,7 @@ var (
 	nodeSubs             = find[node, map[*subscription]struct{}]("psubs")
 )
 
-// JetStream, and the assignments of streams (sa) and consumers (ca).
+// JetStream, and the meta group's assignments of streams (sa) and consumers (ca).
 var (
 	jsLock         = find[jetStream, sync.RWMutex]("mu")
 	jsCluster      = find[jetStream, *jetStreamCluster]("cluster")
@@ -209,7 +216,7 @@ var (
 // A stream.
 var (
 	streamLock           = find[stream, sync.RWMutex]("mu")
-	streamWrites         = find[stream, sync.RWMutex]("writeMu")
+	streamWriteLock      = find[stream, sync.RWMutex]("writeMu")
 	streamIsolation      = find[stream, sync.RWMutex]("isolateMu")
 	streamServer         = find[stream, *server.Server]("srv")
 	streamAccount        = find[stream, *server.Account]("acc")
@@ -235,10 +242,10 @@ var (
 	streamTerm           = find[stream, uint64]("term")
 	streamFailedSeqs     = find[stream, uint64]("clfs") // proposed publishes that got no sequence
 	streamIDLock         = find[stream, sync.Mutex]("ddMu")
-	streamIDs            = find[stream, []*ddentry]("ddarr")
+	streamIDs            = find[stream, []*ddentry]("ddarr") // the duplicate window's message IDs
 	streamNextID         = find[stream, int]("ddindex")
 	streamIDTimer        = find[stream, *time.Timer]("ddtmr")
-	streamPreAcks        = find[stream, map[uint64]map[*consumer]struct{}]("preAcks")
+	streamPreAcks        = find[stream, map[uint64]map[*consumer]struct{}]("preAcks") // acks that precede their message
 	streamIn             = find[stream, *ipQueue[*inMsg]]("msgs")
 	streamOut            = find[stream, *jsOutQ]("outq")
 	streamMirror         = find[stream, *sourceInfo]("mirror")
@@ -305,7 +312,7 @@ var (
 	consumerLastAck       = find[consumer, time.Time]("lat")
 	consumerSignals       = find[consumer, []string]("sigSubs")
 	consumerFilters       = find[consumer, []*subjectFilter]("subjf")
-	consumerSkipList      = find[consumer, *lastSeqSkipList]("lss")
+	consumerSkipList      = find[consumer, *lastSeqSkipList]("lss") // for last_per_subject
 	consumerAcks          = find[consumer, *ipQueue[*jsAckMsg]]("ackMsgs")
 	consumerPulls         = find[consumer, *ipQueue[*nextMsgReq]]("nextMsgReqs")
 	consumerPullSub       = find[consumer, *subscription]("reqSub")

@@ -8,16 +8,19 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file declares the private functions and variables of nats-server that the package uses, sorted by the server's
-// receiver type and name. A method takes its receiver as the first parameter. See the server's source for what each
-// function does and which locks it needs.
+// This file gives the package access to unexported functions and variables of the embedded nats-server. The daemon's
+// workarounds for server bugs need them, and go:linkname avoids a fork of the server. Parameter types such as stream,
+// consumer and raft stand for the server's unexported types of the same names.
+//
+// The declarations are sorted by the server's receiver type and name, and a method takes its receiver as the first
+// parameter. Each target behaves as in the server, so see its source for what it does and which locks it needs.
 //
 // The linker fails if a function is missing, but it does not compare types, and a call with the wrong signature
 // corrupts memory. TestServerMatchesLinknames compares them. After adding or removing a target, run TestServerDigests
 // with -args -record on each tested release.
 
 //go:linkname ackReplyInfo github.com/nats-io/nats-server/v2/server.ackReplyInfo
-func ackReplyInfo(subject string) (seq, delivery, count uint64, at int64, pending uint64)
+func ackReplyInfo(subject string) (streamSeq, consumerSeq, deliveryCount uint64, timestamp int64, pending uint64)
 
 //go:linkname decodeConsumerState github.com/nats-io/nats-server/v2/server.decodeConsumerState
 func decodeConsumerState(encoded []byte) (*server.ConsumerState, error)
@@ -97,7 +100,7 @@ func consumerIsMigrating(consumer *consumer) bool
 func consumerMonitorRunning(consumer *consumer) bool
 
 //go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
-func moveAckFloor(consumer *consumer, delivery, seq uint64)
+func moveAckFloor(consumer *consumer, consumerSeq, streamSeq uint64)
 
 //go:linkname onRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
 func onRedeliverQueue(consumer *consumer, seq uint64) bool
@@ -124,7 +127,7 @@ func stopConsumer(consumer *consumer) error
 func streamNumPending(consumer *consumer) (uint64, error)
 
 //go:linkname updateDelivered github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
-func updateDelivered(consumer *consumer, delivery, seq, count uint64, at int64)
+func updateDelivered(consumer *consumer, consumerSeq, streamSeq, deliveryCount uint64, timestamp int64)
 
 //go:linkname copyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*consumerAssignment).copyGroup
 func copyConsumerAssignment(ca *consumerAssignment) *consumerAssignment
@@ -339,8 +342,8 @@ func proposeMsg(stream *stream, subject, reply string, header, body []byte, trac
 	sourced bool) error
 
 //go:linkname processMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamMsg
-func processMsg(stream *stream, subject, reply string, header, body []byte, after uint64, time int64,
-	trace *msgTrace, sourced, isolated bool) error
+func processMsg(stream *stream, subject, reply string, header, body []byte, lastSeq uint64, timestamp int64,
+	trace *msgTrace, sourced, needIsolation bool) error
 
 //go:linkname purgeMsgIDs github.com/nats-io/nats-server/v2/server.(*stream).purgeMsgIds
 func purgeMsgIDs(stream *stream)

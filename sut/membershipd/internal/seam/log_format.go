@@ -8,6 +8,9 @@ import (
 	"unicode"
 )
 
+// This file splits the format strings that nats-server passes to its logger, and renders them as log lines. The split
+// also tells log_match.go which component has logged a line.
+
 // A logSource is the component of the server that logs a line. Every component other than the server itself prefixes
 // the format with a label, such as "Filestore [ORDERS] ".
 type logSource int

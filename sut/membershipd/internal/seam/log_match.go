@@ -6,12 +6,17 @@ import (
 	"syscall"
 )
 
+// This file recognizes the lines of nats-server's log that stand for an Event (events.go). It compares a call of the
+// logger with logPatterns (log_patterns.go), before the arguments are formatted. For example, the format "Starting
+// restore for stream '%s > %s'" with two strings becomes an Event with the Account and the Stream set.
+
 // matchLine returns the event for a call of the server's logger, or the zero Event if no pattern matches.
 func matchLine(level logLevel, format string, v []any) Event {
 	for _, t := range logPatterns {
 		if t.level != level || len(t.args) != len(v) || !strings.HasSuffix(format, t.format) {
 			continue
 		}
+		// The label is the prefix with which a store, Raft node or connection identifies itself.
 		if source, _, rest := splitLabel(format); source != t.source || rest != t.format {
 			continue
 		}

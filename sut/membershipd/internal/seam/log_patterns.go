@@ -1,5 +1,9 @@
 package seam
 
+// nats-server has no callbacks for moments such as the opening of a stream or a write error, but it logs them. The
+// daemon therefore turns calls of the server's logger into events (events.go). This file lists the calls that it
+// recognizes.
+
 // logLevel identifies the logger method that the server calls for a line.
 type logLevel int
 
@@ -19,11 +23,12 @@ const (
 type logPattern struct {
 	kind   Kind
 	level  logLevel
-	source logSource
+	source logSource // the component that logs the line
 	format string
-	args   []arg
+	args   []arg // what each argument must be, and which field of the Event receives it (log_match.go)
 }
 
+// applyFailed is the format of two events, which differ in the error: see noLeaderText and noSpaceText.
 const applyFailed = "Error applying stream entries to '%s > %s': %v"
 
 // logPatterns lists the lines that become events. TestServerLogsEachText checks each against the server's source.
@@ -35,19 +40,20 @@ var logPatterns = []logPattern{
 	{RouteChanges, atNotice, fromRoute, "Route connection created (%s)", []arg{argUnused}},
 	{RouteChanges, atNotice, fromRoute, "%s connection closed: %s", []arg{argUnused, argUnused}},
 	{RouteChanges, atNotice, fromRoute, "%s connection closed: %s - %s", []arg{argUnused, argUnused, argUnused}},
-	{RouteRefused, atError, fromRoute, "Route Error %s", []arg{argRefusal}},
-	{RouteUnanswered, atError, fromServer, "Error trying to connect to route (attempt %v): %v",
+	{RouteAuthFailed, atError, fromRoute, "Route Error %s", []arg{argRefusal}},
+	{RouteDialFailed, atError, fromServer, "Error trying to connect to route (attempt %v): %v",
 		[]arg{argFirstAttempt, argClosed}},
-	{RouteHungUp, atError, fromRoute, "Error flushing: %v", []arg{argClosed}},
+	{RouteClosedByPeer, atError, fromRoute, "Error flushing: %v", []arg{argClosed}},
 
-	{StreamOpens, atNotice, fromServer, "  Starting restore for stream '%s > %s'", []arg{argAccount, argStream}},
+	// The two leading spaces tell the opening of a stream at startup from a client's restore (RestoreBegins).
+	{StreamOpening, atNotice, fromServer, "  Starting restore for stream '%s > %s'", []arg{argAccount, argStream}},
 	{StreamOpened, atNotice, fromServer, "  Restored %s messages for stream '%s > %s' in %v",
 		[]arg{argUnused, argAccount, argStream, argUnused}},
 	{StreamStarts, atDebug, fromServer, "Starting stream monitor for '%s > %s' [%s]",
 		[]arg{argAccount, argStream, argGroup}},
 	{StreamLeads, atNotice, fromServer, "JetStream cluster new stream leader for '%s > %s'", []arg{argAccount, argStream}},
 	{StreamFailed, atWarn, fromServer, "Stream create failed for '%s > %s': %v", []arg{argAccount, argStream, argCause}},
-	{StreamAwaits, atDebug, fromServer, "Waiting for consumers for interest based stream '%s > %s'",
+	{StreamAwaitsConsumers, atDebug, fromServer, "Waiting for consumers for interest based stream '%s > %s'",
 		[]arg{argAccount, argStream}},
 	{StreamLeaderless, atError, fromServer, applyFailed, []arg{argAccount, argStream, argNoLeader}},
 
@@ -60,7 +66,7 @@ var logPatterns = []logPattern{
 		[]arg{argAccount, argStream, argConsumer, argGroup}},
 	{ConsumerLeads, atNotice, fromServer, "JetStream cluster new consumer leader for '%s > %s > %s'",
 		[]arg{argAccount, argStream, argConsumer}},
-	{ConsumerLeaves, atDebug, fromServer, "JetStream removing consumer '%s > %s > %s' from this server",
+	{ConsumerRemoving, atDebug, fromServer, "JetStream removing consumer '%s > %s > %s' from this server",
 		[]arg{argAccount, argStream, argConsumer}},
 	{ConsumerFailed, atWarn, fromServer, "Consumer create failed for '%s > %s > %s': %v",
 		[]arg{argAccount, argStream, argConsumer, argCause}},

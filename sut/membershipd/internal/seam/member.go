@@ -8,6 +8,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file gives uniform access to stream and consumer replicas, for code that compares or repairs both. An expression
+// such as *consumerStore.of(c) is a private field of the server (layout.go), and functions such as lookupConsumer are
+// the server's own (links.go).
+
 // A Member is this server's replica of a stream or a consumer, together with its node in the replica's Raft group.
 type Member struct {
 	Node server.RaftNode
@@ -16,10 +20,10 @@ type Member struct {
 	consumer *consumer // nil for a stream
 }
 
-// Member returns this server's replica of an asset. It returns the zero Member, whose Node is nil, unless the replica
-// is running in the Raft group that the asset names.
+// Member returns this server's replica of an asset, which is a stream or consumer as the meta group has assigned it. It
+// returns the zero Member, whose Node is nil, unless the replica is running in the Raft group that the asset names.
 func (j *JetStream) Member(a Asset) Member {
-	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream})
+	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream}) // the stream, also for a consumer
 	m := Member{Node: r.Node, stream: r.stream}
 	if r.Exists && a.Consumer != nil {
 		if m.consumer = lookupConsumer(m.stream, a.ConsumerName); m.consumer != nil {
@@ -39,7 +43,7 @@ func (m Machine) Member() Member { return Member{stream: m.stream} }
 // only Node is set in the result.
 func (m Machine) ConsumerMember(name string, node server.RaftNode) Member {
 	if c := lookupConsumer(m.stream, name); c != nil {
-		return Member{node, m.stream, c}
+		return Member{Node: node, stream: m.stream, consumer: c}
 	}
 	return Member{Node: node}
 }
@@ -57,14 +61,16 @@ func (m Member) WriteErr() (err error) {
 	return cmp.Or(err, m.Node.GetWriteErr())
 }
 
-// Machine returns the stream, or the consumer's stream.
-func (m Member) Machine() Machine { return Machine{m.stream} }
+// StreamReplica returns the local stream replica: m itself, or the consumer's stream.
+func (m Member) StreamReplica() Machine { return Machine{m.stream} }
 
-// Log returns the progress of m's Raft log. Only the fields that describe the Raft node are set in the result.
-func (j *JetStream) Log(m Member) Replica { return j.withRaftProgress(Replica{Node: m.Node}) }
+// Log returns a status report with the progress of m's Raft log. Only the fields that describe the Raft node are set.
+func (j *JetStream) Log(m Member) ReplicaStatus {
+	return j.withRaftProgress(ReplicaStatus{Node: m.Node})
+}
 
-// SpreadCommit makes a leader send a heartbeat now, which tells its followers the commit index.
-func (r Replica) SpreadCommit() { sendHeartbeat(raftOf(r.Node)) }
+// SendHeartbeat makes a leader send a heartbeat now, which tells its followers the commit index.
+func (r ReplicaStatus) SendHeartbeat() { sendHeartbeat(raftOf(r.Node)) }
 
 // Migrating reports whether the replica's group, or a consumer's stream, is being scaled or moved.
 func (m Member) Migrating() bool {
@@ -82,7 +88,7 @@ func (m Member) StreamConfig() server.StreamConfig { return configOf(m.stream) }
 func (m Member) Consumers() (consumers []Member) {
 	for _, c := range consumersOf(m.stream) {
 		if node := consumerNode(c); node != nil {
-			consumers = append(consumers, Member{node, m.stream, c})
+			consumers = append(consumers, Member{Node: node, stream: m.stream, consumer: c})
 		}
 	}
 	return consumers
@@ -104,10 +110,10 @@ func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, 
 	return state, filters, err
 }
 
-// DropRemoved makes a consumer's store forget pending messages that the stream no longer has, which the server does
-// only on the leader. It considers only the sequences in settled and those up to the ack floor. It does nothing unless
-// the ack policy is explicit.
-func (m Member) DropRemoved(settled []uint64) error {
+// DropRemovedPending makes a consumer's store forget pending messages that the stream no longer has, which the server
+// does only on the leader. It considers only the sequences up to the ack floor and those in settled, which the caller
+// has found to be removed. It does nothing unless the ack policy is explicit.
+func (m Member) DropRemovedPending(settled []uint64) error {
 	load := m.Loader()
 	m.lock().Lock()
 	defer m.lock().Unlock()
@@ -130,9 +136,9 @@ func (m Member) DropRemoved(settled []uint64) error {
 		}
 	}
 	switch len(state.Pending) {
-	case before:
+	case before: // nothing was dropped
 		return nil
-	case 0:
+	case 0: // everything delivered is done
 		state.AckFloor = state.Delivered
 	}
 	return store.ForceUpdate(state)

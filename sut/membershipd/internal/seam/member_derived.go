@@ -7,6 +7,10 @@ import (
 
 // This file resets the state that the server derives from a replica's contents, such as expiry times and check floors.
 // When a resync replaces the contents, that state would otherwise be applied to the new contents.
+//
+// A resync refills a replica (Member) from its leader. A consumer's check floor is the sequence below which it no
+// longer looks for acked messages to remove. An early ack is one that reached this replica before its message. An
+// expression such as *filesTTLs.of(s) is a private field of the server (layout.go).
 
 // DerivedFiles lists the files, relative to a stream's directory, that a starting server trusts instead of reading the
 // messages.
@@ -19,7 +23,7 @@ func (m Member) dropMessages(to *server.StreamReplicatedState) error {
 		return err
 	}
 	clearTTLsAndSchedules(m.Store())
-	m.Rederive()
+	m.ResetDerivedState()
 	return nil
 }
 
@@ -48,24 +52,24 @@ func clearTTLsAndSchedules(store server.StreamStore) {
 	}
 }
 
-// Rederive resets what the server has derived from a replica's previous contents: early acks, check floors and
+// ResetDerivedState resets what the server has derived from a replica's previous contents: early acks, check floors and
 // num_pending. For a stream, it covers all of the stream's consumers.
 //
-// The check floor (see [Ledger.CheckFloor]) matters most. It advances past missing messages and never moves back, so an
-// interest stream would remove those messages as soon as they are restored.
-func (m Member) Rederive() {
+// The check floor (see [Ledger.InterestFloor]) matters most. It advances past missing messages and never moves back, so
+// an interest stream would remove those messages as soon as they are restored.
+func (m Member) ResetDerivedState() {
 	streamLock.of(m.stream).Lock()
 	clear(*streamPreAcks.of(m.stream)) // safe, because the leader also proposes these removals
 	streamLock.of(m.stream).Unlock()
 	reset := func(l Ledger) {
-		*l.CheckFloor() = 0
-		if l.Term() != 0 {
-			l.Recount()
+		*l.InterestFloor() = 0
+		if leads := l.Term() != 0; leads {
+			l.RecountPending()
 		}
 	}
 	if m.consumer != nil {
-		Ledger{m.consumer}.Locked(reset)
+		Ledger{m.consumer}.WithLock(reset)
 	} else {
-		m.Machine().Ledgers().All(reset)
+		m.StreamReplica().Consumers().All(reset)
 	}
 }

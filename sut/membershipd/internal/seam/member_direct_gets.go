@@ -2,6 +2,9 @@ package seam
 
 import "errors"
 
+// This file keeps a stream replica (Member) from answering direct gets, which any replica may otherwise serve.
+// streamDirectGets lists the private fields in which the server keeps its subscriptions for them (layout.go).
+
 // noSubscription is the placeholder that StopDirectGets leaves in place of the stream's subscriptions.
 var noSubscription = newSubscription()
 

@@ -10,8 +10,13 @@ import (
 // This file has the steps for resyncing a replica from its leader while its Raft node keeps running.
 //
 // The leader calls TakeSnapshot, and the paused follower passes the result to InstallSnapshot, which changes only its
-// Raft state. The replica's contents are replaced separately: with Adopt for a consumer, and with Empty, Append and
-// SkipTo for a stream. StartAfresh instead empties both the replica and its log.
+// Raft state. The replica's contents are replaced separately: with SetConsumerState for a consumer, and with
+// RemoveAllMessages, Append and SkipTo for a stream. ResetFollower instead empties both the replica and its log.
+//
+// A Member is a local stream or consumer replica with its Raft node. A paused node keeps receiving entries, but does
+// not apply them: its commit index stands still, and raftPausedCommit tracks the leader's instead. An expression such
+// as *raftCommit.of(n) is a private field of the server's Raft node n (layout.go), and functions such as truncateWAL
+// are the server's own (links.go).
 
 // A RaftSnapshot is the snapshot of a Raft group. It must keep the memory layout of the server's type snapshot.
 type RaftSnapshot struct {
@@ -27,16 +32,19 @@ func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
 	defer m.lock().Unlock()
 	_, _, applied := m.Node.Progress()
 	var state []byte
-	if m.consumer == nil {
-		state, err = stateSnapshotLocked(m.stream), (*streamStore.of(m.stream)).FlushAllPending()
+	if m.consumer == nil { // a stream replica
+		state = stateSnapshotLocked(m.stream)
+		err = (*streamStore.of(m.stream)).FlushAllPending()
 	} else if store := *consumerStore.of(m.consumer); store != nil {
 		state, err = store.EncodedState()
 	}
 	if state == nil || err != nil {
 		return s, errors.Join(errors.New("cannot read the replica's state"), err)
 	}
-	// This also fails if there already is a snapshot at this index, so check the stored snapshot instead of the error.
-	installErr := m.Node.InstallSnapshot(state, false)
+	// InstallSnapshot also fails if there already is a snapshot at this index, so check the stored snapshot instead of
+	// the error.
+	const force = false
+	installErr := m.Node.InstallSnapshot(state, force)
 	n := raftOf(m.Node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
@@ -61,40 +69,45 @@ func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
 	commit := *raftCommit.of(n)
+	// An idle follower is paused, is not catching up, and has processed every entry up to its commit index.
 	idle := m.Node.State() == server.Follower && *raftPaused.of(n) && *raftCatchup.of(n) == nil &&
 		*raftProcessed.of(n) == commit
-	if !idle || s.Index < max(commit, *raftSnapshotIndex.of(n)) ||
-		s.Index > min(*raftPausedCommit.of(n), *raftLastIndex.of(n)) {
+	isPast := s.Index < commit || s.Index < *raftSnapshotIndex.of(n) // the follower is already beyond the snapshot
+	knownCommitted := s.Index <= *raftPausedCommit.of(n)
+	inLog := s.Index <= *raftLastIndex.of(n)
+	if !idle || isPast || !knownCommitted || !inLog {
 		return false, nil
 	}
 	return true, writeRaftSnapshot(n, (*snapshot)(&s))
 }
 
-// Adopt replaces a consumer's stored state with the state in the snapshot. Call it after [Raft.InstallSnapshot].
-func (m Member) Adopt(s RaftSnapshot) error {
-	defer m.Rederive()
+// SetConsumerState replaces a consumer's stored state with the state in the snapshot. Call it after
+// [Raft.InstallSnapshot]. It also resets what the server has derived from the old state, such as num_pending.
+func (m Member) SetConsumerState(s RaftSnapshot) error {
+	defer m.ResetDerivedState()
 	state, err := decodeConsumerState(s.State)
 	m.lock().Lock()
 	defer m.lock().Unlock()
 	switch store := *consumerStore.of(m.consumer); {
 	case store == nil || err != nil:
 		return err
-	case state.Delivered == server.SequencePair{}: // after ForceUpdate, the store would reload its old file
+	case state.Delivered == server.SequencePair{}:
+		// Nothing was delivered. After a ForceUpdate to this empty state, the store would reload its old file.
 		return store.Reset(0)
 	default:
 		return store.ForceUpdate(state)
 	}
 }
 
-// Empty removes all messages from a paused stream replica, and resets its last sequence to 0. failed becomes the
-// replica's count of proposed publishes that got no sequence, which the server calls clfs.
-func (m Member) Empty(failed uint64) error {
+// RemoveAllMessages removes all messages from a paused stream replica, and resets its last sequence to 0. failed
+// becomes the replica's count of proposed publishes that got no sequence, which the server calls clfs.
+func (m Member) RemoveAllMessages(failed uint64) error {
 	return m.dropMessages(&server.StreamReplicatedState{Failed: failed})
 }
 
 // Command encodes the message as a Raft log command, for [Member.Append].
 func (m *Message) Command() []byte {
-	return encodeStreamMsg(m.Subject, "", m.Header, m.Body, m.Seq, m.Time, false)
+	return encodeStreamMsg(m.Subject, "" /* reply */, m.Header, m.Body, m.Seq, m.Time, false /* sourced */)
 }
 
 // Append stores a message, encoded by [Message.Command], the way a stream catch-up does. It marks the sequences between
@@ -116,17 +129,18 @@ func (m Member) SkipTo(last uint64) (err error) {
 	return err
 }
 
-// StartAfresh empties a follower's replica and its Raft log. The follower keeps its term, its vote and its list of
-// peers. StartAfresh returns false if the follower is not idle, or if its term or log has changed since the status was
-// taken. The replica may already have been emptied in that case.
-func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
+// ResetFollower empties a follower's replica and its Raft log. The follower keeps its term, its vote and its list of
+// peers. ResetFollower returns false if the follower is not idle, or if its term or log has changed since the earlier
+// status was taken. The replica may already have been emptied in that case.
+func (r *Raft) ResetFollower(m Member, earlier RaftStatus) (bool, error) {
 	n := raftOf(m.Node)
 	ifIdle := func(do func()) bool {
 		raftLock.of(n).Lock()
 		defer raftLock.of(n).Unlock()
-		idle := m.Node.State() == server.Follower && *raftTerm.of(n) == was.Term &&
-			!*raftPaused.of(n) && *raftProcessed.of(n) >= *raftCommit.of(n) &&
-			(Position{*raftLastTerm.of(n), *raftLastIndex.of(n)}) == was.Last()
+		unchanged := m.Node.State() == server.Follower && *raftTerm.of(n) == earlier.Term &&
+			lastPosition(n) == earlier.Last()
+		allApplied := !*raftPaused.of(n) && *raftProcessed.of(n) >= *raftCommit.of(n)
+		idle := unchanged && allApplied
 		if idle {
 			do()
 		}
@@ -135,16 +149,16 @@ func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 	if !ifIdle(func() {}) {
 		return false, nil
 	}
-	// The replica's lock must be taken before the Raft node's, so empty the replica without the node's lock, and check
-	// again afterwards.
-	if was.Commit > 0 {
+	// Emptying the replica touches no Raft state, and runs without the Raft node's lock because the replica's lock must
+	// be taken first. The node can change meanwhile, so ifIdle checks it again, and truncates the log under the lock.
+	if earlier.Commit > 0 { // otherwise nothing was ever applied to the replica
 		if err := m.empty(); err != nil {
 			return false, err
 		}
 	}
 	return ifIdle(func() {
 		cancelCatchup(n)
-		truncateWAL(n, 0, 0)
+		truncateWAL(n, 0, 0) // to term 0 and index 0, which leaves no entry
 	}), nil
 }
 
@@ -152,7 +166,7 @@ func (m Member) empty() error {
 	if m.consumer == nil {
 		return m.dropMessages(nil) // nil resets it to its configured first sequence
 	}
-	defer m.Rederive()
+	defer m.ResetDerivedState()
 	m.lock().Lock()
 	defer m.lock().Unlock()
 	if store := *consumerStore.of(m.consumer); store != nil {

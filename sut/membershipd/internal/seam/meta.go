@@ -7,6 +7,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file reports the status of this server's replicas. The meta group is the Raft group that assigns streams and
+// consumers, together called assets, to servers. An expression such as *raftCommit.of(n) is a private field of the
+// server (layout.go), and functions such as lookupStream are the server's own (links.go).
+
 // metaGroup is the name of the meta group's Raft group.
 const metaGroup = "_meta_"
 
@@ -19,8 +23,8 @@ type JetStream struct {
 	assets atomic.Pointer[[]Asset] // the last result of Assets
 }
 
-// OpenJetStream returns the server's JetStream, or nil if the meta group is not running.
-func OpenJetStream(srv *server.Server) *JetStream {
+// JetStreamOf returns the server's JetStream, or nil if the meta group is not running.
+func JetStreamOf(srv *server.Server) *JetStream {
 	if MetaNode(srv) != nil {
 		if js := serverJS.of(srv).Load(); js != nil {
 			return &JetStream{srv: srv, js: js}
@@ -29,69 +33,71 @@ func OpenJetStream(srv *server.Server) *JetStream {
 	return nil
 }
 
-// A Replica is the status, at one moment, of this server's replica of a stream, a consumer or the meta group.
-type Replica struct {
-	Exists   bool
-	Err      error           // write error of the replica or its Raft log
-	Node     server.RaftNode // nil without a Raft group
-	Running  bool            // the server is applying Node's entries
-	Copying  bool            // a stream catch-up is fetching the messages of a snapshot
-	Catching bool            // a Raft catch-up is fetching log entries
+// A ReplicaStatus is the status, at one moment, of this server's replica of a stream, a consumer or the meta group.
+type ReplicaStatus struct {
+	Exists          bool
+	Err             error           // write error of the replica or its Raft log
+	Node            server.RaftNode // nil without a Raft group
+	Running         bool            // the server is applying Node's entries
+	InStreamCatchUp bool            // a stream catch-up is fetching the messages of a snapshot
+	InRaftCatchUp   bool            // a Raft catch-up is fetching log entries
 	// Indexes in the Raft log. Commit is the last entry that this server knows to be committed, and Processed the last
-	// entry that it has applied. Goal is where the leader's log ended when this server first heard from that leader,
-	// or when it last caught up.
-	Commit, Processed, Goal uint64
+	// entry that it has applied. CatchUpIndex is where the leader's log ended when this server first heard from that
+	// leader, or when it last caught up.
+	Commit, Processed, CatchUpIndex uint64
 
 	stream *stream
 }
 
-// CaughtUp reports whether the replica is not in a Raft catch-up, and either leads or has applied its log up to Goal.
-func (r Replica) CaughtUp() bool {
-	return r.Node != nil && !r.Catching && (r.Node.Leader() || r.Processed >= r.Goal)
+// CaughtUp reports whether the replica is not in a Raft catch-up, and either leads or has applied its log up to
+// CatchUpIndex.
+func (r ReplicaStatus) CaughtUp() bool {
+	return r.Node != nil && !r.InRaftCatchUp && (r.Node.Leader() || r.Processed >= r.CatchUpIndex)
 }
 
 // Meta returns the status of this server's replica of the meta group.
-func (j *JetStream) Meta() Replica {
+func (j *JetStream) Meta() ReplicaStatus {
 	node := RaftNode(j.srv, metaGroup)
 	if node == nil {
-		return Replica{}
+		return ReplicaStatus{}
 	}
-	r := j.withRaftProgress(Replica{Exists: true, Err: metaWriteErr(j.js), Node: node, Running: !metaRecovering(j.js)})
+	r := j.withRaftProgress(ReplicaStatus{Exists: true, Err: metaWriteErr(j.js), Node: node,
+		Running: !metaRecovering(j.js)})
 	// After a catch-up, nats-server first counts the entries as applied, and then carries out their assignments as one
 	// more item of the apply queue. So do not count the last entry until that queue is idle.
 	q := *raftApplyQueue.of(raftOf(node))
 	applyQueue.lock.of(q).Lock()
 	defer applyQueue.lock.of(q).Unlock()
-	if applyQueue.unfinished(q) > 0 {
-		r.Processed -= min(r.Processed, 1)
+	if applyQueue.unfinished(q) > 0 && r.Processed > 0 {
+		r.Processed--
 	}
 	return r
 }
 
 // Replica returns the status of this server's replica of an asset, or the zero Replica if there is none.
-func (j *JetStream) Replica(a Asset) Replica {
+func (j *JetStream) Replica(a Asset) ReplicaStatus {
 	account, err := j.srv.LookupAccount(a.Account)
 	if err != nil {
-		return Replica{}
+		return ReplicaStatus{}
 	}
 	s, err := lookupStream(account, a.Stream)
 	if err != nil {
-		return Replica{}
+		return ReplicaStatus{}
 	}
 	if a.Consumer == nil {
-		return j.withRaftProgress(Replica{Exists: true, Err: streamWriteErr(s), Node: streamNode(s),
-			Running: streamMonitorRunning.under(streamLock, s), Copying: streamCatchingUp.of(s).Load(), stream: s})
+		return j.withRaftProgress(ReplicaStatus{Exists: true, Err: streamWriteErr(s), Node: streamNode(s),
+			Running: streamMonitorRunning.readLocked(streamLock, s), InStreamCatchUp: streamCatchingUp.of(s).Load(), stream: s})
 	}
 	c := lookupConsumer(s, a.ConsumerName)
 	if c == nil {
-		return Replica{}
+		return ReplicaStatus{}
 	}
-	return j.withRaftProgress(Replica{Exists: true, Err: consumerWriteErr(c), Node: consumerNode(c),
+	return j.withRaftProgress(ReplicaStatus{Exists: true, Err: consumerWriteErr(c), Node: consumerNode(c),
 		Running: consumerMonitorRunning(c)})
 }
 
 // withRaftProgress returns r with the fields that describe its Raft node filled in.
-func (j *JetStream) withRaftProgress(r Replica) Replica {
+func (j *JetStream) withRaftProgress(r ReplicaStatus) ReplicaStatus {
 	if r.Node == nil {
 		return r
 	}
@@ -100,13 +106,13 @@ func (j *JetStream) withRaftProgress(r Replica) Replica {
 	raftLock.of(n).RLock()
 	defer raftLock.of(n).RUnlock()
 	r.Commit, r.Processed = *raftCommit.of(n), *raftProcessed.of(n)
-	r.Goal = *raftCatchupGoal.of(n)
-	r.Catching = *raftCatchup.of(n) != nil
+	r.CatchUpIndex = *raftCatchupGoal.of(n)
+	r.InRaftCatchUp = *raftCatchup.of(n) != nil
 	return r
 }
 
 // Bytes returns the current size of a stream replica's messages, or 0 if r is not a stream.
-func (r Replica) Bytes() uint64 {
+func (r ReplicaStatus) Bytes() uint64 {
 	if r.stream == nil {
 		return 0
 	}
@@ -114,7 +120,7 @@ func (r Replica) Bytes() uint64 {
 }
 
 // SnapshotBytes returns the stream's size according to its last Raft snapshot, or 0 if that is unknown.
-func (r Replica) SnapshotBytes() uint64 {
+func (r ReplicaStatus) SnapshotBytes() uint64 {
 	if r.stream == nil || r.Node == nil {
 		return 0
 	}
@@ -146,7 +152,7 @@ func (j *JetStream) Withdraw(a Asset) {
 
 // NodesOf returns the server's Raft nodes for a stream and its consumers, without taking their locks.
 func NodesOf(srv *server.Server, account, stream string) (nodes []server.RaftNode) {
-	js := OpenJetStream(srv)
+	js := JetStreamOf(srv)
 	if js == nil {
 		return nil
 	}

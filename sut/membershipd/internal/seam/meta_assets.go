@@ -10,6 +10,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file lists the assignments that this server has applied. An assignment is the meta group's decision about which
+// servers hold a stream or a consumer. The server keeps one as a streamAssignment (sa) or a consumerAssignment (ca),
+// under the JetStream lock. An expression such as *saGroup.of(sa) is a private field of the server (layout.go).
+
 // An Asset is a stream or a consumer, as the meta group has assigned it.
 type Asset struct {
 	Account, Stream string
@@ -67,6 +71,8 @@ func (j *JetStream) stillAssigned(assets []Asset) bool {
 	})
 }
 
+// equal reports whether two Assets of the same name describe the same assignment. It compares a consumer's
+// configuration by pointer.
 func (a Asset) equal(b Asset) bool {
 	return a.Err == nil && b.Err == nil && a.Consumer == b.Consumer && a.Group == b.Group &&
 		a.Created.Equal(b.Created) && slices.Equal(a.Peers, b.Peers)
@@ -111,6 +117,7 @@ func (sa *streamAssignment) asset(account, stream string) Asset {
 		Err: *saErr.of(sa)}.withGroup(*saGroup.of(sa))
 }
 
+// noConsumerConfig stands in for a missing configuration. It is shared so that equal finds the same pointer.
 var noConsumerConfig server.ConsumerConfig
 
 // asset is like streamAssignment.asset. Consumer is never nil in the result, because nil would mean a stream.

@@ -7,13 +7,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Assigner reads and changes the meta group's assignments. On the meta leader, Streams, Consumers and With also see
-// assignments that are proposed but not yet applied.
+// This file changes assignments: the meta group's decisions about which servers hold each stream and consumer. The
+// server keeps one as a streamAssignment (sa) or a consumerAssignment (ca), which also points to the local Raft node.
+// The Propose methods change an assignment for the whole cluster. All others change only this server.
+//
+// An expression such as *saGroup.of(sa) is a private field of the server (layout.go), and functions such as
+// trackStreamProposal, which makes a proposal visible before it is applied, are the server's own (links.go).
+
+// An Assigner reads and changes the meta group's assignments. On the meta leader, Streams, Consumers and WithAssignment
+// also see assignments that are proposed but not yet applied.
 type Assigner struct{ *JetStream }
 
-// OpenAssigner returns the server's Assigner, or nil if the meta group is not running.
-func OpenAssigner(srv *server.Server) *Assigner {
-	if j := OpenJetStream(srv); j != nil {
+// AssignerOf returns the server's Assigner, or nil if the meta group is not running.
+func AssignerOf(srv *server.Server) *Assigner {
+	if j := JetStreamOf(srv); j != nil {
 		return &Assigner{j}
 	}
 	return nil
@@ -41,7 +48,7 @@ func (g *Assigner) Consumers(account, stream string) map[string]server.ConsumerC
 }
 
 // An Assignment is the meta group's record of a stream: its configuration, its Raft group and its servers. Its methods
-// may be called only inside the callback of [Assigner.With]. Its fields remain valid afterwards.
+// may be called only inside the callback of [Assigner.WithAssignment]. Its fields remain valid afterwards.
 type Assignment struct {
 	Asset
 
@@ -49,13 +56,13 @@ type Assignment struct {
 	Subject   string               // subject of the API request that caused the assignment
 	Preferred string               // peer ID of the first leader, which receives a restore; "" after a restart
 
-	g  *Assigner
-	sa *streamAssignment
+	assigner *Assigner
+	sa       *streamAssignment
 }
 
-// With calls f with a stream's assignment, if there is one. It holds the JetStream lock, which guards all assignments,
-// while f runs.
-func (g *Assigner) With(account, stream string, f func(Assignment)) {
+// WithAssignment calls f with a stream's assignment, if there is one. It holds the JetStream lock, which guards all
+// assignments, while f runs.
+func (g *Assigner) WithAssignment(account, stream string, f func(Assignment)) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
 	if sa := proposedStream(g.js, account, stream); sa != nil {
@@ -64,15 +71,15 @@ func (g *Assigner) With(account, stream string, f func(Assignment)) {
 			Config:    *saConfig.of(sa),
 			Subject:   *saSubject.of(sa),
 			Preferred: *groupPreferred.of(*saGroup.of(sa)),
-			g:         g,
+			assigner:  g,
 			sa:        sa,
 		})
 	}
 }
 
-// Restores reports whether the assignment is still marked as a restore, which means that this server has yet to
+// RestorePending reports whether the assignment is still marked as a restore, which means that this server has yet to
 // complete the restore or leave it to another server.
-func (a Assignment) Restores() bool { return *saRestore.of(a.sa) != nil }
+func (a Assignment) RestorePending() bool { return *saRestore.of(a.sa) != nil }
 
 // ForgetRestore clears that mark, so that this server does not ask other servers to receive the restore again.
 func (a Assignment) ForgetRestore() { *saRestore.of(a.sa) = nil }
@@ -107,7 +114,7 @@ func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) e
 	*saRestore.of(sa) = nil                  // no node waits for a restore
 	*saReply.of(sa) = ""                     // no client gets an answer
 	*groupPreferred.of(*saGroup.of(sa)) = "" // any replica may lead
-	cluster := *jsCluster.of(a.g.js)
+	cluster := *jsCluster.of(a.assigner.js)
 	if err := meta.Propose(*clusterTerm.of(cluster), encode(sa)); err != nil {
 		return err
 	}
@@ -118,9 +125,9 @@ func (a Assignment) Propose(meta server.RaftNode, config *server.StreamConfig) e
 // ProposeConsumers proposes the named consumer's assignment again, or the assignments of all the stream's consumers if
 // name is empty.
 func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
-	cluster := *jsCluster.of(a.g.js)
+	cluster := *jsCluster.of(a.assigner.js)
 	var copies []*consumerAssignment
-	for ca := range proposedConsumers(a.g.js, a.Account, a.Stream) {
+	for ca := range proposedConsumers(a.assigner.js, a.Account, a.Stream) {
 		if name == "" || name == *caName.of(ca) {
 			copies = append(copies, copyConsumerAssignment(ca))
 		}
@@ -131,18 +138,19 @@ func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
 		if err := meta.Propose(*clusterTerm.of(cluster), encodeAddConsumerAssignment(ca)); err != nil {
 			return err
 		}
-		trackConsumerProposal(cluster, a.Account, a.Stream, ca, false)
+		const deleted = false
+		trackConsumerProposal(cluster, a.Account, a.Stream, ca, deleted)
 	}
 	return nil
 }
 
-// Detach removes the Raft node from an asset's applied assignment, and returns that node or nil. While an assignment
-// still has its node, a later assignment does not make the server start applying the group's entries.
-func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
+// DetachRaftNode removes the Raft node from an asset's applied assignment, and returns that node or nil. While an
+// assignment still has its node, a later assignment does not make the server start applying the group's entries.
+func (g *Assigner) DetachRaftNode(a Asset) (node server.RaftNode) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
 	var group *raftGroup
-	if sa := appliedStream(g.js, a.Account, a.Stream); sa != nil && a.Consumer == nil {
+	if sa := appliedStream(g.js, a.Account, a.Stream); sa != nil && a.Consumer == nil { // a is a stream
 		group = *saGroup.of(sa)
 	} else if ca := appliedConsumer(g.js, a.Account, a.Stream, a.ConsumerName); ca != nil {
 		group = *caGroup.of(ca)
@@ -157,24 +165,27 @@ func (g *Assigner) Detach(a Asset) (node server.RaftNode) {
 // DiscardPredecessor deletes this server's replica of a consumer if the assigned configuration is not a valid update of
 // the running configuration, as when the replica belongs to an earlier consumer of that name. It does not remove any
 // messages from an interest stream.
-func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
-	account, err := g.srv.LookupAccount(a.Account)
-	c := lookupConsumer(m.stream, a.ConsumerName)
-	if err != nil || c == nil {
+func (g *Assigner) DiscardPredecessor(streamReplica Machine, asset Asset) error {
+	account, err := g.srv.LookupAccount(asset.Account)
+	local := lookupConsumer(streamReplica.stream, asset.ConsumerName)
+	if err != nil || local == nil {
 		return err
 	}
-	running := consumerConfig.under(consumerLock, c)
-	updateErr := checkNewConsumerConfig(account, &running, a.Consumer)
+	running := consumerConfig.readLocked(consumerLock, local)
+	updateErr := checkNewConsumerConfig(account, &running, asset.Consumer)
 	if updatable := updateErr == nil || server.IsNatsErr(updateErr, server.JSConsumerNameExistErr); updatable {
 		return nil
 	}
-	g.Detach(a)
-	return errors.Join(consumerStore.under(consumerLock, c).Delete(), stopConsumer(c))
+	g.DetachRaftNode(asset)
+	return errors.Join(consumerStore.readLocked(consumerLock, local).Delete(), stopConsumer(local))
 }
 
 // StartWithStreamReplicas applies a consumer's assignment again as if num_replicas were unset, so that the consumer
 // inherits the stream's replica count, and then restores the assigned configuration. Call it only from the goroutine
 // that applies assignments, while the meta group replays its log.
+//
+// A scale-down lowers the stream's num_replicas before the consumers'. A server that restarts in between would
+// otherwise reject the consumers for having more replicas than their stream.
 func (g *Assigner) StartWithStreamReplicas(a Asset) {
 	lock := jsLock.of(g.js)
 	lock.RLock()

@@ -15,14 +15,24 @@ import (
 
 // This file inspects and modifies the meta group's committed entries as they enter the apply queue, just before this
 // server applies them. The changes are local: they do not reach the Raft log on disk or other servers.
+//
+// The entries are assignments: the meta group's decisions about which servers hold a stream or a consumer.
+// applyQueue.onPush (queue.go) is the hook, and an expression such as raftApplyQueue.of(n) points to a private field of
+// the server's Raft node n (layout.go).
 
-// Operations in the meta group's log, which are the first byte of an entry. JSON follows.
+// Operations in the meta group's log, which are the first byte of an entry. JSON follows. The values are copies of the
+// server's entryOp constants in jetstream_cluster.go.
 const (
 	opAssignStream   = 0
 	opAssignConsumer = 1
 	opRemoveConsumer = 3
 	opUpdateStream   = 11
 )
+
+// hasOp reports whether an entry is one of the given operations.
+func hasOp(e *server.Entry, ops ...byte) bool {
+	return e.Type == server.EntryNormal && len(e.Data) > 0 && slices.Contains(ops, e.Data[0])
+}
 
 // OnAssignments calls f with the JSON of each stream or consumer assignment, and makes this server apply the JSON that
 // f returns. late is true if the entry was already in the meta leader's log when this server first heard from that
@@ -34,26 +44,28 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 	if meta == nil {
 		return
 	}
-	goal := raftCatchupGoal.of(raftOf(meta))
+	indexAtFirstContact := raftCatchupGoal.of(raftOf(meta))
 	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
-			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
-				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
-				if next := f(e.Data[1:], committed.Index <= *goal); !bytes.Equal(next, e.Data[1:]) {
-					e.Data = append([]byte{e.Data[0]}, next...)
-				}
+			if !hasOp(e, opAssignStream, opAssignConsumer) {
+				continue
+			}
+			op, assignment := e.Data[0], e.Data[1:]
+			late := committed.Index <= *indexAtFirstContact
+			if next := f(assignment, late); !bytes.Equal(next, assignment) {
+				e.Data = append([]byte{op}, next...)
 			}
 		}
 	})
 }
 
-// OnEdits calls f for each stream configuration update that this server is about to apply, except for updates that
-// arrive as part of a snapshot. old is nil if the current configuration cannot be read without blocking. f runs under
-// the lock of the meta group's Raft node.
-func (j *JetStream) OnEdits(meta server.RaftNode, f func(account string, old, next *server.StreamConfig)) {
+// OnConfigUpdates calls f for each stream configuration update that this server is about to apply, except for updates
+// that arrive as part of a snapshot. old is nil if the current configuration cannot be read without blocking. f runs
+// under the lock of the meta group's Raft node.
+func (j *JetStream) OnConfigUpdates(meta server.RaftNode, f func(account string, old, next *server.StreamConfig)) {
 	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
-			if e.Type != server.EntryNormal || len(e.Data) == 0 || e.Data[0] != opUpdateStream {
+			if !hasOp(e, opUpdateStream) {
 				continue
 			}
 			var edit struct {
@@ -61,7 +73,7 @@ func (j *JetStream) OnEdits(meta server.RaftNode, f func(account string, old, ne
 				Stream server.StreamConfig
 			}
 			if json.Unmarshal(e.Data[1:], &edit) == nil {
-				account := cmp.Or(edit.Client.Service, edit.Client.Account)
+				account := cmp.Or(edit.Client.Service, edit.Client.Account) // as in ClientInfo.serviceAccount
 				f(account, j.tryConfig(account, edit.Stream.Name), &edit.Stream)
 			}
 		}
@@ -84,15 +96,15 @@ func (j *JetStream) tryConfig(account, stream string) *server.StreamConfig {
 // the Raft node's lock.
 func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
 	applyQueue.onPush(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry, _ uint64) {
-		if committed != nil {
+		if committed != nil { // the server also queues nil, as a marker
 			f(committed)
 		}
 	})
 }
 
-// A NewConsumer is an entry of the meta group's log that assigns or removes a consumer. Its exported fields are decoded
-// from the server's JSON.
-type NewConsumer struct {
+// A ConsumerEntry is an entry of the meta group's log that assigns or removes a consumer. Its exported fields are
+// decoded from the server's JSON.
+type ConsumerEntry struct {
 	Client       server.ClientInfo
 	Stream, Name string
 	Config       server.ConsumerConfig `json:"consumer"`
@@ -102,9 +114,9 @@ type NewConsumer struct {
 }
 
 // Assigned reports whether the entry assigns the consumer rather than removes it.
-func (c NewConsumer) Assigned() bool { return c.entry.Data[0] == opAssignConsumer }
+func (c ConsumerEntry) Assigned() bool { return c.entry.Data[0] == opAssignConsumer }
 
-// Cues runs functions just before and just after the server applies the assignment or removal of a consumer.
+// AssignmentHooks runs functions just before and just after the server applies the assignment or removal of a consumer.
 //
 // The server has no hook at those points, so we insert cues into the apply queue, around the real entry. A cue is the
 // assignment of a consumer to a stream that cannot exist, such as "*17". The server skips it with a debug line, at a
@@ -113,7 +125,7 @@ func (c NewConsumer) Assigned() bool { return c.entry.Data[0] == opAssignConsume
 //
 // While a server starts or catches up, it decodes all entries before it applies any. Its cues may then run in any
 // order, or not at all.
-type Cues struct {
+type AssignmentHooks struct {
 	count   atomic.Uint64
 	waiting sync.Map // a cue's stream name -> func()
 }
@@ -121,22 +133,24 @@ type Cues struct {
 // Around calls plan for each committed assignment or removal of a consumer, and arranges for the functions that plan
 // returns to run before and after the server applies it. Either function may be nil. plan runs under the lock of the
 // meta group's Raft node.
-func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) {
+func (q *AssignmentHooks) Around(meta server.RaftNode, plan func(ConsumerEntry) (before, after func())) {
 	onCommitted(meta, func(c *server.CommittedEntry) {
 		var cued []*server.Entry
 		var copied int // number of c.Entries that are already in cued
 		for i, e := range c.Entries {
-			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
-				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer {
+			if !hasOp(e, opAssignConsumer, opRemoveConsumer) {
 				continue
 			}
-			consumer := NewConsumer{entry: e}
+			consumer := ConsumerEntry{entry: e}
 			if json.Unmarshal(e.Data[1:], &consumer) != nil {
 				continue
 			}
 			if before, after := plan(consumer); before != nil || after != nil {
-				cued = q.appendCue(append(cued, c.Entries[copied:i]...), before)
-				cued, copied = q.appendCue(append(cued, e), after), i+1
+				cued = append(cued, c.Entries[copied:i]...)
+				cued = q.appendCue(cued, before)
+				cued = append(cued, e)
+				cued = q.appendCue(cued, after)
+				copied = i + 1
 			}
 		}
 		if cued != nil {
@@ -145,7 +159,8 @@ func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, afte
 	})
 }
 
-func (q *Cues) appendCue(entries []*server.Entry, f func()) []*server.Entry {
+// appendCue appends a cue that runs f, unless f is nil.
+func (q *AssignmentHooks) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 	if f == nil {
 		return entries
 	}
@@ -157,7 +172,7 @@ func (q *Cues) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 
 // run runs the function of the cue with this stream name, taken from a ConsumerOrphaned event. It reports whether there
 // was such a cue.
-func (q *Cues) run(stream string) bool {
+func (q *AssignmentHooks) run(stream string) bool {
 	f, waited := q.waiting.LoadAndDelete(stream)
 	if waited {
 		f.(func())()
@@ -169,17 +184,18 @@ func (q *Cues) run(stream string) bool {
 const reservedStateBytes = 200
 
 // ReserveStart returns a function that sets the stream sequence at which the new consumer starts. Only the plan
-// function of [Cues.Around] may call ReserveStart.
+// function of [AssignmentHooks.Around] may call ReserveStart.
 //
 // An assignment can carry a consumer state, as it does in a restore. But we cannot choose that state when the entry is
 // committed, because the meta group is locked then, and earlier entries may still replace the stream. So ReserveStart
 // pads the entry's JSON with spaces, which the returned function later overwrites in place.
-func (c NewConsumer) ReserveStart() func(first uint64) {
+func (c ConsumerEntry) ReserveStart() func(first uint64) {
 	const prefixLen = 2 // the operation byte and the opening brace
 	padded := slices.Concat(c.entry.Data[:prefixLen], bytes.Repeat([]byte(" "), reservedStateBytes),
 		c.entry.Data[prefixLen:])
 	c.entry.Data = padded
 	return func(first uint64) {
+		// Act as if everything before first had been delivered and acknowledged.
 		at := server.SequencePair{Stream: first - 1}
 		state, _ := json.Marshal(server.ConsumerState{Delivered: at, AckFloor: at}) // cannot fail
 		copy(padded[prefixLen:], fmt.Sprintf(`"state":%s,`, state))

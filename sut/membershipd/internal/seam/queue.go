@@ -14,6 +14,15 @@ import (
 //   - To observe or modify items, we wrap the size function: see onPush.
 //   - To filter items, we set the limit to 1, and report a size of 2 for items to reject and 0 for all others: see
 //     setFilter. A filter can keep a rejected item and enqueue it later with deliver.
+//
+// The methods belong to the layout of a queue type and take the queue as an argument, because ipQueue is private to the
+// server. An expression such as l.items.of(queue) points to one of the queue's fields (fields.go).
+
+// A filtered queue has the limit filterLimit, which an item of rejectedSize exceeds.
+const (
+	filterLimit  = 1
+	rejectedSize = filterLimit + 1
+)
 
 // queueLayout has the field offsets of the server's ipQueue[T].
 type queueLayout[T any] struct {
@@ -74,14 +83,16 @@ func (l queueLayout[T]) onPush(queue *ipQueue[T], f func(item T, size uint64)) {
 func (l queueLayout[T]) setFilter(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	*l.limit.of(queue), *l.sizeFunc.of(queue) = 1, filterSizeFunc(nil, drop)
+	*l.limit.of(queue) = filterLimit
+	*l.sizeFunc.of(queue) = filterSizeFunc(nil, drop)
 }
 
 // addFilter is like setFilter, but still calls the queue's earlier hooks. It ignores the sizes that they return.
 func (l queueLayout[T]) addFilter(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
-	*l.limit.of(queue), *l.sizeFunc.of(queue) = 1, filterSizeFunc(*l.sizeFunc.of(queue), drop)
+	*l.limit.of(queue) = filterLimit
+	*l.sizeFunc.of(queue) = filterSizeFunc(*l.sizeFunc.of(queue), drop)
 }
 
 // filterSizeFunc returns the size function that implements a filter. It first calls hook, unless that is nil.
@@ -91,7 +102,7 @@ func filterSizeFunc[T any](hook func(T) uint64, drop func(T) bool) func(T) uint6
 			hook(item)
 		}
 		if drop(item) {
-			return 2 // exceeds the limit of 1
+			return rejectedSize
 		}
 		return 0
 	}

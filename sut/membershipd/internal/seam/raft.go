@@ -15,10 +15,13 @@ import (
 // the parameter was, to a method such as Campaign. The method acts only if the node's election state still matches the
 // status; otherwise the status is called outdated. These methods do not wait for the node's lock, which the server
 // holds during disk writes, so a locked node also counts as outdated.
+//
+// An expression such as *raftTerm.of(n) is a private field of the server's Raft node n (layout.go). Functions such as
+// resetElect are the server's own (links.go).
 
 // RaftNode returns the server's node in the named Raft group, or nil.
 func RaftNode(srv *server.Server, group string) server.RaftNode {
-	if Resolved() != nil {
+	if CheckLayout() != nil { // the server lacks private fields that this package needs
 		return nil
 	}
 	serverGroupsLock.of(srv).RLock()
@@ -32,8 +35,8 @@ func MetaNode(srv *server.Server) server.RaftNode { return RaftNode(srv, metaGro
 // Raft inspects and controls a server's Raft nodes.
 type Raft struct{ srv *server.Server }
 
-// OpenRaft returns the server's Raft, or nil if the meta group is not running.
-func OpenRaft(srv *server.Server) *Raft {
+// RaftOf returns the server's Raft, or nil if the meta group is not running.
+func RaftOf(srv *server.Server) *Raft {
 	if MetaNode(srv) == nil {
 		return nil
 	}
@@ -60,14 +63,14 @@ type RaftStatus struct {
 	Commit              uint64
 	InMemory            bool      // the log is kept in memory
 	Leader              string    // "" for none
-	Heard               time.Time // when the node last heard from Leader
+	LeaderHeardAt       time.Time // when the node last heard from Leader
 	Members             []string  // known peers; fewer than Size before the meta group's first election
 	Size, Quorum        int
-	Barred              bool          // it may not campaign, because it is an observer, joining or paused
+	CampaignBlocked     bool          // it may not campaign, because it is an observer, joining or paused
 	Eligible            bool          // it has applied all committed entries, and is not barred
-	Catching            bool          // it is in a catch-up, during which heartbeats do not update Heard
+	CatchingUp          bool          // it is fetching missed entries, so heartbeats do not update LeaderHeardAt
 	Joining             bool          // its log lists it as a peer, but it may not campaign until a leader confirms that
-	CatchupStalled      time.Duration // how long its catch-up has made no progress; 0 without a catch-up
+	CatchupStalledFor   time.Duration // how long its catch-up has made no progress; 0 without a catch-up
 }
 
 // Status returns a node's status without blocking. It returns false if the server holds the node's lock, for example
@@ -88,24 +91,29 @@ func (r *Raft) AwaitStatus(node server.RaftNode) RaftStatus {
 	return r.status(node)
 }
 
+// status requires the node's lock.
 func (r *Raft) status(node server.RaftNode) RaftStatus {
 	n := raftOf(node)
 	s := RaftStatus{
 		Account: *raftAccount.of(n), State: node.State(), Term: *raftTerm.of(n), Vote: *raftVote.of(n),
 		LastTerm: *raftLastTerm.of(n), LastIndex: *raftLastIndex.of(n), Leader: *raftLeader.of(n),
-		Heard: r.leaderLastHeard(n), Commit: *raftCommit.of(n), Size: *raftSize.of(n), Quorum: *raftQuorum.of(n),
-		Catching: *raftCatchup.of(n) != nil, InMemory: *raftStorage.of(n) == server.MemoryStorage,
-		Joining: (*raftScaleUp.of(n) || r.hasUncommittedChange(n, node.ID())) && r.peer(n, node.ID()) != nil,
+		LeaderHeardAt: r.leaderLastHeard(n), Commit: *raftCommit.of(n), Size: *raftSize.of(n), Quorum: *raftQuorum.of(n),
+		CatchingUp: *raftCatchup.of(n) != nil, InMemory: *raftStorage.of(n) == server.MemoryStorage,
 	}
-	s.Barred = *raftObserver.of(n) || *raftScaleUp.of(n) || s.Joining || *raftPaused.of(n)
-	s.Eligible = !s.Barred && *raftProcessed.of(n) >= *raftCommit.of(n)
+	unconfirmed := *raftScaleUp.of(n) || r.hasUncommittedChange(n, node.ID())
+	s.Joining = unconfirmed && r.peer(n, node.ID()) != nil
+	// CampaignBlocked and Eligible mirror the conditions under which the server's switchToCandidate refuses to campaign.
+	s.CampaignBlocked = *raftObserver.of(n) || *raftScaleUp.of(n) || s.Joining || *raftPaused.of(n)
+	s.Eligible = !s.CampaignBlocked && *raftProcessed.of(n) >= *raftCommit.of(n)
+	// The catch-up has made no progress if the log still ends at the index that the catch-up last recorded.
 	if c := *raftCatchup.of(n); c != nil && *catchupIndex.of(c) == s.LastIndex {
-		s.CatchupStalled = time.Since(*catchupActive.of(c))
+		s.CatchupStalledFor = time.Since(*catchupActive.of(c))
 	}
 	s.Members = slices.AppendSeq(make([]string, 0, len(*raftPeers.of(n))), maps.Keys(*raftPeers.of(n)))
 	return s
 }
 
+// peer returns n's record of a peer (the server's "last peer state"), or nil.
 func (r *Raft) peer(n *raft, id string) *lps { return (*raftPeers.of(n))[id] }
 
 func (r *Raft) leaderLastHeard(n *raft) time.Time {
@@ -124,7 +132,7 @@ func (r *Raft) ifUnchanged(node server.RaftNode, was RaftStatus, do func(n *raft
 	}
 	defer raftLock.of(n).Unlock()
 	if node.State() != was.State || *raftTerm.of(n) != was.Term || *raftVote.of(n) != was.Vote ||
-		!r.leaderLastHeard(n).Equal(was.Heard) {
+		!r.leaderLastHeard(n).Equal(was.LeaderHeardAt) {
 		return false
 	}
 	do(n)
@@ -148,33 +156,33 @@ func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
 
 // Copies of nats-server's timing constants.
 const (
-	minElectionTimeout = 4 * time.Second // the shortest election timeout
-	quorumLostAfter    = 10 * time.Second
-	quorumLostSignal   = 20 * time.Second // the minimum time between two QUORUM_LOST advisories
+	minElectionTimeout = 4 * time.Second  // the shortest election timeout
+	quorumLostAfter    = 10 * time.Second // lostQuorumIntervalDefault
+	quorumLostInterval = 20 * time.Second // lostQuorumSignalIntervalDefault, between two QUORUM_LOST advisories
 )
 
 // LeaderSilent reports whether a follower has a leader, but has not heard from it for the minimum election timeout.
 func (s RaftStatus) LeaderSilent() bool {
-	return s.Leader != "" && time.Since(s.Heard) > minElectionTimeout
+	return s.Leader != "" && time.Since(s.LeaderHeardAt) > minElectionTimeout
 }
 
-// KeepFollowing restarts a follower's election timer, as a message from its leader would.
-func (r *Raft) KeepFollowing(node server.RaftNode, was RaftStatus) {
+// ResetElectionTimer restarts a follower's election timer, as a message from its leader would.
+func (r *Raft) ResetElectionTimer(node server.RaftNode, was RaftStatus) {
 	r.ifUnchanged(node, was, resetElectionTimeout)
 }
 
-// Postpone restarts a follower's election timer, but keeps two effects that becoming a candidate would have had: the
-// follower forgets a silent leader, and publishes the advisory QUORUM_LOST if it has been without a quorum for long
-// enough. inMinority is how long it has been without one.
-func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
+// PostponeElection restarts a follower's election timer, but keeps two effects that becoming a candidate would have
+// had: the follower forgets a silent leader, and publishes the advisory QUORUM_LOST if it has been without a quorum for
+// long enough. inMinority is how long it has been without one.
+func (r *Raft) PostponeElection(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
 	r.ifUnchanged(node, was, func(n *raft) {
 		resetElectionTimeout(n)
 		if was.LeaderSilent() {
-			updateLeader(n, "")
+			updateLeader(n, "") // no leader
 		}
-		if inMinority > quorumLostAfter && time.Since(*raftQuorumLostAt.of(n)) > quorumLostSignal {
+		if inMinority > quorumLostAfter && time.Since(*raftQuorumLostAt.of(n)) > quorumLostInterval {
 			*raftQuorumLostAt.of(n) = time.Now()
-			updateLeadChange(n, false)
+			updateLeadChange(n, false) // "not the leader", upon which the server checks for a lost quorum
 		}
 	})
 }
@@ -210,16 +218,16 @@ func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower str
 	})
 }
 
-// Observes returns the value that RaftNode.SetObserver has set. RaftNode.IsObserver differs in that it is also true
+// IsObserver returns the value that RaftNode.SetObserver has set. RaftNode.IsObserver differs in that it is also true
 // during a scale-up.
-func Observes(node server.RaftNode) bool { return raftObserver.under(raftLock, raftOf(node)) }
+func IsObserver(node server.RaftNode) bool { return raftObserver.readLocked(raftLock, raftOf(node)) }
 
-// Paused reports whether a node has paused applying committed entries to its replica.
-func Paused(node server.RaftNode) bool { return raftPaused.under(raftLock, raftOf(node)) }
+// IsApplyPaused reports whether a node has paused applying committed entries to its replica.
+func IsApplyPaused(node server.RaftNode) bool { return raftPaused.readLocked(raftLock, raftOf(node)) }
 
-// HoldFollower is like RaftNode.PauseApply for a leader. The node keeps working while it leads. Once it has lost the
-// leadership, it neither applies entries nor campaigns until ResumeApply is called.
-func HoldFollower(node server.RaftNode) {
+// PauseOnceFollower is like RaftNode.PauseApply for a leader. The node keeps working while it leads. Once it has lost
+// the leadership, it neither applies entries nor campaigns until ResumeApply is called.
+func PauseOnceFollower(node server.RaftNode) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
@@ -233,6 +241,7 @@ func HoldFollower(node server.RaftNode) {
 // queue, and the caller must keep the server from reading them.
 func StopAsFollower(node server.RaftNode, armed *atomic.Bool) (stopped bool) {
 	mustStop := func() bool { return armed.Load() && node.State() != server.Leader }
+	// The filter drops an entry by returning true. It runs under the queue's lock, which guards stopping.
 	var stopping bool
 	applyQueue.setFilter(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry) bool {
 		if !stopping && committed != nil && mustStop() {
@@ -248,9 +257,9 @@ func StopAsFollower(node server.RaftNode, armed *atomic.Bool) (stopped bool) {
 	return true
 }
 
-// Drained reports whether a leader has applied everything that it has proposed. It is also true if the node no longer
-// leads.
-func Drained(node server.RaftNode) bool {
+// ProposalsApplied reports whether a leader has applied everything that it has proposed. It is also true if the node no
+// longer leads.
+func ProposalsApplied(node server.RaftNode) bool {
 	drained, err := node.LogDrained(node.Term())
 	return drained || err != nil // an error means that it is not the leader
 }

@@ -14,7 +14,7 @@ func metaPair(t *testing.T) (leader, follower *server.Server) {
 	t.Helper()
 	options := servertest.Cluster(t, 2, "")
 	a, b := servertest.Start(t, options[0]), servertest.Start(t, options[1])
-	servertest.Until(t, "there is a meta leader", func() bool {
+	servertest.WaitUntil(t, "there is a meta leader", func() bool {
 		leader, follower = a, b
 		if b.JetStreamIsLeader() {
 			leader, follower = b, a
@@ -38,8 +38,8 @@ func TestCoalescerLeavesOtherGroupsAlone(t *testing.T) {
 		{who: "a follower", srv: follower, lastRound: now, at: now},
 		{who: "a leader that has read no answer for an hour", srv: leader, lastRound: inAnHour, at: inAnHour},
 	} {
-		c := &Coalescer{Server: skipped.srv, last: skipped.lastRound}
-		if groups := c.Beat(t.Context(), skipped.at); groups > 0 {
+		c := &HeartbeatBatcher{Server: skipped.srv, lastRoundAt: skipped.lastRound}
+		if groups := c.SendHeartbeats(t.Context(), skipped.at); groups > 0 {
 			t.Errorf("sent a heartbeat for %s", skipped.who)
 		}
 	}
@@ -48,13 +48,15 @@ func TestCoalescerLeavesOtherGroupsAlone(t *testing.T) {
 func TestCoalescerBeatsForAnIdleLeader(t *testing.T) {
 	t.Parallel()
 	leader, _ := metaPair(t)
-	c := &Coalescer{Server: leader}
-	servertest.Until(t, "an idle leader gets a heartbeat", func() bool { return c.Beat(t.Context(), time.Now()) > 0 })
+	c := &HeartbeatBatcher{Server: leader}
+	servertest.WaitUntil(t, "an idle leader gets a heartbeat", func() bool {
+		return c.SendHeartbeats(t.Context(), time.Now()) > 0
+	})
 
 	meta := RaftNode(leader, metaGroup)
 	leader.Shutdown() // so that the test can read the group's fields without its lock
 	leader.WaitForShutdown()
-	if raftActive.of(raftOf(meta)).Before(c.last) {
+	if raftActive.of(raftOf(meta)).Before(c.lastRoundAt) {
 		t.Error("the leader is not marked as active, and sends its own heartbeat too")
 	}
 }

@@ -10,14 +10,18 @@ import (
 //
 // Terms never decrease along a log. So if a follower's log ends at some index and term, none of the leader's entries
 // with a greater index or term can be in it, and the same holds the other way around. The follower sends its last
-// position (Follower), the leader responds with its own last position within that limit (Bound), and the follower drops
-// what lies beyond the response (Truncate). For example:
+// position (Follower), the leader responds with its own last position within that limit (MatchLimit), and the follower
+// drops what lies beyond the response (Truncate). For example:
 //
 //	index      1  2  3  4  5
 //	leader     1  1  3  3  3   (the term of each entry)
 //	follower   1  1  2  2
 //
 // The follower ends at index 4 in term 2. The bound is index 2 in term 1, so the follower removes entries 3 and 4.
+//
+// A RaftStatus is a copy of a node's state that the caller took earlier (raft.go). An expression such as
+// *raftTerm.of(n) is a private field of the server's Raft node n (layout.go), and functions such as truncateWAL are the
+// server's own (links.go).
 
 // A Position identifies an entry of a Raft log.
 type Position struct {
@@ -26,19 +30,24 @@ type Position struct {
 }
 
 // Last returns the position of the node's last log entry.
-func (s RaftStatus) Last() Position { return Position{s.LastTerm, s.LastIndex} }
+func (s RaftStatus) Last() Position { return Position{Term: s.LastTerm, Index: s.LastIndex} }
 
-// Follower is the request that a follower sends to its leader to obtain a [Raft.Bound]. Nodes that run different
-// releases exchange it, so fields may only be added.
-type Follower struct {
+// lastPosition returns the position of n's last log entry. The caller must hold n's lock.
+func lastPosition(n *raft) Position {
+	return Position{Term: *raftLastTerm.of(n), Index: *raftLastIndex.of(n)}
+}
+
+// MatchLimitRequest is the request that a follower sends to its leader to obtain a [Raft.MatchLimit]. Nodes that run
+// different releases exchange it, so fields may only be added.
+type MatchLimitRequest struct {
 	Group string   `json:"group"`
 	Term  uint64   `json:"term"`
 	Last  Position `json:"last"`
 }
 
-// Bound returns an upper bound for where a follower's log can match this leader's log: no matching entry has a greater
-// index or term. It returns nil if this server's node is locked, or is not the leader in the follower's term.
-func (r *Raft) Bound(f Follower) *Position {
+// MatchLimit returns an upper bound for where a follower's log can match this leader's log: no matching entry has a
+// greater index or term. It returns nil if this server's node is locked, or is not the leader in the follower's term.
+func (r *Raft) MatchLimit(f MatchLimitRequest) *Position {
 	node := RaftNode(r.srv, f.Group)
 	if node == nil {
 		return nil
@@ -55,17 +64,16 @@ func (r *Raft) Bound(f Follower) *Position {
 	return &bound
 }
 
-// Truncate removes a follower's entries beyond the bound that its leader returned from [Raft.Bound], and returns how
-// many it removed. It removes nothing if the node is locked, if its term or log has changed since the status was taken,
-// or if the truncation would reach committed or compacted entries.
+// Truncate removes a follower's entries beyond the bound that its leader returned from [Raft.MatchLimit], and returns
+// how many it removed. It removes nothing if the node is locked, if its term or log has changed since the status was
+// taken, or if the truncation would reach committed or compacted entries.
 func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
 	n := raftOf(node)
 	if !raftLock.of(n).TryLock() {
 		return 0
 	}
 	defer raftLock.of(n).Unlock()
-	if node.State() != server.Follower || *raftTerm.of(n) != was.Term ||
-		(Position{*raftLastTerm.of(n), *raftLastIndex.of(n)}) != was.Last() {
+	if node.State() != server.Follower || *raftTerm.of(n) != was.Term || lastPosition(n) != was.Last() {
 		return 0
 	}
 	keep, inLog := r.lastWithin(n, bound)
@@ -77,9 +85,9 @@ func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (r
 	return was.LastIndex - keep.Index
 }
 
-// SnapshotAt returns the position of a node's last snapshot, which is known to be committed. It returns the zero
+// SnapshotPosition returns the position of a node's last snapshot, which is known to be committed. It returns the zero
 // Position if it cannot read a snapshot.
-func (r *Raft) SnapshotAt(node server.RaftNode) Position {
+func (r *Raft) SnapshotPosition(node server.RaftNode) Position {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
@@ -87,7 +95,7 @@ func (r *Raft) SnapshotAt(node server.RaftNode) Position {
 	if err != nil {
 		return Position{}
 	}
-	return Position{snapshot.Term, snapshot.Index}
+	return Position{Term: snapshot.Term, Index: snapshot.Index}
 }
 
 // CommitUpTo commits a node's entries up to a position that another node knows to be committed, without needing a
@@ -103,7 +111,10 @@ func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
 		return false
 	}
 	shared, inLog := r.lastWithin(n, committed)
-	for index := *raftCommit.of(n) + 1; inLog && shared.Term == committed.Term && index <= shared.Index; index++ {
+	if !inLog || shared.Term != committed.Term {
+		return true // no entry is known to match
+	}
+	for index := *raftCommit.of(n) + 1; index <= shared.Index; index++ {
 		if applyCommit(n, index) != nil {
 			return false
 		}
@@ -122,14 +133,15 @@ func (r *Raft) lastWithin(n *raft, limit Position) (Position, bool) {
 		// Each entry records the term of the entry before it.
 		next, err := loadEntry(n, index+1)
 		if err != nil {
-			return limit.Term, false
+			return limit.Term, false // compacted, so assume that it is within the limit
 		}
 		return *entryPreviousTerm.of(next), true
 	}
+	// Count the entries whose term is within the limit. Indexes start at 1, so the count is the last one's index.
 	index := uint64(sort.Search(int(min(limit.Index, last)), func(i int) bool {
 		term, _ := termAt(uint64(i) + 1)
 		return term > limit.Term
 	}))
 	term, inLog := termAt(index)
-	return Position{term, index}, inLog
+	return Position{Term: term, Index: index}, inLog
 }

@@ -9,8 +9,11 @@ import (
 
 // This file changes a Raft node's view of its group's membership, and the rules by which it counts votes.
 //
-// A node with an empty log may have lost its data, so nats-server does not normally count its vote toward a quorum. The
-// exceptions are a group that is being created, and the election of a group's preferred leader.
+// A node with an empty log may have lost its data, so nats-server does not normally count its vote toward a quorum (see
+// runAsCandidate and processVoteRequest in its raft.go). The exceptions are a group that is being created, and the
+// election of a group's preferred leader, the peer that a new group's assignment names.
+//
+// An expression such as *raftPeers.of(n) is a private field of the server's Raft node n (layout.go).
 
 // SetFounders makes the vote of this node count although its log is empty, as nats-server does in a new stream's group.
 // An empty list undoes that. It has no effect once the log has entries.
@@ -66,11 +69,13 @@ func AddPeer(srv *server.Server, group, peer string) error {
 	return node.ProposeAddPeer(peer)
 }
 
-// Admit allows a node that is joining (see [RaftStatus.Joining]) to campaign. The caller must make sure that no other
-// node has a newer log, because a catch-up can stop at an outdated membership. Admit returns false if the status is
-// outdated.
-func (r *Raft) Admit(node server.RaftNode, was RaftStatus) bool {
+// AllowCampaign allows a node that is joining (see [RaftStatus.Joining]) to campaign. The caller must make sure that no
+// other node has a newer log, because a catch-up can stop at an outdated membership. AllowCampaign returns false if the
+// node is locked, or if its election state has changed since the caller read the status was.
+func (r *Raft) AllowCampaign(node server.RaftNode, was RaftStatus) bool {
 	return r.ifUnchanged(node, was, func(n *raft) {
+		// The server's switchToCandidate refuses to campaign during a scale-up, and while a membership change about
+		// this node is uncommitted. Clear both conditions.
 		*raftScaleUp.of(n) = false
 		if r.hasUncommittedChange(n, node.ID()) {
 			*raftMemberChange.of(n) = nil
@@ -93,12 +98,13 @@ func (r *Raft) Rejoin(node server.RaftNode) {
 
 // EndPreference makes the preferred leader of a new group count votes like any other node, so that votes from empty
 // logs no longer give it a quorum. It reports whether the node was the preferred leader.
-func (r *Raft) EndPreference(node server.RaftNode) (was bool) {
+func (r *Raft) EndPreference(node server.RaftNode) (wasPreferred bool) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
-	was, *raftPreferred.of(n) = *raftPreferred.of(n), false
-	return was
+	wasPreferred = *raftPreferred.of(n)
+	*raftPreferred.of(n) = false
+	return wasPreferred
 }
 
 // hasUncommittedChange reports whether n has an entry that adds or removes the peer id, and does not know that entry to

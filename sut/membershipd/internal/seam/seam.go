@@ -37,16 +37,18 @@
 //
 //   - The meta group is the Raft group that decides which servers hold each stream and consumer. Such a decision is an
 //     assignment, and an asset is a stream or a consumer: see [Asset] and [Assigner].
-//   - A [Machine] is this server's replica of a stream, and a [Ledger] is the delivery state of a consumer replica.
-//   - A [Member] is a stream or consumer replica together with its Raft node. A [Replica] reports the status of one.
+//   - A [Machine] is this server's replica of a stream, and a [Ledger] is the delivery state of a consumer
+//     replica.
+//   - A [Member] is a stream or consumer replica together with its Raft node. A [ReplicaStatus] reports the status of
+//     one.
 //   - A file store keeps a stream's messages in a series of files called blocks ([Blocks]), and appends to the last
 //     block ([Appender]). A tombstone is a record in a block which says that an earlier message was removed. The index
 //     is the file index.db, from which a starting server loads the store's state instead of reading every block.
-//   - A [Deferral] is a group commit: it lets several writes to a file store share one fsync.
+//   - A [GroupCommit] lets several writes to a file store share one fsync.
 //   - A message's stream sequence is called seq, and the consumer sequence of its delivery is called delivery.
 package seam
 
 import "errors"
 
-// ErrServer means that the internals of the embedded nats-server differ from what this package assumes.
-var ErrServer = errors.New("the internals of this nats-server version are not as expected")
+// ErrServerMismatch means that the internals of the embedded nats-server differ from what this package assumes.
+var ErrServerMismatch = errors.New("the internals of this nats-server version are not as expected")

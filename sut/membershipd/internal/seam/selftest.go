@@ -21,8 +21,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file checks at run time that an untested nats-server still logs the lines that our events depend on. A reworded
-// line would otherwise silently disable the workarounds that hook into it.
+// The daemon learns what the embedded nats-server is doing from its log lines, which [Events] recognizes and turns into
+// events. This file checks at run time that an untested nats-server release still logs those lines. A reworded line
+// would otherwise silently disable the workarounds that hook into it.
 
 const (
 	selfTestTimeout = 2 * time.Minute // the self-test normally takes about a second
@@ -32,7 +33,7 @@ const (
 
 // selfTestEvents are the events that a cluster produces without any fault. The other events are covered only by
 // TestServerLogsEachText.
-var selfTestEvents = []Kind{RoutesListen, RouteChanges, StreamOpens, StreamOpened, StreamStarts, StreamLeads,
+var selfTestEvents = []Kind{RoutesListen, RouteChanges, StreamOpening, StreamOpened, StreamStarts, StreamLeads,
 	ConsumerStarts, ConsumerLeads, ConsumerOrphaned}
 
 // A scratchCluster is a temporary cluster of two servers on the loopback interface, protected by a random password.
@@ -46,7 +47,7 @@ type scratchCluster struct {
 func selfTest() error {
 	// Unlike a missing function, a missing go:linkname variable is not a link error. It just stays zero.
 	if errDeletedMsg == nil || srcConsumerWaitTime == 0 {
-		return fmt.Errorf("%w: %s lacks errDeletedMsg or srcConsumerWaitTime", ErrServer, server.VERSION)
+		return fmt.Errorf("%w: %s lacks errDeletedMsg or srcConsumerWaitTime", ErrServerMismatch, server.VERSION)
 	}
 	dir, err := os.MkdirTemp("", "unibus-self-test-")
 	if err != nil { // a container may have no other writable directory
@@ -69,7 +70,7 @@ func selfTest() error {
 		}
 	}
 	if len(unlogged) > 0 {
-		return fmt.Errorf("%w: %s does not log %q", ErrServer, server.VERSION, unlogged)
+		return fmt.Errorf("%w: %s does not log %q", ErrServerMismatch, server.VERSION, unlogged)
 	}
 	return nil
 }
@@ -81,6 +82,7 @@ func (s *scratchCluster) run(ctx context.Context) error {
 		return err
 	}
 	defer silentPeer.Close() //nolint:errcheck // it has accepted nothing
+	// Start a. Then start b to create the assets, and start it again so that it opens the stream from disk.
 	return s.withServer("a", silentPeer.Addr(), func(a *server.Server) error {
 		if err := s.withServer("b", a.ClusterAddr(), func(b *server.Server) error {
 			return s.createAssets(ctx, b)
@@ -115,8 +117,9 @@ func (s *scratchCluster) withServer(name string, route net.Addr, f func(*server.
 	if meta == nil || !srv.ReadyForConnections(selfTestTimeout) {
 		return errors.New("a temporary server for the self-test did not start")
 	}
-	// A cue runs only if the line for ConsumerOrphaned is recognized.
-	events.Cues.Around(meta, func(NewConsumer) (before, after func()) {
+	// No consumer is orphaned here, so provoke that line with a cue: a fake assignment placed next to a consumer's real
+	// one, which makes the server log the line. The cue's function runs only if the line is recognized.
+	events.AssignmentHooks.Around(meta, func(ConsumerEntry) (before, after func()) {
 		return func() { s.seen.Store(ConsumerOrphaned, true) }, nil
 	})
 	return f(srv)
@@ -124,6 +127,7 @@ func (s *scratchCluster) withServer(name string, route net.Addr, f func(*server.
 
 // createAssets creates a stream and a consumer with replicas on both servers.
 func (s *scratchCluster) createAssets(ctx context.Context, srv *server.Server) error {
+	// Route the request through a handler that only passes it on, to test interception too.
 	if err := Intercept(srv, server.JSApiStreamCreate, (*Call).Proceed); err != nil {
 		return err
 	}
@@ -136,6 +140,7 @@ func (s *scratchCluster) createAssets(ctx context.Context, srv *server.Server) e
 	if err != nil {
 		return err
 	}
+	// The requests fail until the meta group has a leader and knows both servers, so retry them.
 	await.Until(ctx, selfTestPoll, srv.JetStreamIsCurrent)
 	await.Until(ctx, selfTestPoll, func() bool {
 		if _, err = js.AddStream(&nats.StreamConfig{Name: "S", Replicas: 2}); err == nil {

@@ -10,10 +10,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// AllowAlone lets a server be the only member of its cluster. nats-server does not start any Raft group until it has a
+// This file gives membershipd access to parts of its embedded nats-server that have no public API: routes, option
+// parsing, listeners and the disk semaphore. An expression such as *serverRoutes.of(srv) is a private field of the
+// server (layout.go), and functions such as forEachRoute are the server's own (links.go).
+
+// AllowSingleNode lets a server be the only member of its cluster. nats-server's raft.run waits until the server has a
 // route, so this adds a route entry, without connections, for a server that does not exist. Call it before the server
 // starts.
-func AllowAlone(srv *server.Server) {
+func AllowSingleNode(srv *server.Server) {
 	(*serverRoutes.of(srv))["none"] = make([]*client, *serverPoolSize.of(srv))
 }
 
@@ -31,10 +35,11 @@ type Ports struct{ Routes, Leafnodes, Monitoring *net.TCPListener }
 // PortsOf returns the listeners of a server that is ready for connections.
 func PortsOf(srv *server.Server) Ports {
 	port := func(f field[server.Server, net.Listener]) *net.TCPListener {
-		l, _ := f.under(serverLock, srv).(*net.TCPListener)
+		l, _ := f.readLocked(serverLock, srv).(*net.TCPListener)
 		return l
 	}
-	return Ports{port(serverRouteListener), port(serverLeafListener), port(serverHTTPListener)}
+	return Ports{Routes: port(serverRouteListener), Leafnodes: port(serverLeafListener),
+		Monitoring: port(serverHTTPListener)}
 }
 
 // Routes gives access to a server's route connections.
@@ -43,12 +48,12 @@ type Routes struct {
 	forgotten map[uint64]time.Duration // by route ID: the RTT when a ping was last forgotten, until a pong changes it
 }
 
-// OpenRoutes returns access to the server's routes, including routes that connect later.
-func OpenRoutes(srv *server.Server) Routes { return Routes{srv, map[uint64]time.Duration{}} }
+// RoutesOf returns access to the server's routes, including routes that connect later.
+func RoutesOf(srv *server.Server) Routes { return Routes{srv, map[uint64]time.Duration{}} }
 
-// ForgetPings clears the count of unanswered pings on each route for which alive returns true, so that nats-server does
-// not close the route as stale. alive receives the route's ID and the time of its last inbound message or ping, and
-// must not block.
+// ForgetPings clears the count of unanswered pings on each route for which alive returns true, so that nats-server's
+// client.processPingTimer does not close the route as stale. alive receives the route's ID and the time of its last
+// inbound message or ping, and must not block.
 //
 // overdue reports whether it cleared a ping on a route that has sent no pong since its previous ping was cleared.
 func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (overdue bool) {
@@ -65,7 +70,8 @@ func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (ove
 		awaitsPong := known && previousRTT == rtt
 		if *clientPingsOut.of(route) > 0 && alive(id, *clientLastIn.of(route)) {
 			*clientPingsOut.of(route) = 0
-			overdue, awaitsPong = overdue || awaitsPong, true
+			overdue = overdue || awaitsPong
+			awaitsPong = true // for the ping that was just cleared
 		}
 		if awaitsPong {
 			r.forgotten[id] = rtt
@@ -74,13 +80,13 @@ func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (ove
 	return overdue
 }
 
-// Disk is the semaphore that limits a server's concurrent disk I/O. The server receives a token from the channel before
-// each read or write, and sends it back afterwards.
-type Disk chan struct{}
+// DiskSemaphore is the semaphore that limits a server's concurrent disk I/O. The server receives a token from the
+// channel before each read or write, and sends it back afterwards.
+type DiskSemaphore chan struct{}
 
 // DiskOf returns the semaphore that all of the server's stores and Raft logs share.
-func DiskOf(srv *server.Server) (Disk, error) {
-	if err := Resolved(); err != nil {
+func DiskOf(srv *server.Server) (DiskSemaphore, error) {
+	if err := CheckLayout(); err != nil {
 		return nil, err
 	}
 	return *semaphoreTokens.of(*serverDisk.of(srv)), nil
@@ -88,7 +94,7 @@ func DiskOf(srv *server.Server) (Disk, error) {
 
 // WhenInUse waits until disk I/O is in progress and then calls f, unless ctx is done first. The server may be unable to
 // return its token until f has returned.
-func (d Disk) WhenInUse(ctx context.Context, f func()) {
+func (d DiskSemaphore) WhenInUse(ctx context.Context, f func()) {
 	select {
 	// The channel is full while the disk is idle, so this send succeeds only when the server has taken a token.
 	case d <- struct{}{}:

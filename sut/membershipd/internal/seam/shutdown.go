@@ -2,19 +2,23 @@ package seam
 
 import "github.com/nats-io/nats-server/v2/server"
 
+// This file measures the progress of the embedded server's shutdown. Package embedded keeps waiting for as long as
+// Parts.Left falls, which tells a slow shutdown of many streams from one that hangs.
+
 // Parts tracks the progress of a server's shutdown, in which it stops its Raft groups, streams and consumers one by
 // one. The streams and consumers are collected beforehand, because a stopping server no longer lists them.
 type Parts struct {
-	raft      *Raft
-	streams   []Machine
+	raft      *Raft     // nil if the meta group was not running
+	streams   []Machine // the local stream replicas
 	consumers []*consumer
 }
 
-// PartsOf returns the parts of a running server: all its Raft groups, and the streams and consumers of one account.
-func PartsOf(srv *server.Server, account string) Parts {
-	p := Parts{raft: OpenRaft(srv)}
+// TrackShutdown returns the parts of a running server: all its Raft groups, and the streams and consumers of one
+// account.
+func TrackShutdown(srv *server.Server, account string) Parts {
+	p := Parts{raft: RaftOf(srv)}
 	if a, err := srv.LookupAccount(account); err == nil {
-		p.streams = Machines(a)
+		p.streams = StreamReplicas(a)
 	}
 	for _, m := range p.streams {
 		p.consumers = append(p.consumers, consumersOf(m.stream)...)
@@ -31,6 +35,7 @@ func (p Parts) Left() (n int) {
 		}
 	}
 	if p.raft != nil {
+		// A Raft node leaves this list when it stops. Stepping down comes earlier, and is progress too.
 		for _, node := range p.raft.Groups() {
 			n++
 			count(node.State() == server.Leader)
@@ -40,6 +45,7 @@ func (p Parts) Left() (n int) {
 		count(!m.Closed())
 	}
 	for _, c := range p.consumers {
+		// These are the private fields mu and closed of the server's consumer; see layout.go.
 		consumerLock.of(c).RLock()
 		count(!*consumerClosed.of(c))
 		consumerLock.of(c).RUnlock()

@@ -26,8 +26,8 @@ func TestServerHasRestatedConstants(t *testing.T) {
 		"expectedNumReplyTokensV1": shortAckTokens,
 		"expectedNumReplyTokensV2": shortAckTokens + deliveryInLongAck - deliveryInShortAck,
 
-		"hbIntervalDefault": int64(RaftHeartbeat), "minElectionTimeoutDefault": int64(minElectionTimeout),
-		"lostQuorumIntervalDefault": int64(quorumLostAfter), "lostQuorumSignalIntervalDefault": int64(quorumLostSignal),
+		"hbIntervalDefault": int64(HeartbeatInterval), "minElectionTimeoutDefault": int64(minElectionTimeout),
+		"lostQuorumIntervalDefault": int64(quorumLostAfter), "lostQuorumSignalIntervalDefault": int64(quorumLostInterval),
 	} {
 		want[name] = strconv.FormatInt(n, 10)
 	}
@@ -89,9 +89,9 @@ func TestServerHasMirroredJSON(t *testing.T) {
 	}{
 		{"streamPurge", reflect.TypeFor[Purge]()},
 		{"streamMsgDelete", reflect.TypeFor[server.JSApiMsgDeleteRequest]()},
-		{"consumerAssignment", reflect.TypeFor[NewConsumer]()},
+		{"consumerAssignment", reflect.TypeFor[ConsumerEntry]()},
 		{"consumerAssignment", reflect.TypeFor[struct{ State server.ConsumerState }]()}, // see ReserveStart
-		{"raftGroup", reflect.TypeOf(NewConsumer{}.Group)},
+		{"raftGroup", reflect.TypeOf(ConsumerEntry{}.Group)},
 	} {
 		theirs, has := serverStruct(t, c.theirs), map[string]bool{}
 		for i := range theirs.NumFields() {

@@ -25,7 +25,7 @@ const getters = `(*Server).getJetStream (*Server).lookupRaftNode (*jetStream).st
 	(*stream).getConsumers (*stream).isCatchingUp (*stream).isMonitorRunning (*stream).raftNode (*stream).setCLFS
 	(*stream).stateSnapshot (*stream).stateWithDetail (*stream).streamAssignment`
 
-// foreseen are the steps of a write that a Deferral, an Intake or an Ack must know beforehand, or takes itself.
+// foreseen are the steps of a write that a GroupCommit, an Intake or an Ack must know beforehand, or takes itself.
 const foreseen = `(*stream).internalLoop (*stream).processJetStreamMsgWithBatch (*consumer).processAck
 	(*consumer).processAckMsgLocked (*fileStore).storeRawMsg (*fileStore).removeMsgFromBlock (*fileStore).checkLastBlock
 	(*msgBlock).shouldCompactInline (*msgBlock).writeMsgRecordLocked (*msgBlock).flushPendingMsgsLocked
@@ -100,7 +100,7 @@ func TestServerDigests(t *testing.T) {
 		}
 		return
 	}
-	earlier := slices.DeleteFunc(Tested(), func(v string) bool { return semver.Compare(v, version) > 0 })
+	earlier := slices.DeleteFunc(TestedVersions(), func(v string) bool { return semver.Compare(v, version) > 0 })
 	if len(earlier) == 0 {
 		t.Fatalf("%s is older than every tested release", version)
 	}

@@ -13,31 +13,31 @@ import (
 
 // callers are the server's functions in which the daemon expects each event.
 var callers = map[Kind]string{
-	RoutesListen:     "(*Server).startRouteAcceptLoop",
-	RoutesUnverified: "(*Server).startRouteAcceptLoop",
-	RouteChanges:     "(*Server).createRoute (*client).markConnAsClosed",
-	RouteRefused:     "(*client).processErr",
-	RouteUnanswered:  "(*Server).connectToRoute",
-	RouteHungUp:      "(*client).flushOutbound",
-	StreamOpens:      "(*Account).EnableJetStream",
-	StreamOpened:     "(*Account).EnableJetStream",
-	StreamLeads:      "(*jetStream).processStreamLeaderChange",
-	StreamFailed:     "(*jetStream).processClusterCreateStream",
-	StreamAwaits:     "(*stream).waitOnConsumerAssignments",
-	StreamLeaderless: "(*jetStream).monitorStream",
-	DiskFull:         "(*jetStream).monitorStream",
-	StreamStarts:     "(*jetStream).monitorStream",
-	RestoreBegins:    "(*Server).processStreamRestore",
-	RestoreEnds:      "(*Server).processStreamRestore",
-	RestoreFailed:    "(*jetStream).monitorStream (*jetStream).processClusterCreateStream",
-	ConsumerStarts:   "(*jetStream).monitorConsumer",
-	ConsumerLeads:    "(*jetStream).processConsumerLeaderChangeWithAssignment",
-	ConsumerLeaves:   "(*Server).removeConsumer",
-	ConsumerFailed:   "(*jetStream).processClusterCreateConsumer",
-	ConsumerRetried:  "(*jetStream).requestConsumerAssignment",
-	ConsumerOrphaned: "(*jetStream).processConsumerAssignment",
-	BadRecord:        "(*msgBlock).indexCacheBuf",
-	WriteFailed:      "(*fileStore).setWriteErr (*raft).setWriteErrLocked",
+	RoutesListen:          "(*Server).startRouteAcceptLoop",
+	RoutesUnverified:      "(*Server).startRouteAcceptLoop",
+	RouteChanges:          "(*Server).createRoute (*client).markConnAsClosed",
+	RouteAuthFailed:       "(*client).processErr",
+	RouteDialFailed:       "(*Server).connectToRoute",
+	RouteClosedByPeer:     "(*client).flushOutbound",
+	StreamOpening:         "(*Account).EnableJetStream",
+	StreamOpened:          "(*Account).EnableJetStream",
+	StreamLeads:           "(*jetStream).processStreamLeaderChange",
+	StreamFailed:          "(*jetStream).processClusterCreateStream",
+	StreamAwaitsConsumers: "(*stream).waitOnConsumerAssignments",
+	StreamLeaderless:      "(*jetStream).monitorStream",
+	DiskFull:              "(*jetStream).monitorStream",
+	StreamStarts:          "(*jetStream).monitorStream",
+	RestoreBegins:         "(*Server).processStreamRestore",
+	RestoreEnds:           "(*Server).processStreamRestore",
+	RestoreFailed:         "(*jetStream).monitorStream (*jetStream).processClusterCreateStream",
+	ConsumerStarts:        "(*jetStream).monitorConsumer",
+	ConsumerLeads:         "(*jetStream).processConsumerLeaderChangeWithAssignment",
+	ConsumerRemoving:      "(*Server).removeConsumer",
+	ConsumerFailed:        "(*jetStream).processClusterCreateConsumer",
+	ConsumerRetried:       "(*jetStream).requestConsumerAssignment",
+	ConsumerOrphaned:      "(*jetStream).processConsumerAssignment",
+	BadRecord:             "(*msgBlock).indexCacheBuf",
+	WriteFailed:           "(*fileStore).setWriteErr (*raft).setWriteErrLocked",
 }
 
 // repeated are the events whose text these functions have more than once.
@@ -61,7 +61,7 @@ func (x logPattern) isLoggedBy(c call) bool {
 	short := strings.ToLower(strings.TrimSuffix(method, "f"))
 	method = map[logSource]string{fromServer: "s." + method, fromRoute: "c." + method, fromStore: "fs." + short,
 		fromRaft: "n." + short}[x.source]
-	if x.kind == RouteHungUp {
+	if x.kind == RouteClosedByPeer {
 		method = "report" // c.Errorf for all but clients
 	}
 	return strings.HasSuffix("."+c.method, "."+method) && slices.Contains(strings.Fields(callers[x.kind]), c.function) &&

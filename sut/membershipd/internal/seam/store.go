@@ -7,6 +7,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file hooks into the callbacks and the expiry timer of a stream's file or memory store, so that the daemon can
+// react to each change, and keep a replica with outdated settings from expiring messages. It uses private fields
+// (layout.go) and functions (links.go) of nats-server.
+
 // storeFields points to the fields that file stores and memory stores have in common.
 type storeFields struct {
 	lock            *sync.RWMutex
@@ -40,7 +44,8 @@ func AfterUpdates(store server.StreamStore, f func(msgs int64, seq uint64, subje
 func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) {
 	wrapUpdates(store, func(previous server.StorageUpdateHandler) server.StorageUpdateHandler {
 		return func(msgs, bytes int64, seq uint64, subject string) {
-			if msgs < 0 || msgs == 0 && bytes == 0 {
+			removedNothing := msgs == 0 && bytes == 0 // a purge or truncation reports that too
+			if msgs < 0 || removedNothing {
 				f(seq, subject)
 			}
 			previous(msgs, bytes, seq, subject)
@@ -63,10 +68,11 @@ func ExpireSoon(store server.StreamStore) {
 	lock := fieldsOf(store).lock
 	lock.Lock()
 	defer lock.Unlock()
+	const delay = 1 // nanosecond, which the server rounds up; 0 would let it choose
 	if store.Type() == server.FileStorage {
-		resetFileAgeCheck(pointerIn[fileStore](store), 1)
+		resetFileAgeCheck(pointerIn[fileStore](store), delay)
 	} else {
-		resetMemoryAgeCheck(pointerIn[memStore](store), 1)
+		resetMemoryAgeCheck(pointerIn[memStore](store), delay)
 	}
 }
 
@@ -81,9 +87,9 @@ type Expiry struct {
 // Expiry returns the Expiry of the stream's file or memory store.
 func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store()), store: m.Store()} }
 
-// Hold suspends expiry, the way the server does during a restore.
-func (e *Expiry) Hold() {
-	// A Deferral uses the same flag, and clears it when it ends.
+// Suspend suspends expiry, the way the server does during a restore.
+func (e *Expiry) Suspend() {
+	// A GroupCommit (store_deferral.go) uses the same flag and would clear it when it ends.
 	defer blockDeferrals(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()
@@ -97,10 +103,10 @@ func (e *Expiry) Held() bool {
 	return *e.expirySuspended
 }
 
-// Resume undoes Hold. A file store removes its expired messages before Resume returns.
+// Resume undoes Suspend. A file store removes its expired messages before Resume returns.
 func (e *Expiry) Resume() {
 	done := blockDeferrals(e.store)
-	e.store.Ready()
+	e.store.Ready() // clears the server's recovering flag
 	done()
 	if e.store.Type() == server.FileStorage {
 		expireFileMsgs(pointerIn[fileStore](e.store))
@@ -113,10 +119,13 @@ func (e *Expiry) Before(f func()) {
 	e.lock.Lock()
 	defer e.lock.Unlock()
 	original := *e.timer
+	// Do nothing if there is no timer, if it is ours already, or if it has just fired.
 	if original == nil || original == e.wrapped || !original.Stop() {
 		return
 	}
-	e.wrapped = time.AfterFunc(0, func() { // the check then schedules this timer again
+	// The original timer's deadline is unknown, so fire at once. The original runs the server's check, which then
+	// reschedules the store's timer, now the wrapper, for the next expiry.
+	e.wrapped = time.AfterFunc(0, func() {
 		f()
 		original.Reset(0)
 	})

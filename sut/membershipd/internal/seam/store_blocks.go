@@ -16,13 +16,20 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
+// A file store keeps a stream's messages in numbered files called blocks. Each covers a range of sequences, and a block
+// without messages has a first sequence beyond its last. A removed message stays in its file until a compaction
+// rewrites the file, so a block's live bytes can be fewer than its size. The index is the file index.db, from which a
+// starting server loads this state instead of reading the blocks.
+//
+// An expression such as *blockFirst.of(b) is a private field of the server's block or store (layout.go).
+
 // Blocks gives access to the list of blocks, or message files, of a running stream's file store.
 type Blocks struct{ store *fileStore }
 
-// OpenBlocks returns the named stream's Blocks. It returns nil if srv is nil, or has no such stream with file storage.
-func OpenBlocks(srv *server.Server, account, stream string) *Blocks {
+// FindBlocks returns the named stream's Blocks. It returns nil if srv is nil, or has no such stream with file storage.
+func FindBlocks(srv *server.Server, account, stream string) *Blocks {
 	if srv != nil {
-		if m, ok := MachineOf(srv, account, stream); ok {
+		if m, ok := FindStream(srv, account, stream); ok {
 			return m.Blocks()
 		}
 	}
@@ -48,6 +55,11 @@ func (b *Blocks) byNumber(number uint32) (block *msgBlock, last bool) {
 		return nil, false
 	}
 	return blocks[i], i == len(blocks)-1
+}
+
+// firstBlockAfter returns the position in blocks of the first block that begins after seq, or len(blocks).
+func firstBlockAfter(blocks []*msgBlock, seq uint64) int {
+	return sort.Search(len(blocks), func(i int) bool { return atomic.LoadUint64(blockFirst.of(blocks[i])) > seq })
 }
 
 // remove deletes a block and its encryption key. The caller must hold the store's lock.
@@ -91,9 +103,9 @@ func (b *Blocks) Between(after, before uint64) (numbers []uint32) {
 	return numbers
 }
 
-// Dropped returns, in order, the sequences that the server has recorded as lost. It omits sequences before the stream's
-// first, which a read during a purge can add to that record.
-func (b *Blocks) Dropped() []uint64 {
+// LostSeqs returns, in order, the sequences that the server has recorded as lost. It omits sequences before the
+// stream's first, which a read during a purge can add to that record.
+func (b *Blocks) LostSeqs() []uint64 {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
 	lost, first := *filesLost.of(b.store), filesState.of(b.store).FirstSeq
@@ -103,9 +115,9 @@ func (b *Blocks) Dropped() []uint64 {
 	return slices.DeleteFunc(slices.Sorted(slices.Values(lost.Msgs)), func(seq uint64) bool { return seq < first })
 }
 
-// Written returns a lower bound for the bytes of messages in a block's file: its live bytes, less any that are still
-// buffered. It returns 0 if the server has removed the block.
-func (b *Blocks) Written(number uint32) uint64 {
+// WrittenBytes returns a lower bound for the bytes of messages in a block's file: its live bytes, less any that are
+// still buffered. It returns 0 if the server has removed the block.
+func (b *Blocks) WrittenBytes(number uint32) uint64 {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
 	block, _ := b.byNumber(number)
@@ -118,9 +130,9 @@ func (b *Blocks) Written(number uint32) uint64 {
 	return bytes - min(bytes, uint64(pendingWriteSize(block)))
 }
 
-// TellSizes fills in the file size of each block for which the server does not know it yet. The server's first periodic
-// sync would otherwise open each of these files to find out.
-func (b *Blocks) TellSizes() {
+// LoadFileSizes fills in the file size of each block for which the server does not know it yet. The server's first
+// periodic sync would otherwise open each of these files to find out.
+func (b *Blocks) LoadFileSizes() {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
 	for _, block := range *filesBlocks.of(b.store) {
@@ -140,6 +152,7 @@ func (b *Blocks) fixErasedEndTimes(store server.StreamStore) (changed bool) {
 	filesLock.of(b.store).RUnlock()
 	for _, block := range blocks {
 		first := max(atomic.LoadUint64(blockFirst.of(block)), 1)
+		// Search backwards for a live message, for as long as the end time is zero.
 		for seq := atomic.LoadUint64(blockLast.of(block)); seq >= first && endTime(block) == 0; seq-- {
 			if m, err := Read(store.LoadMsg(seq, nil)); err == nil {
 				changed = b.raiseEndTime(block, m.Time) != 0
@@ -164,21 +177,23 @@ func (b *Blocks) raiseEndTime(block *msgBlock, t int64) int64 {
 	return *blockLastTime.of(block)
 }
 
-// OrderTimes raises the end time of each block without messages to that of the preceding block, and reports whether it
-// changed any.
+// FixEmptyBlockTimes raises the end time of each block without messages to that of the preceding block, and reports
+// whether it changed any.
 //
 // The server finds a start time by binary search over the blocks' end times. A compaction sets an empty block's end
 // time to zero, which would make the search skip the blocks before it.
-func (b *Blocks) OrderTimes() (changed bool) {
+func (b *Blocks) FixEmptyBlockTimes() (changed bool) {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
 	blocks := *filesBlocks.of(b.store)
 	for i, block := range blocks {
-		if i > 0 && atomic.LoadUint64(blockFirst.of(block)) > atomic.LoadUint64(blockLast.of(block)) {
+		if i > 0 && isEmptied(block) {
 			previousEnd := endTime(blocks[i-1])
 			blockLock.of(block).Lock()
-			if *blockLastTime.of(block) < previousEnd && (i == len(blocks)-1 || !b.isAboutToBeRemoved(block)) {
-				*blockLastTime.of(block), changed = previousEnd, true
+			isLast := i == len(blocks)-1
+			if *blockLastTime.of(block) < previousEnd && (isLast || !b.isAboutToBeRemoved(block)) {
+				*blockLastTime.of(block) = previousEnd
+				changed = true
 			}
 			blockLock.of(block).Unlock()
 		}
@@ -194,9 +209,10 @@ func (b *Blocks) isAboutToBeRemoved(block *msgBlock) bool {
 	return err == nil && info.Size() == 0
 }
 
-// Reaching returns the number and last sequence of the first block that ends at or after seq, and whether it is the
-// store's last block. If there is no such block, the number is 0, and newest is true only if the store has no blocks.
-func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
+// FirstAtOrAfter returns the number and last sequence of the first block that ends at or after seq, and whether it is
+// the store's last block. If there is no such block, the number is 0, and newest is true only if the store has no
+// blocks.
+func (b *Blocks) FirstAtOrAfter(seq uint64) (number uint32, end uint64, newest bool) {
 	filesLock.of(b.store).RLock()
 	defer filesLock.of(b.store).RUnlock()
 	blocks := *filesBlocks.of(b.store)
@@ -208,8 +224,8 @@ func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
 	return 0, 0, len(blocks) == 0
 }
 
-// ForgetDropped clears the server's record of lost sequences: see [Blocks.Dropped].
-func (b *Blocks) ForgetDropped() {
+// ClearLostSeqs clears the server's record of lost sequences: see [Blocks.LostSeqs].
+func (b *Blocks) ClearLostSeqs() {
 	filesLock.of(b.store).Lock()
 	defer filesLock.of(b.store).Unlock()
 	*filesLost.of(b.store) = nil

@@ -6,11 +6,16 @@ import (
 	"sync/atomic"
 )
 
-// This file predicts whether a publish or an ack can be part of a [Deferral].
+// This file predicts whether a publish or an ack can be part of a [GroupCommit], which lets several writes to a
+// stream's file store share one sync.
 //
-// A Deferral delays only appends to the last block. The server creates, deletes and compacts block files immediately.
-// If a deferred publish made it delete the block of an evicted message, a power failure could keep the deletion but
-// lose the publish that justified it. So a change can be deferred only if it does nothing but append.
+// A GroupCommit delays only appends to the last block. The server creates, deletes and compacts block files
+// immediately. If a deferred publish made it delete the block of an evicted message, a power failure could keep the
+// deletion but lose the publish that justified it. So a change can be deferred only if it does nothing but append.
+//
+// The prediction mirrors nats-server's filestore.go. Messages are stored in block files, and a removal appends a
+// tombstone, a small record that names the message. An expression such as *blockMsgs.of(b) reads a private field of
+// the server's block or store (layout.go).
 
 const (
 	// TombstoneSize is the size of a tombstone in bytes, which is the size of a record without subject or body.
@@ -21,9 +26,9 @@ const (
 
 // A Change describes what one publish or ack is about to do to a store.
 type Change struct {
-	Stores  bool   // whether it stores a message
-	Appends uint64 // upper bound for the bytes that it appends
-	Removes []Removal
+	StoresMessage bool   // whether it stores a message
+	AppendedBytes uint64 // upper bound for the bytes that it appends
+	Removes       []Removal
 }
 
 // A Removal describes the removal of one message.
@@ -34,7 +39,7 @@ type Removal struct {
 
 // RecordSize returns the number of bytes that a message takes in a block.
 func RecordSize(subject string, header, body []byte) uint64 {
-	const headerLength = 4
+	const headerLength = 4 // the field that holds the size of the headers
 	size := TombstoneSize + len(subject) + len(body)
 	if len(header) > 0 {
 		size += headerLength + len(header)
@@ -52,10 +57,12 @@ func (a *Appender) OnlyAppends(c Change) bool {
 	}
 	blocks := *filesBlocks.of(a.store)
 	last := blocks[len(blocks)-1]
-	if blockFileSize.under(blockLock, last)+c.Appends > filesConfig.of(a.store).BlockSize {
+	lastSize := blockFileSize.readLocked(blockLock, last)             // read under the block's lock
+	if lastSize+c.AppendedBytes > filesConfig.of(a.store).BlockSize { // starts a new block
 		return false
 	}
 	for _, r := range c.Removes {
+		// Find the block that has the message.
 		i, _ := slices.BinarySearchFunc(blocks, r.Seq, func(b *msgBlock, seq uint64) int {
 			return cmp.Compare(atomic.LoadUint64(blockLast.of(b)), seq)
 		})
@@ -67,11 +74,13 @@ func (a *Appender) OnlyAppends(c Change) bool {
 }
 
 // keepsFile reports whether the change neither empties the block nor makes the server compact it.
-func (c Change) keepsFile(b *msgBlock, last bool) bool {
+func (c Change) keepsFile(b *msgBlock, isLastBlock bool) bool {
 	blockLock.of(b).RLock()
 	defer blockLock.of(b).RUnlock()
-	msgs, bytes, leavesGap := *blockMsgs.of(b), *blockBytes.of(b), false
-	if last && c.Stores {
+	// Work out the block's live messages and bytes after the change.
+	msgs, bytes := *blockMsgs.of(b), *blockBytes.of(b)
+	leavesGap := false // the server compacts only after a removal from the middle of a block
+	if isLastBlock && c.StoresMessage {
 		msgs++
 	}
 	for _, r := range c.Removes {
@@ -81,8 +90,11 @@ func (c Change) keepsFile(b *msgBlock, last bool) bool {
 		}
 	}
 	size := *blockFileSize.of(b)
-	// This must be true whenever the server's shouldCompactInline is.
-	sparse := size > compactMinimum && 2*bytes < min(size, cmp.Or(*blockCompactedBytes.of(b), size))
-	compacts := sparse && leavesGap && !last
+	// sparse mirrors the server's msgBlock.shouldCompactInline: the file is large, less than half of it is live, and
+	// the live bytes have halved since the last compaction. It must be true whenever that function is.
+	compactedBytes := *blockCompactedBytes.of(b) // 0 if the block was never compacted
+	halvedSinceCompaction := compactedBytes == 0 || 2*bytes < compactedBytes
+	sparse := size > compactMinimum && 2*bytes < size && halvedSinceCompaction
+	compacts := sparse && leavesGap && !isLastBlock // a removal never compacts the block that is being written
 	return msgs > 0 && !compacts
 }

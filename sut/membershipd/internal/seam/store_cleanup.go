@@ -8,6 +8,13 @@ import (
 	"time"
 )
 
+// This file frees disk space that a file store's own compaction does not. The store keeps messages in numbered files
+// called blocks. Removing a message leaves its record in its block, and appends a tombstone, a record that names the
+// message, to the last block. The index is the file index.db, which a starting server trusts instead of reading the
+// blocks.
+//
+// An expression such as *blockBytes.of(b) is a private field of the server's block or store (layout.go).
+
 // A Cleanup rewrites all blocks of a store but the last, so that they contain only live messages. The server's own
 // compaction does not achieve that: it keeps a tombstone for as long as its sequence lies between two live messages,
 // even if the removed message's record is long gone.
@@ -20,8 +27,8 @@ import (
 // Call [Cleanup.Plan], and then [Cleanup.Step] while [Cleanup.Pending] is true. A Cleanup is not safe for concurrent
 // use.
 type Cleanup struct {
-	// Began is the store's extent when Plan was called. The tombstones of later removals are kept.
-	Began Extent
+	// PlannedExtent is how far the store had been written when Plan was called. The tombstones of later removals are kept.
+	PlannedExtent Extent
 
 	appender       *Appender
 	todo           []blockVersion
@@ -32,13 +39,13 @@ type Cleanup struct {
 
 // A blockVersion identifies a block and its contents. It changes with each append and each removal.
 type blockVersion struct {
-	block    *msgBlock
-	appended int64
-	live     uint64
+	block      *msgBlock
+	appendedAt int64  // the time of the last append
+	liveBytes  uint64 // without removed messages and tombstones
 }
 
 func versionOf(locked *msgBlock) blockVersion {
-	return blockVersion{locked, *blockLastWrite.of(locked), *blockBytes.of(locked)}
+	return blockVersion{block: locked, appendedAt: *blockLastWrite.of(locked), liveBytes: *blockBytes.of(locked)}
 }
 
 // Cleanup returns a Cleanup that has no plan yet.
@@ -53,11 +60,12 @@ func (c *Cleanup) Plan() {
 	wasClean := c.clean
 	*c = Cleanup{appender: c.appender, clean: map[blockVersion]bool{}}
 	var size, live uint64
-	for _, block := range blocks[:max(len(blocks)-1, 0)] {
+	for _, block := range blocks[:max(len(blocks)-1, 0)] { // all but the last
 		c.appender.withBlock(block, func(block *msgBlock) {
 			_ = ensureRawBytesLoaded(block) // on error, the block counts as small
 			now := versionOf(block)
-			size, live = size+*blockFileSize.of(block), live+now.live
+			size += *blockFileSize.of(block)
+			live += now.liveBytes
 			if wasClean[now] {
 				c.clean[now] = true
 			} else {
@@ -69,7 +77,7 @@ func (c *Cleanup) Plan() {
 		c.todo = nil
 		return
 	}
-	c.indexWrittenAt, c.Began = c.indexTime(), c.appender.Extent()
+	c.indexWrittenAt, c.PlannedExtent = c.indexTime(), c.appender.Extent()
 }
 
 // Pending reports whether the plan has a step left.
@@ -83,7 +91,7 @@ func (c *Cleanup) Step() error {
 	lock.RUnlock()
 	err := c.sync(paths) // sync without the lock first, to leave little to sync while we hold it
 
-	filesSyncLock.of(c.appender.store).Lock() // waits for any Deferral to end
+	filesSyncLock.of(c.appender.store).Lock() // waits for any GroupCommit to end
 	defer filesSyncLock.of(c.appender.store).Unlock()
 	filesIndexLock.of(c.appender.store).Lock()
 	defer filesIndexLock.of(c.appender.store).Unlock()
@@ -117,8 +125,8 @@ func (c *Cleanup) syncRemovals() error {
 func (c *Cleanup) dropIndex() error {
 	*filesChanges.of(c.appender.store)++ // so the server writes a new one
 	written := c.indexTime()
-	outdated := written.Equal(c.indexWrittenAt) && filesState.of(c.appender.store).LastSeq > c.Began.LastSeq
-	if written.IsZero() || outdated {
+	outdated := written.Equal(c.indexWrittenAt) && filesState.of(c.appender.store).LastSeq > c.PlannedExtent.LastSeq
+	if written.IsZero() || outdated { // there is no index, or a starting server would notice that it is old
 		return nil
 	}
 	return os.Remove(c.appender.indexPath())
@@ -131,9 +139,9 @@ func (c *Cleanup) cleanNext() error {
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
 	switch listed, last := c.appender.byNumber(*blockNumber.of(block)); {
-	case listed != block:
+	case listed != block: // the server has removed it
 		return nil
-	case last, versionOf(block).appended != planned.appended: // the store was truncated
+	case last, versionOf(block).appendedAt != planned.appendedAt: // the store was truncated
 		c.todo = nil
 		return nil
 	case *blockMsgs.of(block) == 0: // a compaction would leave an empty file, which looks like damage
@@ -141,8 +149,10 @@ func (c *Cleanup) cleanNext() error {
 	}
 	// With this flag set, the server syncs the compacted file before it replaces the old file.
 	syncOnFlush := filesSyncOnFlush.of(c.appender.store)
+	// Swap runs now, and the deferred Store restores the old value.
 	defer syncOnFlush.Store(syncOnFlush.Swap(true))
-	err := compactBlock(block, math.MaxUint64, nil)
+	const keepTombstonesFrom = math.MaxUint64           // keeps none
+	err := compactBlock(block, keepTombstonesFrom, nil) // the server's msgBlock.compactWithFloor
 	c.clean[versionOf(block)] = err == nil
 	return err
 }
@@ -150,7 +160,7 @@ func (c *Cleanup) cleanNext() error {
 // unsynced returns the paths of the block and key files that may have changed since the previous call. The caller must
 // hold the store's lock.
 func (c *Cleanup) unsynced() (paths []string) {
-	from := c.syncedBelow
+	from := c.syncedBelow // includes the previous call's last block, which may have grown since
 	for _, block := range slices.Backward(*filesBlocks.of(c.appender.store)) {
 		if *blockNumber.of(block) < from {
 			break
@@ -169,7 +179,7 @@ func (c *Cleanup) unsynced() (paths []string) {
 // sync syncs the given files, and then their directory so that deleted blocks stay deleted.
 func (c *Cleanup) sync(paths []string) error {
 	for _, path := range paths {
-		if err := syncBlock(nil, path); err != nil {
+		if err := syncBlock(nil, path); err != nil { // nil: there is no open file
 			return err
 		}
 	}

@@ -12,10 +12,14 @@ import (
 
 // This file implements group commit for file stores that sync every write.
 //
-// Such a store pays one fsync for each message. During a Deferral, writes accumulate in the last block's cache instead,
-// and Commit writes and syncs them together. The caller must keep the effects of those writes from escaping before
-// Commit: it holds back acks and deliveries with an Outbox, guards consumer state with ConsumerFiles, and defers only
-// the changes that Appender.OnlyAppends accepts.
+// Such a store pays one fsync for each message. During a GroupCommit, writes accumulate in the last block's cache
+// instead, and Commit writes and syncs them together. The caller must keep the effects of those writes from escaping
+// before Commit: it holds back acks and deliveries with an Outbox, guards consumer state with ConsumerFiles, and defers
+// only the changes that Appender.OnlyAppends accepts.
+//
+// The code works on private fields of nats-server's fileStore and of its blocks, the message files:
+// *filesChanges.of(s) is s.dirty, for example (layout.go). The index is the file index.db, which a starting server
+// trusts instead of reading the blocks, so it must never list a message that is not on disk.
 
 // SyncsEachWrite reports whether the server syncs this store after each message and each removal.
 func (a *Appender) SyncsEachWrite() bool {
@@ -24,9 +28,9 @@ func (a *Appender) SyncsEachWrite() bool {
 	return filesSyncAlways.of(a.store).Load()
 }
 
-// Written returns the last block's number, the size of its file, and the number of further bytes that are only in its
-// cache. It fails if the server has closed that file.
-func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) {
+// WritePosition returns the last block's number, the size of its file, and the number of further bytes that are only in
+// its cache. It fails if the server has closed that file.
+func (a *Appender) WritePosition() (block uint32, size int64, cached uint64, _ error) {
 	filesLock.of(a.store).RLock()
 	defer filesLock.of(a.store).RUnlock()
 	if !a.writable() {
@@ -40,24 +44,25 @@ func (a *Appender) Written() (block uint32, size int64, cached uint64, _ error) 
 	if err != nil {
 		return 0, 0, 0, err
 	}
-	total := *blockFileSize.of(last)
-	return *blockNumber.of(last), info.Size(), total - min(total, uint64(info.Size())), nil //nolint:gosec // a size
+	total := *blockFileSize.of(last)                 // includes what is not flushed yet
+	cached = total - min(total, uint64(info.Size())) //nolint:gosec // a size
+	return *blockNumber.of(last), info.Size(), cached, nil
 }
 
-// A Deferral keeps the writes to a store that syncs each write (see [Appender.SyncsEachWrite]) in the cache of its last
-// block, until Commit. In the meantime no message expires, and the server neither compacts blocks in the background nor
-// writes the index. If anything else flushes the cache, it also syncs it, as usual.
+// A GroupCommit keeps the writes to a store that syncs each write (see [Appender.SyncsEachWrite]) in the cache of its
+// last block, until Commit. In the meantime no message expires, and the server neither compacts blocks in the
+// background nor writes the index. If anything else flushes the cache, it also syncs it, as usual.
 //
 // The diagram shows when each lock is held. Locks are acquired from top to bottom.
 //
-//	                            Defer      writes      sync      Commit
+//	                 BeginGroupCommit      writes      sync      Commit
 //	syncMu (filesSyncLock)      [=====================================]    no background sync or compaction
 //	wfsmu  (filesIndexLock)     [=====================================]    no index of unsynced messages
-//	Deferral.syncMu                                  [======]  [======]    one sync at a time
+//	GroupCommit.syncMu                               [======]  [======]    one sync at a time
 //	mu     (filesLock)          [===]     [] [] []   [=]  [=]  [=]  [=]    free while the disk syncs
 //
-// From Defer to Commit, the store's flush-in-place flag is also cleared, and its expiry is suspended.
-type Deferral struct {
+// From BeginGroupCommit to Commit, the store's flush-in-place flag is also cleared, and its expiry is suspended.
+type GroupCommit struct {
 	store          *fileStore
 	hadExpiryTimer bool // whether the store had an expiry timer at the start
 
@@ -67,11 +72,11 @@ type Deferral struct {
 	err     error
 }
 
-// Defer starts a Deferral, which the caller must end with Commit. It returns nil if the server is syncing, compacting,
-// writing the index or expiring messages, if expiry is suspended, if the last block's file is closed, or if the store
-// has had a write error.
-func (a *Appender) Defer() *Deferral {
-	d := &Deferral{store: a.store}
+// BeginGroupCommit starts a GroupCommit, which the caller must end with Commit. It returns nil if the server is
+// syncing, compacting, writing the index or expiring messages, if expiry is suspended, if the last block's file is
+// closed, or if the store has had a write error.
+func (a *Appender) BeginGroupCommit() *GroupCommit {
+	d := &GroupCommit{store: a.store}
 	if !filesSyncLock.of(a.store).TryLock() {
 		return nil
 	}
@@ -85,7 +90,8 @@ func (a *Appender) Defer() *Deferral {
 	return nil
 }
 
-func (d *Deferral) begin() bool {
+// begin switches the store to deferred writes, and reports whether that was possible.
+func (d *GroupCommit) begin() bool {
 	s := fieldsInFiles(d.store)
 	s.lock.Lock()
 	defer s.lock.Unlock()
@@ -95,14 +101,16 @@ func (d *Deferral) begin() bool {
 	case *s.expirySuspended, *filesExpiring.of(d.store):
 		return false
 	}
-	*filesFlushInPlace.of(d.store), *s.expirySuspended, d.hadExpiryTimer = false, true, *s.timer != nil
+	*filesFlushInPlace.of(d.store) = false // fileStore.fip: while set, each write goes straight to the file
+	*s.expirySuspended = true
+	d.hadExpiryTimer = *s.timer != nil
 	d.changes = *filesChanges.of(d.store)
 	return true
 }
 
-// Commit writes and syncs the deferred writes, and ends the Deferral. Readers of the store are not blocked during the
-// sync. After an error, the store accepts no more writes.
-func (d *Deferral) Commit() error {
+// Commit writes and syncs the deferred writes, and ends the GroupCommit. Readers of the store are not blocked during
+// the sync. After an error, the store accepts no more writes.
+func (d *GroupCommit) Commit() error {
 	defer filesSyncLock.of(d.store).Unlock()
 	defer filesIndexLock.of(d.store).Unlock()
 	d.syncMu.Lock()
@@ -110,13 +118,14 @@ func (d *Deferral) Commit() error {
 	filesLock.of(d.store).Lock()
 	defer filesLock.of(d.store).Unlock()
 	d.syncChanges()
-	*filesFlushInPlace.of(d.store), d.ended = !filesConfig.of(d.store).AsyncFlush, true
+	*filesFlushInPlace.of(d.store) = !filesConfig.of(d.store).AsyncFlush // back to the configured value
+	d.ended = true
 	d.resumeExpiry()
 	return d.err
 }
 
-// sync makes the writes so far durable, without ending the Deferral. Any goroutine may call it, even after Commit.
-func (d *Deferral) sync() error {
+// sync makes the writes so far durable, without ending the GroupCommit. Any goroutine may call it, even after Commit.
+func (d *GroupCommit) sync() error {
 	d.syncMu.Lock()
 	defer d.syncMu.Unlock()
 	if !d.ended {
@@ -129,7 +138,7 @@ func (d *Deferral) sync() error {
 
 // syncChanges writes and syncs the last block if the store has changed. The caller must hold d.syncMu and the store's
 // lock. syncChanges releases the store's lock while it waits for the disk.
-func (d *Deferral) syncChanges() {
+func (d *GroupCommit) syncChanges() {
 	var err error
 	if changes := *filesChanges.of(d.store); changes != d.changes {
 		d.changes = changes
@@ -141,19 +150,22 @@ func (d *Deferral) syncChanges() {
 	d.err = recordWriteErr(d.store, err)
 }
 
-// SyncDeferred makes the writes of the current [Deferral] durable. It does nothing if there is no Deferral.
+// SyncDeferred makes the writes of the current [GroupCommit] durable. It does nothing if there is no GroupCommit.
 func (a *Appender) SyncDeferred() error {
 	filesLock.of(a.store).Lock()
 	defer filesLock.of(a.store).Unlock()
+	// A GroupCommit is recognized by its effect: flush-in-place is off in a store that syncs each write.
 	if *filesFlushInPlace.of(a.store) || !filesSyncAlways.of(a.store).Load() {
 		return nil
 	}
-	return recordWriteErr(a.store, flushLast(a.store)())
+	syncFile := flushLast(a.store)
+	return recordWriteErr(a.store, syncFile())
 }
 
-// resumeExpiry lets messages expire again. If the expiry timer fired during the Deferral, it has removed itself, and
-// resumeExpiry runs the check that was missed. The caller must hold the store's lock.
-func (d *Deferral) resumeExpiry() {
+// resumeExpiry lets messages expire again. If the expiry timer fired during the GroupCommit, fileStore.expireMsgs found
+// expiry suspended and cancelled the timer, so resumeExpiry runs the check that was missed. The caller must hold the
+// store's lock.
+func (d *GroupCommit) resumeExpiry() {
 	s := fieldsInFiles(d.store)
 	*s.expirySuspended = false
 	if d.hadExpiryTimer && *s.timer == nil {
@@ -161,7 +173,7 @@ func (d *Deferral) resumeExpiry() {
 		go expireFileMsgs(d.store)
 		return
 	}
-	resetFileAgeCheck(d.store, 0)
+	resetFileAgeCheck(d.store, 0) // 0 lets the server choose the delay
 }
 
 // flushLast writes the last block's cache to its file, and returns a function that syncs the file and reports any error
@@ -224,14 +236,15 @@ func recordWriteErr(store *fileStore, err error) error {
 	first := filesWriteErr.of(store)
 	*first = cmp.Or(*first, err)
 	if *first != nil {
-		*filesChanges.of(store) = 0 // so that no index is written: it would list messages that the disk may lack
+		// The server writes no index while fileStore.dirty is 0. An index would list messages that the disk may lack.
+		*filesChanges.of(store) = 0
 	}
 	return *first
 }
 
-// blockDeferrals waits for the current [Deferral] to end, and keeps a new one from starting until done is called.
+// blockDeferrals waits for the current [GroupCommit] to end, and keeps a new one from starting until done is called.
 func blockDeferrals(store server.StreamStore) (done func()) {
-	if store.Type() != server.FileStorage || !OpenAppender(store).SyncsEachWrite() {
+	if store.Type() != server.FileStorage || !AppenderOf(store).SyncsEachWrite() {
 		return func() {}
 	}
 	lock := filesSyncLock.of(pointerIn[fileStore](store))

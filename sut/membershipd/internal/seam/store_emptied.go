@@ -4,12 +4,15 @@ import (
 	"errors"
 	"io/fs"
 	"os"
-	"sort"
 	"sync/atomic"
 )
 
-// tombstoneSize is the number of bytes that a tombstone takes in a block's file.
-const tombstoneSize = 30
+// This file keeps purged messages from coming back after a crash or a power failure. It works on the private fields
+// (layout.go) and functions (links.go) of nats-server's file store.
+//
+// A file store keeps messages in numbered files called blocks. Removing a message normally appends a tombstone, a
+// record that names the message, to the last block. The index is the file index.db, which a starting server trusts
+// instead of reading the blocks.
 
 // EmptiedBlocks finishes the removal of blocks whose last message was removed.
 //
@@ -39,8 +42,11 @@ func (e *EmptiedBlocks) MayContain(seq uint64) bool {
 	defer filesLock.of(e.appender.store).RUnlock()
 	blocks := *filesBlocks.of(e.appender.store)
 	// An emptied block begins after its last sequence, so it is the first block that begins after seq.
-	i := sort.Search(len(blocks), func(i int) bool { return atomic.LoadUint64(blockFirst.of(blocks[i])) > seq })
-	if i >= len(blocks)-1 || i > 0 && atomic.LoadUint64(blockLast.of(blocks[i-1])) >= seq {
+	i := firstBlockAfter(blocks, seq)
+	if i >= len(blocks)-1 { // there is none, or it is the last block, which is never an emptied one
+		return false
+	}
+	if i > 0 && atomic.LoadUint64(blockLast.of(blocks[i-1])) >= seq { // seq belongs to the block before
 		return false
 	}
 	return isEmptied(blocks[i])
@@ -66,7 +72,8 @@ func (e *EmptiedBlocks) FinishPurge(deleted bool) (rewrote bool, err error) {
 	}
 	// Sync the last block first. It may have the roll-up that caused the purge, and a power failure must not take
 	// that message after the messages that it replaces are gone.
-	if err := recordWriteErr(store, flushLast(store)()); err != nil {
+	syncFile := flushLast(store)
+	if err := recordWriteErr(store, syncFile()); err != nil {
 		return false, err
 	}
 	// A start trusts the index if the last block has not changed, and this purge may have written nothing there.
@@ -117,7 +124,7 @@ func (e *EmptiedBlocks) due() (due []*msgBlock) {
 func (e *EmptiedBlocks) rewrite(blocks []*msgBlock) (rewrote bool, _ error) {
 	// With this flag set, the server syncs the compacted file before it replaces the old file.
 	syncOnFlush := filesSyncOnFlush.of(e.appender.store)
-	defer syncOnFlush.Store(syncOnFlush.Swap(true))
+	defer syncOnFlush.Store(syncOnFlush.Swap(true)) // set it now, and restore it on return
 	for _, block := range blocks {
 		changed, err := e.keepOnlyTombstones(block)
 		if err != nil {
@@ -128,19 +135,21 @@ func (e *EmptiedBlocks) rewrite(blocks []*msgBlock) (rewrote bool, _ error) {
 	return rewrote, nil
 }
 
+// keepOnlyTombstones compacts an emptied block if it has tombstones, and its file may have other records too.
 func (e *EmptiedBlocks) keepOnlyTombstones(block *msgBlock) (changed bool, err error) {
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
 	if err := ensureRawBytesLoaded(block); err != nil {
 		return false, err
 	}
-	needed := uint64(len(tombstones(block))) * tombstoneSize
-	if changed = needed > 0 && e.appender.mayExceed(block, needed); changed {
+	tombstoneBytes := uint64(len(tombstones(block))) * TombstoneSize
+	changed = tombstoneBytes > 0 && e.appender.mayExceed(block, tombstoneBytes)
+	if changed {
 		endTime := *blockLastTime.of(block)
-		if err := compactBlock(block, 0, nil); err != nil {
+		if err := compactBlock(block, keepAllTombstones, nil); err != nil {
 			return false, err
 		}
-		*blockLastTime.of(block) = endTime // the compaction has set it to zero: see [Blocks.OrderTimes]
+		*blockLastTime.of(block) = endTime // the compaction has set it to zero: see [Blocks.FixEmptyBlockTimes]
 	}
 	e.rewritten[versionOf(block)] = true
 	return changed, nil

@@ -9,6 +9,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file lets the daemon read a stored message, whose fields nats-server does not export, and work out what the
+// server does about that message: when it expires, and which earlier messages it replaces. The code that replays or
+// recovers a stream needs this to repeat the server's removals.
+
 // Message is server.StoreMsg with exported fields. It must keep that type's memory layout.
 type Message struct {
 	Subject      string
@@ -47,6 +51,7 @@ func (m *Message) TTL() time.Duration {
 // if the message never expires.
 func (m *Message) Lifetime(cfg *server.StreamConfig) time.Duration {
 	ttl := m.TTL()
+	// A negative TTL ("never") passes both tests below, and so overrides max_age.
 	ttlIgnored := ttl > 0 && !cfg.AllowMsgTTL
 	maxAgeFirst := cfg.MaxAge > 0 && cfg.MaxAge < ttl
 	if ttl == 0 || ttlIgnored || maxAgeFirst {
@@ -66,6 +71,9 @@ func (m *Message) Expired(cfg *server.StreamConfig, now time.Time) bool {
 
 // RollUp removes the earlier messages that m replaces as a roll-up, and the schedule that m ends, if any. It does
 // nothing unless the stream allows roll-ups and purges.
+//
+// It mirrors the server's processJetStreamMsgWithRollup, which purges right after it has stored m. RollUp may run
+// later, so it purges only below m's sequence.
 func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err error) {
 	if !cfg.AllowRollup || cfg.DenyPurge {
 		return nil
@@ -76,6 +84,7 @@ func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err
 	case server.JSMsgRollupAll:
 		_, err = store.Compact(m.Seq)
 	}
+	// A message from a schedule that fires only once names the schedule's subject, and asks for it to be purged.
 	schedule := Header(m.Header, server.JSScheduler)
 	ends := Header(m.Header, server.JSScheduleNext) == server.JSScheduleNextPurge
 	if err == nil && ends && schedule != "" {

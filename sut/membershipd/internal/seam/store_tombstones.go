@@ -4,12 +4,21 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
-	"sort"
 	"sync/atomic"
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
+
+// This file keeps removed messages from returning after a crash. A file store keeps messages in numbered files called
+// blocks. Removing a message leaves its record in its block, and appends a tombstone, a record that names the message,
+// to the last block. A compaction rewrites a block without the removed records, and may drop tombstones.
+//
+// An expression such as *blockBytes.of(b) is a private field of the server's block or store (layout.go), and functions
+// such as syncBlocks, the periodic sync, are the server's own (links.go).
+
+// keepAllTombstones is the argument with which compactBlock drops only the records of removed messages.
+const keepAllTombstones = 0
 
 // BeforePeriodicSync makes the store's sync timer call f before each periodic sync.
 func (a *Appender) BeforePeriodicSync(f func()) {
@@ -21,6 +30,8 @@ func (a *Appender) BeforePeriodicSync(f func()) {
 	}
 	(*timer).Stop()
 	interval := filesConfig.of(a.store).SyncInterval
+	// As in the server's setSyncTimer, the first delay is random, so that stores do not all sync at once. Later the
+	// server only resets this timer, so f stays installed.
 	*timer = time.AfterFunc(interval/2+rand.N(interval/2+1), func() { //nolint:gosec // only jitter
 		f()
 		syncBlocks(a.store) // also schedules the timer again
@@ -37,38 +48,30 @@ func (a *Appender) BeforePeriodicSync(f func()) {
 // For example, block 2 has messages 10 to 19, and block 3 has the tombstone of message 10. If the sync compacts only
 // block 3, the tombstone is gone while the record of message 10 remains. So block 2 must be compacted first.
 func (a *Appender) CompactHeads() (compacted bool, err error) {
-	filesSyncLock.of(a.store).Lock() // waits for any Deferral to end
+	filesSyncLock.of(a.store).Lock() // waits for any GroupCommit in progress to end
 	defer filesSyncLock.of(a.store).Unlock()
 	filesLock.of(a.store).RLock()
-	blocks, first := slices.Clone(*filesBlocks.of(a.store)), filesState.of(a.store).FirstSeq
+	blocks := slices.Clone(*filesBlocks.of(a.store))
+	firstSeq := filesState.of(a.store).FirstSeq
 	filesLock.of(a.store).RUnlock()
 	// The last block is never compacted. Go from the newest block to the oldest: a compaction can decompress an
 	// earlier block, which may then be large enough for the sync to compact it too.
 	for i := len(blocks) - 2; i > 0; i-- {
-		// Collect the block's tombstones if the next sync is going to compact it.
-		var atRisk []uint64
-		a.withBlock(blocks[i], func(block *msgBlock) {
-			idle := *blockNoCompact.of(block) && !*filesFirstMoved.of(a.store)
-			if idle {
-				return
-			}
-			sized := ensureRawBytesLoaded(block) == nil
-			if sized && *blockBytes.of(block)*2 < *blockFileSize.of(block) {
-				for _, t := range tombstones(block) {
-					atRisk = append(atRisk, t.seq)
-				}
-			}
-		})
-		for _, seq := range atRisk {
-			next := sort.Search(i, func(j int) bool { return atomic.LoadUint64(blockFirst.of(blocks[j])) > seq })
+		for _, seq := range a.tombstonesAtRisk(blocks[i]) {
 			// Skip the message unless it lies in the gap before the first live message of an earlier block.
-			if seq < first || next == 0 || next == i || atomic.LoadUint64(blockLast.of(blocks[next-1])) >= seq {
+			next := firstBlockAfter(blocks[:i], seq)
+			// The message lies before the whole stream or its first block, or no earlier block begins after it.
+			if seq < firstSeq || next == 0 || next == i {
+				continue
+			}
+			if atomic.LoadUint64(blockLast.of(blocks[next-1])) >= seq { // within a block, so the tombstone is kept
 				continue
 			}
 			// An emptied block may begin at the same sequence as the next block, which then has the message.
 			for _, block := range blocks[next:i] {
 				changed, errBlock := a.compactIfDirty(block)
-				compacted, err = compacted || changed, errors.Join(err, errBlock)
+				compacted = compacted || changed
+				err = errors.Join(err, errBlock)
 				if !isEmptied(block) {
 					break
 				}
@@ -78,13 +81,31 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 	return compacted, err
 }
 
+// tombstonesAtRisk returns the sequences of a block's tombstones if the next periodic sync is going to compact the
+// block, which it does if less than half of the file is live messages (the server's msgBlock.shouldCompactSync).
+func (a *Appender) tombstonesAtRisk(block *msgBlock) (seqs []uint64) {
+	a.withBlock(block, func(block *msgBlock) {
+		// After a compaction that freed nothing, the server skips the block until the stream's first sequence moves.
+		if *blockNoCompact.of(block) && !*filesFirstMoved.of(a.store) {
+			return
+		}
+		sizeKnown := ensureRawBytesLoaded(block) == nil
+		if sizeKnown && *blockBytes.of(block)*2 < *blockFileSize.of(block) {
+			for _, t := range tombstones(block) {
+				seqs = append(seqs, t.seq)
+			}
+		}
+	})
+	return seqs
+}
+
 // compactIfDirty compacts a block if its file may contain a message that was removed since its last compaction.
 func (a *Appender) compactIfDirty(block *msgBlock) (compacted bool, err error) {
 	a.withBlock(block, func(block *msgBlock) {
 		live := *blockBytes.of(block)
-		sized := ensureRawBytesLoaded(block) == nil
-		if sized && a.mayExceed(block, live) && live != *blockCompactedBytes.of(block) {
-			compacted, err = true, compactBlock(block, 0, nil)
+		sizeKnown := ensureRawBytesLoaded(block) == nil
+		if sizeKnown && a.mayExceed(block, live) && live != *blockCompactedBytes.of(block) {
+			compacted, err = true, compactBlock(block, keepAllTombstones, nil)
 		}
 	})
 	return compacted, err
@@ -113,6 +134,7 @@ func (a *Appender) TombstonesSince(seq uint64) (removed seqset.Set) {
 				removed = append(removed, seqset.Span{First: t.seq, Last: t.seq})
 			}
 		})
+		// Stop at a block that has messages and begins at or before seq: earlier blocks were written before seq.
 		if first := atomic.LoadUint64(blockFirst.of(block)); first <= min(seq, atomic.LoadUint64(blockLast.of(block))) {
 			break
 		}

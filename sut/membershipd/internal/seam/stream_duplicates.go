@@ -10,15 +10,20 @@ import (
 // This file accesses a stream's duplicate window: the recently stored message IDs (Nats-Msg-Id) against which the
 // server checks new publishes. The server keeps a list of entries in order of time, a map from ID to entry, and a timer
 // that purges the entries that have become too old.
+//
+// The daemon uses this file to keep IDs that the server would forget too early, after which a retried publish would be
+// stored twice. checkMsgID (a lookup in the map), storeMsgID and purgeMsgIDs are the server's own stream.checkMsgId,
+// storeMsgIdLocked and purgeMsgIds (links.go).
 
 // A MsgID is an entry of the duplicate window. It must keep the memory layout of the server's ddentry.
 type MsgID struct {
 	ID   string
 	Seq  uint64
-	Time int64
+	Time int64 // Unix nanoseconds
 }
 
-// An IDTimer controls the timer that purges old IDs from a stream's duplicate window.
+// An IDTimer controls the timer that purges old IDs from a stream's duplicate window. Its fields, except installed,
+// point into the server's private state (layout.go).
 type IDTimer struct {
 	stream    *stream
 	lock      *sync.Mutex
@@ -44,6 +49,7 @@ func (t *IDTimer) Delay(delay func() time.Duration, kept func()) {
 		return
 	}
 	(*t.timer).Stop()
+	// The remaining time of the server's timer is unknown, so fire at once. fire schedules the timer again.
 	t.installed = time.AfterFunc(0, func() {
 		if t.fire(delay()) {
 			kept()
@@ -78,8 +84,9 @@ func (t *IDTimer) purge() (kept bool) {
 		if id.Time > cutoff {
 			break
 		}
-		if checkMsgID(t.stream, id.ID) != id {
-			id.ID, kept = "", true
+		if checkMsgID(t.stream, id.ID) != id { // the map does not point to this entry
+			id.ID = ""
+			kept = true
 		}
 	}
 	t.lock.Unlock()
@@ -87,11 +94,11 @@ func (t *IDTimer) purge() (kept bool) {
 	return kept
 }
 
-// Remember adds the IDs that the duplicate window does not have yet. ids must be ordered from oldest to newest; if an
+// AddMsgIDs adds the IDs that the duplicate window does not have yet. ids must be ordered from oldest to newest; if an
 // ID occurs twice, the newer entry wins.
-func (m Machine) Remember(ids []MsgID) {
+func (m Machine) AddMsgIDs(ids []MsgID) {
 	t := m.IDTimer()
-	defer t.purge()
+	defer t.purge() // drops the IDs that are too old already; takes the lock, so it must run after the unlock
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	for _, id := range slices.Backward(ids) {
@@ -99,5 +106,6 @@ func (m Machine) Remember(ids []MsgID) {
 			storeMsgID(m.stream, (*ddentry)(&id))
 		}
 	}
+	// storeMsgID appends, but a purge stops at the first entry that is young enough, so restore the order of time.
 	slices.SortStableFunc((*t.window)[*t.next:], func(a, b *ddentry) int { return cmp.Compare(a.Time, b.Time) })
 }

@@ -10,7 +10,7 @@ func TestAnIDOutlastsItsEarlierUse(t *testing.T) {
 	t.Parallel()
 	srv, nc := standalone(t)
 	request(t, nc, "STREAM.CREATE.S", `{"name":"S"}`)
-	m, _ := MachineOf(srv, "$G", "S")
+	m, _ := FindStream(srv, "$G", "S")
 	timer := m.IDTimer()
 	long, now := time.Now().Add(-time.Hour).UnixNano(), time.Now().UnixNano()
 	timer.lock.Lock()

@@ -2,6 +2,10 @@ package seam
 
 import "github.com/nats-io/nats-server/v2/server"
 
+// This file lets a hook delay a publish. An Arrival (stream_inbox.go) is a message that is about to enter a stream's
+// inbound queue, and dropHeader is a header that makes the stream reject a message. An expression such as
+// *inReply.of(m) is a private field of the server's queued message m (layout.go).
+
 // Held is a client's message that was taken out of its stream's queue. Later messages can overtake it.
 type Held struct{ arrival Arrival }
 
@@ -12,8 +16,12 @@ func (a Arrival) Hold() Held {
 	// An arrival hook cannot keep the message out of the queue. So keep a copy, and turn the queued message into one
 	// that the stream drops silently.
 	queued, held := a.msg, newInMsg()
-	*inReply.of(held), *inBody.of(held), *inTrace.of(held) = a.Reply(), a.Body(), *inTrace.of(queued)
-	*inReply.of(queued), *inHeader.of(queued), *inTrace.of(queued) = "", []byte(dropHeader), nil
+	*inReply.of(held) = a.Reply()
+	*inBody.of(held) = a.Body()
+	*inTrace.of(held) = *inTrace.of(queued)
+	*inReply.of(queued) = ""
+	*inHeader.of(queued) = []byte(dropHeader)
+	*inTrace.of(queued) = nil
 	a.msg = held
 	return Held{a}
 }
@@ -21,10 +29,11 @@ func (a Arrival) Hold() Held {
 // Release hands the message to the stream, and returns once the stream has proposed, stored or rejected it.
 func (h Held) Release() {
 	a := h.arrival
-	a.replica.Writes().RLock()
-	defer a.replica.Writes().RUnlock()
+	a.replica.WriteLock().RLock()
+	defer a.replica.WriteLock().RUnlock()
+	const sourced = false // it comes from a client
 	// The server reports any error to the client.
-	_ = proposeMsg(a.replica.stream, a.Subject, a.Reply(), a.Header, a.Body(), *inTrace.of(a.msg), false)
+	_ = proposeMsg(a.replica.stream, a.Subject, a.Reply(), a.Header, a.Body(), *inTrace.of(a.msg), sourced)
 }
 
 // Refuse responds to the client with an error, and drops the message.

@@ -9,14 +9,18 @@ import (
 )
 
 // This file hooks into the two ways in which messages enter a stream: clients' publishes, which go through the stream's
-// inbound queue (Arrival), and messages that the store's timers generate (Timed).
+// inbound queue (Arrival), and messages that the store's timers generate (TimerMessage).
+//
+// A Machine is this server's replica of a stream. A replicated stream's leader takes a publish from the queue, proposes
+// it to the Raft group, and stores it once it is committed. An expression such as *inReply.of(m) is a private field of
+// the server (layout.go), and inQueue operates on the inbound queue (queue.go).
 
 // An Arrival is a client's message that is about to enter a stream's inbound queue.
 type Arrival struct {
-	Subject string
-	Header  []byte
-	Size    int64 // bytes, including the subject, reply subject and header
-	Ahead   int   // earlier messages that are queued, or that the stream may still be processing
+	Subject     string
+	Header      []byte
+	Size        int64 // bytes, including the subject, reply subject and header
+	QueuedAhead int   // earlier messages that are queued, or that the stream may still be processing
 
 	replica Machine
 	store   server.StreamStore
@@ -30,14 +34,15 @@ func (m Machine) OnArrivals(f func(Arrival)) {
 	q, store, answers := *streamIn.of(m.stream), m.Store(), *streamOut.of(m.stream)
 	inQueue.onPush(q, func(p *inMsg, size uint64) {
 		if limit := *inQueue.limit.of(q); limit == 0 || *inQueue.size.of(q)+size <= limit { // else the queue is full
-			f(Arrival{*inSubject.of(p), *inHeader.of(p), int64(size), unfinishedIn(q), m, store, answers, p})
+			f(Arrival{Subject: *inSubject.of(p), Header: *inHeader.of(p), Size: int64(size), QueuedAhead: unfinishedIn(q),
+				replica: m, store: store, answers: answers, msg: p})
 		}
 	})
 }
 
-// Unfinished returns how many of the most recent arrivals the stream may not have proposed, stored, rejected or dropped
-// yet.
-func (m Machine) Unfinished() int {
+// PendingArrivals returns how many of the most recent arrivals the stream may not have proposed, stored, rejected or
+// dropped yet.
+func (m Machine) PendingArrivals() int {
 	queue := *streamIn.of(m.stream)
 	inQueue.lock.of(queue).Lock()
 	defer inQueue.lock.of(queue).Unlock()
@@ -70,12 +75,13 @@ func (m Machine) ProposalBarrier() (passed func() bool) {
 		streamProposalLock.of(m.stream).Unlock()
 		var state server.StreamState
 		store.FastState(&state)
+		// Each applied proposal has either got the next sequence or been refused, and target counts both.
 		return inFlight == 0 || state.LastSeq+refused >= target
 	}
 }
 
 // Term returns the Raft term of the last leader change that this replica has processed.
-func (m Machine) Term() uint64 { return streamTerm.under(streamLock, m.stream) }
+func (m Machine) Term() uint64 { return streamTerm.readLocked(streamLock, m.stream) }
 
 // Leads reports whether this replica accepts writes: it is the stream leader, or the stream has no Raft log.
 func (m Machine) Leads() bool { return !streamIsClustered(m.stream) || streamIsLeader(m.stream) }
@@ -103,7 +109,9 @@ func inBatch(header []byte, reply string) bool {
 // RefuseBatch responds with an error to the commit message of an atomic batch, and makes the stream drop the batch.
 func (a Arrival) RefuseBatch(why *server.ApiError) {
 	a.respond(why)
-	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // makes the commit header invalid
+	// sliceHeader returns the header's value in place. The server accepts only "1" and "eob" there, so overwriting the
+	// first byte makes the commit invalid.
+	copy(sliceHeader(server.JSBatchCommit, a.Header), "0")
 }
 
 // dropHeader is a header that makes any stream reject the message, because it expects a stream name that is not valid.
@@ -128,34 +136,51 @@ func (a Arrival) respond(why *server.ApiError) {
 	*reply = ""
 }
 
-// Timed is a message that a store's timer has generated: a subject delete marker, or a scheduled message.
-type Timed struct {
+// TimerMessage is a message that a store's timer has generated: a subject delete marker, or a scheduled message.
+type TimerMessage struct {
 	Subject      string
 	Header, Body []byte
-	Schedule     uint64 // sequence of the schedule that produced it; 0 for a delete marker
+	ScheduleSeq  uint64 // sequence of the schedule that produced it; 0 for a delete marker
 }
 
-// Timers lets the callback of [Machine.OnTimers] publish [Timed] messages to the stream, and remove messages.
-type Timers struct {
+// IsMarker reports whether the message is a subject delete marker.
+func (m TimerMessage) IsMarker() bool { return m.ScheduleSeq == 0 }
+
+// TimerPublisher lets the callback of [Machine.OnTimerMessages] publish a [TimerMessage] to the stream,
+// and remove messages.
+type TimerPublisher struct {
 	Machine
 
-	// Remove deletes a message on all replicas. The caller must not hold [Machine.Writes].
+	// Remove deletes a message on all replicas. The caller must not hold [Machine.WriteLock].
 	Remove server.StorageRemoveMsgHandler
 }
 
-// OnTimers makes the store pass its timed messages to f instead of to the stream.
-func (m Machine) OnTimers(f func(Timers, Timed)) {
+// OnTimerMessages makes the store pass its timed messages to f instead of to the stream.
+func (m Machine) OnTimerMessages(f func(TimerPublisher, TimerMessage)) {
 	s := fieldsOf(m.Store())
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	t := Timers{m, *s.onRemove}
-	*s.onPublish = func(p *inMsg) { f(t, Timed{*inSubject.of(p), *inHeader.of(p), *inBody.of(p), *inSeq.of(p)}) }
+	t := TimerPublisher{Machine: m, Remove: *s.onRemove}
+	*s.onPublish = func(p *inMsg) {
+		f(t, TimerMessage{Subject: *inSubject.of(p), Header: *inHeader.of(p), Body: *inBody.of(p), ScheduleSeq: *inSeq.of(p)})
+	}
 }
 
-// Publish proposes the message, or stores it if the stream has no Raft log. The caller must hold [Machine.Writes].
-func (t Timers) Publish(m Timed) error {
+// Publish proposes the message, or stores it if the stream has no Raft log. The caller must hold
+// [Machine.WriteLock].
+func (t TimerPublisher) Publish(m TimerMessage) error {
+	const noReply, sourced = "", true // the message does not come from a client
 	if streamIsClustered(t.stream) {
-		return proposeMsg(t.stream, m.Subject, "", m.Header, m.Body, nil, true)
+		return proposeMsg(t.stream, m.Subject, noReply, m.Header, m.Body, nil, sourced)
 	}
-	return processMsg(t.stream, m.Subject, "", m.Header, m.Body, 0, 0, nil, true, true)
+	return storeUnreplicated(t.stream, m.Subject, noReply, m.Header, m.Body, sourced)
+}
+
+// storeUnreplicated makes a stream without a Raft log validate and store a message, without tracing it.
+func storeUnreplicated(s *stream, subject, reply string, header, body []byte, sourced bool) error {
+	const (
+		lastSeq, timestamp = 0, 0 // the stream chooses the sequence and the time
+		takeIsolationLock  = true
+	)
+	return processMsg(s, subject, reply, header, body, lastSeq, timestamp, nil, sourced, takeIsolationLock)
 }

@@ -8,12 +8,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// An Intake takes publishes from a stream's inbound queue in place of the server, so that the caller can store several
-// of them in one [Deferral].
+// This file lets group commit take publishes out of a stream's inbound queue, so that several of them can share one
+// fsync. nats-server's stream.internalLoop would otherwise pop them and store them one at a time.
 //
-// A push wakes the queue's reader only if the queue was empty. So the Intake keeps the server asleep by leaving a plug
-// at the head of the queue: a message without a subject, which the stream would reject silently. If the server reads
-// the queue anyway, it discards the plug and stores the other messages as usual.
+// The queue is the server's private ipQueue. X.of(v) returns a pointer to the private field X of v (layout.go).
+
+// An Intake takes publishes from a stream's inbound queue in place of the server, so that the caller can store several
+// of them in one [GroupCommit].
+//
+// The server's ipQueue.push wakes the queue's reader only if the queue was empty. So the Intake keeps the server asleep
+// by leaving a plug at the head of the queue: a message without a subject, which the stream would reject silently. If
+// the server reads the queue anyway, it discards the plug and stores the other messages as usual.
 type Intake struct {
 	stream *stream
 	queue  *ipQueue[*inMsg]
@@ -36,7 +41,7 @@ func waitingIn(queue *ipQueue[*inMsg]) (waiting []*inMsg, plugged bool) {
 	return all, false
 }
 
-// unfinishedIn is like queueLayout.unfinished, but does not count the plug.
+// unfinishedIn returns the number of messages that are queued or being processed, without the plug.
 func unfinishedIn(queue *ipQueue[*inMsg]) int {
 	n := inQueue.unfinished(queue)
 	if _, plugged := waitingIn(queue); plugged {
@@ -45,8 +50,8 @@ func unfinishedIn(queue *ipQueue[*inMsg]) int {
 	return n
 }
 
-// isPlain reports whether [Taken.Store] does everything that the server would do with a message, which is the case
-// unless the message is traced or part of a batch.
+// isPlain reports whether [TakenPublish.Store] does everything that the server would do with a message, which is the
+// case unless the message is traced or part of a batch.
 func isPlain(m *inMsg) bool {
 	header := *inHeader.of(m)
 	importedFastBatch := bytes.Contains(header, []byte(server.FastBatchSuffix)) // its reply subject is in a header
@@ -65,7 +70,7 @@ func (in Intake) Claim() int {
 	}
 	if !plugged {
 		plug := newInMsg()
-		*inHeader.of(plug) = []byte(dropHeader)
+		*inHeader.of(plug) = []byte(dropHeader) // expects an invalid stream name, so every stream rejects it
 		*inQueue.items.of(in.queue) = slices.Insert(waiting, 0, plug)
 		// Withdraw a wake-up that the server has not received yet.
 		select {
@@ -90,8 +95,8 @@ func (in Intake) unplug() {
 	}
 }
 
-// Taken is a publish that [Intake.Next] has removed from the queue. The caller must call Store.
-type Taken struct {
+// TakenPublish is a publish that [Intake.Next] has removed from the queue. The caller must call Store.
+type TakenPublish struct {
 	Subject      string
 	Header, Body []byte
 
@@ -101,32 +106,42 @@ type Taken struct {
 
 // Next removes the next message from the queue. It returns false if the queue is empty or not claimed, if the next
 // message is traced or part of a batch, or if an earlier message is still being processed. The caller must hold
-// [Machine.Writes].
-func (in Intake) Next() (Taken, bool) {
+// [Machine.WriteLock].
+func (in Intake) Next() (TakenPublish, bool) {
 	inQueue.lock.of(in.queue).Lock()
 	defer inQueue.lock.of(in.queue).Unlock()
 	waiting, plugged := waitingIn(in.queue)
 	inProgress := inQueue.inProgress.of(in.queue)
 	canTake := plugged && atomic.LoadInt64(inProgress) == 0
 	if !canTake || len(waiting) == 0 || !isPlain(waiting[0]) {
-		return Taken{}, false
+		return TakenPublish{}, false
 	}
-	m, items, size := waiting[0], inQueue.items.of(in.queue), inQueue.size.of(in.queue)
-	p := Taken{*inSubject.of(m), *inHeader.of(m), *inBody.of(m), *inReply.of(m), in}
+	m := waiting[0]
+	p := TakenPublish{
+		Subject: *inSubject.of(m), Header: *inHeader.of(m), Body: *inBody.of(m), reply: *inReply.of(m), from: in,
+	}
+	// The message counts as being processed until Store has finished.
 	atomic.AddInt64(inProgress, 1)
-	if len(waiting) == 1 {
-		waiting[0], *items, *size = nil, (*items)[:1], 0
+	items, queuedBytes := inQueue.items.of(in.queue), inQueue.size.of(in.queue)
+	if len(waiting) == 1 { // only the plug remains
+		waiting[0] = nil
+		*items = (*items)[:1]
+		*queuedBytes = 0
 		return p, true
 	}
-	// Move the plug into the slot of the message that we took.
-	waiting[0], *items = (*items)[0], waiting
-	*size -= min(*size, uint64(len(p.Subject)+len(p.Header)+len(p.Body)+len(p.reply))) //nolint:gosec // lengths
+	// Move the plug into the slot of the message that we took: [plug, m, rest...] becomes [plug, rest...].
+	waiting[0] = (*items)[0]
+	*items = waiting
+	// The server limits the queue by its size in bytes, so subtract the message as a pop would.
+	size := uint64(len(p.Subject) + len(p.Header) + len(p.Body) + len(p.reply)) //nolint:gosec // lengths
+	*queuedBytes -= min(*queuedBytes, size)
 	return p, true
 }
 
 // Store validates and stores the message and responds to the client, as a stream without a Raft log does.
-func (p Taken) Store() {
+func (p TakenPublish) Store() {
 	defer atomic.AddInt64(inQueue.inProgress.of(p.from.queue), -1)
+	const sourced = false // it comes from a client
 	// The server reports any error itself.
-	_ = processMsg(p.from.stream, p.Subject, p.reply, p.Header, p.Body, 0, 0, nil, false, true)
+	_ = storeUnreplicated(p.from.stream, p.Subject, p.reply, p.Header, p.Body, sourced)
 }

@@ -11,9 +11,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file decodes the commands in a stream's Raft log, and reads ahead in that log.
+// This file decodes the commands in a stream's Raft log, in the formats that nats-server's applyStreamEntries reads. It
+// also reads ahead in that log, to find the timestamp of the next message that a replica will store.
+//
+// A Raft entry has one or more commands. A failed publish is one that was proposed but got no sequence, because the
+// stream rejected it when applying it. An expression such as *streamFailedSeqs.of(s) is a private field of the server
+// (layout.go), and decodeStreamMsg and loadEntry are the server's own functions (links.go).
 
-// Operations in a stream's Raft log, which are the first byte of a command.
+// Operations in a stream's Raft log, which are the first byte of a command. They are the values of nats-server's
+// entryOp constants, such as streamMsgOp.
 const (
 	opMessage           = 4
 	opPurge             = 5
@@ -35,7 +41,7 @@ type Command struct {
 // Publish is the command to store a message.
 type Publish struct {
 	After    uint64 // the stream's last sequence before this message, plus its number of failed publishes
-	Time     int64
+	Time     int64  // Unix nanoseconds
 	Header   []byte
 	BatchSeq uint64 // 0 outside of an atomic batch
 	Staged   bool   // part of an atomic batch, but not the message that commits it
@@ -70,7 +76,7 @@ func DecodeCommand(b []byte) (c Command, err error) {
 	case opBatch, opBatchCommit:
 		return decodeBatch(b, op == opBatch)
 	default:
-		err = fmt.Errorf("%w: the command %d is unknown", ErrServer, op)
+		err = fmt.Errorf("%w: the command %d is unknown", ErrServerMismatch, op)
 	}
 	return c, err
 }
@@ -79,19 +85,21 @@ func DecodeCommand(b []byte) (c Command, err error) {
 // stored.
 func decodePublish(b []byte) (p *Publish, err error) {
 	_, reply, header, body, after, ts, _, err := decodeStreamMsg(b)
-	if len(body) > 0 || reply == "" || !isControlHeader(header) {
+	isFlowControl := len(body) == 0 && reply != "" && isControlHeader(header)
+	if !isFlowControl {
 		p = &Publish{After: after, Time: ts, Header: header}
 	}
 	return p, err
 }
 
-// decodeBatch decodes a message of an atomic batch. The format is a two-byte length, a batch ID of that length, the
-// sequence within the batch as a uvarint, and a nested command.
+// decodeBatch decodes a message of an atomic batch, as nats-server's decodeBatchMsg does. The format is a two-byte
+// length, a batch ID of that length, the sequence within the batch as a uvarint, and a nested command.
 func decodeBatch(b []byte, staged bool) (Command, error) {
 	if len(b) < 2 {
 		return Command{}, errShortCommand
 	}
-	b = b[min(len(b), 2+int(binary.LittleEndian.Uint16(b))):]
+	idEnd := 2 + int(binary.LittleEndian.Uint16(b))
+	b = b[min(len(b), idEnd):]
 	seq, n := binary.Uvarint(b)
 	if n <= 0 {
 		return Command{}, errShortCommand
@@ -141,19 +149,22 @@ func FirstTime(node server.RaftNode, seq uint64) (int64, error) {
 
 // timeAfter returns the timestamp of the first committed but unapplied publish whose After is at least after, or the
 // current time if there is none. It skips staged messages, because their batch may be abandoned.
-func (l *Lookahead) timeAfter(after uint64) (_ int64, err error) {
+func (l *Lookahead) timeAfter(after uint64) (int64, error) {
 	_, committed, applied := l.node.Progress()
-	for ; err == nil; err = l.read(max(l.index, applied) + 1) {
+	for {
 		for ; len(l.publishes) > 0; l.publishes = l.publishes[1:] {
 			if p := l.publishes[0]; p != nil && !p.Staged && p.After >= after {
 				return p.Time, nil
 			}
 		}
-		if max(l.index, applied) >= committed {
-			break
+		next := max(l.index, applied) + 1 // the first entry that is neither read nor applied
+		if next > committed {
+			return time.Now().UnixNano(), nil
+		}
+		if err := l.read(next); err != nil {
+			return time.Now().UnixNano(), err
 		}
 	}
-	return time.Now().UnixNano(), err
 }
 
 // read loads the entry at index, and appends its commands to l.publishes.

@@ -6,8 +6,13 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file is part of group commit, in which several writes to a stream share one sync. Until that sync, no client
+// may learn of them, so the stream's outgoing messages are intercepted in nats-server's send queue (stream.outq).
+// outQueue has the hooks for that type of queue (queue.go), and an expression such as *outSubject.of(msg) reads a
+// private field of the server (layout.go).
+
 // An Outbox can hold back what a stream sends: publish acks, deliveries, republished messages and responses to direct
-// gets. During a [Deferral], it keeps clients from learning of writes that are not synced yet.
+// gets. During a [GroupCommit], it keeps clients from learning of writes that are not synced yet.
 type Outbox struct {
 	queue   *ipQueue[*jsPubMsg] // its lock guards the other fields
 	holding bool
@@ -17,6 +22,7 @@ type Outbox struct {
 // NewOutbox returns an Outbox that is not holding anything back yet. Call it at most once for each stream.
 func (m Machine) NewOutbox() *Outbox {
 	o := &Outbox{queue: *outItems.of(*streamOut.of(m.stream))}
+	// The filter runs with the queue's lock held. Returning true keeps the message out of the queue.
 	outQueue.addFilter(o.queue, func(msg *jsPubMsg) bool {
 		if !o.holding || bypassesOutbox(*outSubject.of(msg)) {
 			return false
@@ -46,7 +52,7 @@ func (o *Outbox) Hold() {
 func (o *Outbox) Release() {
 	outQueue.lock.of(o.queue).Lock()
 	defer outQueue.lock.of(o.queue).Unlock()
-	outQueue.add(o.queue, o.held...)
+	outQueue.add(o.queue, o.held...) // bypasses the filter
 	outQueue.signal(o.queue)
 	o.holding, o.held = false, nil
 }

@@ -11,9 +11,14 @@ import (
 
 // This file edits the stream state in a Raft snapshot. A replica that has lost messages lists them as deleted when it
 // takes a snapshot, and a replica that applies that snapshot deletes them too.
+//
+// A seqset.Set is a set of sequences, kept as sorted ranges. An expression such as raftLock.of(n) points to a private
+// field of the server's Raft node n (layout.go), and readRaftSnapshot and writeRaftSnapshot are the server's own
+// functions (links.go).
 
-// Undelete rewrites a stream's last Raft snapshot, if it has one, so that it lists the given sequences as present.
-func (r *Raft) Undelete(node server.RaftNode, present seqset.Set) error {
+// UndeleteInSnapshot rewrites a stream's last Raft snapshot, if it has one, so that it lists the given sequences as
+// present.
+func (r *Raft) UndeleteInSnapshot(node server.RaftNode, present seqset.Set) error {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
@@ -42,19 +47,25 @@ func Undeleted(encoded []byte, present seqset.Set) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	held := seqset.Held(state)
-	restored := present.Within(seqset.Range(1, state.LastSeq)).Without(held)
+	held := seqset.Held(state) // the sequences that the state lists as present
+	restored := present.Intersect(seqset.Range(1, state.LastSeq)).Without(held)
 	if len(restored) == 0 {
 		return encoded, nil
 	}
 	return encodeState(state, seqset.Union(held, restored)), nil
 }
 
-// encodeState is the inverse of server.DecodeStreamState. It takes the first sequence and the deleted sequences from
-// held, the set of present sequences, which must not be empty.
+// encodeState is the inverse of server.DecodeStreamState, and writes the format of nats-server's
+// fileStore.EncodedStreamState. It takes the first sequence and the deleted sequences from held, the set of present
+// sequences, which must not be empty.
 func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
-	// The server's magic byte for a state, its two format versions, and its magic byte for a run of deleted sequences.
-	const magic, plain, withSources, run = 42, 1, 2, 33
+	// The server's streamStateMagic, streamStateVersion, streamStateVersionSources and runLengthMagic (store.go).
+	const (
+		magic       = 42 // starts a state
+		plain       = 1  // the format version without sources
+		withSources = 2  // the format version with sources
+		run         = 33 // starts a run of deleted sequences
+	)
 	b := []byte{magic, plain}
 	appendUvarints := func(all ...uint64) {
 		for _, n := range all {
@@ -74,7 +85,7 @@ func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
 	}
 	deleted := seqset.Range(held[0].First, s.LastSeq).Without(held)
 	appendUvarints(deleted.Len())
-	for _, x := range deleted {
+	for _, x := range deleted { // run is below 128, so its varint is the single byte that the server expects
 		appendUvarints(run, x.First, x.Last-x.First+1)
 	}
 	return b

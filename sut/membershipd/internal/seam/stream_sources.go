@@ -10,8 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file accesses the parts of a stream that copy messages from another stream, its origin, as a mirror or through
-// sources. The stream leader does that by creating a consumer on the origin.
+// This file gives the daemon's workarounds for mirrors and sources (package calls) access to the parts of a stream
+// that copy messages from another stream, its origin. The stream leader copies by creating a consumer on the origin.
+// An expression such as *sourceSeq.of(s) is a private field of the server (layout.go).
 
 // sourceWait is long enough for the origin's leader to respond. After its first unanswered request, a mirror waits
 // another ten seconds before it retries.
@@ -30,11 +31,11 @@ type SourceDelay struct {
 
 // SourceDelay returns the replica's SourceDelay, which remains valid across leader changes.
 func (m Machine) SourceDelay() SourceDelay {
-	return SourceDelay{streamLock.of(m.stream), streamSourceDelay.of(m.stream)}
+	return SourceDelay{lock: streamLock.of(m.stream), timer: streamSourceDelay.of(m.stream)}
 }
 
-// End makes the timer fire now. It returns false if the timer is not running.
-func (d SourceDelay) End() bool {
+// FireNow makes the timer fire now. It returns false if the timer is not running.
+func (d SourceDelay) FireNow() bool {
 	d.lock.RLock()
 	defer d.lock.RUnlock()
 	if *d.timer == nil {
@@ -59,6 +60,7 @@ func (m Machine) RewindMirror() {
 	streamProposalLock.of(m.stream).Lock()
 	*streamFailedSeqs.of(m.stream) = 0 // the server subtracts them from the origin's sequences
 	streamProposalLock.of(m.stream).Unlock()
+	// sourceSeq is the last origin sequence received, and sourceDelivery its consumer sequence.
 	if *sourceSeq.of(mirror) > *streamLastSeq.of(m.stream) {
 		// The next message or heartbeat then looks like a missed delivery, and the server creates a new consumer.
 		*sourceSeq.of(mirror), *sourceDelivery.of(mirror) = *streamLastSeq.of(m.stream), 0
@@ -81,12 +83,14 @@ func (m Machine) AmendSourceRequests(
 	if out == nil {
 		return
 	}
+	// The hook sees each outgoing message of the stream before it is queued, and may modify it in place.
 	outQueue.onPush(*outItems.of(out), func(item *jsPubMsg, _ uint64) {
 		msg, _ := Read(outMsg.of(item), nil)
 		if !strings.HasPrefix(*outReply.of(item), internalReplyPrefix) {
 			return
 		}
 		var request server.CreateConsumerRequest
+		// The server marks the ephemeral consumers of mirrors and sources as Direct.
 		if json.Unmarshal(msg.Body, &request) != nil || !request.Config.Direct {
 			return
 		}
@@ -130,6 +134,7 @@ func ProposeSkip(node server.RaftNode, last uint64) error {
 // to that sequence (see [ProposeSkip]) is proposed first. last runs under the Raft node's lock.
 func SkipBefore(node server.RaftNode, last func() uint64) {
 	q := *raftProposals.of(raftOf(node))
+	// The hook runs before the proposal is queued, so a skip that it adds comes first.
 	proposalQueue.onPush(q, func(proposal *proposedEntry, _ uint64) {
 		if !takesSequences(*proposalEntry.of(proposal)) {
 			return
@@ -145,9 +150,5 @@ func SkipBefore(node server.RaftNode, last func() uint64) {
 
 // takesSequences reports whether an entry is a single message or a skip, either of which advances the last sequence.
 func takesSequences(e *server.Entry) bool {
-	if e.Type != server.EntryNormal || len(e.Data) == 0 {
-		return false
-	}
-	op := e.Data[0]
-	return op == opMessage || op == opCompressedMessage || op == opSkip
+	return hasOp(e, opMessage, opCompressedMessage, opSkip)
 }

@@ -15,7 +15,7 @@ import (
 //workaround:test mirror-reads
 func TestMirrorGivesUpALostRequest(t *testing.T) {
 	t.Parallel()
-	if workaround.FromContext(t.Context()).Use(workaround.MirrorReads) {
+	if workaround.FromContext(t.Context()).CountIfOn(workaround.MirrorReads) {
 		ShortenSourceWait()
 	}
 	srv, nc := standalone(t)
@@ -24,7 +24,7 @@ func TestMirrorGivesUpALostRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	request(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S","external":{"api":"origin"}}}`)
-	lost, err := origin.NextMsg(servertest.Patience)
+	lost, err := origin.NextMsg(servertest.WaitTimeout)
 	if err != nil || lost.Reply == "" {
 		t.Fatalf("the origin got %v: %v", lost, err)
 	}

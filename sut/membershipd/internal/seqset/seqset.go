@@ -16,8 +16,8 @@ type Span struct {
 	Last  uint64 `json:"l"`
 }
 
-// Endless is an upper bound for open-ended ranges. It exceeds every real sequence, and adding 1 does not overflow.
-const Endless = 1 << 63
+// MaxSeq is an upper bound for open-ended ranges. It exceeds every real sequence, and adding 1 does not overflow.
+const MaxSeq = 1 << 63
 
 // A Set is a set of sequences. Its spans are sorted, and neither overlap nor adjoin.
 type Set []Span
@@ -42,7 +42,7 @@ func (s *Set) Add(first, last uint64) {
 
 // Insert adds a span at any position, merging it with the spans that it overlaps or adjoins.
 func (s *Set) Insert(x Span) {
-	from := s.search(max(x.First, 1) - 1)
+	from := s.search(max(x.First, 1) - 1) // includes a span that ends just before x; max prevents an underflow
 	to := from
 	for ; to < len(*s) && (*s)[to].First <= x.Last+1; to++ {
 		x = Span{min(x.First, (*s)[to].First), max(x.Last, (*s)[to].Last)}
@@ -92,6 +92,7 @@ func (s Set) From(seq uint64) Set {
 func Union(sets ...Set) Set {
 	all := slices.Concat(sets...)
 	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.First, b.First) })
+	// Merge in place: out never grows past the span that is being read.
 	out := all[:0]
 	for _, x := range all {
 		out.Add(x.First, x.Last)
@@ -124,15 +125,15 @@ func (s Set) Without(other Set) Set {
 				if rest[i].First > x.First {
 					add(x.First, rest[i].First-1)
 				}
-				x.First = rest[i].Last + 1
+				x.First = rest[i].Last + 1 // continue after the removed span
 			}
 			add(x.First, x.Last)
 		}
 	})
 }
 
-// Within returns the sequences that are in both s and other.
-func (s Set) Within(other Set) Set {
+// Intersect returns the sequences that are in both s and other.
+func (s Set) Intersect(other Set) Set {
 	return build(func(add func(first, last uint64)) {
 		rest := other
 		for _, x := range s {
@@ -182,7 +183,7 @@ func (s Set) Sample() (out Set) {
 func Held(s *server.StreamReplicatedState) Set {
 	var unordered Set // deleted ranges that are listed out of order
 	held := build(func(add func(first, last uint64)) {
-		next := max(s.FirstSeq, 1)
+		next := max(s.FirstSeq, 1) // the first sequence that is neither added nor skipped yet
 		skip := func(first, last uint64) {
 			if first < next {
 				unordered = append(unordered, Span{first, last})
@@ -208,7 +209,7 @@ func Held(s *server.StreamReplicatedState) Set {
 
 // InStore returns the sequences of the messages that are currently in a store.
 func InStore(store server.StreamStore) (Set, error) {
-	encoded, err := store.EncodedStreamState(0, false)
+	encoded, err := store.EncodedStreamState(0 /* failed */, false /* withSources */)
 	if err != nil {
 		return nil, err
 	}

@@ -45,7 +45,7 @@ func TestSpansAreSets(t *testing.T) {
 		if !slices.Equal(removed, of(a&^b)) {
 			t.Fatalf("removing %v from %v leaves %v", of(b), of(a), removed)
 		}
-		if !slices.Equal(inserted, of(a|b)) || !slices.Equal(of(a).Within(of(b)), of(a&b)) ||
+		if !slices.Equal(inserted, of(a|b)) || !slices.Equal(of(a).Intersect(of(b)), of(a&b)) ||
 			of(a).Has(b%64) != (a>>(b%64)&1 == 1) ||
 			!slices.Equal(seqset.Union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).Without(of(b)), of(a&^b)) {
 			t.Fatalf("wrong for %v and %v", of(a), of(b))

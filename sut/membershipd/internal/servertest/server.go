@@ -1,7 +1,7 @@
 // Package servertest helps the daemon's tests start plain nats-servers, connect to them, and wait for conditions.
 //
-// A wait for something that must happen uses the generous timeout [Patience], so that a slow machine does not fail the
-// test. A wait for something that must not happen should be short, and use a named constant in its test.
+// A wait for something that must happen uses the generous timeout [WaitTimeout], so that a slow machine does not fail
+// the test. A wait for something that must not happen should be short, and use a named constant in its test.
 package servertest
 
 import (
@@ -46,7 +46,7 @@ func New(t testing.TB, options *server.Options) *server.Server {
 	t.Helper()
 	o := options.Clone()
 	o.Host, o.Port = cmp.Or(o.Host, loopback.Host), cmp.Or(o.Port, server.RANDOM_PORT)
-	o.NoSigs, o.AuthTimeout = true, cmp.Or(o.AuthTimeout, Patience.Seconds())
+	o.NoSigs, o.AuthTimeout = true, cmp.Or(o.AuthTimeout, WaitTimeout.Seconds())
 	srv, err := server.NewServer(o)
 	must(t, err)
 	return srv
@@ -64,7 +64,7 @@ func Start(t testing.TB, options *server.Options, beforeStart ...func(*server.Se
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	})
-	if !srv.ReadyForConnections(Patience) {
+	if !srv.ReadyForConnections(WaitTimeout) {
 		t.Fatal("the server does not start")
 	}
 	return srv

@@ -6,26 +6,26 @@ import (
 	"time"
 )
 
-// Patience is the timeout for anything that a test expects to happen. Only a failing test waits this long.
-const Patience = 2 * time.Minute
+// WaitTimeout is the timeout for anything that a test expects to happen. Only a failing test waits this long.
+const WaitTimeout = 2 * time.Minute
 
 const (
 	firstPause, longestPause     = time.Millisecond, 25 * time.Millisecond // between polls
-	firstAttempt, longestAttempt = time.Second, Patience / 4               // timeouts of one attempt in Ask
+	firstAttempt, longestAttempt = time.Second, WaitTimeout / 4            // timeouts of one attempt in RetryUntil
 )
 
-// Context returns a context that ends after [Patience], or when the test ends.
+// Context returns a context that ends after [WaitTimeout], or when the test ends.
 func Context(t testing.TB) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), Patience)
+	ctx, cancel := context.WithTimeout(t.Context(), WaitTimeout)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// Eventually polls done, and reports whether it came true within [Patience].
+// Eventually polls done, and reports whether it came true within [WaitTimeout].
 func Eventually(done func() bool) bool {
 	began := time.Now()
 	for pause := firstPause; !done(); pause = min(2*pause, longestPause) {
-		if time.Since(began) > Patience {
+		if time.Since(began) > WaitTimeout {
 			return false
 		}
 		<-time.After(pause)
@@ -33,21 +33,21 @@ func Eventually(done func() bool) bool {
 	return true
 }
 
-// Until polls done, and fails the test unless it returns true within [Patience].
-func Until(t testing.TB, what string, done func() bool) {
+// WaitUntil polls done, and fails the test unless it returns true within [WaitTimeout].
+func WaitUntil(t testing.TB, what string, done func() bool) {
 	t.Helper()
 	if !Eventually(done) {
-		t.Fatalf("timed out after %v waiting until %s", Patience, what)
+		t.Fatalf("timed out after %v waiting until %s", WaitTimeout, what)
 	}
 }
 
-// Ask is [Until] for requests that are safe to retry. JetStream never answers a request that arrives during a leader
-// change, so the first attempt has a short timeout. The timeout doubles each time it expires, so that a slow response
-// eventually gets through too.
-func Ask(t testing.TB, what string, done func(context.Context) bool) {
+// RetryUntil is [WaitUntil] for requests that are safe to retry. JetStream never answers a request that arrives during
+// a leader change, so the first attempt has a short timeout. The timeout doubles each time it expires, so that a slow
+// response eventually gets through too.
+func RetryUntil(t testing.TB, what string, done func(context.Context) bool) {
 	t.Helper()
 	timeout := firstAttempt
-	Until(t, what, func() bool {
+	WaitUntil(t, what, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		ok := done(ctx)

@@ -17,10 +17,12 @@ import (
 func TestWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		if servertest.Eventually(func() bool { return false }) || time.Since(began) < servertest.Patience {
+		if servertest.Eventually(func() bool { return false }) || time.Since(began) < servertest.WaitTimeout {
 			t.Errorf("a wait in vain succeeds, or ends after %v", time.Since(began))
 		}
-		servertest.Ask(t, "a slow answer arrives", func(ctx context.Context) bool { return await.Sleep(ctx, 25*time.Second) })
+		servertest.RetryUntil(t, "a slow answer arrives", func(ctx context.Context) bool {
+			return await.Sleep(ctx, 25*time.Second)
+		})
 	})
 }
 

@@ -23,8 +23,8 @@ func untilNextTick(t time.Time, interval time.Duration) time.Duration {
 // Wait waits for the next tick. It returns false if ctx ended first.
 func Wait(ctx context.Context, interval time.Duration) bool { return await.Sleep(ctx, Next(interval)) }
 
-// WaitBetween waits for the next instant halfway between two ticks.
-func WaitBetween(ctx context.Context, interval time.Duration) bool {
+// WaitHalfway waits for the next instant halfway between two ticks.
+func WaitHalfway(ctx context.Context, interval time.Duration) bool {
 	return await.Sleep(ctx, untilNextTick(time.Now().Add(interval/2), interval))
 }
 

@@ -20,7 +20,7 @@ func TestTicksDoNotDependOnTheStart(t *testing.T) {
 			<-ticks
 			at("the first tick", 1000)
 			for range 3 {
-				WaitBetween(t.Context(), time.Second)
+				WaitHalfway(t.Context(), time.Second)
 			}
 			<-ticks
 			at("the tick that was kept", 3500)

@@ -8,6 +8,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file holds the run-time state of the workarounds for nats-server bugs, which table.go lists. The hooks
+// offInTrial and recordActionInTrial do nothing in a release. In the test binaries of 'make seam', they turn one
+// workaround off and record whether it acted, to find out whether a server version still needs it.
+
 // State says whether a node uses a workaround.
 type State string
 
@@ -48,7 +52,7 @@ type Set struct {
 func New(disable []string) (*Set, error) {
 	s := &Set{states: defaults}
 	for _, name := range disable {
-		id, err := Named(name)
+		id, err := ByName(name)
 		if err != nil {
 			return nil, err
 		}
@@ -92,8 +96,8 @@ func (s *Set) CountIf(acted bool, id ID) {
 	}
 }
 
-// Use reports whether a workaround is on, and if so counts an action. Call it once there is something to do.
-func (s *Set) Use(id ID) bool {
+// CountIfOn reports whether a workaround is on, and if so counts an action. Call it once there is something to do.
+func (s *Set) CountIfOn(id ID) bool {
 	s.CountIf(s.On(id), id)
 	return s.On(id)
 }
@@ -113,7 +117,7 @@ func (s *Set) List() []Status {
 	}
 	all := make([]Status, len(table))
 	for id, w := range table {
-		all[id] = Status{w, s.states[id], s.actions[id].Load()}
+		all[id] = Status{Workaround: w, State: s.states[id], Actions: s.actions[id].Load()}
 	}
 	return all
 }

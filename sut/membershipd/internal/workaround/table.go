@@ -5,17 +5,17 @@ type ID int
 
 // The workarounds. Search for an ID to find its code, and for its name to find its tests.
 const (
-	ReplayApplied ID = iota
+	SkipAppliedEntries ID = iota
 	ReplayExpiry
-	EditBarrier
+	ConfigUpdateBarrier
 	Probation
-	OpenLimits
-	SentSnapshot
+	LiftLimitsOnOpen
+	KeepUnloggedMessages
 	CompressedBlock
-	UpdateCrash
+	FixMetaChecksum
 	FalseTombstone
 	IndexAhead
-	KillUnsynced
+	SyncAfterCrash
 	LogDeleted
 	BadRecord
 	UnstartedLog
@@ -30,7 +30,7 @@ const (
 	TimerOrder
 	BatchEvicts
 	BatchAtLimit
-	ObjectDestroyed
+	ProtectObjects
 	PreferredLeader
 	ClockAge
 	FailedAssignment
@@ -42,42 +42,46 @@ const (
 	MirrorStart
 	RestoreReceiver
 	StrayVoters
-	MemoryAfresh
+	ResetMemoryReplica
 	LeaderlessCatchUp
 	SlowCatchUp
 	RouteBacklog
 	WriteError
 	MemberRefused
 	AsyncMetadata
-	SubjectSpin
+	SubjectLimitLoop
 	WildcardAllowed
-	LimitForgotten
-	TombstoneDropped
-	BlockForgotten
-	PurgedCounted
-	TTLForgotten
-	SourceForgotten
+	RecordRemovals
+	CompactBlockHeads
+	AdoptEmptiedBlocks
+	FinishFullPurge
+	RebuildTTLIndex
+	SaveSourcePositions
 	StreamSuperseded
 	BlockTimes
 	AckAllStale
-	SourceTwice
+	SourceDuplicates
 	DuplicateWindow
 	MirrorReads
 	RestoredConsumer
 	GroupCommit
 	AckWait
 	PendingCount
-	ListedRemoved
-	RedeliveredStays
-	JobStays
+	TrimSkipList
+	StaleRedeliveryCount
+	RemoveAckedJobs
 	ClockRedelivery
 )
 
 // table describes all workarounds, with the most harmful bugs first. Operators use the names, so they must not change.
-// The Harm values are model-labelled.
+// The Harm values were assigned by a language model, not by a person.
+//
+// Bug says what plain nats-server does, and BugIDs refer to the list of known bugs (package serverbugs). A workaround
+// is off from the server version FixedIn, unless Kept gives a reason to leave it on. Needs lists the workarounds that
+// must be on with it, and Always says why an operator cannot turn it off.
 var table = [...]Workaround{
-	ReplayApplied: {
-		Name: "replay-applied", Harm: Loss, Needs: []ID{LimitForgotten},
+	SkipAppliedEntries: {
+		Name: "replay-applied", Harm: Loss, Needs: []ID{RecordRemovals},
 		BugIDs: []string{"limit-change", "transform-change", "delete-ahead", "purge-keep", "sealed-purge"},
 		Bug: "After a crash, a replica applies its Raft log again with today's settings, and leaves out a purge " +
 			"with `keep`.",
@@ -86,7 +90,7 @@ var table = [...]Workaround{
 		Name: "replay-expiry", Harm: Loss, BugIDs: []string{"expired-replayed", "ttl-evicts"}, Needs: []ID{Probation},
 		Bug: "A replica stores expired messages again from its Raft log, and they evict live ones.",
 	},
-	EditBarrier: {
+	ConfigUpdateBarrier: {
 		Name: "edit-barrier", Harm: Loss, BugIDs: []string{"limit-change", "interest-race"},
 		Bug: "Each replica applies an edit at another point among the writes.",
 	},
@@ -95,12 +99,12 @@ var table = [...]Workaround{
 		Bug: "A replica that was away expires messages and answers reads before it knows of later edits and " +
 			"writes.",
 	},
-	OpenLimits: {
+	LiftLimitsOnOpen: {
 		Name: "open-limits", Harm: Loss, BugIDs: []string{"never-expires", "rollup-crash"},
 		Bug: "Opening a store expires messages with `Nats-TTL: never`, applies limits in the wrong order, and leaves " +
 			"an interrupted roll-up unfinished.",
 	},
-	SentSnapshot: {
+	KeepUnloggedMessages: {
 		Name: "sent-snapshot", Harm: Loss, BugIDs: []string{"scaled"},
 		Bug: "A crash after a scale-up cuts off messages that no Raft log has.",
 	},
@@ -110,7 +114,7 @@ var table = [...]Workaround{
 		Bug:    "After a crash, a compressed block is cut or extended as if it were plain.",
 		Kept:   "An older server may have left the last block compressed, with a current index. 2.15.4 appends to it.",
 	},
-	UpdateCrash: {
+	FixMetaChecksum: {
 		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
 		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
 		Kept: "An older server may have left the store so. 2.15.4 would then hide a consumer too.",
@@ -124,7 +128,7 @@ var table = [...]Workaround{
 		Name: "index-ahead", Harm: Loss,
 		Bug: "After a power failure, a replica takes messages for deleted that its index lists and its blocks lack.",
 	},
-	KillUnsynced: {
+	SyncAfterCrash: {
 		Name: "kill-unsynced", Harm: Loss, BugIDs: []string{"kill-unsynced", "fsync-restart"},
 		Bug: "After a kill or a failed fsync, records that are only in the page cache count as durable.",
 	},
@@ -190,7 +194,7 @@ var table = [...]Workaround{
 		Name: "batch-at-limit", Harm: Loss, BugIDs: []string{"batch-at-limit"},
 		Bug: "A stream with one replica keeps a part of an atomic batch that meets a storage limit.",
 	},
-	ObjectDestroyed: {
+	ProtectObjects: {
 		Name: "object-destroyed", Harm: Loss, BugIDs: []string{"chunks-reordered"},
 		Bug: "A `Put` that meets an election, a limit or a lost answer leaves neither the old nor the new object " +
 			"readable.",
@@ -242,7 +246,7 @@ var table = [...]Workaround{
 		Name: "stray-voters", Harm: Outage, Needs: []ID{FailedAssignment},
 		Bug: "Scaling leaves a voter without a replica, or a member that cannot campaign. No leader is elected.",
 	},
-	MemoryAfresh: {
+	ResetMemoryReplica: {
 		Name: "memory-afresh", Harm: Outage, BugIDs: []string{"memory-leaderless"},
 		Bug: "The last copy of a stream in memory can neither lead nor follow after the other replicas have " +
 			"restarted.",
@@ -271,7 +275,7 @@ var table = [...]Workaround{
 		Name: "async-metadata", Harm: Outage, BugIDs: []string{"async-metadata"},
 		Bug: "With `persist_mode: async`, a power failure can leave a consumer that cannot start.",
 	},
-	SubjectSpin: {
+	SubjectLimitLoop: {
 		Name: "subject-spin", Harm: Outage, FixedIn: "2.15.4",
 		Bug: "With `max_msgs_per_subject`, deleting a subject's last message can make the server loop for ever.",
 	},
@@ -281,30 +285,30 @@ var table = [...]Workaround{
 		Kept:   "Nodes with an older server enforce the same roles.",
 		Always: "Other nodes would quarantine such a role, and `apply` would refuse it.",
 	},
-	LimitForgotten: {
+	RecordRemovals: {
 		Name: "limit-forgotten", Harm: Wrong, BugIDs: []string{"limit-forgotten", "purged-return"},
 		Bug: "Limits write no tombstones, and neither does a purge or a deletion that empties a block. These " +
 			"messages can return after a crash.",
 	},
-	TombstoneDropped: {
+	CompactBlockHeads: {
 		Name: "tombstone-dropped", Harm: Wrong, BugIDs: []string{"tombstone-dropped"},
 		Bug: "A sync drops the tombstone of a block's first message, which returns after a crash.",
 	},
-	BlockForgotten: {
+	AdoptEmptiedBlocks: {
 		Name: "block-forgotten", Harm: Wrong, FixedIn: "2.15.4",
 		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
 			"crash.",
 		Kept: "An older server may have left an index without that block.",
 	},
-	PurgedCounted: {
+	FinishFullPurge: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
 		Bug: "After a purge up to a deleted message, purged messages count again.",
 	},
-	TTLForgotten: {
+	RebuildTTLIndex: {
 		Name: "ttl-forgotten", Harm: Wrong,
 		Bug: "A power failure brings back a message whose TTL had ended, and it never expires again.",
 	},
-	SourceForgotten: {
+	SaveSourcePositions: {
 		Name: "source-forgotten", Harm: Wrong,
 		Bug: "After a crash, a stream copies those messages of a source again that it had removed.",
 	},
@@ -322,7 +326,7 @@ var table = [...]Workaround{
 		Bug: "With the ack policy `all`, an ack of a message that is no longer pending makes the server ignore " +
 			"later acks.",
 	},
-	SourceTwice: {
+	SourceDuplicates: {
 		Name: "source-twice", Harm: Wrong,
 		Bug: "A new leader copies messages of a source twice.",
 	},
@@ -351,15 +355,15 @@ var table = [...]Workaround{
 		Name: "pending-count", Harm: Minor, BugIDs: []string{"pending-replayed"},
 		Bug: "`num_pending` stays wrong after an election, a restart or a deletion.",
 	},
-	ListedRemoved: {
+	TrimSkipList: {
 		Name: "listed-removed", Harm: Minor, FixedIn: "2.15.4",
 		Bug: "A new `last_per_subject` consumer stalls at each removed message until the next publish or pull.",
 	},
-	RedeliveredStays: {
+	StaleRedeliveryCount: {
 		Name: "redelivered-stays", Harm: Minor, BugIDs: []string{"redelivered-stays"},
 		Bug: "Followers keep counting acknowledged messages as redelivered.",
 	},
-	JobStays: {
+	RemoveAckedJobs: {
 		Name: "job-stays", Harm: Minor, BugIDs: []string{"job-stays"},
 		Bug: "Jobs that were acknowledged just before a crash stay in their work queue.",
 	},

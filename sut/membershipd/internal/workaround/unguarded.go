@@ -4,14 +4,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// Newest is the first nats-server version that has all the fixes listed in unguarded.
-const Newest = "2.15.4"
+// AllFixesVersion is the first nats-server version that has all the fixes listed in unguarded.
+const AllFixesVersion = "2.15.4"
 
 // unguarded lists nats-server bugs that have no workaround, grouped by the version that fixes them.
 var unguarded = []struct {
 	fixedIn string
 	bugs    []string
-}{{Newest, []string{
+}{{AllFixesVersion, []string{
 	"New block files and directories are not synced, even with `--sync always`.",
 	"The snapshot for a scale-up can lack entries that are still in the Raft log.",
 	"A late removal of a consumer can delete its successor of the same name.",
@@ -28,10 +28,10 @@ var unguarded = []struct {
 	"Security: a damaged state of a consumer, as in a backup, can exhaust the memory or cause a panic.",
 }}}
 
-// Lacks describes the bugs of the embedded server that a later release fixes, and that no workaround prevents.
-func Lacks() []string { return lacks(server.VERSION) }
+// UnguardedBugs describes the bugs of the embedded server that a later release fixes, and that no workaround prevents.
+func UnguardedBugs() []string { return unguardedBugsIn(server.VERSION) }
 
-func lacks(version string) (bugs []string) {
+func unguardedBugsIn(version string) (bugs []string) {
 	for _, fixed := range unguarded {
 		if versionBefore(version, fixed.fixedIn) {
 			bugs = append(bugs, fixed.bugs...)

@@ -50,8 +50,8 @@ func versionBefore(version, other string) bool { return semver.Compare("v"+versi
 // String returns the name.
 func (id ID) String() string { return table[id].Name }
 
-// Named returns the ID of the workaround with the given name.
-func Named(name string) (ID, error) {
+// ByName returns the ID of the workaround with the given name.
+func ByName(name string) (ID, error) {
 	i := slices.IndexFunc(table[:], func(w Workaround) bool { return w.Name == name })
 	if i < 0 {
 		return 0, fmt.Errorf("there is no workaround %q; 'membershipd workarounds' lists them", name)

@@ -20,7 +20,7 @@ const oldest = "2.15.3"
 func TestTableAgreesWithTheKnownBugs(t *testing.T) {
 	t.Parallel()
 	for id, w := range table {
-		if first, _ := Named(w.Name); first != ID(id) || w.Bug == "" || w.Harm == "" || w.Kept != "" && w.FixedIn == "" {
+		if first, _ := ByName(w.Name); first != ID(id) || w.Bug == "" || w.Harm == "" || w.Kept != "" && w.FixedIn == "" {
 			t.Errorf("row %d is incomplete, or repeats a name: %+v", id, w)
 		}
 		for _, name := range w.BugIDs {
@@ -45,8 +45,9 @@ func TestAFixTurnsAWorkaroundOff(t *testing.T) {
 			t.Errorf("%s: %v", version, got)
 		}
 	}
-	if len(lacks(oldest)) == 0 || len(lacks(Newest)) > 0 {
-		t.Errorf("%s lacks %q, and %s lacks %q", oldest, lacks(oldest), Newest, lacks(Newest))
+	if len(unguardedBugsIn(oldest)) == 0 || len(unguardedBugsIn(AllFixesVersion)) > 0 {
+		t.Errorf("%s lacks %q, and %s lacks %q",
+			oldest, unguardedBugsIn(oldest), AllFixesVersion, unguardedBugsIn(AllFixesVersion))
 	}
 }
 
@@ -62,11 +63,11 @@ func TestSwitchesAndCounters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.Use(AckWait) || !s.Use(JobStays) {
+	if s.CountIfOn(AckWait) || !s.CountIfOn(RemoveAckedJobs) {
 		t.Error("the wrong workaround is off")
 	}
-	if all := s.List(); all[AckWait].State != Disabled || all[AckWait].Actions != 0 || all[JobStays].Actions != 1 {
-		t.Errorf("got %+v and %+v", all[AckWait], all[JobStays])
+	if all := s.List(); all[AckWait].State != Disabled || all[AckWait].Actions != 0 || all[RemoveAckedJobs].Actions != 1 {
+		t.Errorf("got %+v and %+v", all[AckWait], all[RemoveAckedJobs])
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// The trial command finds out whether a nats-server version still needs each of the daemon's workarounds, by running
+// the workaround's tests with and without it. This file finds those tests in the source tree.
+
 // A test is a test function or subtest that a directive in its doc comment assigns to a workaround:
 //
 //	//workaround:test NAME [SUBTEST]   reproduces the server's bug when the workaround is off
@@ -47,21 +50,23 @@ func findTests(repository fs.FS) (map[string][]test, error) {
 	})
 }
 
+// addTests adds f to all once for each workaround directive in its doc comment. dir is f's package directory.
 func addTests(all map[string][]test, dir string, f *ast.FuncDecl) error {
 	for _, line := range f.Doc.List {
-		d, ok := ast.ParseDirective(line.Slash, line.Text)
-		if !ok || d.Tool != "workaround" {
+		directive, ok := ast.ParseDirective(line.Slash, line.Text)
+		if !ok || directive.Tool != "workaround" {
 			continue
 		}
-		name, subtest, _ := strings.Cut(d.Args, " ")
-		if _, err := workaround.Named(name); err != nil {
+		name, subtest, _ := strings.Cut(directive.Args, " ")
+		if _, err := workaround.ByName(name); err != nil {
 			return err
 		}
-		if d.Name != "test" && d.Name != "unit" {
+		if directive.Name != "test" && directive.Name != "unit" {
 			return fmt.Errorf("unknown directive %s", line.Text)
 		}
 		subtest = strings.ReplaceAll(subtest, " ", "_") // as package testing does
-		all[name] = append(all[name], test{dir: dir, name: path.Join(f.Name.Name, subtest), unit: d.Name == "unit"})
+		all[name] = append(all[name],
+			test{dir: dir, name: path.Join(f.Name.Name, subtest), unit: directive.Name == "unit"})
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func (o options) selectedWorkarounds() ([]workaround.Status, error) {
 		return nil, errors.New("a server counts as tested only after a trial of all workarounds")
 	}
 	for _, name := range o.names {
-		if _, err := workaround.Named(name); err != nil {
+		if _, err := workaround.ByName(name); err != nil {
 			return nil, err
 		}
 	}

@@ -14,6 +14,10 @@ import (
 	"time"
 )
 
+// This file runs a workaround's tests with the workaround on or off. With the build tag "trial", package workaround
+// reads two environment variables. WORKAROUND_OFF names a workaround to turn off. WORKAROUND_ACTIONS names a directory
+// in which a workaround creates a file with its name when it acts.
+
 // A runner builds and runs test binaries with the tags "trial" and "long".
 type runner struct {
 	scratch, logs string

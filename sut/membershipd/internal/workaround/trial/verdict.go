@@ -14,6 +14,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file decides whether a nats-server version needs a workaround. Each workaround has tests that reproduce its bug
+// (directives.go). They must pass with the workaround on. If one then fails with it off, the workaround is needed. An
+// attempt is one run of a test, and its outcome says whether the test passed and whether the workaround "acted", that
+// is, increased its counter. "The table" is the list in package workaround, which records the expected result.
+
 const (
 	testTimeout = 5 * time.Minute
 	// Many bugs show up as a hang. With the workaround off, a test counts as failed once it has run for slowdown times
@@ -72,56 +77,65 @@ func tryAll(ctx context.Context, r *runner, workarounds []workaround.Status, par
 // try determines the verdict for one workaround. It first runs the tests in the workaround's default state for this
 // server: off if the table says that it is not needed, and otherwise on. In the latter case it continues with
 // tryWithout. Unit tests are used only for an enabled workaround that has no other tests.
-func try(w workaround.Status, tests []test, run func(attempt) (outcome, error)) (result, error) {
-	retired := w.State == workaround.NotNeeded
+func try(status workaround.Status, tests []test, run func(attempt) (outcome, error)) (result, error) {
+	retired := status.State == workaround.NotNeeded
 	if retired || slices.ContainsFunc(tests, func(t test) bool { return !t.unit }) {
 		tests = slices.DeleteFunc(slices.Clone(tests), func(t test) bool { return t.unit })
 	}
 	if len(tests) == 0 {
-		return result{w.Name, broken, false, "no test shows its bug"}, nil
+		return result{Name: status.Name, Verdict: broken, Why: "no test shows its bug"}, nil
 	}
 	var acted bool
-	var without []attempt
+	var offAttempts []attempt
 	for _, t := range tests {
-		o, err := run(attempt{w.Name, t, retired, testTimeout})
+		got, err := run(attempt{workaround: status.Name, test: t, off: retired, timeout: testTimeout})
 		switch {
-		case !o.passed && retired:
-			return result{w.Name, needed, false, t.name + " fails, but the table has the bug fixed in " + w.FixedIn}, err
-		case !o.passed || err != nil:
-			return result{w.Name, broken, false, t.name + " does not pass with it"}, err
+		case !got.passed && retired:
+			return result{Name: status.Name, Verdict: needed,
+				Why: t.name + " fails, but the table has the bug fixed in " + status.FixedIn}, err
+		case !got.passed || err != nil:
+			return result{Name: status.Name, Verdict: broken,
+				Why: t.name + " does not pass with it"}, err
 		}
-		acted = acted || o.acted
-		without = append(without, attempt{w.Name, t, true, slowdown*o.took + grace})
+		acted = acted || got.acted
+		offAttempts = append(offAttempts,
+			attempt{workaround: status.Name, test: t, off: true, timeout: slowdown*got.took + grace})
 	}
 	if retired {
-		return result{w.Name, notNeeded, true, "it is off since " + w.FixedIn}, nil
+		return result{Name: status.Name, Verdict: notNeeded, Expected: true,
+			Why: "it is off since " + status.FixedIn}, nil
 	}
-	return tryWithout(w, without, acted, run)
+	return tryWithout(status, offAttempts, acted, run)
 }
 
 // tryWithout runs the attempts, which have the workaround off, until one fails. acted says whether the
 // workaround counted an action in the earlier runs.
-func tryWithout(w workaround.Status, attempts []attempt, acted bool,
+func tryWithout(status workaround.Status, attempts []attempt, acted bool,
 	run func(attempt) (outcome, error)) (result, error) {
-	for _, a := range slices.Repeat(attempts, rounds) {
-		o, err := run(a)
+	for _, offAttempt := range slices.Repeat(attempts, rounds) {
+		got, err := run(offAttempt)
 		switch {
 		case err != nil:
 			return result{}, err
-		case o.acted:
-			return result{w.Name, broken, false, "it acts while it is off"}, nil
-		case o.passed:
-		case !acted:
-			return result{w.Name, broken, false, "it counts no action"}, nil
-		case a.test.unit:
-			return result{w.Name, assumed, true, a.test.name + " tests only its mechanism"}, nil
+		case got.acted:
+			return result{Name: status.Name, Verdict: broken, Why: "it acts while it is off"}, nil
+		case got.passed: // try the next attempt
+		case !acted: // the test needs the workaround, yet its counter stayed at 0 while it was on
+			return result{Name: status.Name, Verdict: broken, Why: "it counts no action"}, nil
+		case offAttempt.test.unit:
+			return result{Name: status.Name, Verdict: assumed, Expected: true,
+				Why: offAttempt.test.name + " tests only its mechanism"}, nil
 		default:
-			return result{w.Name, needed, true, a.test.name + " fails without it"}, nil
+			return result{Name: status.Name, Verdict: needed, Expected: true,
+				Why: offAttempt.test.name + " fails without it"}, nil
 		}
 	}
-	if w.Fixed(server.VERSION) {
-		return result{w.Name, notNeeded, true, "it stays on. " + w.Kept}, nil
+	// The tests pass without the workaround. That is expected if the table knows of the fix, in which case Kept says
+	// why the workaround stays on regardless.
+	if status.Fixed(server.VERSION) {
+		return result{Name: status.Name, Verdict: notNeeded, Expected: true, Why: "it stays on. " + status.Kept}, nil
 	}
-	return result{w.Name, notNeeded, false, fmt.Sprintf("if the server's source has the fix, give its row FixedIn: %q",
-		server.VERSION)}, nil
+	return result{Name: status.Name, Verdict: notNeeded,
+		Why: fmt.Sprintf("if the server's source has the fix, give its row FixedIn: %q",
+			server.VERSION)}, nil
 }
