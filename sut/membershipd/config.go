@@ -129,7 +129,7 @@ func DefaultConfig() Config {
 		ScrubInterval: defaultScrubInterval,
 		OnClock:       clock.StayOut,
 		FastFailover:  true,
-		FailoverAfter: failover.DefaultAfter,
+		FailoverAfter: failover.DefaultLostTimeout,
 		Version:       "devel",
 	}
 }
@@ -153,7 +153,9 @@ func (c Config) internalIDFile() string {
 	return filepath.Join(c.DataDir, "internal.nk")
 }
 
-func (c Config) failoverAfter() time.Duration { return cmp.Or(c.FailoverAfter, failover.DefaultAfter) }
+func (c Config) failoverAfter() time.Duration {
+	return cmp.Or(c.FailoverAfter, failover.DefaultLostTimeout)
+}
 
 func (c Config) accessDir() string { return filepath.Join(c.DataDir, "access") }
 

@@ -35,7 +35,7 @@ type membership struct {
 	target        *streams.ReplicaTarget
 	beats         *monitor.Heartbeats
 	founder       *founding.Founder
-	vacancies     founding.Vacancies // only the evaluator uses it
+	vacancies     founding.SizeTracker // only the evaluator uses it
 	routesChanged tick.Signal
 
 	size         atomic.Int64                       // as far as this node knows
@@ -126,10 +126,10 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 // failOver replaces lost leaders at once, until ctx ends.
 func (m *membership) failOver(ctx context.Context, r *running) error {
 	err := failover.Run(ctx, failover.Config{
-		Server: r.server.NATS, System: r.System, Log: m.log, Wake: m.routesChanged, After: m.cfg.failoverAfter(),
-		Passive:    !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
-		Beat:       func(ask bool) { m.beats.Send(r.Control, ask) },
-		Leadership: r.server.Leadership,
+		Server: r.server.NATS, SysConn: r.System, Log: m.log, RouteChanged: m.routesChanged, After: m.cfg.failoverAfter(),
+		Passive:       !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
+		SendHeartbeat: func(ask bool) { m.beats.Send(r.Control, ask) },
+		Leadership:    r.server.Leadership,
 	})
 	if err != nil {
 		return fmt.Errorf("fast failover: %w", err)
@@ -155,7 +155,7 @@ func (m *membership) learnSize(f *health.Facts) {
 		m.size.Store(int64(f.Meta.Size))
 		f.ClusterSize, f.WantReplicas = f.Meta.Size, m.target.For(f.Meta.Size)
 	}
-	if members, incomplete := founding.Joined(f.Meta); incomplete { // replicas need nodes that the cluster knows
+	if members, incomplete := founding.JoinedMembers(f.Meta); incomplete { // replicas need nodes that the cluster knows
 		f.WantReplicas = min(f.WantReplicas, members)
 	}
 }

@@ -73,7 +73,7 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 			return consumer.Leader()
 		})
 		term := consumer.Term()
-		watch.MissesEdit(streams.AccountBus, replica.StreamReplica())
+		watch.OnMisorderedUpdate(streams.AccountBus, replica.StreamReplica())
 		untilTrue(t, "it has stepped down, and serves again", func() bool {
 			return consumer.Term() > term && !watch.Holds(replica.StreamReplica()) && !consumer.IsObserver()
 		})
@@ -111,10 +111,10 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	c.confs[0].OnCorruption = repair.PolicyIgnore
 	c.start(0)
 	aged.connect(0)
-	c.nodes[0].server.Probation.CompareWith(func(string) bool { return true })
+	c.nodes[0].server.Probation.SetCompareFunc(func(string) bool { return true })
 	c.start(1)
 	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
-	c.nodes[0].server.Probation.Compared(aged.member(0, "").StreamReplica(), time.Now(), probation.Agrees)
+	c.nodes[0].server.Probation.ReportComparison(aged.member(0, "").StreamReplica(), time.Now(), probation.Agrees)
 	servertest.RetryUntil(t, "a direct get is answered", aged.answersDirect)
 	// A job keeps its own subject. So nats.go would take a late one for the answer to the next request.
 	jobs, err := aged.js.Conn().SubscribeSync(aged.js.Conn().NewInbox())

@@ -125,7 +125,7 @@ func (p *reporter) moves() map[leadership.Reason]uint64 {
 	if r := p.running(); r != nil {
 		owner = r.server.Leadership
 	}
-	return owner.Moves()
+	return owner.MoveCounts()
 }
 
 func (p *reporter) led() []server.StreamDetail {

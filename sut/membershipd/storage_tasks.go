@@ -79,7 +79,7 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 		return nil
 	}
 	c := compare.New(compare.Config{
-		Server: srv.NATS, System: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
+		Server: srv.NATS, SysConn: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
 		Heal: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, Interval: s.cfg.ScrubInterval,
 		Up: s.eval.peersUp, VerifyAhead: s.guard.VerifyAhead, Changed: s.eval.Kick, Leadership: srv.Leadership,
 		Absences: srv.Keeper.Absences, Emptied: srv.Keeper.Emptied, Probation: srv.Probation, Diverged: srv.Diverged,

@@ -147,7 +147,7 @@ func (a *Trail) replaceStuckLeader(ctx context.Context, bucket string, err error
 		return
 	}
 	trail := seam.Asset{Account: streams.AccountControl, Stream: streams.AuditStream}
-	leadership.FromContext(ctx).Requested(trail, leadership.AuditStuck)
+	leadership.FromContext(ctx).RecordAPIStepDown(trail, leadership.AuditStuck)
 }
 
 // audited returns a revision up to which the trail of a bucket is complete. The real one may be

@@ -56,7 +56,7 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	go func() {
 		for again := true; again; again = await.Sleep(ctx, askAgain) {
 			for _, node := range seam.NodesOf(w.server.Load(), s.Account, s.Name) {
-				w.leadership.StepDown(node, leadership.Damage)
+				w.leadership.StepDown(node, leadership.DamagedBlock)
 			}
 		}
 	}()

@@ -115,7 +115,7 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	if len(seqs) > 0 && previous == nil {
 		// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
 		if r.stream == nil {
-			c.Probation.Compared(r.StreamReplica(), time.Now(), probation.Pending)
+			c.Probation.ReportComparison(r.StreamReplica(), time.Now(), probation.Pending)
 		}
 		end := rd.surveys[rd.self].End
 		await.Sleep(ctx, confirmDelay)

@@ -39,7 +39,7 @@ const (
 // Config holds a Comparer's settings and dependencies.
 type Config struct {
 	Server   *server.Server // must have started
-	System   *nats.Conn     // connected to Server's system account
+	SysConn  *nats.Conn     // connected to Server's system account
 	Log      *slog.Logger
 	DataDir  string
 	Keys     store.Keys
@@ -57,7 +57,7 @@ type Config struct {
 	// Emptied is called after a stream replica has been emptied for a resync.
 	Emptied func(seam.Machine)
 
-	Probation  *probation.Watch
+	Probation  *probation.Manager
 	Leadership *leadership.Owner
 	Diverged   *diverged.Dir // receives quarantined messages
 
@@ -115,13 +115,13 @@ func (c *Comparer) Run(ctx context.Context) error {
 	defer tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	sub, err := c.System.Subscribe(subjectPrefix+c.self, func(m *nats.Msg) { go c.serveRequest(ctx, m) })
+	sub, err := c.SysConn.Subscribe(subjectPrefix+c.self, func(m *nats.Msg) { go c.serveRequest(ctx, m) })
 	if err != nil {
 		return fmt.Errorf("listen for comparisons: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
 	c.running.Store(true)
-	c.Probation.CompareWith(c.checkNow)
+	c.Probation.SetCompareFunc(c.checkNow)
 	tasks.Go(func() { c.watchMetaFork(ctx) })
 	if c.Rate > 0 {
 		tasks.Go(func() { c.scanContents(ctx) })

@@ -51,14 +51,14 @@ func (c *Comparer) updateFences() {
 			delete(c.fences, r)
 			c.setHold(r, leadership.Fence, false)
 			c.setHold(r, leadership.Outvoted, false)
-			c.setHold(r, leadership.Differs, false)
+			c.setHold(r, leadership.ReplicaDiffers, false)
 		}
 	}
 	for r, outvoted := range wanted {
 		if c.fences[r] == nil {
 			c.fences[r] = &fence{waiverClockStart: time.Now()}
 		}
-		c.setHold(r, leadership.Differs, true)
+		c.setHold(r, leadership.ReplicaDiffers, true)
 		c.setHold(r, leadership.Outvoted, outvoted)
 		c.keepFromLeading(r, c.fences[r])
 	}

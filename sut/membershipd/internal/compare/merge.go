@@ -25,10 +25,10 @@ func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
 	if rd.outvoted(rd.self).Has(endMarker) { // its end differs, which a merge cannot fix
 		return errors.New("it waits for a complete replica")
 	}
-	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
+	if err := c.Leadership.Hold(r.Member, leadership.Resyncing); err != nil {
 		return err
 	}
-	defer c.Leadership.Release(r.Member, leadership.Healing)
+	defer c.Leadership.Release(r.Member, leadership.Resyncing)
 	before, err := c.snapshotPaused(ctx, r)
 	if err != nil {
 		return err
@@ -51,7 +51,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
 	defer c.noteReplaced(r)
 	if err := c.refill(ctx, r, state, file); err != nil {
 		// Keep the file, and let the server fetch the rest from the leader.
-		return errors.Join(err, c.Leadership.Replay(r.Member, leadership.Healing))
+		return errors.Join(err, c.Leadership.ReplaySnapshot(r.Member, leadership.Resyncing))
 	}
 	c.Absences(r.StreamReplica()).PresumeEvicted(rd.evicted) // the refill has cleared the record
 

@@ -58,7 +58,7 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	case rd.responders < rd.groupSize && len(c.Absences(r.StreamReplica()).Lost()) > 0 && len(rd.disputes) == 0:
 		result = probation.Unanswered // the replica that did not respond may have the lost messages
 	}
-	c.Probation.Compared(r.StreamReplica(), began, result)
+	c.Probation.ReportComparison(r.StreamReplica(), began, result)
 }
 
 // A failedCheck describes a replica on probation whose comparison has ended with an error.

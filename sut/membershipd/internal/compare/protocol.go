@@ -117,7 +117,7 @@ func (c *Comparer) ask(ctx context.Context, node string, req request) (resp resp
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	chunks := make(chan *nats.Msg)
-	inbox, err := c.System.Subscribe(c.System.NewInbox(), func(m *nats.Msg) {
+	inbox, err := c.SysConn.Subscribe(c.SysConn.NewInbox(), func(m *nats.Msg) {
 		select {
 		case chunks <- m:
 		case <-ctx.Done():
@@ -128,7 +128,7 @@ func (c *Comparer) ask(ctx context.Context, node string, req request) (resp resp
 	}
 	defer inbox.Unsubscribe() //nolint:errcheck // fails only on a closed connection
 	body, _ := json.Marshal(req)
-	if err := c.System.PublishRequest(subjectPrefix+node, inbox.Subject, body); err != nil {
+	if err := c.SysConn.PublishRequest(subjectPrefix+node, inbox.Subject, body); err != nil {
 		return resp, err
 	}
 	var whole []byte

@@ -143,7 +143,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	if leader == "" {
 		return s, errors.New("the group has no leader")
 	}
-	if err := c.Leadership.Hold(r.Member, leadership.Healing); err != nil {
+	if err := c.Leadership.Hold(r.Member, leadership.Resyncing); err != nil {
 		return s, err
 	}
 	c.drain(ctx, r)
@@ -157,7 +157,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 		err = errNotCurrent
 	}
 	if err != nil {
-		c.Leadership.Release(r.Member, leadership.Healing)
+		c.Leadership.Release(r.Member, leadership.Resyncing)
 		return s, fmt.Errorf("get the leader's snapshot: %w", err)
 	}
 	return resp.Snapshot, nil
@@ -172,7 +172,7 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 	} else {
 		err = r.SetConsumerState(s)
 	}
-	if err := c.Leadership.Replay(r.Member, leadership.Healing); err != nil {
+	if err := c.Leadership.ReplaySnapshot(r.Member, leadership.Resyncing); err != nil {
 		return err
 	}
 	await.Until(ctx, copyPollInterval, func() bool { return r.closed() || !seam.IsApplyPaused(r.Node) })

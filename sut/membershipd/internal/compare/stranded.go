@@ -48,7 +48,7 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 		if err := c.catchUp(ctx, r); err != nil {
 			c.Log.Warn("a replica cannot catch up without a leader", "what", r.name, "why", err)
 		}
-		c.Leadership.LeaveToServer(r.Member, leadership.Stranded)
+		c.Leadership.ReleaseKeepPaused(r.Member, leadership.Stranded)
 	}
 }
 

@@ -49,7 +49,7 @@ const (
 // Config holds the barrier's dependencies.
 type Config struct {
 	Server     *server.Server
-	System     *nats.Conn // a connection in the system account
+	SysConn    *nats.Conn // a connection in the system account
 	Log        *slog.Logger
 	Peers      func() map[string]bool   // the other nodes, and whether each is up
 	Checkpoint func(seam.Machine) error // makes the replica's applied state durable
@@ -96,7 +96,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err := b.interceptAll(ctx); err != nil {
 		return err
 	}
-	sub, err := cfg.System.Subscribe(subject(cfg.Server.Name()), func(m *nats.Msg) { b.receive(ctx, m) })
+	sub, err := cfg.SysConn.Subscribe(subject(cfg.Server.Name()), func(m *nats.Msg) { b.receive(ctx, m) })
 	if err != nil {
 		return err
 	}

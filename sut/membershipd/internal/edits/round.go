@@ -164,7 +164,7 @@ func (r *round) release() {
 	body, _ := json.Marshal(request{r.target, stepRelease, 0}) // cannot fail
 	slices.Sort(r.asked)
 	for _, node := range slices.Compact(r.asked) {
-		_ = r.System.Publish(subject(node), body) // if this is lost, the hold times out
+		_ = r.SysConn.Publish(subject(node), body) // if this is lost, the hold times out
 	}
 }
 
@@ -174,7 +174,7 @@ func (r *round) ask(ctx context.Context, nodes []string, s step, index uint64) [
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			resp, err := sysreq.JSON[response](ctx, r.System, subject(node), request{r.target, s, index})
+			resp, err := sysreq.JSON[response](ctx, r.SysConn, subject(node), request{r.target, s, index})
 			// Having no responders is expected of a node that has stopped or runs an earlier release.
 			if err != nil && !errors.Is(err, nats.ErrNoResponders) {
 				r.Log.Warn("a node misses a step of an edit", "stream", r.Stream, "peer", node, "step", s, "error", err)

@@ -58,7 +58,7 @@ type Server struct {
 	Diverged   *diverged.Dir
 	Keeper     *replay.Keeper
 	Calls      *calls.Guard
-	Probation  *probation.Watch
+	Probation  *probation.Manager
 	InFlight   *inflight.Tracker
 
 	cfg    Config

@@ -61,8 +61,8 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	s.Leadership = leadership.New(s.NATS, cfg.Log)
 	s.Calls = calls.New(s.NATS, set, s.Leadership, s.Diverged, cfg.Log, cfg.Fail)
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
-		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
-		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
+		OnRelease: cfg.Released, StartsAlone: cfg.Alone, CampaignOnRelease: cfg.Campaigns, Workarounds: set,
+		BeforeApply: func(m seam.Machine) { s.Keeper.BeforeApply(m) }})
 	s.Probation.Attach(cfg.Events)
 	if err := s.installOpenHooks(serverCtx, crashed); err != nil {
 		return nil, err
@@ -148,8 +148,8 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 	})
 	tasks.Go("clean-up of stores", s.Keeper.CleanStores)
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
-		return edits.Run(ctx, edits.Config{Server: s.NATS, System: sys, Log: s.cfg.Log, Peers: peersUp,
-			Checkpoint: s.Keeper.Checkpoint, Pause: s.groups.Pause, Missed: s.Probation.MissesEdit})
+		return edits.Run(ctx, edits.Config{Server: s.NATS, SysConn: sys, Log: s.cfg.Log, Peers: peersUp,
+			Checkpoint: s.Keeper.Checkpoint, Pause: s.groups.Pause, Missed: s.Probation.OnMisorderedUpdate})
 	})
 	return nil
 }

@@ -32,7 +32,7 @@ func (s *Server) StopAndWait() {
 // shutDown is StopAndWait for a node whose Raft groups continue without it: it first announces the shutdown to
 // Leadership.
 func (s *Server) shutDown() {
-	s.Leadership.Stopping(leadership.Shutdown)
+	s.Leadership.RecordShutdown(leadership.Shutdown)
 	s.StopAndWait()
 }
 
@@ -50,7 +50,7 @@ func (s *Server) Resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	await.AtMost(timeout, func() {
-		groups := s.Leadership.Resign(leadership.StepOut)
+		groups := s.Leadership.ResignAll(leadership.LowDiskSpace)
 		await.Until(ctx, pollInterval, func() bool { return !slices.ContainsFunc(groups, server.RaftNode.Leaderless) })
 	})
 }
@@ -69,7 +69,7 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 		countOpen := s.openPartsCounter()
 		done, _ := await.AtMost(duration, func() {
 			if duration > 0 {
-				s.Leadership.Stopping(leadership.LameDuck)
+				s.Leadership.RecordShutdown(leadership.LameDuck)
 				s.NATS.LameDuckShutdown()
 			}
 			s.shutDown()

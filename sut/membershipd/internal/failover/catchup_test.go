@@ -12,14 +12,14 @@ func TestStalledCatchupIsRepeatedOnce(t *testing.T) {
 		CatchupStalledFor: 500 * time.Millisecond}
 	for name, c := range map[string]struct {
 		repeated catchupRetries
-		hears    view
+		hears    peerView
 		want     bool
 	}{
-		"a member is lost":          {catchupRetries{}, view{"b": {}}, true},
-		"all are up":                {catchupRetries{}, view{"b": {}, "c": {}}, false},
-		"a distant leader":          {catchupRetries{}, view{"b": {rtt: 150 * time.Millisecond}}, false},
-		"repeated at this index":    {catchupRetries{"S": 7}, view{"b": {}}, false},
-		"repeated at another index": {catchupRetries{"S": 8}, view{"b": {}}, true},
+		"a member is lost":          {catchupRetries{}, peerView{"b": {}}, true},
+		"all are up":                {catchupRetries{}, peerView{"b": {}, "c": {}}, false},
+		"a distant leader":          {catchupRetries{}, peerView{"b": {rtt: 150 * time.Millisecond}}, false},
+		"repeated at this index":    {catchupRetries{"S": 7}, peerView{"b": {}}, false},
+		"repeated at another index": {catchupRetries{"S": 8}, peerView{"b": {}}, true},
 	} {
 		if got := c.repeated.due("S", "a", s, c.hears); got != c.want {
 			t.Errorf("%s: due is %t", name, got)

@@ -87,7 +87,7 @@ func (c *cluster) start(o *server.Options) {
 	})
 	node := len(c.servers)
 	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
-	c.activate(node, failover.MinAfter)
+	c.activate(node, failover.MinLostTimeout)
 	sys := c.connect(node, "SYS")
 	var running sync.WaitGroup
 	c.t.Cleanup(running.Wait)
@@ -106,9 +106,9 @@ func (c *cluster) activate(node int, after time.Duration) {
 	ctx, stop := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
-		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: tick.NewSignal(), After: after,
-			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
-			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }})
+		err := failover.Run(ctx, failover.Config{Server: srv, SysConn: sys, RouteChanged: tick.NewSignal(), After: after,
+			Log:           slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
+			SendHeartbeat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }})
 		if err != nil {
 			c.t.Error(err)
 		}

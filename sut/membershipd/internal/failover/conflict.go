@@ -17,12 +17,16 @@ import (
 // of them per catch-up, and begins a catch-up every two seconds. Until all are gone, the member does not count
 // towards a quorum. Instead, the follower asks its leader for the latest position at which their logs can still
 // match, and truncates its log to there.
+//
+// That position is called the bound. For example, a deposed leader's log ends at index 500, and the new leader's bound
+// is 420. The follower drops entries 421 to 500 at once.
 
-// subjectBound, followed by a leader's node ID, is the subject on which that leader answers with
-// [seam.Raft.Bound].
-const subjectBound = "unibus.internal.bound."
+// subjectLogMatch, followed by a leader's node ID, is the subject on which that leader answers with
+// [seam.Raft.MatchLimit].
+const subjectLogMatch = "unibus.internal.bound."
 
 // mayConflict reports whether a follower has several uncommitted entries, and no entry from the current term.
+// A single conflicting entry is left to nats-server, which drops it in one catch-up.
 func mayConflict(s seam.RaftStatus) bool {
 	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
 }
@@ -47,14 +51,16 @@ func (e *elector) truncateConflicts(ctx context.Context) {
 // truncateConflict asks a follower's leader where their logs can still match, and drops the follower's later
 // entries.
 func (e *elector) truncateConflict(ctx context.Context, node server.RaftNode, s seam.RaftStatus) {
-	leader, heard := e.detector.latest()[s.Leader]
+	// The failure detector knows which nodes are reachable, and how long a reply from each may take.
+	leader, heard := e.detector.cachedView()[s.Leader]
 	if !heard {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
 	defer cancel()
-	bound, err := sysreq.JSON[*seam.Position](ctx, e.System, subjectBound+s.Leader,
+	bound, err := sysreq.JSON[*seam.Position](ctx, e.SysConn, subjectLogMatch+s.Leader,
 		seam.MatchLimitRequest{Group: node.Group(), Term: s.Term, Last: s.Last()})
+	// Without a bound, nats-server's own catch-up still removes the entries, only more slowly.
 	if err != nil || bound == nil {
 		return
 	}

@@ -16,7 +16,7 @@ func TestDeposedLeaderDropsItsTail(t *testing.T) {
 	c.stop[deposed]() // or it would step down
 	c.set(closed, deposed, c.except(deposed)...)
 	c.propose(deposed, entries, "dropped")
-	c.activate(deposed, failover.MinAfter)
+	c.activate(deposed, failover.MinLostTimeout)
 	last := c.propose(c.leaderOf("S0", c.except(deposed)...), entries, "kept")
 	c.set(open, deposed, c.except(deposed)...)
 	c.until("the deposed leader has applied the other log", func() bool {

@@ -15,7 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// This file implements the failure detector.
+// This file implements the failure detector, which tells package failover that a peer is gone, so that the peer's Raft
+// groups need not wait for nats-server's election timeout.
 //
 // The detector reads the message counters of the server's routes. Any message counts as a sign of life, so a
 // backlog in front of a heartbeat is not mistaken for silence. A peer passes through three states:
@@ -24,6 +25,8 @@ import (
 //
 // A peer is also lost as soon as its last route closes. The timeout adapts to the link's round-trip time and
 // recent pauses.
+//
+// Node IDs are Raft peer IDs, which survive a restart.
 
 const (
 	tickInterval = 250 * time.Millisecond // the daemon wakes at this interval anyway
@@ -45,26 +48,26 @@ type peer struct {
 	silent     bool          // no message for timeout; the peer may only be paused, so it keeps its leaderships
 }
 
-// A view is a snapshot of the detector's peers, by node ID. Any other node that is not in the view is lost.
-type view map[string]peer
+// A peerView is a snapshot of the detector's peers, by node ID. Any other node that is not in the view is lost.
+type peerView map[string]peer
 
-// answering returns a copy of the view without the silent peers.
-func (v view) answering() view {
+// withoutSilent returns a copy of the view without the silent peers.
+func (v peerView) withoutSilent() peerView {
 	v = maps.Clone(v)
 	maps.DeleteFunc(v, func(_ string, p peer) bool { return p.silent })
 	return v
 }
 
-// follows reports whether a member has a live leader: the leader's node is not lost, and the member has heard
-// from the leader since that node was last lost. A node that has come back may have restarted, and then leads
-// nothing.
-func (v view) follows(s seam.RaftStatus) bool {
+// hasLiveLeader reports whether the Raft node with status s has a live leader: the leader's node is not lost, and the
+// Raft node has heard from the leader (s.LeaderHeardAt) since that node was last lost. A node that has come back may
+// have restarted, and then leads nothing.
+func (v peerView) hasLiveLeader(s seam.RaftStatus) bool {
 	leader, ok := v[s.Leader]
 	return ok && s.LeaderHeardAt.After(leader.lastLostAt)
 }
 
-// lost returns the members, other than self, that are not in the view.
-func (v view) lost(self string, members []string) (ids []string) {
+// lostMembers returns the members, other than self, that are not in the view.
+func (v peerView) lostMembers(self string, members []string) (ids []string) {
 	for _, id := range members {
 		if _, ok := v[id]; !ok && id != self {
 			ids = append(ids, id)
@@ -75,11 +78,11 @@ func (v view) lost(self string, members []string) (ids []string) {
 
 // A detector is a node's failure detector, shared by all Raft groups. It is safe for concurrent use.
 type detector struct {
-	lostAfter time.Duration // Config.After
-	routes    func() []*server.RouteInfo
-	now       func() time.Time
-	onChange  func() // called when a peer is lost or comes back
-	log       *slog.Logger
+	lostTimeout time.Duration // Config.After
+	routes      func() []*server.RouteInfo
+	now         func() time.Time
+	onChange    func() // called when a peer is lost or comes back
+	log         *slog.Logger
 
 	mu                     sync.Mutex
 	links                  map[string]*link // by node name
@@ -88,15 +91,15 @@ type detector struct {
 
 func newDetector(srv *server.Server, after time.Duration, log *slog.Logger, changed func()) *detector {
 	return &detector{routes: func() []*server.RouteInfo { return streams.Routes(srv) }, now: time.Now,
-		lostAfter: after, onChange: changed, log: log, links: map[string]*link{}}
+		lostTimeout: after, onChange: changed, log: log, links: map[string]*link{}}
 }
 
 // A link is the detector's state for all routes to one node.
 type link struct {
 	peer
 	traffic
-	id      string
-	heard   bool // a message has arrived since the last tick
+	id      string // the node's Raft peer ID
+	heard   bool   // a message has arrived since the last tick
 	lost    bool
 	silence time.Duration // time without a message, as counted by ticks
 	samples []sample
@@ -119,6 +122,7 @@ type sample struct {
 // linger, so only the routes to its newest process count.
 func trafficByNode(routes []*server.RouteInfo) map[string]traffic {
 	byNode := map[string]traffic{}
+	// Route IDs increase, so the routes of the newest process come last and replace the others.
 	slices.SortFunc(routes, func(a, b *server.RouteInfo) int { return cmp.Compare(a.Rid, b.Rid) })
 	for _, r := range routes {
 		t := byNode[r.RemoteName]
@@ -145,15 +149,15 @@ func (t traffic) hasNewMessages(before traffic) bool {
 
 // refresh reads the routes and returns the resulting view. It does not count silence; only [detector.tick]
 // does.
-func (d *detector) refresh() view {
+func (d *detector) refresh() peerView {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readRoutes()
 	return d.view()
 }
 
-// latest returns the view without reading the routes.
-func (d *detector) latest() view {
+// cachedView returns the view without reading the routes.
+func (d *detector) cachedView() peerView {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.view()
@@ -171,8 +175,8 @@ func (d *detector) recentlyHeard() (ids []string) {
 	return ids
 }
 
-func (d *detector) view() view {
-	v := view{}
+func (d *detector) view() peerView {
+	v := peerView{}
 	for _, l := range d.links {
 		if !l.lost {
 			v[l.id] = l.peer
@@ -194,6 +198,7 @@ func (d *detector) readRoutes() {
 	for name, t := range byNode {
 		l := d.links[name]
 		if l == nil {
+			// A new link starts as lost and heard, so that the code below reports the node as reachable.
 			l = &link{id: store.PeerID(name), heard: true, lost: true}
 			l.peer = peer{serverID: t.remoteServerID, rtt: t.maxRTT, timeout: minTimeout}
 			d.links[name] = l
@@ -203,7 +208,7 @@ func (d *detector) readRoutes() {
 		l.silent = l.silent && !l.heard
 		if l.heard && l.lost {
 			l.lost = false
-			l.lastLostAt = d.lastReadAt
+			l.lastLostAt = d.lastReadAt // the previous read, since the peer may have returned at any time after it
 			l.silence = 0
 			d.log.Info("failover: a node is reachable", "peer", name)
 			d.onChange()
@@ -226,7 +231,7 @@ func (d *detector) tick() (anyQuiet bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.readRoutes()
-	elapsed := d.lastReadAt.Sub(cmp.Or(d.lastTickAt, d.lastReadAt))
+	elapsed := d.lastReadAt.Sub(cmp.Or(d.lastTickAt, d.lastReadAt)) // 0 at the first tick
 	late := max(elapsed-tickInterval, 0)
 	d.lastTickAt = d.lastReadAt
 	for name, l := range d.links {
@@ -243,7 +248,7 @@ func (d *detector) tick() (anyQuiet bool) {
 			l.silence += elapsed
 		}
 		l.silent = l.silence >= l.timeout
-		if l.silent && l.silence >= d.lostAfter {
+		if l.silent && l.silence >= d.lostTimeout {
 			d.markLost(name, "silent for "+l.silence.Round(10*time.Millisecond).String())
 		}
 	}
@@ -257,7 +262,8 @@ func (l *link) adaptTimeout(late time.Duration) {
 	if l.silence > suspectAfter {
 		s.pause = l.silence
 	}
-	l.samples = append(l.samples[max(len(l.samples)+1-samplesKept, 0):], s)
+	excess := max(len(l.samples)+1-samplesKept, 0)
+	l.samples = append(l.samples[excess:], s)
 	rtts := make([]time.Duration, 0, samplesKept)
 	pause := time.Duration(0)
 	for _, s := range l.samples {
@@ -265,6 +271,7 @@ func (l *link) adaptTimeout(late time.Duration) {
 		pause = max(pause, s.pause)
 	}
 	slices.Sort(rtts)
-	l.rtt = rtts[(len(rtts)-1)*3/4]
+	upperQuartile := (len(rtts) - 1) * 3 / 4
+	l.rtt = rtts[upperQuartile]
 	l.timeout = min(minTimeout+roundTrips*l.rtt+pause, maxTimeout)
 }

@@ -83,9 +83,11 @@ func TestTimeoutAdapts(t *testing.T) {
 }
 
 func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
-	for after, wantMS := range map[time.Duration]int64{MinAfter: 750, DefaultAfter: 3000, MaxAfter: 5000} {
+	for after, wantMS := range map[time.Duration]int64{
+		MinLostTimeout: 750, DefaultLostTimeout: 3000, MaxLostTimeout: 5000,
+	} {
 		s := newScript("1ms")
-		s.lostAfter = after
+		s.lostTimeout = after
 		if got := s.silenceUntilLost(); got.Milliseconds() != wantMS {
 			t.Errorf("with %v: lost after %v, want %d ms", after, got, wantMS)
 		}
@@ -94,16 +96,16 @@ func TestSilentPeerIsLostAfterTheSetting(t *testing.T) {
 
 func TestPausedLeaderIsFollowedButNotAsked(t *testing.T) {
 	s := newScript("1ms")
-	s.lostAfter = DefaultAfter
+	s.lostTimeout = DefaultLostTimeout
 	member := seam.RaftStatus{Leader: n2, LeaderHeardAt: s.clock}
 	for range time.Second / tickInterval {
 		s.pass(tickInterval)
 	}
-	if v := s.refresh(); !v.follows(member) || len(v.answering()) != 0 {
+	if v := s.refresh(); !v.hasLiveLeader(member) || len(v.withoutSilent()) != 0 {
 		t.Errorf("in a pause the view is %+v", v)
 	}
 	s.open[0].InMsgs++
-	if v := s.refresh(); !v.follows(member) || len(v.answering()) != 1 {
+	if v := s.refresh(); !v.hasLiveLeader(member) || len(v.withoutSilent()) != 1 {
 		t.Errorf("after a pause the view is %+v", v)
 	}
 	s.open = nil
@@ -146,16 +148,16 @@ func TestClosingRouteIsNoSignOfLife(t *testing.T) {
 func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 	s := newScript("1ms")
 	member := seam.RaftStatus{Leader: n2, LeaderHeardAt: s.clock}
-	if !s.refresh().follows(member) {
+	if !s.refresh().hasLiveLeader(member) {
 		t.Fatal("a live leader is not followed")
 	}
 	s.open = append(s.open, &server.RouteInfo{Rid: 3, RemoteName: "n2", RemoteID: "second"})
 	s.pass(tickInterval)
-	if !s.hears() || s.refresh().follows(member) {
+	if !s.hears() || s.refresh().hasLiveLeader(member) {
 		t.Error("want the new process heard, and its former leadership forgotten")
 	}
 	member.LeaderHeardAt = s.clock
-	if !s.refresh().follows(member) {
+	if !s.refresh().hasLiveLeader(member) {
 		t.Error("the new process leads, and is not followed")
 	}
 }

@@ -13,25 +13,29 @@ import (
 // A member that could win does not always campaign at once. It waits one turn for each member ahead of it in
 // the order (see prevote.go), so that votes do not split, and backs off exponentially after repeated attempts.
 // A member that finds no quorum for an election postpones its election timer for a limited time.
+//
+// A member is a node's part in one Raft group. A pre-vote asks the members whether this member would win an election;
+// their answers are ballots. A turn is the time allowed for one election.
 
 const (
-	// minTurn is the shortest turn. It allows for two synced writes on a busy disk.
-	minTurn = 300 * time.Millisecond
-	// promptTurns is how many extra turns a prompted passive member gets. nats-server campaigns within 0.8 s of
-	// refusing a vote.
+	// minTurnDuration is the shortest turn. It allows for two synced writes on a busy disk.
+	minTurnDuration = 300 * time.Millisecond
+	// promptTurns is how many extra turns a prompted passive member gets. A passive member takes no part in pre-votes.
+	// If only it can win, this member campaigns to prompt it: nats-server campaigns within 0.8 s of refusing a vote.
 	promptTurns = 4
 	// quickAttempts is the number of campaigns without backoff. Each later campaign waits twice as long.
 	quickAttempts = 3
-	// maxPostponed is how long a member in a minority postpones its election timer. It thereby keeps its term,
+	// postponeTimeout is how long a member in a minority postpones its election timer. It thereby keeps its term,
 	// and does not depose the leader when it returns.
-	maxPostponed = time.Minute
-	// maxHandover replaces maxPostponed when a quorum answers but still hears the leader, as with a broken
+	postponeTimeout = time.Minute
+	// handoverTimeout replaces postponeTimeout when a quorum answers but still hears the leader, as with a broken
 	// link. It is the time that the leader gets for a handover. A passive or older node makes no handover;
 	// nats-server's own elections then find a leader that both ends can reach.
-	maxHandover = 2 * time.Second
-	// maxYielded is how long members that could elect a leader wait for an outsider. The outsider may never
-	// win, because it can need the votes of all members that it knows.
-	maxYielded = 30 * time.Second
+	handoverTimeout = 2 * time.Second
+	// outsiderTimeout is how long members that could elect a leader wait for an outsider, a node that runs the group but
+	// is missing from their member list. The outsider may never win, because it can need the votes of all members that it
+	// knows.
+	outsiderTimeout = 30 * time.Second
 )
 
 // An election is this node's state for one group, from the moment at which the group's leader goes missing.
@@ -42,13 +46,17 @@ type election struct {
 	quorumSeenAt  time.Time // when a quorum last answered
 	couldWinSince time.Time // since when only an outsider has kept this member from campaigning, or zero
 
-	terms         [2]uint64 // this member's term and the highest term; a change restarts the wait
-	waitingSince  time.Time // when this member began to wait for its turn, or zero
-	pending       bool      // this member has campaigned, but the terms do not show it yet
-	attempts      int
-	lastAttemptAt time.Time
+	terms           termPair  // as of the latest pre-vote; a change restarts the wait
+	waitingSince    time.Time // when this member began to wait for its turn, or zero
+	campaignPending bool      // this member has campaigned, but the terms do not show it yet
+	attempts        int       // the number of this member's campaigns
+	lastAttemptAt   time.Time
 }
 
+// A termPair holds this member's Raft term and the highest term in any ballot.
+type termPair struct{ own, highest uint64 }
+
+// An action is what a member does after a pre-vote.
 type action int
 
 const (
@@ -59,38 +67,44 @@ const (
 )
 
 // next returns what this member should do after a pre-vote. turn is the time that one election may take.
-func (e *election) next(now time.Time, self string, p prevote, turn time.Duration) action {
-	postponeLimit := maxPostponed
-	if len(p.ballots) >= p.quorum {
+func (e *election) next(now time.Time, self string, poll prevote, turn time.Duration) action {
+	postponeLimit := postponeTimeout
+	if len(poll.ballots) >= poll.quorum {
 		e.quorumSeenAt = now
-		postponeLimit = maxHandover
+		postponeLimit = handoverTimeout
 	}
-	outcome, turns := p.decide(self)
-	if e.yields(now, p, outcome) {
+	outcome, turns := poll.decide(self)
+	if e.yields(now, poll, outcome) {
 		e.waitingSince = time.Time{}
 		return yield
 	}
-	if outcome == refused || outcome == abstain {
+	// abstain: a quorum lacks a leader, but this member should not campaign.
+	if outcome == noElectionQuorum || outcome == abstain {
 		e.waitingSince = time.Time{}
 		// Do not postpone during the first tick, so that a deliberately short timer, as after a leadership
 		// transfer, can still expire.
-		if age := now.Sub(e.startedAt); outcome == refused && age >= tickInterval && age < postponeLimit {
+		if age := now.Sub(e.startedAt); outcome == noElectionQuorum && age >= tickInterval && age < postponeLimit {
 			return postpone
 		}
 		return wait
 	}
-	if terms := [2]uint64{p.ballots[self].Term, p.highestTerm()}; terms != e.terms {
+	// This member would win (stand), or only a passive member would (prompt). A new term means that some member has
+	// campaigned, so the wait starts over to let that election finish.
+	terms := termPair{own: poll.ballots[self].Term, highest: poll.highestTerm()}
+	if terms != e.terms {
 		e.terms = terms
 		e.waitingSince = now
-		e.pending = false
+		e.campaignPending = false
 	}
 	if e.waitingSince.IsZero() {
 		e.waitingSince = now
 	}
-	if outcome == prompt && e.attempts > 0 {
+	if outcome == promptPassive && e.attempts > 0 {
 		turns += promptTurns
 	}
-	if e.pending || e.attempts >= quickAttempts {
+	// Allow a turn for a campaign that has not shown yet. After quickAttempts, the extra turn also gives the backoff
+	// something to double for a member that is first in the order.
+	if e.campaignPending || e.attempts >= quickAttempts {
 		turns++
 	}
 	doublings := max(e.attempts-quickAttempts+1, 0)
@@ -103,19 +117,20 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 
 // yields reports whether this member should leave the election to an outsider. Otherwise, members that have
 // lost their logs could elect one of themselves, although the outsider has the only complete log.
-func (e *election) yields(now time.Time, p prevote, o outcome) bool {
+func (e *election) yields(now time.Time, poll prevote, result outcome) bool {
+	// The limit outsiderTimeout runs only while all members answer, from the moment at which this member would win.
 	switch {
-	case len(p.ballots) < p.size:
+	case len(poll.ballots) < poll.size:
 		e.couldWinSince = time.Time{}
-	case p.yieldToOutsider && o == stand && e.couldWinSince.IsZero():
+	case poll.yieldToOutsider && result == wouldWin && e.couldWinSince.IsZero():
 		e.couldWinSince = now
 	}
-	return p.yieldToOutsider && (e.couldWinSince.IsZero() || now.Sub(e.couldWinSince) < maxYielded)
+	return poll.yieldToOutsider && (e.couldWinSince.IsZero() || now.Sub(e.couldWinSince) < outsiderTimeout)
 }
 
 func (e *election) recordCampaign(now time.Time) {
 	e.waitingSince = now
 	e.lastAttemptAt = now
-	e.pending = true
+	e.campaignPending = true
 	e.attempts++
 }

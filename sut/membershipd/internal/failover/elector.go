@@ -18,6 +18,10 @@ import (
 // This file has the loop that drives failover. Each round surveys the node's Raft groups, polls the peers once
 // for all groups without a leader, and then campaigns, postpones or waits in each of those groups. A round also
 // makes this node step down in the groups in which it has lost its quorum.
+//
+// A member is this node's part in one Raft group. The view lists the other nodes that the failure detector has not
+// given up on (detector.go); a node in it may be silent, and a node outside it is lost. A pre-vote asks the members of
+// a group for ballots, which say whether they hear a leader, and changes no Raft state (prevote.go).
 
 const (
 	minRoundInterval    = 2 * time.Millisecond
@@ -44,6 +48,7 @@ func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 	for v := e.detector.refresh(); ; {
 		e.round(ctx, v)
 		var soon <-chan time.Time
+		// Pause for a third of the time since the event, until the regular ticks are frequent enough.
 		if pause := minRoundInterval + time.Since(e.lastEventAt)/3; pause < tickInterval {
 			soon = time.After(pause)
 		}
@@ -51,10 +56,10 @@ func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 		case <-ctx.Done():
 			return
 		case <-ticks:
-			v = e.detector.latest()
+			v = e.detector.cachedView()
 		case <-soon:
 			v = e.detector.refresh()
-		case <-e.Wake:
+		case <-e.RouteChanged:
 			v = e.detector.refresh()
 			e.lastEventAt = time.Now()
 		}
@@ -62,16 +67,17 @@ func (e *elector) run(ctx context.Context, ticks tick.Signal) {
 }
 
 // round surveys all groups, and acts on a pre-vote in each group that has no leader.
-func (e *elector) round(ctx context.Context, v view) {
+func (e *elector) round(ctx context.Context, v peerView) {
 	began := time.Now()
 	previousCount := len(e.elections)
 	leaderless := e.survey(v)
 	if len(leaderless) == 0 {
 		return
 	}
-	answers := e.poll(ctx, v.answering(), leaderless)
+	answers := e.poll(ctx, v.withoutSilent(), leaderless)
 	now := time.Now()
-	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
+	// A turn is the time allowed for one election. The poll has measured both the network and the load.
+	turn := minTurnDuration + roundTrips*now.Sub(began)
 	freeSlots := maxCampaigns - e.campaignsSince(now.Add(-turn))
 	started := 0
 	queueIsDraining := previousCount > maxCampaigns && len(e.elections) < previousCount
@@ -83,7 +89,7 @@ func (e *elector) round(ctx context.Context, v view) {
 		}
 		p, complete := e.tally(el, v, answers)
 		switch el.next(now, e.self, p, turn) {
-		case campaign:
+		case campaign: // unless too many campaigns are running
 			if started >= freeSlots {
 				continue
 			}
@@ -92,10 +98,12 @@ func (e *elector) round(ctx context.Context, v view) {
 				started++
 			}
 		case postpone:
+			// Postpone only if every polled member has answered, and only in a follower that has a log. In all other cases
+			// nats-server's own timer applies.
 			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
 				e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 			}
-		case yield:
+		case yield: // restart the election timer in any case, to let an outsider win; see tally
 			e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 		case wait:
 		}
@@ -117,9 +125,9 @@ func (e *elector) campaignsSince(after time.Time) (n int) {
 
 // survey updates e.elections and returns the groups whose leader is missing, most urgent first. It also looks
 // after the groups that have a leader.
-func (e *elector) survey(v view) (leaderless []*election) {
+func (e *elector) survey(v peerView) (leaderless []*election) {
 	elections := map[server.RaftNode]*election{}
-	answering := v.answering()
+	answering := v.withoutSilent()
 	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
@@ -135,17 +143,18 @@ func (e *elector) survey(v view) (leaderless []*election) {
 		case s.State == server.Leader:
 			e.checkQuorum(node, s, v)
 		case s.State == server.Closed:
-		case v.follows(s) && v[s.Leader].silent:
+		case v.hasLiveLeader(s) && v[s.Leader].silent:
 			// The election timer runs from the group's last heartbeat, and could expire before the leader is
 			// lost.
 			e.raft.ResetElectionTimer(node, s)
-		case v.follows(s) && !s.Eligible && !s.CatchingUp && s.LeaderSilent():
+		case v.hasLiveLeader(s) && !s.Eligible && !s.CatchingUp && s.LeaderSilent():
 			// The leader's node is up, but may have left the group. This member has no election timer, so it
-			// would follow that leader forever and refuse every pre-vote. Postpone makes it forget the leader.
-			e.raft.PostponeElection(node, s, 0)
-		case v.follows(s):
+			// would follow that leader forever and refuse every pre-vote. PostponeElection makes it forget the leader.
+			const timeWithoutQuorum = 0
+			e.raft.PostponeElection(node, s, timeWithoutQuorum)
+		case v.hasLiveLeader(s):
 			e.speedUpCatchup(node, s, answering)
-		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupGracePeriod:
+		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupGracePeriod: // nats-server elects its first leader
 		default:
 			if el == nil {
 				e.lastEventAt = time.Now()
@@ -169,29 +178,29 @@ var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1
 
 // checkQuorum makes a leader step down if the members that it has lost could elect another leader. It would
 // otherwise keep answering reads alongside its successor for 10 to 20 s.
-func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) {
+func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v peerView) {
 	// The meta leader places new consumers on nodes that are not behind, so mark silent and lost nodes as
 	// behind.
 	if node.Group() == streams.MetaGroup {
-		for _, id := range v.answering().lost(e.self, s.Members) {
+		for _, id := range v.withoutSilent().lostMembers(e.self, s.Members) {
 			e.raft.ForgetProgress(node, s, id)
 		}
 	}
-	if outvoted(s, len(v.lost(e.self, s.Members))) {
+	if lostHaveQuorum(s, len(v.lostMembers(e.self, s.Members))) {
 		e.Leadership.StepDownNow(e.raft, node, s, leadership.QuorumLost)
 	}
 }
 
-// outvoted reports whether the lost members form a quorum and the remaining members do not. That is never the
+// lostHaveQuorum reports whether the lost members form a quorum and the remaining members do not. That is never the
 // case in a group of two, or while a rescue has lowered the quorum enough for the remaining members to reach
 // it.
-func outvoted(s seam.RaftStatus, lost int) bool {
+func lostHaveQuorum(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }
 
 // tally builds one group's pre-vote from the answers to a poll. complete reports whether every polled member
 // answered.
-func (e *elector) tally(el *election, v view, answers map[string]ballots) (p prevote, complete bool) {
+func (e *elector) tally(el *election, v peerView, answers map[string]ballots) (p prevote, complete bool) {
 	p = prevote{group: el.node.Group(), size: el.status.Size, quorum: el.status.Quorum,
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
 	complete = true
@@ -200,7 +209,7 @@ func (e *elector) tally(el *election, v view, answers map[string]ballots) (p pre
 			continue
 		}
 		b, runs := answer[p.group]
-		if !runs {
+		if !runs { // the node has not replied, or has not started the group yet
 			b = ballot{Busy: true}
 		}
 		p.ballots[id] = b

@@ -23,6 +23,9 @@ import (
 //
 // A group moves only to a node that reaches every node that its leader reaches, and at least one more. So the
 // group cannot move back while the links stay as they are.
+//
+// A view lists the peers that this node reaches, according to its failure detector; any other node is lost
+// (detector.go).
 
 const (
 	subjectReach = "unibus.internal.reach." // followed by a node ID
@@ -69,29 +72,29 @@ func (h *handover) run(ctx context.Context) {
 
 // betterNodes returns the peers that have been better connected than this node for brokenTicks. It sends no
 // requests while this node has lost no peer.
-func (h *handover) betterNodes(ctx context.Context) view {
+func (h *handover) betterNodes(ctx context.Context) peerView {
 	meta := seam.MetaNode(h.Server)
-	v := h.detector.latest()
+	reachable := h.detector.cachedView()
 	before := h.betterForTicks
 	h.betterForTicks = map[string]int{}
 	if meta == nil {
 		return nil
 	}
-	members := h.raft.AwaitStatus(meta).Members
-	lost := v.lost(h.self, members)
+	members := h.raft.AwaitStatus(meta).Members // the meta group's members are the nodes of the cluster
+	lost := reachable.lostMembers(h.self, members)
 	if len(lost) == 0 {
 		return nil
 	}
-	for _, id := range slices.Sorted(maps.Keys(v)) {
-		reached := append(h.ask(ctx, id, v[id], nil).Hears, id)
+	for _, id := range slices.Sorted(maps.Keys(reachable)) {
+		reached := append(h.ask(ctx, id, reachable[id], nil).Hears, id) // ask about no groups; a node reaches itself
 		if reachesMore(reached, members, lost) {
 			h.betterForTicks[id] = before[id] + 1
 		}
 		if h.betterForTicks[id] < brokenTicks {
-			delete(v, id)
+			delete(reachable, id)
 		}
 	}
-	return v
+	return reachable
 }
 
 // reachesMore reports whether another node reaches every member that this node reaches, and at least one more.
@@ -109,7 +112,7 @@ func reachesMore(reached, members, lost []string) (more bool) {
 
 // successors returns, for each group that this node leads and has not handed over recently, the nodes that are
 // ready to lead it.
-func (h *handover) successors(ctx context.Context, nodes view) map[string][]string {
+func (h *handover) successors(ctx context.Context, nodes peerView) map[string][]string {
 	var led []string
 	for _, node := range h.raft.Groups() {
 		if _, recently := h.handedOverAt[node.Group()]; node.Leader() && !recently {
@@ -131,11 +134,11 @@ func (h *handover) successors(ctx context.Context, nodes view) map[string][]stri
 func (h *handover) transfer(successors map[string][]string) {
 	var transfers sync.WaitGroup
 	defer transfers.Wait()
-	slots := make(chan struct{}, maxCampaigns)
+	slots := make(chan struct{}, maxCampaigns) // each transfer starts an election, with syncs on every member
 	count := 0
 	for _, group := range slices.Sorted(maps.Keys(successors)) {
 		node := seam.RaftNode(h.Server, group)
-		if node == nil || h.raft.AwaitStatus(node).CampaignBlocked { // for example, during a restore
+		if node == nil || h.raft.AwaitStatus(node).CampaignBlocked { // an observer, joining or paused, as in a restore
 			continue
 		}
 		successor := successors[group][count%len(successors[group])]
@@ -154,7 +157,7 @@ func (h *handover) transfer(successors map[string][]string) {
 func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) reachResponse {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
-	resp, _ := sysreq.JSON[reachResponse](ctx, h.System, subjectReach+id, reachRequest{groups})
+	resp, _ := sysreq.JSON[reachResponse](ctx, h.SysConn, subjectReach+id, reachRequest{Groups: groups})
 	return resp
 }
 
@@ -173,6 +176,8 @@ func (h *handover) answer(req reachRequest) reachResponse {
 	return resp
 }
 
+// couldLead reports whether this node could take over a group now: it follows the current leader with an entry of the
+// current term, is not in a catch-up, and may campaign.
 func (h *handover) couldLead(s seam.RaftStatus) bool {
 	keepsUp := s.State == server.Follower && s.LastTerm == s.Term && !s.CatchingUp
 	return keepsUp && !s.CampaignBlocked && isMember(h.self, s)

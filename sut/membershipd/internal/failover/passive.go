@@ -14,6 +14,9 @@ import (
 
 // This file lets a pre-vote include passive nodes, which do not answer pre-votes because they run an older
 // release or have fast failover turned off. Their ballots are derived from nats-server's monitoring API.
+//
+// A pre-vote asks a Raft group's members whether an election could succeed. A ballot is one member's answer: its
+// term, the end of its log, and the leader that it still hears, if any (prevote.go).
 
 // passiveTimeout is how long a passive member may not have heard its leader and still count as following it. It
 // exceeds two heartbeat intervals, because a healthy leader skips one heartbeat after a write.

@@ -16,7 +16,7 @@ import (
 func (c *cluster) useDefault(nodes ...int) {
 	for _, node := range nodes {
 		c.stop[node]()
-		c.activate(node, failover.DefaultAfter)
+		c.activate(node, failover.DefaultLostTimeout)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestMixedSettingsElect(t *testing.T) {
 		c.useDefault(0, 1, 2)
 		leader := c.populate()
 		c.stop[leader]()
-		c.activate(leader, failover.MinAfter)
+		c.activate(leader, failover.MinLostTimeout)
 		c.set(stalled, leader, c.except(leader)...)
 		c.until("it steps down", func() bool { return len(c.led(leader)) == 0 })
 		c.set(open, leader, c.except(leader)...)

@@ -15,6 +15,11 @@ import (
 )
 
 // This file exchanges the ballots of pre-votes. One request to a peer covers many groups.
+//
+// A pre-vote asks the members of a Raft group without a leader whether an election could succeed, without changing
+// any Raft state. A ballot is one member's answer (prevote.go). The view lists the other nodes that the failure
+// detector has not lost (detector.go). A node that does not listen for pre-votes is passive, and is asked through
+// nats-server's monitoring API instead (passive.go).
 
 const (
 	// subjectPrevote is followed by a node ID. It is in the system account, like Raft's own subjects, so a
@@ -38,13 +43,13 @@ type ballots map[string]ballot
 // answer handles another node's prevoteRequest. It changes no Raft state.
 func (e *elector) answer(req prevoteRequest) prevoteResponse {
 	v := e.detector.refresh()
-	resp := prevoteResponse{ballots{}}
+	resp := prevoteResponse{Ballots: ballots{}}
 	for _, name := range req.Groups {
 		node := seam.RaftNode(e.Server, name)
 		if node == nil || node.State() == server.Closed {
 			continue
 		}
-		resp.Ballots[name] = ballot{Busy: true}
+		resp.Ballots[name] = ballot{Busy: true} // stays if the server holds the Raft node's lock
 		if s, ok := e.raft.Status(node); ok {
 			resp.Ballots[name] = newBallot(e.self, s, v)
 		}
@@ -55,7 +60,7 @@ func (e *elector) answer(req prevoteRequest) prevoteResponse {
 // poll asks each peer in the view for its ballots in the leaderless groups that it may share with this node. It
 // returns the answers by node ID. A peer that did not reply has a nil entry. A peer that fell silent, was lost
 // or restarted during the poll has no entry.
-func (e *elector) poll(ctx context.Context, v view, leaderless []*election) map[string]ballots {
+func (e *elector) poll(ctx context.Context, v peerView, leaderless []*election) map[string]ballots {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type reply struct {
@@ -71,7 +76,7 @@ func (e *elector) poll(ctx context.Context, v view, leaderless []*election) map[
 				accounts[el.node.Group()] = el.status.Account
 			}
 		}
-		go func() { replies <- reply{id, e.ask(ctx, id, p, accounts)} }()
+		go func() { replies <- reply{id: id, ballots: e.ask(ctx, id, p, accounts)} }()
 	}
 	answers := map[string]ballots{}
 	for len(awaited) > 0 {
@@ -80,7 +85,7 @@ func (e *elector) poll(ctx context.Context, v view, leaderless []*election) map[
 			answers[r.id] = r.ballots
 			delete(awaited, r.id)
 		case <-time.After(recheckInterval): // several nodes may fail together; do not wait for their timeouts
-			current := e.detector.refresh().answering()
+			current := e.detector.refresh().withoutSilent()
 			maps.DeleteFunc(awaited, func(id string, p peer) bool { return current[id].serverID != p.serverID })
 		}
 	}
@@ -94,9 +99,9 @@ func (e *elector) ask(ctx context.Context, id string, p peer, accounts map[strin
 	defer cancel()
 	byGroup := ballots{}
 	for groups := range slices.Chunk(slices.Sorted(maps.Keys(accounts)), maxGroupsPerRequest) {
-		resp, err := sysreq.JSON[prevoteResponse](ctx, e.System, subjectPrevote+id, prevoteRequest{groups})
+		resp, err := sysreq.JSON[prevoteResponse](ctx, e.SysConn, subjectPrevote+id, prevoteRequest{Groups: groups})
 		if errors.Is(err, nats.ErrNoResponders) {
-			return askPassive(ctx, e.System, p.serverID, slices.Compact(slices.Sorted(maps.Values(accounts))))
+			return askPassive(ctx, e.SysConn, p.serverID, slices.Compact(slices.Sorted(maps.Values(accounts))))
 		}
 		if err != nil {
 			return nil

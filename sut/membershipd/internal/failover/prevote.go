@@ -22,27 +22,33 @@ import (
 // For example, a group of three loses its leader, and the survivors' logs end at indexes 9 and 8 of the same
 // term. The member at 9 would get both votes, and campaigns at once. The member at 8 would get only its own
 // vote, and abstains.
+//
+// A member is a node's part in one Raft group, and seam.RaftStatus is its state. A view lists the nodes that the
+// failure detector has not lost (detector.go). A turn is the time allowed for one election. A passive node answers
+// no pre-votes, so its ballot is derived from monitoring data (passive.go). An outsider is a node that runs the
+// group, but is missing from this member's list of members.
 
 // A ballot is a member's answer in a pre-vote. Nodes of different releases exchange it, so fields may only be
 // added.
 type ballot struct {
-	Busy      bool   `json:"busy,omitempty"`   // waiting for its disk, or not running yet; no other field is set
-	Leader    string `json:"leader,omitempty"` // the leader that it hears, or itself; "" consents to an election
-	Term      uint64 `json:"term,omitempty"`
-	Vote      string `json:"vote,omitempty"`
-	Candidate bool   `json:"candidate,omitempty"`
-	LastTerm  uint64 `json:"last_term,omitempty"`
-	LastIndex uint64 `json:"last_index,omitempty"`
-	Eligible  bool   `json:"eligible,omitempty"` // it will campaign when its turn comes
-	Holds     bool   `json:"holds,omitempty"`    // its log is not empty, and lists it as a member
+	Busy         bool   `json:"busy,omitempty"`   // waiting for its disk, or not running yet; no other field is set
+	Leader       string `json:"leader,omitempty"` // the leader that it hears, or itself; "" consents to an election
+	Term         uint64 `json:"term,omitempty"`
+	Vote         string `json:"vote,omitempty"`
+	Candidate    bool   `json:"candidate,omitempty"`
+	LastTerm     uint64 `json:"last_term,omitempty"`
+	LastIndex    uint64 `json:"last_index,omitempty"`
+	Eligible     bool   `json:"eligible,omitempty"` // it will campaign when its turn comes
+	HasMemberLog bool   `json:"holds,omitempty"`    // its log is not empty, and lists it as a member
 
 	passive bool // derived by askPassive
 }
 
-func newBallot(self string, s seam.RaftStatus, v view) ballot {
+func newBallot(self string, s seam.RaftStatus, v peerView) ballot {
 	b := ballot{Term: s.Term, Vote: s.Vote, Candidate: s.State == server.Candidate, LastTerm: s.LastTerm,
-		LastIndex: s.LastIndex, Eligible: s.Eligible && isMember(self, s), Holds: s.LastIndex > 0 && isMember(self, s)}
-	if s.State == server.Leader || v.follows(s) {
+		LastIndex: s.LastIndex, Eligible: s.Eligible && isMember(self, s),
+		HasMemberLog: s.LastIndex > 0 && isMember(self, s)}
+	if s.State == server.Leader || v.hasLiveLeader(s) {
 		b.Leader = s.Leader
 	}
 	return b
@@ -78,10 +84,10 @@ type prevote struct {
 type outcome int
 
 const (
-	refused outcome = iota // fewer than a quorum lack a leader, so an election could only do harm
-	abstain                // this member would not win, may not campaign, or the group has a leader
-	stand                  // this member would win
-	prompt                 // only a passive member would win; campaign, so that it refuses and campaigns itself
+	noElectionQuorum outcome = iota // fewer than a quorum lack a leader, so an election could only do harm
+	abstain                         // this member would not win, may not campaign, or the group has a leader
+	wouldWin                        // this member would win
+	promptPassive                   // only a passive member would win; campaign, so that it refuses and campaigns itself
 )
 
 // decide returns the outcome for a member, and the number of turns that the member should wait before it
@@ -90,20 +96,21 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 	voters := p.voters()
 	switch {
 	case len(voters) < p.quorum:
-		return refused, 0
+		return noElectionQuorum, 0
 	case p.hasLeader() || !p.ballots[self].Eligible:
 		return abstain, 0
 	case p.wins(self, voters):
-		return stand, p.turnsToWait(self, voters)
+		return wouldWin, p.turnsToWait(self, voters)
 	}
+	// This member would lose. It campaigns only to prompt a passive member, if no other member can win.
 	o = abstain
 	for _, id := range voters {
 		switch b := p.ballots[id]; {
 		case !p.wins(id, voters):
-		case b.Eligible:
+		case b.Eligible: // that member will campaign by itself
 			return abstain, 0
 		case b.passive:
-			o = prompt
+			o = promptPassive
 		}
 	}
 	return o, p.turnsToWait(self, voters)
@@ -116,7 +123,7 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 // member cannot campaign before its addition is committed.
 func (p prevote) outsiderPrecedes(id string, b ballot, self string) bool {
 	own := p.ballots[self]
-	newer := b.Holds && compareLogs(b, own) > 0
+	newer := b.HasMemberLog && compareLogs(b, own) > 0
 	if newer && b.Leader == id {
 		return true
 	}
@@ -146,6 +153,7 @@ func (p prevote) hasLeader() bool {
 func (p prevote) voters() (ids []string) {
 	for id, b := range p.ballots {
 		leader, answered := p.ballots[b.Leader]
+		// The leader's own ballot no longer names it as the leader, and is not from an earlier term.
 		resigned := answered && !leader.Busy && leader.Leader != b.Leader && leader.Term >= b.Term
 		if !b.Busy && (b.Leader == "" || resigned) {
 			ids = append(ids, id)
@@ -161,7 +169,7 @@ func (p prevote) wins(candidate string, voters []string) bool {
 	votes, empty := 0, 0
 	for _, id := range voters {
 		switch b := p.ballots[id]; {
-		case compareLogs(p.ballots[candidate], b) < 0:
+		case compareLogs(p.ballots[candidate], b) < 0: // it refuses its vote
 		case b.LastIndex == 0:
 			empty++
 		default:
@@ -218,7 +226,8 @@ func (p prevote) electionInProgress(voters []string) bool {
 func (p prevote) mayStillWin(candidate string, voters []string) bool {
 	term := p.highestTerm()
 	candidateBallot, answered := p.ballots[candidate]
-	if !answered || candidateBallot.Term == term && !candidateBallot.Candidate {
+	gaveUp := candidateBallot.Term == term && !candidateBallot.Candidate
+	if !answered || gaveUp {
 		return false
 	}
 	return p.wins(candidate, slices.DeleteFunc(slices.Clone(voters), func(id string) bool {

@@ -41,29 +41,30 @@ func TestDecide(t *testing.T) {
 		want outcome
 		turn int
 	}{
-		{"the longest log", among(3, orphan(9), orphan(8)), stand, 0},
+		{"the longest log", among(3, orphan(9), orphan(8)), wouldWin, 0},
 		{"a shorter log", among(3, orphan(8), orphan(9)), abstain, 0},
 		{"a longer log of an older term", among(3, orphan(9), ballot{Term: 2, LastTerm: 2, LastIndex: 3}), abstain, 1},
-		{"second of three", among(3, orphan(8), orphan(9), orphan(7)), stand, 1},
-		{"alone", among(3, orphan(9)), refused, 0},
-		{"one cut link", among(3, orphan(9), orphan(9).hearing("c")), refused, 0},
-		{"two cut links of five", among(5, orphan(9), orphan(9), orphan(9).hearing("e"), orphan(9).hearing("e")), refused, 0},
+		{"second of three", among(3, orphan(8), orphan(9), orphan(7)), wouldWin, 1},
+		{"alone", among(3, orphan(9)), noElectionQuorum, 0},
+		{"one cut link", among(3, orphan(9), orphan(9).hearing("c")), noElectionQuorum, 0},
+		{"two cut links of five", among(5, orphan(9), orphan(9), orphan(9).hearing("e"), orphan(9).hearing("e")),
+			noElectionQuorum, 0},
 		{"the leader answers", among(3, orphan(9), orphan(8), orphan(9).hearing("c")), abstain, 0},
-		{"a deposed leader answers", among(3, orphan(9).voting(""), orphan(8), orphan(9).hearing("c")), stand, 0},
-		{"stepped down unnoticed", among(3, orphan(9), orphan(8).hearing("a")), stand, 1},
-		{"the other one is busy", among(3, orphan(9), busy), refused, 0},
-		{"a third one is busy", among(3, orphan(9), orphan(8), busy), stand, 1},
+		{"a deposed leader answers", among(3, orphan(9).voting(""), orphan(8), orphan(9).hearing("c")), wouldWin, 0},
+		{"stepped down unnoticed", among(3, orphan(9), orphan(8).hearing("a")), wouldWin, 1},
+		{"the other one is busy", among(3, orphan(9), busy), noElectionQuorum, 0},
+		{"a third one is busy", among(3, orphan(9), orphan(8), busy), wouldWin, 1},
 		{"an observer", among(3, orphan(9).observing(), orphan(8)), abstain, 0},
-		{"beside an observer", among(3, orphan(9), orphan(9).observing()), stand, 0},
+		{"beside an observer", among(3, orphan(9), orphan(9).observing()), wouldWin, 0},
 		{"beside a wiped disk", among(3, orphan(9), empty), abstain, 0},
-		{"beside two wiped disks", among(3, orphan(9), empty, empty), stand, 0},
+		{"beside two wiped disks", among(3, orphan(9), empty, empty), wouldWin, 0},
 		{"a wiped majority", among(3, empty, empty.observing()), abstain, 0},
-		{"a split vote", among(3, orphan(9).standing("a"), orphan(8).standing("b")), stand, 0},
-		{"a request on its way", among(3, orphan(9).standing("a"), orphan(8)), stand, 1},
-		{"a vote on its way", among(3, orphan(9).standing("a"), orphan(8).voting("a")), stand, 1},
-		{"a hopeless rival", among(3, orphan(9).voting(""), orphan(8).standing("b")), stand, 0},
-		{"beside an older release", among(3, orphan(9), orphan(9).older()), stand, 0},
-		{"behind an older release", among(3, orphan(8), orphan(9).older()), prompt, 0},
+		{"a split vote", among(3, orphan(9).standing("a"), orphan(8).standing("b")), wouldWin, 0},
+		{"a request on its way", among(3, orphan(9).standing("a"), orphan(8)), wouldWin, 1},
+		{"a vote on its way", among(3, orphan(9).standing("a"), orphan(8).voting("a")), wouldWin, 1},
+		{"a hopeless rival", among(3, orphan(9).voting(""), orphan(8).standing("b")), wouldWin, 0},
+		{"beside an older release", among(3, orphan(9), orphan(9).older()), wouldWin, 0},
+		{"behind an older release", among(3, orphan(8), orphan(9).older()), promptPassive, 0},
 	} {
 		if got, turn := c.p.decide("a"); got != c.want || got != abstain && turn != c.turn {
 			t.Errorf("%s: outcome %d in turn %d, want %d in turn %d", c.name, got, turn, c.want, c.turn)
@@ -90,7 +91,7 @@ func TestExactlyOneSurvivorGoesFirst(t *testing.T) {
 
 func firstToStand(p prevote) (ids []string) {
 	for id := range p.ballots {
-		if o, turn := p.decide(id); o == stand && turn == 0 {
+		if o, turn := p.decide(id); o == wouldWin && turn == 0 {
 			ids = append(ids, id)
 		}
 	}
@@ -149,7 +150,7 @@ func wantActions(t *testing.T, p prevote, bySecond map[int64]action) {
 	t.Helper()
 	e := election{startedAt: time.Unix(0, 0)}
 	for second, want := range bySecond {
-		if got := e.next(time.Unix(second, 0), "a", p, minTurn); got != want {
+		if got := e.next(time.Unix(second, 0), "a", p, minTurnDuration); got != want {
 			t.Errorf("after %d s: action %d, want %d", second, got, want)
 		}
 	}
@@ -173,7 +174,7 @@ func TestEmptyMembersYieldForAWhile(t *testing.T) {
 	}{{0, 3, true}, {10, 2, true}, {100, 2, true}, {101, 3, true}, {130, 3, true}, {131, 3, false}} {
 		p := among(3, slices.Repeat([]ballot{{Eligible: true}}, c.up)...)
 		p.yieldToOutsider = true
-		if got := e.next(time.Unix(c.second, 0), "a", p, minTurn); (got == yield) != c.yields {
+		if got := e.next(time.Unix(c.second, 0), "a", p, minTurnDuration); (got == yield) != c.yields {
 			t.Errorf("after %d s: action %d", c.second, got)
 		}
 	}
@@ -181,7 +182,7 @@ func TestEmptyMembersYieldForAWhile(t *testing.T) {
 
 func TestPrecedenceOfAnOutsider(t *testing.T) {
 	empty, holder := ballot{Eligible: true}, orphan(9)
-	holder.Holds = true
+	holder.HasMemberLog = true
 	for _, c := range []struct {
 		name     string
 		p        prevote
@@ -206,7 +207,7 @@ func TestOutvoted(t *testing.T) {
 		members, quorum, lost int
 		want                  bool
 	}{{3, 2, 1, false}, {3, 2, 2, true}, {2, 2, 1, false}, {4, 3, 2, false}, {5, 3, 3, true}, {3, 1, 2, false}} {
-		if outvoted(seam.RaftStatus{Members: make([]string, c.members), Quorum: c.quorum}, c.lost) != c.want {
+		if lostHaveQuorum(seam.RaftStatus{Members: make([]string, c.members), Quorum: c.quorum}, c.lost) != c.want {
 			t.Errorf("wrong for %+v", c)
 		}
 	}

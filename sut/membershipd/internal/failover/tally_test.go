@@ -17,7 +17,7 @@ func (groupS) Group() string { return "S" }
 // The members a and b have restarted. The catch-up of a has reached a list of members from before x was added.
 // With the vote of the empty b it would win, and x would drop its newer messages.
 func TestAMemberThatCatchesUpWaitsForANewerLog(t *testing.T) {
-	holds := func(index uint64) ballots { return ballots{"S": {LastTerm: 1, LastIndex: index, Holds: true}} }
+	holds := func(index uint64) ballots { return ballots{"S": {LastTerm: 1, LastIndex: index, HasMemberLog: true}} }
 	for name, c := range map[string]struct {
 		inMemory bool
 		index    uint64
@@ -33,10 +33,10 @@ func TestAMemberThatCatchesUpWaitsForANewerLog(t *testing.T) {
 	} {
 		el := &election{node: groupS{}, status: seam.RaftStatus{Size: 2, Quorum: 2, Members: []string{"a", "b"},
 			InMemory: c.inMemory, LastTerm: 1, LastIndex: c.index, Eligible: true}}
-		p, _ := (&elector{self: "a"}).tally(el, view{}, map[string]ballots{"b": {"S": {Eligible: true}}, "x": c.x})
+		p, _ := (&elector{self: "a"}).tally(el, peerView{}, map[string]ballots{"b": {"S": {Eligible: true}}, "x": c.x})
 		o, _ := p.decide("a")
-		if waits := el.yields(time.Now(), p, o); o != stand || waits != c.waits {
-			t.Errorf("%s: a would win: %t; it waits: %t", name, o == stand, waits)
+		if waits := el.yields(time.Now(), p, o); o != wouldWin || waits != c.waits {
+			t.Errorf("%s: a would win: %t; it waits: %t", name, o == wouldWin, waits)
 		}
 	}
 }

@@ -7,7 +7,7 @@
 //
 // nats-server also resets the group's size to its number of members whenever it adds one, which shrinks the quorum of
 // a cluster that is not yet complete. [Founder] avoids that by registering the members before the first election, and
-// [Vacancies] restores the size when a node joins later.
+// [SizeTracker] restores the size when a node joins later.
 package founding
 
 import (
@@ -33,6 +33,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
+
+// The meta group is the Raft group of all nodes, which assigns streams and consumers. Its members are identified by
+// Raft peer IDs, which derive from node names. A server ID is different: it identifies one run of a server.
 
 const (
 	surveyInterval = time.Second     // between surveys; long enough for a campaign, which begins within 0.8 s
@@ -67,7 +70,7 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, owner *leadership
 	if !f.NewCluster {
 		return expectMembers(ctx, srv, meta)
 	}
-	var founders []string
+	var founders []string // from the previous survey; nil unless this node's vote counts
 	for {
 		s := f.survey(ctx, srv, meta, sys)
 		if s.withData != "" {
@@ -75,7 +78,8 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, owner *leadership
 				f.Log.Warn("--new-cluster is ignored: the cluster exists; remove the flag", "has_data", s.withData)
 			}
 			f.state.Store("--new-cluster is ignored, because " + s.withData + " has data")
-			seam.SetFounders(meta, nil)
+			seam.SetFounders(meta, nil) // empty logs no longer count
+			// If this node took part in the founding, the data may be the new cluster's. Keep its member list.
 			if founders != nil {
 				seam.SaveMembers(meta)
 			}
@@ -87,7 +91,7 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, owner *leadership
 		}
 		founders = current
 		f.state.Store(obstacle)
-		seam.SetFounders(meta, founders)
+		seam.SetFounders(meta, founders) // makes them members, and lets this node's vote count; nil undoes that
 		if founders != nil && meta.Leaderless() {
 			_ = owner.Campaign(meta, leadership.Founding) // fails only if this node has just won
 		}
@@ -104,10 +108,11 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 	var expected []string
 	for {
 		switch lastIndex, _, _ := meta.Progress(); {
-		case lastIndex > 0 && expected != nil:
+		// nats-server saves the member list only when the first leader has to add a peer, so save it here.
+		case lastIndex > 0 && expected != nil: // the first election is over
 			seam.SaveMembers(meta)
 			return nil
-		case lastIndex > 0:
+		case lastIndex > 0: // the cluster exists, and this call has registered no members
 			return nil
 		}
 		var others []string
@@ -197,7 +202,7 @@ func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error)
 	}
 	js, err := sysreq.Jsz(ctx, sys, serverID)
 	hasStreams := err == nil && js.Streams > 0
-	return meta.PIndex > 0 || hasStreams, err
+	return meta.PIndex > 0 || hasStreams, err // PIndex is the last index of the Raft log
 }
 
 // openRoutes returns the route addresses that accept TCP connections. Unlike the server's list of routes, this

@@ -26,7 +26,8 @@ func TestAllNodesAreMembersBeforeTheFirstElection(t *testing.T) {
 	})
 	meta := seam.MetaNode(servers[0])
 	for _, srv := range servers {
-		servertest.WaitUntil(t, srv.Name()+" is a member", func() bool { return slices.Contains(meta.PeerNames(), srv.Node()) })
+		servertest.WaitUntil(t, srv.Name()+" is a member",
+			func() bool { return slices.Contains(meta.PeerNames(), srv.Node()) })
 	}
 }
 

@@ -22,7 +22,7 @@ func TestOnlyAJoinRestoresTheSize(t *testing.T) {
 		"a node is removed afterwards":   {[]look{{0, 3, 5}, {1, 5, 5}, {2, 4, 4}}, 0},
 		"this node was away":             {[]look{{0, 3, 5}, {60, 4, 4}}, 0},
 	} {
-		var v Vacancies
+		var v SizeTracker
 		var got int
 		for _, l := range tc.looks {
 			meta := health.Group{Exists: true, Size: l.size, MemberAge: map[string]time.Duration{}}

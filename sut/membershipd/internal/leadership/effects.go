@@ -8,7 +8,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file imposes and lifts each effect in nats-server.
+// This file holds a replica of a stream or consumer back, for example while it may be outdated, by switching off one
+// of its functions inside nats-server. Such a restriction is an effect, and a hold is one effect on one replica
+// (holds.go).
 //
 // The server also uses observer mode and paused logs itself, for example after a write error or during a catch-up.
 // Lifting an effect must not undo that, so a hold records in setByUs whether the daemon set the flag.
@@ -17,10 +19,10 @@ import (
 type effect string
 
 const (
-	lead       effect = "lead"        // the Raft node does not campaign; a leader stays until it steps down
-	applying   effect = "applying"    // a follower only stores its log, and does not campaign
-	directGets effect = "direct gets" // the stream leaves direct gets to its other replicas
-	deliveries effect = "deliveries"  // the stream's unreplicated consumers pause
+	noLeading    effect = "lead"        // the Raft node does not campaign; a leader stays until it steps down
+	noApplying   effect = "applying"    // a follower only stores its log, and does not campaign
+	noDirectGets effect = "direct gets" // the stream leaves direct gets to its other replicas
+	noDeliveries effect = "deliveries"  // the stream's unreplicated consumers pause
 )
 
 var errLeads = errors.New("the replica leads its group")
@@ -30,16 +32,16 @@ var errLeads = errors.New("the replica leads its group")
 type target struct {
 	effect effect
 	node   server.RaftNode
-	stream seam.Machine
+	stream seam.Machine // this server's replica of the stream
 }
 
 // targetOf returns the effect's target for a replica. It returns false if the effect does not apply, because the
 // replica has no Raft node or is not a stream.
-func (e effect) targetOf(m seam.Member) (target, bool) {
-	if e == lead || e == applying {
-		return target{effect: e, node: m.Node}, m.Node != nil
+func (e effect) targetOf(replica seam.Member) (target, bool) {
+	if e == noLeading || e == noApplying {
+		return target{effect: e, node: replica.Node}, replica.Node != nil
 	}
-	return target{effect: e, stream: m.StreamReplica()}, m.IsStream()
+	return target{effect: e, stream: replica.StreamReplica()}, replica.IsStream()
 }
 
 // closed reports whether the target's Raft node or stream has stopped. It takes no lock, so it may be called under
@@ -52,19 +54,19 @@ func (t target) closed() bool {
 }
 
 // impose begins or renews the effect.
-func (h *hold) impose(m seam.Member, reason Reason) error {
+func (h *hold) impose(replica seam.Member, reason Reason) error {
 	switch h.effect {
-	case lead:
-		if !seam.IsObserver(h.node) {
+	case noLeading:
+		if !seam.IsObserver(h.node) { // a Raft node in observer mode does not campaign
 			h.node.SetObserver(true)
 			h.setByUs = true
 		}
-	case applying:
+	case noApplying:
 		return h.pauseLog(reason)
-	case directGets:
-		m.StopDirectGets()
-	case deliveries:
-		h.pauses.Set(m, true)
+	case noDirectGets:
+		replica.StopDirectGets()
+	case noDeliveries:
+		h.pauses.Set(replica, true) // pause the consumers
 	}
 	return nil
 }
@@ -72,7 +74,9 @@ func (h *hold) impose(m seam.Member, reason Reason) error {
 // pauseLog stops a Raft node from applying entries. It fails on a leader, except for Restore.
 func (h *hold) pauseLog(reason Reason) error {
 	switch {
-	case reason == Restore: // the node that receives a restore is the leader
+	case reason == Restore:
+		// The node that receives a restore is the leader, which PauseApply refuses. PauseOnceFollower lets it work while
+		// it leads, and pauses it once it has lost the leadership.
 		seam.PauseOnceFollower(h.node)
 	case h.node.State() == server.Leader:
 		return errLeads
@@ -89,22 +93,22 @@ func (h *hold) pauseLog(reason Reason) error {
 
 // lift ends an effect, unless the server needs it too: it set the flag itself, has had a write error, or is
 // stopping.
-func (o *Owner) lift(h *hold, m seam.Member) {
+func (o *Owner) lift(h *hold, replica seam.Member) {
 	switch h.effect {
-	case lead:
-		if h.setByUs && m.WriteErr() == nil && !o.stopping.Load() {
+	case noLeading:
+		if h.setByUs && replica.WriteErr() == nil && !o.stopping.Load() {
 			h.node.SetObserver(false)
 		}
-	case applying:
+	case noApplying:
 		if h.setByUs {
 			h.node.ResumeApply()
 		}
-	case directGets:
-		if err := m.ResumeDirectGets(); err != nil && !h.closed() {
+	case noDirectGets:
+		if err := replica.ResumeDirectGets(); err != nil && !h.closed() {
 			o.journal.log.Warn("this node's replica does not answer direct gets", "stream", h.stream.Config().Name,
 				"error", err)
 		}
-	case deliveries:
-		h.pauses.Set(m, false)
+	case noDeliveries:
+		h.pauses.Set(replica, false) // resume the consumers
 	}
 }

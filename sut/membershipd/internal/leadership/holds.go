@@ -9,9 +9,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file tracks the reasons for each hold. For example, if a consumer is held for both Probation and Fence, it
-// has one hold on the effect lead with two reasons, and may campaign again only after both are released. Reasons are
-// a set and not a count, so one Release undoes any number of Hold calls with the same reason.
+// This file tracks holds. A hold withholds one effect from a stream or consumer replica: leading, applying its Raft
+// log, answering direct gets, or deliveries by its unreplicated consumers (effects.go). Several mechanisms may need the
+// same hold, so each names its Reason, and the hold is lifted only when the last reason is released.
+//
+// For example, a consumer that may be outdated (Probation) and also differs from its peers (Fence) may campaign again
+// only after both are released. Reasons are a set and not a count, so one Release undoes any number of Hold calls with
+// the same reason.
 
 // A hold is an effect on one target, with the reasons for it.
 type hold struct {
@@ -22,7 +26,7 @@ type hold struct {
 	mu      sync.Mutex
 	reasons map[Reason]bool
 	setByUs bool                 // the daemon set the Raft node's flag, and so must clear it
-	pauses  seam.PausedConsumers // the paused consumers, for the effect deliveries
+	pauses  seam.PausedConsumers // the paused consumers, for the effect noDeliveries
 	removed bool                 // no longer in Owner.holds; see lockHold
 }
 
@@ -48,11 +52,11 @@ func (o *Owner) Holds(m seam.Member, reason Reason) (held bool) {
 	return held
 }
 
-// Extend pauses a consumer that is about to lead, if its stream's deliveries are withheld.
+// PauseNewConsumer pauses a consumer that is about to lead, if its stream's deliveries are withheld.
 //
-// Taking the lead undoes one part of the pause (see seam.Pauses), and the server has no hook after that step. So
-// Extend renews the pause several times within the next second.
-func (o *Owner) Extend(stream seam.Member, consumer string) {
+// Taking the lead undoes one part of the pause (see seam.PausedConsumers), and the server has no hook after that step.
+// So PauseNewConsumer renews the pause several times within the next second.
+func (o *Owner) PauseNewConsumer(stream seam.Member, consumer string) {
 	if !o.pause(stream, consumer) {
 		return
 	}
@@ -68,7 +72,7 @@ func (o *Owner) Extend(stream seam.Member, consumer string) {
 
 // pause pauses the consumer if its stream's deliveries are withheld, and reports whether the consumer is paused.
 func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
-	o.forEachHold(stream, []effect{deliveries}, func(h *hold) {
+	o.forEachHold(stream, []effect{noDeliveries}, func(h *hold) {
 		paused = len(h.reasons) > 0 && h.pauses.PauseOne(stream, consumer)
 	})
 	return paused
@@ -78,35 +82,35 @@ func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
 // replica is not held for that reason.
 func (o *Owner) Release(m seam.Member, reason Reason) {
 	o.forEachHold(m, reasons[reason].withholds, func(h *hold) {
-		last := h.reasons[reason] && len(h.reasons) == 1
+		wasLastReason := h.reasons[reason] && len(h.reasons) == 1
 		delete(h.reasons, reason)
-		if last && !h.closed() {
+		if wasLastReason && !h.closed() {
 			o.lift(h, m)
 		}
 	})
 }
 
-// LeaveToServer removes a reason from a stream that is about to apply its snapshot, but leaves its log paused. The
+// ReleaseKeepPaused removes a reason from a stream that is about to apply its snapshot, but leaves its log paused. The
 // server resumes the log after the catch-up, even if other reasons remain.
-func (o *Owner) LeaveToServer(m seam.Member, reason Reason) {
-	o.forEachHold(m, []effect{applying}, func(h *hold) {
+func (o *Owner) ReleaseKeepPaused(m seam.Member, reason Reason) {
+	o.forEachHold(m, []effect{noApplying}, func(h *hold) {
 		delete(h.reasons, reason)
 		h.setByUs = false
 	})
 }
 
-// Replay makes a paused replica apply its snapshot again, and then releases it. If the snapshot cannot be read, the
-// replica stays held.
-func (o *Owner) Replay(m seam.Member, reason Reason) error {
+// ReplaySnapshot makes a paused replica apply its snapshot again, and then releases it. If the snapshot cannot be read,
+// the replica stays held.
+func (o *Owner) ReplaySnapshot(m seam.Member, reason Reason) error {
 	if !m.Node.DrainAndReplaySnapshot() {
 		return errors.New("the replica cannot read its snapshot; restart this node")
 	}
 	if m.IsStream() {
-		o.LeaveToServer(m, reason)
+		o.ReleaseKeepPaused(m, reason)
 		return nil
 	}
 	// The server does not resume a consumer after a replay, so Release must.
-	o.forEachHold(m, []effect{applying}, func(h *hold) { h.setByUs = true })
+	o.forEachHold(m, []effect{noApplying}, func(h *hold) { h.setByUs = true })
 	o.Release(m, reason)
 	return nil
 }
@@ -151,9 +155,9 @@ func (o *Owner) holdOf(t target) *hold {
 	defer o.mu.Unlock()
 	// A deleted replica may never be released. Drop such holds whenever the number of holds has doubled or halved,
 	// which keeps the amortized cost constant.
-	if n := len(o.holds); n >= o.sweepAt || n < o.sweepAt/4 {
+	if n := len(o.holds); n >= o.sweepThreshold || n < o.sweepThreshold/4 {
 		maps.DeleteFunc(o.holds, func(t target, _ *hold) bool { return t.closed() })
-		o.sweepAt = 2 * len(o.holds)
+		o.sweepThreshold = 2 * len(o.holds)
 	}
 	if o.holds[t] == nil {
 		o.holds[t] = &hold{target: t, reasons: map[Reason]bool{}, pauses: seam.PausedConsumers{}}

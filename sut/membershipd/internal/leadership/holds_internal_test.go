@@ -92,11 +92,11 @@ func (c *cluster) single() (info *jetstream.ConsumerInfo) {
 // withholds asks the server whether an effect is in force.
 func (c *cluster) withholds(o *Owner, m seam.Member, e effect) bool {
 	switch e {
-	case lead:
+	case noLeading:
 		return m.Node.IsObserver()
-	case applying:
+	case noApplying:
 		return seam.IsApplyPaused(m.Node)
-	case deliveries:
+	case noDeliveries:
 		return c.single().Paused
 	default:
 		subs, err := o.srv.Subsz(&server.SubszOptions{Subscriptions: true, Test: "$JS.API.DIRECT.GET.S"})
@@ -113,10 +113,10 @@ func TestAnEffectEndsWithItsLastReason(t *testing.T) {
 		where    func(*server.Server, seam.Member) bool
 		a, b     Reason
 	}{
-		{lead, "c", follows, Probation, Fence},
-		{directGets, "", leads, Probation, Differs},
-		{deliveries, "", hasSingle, Probation, Outvoted},
-		{applying, "", follows, Healing, Restore},
+		{noLeading, "c", follows, Probation, Fence},
+		{noDirectGets, "", leads, Probation, ReplicaDiffers},
+		{noDeliveries, "", hasSingle, Probation, Outvoted},
+		{noApplying, "", follows, Resyncing, Restore},
 	} {
 		for _, order := range [][2]Reason{{overlap.a, overlap.b}, {overlap.b, overlap.a}} {
 			o, m := c.find(overlap.consumer, overlap.where)
@@ -196,19 +196,19 @@ func TestTheServerKeepsItsOwnState(t *testing.T) {
 		m.Node.ResumeApply()
 	}
 	m.Node.SetObserver(true)
-	stays("the server's observer mode", Fence, lead, func() {})
+	stays("the server's observer mode", Fence, noLeading, func() {})
 	c.must(m.Node.PauseApply())
-	stays("the pause of a catch-up", Healing, applying, func() {})
-	stays("a pause that was left to the server", Healing, applying, func() {
+	stays("the pause of a catch-up", Resyncing, noApplying, func() {})
+	stays("a pause that was left to the server", Resyncing, noApplying, func() {
 		c.must(o.Hold(m, Stranded))
-		o.LeaveToServer(m, Stranded)
+		o.ReleaseKeepPaused(m, Stranded)
 	})
-	stays("the observer mode after a write error", Probation, lead, func() { c.setWriteErr(m, io.ErrShortWrite) })
+	stays("the observer mode after a write error", Probation, noLeading, func() { c.setWriteErr(m, io.ErrShortWrite) })
 	c.setWriteErr(m, nil)
-	stays("the observer mode of a lame duck", Probation, lead, func() { o.Stopping(LameDuck) })
+	stays("the observer mode of a lame duck", Probation, noLeading, func() { o.RecordShutdown(LameDuck) })
 
 	o, m = c.find("", hasSingle)
-	stays("a user's pause", Outvoted, deliveries, func() {
+	stays("a user's pause", Outvoted, noDeliveries, func() {
 		until := time.Now().Add(time.Hour)
 		servertest.RetryUntil(t, "the user pauses the consumer", func(ctx context.Context) bool {
 			_, err := c.js.PauseConsumer(ctx, "S", "single", until)
@@ -234,7 +234,7 @@ func (c *cluster) setWriteErr(m seam.Member, to error) {
 func TestNoHoldIsLeftBehind(t *testing.T) {
 	c := newCluster(t)
 	o, m := c.find("", leads)
-	if err := o.Hold(m, Healing); err == nil || len(o.holds) > 0 || seam.IsApplyPaused(m.Node) {
+	if err := o.Hold(m, Resyncing); err == nil || len(o.holds) > 0 || seam.IsApplyPaused(m.Node) {
 		t.Errorf("a leader is paused for its healing: %v", err)
 	}
 	c.must(o.Hold(m, Probation), o.Hold(m, Restore))

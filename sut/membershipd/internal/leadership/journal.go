@@ -16,6 +16,9 @@ import (
 
 // This file counts and logs leader moves. A node can move thousands of leaders at once, so moves with the same
 // reason and action are logged together.
+//
+// A move is a step-down or a campaign that the daemon has caused. Its Reason names the mechanism that asked for it;
+// the table in reasons.go says whether a reason moves leaders routinely, after a fault, or never.
 
 const (
 	batchWindow  = 250 * time.Millisecond // moves within this time are logged together
@@ -52,9 +55,9 @@ type journal struct {
 	timer   *time.Timer // flushes the batches; nil if there are none
 }
 
-// Moves returns the number of leader moves by reason. It has an entry for every reason that can move a leader, even
-// on a nil Owner.
-func (o *Owner) Moves() map[Reason]uint64 {
+// MoveCounts returns the number of leader moves by reason. It has an entry for every reason that can move a leader,
+// even on a nil Owner.
+func (o *Owner) MoveCounts() map[Reason]uint64 {
 	moves := map[Reason]uint64{}
 	for reason := range numReasons {
 		switch {
@@ -124,6 +127,7 @@ func (j *journal) take() (batches []batch) {
 // at DEBUG.
 func (j *journal) write(b batch) {
 	slices.Sort(b.groups)
+	// A consumer's name has one more slash than a stream's name.
 	slices.SortStableFunc(b.groups, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
 	log := j.log.Info
 	if reasons[b.reason].moves == movesOnFault {

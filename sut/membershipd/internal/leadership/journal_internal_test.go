@@ -23,12 +23,12 @@ func TestOnlyRealMovesCount(t *testing.T) {
 			_, watched := o.candidates.Load(node)
 			return !watched
 		})
-		return o.Moves()[StrayVoter]
+		return o.MoveCounts()[StrayVoter]
 	}
 	o, m := c.find("c", follows)
 	c.must(o.Hold(m, Fence))
-	if o.StepDown(m.Node, Fence); o.Moves()[Fence] > 0 || campaignOf(o, m.Node) > 0 {
-		t.Errorf("a follower that is held has moved leaders: %v", o.Moves())
+	if o.StepDown(m.Node, Fence); o.MoveCounts()[Fence] > 0 || campaignOf(o, m.Node) > 0 {
+		t.Errorf("a follower that is held has moved leaders: %v", o.MoveCounts())
 	}
 	o.Release(m, Fence)
 	servertest.WaitUntil(t, "a campaign comes before the leader's heartbeat", func() bool {
@@ -37,13 +37,13 @@ func TestOnlyRealMovesCount(t *testing.T) {
 	})
 
 	o, m = c.find("", leads)
-	if !o.StepDown(m.Node, Damage) || o.Moves()[Damage] != 1 {
-		t.Errorf("after the step-down of a leader: %v", o.Moves())
+	if !o.StepDown(m.Node, DamagedBlock) || o.MoveCounts()[DamagedBlock] != 1 {
+		t.Errorf("after the step-down of a leader: %v", o.MoveCounts())
 	}
 	o, _ = c.find("", leads)
-	o.Stopping(LameDuck)
-	o.Stopping(Shutdown)
-	if moves := o.Moves(); moves[LameDuck] == 0 || moves[Shutdown] > 0 {
+	o.RecordShutdown(LameDuck)
+	o.RecordShutdown(Shutdown)
+	if moves := o.MoveCounts(); moves[LameDuck] == 0 || moves[Shutdown] > 0 {
 		t.Errorf("a stop does not count once: %v", moves)
 	}
 }
@@ -53,10 +53,10 @@ func TestAThousandMovesShareALine(t *testing.T) {
 		var log strings.Builder
 		o := New(&server.Server{}, slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug})))
 		for i := range 999 {
-			o.Requested(seam.Asset{Account: "A", Stream: "S", Consumer: &server.ConsumerConfig{},
+			o.RecordAPIStepDown(seam.Asset{Account: "A", Stream: "S", Consumer: &server.ConsumerConfig{},
 				ConsumerName: fmt.Sprint(i)}, AuditStuck)
 		}
-		o.Requested(seam.Asset{Account: "A", Stream: "S"}, AuditStuck)
+		o.RecordAPIStepDown(seam.Asset{Account: "A", Stream: "S"}, AuditStuck)
 		await.Sleep(t.Context(), batchWindow)
 		synctest.Wait()
 		first, rest, _ := strings.Cut(log.String(), "\n")
@@ -87,7 +87,7 @@ func TestTheArchitectureListsTheReasons(t *testing.T) {
 			withheld = append(withheld, string(e))
 		}
 		moves := "no"
-		if _, counted := (*Owner)(nil).Moves()[Reason(why)]; counted {
+		if _, counted := (*Owner)(nil).MoveCounts()[Reason(why)]; counted {
 			moves = "yes"
 		}
 		want := fmt.Sprintf("| `%s` | %s | %s | %s |", r.name, r.why, moves, strings.Join(withheld, ", "))

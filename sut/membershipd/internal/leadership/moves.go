@@ -8,6 +8,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file moves Raft leaders, by step-downs and campaigns, and records each move with its Reason for the log and
+// the metrics (journal.go). The methods whose names end in Now change the Raft node's state directly through
+// package seam, which exposes nats-server's internals. They take the status on which the caller has based its
+// decision, and do nothing if it is outdated.
+
 const (
 	// campaignTimeout is how long after Campaign an election is attributed to it, and not to the server's own timer.
 	campaignTimeout      = 3 * time.Second
@@ -34,12 +39,14 @@ func (o *Owner) StepDownNow(raft *seam.Raft, node server.RaftNode, status seam.R
 	return done
 }
 
-// Campaign makes a Raft node's election timer expire within 0.8 s. It fails on a leader.
+// Campaign makes a Raft node's election timer expire within 0.8 s, nats-server's maxCampaignTimeout. It fails on a
+// leader.
 func (o *Owner) Campaign(node server.RaftNode, reason Reason) error {
 	term := node.Term()
-	// Do not use CampaignImmediately: the node would count the votes of peers with empty logs from then on.
+	// Do not use CampaignImmediately. It sets raft.maybeLeader, with which nats-server counts the votes of peers with
+	// empty logs, so a replica that lacks committed entries could win.
 	err := node.Campaign()
-	if err == nil && o != nil {
+	if err == nil && o != nil { // a nil Owner moves leaders, but records nothing
 		if _, watched := o.candidates.LoadOrStore(node, true); !watched {
 			go o.watchCampaign(node, term, reason)
 		}
@@ -48,7 +55,7 @@ func (o *Owner) Campaign(node server.RaftNode, reason Reason) error {
 }
 
 // watchCampaign records a campaign only if it really takes place, meaning that the Raft node votes for itself in a
-// later term. It does not if it is held, hears a leader, or is asked for its vote first.
+// later term. It does not if it hears a leader, is asked for its vote first, or is kept from leading by [Owner.Hold].
 func (o *Owner) watchCampaign(node server.RaftNode, term uint64, reason Reason) {
 	defer o.candidates.Delete(node)
 	for began := time.Now(); node.Term() == term && time.Since(began) < campaignTimeout; {
@@ -75,11 +82,13 @@ func (o *Owner) CampaignNow(raft *seam.Raft, node server.RaftNode, status seam.R
 	return begun
 }
 
-// Requested records that a leader has stepped down because this node asked it to through the JetStream API.
-func (o *Owner) Requested(a seam.Asset, reason Reason) { o.record(reason, apiRequest, a.Name()) }
+// RecordAPIStepDown records that a leader has stepped down because this node asked it to through the JetStream API.
+func (o *Owner) RecordAPIStepDown(a seam.Asset, reason Reason) {
+	o.record(reason, apiRequest, a.Name())
+}
 
-// Resign makes all of the server's Raft nodes step down and never lead again, and returns them.
-func (o *Owner) Resign(reason Reason) []server.RaftNode {
+// ResignAll makes all of the server's Raft nodes step down and never lead again, and returns them.
+func (o *Owner) ResignAll(reason Reason) []server.RaftNode {
 	o.stopping.Store(true)
 	nodes := o.raftNodes()
 	for _, node := range nodes {
@@ -89,9 +98,10 @@ func (o *Owner) Resign(reason Reason) []server.RaftNode {
 	return nodes
 }
 
-// Stopping records the step-downs that the server is about to perform as it stops, and keeps later releases from
-// letting a replica lead. Call it before stopping the server. It records nothing after an earlier Stopping or Resign.
-func (o *Owner) Stopping(reason Reason) {
+// RecordShutdown records the step-downs that the server is about to perform as it stops, and keeps a later
+// [Owner.Release] from letting a replica lead. Call it before stopping the server. It records nothing after an earlier
+// RecordShutdown or ResignAll.
+func (o *Owner) RecordShutdown(reason Reason) {
 	defer o.flush(nameLookupTimeoutAtStop) // the process may exit before the journal's timer fires
 	if o.stopping.Swap(true) {
 		return
@@ -105,7 +115,7 @@ func (o *Owner) Stopping(reason Reason) {
 
 // StopRaft stops all Raft nodes, so that they take no snapshots when the server shuts down.
 func (o *Owner) StopRaft(reason Reason) {
-	o.Stopping(reason)
+	o.RecordShutdown(reason)
 	seam.StopRaft(o.srv)
 }
 

@@ -9,36 +9,37 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file keeps the consumers of a replica on probation from leading, with one exception.
+// A stream replica that returns is on probation until it has been compared with its peers, and is fenced if it turns
+// out to differ. It may lack messages, so this file keeps its consumers from leading, with one exception.
 //
-// A consumer with one replica has no Raft group. To move or scale it, nats-server creates a group with that replica
-// as the only voter. That Raft node must lead to add the next peer and to hand over its state, and the stream's own
-// move waits for it. If it could not lead, an operator could not remove a bad replica that is not resynced, as with
-// --on-corruption halt. So it may lead until the move ends. It stays paused meanwhile; see seam.Pauses.
+// A consumer with one replica has no Raft group. To move or scale it, nats-server creates a group with that replica as
+// the only voter. That Raft node must lead to add the next peer and to hand over its state, and the stream's own move
+// waits for it. If it could not lead, an operator could not remove a bad replica that is not resynced, as with
+// --on-corruption halt. So it may lead until the move ends. It stays paused meanwhile; see [seam.PausedConsumers].
 //
 // A consumer that moves to this node gets no exception. It keeps running on its old node until the probation ends.
 
-// A heldConsumer is the local Raft node of a consumer whose stream is on probation.
+// A heldConsumer is this node's replica of a consumer whose stream is on probation.
 type heldConsumer struct {
 	seam.Member
-	handsOver bool // it may lead, because it is or was the only voter
+	mayLead bool // it may lead, because it is or was the only voter
 }
 
 // mustHandOver reports whether the exception applies: the consumer is the only voter, or was and is still migrating.
 func (c *heldConsumer) mustHandOver() bool {
-	return seam.OnlyVoter(c.Node) || c.handsOver && c.Migrating()
+	return seam.OnlyVoter(c.Node) || (c.mayLead && c.Migrating())
 }
 
-// keepFromLeading stops a consumer from campaigning, but does not make it step down. It returns false if the
-// consumer may lead after all.
+// keepFromLeading stops a consumer from campaigning, but does not make it step down. It returns false if the consumer
+// may lead after all, or if the probation has ended.
 func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
-	r.whileHeld(func() {
+	r.whileHeld(func() { // runs under r.mu, and only during the probation
 		i := slices.IndexFunc(r.consumers, func(c *heldConsumer) bool { return c.Node == consumer.Node })
 		if i < 0 {
 			i = len(r.consumers)
-			r.consumers = append(r.consumers, &heldConsumer{Member: consumer, handsOver: seam.OnlyVoter(consumer.Node)})
+			r.consumers = append(r.consumers, &heldConsumer{Member: consumer, mayLead: seam.OnlyVoter(consumer.Node)})
 		}
-		held = !r.consumers[i].handsOver
+		held = !r.consumers[i].mayLead
 		if held {
 			r.withhold(consumer)
 		}
@@ -51,11 +52,11 @@ func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
 func (r *replica) reviewConsumers() {
 	r.whileHeld(func() {
 		for _, c := range r.consumers {
-			if c.Node.State() == server.Closed || c.handsOver == c.mustHandOver() {
+			if c.Node.State() == server.Closed || c.mayLead == c.mustHandOver() {
 				continue
 			}
-			c.handsOver = !c.handsOver
-			if c.handsOver {
+			c.mayLead = !c.mayLead
+			if c.mayLead {
 				r.owner.Release(c.Member, leadership.Probation)
 			} else {
 				r.withhold(c.Member)
@@ -70,14 +71,15 @@ func (r *replica) reviewConsumers() {
 // The fence can take up to a second to reach the new Raft node. That is enough for a move to make it the leader,
 // which drops the pending messages that the replica lacks. So a fenced replica begins a probation, which ends with
 // the fence.
-func (w *Watch) onConsumerStart(e seam.Event) {
+func (w *Manager) onConsumerStart(e seam.Event) {
+	// r is the stream's probation, or nil. m is the local stream replica, and a hold for Differs is its fence.
 	r := w.holdIfStarting(e)
 	m, ok := seam.FindStream(w.Server, e.Account, e.Stream)
-	if r == nil && ok && w.Leadership.Holds(m.Member(), leadership.Differs) {
+	if r == nil && ok && w.Leadership.Holds(m.Member(), leadership.ReplicaDiffers) {
 		r, _ = w.beginProbation(e.Account, m)
 	}
 	node := seam.RaftNode(w.Server, e.Group)
-	if r != nil && node != nil && r.keepFromLeading(r.machine.ConsumerMember(e.Consumer, node)) {
+	if r != nil && node != nil && r.keepFromLeading(r.local.ConsumerMember(e.Consumer, node)) {
 		w.Leadership.StepDown(node, leadership.Probation) // the preferred leader of a new group may have won already
 	}
 }

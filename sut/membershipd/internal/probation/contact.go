@@ -19,6 +19,9 @@ import (
 // A node has lost contact if it has not heard the meta leader for contactTimeout, or if it was frozen for that long,
 // which shows as a gap between two contact checks. After a freeze all timers fire at once, so a stream could expire
 // messages by an outdated max_age before the periodic check runs. Each expiry timer therefore runs the check first.
+//
+// On probation, a replica's consumers do not campaign until the replica has caught up and has been compared with
+// its peers. A suspended replica also serves no reads and expires no messages.
 
 // contact is the state of the contact check. mu guards all fields.
 type contact struct {
@@ -26,16 +29,18 @@ type contact struct {
 	checkedAt     time.Time
 	leaderHeardAt time.Time // when the node last heard the meta leader
 
+	// standIns are placeholder consumers. They keep an interest stream from removing messages that are needed by a
+	// consumer which this node has not heard of (standins.go).
 	standIns standIns
 }
 
 // watchContact runs the periodic contact check until ctx is done.
-func (w *Watch) watchContact(ctx context.Context) {
+func (w *Manager) watchContact(ctx context.Context) {
 	timers := map[seam.Machine]*seam.Expiry{}
 	for n := 0; tick.Wait(ctx, contactCheckInterval); n++ {
 		w.endStandIns()
 		w.checkContact()
-		if n%2 == 0 {
+		if n%2 == 0 { // once a second
 			timers = w.hookExpiryTimers(ctx, timers)
 		}
 	}
@@ -43,18 +48,18 @@ func (w *Watch) watchContact(ctx context.Context) {
 
 // hookExpiryTimers makes the expiry timer of each stream with a max_age call checkContact first. It must be
 // repeated, because an empty store drops its timer. known is the result of the previous call.
-func (w *Watch) hookExpiryTimers(ctx context.Context,
+func (w *Manager) hookExpiryTimers(ctx context.Context,
 	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for m, maxAge := range w.updatableStreams {
+	for localReplica, maxAge := range w.updatableStreams {
 		if maxAge == 0 {
 			continue
 		}
-		timer := known[m]
+		timer := known[localReplica]
 		if timer == nil {
-			timer = m.Expiry()
+			timer = localReplica.Expiry()
 		}
-		timers[m] = timer
+		timers[localReplica] = timer
 		timer.Before(func() {
 			if ctx.Err() == nil {
 				w.checkContact()
@@ -66,10 +71,11 @@ func (w *Watch) hookExpiryTimers(ctx context.Context,
 
 // checkContact begins probations if the node has lost contact. Unless the node was frozen, it spares the streams
 // that are still in contact with their own group.
-func (w *Watch) checkContact() {
+func (w *Manager) checkContact() {
 	w.contact.mu.Lock()
 	defer w.contact.mu.Unlock()
 	gap := time.Since(w.contact.checkedAt)
+	// Many expiry timers can call this at once. One recent check is enough.
 	if gap < contactCheckInterval/2 {
 		return
 	}
@@ -78,58 +84,58 @@ func (w *Watch) checkContact() {
 	if !w.metaLeaderSilent() && !frozen {
 		return
 	}
-	for m := range w.updatableStreams {
+	for localReplica := range w.updatableStreams {
 		// During the start, the stream waits for its configuration anyway, and its consumers may not be running yet.
 		if w.configSynced.Load() {
-			w.contact.standIns.add(m, frozen)
+			w.contact.standIns.add(localReplica, frozen)
 		}
-		if frozen || !w.inContactWithGroup(m.Group()) {
-			w.holdAfterLostContact(m)
+		if frozen || !w.inContactWithGroup(localReplica.Group()) {
+			w.holdAfterLostContact(localReplica)
 		}
 	}
 }
 
-// MissesEdit begins or restarts the probation of a replica that gets new limits at a different point in its log than
-// its peers. For example, a lagging replica can get a lower limit before an earlier purge, and evict too much.
+// OnMisorderedUpdate begins or restarts the probation of a replica that gets new limits at a different point in its log
+// than its peers. For example, a lagging replica can get a lower limit before an earlier purge, and evict too much.
 //
 // The consumers that the replica leads step down. They would skip the messages that only this replica evicts, and a
 // work queue would then remove those messages everywhere.
-func (w *Watch) MissesEdit(account string, m seam.Machine) {
-	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || m.Group() == nil {
+func (w *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) {
+	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || localReplica.Group() == nil {
 		return
 	}
-	r, _ := w.beginProbation(account, m)
+	held, _ := w.beginProbation(account, localReplica)
 	// If the previous probation is already ending, wait for that and begin a new one.
-	for !r.restart() {
-		<-r.done
-		r, _ = w.beginProbation(account, m)
+	for !held.restart() {
+		<-held.done
+		held, _ = w.beginProbation(account, localReplica)
 	}
-	for _, consumer := range r.stream.Consumers() {
-		if r.keepFromLeading(consumer) {
-			w.Leadership.StepDown(consumer.Node, leadership.MissedEdit)
+	for _, consumer := range held.stream.Consumers() {
+		if held.keepFromLeading(consumer) {
+			w.Leadership.StepDown(consumer.Node, leadership.MissedConfigUpdate)
 		}
 	}
-	r.suspend()
+	held.suspend()
 }
 
 // holdAfterLostContact puts a replica on probation. It may be called again during the probation, and then suspends a
 // replica that has been given a max_age since.
-func (w *Watch) holdAfterLostContact(m seam.Machine) {
-	r, began := w.beginProbation(streams.AccountBus, m)
+func (w *Manager) holdAfterLostContact(localReplica seam.Machine) {
+	held, began := w.beginProbation(streams.AccountBus, localReplica)
 	// Only max_age removes messages while no log entries arrive. Other streams may go on serving stale reads.
-	if m.Config().MaxAge > 0 {
-		r.suspend()
+	if localReplica.Config().MaxAge > 0 {
+		held.suspend()
 	}
 	if began {
-		for _, consumer := range r.stream.Consumers() {
-			r.keepFromLeading(consumer)
+		for _, consumer := range held.stream.Consumers() {
+			held.keepFromLeading(consumer)
 		}
 	}
 }
 
 // metaLeaderSilent reports whether the node has not heard a meta leader for contactTimeout, so a quick election does
 // not count. The caller must hold w.contact.mu.
-func (w *Watch) metaLeaderSilent() bool {
+func (w *Manager) metaLeaderSilent() bool {
 	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return false
@@ -144,7 +150,7 @@ func (w *Watch) metaLeaderSilent() bool {
 
 // inContactWithGroup reports whether a stream leads with a quorum, or has recently heard its leader. It is also true
 // if the stream has no Raft node, or the node's status is unavailable.
-func (w *Watch) inContactWithGroup(node server.RaftNode) bool {
+func (w *Manager) inContactWithGroup(node server.RaftNode) bool {
 	if node == nil {
 		return true
 	}
@@ -160,8 +166,8 @@ func (w *Watch) inContactWithGroup(node server.RaftNode) bool {
 
 // updatableStreams yields the replicated application streams, each with its max_age. That includes streams without
 // limits, because a missed update may have set their first limit.
-func (w *Watch) updatableStreams(yield func(seam.Machine, time.Duration) bool) {
-	account, err := w.Server.LookupAccount(streams.AccountBus)
+func (w *Manager) updatableStreams(yield func(seam.Machine, time.Duration) bool) {
+	account, err := w.Server.LookupAccount(streams.AccountBus) // the application's account
 	if err != nil {
 		return // the server is stopping
 	}

@@ -12,12 +12,12 @@ import (
 // One replica gets no result, while the node has another result each second.
 func TestAReplicaWaitsWhileTheQueueMoves(t *testing.T) {
 	const queued = 100
-	inTurn := func(result Result) func(*Watch, []*replica, int) {
-		return func(w *Watch, queue []*replica, n int) { w.applyResult(queue[min(n, queued-1)], time.Now(), result) }
+	inTurn := func(result Result) func(*Manager, []*replica, int) {
+		return func(w *Manager, queue []*replica, n int) { w.applyResult(queue[min(n, queued-1)], time.Now(), result) }
 	}
 	for name, c := range map[string]struct {
 		own    Result
-		others func(w *Watch, queue []*replica, n int)
+		others func(w *Manager, queue []*replica, n int)
 		want   time.Duration
 	}{
 		"no answer for any": {Unanswered, inTurn(Unanswered), unansweredTimeout},
@@ -25,14 +25,14 @@ func TestAReplicaWaitsWhileTheQueueMoves(t *testing.T) {
 		"no answer for one": {Unanswered, inTurn(Agrees), queued*time.Second + unansweredTimeout},
 		"the others differ": {Unanswered, inTurn(Differs), queued*time.Second + unansweredTimeout},
 		"no result for one": {Pending, inTurn(Agrees), queued*time.Second + compareTimeout},
-		"later probations": {Unanswered, func(w *Watch, _ []*replica, _ int) {
-			w.withoutVerdict.Add(1)
+		"later probations": {Unanswered, func(w *Manager, _ []*replica, _ int) {
+			w.awaitingVerdict.Add(1)
 			w.applyResult(&replica{}, time.Now(), Agrees)
 		}, unansweredTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, r := New(Config{Log: slog.New(slog.DiscardHandler)}), &replica{caughtUpAt: time.Now()}
-			w.CompareWith(func(string) bool { return true })
+			w.SetCompareFunc(func(string) bool { return true })
 			w.applyResult(r, time.Now(), c.own)
 			var queue []*replica
 			for range queued {

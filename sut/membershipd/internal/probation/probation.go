@@ -20,7 +20,16 @@
 // replicas that return together form a quorum. The waits for the configuration and for a comparison have timeouts.
 // Only a replica that is known to differ stays on probation indefinitely, until it is resynced or removed.
 //
-// REPLICAS.md in sut/membershipd describes the behaviour and its limits for operators.
+// # Limits
+//
+//   - A configuration update does not wait for the probation that it causes, so a consumer that the replica leads at
+//     that moment can still skip messages.
+//   - The node does not notice an update that arrives in a snapshot of the meta group. After an absence shorter than
+//     contactTimeout, only the periodic comparison finds the resulting difference.
+//   - An ephemeral consumer that is created during a probation can deliver messages before it is paused.
+//   - A paused consumer can forget a confirmed ack for a pending message that its replica has lost from the start of
+//     the stream, and then redelivers that message. This needs the ack policy "all", or an ack that arrives just as
+//     the consumer becomes the leader.
 package probation
 
 import (
@@ -52,7 +61,7 @@ const (
 	configTimeout = 10 * time.Second
 	// A replica that has caught up serves without a comparison after unansweredTimeout if the result is Unanswered,
 	// and after compareTimeout if it is Pending. Comparisons queue up, so both timeouts restart whenever
-	// Watch.withoutVerdict reaches a new low.
+	// Manager.awaitingVerdict reaches a new low.
 	unansweredTimeout = 3 * time.Second
 	compareTimeout    = 30 * time.Second
 
@@ -63,23 +72,24 @@ const (
 	contactCheckInterval = 500 * time.Millisecond
 )
 
-// Config holds a Watch's settings and dependencies.
+// Config holds a Manager's settings and dependencies.
 type Config struct {
-	Server      *server.Server // must not have started yet
-	Alone       bool           // the node starts as the only one, so it cannot have missed anything
-	Campaigns   bool           // a released consumer campaigns without waiting for its election timer
-	Log         *slog.Logger
-	Workarounds *workaround.Set
-	Leadership  *leadership.Owner
-	// Applies is called just before a replica on probation begins to apply its log after a start. If the probation
+	Server            *server.Server // must not have started yet
+	StartsAlone       bool           // the node starts as the only one, so it cannot have missed anything
+	CampaignOnRelease bool           // a released consumer campaigns without waiting for its election timer
+	Log               *slog.Logger
+	Workarounds       *workaround.Set   // can turn probation off, and counts its uses
+	Leadership        *leadership.Owner // keeps replicas from leading and serving
+	// BeforeApply is called just before a replica on probation begins to apply its log after a start. If the probation
 	// workaround is off, it is called for every replica.
-	Applies func(seam.Machine)
-	// Released is called after each probation has ended, when the replica's consumers may campaign.
-	Released func()
+	BeforeApply func(seam.Machine)
+	// OnRelease is called after each probation has ended, when the replica's consumers may campaign.
+	OnRelease func()
 }
 
-// A Watch begins and ends the probations of one node's replicated streams.
-type Watch struct {
+// A Manager begins and ends the probations of one node's replicated streams. It identifies a replica by its
+// seam.Machine, which is the stream inside this node's nats-server.
+type Manager struct {
 	Config
 	js   *seam.JetStream
 	raft *seam.Raft
@@ -87,27 +97,27 @@ type Watch struct {
 
 	// configSynced is set once the node has caught up with the meta group after its start. Streams that start later
 	// are not put on probation.
-	configSynced atomic.Bool
-	requestCheck atomic.Pointer[func(group string) bool] // see CompareWith
-	contact      contact
-	// withoutVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
+	configSynced      atomic.Bool
+	requestComparison atomic.Pointer[func(group string) bool] // see SetCompareFunc
+	contact           contact
+	// awaitingVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
 	// of comparisons is moving. Probations that timed out stay in the count, because giving up is not progress.
-	withoutVerdict atomic.Int64
+	awaitingVerdict atomic.Int64
 
-	mu   sync.Mutex                // never held while calling the server
-	held map[seam.Machine]*replica // the replicas on probation
+	mu          sync.Mutex                // never held while calling the server
+	onProbation map[seam.Machine]*replica // the replicas on probation
 }
 
-// New returns a Watch. Call Attach before the server starts, and Run afterwards.
-func New(cfg Config) *Watch {
-	w := &Watch{Config: cfg, wake: tick.NewSignal(), held: map[seam.Machine]*replica{}}
+// New returns a Manager. Call Attach before the server starts, and Run afterwards.
+func New(cfg Config) *Manager {
+	w := &Manager{Config: cfg, wake: tick.NewSignal(), onProbation: map[seam.Machine]*replica{}}
 	w.contact.standIns.byStream = map[seam.Machine]seam.StandIn{}
-	w.configSynced.Store(cfg.Alone)
+	w.configSynced.Store(cfg.StartsAlone)
 	return w
 }
 
 // Run advances and ends probations, and watches for lost contact, until ctx is done.
-func (w *Watch) Run(ctx context.Context) error {
+func (w *Manager) Run(ctx context.Context) error {
 	if !w.Workarounds.On(workaround.Probation) {
 		return nil
 	}
@@ -126,18 +136,20 @@ func (w *Watch) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		began := time.Now()
 		held := w.heldReplicas()
-		w.observe(&meta)
+		w.updateMetaView(&meta)
 		for _, r := range held {
 			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &meta) }) {
 				tasks.Go(func() { w.release(r) })
 			}
 		}
 		// With many replicas a poll is expensive. Sleep in proportion, to leave CPU time for the catch-up itself.
-		await.Sleep(ctx, 4*min(time.Since(began), maxPollInterval))
+		const sleepFactor = 4
+		await.Sleep(ctx, sleepFactor*min(time.Since(began), maxPollInterval))
 		var nextPoll <-chan time.Time
 		if len(held) > 0 || !w.configSynced.Load() {
 			// Poll quickly after a change, when a release is likely, and then ever more slowly.
-			nextPoll = time.After(min(minPollInterval+time.Since(meta.changedAt)/50, maxPollInterval))
+			backoff := time.Since(meta.changedAt) / 50 // reaches maxPollInterval after about 5 s
+			nextPoll = time.After(min(minPollInterval+backoff, maxPollInterval))
 		}
 		select {
 		case <-ctx.Done():
@@ -155,13 +167,13 @@ type metaView struct {
 	leaderHeardAt   time.Time // when the node last heard a meta leader, or was still starting its groups
 	configCurrentAt time.Time // when configCurrent last became true
 	firstTerm       uint64    // the meta group's term when it was first observed
-	voted           bool      // the node had voted in a later term when configCurrent became true
+	votedSinceStart bool      // the node had voted in a later term when configCurrent became true
 	announcedTerm   uint64    // see announceCommit
 	changedAt       time.Time // when the node or one of its replicas last caught up
 }
 
-// observe updates v from the meta group's current state.
-func (w *Watch) observe(v *metaView) {
+// updateMetaView updates v from the meta group's current state.
+func (w *Manager) updateMetaView(v *metaView) {
 	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return
@@ -180,7 +192,7 @@ func (w *Watch) observe(v *metaView) {
 		s, _ := w.raft.Status(meta)
 		v.changedAt = time.Now()
 		v.configCurrentAt = time.Now()
-		v.voted = s.Vote != "" && s.Term > v.firstTerm
+		v.votedSinceStart = s.Vote != "" && s.Term > v.firstTerm
 	}
 	v.running = log.Running
 	v.configCurrent = current
@@ -191,7 +203,7 @@ func (w *Watch) observe(v *metaView) {
 
 // hearsLeader reports whether a Raft node leads, has recently heard its leader, or is in a catch-up that makes
 // progress. For a follower it is false while the server holds the Raft node's lock.
-func (w *Watch) hearsLeader(node server.RaftNode) bool {
+func (w *Manager) hearsLeader(node server.RaftNode) bool {
 	s, _ := w.raft.Status(node)
 	if node.Leader() {
 		return true
@@ -199,7 +211,8 @@ func (w *Watch) hearsLeader(node server.RaftNode) bool {
 	if s.State != server.Follower {
 		return false
 	}
-	return time.Since(s.LeaderHeardAt) < contactTimeout || s.CatchingUp && !catchUpStalled(s)
+	// During a catch-up, heartbeats do not update s.Heard.
+	return time.Since(s.LeaderHeardAt) < contactTimeout || (s.CatchingUp && !catchUpStalled(s))
 }
 
 func catchUpStalled(s seam.RaftStatus) bool { return s.CatchupStalledFor > contactTimeout }
@@ -213,25 +226,25 @@ func announceCommit(l seam.ReplicaStatus, announcedTerm *uint64) {
 	}
 }
 
-func (w *Watch) heldReplicas() []*replica {
+func (w *Manager) heldReplicas() []*replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Collect(maps.Values(w.held))
+	return slices.Collect(maps.Values(w.onProbation))
 }
 
-func (w *Watch) find(m seam.Machine) *replica {
+func (w *Manager) find(m seam.Machine) *replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.held[m]
+	return w.onProbation[m]
 }
 
 // Holds reports whether a stream replica is on probation.
-func (w *Watch) Holds(m seam.Machine) bool { return w.find(m) != nil }
+func (w *Manager) Holds(m seam.Machine) bool { return w.find(m) != nil }
 
 // Amend keeps an otherwise healthy node unhealthy while a replica awaits its comparison. Package compare reports the
 // replicas that differ.
-func (w *Watch) Amend(d *health.Data) {
-	if d.Behind.Count+d.Leaderless.Count > 0 {
+func (w *Manager) Amend(d *health.Data) {
+	if d.Behind.Count+d.Leaderless.Count > 0 { // the node is unhealthy already
 		return
 	}
 	if slices.ContainsFunc(w.heldReplicas(), func(r *replica) bool { return r.result() != Differs }) {

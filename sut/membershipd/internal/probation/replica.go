@@ -14,6 +14,10 @@ import (
 
 // This file implements the probation of one stream replica, from beginProbation through the polls in advance to
 // release. A probation can be restarted, after which only comparisons that began later count.
+//
+// A replica on probation may be outdated, so it does not serve until it has the current stream configuration, has
+// caught up with its leader, and has been compared with its peers. Until then, package leadership enforces
+// restrictions (holds) on the replica and its consumers.
 
 // A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
@@ -28,7 +32,7 @@ const (
 
 // A replica is a stream replica on probation.
 type replica struct {
-	machine      seam.Machine
+	local        seam.Machine // nats-server's stream object
 	asset        seam.Asset
 	stream       seam.Member // has no Node, so holding it withholds reads but lets the stream lead
 	owner        *leadership.Owner
@@ -36,8 +40,8 @@ type replica struct {
 	suspended    atomic.Bool   // it serves no reads and expires nothing
 	mayApply     chan struct{} // closed when it may apply its log
 	done         chan struct{} // closed when the probation has ended
-	verdict      atomic.Int32  // the latest Result
-	firstVerdict sync.Once     // decrements Watch.withoutVerdict
+	latestResult atomic.Int32  // a Result
+	firstVerdict sync.Once     // decrements Manager.awaitingVerdict
 
 	// Only the Run goroutine uses these fields.
 	applying      bool        // mayApply is closed
@@ -48,29 +52,29 @@ type replica struct {
 	stallClock    stall.Clock // runs from caughtUpAt
 
 	mu        sync.Mutex
-	since     time.Time // when the probation began or restarted; comparisons that began earlier do not count
+	startedAt time.Time // when the probation began or restarted; comparisons that began earlier do not count
 	ending    bool      // Run has decided to release it
 	released  bool      // release has lifted the holds, so no new hold may be added
 	consumers []*heldConsumer
 }
 
-func (r *replica) result() Result { return Result(r.verdict.Load()) }
+func (r *replica) result() Result { return Result(r.latestResult.Load()) }
 
 // beginProbation returns the stream's probation, and whether this call began it.
-func (w *Watch) beginProbation(account string, m seam.Machine) (r *replica, began bool) {
+func (w *Manager) beginProbation(account string, m seam.Machine) (r *replica, began bool) {
 	if r := w.find(m); r != nil {
 		return r, false
 	}
-	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, stream: m.Member(),
-		expiry: m.Expiry(), since: time.Now(), mayApply: make(chan struct{}), done: make(chan struct{}),
+	r = &replica{local: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, stream: m.Member(),
+		expiry: m.Expiry(), startedAt: time.Now(), mayApply: make(chan struct{}), done: make(chan struct{}),
 		owner: w.Leadership}
 	w.mu.Lock()
 	// Another goroutine may have begun one in the meantime.
-	registered := cmp.Or(w.held[m], r)
-	w.held[m] = registered
+	registered := cmp.Or(w.onProbation[m], r)
+	w.onProbation[m] = registered
 	w.mu.Unlock()
 	if registered == r {
-		w.withoutVerdict.Add(1)
+		w.awaitingVerdict.Add(1)
 		w.Workarounds.Count(workaround.Probation)
 	}
 	w.wake.Send()
@@ -82,9 +86,9 @@ func (w *Watch) beginProbation(account string, m seam.Machine) (r *replica, bega
 func (r *replica) restart() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.since = time.Now()
+	r.startedAt = time.Now()
 	if r.result() != Differs {
-		r.verdict.Store(int32(Pending))
+		r.latestResult.Store(int32(Pending))
 	}
 	return !r.ending
 }
@@ -93,14 +97,14 @@ func (r *replica) restart() bool {
 // true at most once. over runs without the lock.
 func (r *replica) endIf(over func(since time.Time) bool) bool {
 	r.mu.Lock()
-	since, ending := r.since, r.ending
+	since, ending := r.startedAt, r.ending
 	r.mu.Unlock()
 	if ending || !over(since) {
 		return false
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ending = r.since.Equal(since)
+	r.ending = r.startedAt.Equal(since)
 	return r.ending
 }
 
@@ -133,15 +137,15 @@ func (r *replica) withhold(m seam.Member) {
 
 // advance moves a probation through the steps in the package comment, and reports whether it is over. since is the
 // probation's start or latest restart.
-func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
-	if !v.running {
+func (w *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
+	if !meta.running { // the server is still starting its streams
 		return false
 	}
-	node := r.machine.Group()
-	if machine, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); machine != r.machine || node == nil {
+	node := r.local.Group()
+	if machine, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); machine != r.local || node == nil {
 		// The stream was deleted or recreated, or has no Raft group. With the current configuration, no group means
 		// that it is no longer replicated.
-		return machine != r.machine || v.configCurrent || time.Since(v.leaderHeardAt) > configTimeout
+		return machine != r.local || meta.configCurrent || time.Since(meta.leaderHeardAt) > configTimeout
 	}
 	// Renew the hold, because the consumers' pauses expire.
 	if r.suspended.Load() {
@@ -149,35 +153,45 @@ func (w *Watch) advance(r *replica, since time.Time, v *metaView) bool {
 	}
 	r.reviewConsumers()
 	hasLeader := w.hearsLeader(node)
-	log := w.js.Replica(r.asset)
-	if !r.applying && (v.configCurrent && r.knowsNextWrite(log, v) || time.Since(v.leaderHeardAt) > configTimeout) {
+	raftLog := w.js.Replica(r.asset) // the status of its Raft log
+	if !r.applying && r.mayStartApplying(raftLog, meta) {
 		r.applying = true
 		close(r.mayApply)
 	}
-	announceCommit(log, &r.announcedTerm)
+	announceCommit(raftLog, &r.announcedTerm)
 	switch {
-	case node.Leaderless() || log.InStreamCatchUp || !log.CaughtUp():
+	case node.Leaderless() || raftLog.InStreamCatchUp || !raftLog.CaughtUp():
 		r.caughtUpAt = time.Time{}
 	case !hasLeader: // wait, but do not start over
-	case r.caughtUpAt.Before(since):
+	case r.caughtUpAt.Before(since): // it has just caught up, or the probation was restarted
 		r.caughtUpAt = time.Now()
 		r.stallClock = stall.Clock{}
-		v.changedAt = time.Now()
+		meta.changedAt = time.Now()
 		fallthrough
 	default:
 		stalled := w.stalledFor(r)
-		withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(v.leaderHeardAt))
-		if v.configCurrent || withoutMetaLeader > configTimeout {
+		// Without a meta leader, the configuration cannot be confirmed. Do not wait for one forever.
+		withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(meta.leaderHeardAt))
+		if meta.configCurrent || withoutMetaLeader > configTimeout {
 			return w.mayServe(r, node.Group(), stalled)
 		}
 	}
 	return false
 }
 
+// mayStartApplying reports whether the replica has what it needs to apply its log, or has waited too long for a meta
+// leader.
+func (r *replica) mayStartApplying(raftLog seam.ReplicaStatus, meta *metaView) bool {
+	if meta.configCurrent && r.knowsNextWrite(raftLog, meta) {
+		return true
+	}
+	return time.Since(meta.leaderHeardAt) > configTimeout
+}
+
 // stalledFor returns how long a replica that has caught up has been waiting without the node's comparisons making
 // progress.
-func (w *Watch) stalledFor(r *replica) time.Duration {
-	return r.stallClock.Stalled(int(w.withoutVerdict.Load()))
+func (w *Manager) stalledFor(r *replica) time.Duration {
+	return r.stallClock.Stalled(int(w.awaitingVerdict.Load()))
 }
 
 // knowsNextWrite reports whether the replica knows enough about the writes that it missed to start applying its log.
@@ -186,17 +200,21 @@ func (w *Watch) stalledFor(r *replica) time.Duration {
 //
 // A leader that has such a write is heard within two heartbeats, so the wait ends then. A node that took part in
 // electing the meta leader expects no such write.
-func (r *replica) knowsNextWrite(log seam.ReplicaStatus, v *metaView) bool {
-	if log.CatchUpIndex > 0 && log.Commit >= log.CatchUpIndex || !r.machine.Config().AllowMsgTTL {
+func (r *replica) knowsNextWrite(raftLog seam.ReplicaStatus, meta *metaView) bool {
+	// Goal is where the leader's log ended when this node first heard from it or last caught up; 0 before that.
+	hasLeadersLog := raftLog.CatchUpIndex > 0 && raftLog.Commit >= raftLog.CatchUpIndex
+	if hasLeadersLog || !r.local.Config().AllowMsgTTL {
 		return true
 	}
-	return v.voted && log.CatchUpIndex == 0 || time.Since(v.configCurrentAt) > 2*seam.HeartbeatInterval
+	expectsNoWrite := meta.votedSinceStart && raftLog.CatchUpIndex == 0
+	return expectsNoWrite || time.Since(meta.configCurrentAt) > 2*seam.HeartbeatInterval
 }
 
 // mayServe reports whether a replica that has caught up may serve, because it agrees with its peers or has waited
 // too long. Otherwise it requests a comparison, at growing intervals.
-func (w *Watch) mayServe(r *replica, group string, stalled time.Duration) bool {
+func (w *Manager) mayServe(r *replica, group string, stalled time.Duration) bool {
 	result := r.result()
+	// Ask again after a quarter of the time waited so far, up to a limit.
 	requestInterval := 2*minPollInterval + min(time.Since(r.caughtUpAt), unansweredTimeout)/4
 	switch {
 	case result == Agrees:
@@ -205,24 +223,25 @@ func (w *Watch) mayServe(r *replica, group string, stalled time.Duration) bool {
 		// The replica may wait a long time for the operator. Let it expire messages, or it could fill the disk.
 		if !r.expiryResumed {
 			r.expiryResumed = true
-			r.machine.Store().Ready()
+			r.local.Store().Ready() // lets the store expire messages
 		}
 		return false
-	case result == Unanswered && stalled > unansweredTimeout || stalled > compareTimeout:
+	case result == Unanswered && stalled > unansweredTimeout, stalled > compareTimeout:
 		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
 	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > requestInterval:
 		r.requestedAt = time.Now()
-		if ask := w.requestCheck.Load(); ask == nil || !(*ask)(group) {
-			r.verdict.CompareAndSwap(int32(Pending), int32(Unanswered))
+		// If no comparison will come, use the shorter timeout.
+		if ask := w.requestComparison.Load(); ask == nil || !(*ask)(group) {
+			r.latestResult.CompareAndSwap(int32(Pending), int32(Unanswered))
 		}
 	}
 	return false
 }
 
 // release ends a probation. Expiry resumes first, so that a file store drops its overdue messages before it serves.
-func (w *Watch) release(r *replica) {
+func (w *Manager) release(r *replica) {
 	if r.suspended.Load() {
 		r.expiry.Resume()
 	}
@@ -230,37 +249,37 @@ func (w *Watch) release(r *replica) {
 		r.released = true
 		for _, consumer := range r.consumers {
 			r.owner.Release(consumer.Member, leadership.Probation)
-			if w.Campaigns && consumer.Node.Leaderless() {
+			if w.CampaignOnRelease && consumer.Node.Leaderless() {
 				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // on failure, its election timer does the job
 			}
 		}
 		r.owner.Release(r.stream, leadership.Probation)
 	})
 	w.mu.Lock()
-	delete(w.held, r.machine)
+	delete(w.onProbation, r.local)
 	w.mu.Unlock()
 	close(r.done)
-	w.Released()
+	w.OnRelease()
 }
 
-// CompareWith sets the function that requests a comparison of a Raft group's local replica. ask returns false if
+// SetCompareFunc sets the function that requests a comparison of a Raft group's local replica. ask returns false if
 // there will be no comparison.
-func (w *Watch) CompareWith(ask func(group string) bool) {
-	w.requestCheck.Store(&ask)
+func (w *Manager) SetCompareFunc(ask func(group string) bool) {
+	w.requestComparison.Store(&ask)
 }
 
-// Compared reports the result of a comparison that began at the given time. It does nothing if the stream is not on
-// probation.
-func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
+// ReportComparison reports the result of a comparison that began at the given time. It does nothing if the stream is
+// not on probation.
+func (w *Manager) ReportComparison(m seam.Machine, began time.Time, result Result) {
 	if r := w.find(m); r != nil {
 		w.applyResult(r, began, result)
 	}
 }
 
-func (w *Watch) applyResult(r *replica, began time.Time, result Result) {
+func (w *Manager) applyResult(r *replica, began time.Time, result Result) {
 	r.recordResult(began, result)
 	if result := r.result(); result == Agrees || result == Differs {
-		r.firstVerdict.Do(func() { w.withoutVerdict.Add(-1) })
+		r.firstVerdict.Do(func() { w.awaitingVerdict.Add(-1) })
 	}
 	w.wake.Send()
 }
@@ -268,8 +287,8 @@ func (w *Watch) applyResult(r *replica, began time.Time, result Result) {
 // recordResult stores a result, unless its comparison began before the probation's start or latest restart.
 func (r *replica) recordResult(began time.Time, result Result) {
 	r.whileHeld(func() {
-		if !began.Before(r.since) {
-			r.verdict.Store(int32(result))
+		if !began.Before(r.startedAt) {
+			r.latestResult.Store(int32(result))
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 func TestARestartNeedsANewComparison(t *testing.T) {
 	earlier := time.Now().Add(-time.Second)
-	r := &replica{since: earlier}
+	r := &replica{startedAt: earlier}
 	agrees := func(time.Time) bool { return r.result() == Agrees }
 
 	r.recordResult(earlier, Agrees)

@@ -14,6 +14,9 @@ import (
 // receives those acks before it learns of a new consumer, it removes messages that the new consumer needs. A
 // stand-in is a placeholder consumer that acknowledges nothing, so the follower removes only what its leader
 // removes.
+//
+// The node is out of contact if it has not heard the meta leader for contactTimeout, or was frozen for that long
+// (contact.go). A seam.Machine is this node's replica of a stream.
 
 // standIns holds the node's stand-in consumers.
 type standIns struct {
@@ -36,7 +39,7 @@ func (s *standIns) add(m seam.Machine, frozen bool) {
 // endStandIns deletes the stand-ins once the node has been in contact for contactTimeout and has caught up with the
 // meta group. Catching up alone proves nothing, because a returning node first receives old heartbeats. A stream
 // leader loses its stand-in at once, since it removes messages on behalf of all replicas.
-func (w *Watch) endStandIns() {
+func (w *Manager) endStandIns() {
 	w.contact.mu.Lock()
 	defer w.contact.mu.Unlock()
 	s := &w.contact.standIns

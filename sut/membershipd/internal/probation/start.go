@@ -13,14 +13,19 @@ import (
 
 // This file begins probations when the node starts. It hooks into the server, because a replica must be held before
 // it first expires a message or applies a log entry.
+//
+// A replica that was offline may have missed writes and configuration updates. On probation it is therefore
+// suspended: it expires no messages and serves no reads until it has the current configuration, has caught up, and
+// has been compared with its peers.
 
-// Attach registers the Watch's hooks. Call it before registering the hooks that give an opened stream its max_age,
+// Attach registers the Manager's hooks. Call it before registering the hooks that give an opened stream its max_age,
 // so that expiry is suspended first.
-func (w *Watch) Attach(events *seam.Events) {
+func (w *Manager) Attach(events *seam.Events) {
+	// Without probations, the BeforeApply callback must still learn that a replica is about to apply its log.
 	if !w.Workarounds.On(workaround.Probation) {
 		events.On(seam.StreamStarts, func(e seam.Event) {
 			if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
-				w.Applies(m)
+				w.BeforeApply(m)
 			}
 		})
 		return
@@ -35,7 +40,9 @@ func (w *Watch) Attach(events *seam.Events) {
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
 		w.holdIfStarting(e)
 		if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
-			w.Leadership.Extend(m.Member(), e.Consumer) // also covers a fenced replica that is not on probation
+			// Pause the new consumer leader if its stream's deliveries are withheld. They may be even without a
+			// probation, because the replica differs from its peers.
+			w.Leadership.PauseNewConsumer(m.Member(), e.Consumer)
 		}
 	})
 }
@@ -43,10 +50,10 @@ func (w *Watch) Attach(events *seam.Events) {
 // holdIfStarting returns the probation of the event's stream, or nil. Until the node has first caught up with the
 // meta group, it begins a probation for every replicated stream. That includes replicas that the node creates from
 // scratch, because they were in memory or on a disk that is gone.
-func (w *Watch) holdIfStarting(e seam.Event) *replica {
-	m, ok := seam.FindStream(w.Server, e.Account, e.Stream)
+func (w *Manager) holdIfStarting(e seam.Event) *replica {
+	m, ok := seam.FindStream(w.Server, e.Account, e.Stream) // this node's replica of the stream
 	if !ok || w.configSynced.Load() {
-		return w.find(m)
+		return w.find(m) // only a probation that has already begun
 	}
 	// During a scale-down or a move, a stream that is configured with one replica still has a Raft group.
 	if m.Config().Replicas < 2 && m.Group() == nil {
@@ -59,21 +66,21 @@ func (w *Watch) holdIfStarting(e seam.Event) *replica {
 
 // awaitConfig blocks the goroutine that applies a stream's log until the node has the current configuration, if an
 // outdated one could do harm.
-func (w *Watch) awaitConfig(r *replica) {
-	quit := r.machine.MonitorQuit()
-	if node := r.machine.Group(); node != nil && staleConfigMatters(r.asset.Account, r.machine.Config()) {
+func (w *Manager) awaitConfig(r *replica) {
+	quit := r.local.MonitorQuit()
+	if node := r.local.Group(); node != nil && staleConfigMatters(r.asset.Account, r.local.Config()) {
 		select {
 		case <-r.mayApply:
-		case <-r.done:
-		case <-quit:
+		case <-r.done: // the probation has ended
+		case <-quit: // the server is stopping this goroutine
 		case <-node.QuitC():
 		}
 	}
-	w.Applies(r.machine)
+	w.BeforeApply(r.local)
 }
 
 // staleConfigMatters reports whether a replica that has missed a configuration update could remove messages that its
-// peers keep, or store them under other subjects. The control plane's limits never change.
+// peers keep, or store them under other subjects. The limits of the daemon's own streams (AccountControl) never change.
 func staleConfigMatters(account string, c server.StreamConfig) bool {
 	if account == streams.AccountControl {
 		return false
@@ -84,8 +91,9 @@ func staleConfigMatters(account string, c server.StreamConfig) bool {
 
 // interceptGets delays message get requests to a suspended stream leader until its probation ends. Unlike direct
 // gets, these cannot be left to another replica. A request is dropped once its client has probably timed out.
-func (w *Watch) interceptGets(ctx context.Context) error {
+func (w *Manager) interceptGets(ctx context.Context) error {
 	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
+		// Without a local replica, m is zero and find returns nil.
 		m, _ := seam.FindStream(w.Server, c.Account.Name, c.Stream())
 		r := w.find(m)
 		if r == nil || !r.suspended.Load() || !isLeader(m) {

@@ -141,9 +141,9 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	return err
 }
 
-// Applies must be called just before a replica whose expiry timer is suspended begins to apply its Raft log. It
+// BeforeApply must be called just before a replica whose expiry timer is suspended begins to apply its Raft log. It
 // makes messages expire by the log's timestamps in the meantime.
-func (k *Keeper) Applies(m seam.Machine) {
+func (k *Keeper) BeforeApply(m seam.Machine) {
 	k.ConfineLoss(m)
 	// A memory store is empty after a restart, so nothing in it is overdue. The next sweep reports any error.
 	replica, _ := k.track(m, false)
