@@ -30,7 +30,7 @@ func (c facts) collect() health.Facts {
 	f.Internal = r.Control.IsConnected()
 	r.observer.Observe(&f)
 	f.Data = r.census.Facts()
-	f.Space = r.budget.Complaint()
+	f.Space = r.budget.ShortageMessage()
 	r.compare.Amend(&f.Data.Data)
 	r.server.Probation.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {

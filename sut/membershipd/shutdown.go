@@ -103,7 +103,7 @@ func (n *node) stopServer(cause error) (clean bool) {
 // stepOut stops the server of a node that is short of disk space, and reports whether it shut down cleanly. It gives
 // up its leaderships but skips the lame duck period, during which the disk would continue to fill.
 func (n *node) stepOut() (clean bool) {
-	n.store.absence.Begin()
+	n.store.absence.MarkSteppedOut()
 	n.server.Resign(n.life)
 	clean = n.server.LameDuck(0)
 	if !clean || n.store.guard.Stuck() {

@@ -33,7 +33,7 @@ type storage struct {
 	disk    *diskprobe.Probe
 	guard   *repair.Guard
 	clocks  *clock.Monitor
-	absence space.Absence
+	absence space.ReturnGate
 
 	foreign   []string  // streams in the data directory that the node does not serve
 	lastAlive time.Time // when the node was last up before this start

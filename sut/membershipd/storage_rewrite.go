@@ -49,7 +49,7 @@ func (s *storage) rewriteAfterFailure(ctx context.Context) error {
 		s.log.Info("the server has failed before: writing its latest files again")
 		s.guard.SetReason("writing the latest files again after a failure")
 		defer s.guard.SetReason("")
-		err = opening.Rewrite(storeDir(s.cfg.DataDir), failed.ModTime().Add(-rewriteWithin))
+		err = opening.RewriteChanged(storeDir(s.cfg.DataDir), failed.ModTime().Add(-rewriteWithin))
 	}
 	if err != nil {
 		return fmt.Errorf("write the latest files again: %w", err)

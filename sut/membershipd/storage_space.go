@@ -32,10 +32,10 @@ func (s *storage) causedByFullDisk(err error) bool {
 
 func (s *storage) newBudget(r *running) *space.Budget {
 	return space.New(s.spaceConfig(), space.Server{
-		NoFiles:  func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
-		FewFiles: descriptors.Scarce,
-		Streams:  r.server.Calls.Streams,
-		Current: func() bool {
+		NoDescriptors:  func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
+		FewDescriptors: descriptors.Scarce,
+		Streams:        r.server.Calls.Streams,
+		CaughtUp: func() bool {
 			data := r.census.Facts()
 			return data.Examined && data.Behind.Count == 0
 		},

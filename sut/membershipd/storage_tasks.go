@@ -82,7 +82,7 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 		Server: srv.NATS, SysConn: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
 		Heal: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, Interval: s.cfg.ScrubInterval,
 		Up: s.eval.peersUp, VerifyAhead: s.guard.VerifyAhead, Changed: s.eval.Kick, Leadership: srv.Leadership,
-		Absences: srv.Keeper.Absences, Emptied: srv.Keeper.Emptied, Probation: srv.Probation, Diverged: srv.Diverged,
+		Absences: srv.Keeper.Absences, Emptied: srv.Keeper.ResetSourcePositions, Probation: srv.Probation, Diverged: srv.Diverged,
 	})
 	tasks.GoOrFail("comparison of replicas", c.Run)
 	return c

@@ -8,6 +8,11 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file lets package compare, which reads streams in the background, check a block before it makes the server load
+// it. A block is one message file of a stream. The scrub is the background verification of the store (scrub.go). After
+// a fast start, the blocks that nobody has verified yet are "held" (faststart.go). A stream is "frozen" when its disk
+// I/O is blocked on this node until a restart (stop.go).
+
 // VerifyAhead verifies the block that holds seq, and returns the last sequence up to which the running server can read
 // the stream without meeting damage. It returns an error if that block is damaged, if the store has known damage, or
 // if blocks are still unverified after a fast start.
@@ -18,20 +23,22 @@ func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, er
 	if g.held.Bytes() > 0 || len(g.Status().Damaged) > 0 {
 		return 0, errors.New("the scrub has not verified the store yet")
 	}
-	used := g.inUse(store.Stream{Account: account, Name: stream})
-	if used == nil {
+	serverView := g.serverBlocks(store.Stream{Account: account, Name: stream})
+	if serverView == nil {
+		// The server does not have the stream open, so it loads no block. But serverBlocks also returns nil if the daemon
+		// cannot read this server's private state, and seam.CheckLayout then returns an error.
 		return math.MaxUint64, seam.CheckLayout()
 	}
-	number, last, newest := used.FirstAtOrAfter(seq)
-	s, ok := g.find(account+"/"+stream, false)
-	if number == 0 || !ok {
+	number, last, newest := serverView.FirstAtOrAfter(seq)
+	s, ok := g.find(account+"/"+stream, false /* log */)
+	if number == 0 || !ok { // no block reaches seq, or the stream has no directory
 		return seq, nil
 	}
 	b := s.Block(number)
 	b.Last = newest
-	found, err := verifyInUse(s, &b, used)
+	found, err := verifyInUse(s, &b, serverView)
 	if found != nil {
-		err = errors.New(describe(s, false, *found))
+		err = errors.New(describeDamage(s, false /* log */, *found))
 	}
 	return last, err
 }

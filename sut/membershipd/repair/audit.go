@@ -169,7 +169,7 @@ func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stoppe
 
 func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
 	var err error
-	if d.found, err = d.AuditExcept(ctx, g.postpone(d, stopped)); err != nil && ctx.Err() == nil {
+	if d.found, err = d.AuditExcept(ctx, g.auditSkipFunc(d, stopped)); err != nil && ctx.Err() == nil {
 		d.found.Damaged = append(d.found.Damaged, store.Damage{Kind: store.Unreadable, Why: err.Error()})
 	}
 }

@@ -87,7 +87,7 @@ func (g *Guard) testify(q question) answer {
 		a.Size = g.cfg.ClusterSize()
 	}
 	if q.Turn {
-		a.Stays, a.Serves = g.stays()
+		a.Stays, a.Serves = g.turnStatus()
 		return a
 	}
 	if q.AllLogs {

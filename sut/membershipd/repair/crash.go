@@ -18,11 +18,15 @@ import (
 // This file prepares the store's files before the server opens them. It corrects what a crash or a power failure can
 // leave behind and nats-server would mishandle: unsynced writes, an outdated TTL index, torn consumer state, and
 // compressed blocks that the server is about to modify.
+//
+// A block is one message file of a stream or Raft log; store.Stream stands for the directory of either. Most steps are
+// workarounds for nats-server bugs, which the operator can turn off. "The audit" is the verification of the whole store
+// that also runs before the server starts (audit.go).
 
 const (
-	// syncFailsWithin is the longest time that is assumed to pass between a write and the failure of its sync.
-	syncFailsWithin = time.Minute   // after its write
-	ttlIndexFile    = "msgs/thw.db" // the server's index of per-message TTLs, relative to the stream's directory
+	// maxSyncFailureDelay is the longest time that is assumed to pass between a write and the failure of its sync.
+	maxSyncFailureDelay = time.Minute
+	ttlIndexFile        = "msgs/thw.db" // the server's index of per-message TTLs, relative to the stream's directory
 )
 
 // afterCrash makes the previous server's last writes durable, and corrects the files that a crash can leave
@@ -30,27 +34,28 @@ const (
 //
 // A server that is killed between a write and its sync leaves the record in the page cache only. The next server would
 // read the record from there and acknowledge it without a sync, so a power failure could still lose it.
-func (g *Guard) afterCrash(set *workaround.Set) error {
-	logs, streams, err := g.listStore()
+func (g *Guard) afterCrash(workarounds *workaround.Set) error {
+	logs, streams, err := g.listStore() // on an error, go on with what could be listed
 	var unsynced []store.Stream
-	if set.On(workaround.SyncAfterCrash) {
+	if workarounds.On(workaround.SyncAfterCrash) {
 		unsynced = slices.Concat(logs, streams)
 	}
-	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
-		set.CountIf(len(unsynced) > 0, workaround.SyncAfterCrash)
+	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil { // no clean stop: a crash
+		workarounds.CountIf(len(unsynced) > 0, workaround.SyncAfterCrash)
 		g.rewriteLastBlocks(unsynced)
-		g.dropTTLIndexes(set, streams)
+		g.dropTTLIndexes(workarounds, streams)
 	}
 	for _, s := range unsynced {
 		if err := s.SyncEnd(); err != nil { // the audit and the server report a failing disk
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
-	return errors.Join(err, g.fixConsumerChecksums(set, streams), g.recoverGroupCommits(streams))
+	return errors.Join(err, g.fixConsumerChecksums(workarounds, streams), g.recoverGroupCommits(streams))
 }
 
-// recoverGroupCommits cuts off the unacknowledged remainder of an interrupted group commit in each stream. It runs
-// even if group commit is disabled now, because it may have been enabled before the restart.
+// recoverGroupCommits cuts off the unacknowledged remainder of an interrupted group commit (several messages with one
+// fsync) in each stream. It runs even if group commit is disabled now, because it may have been enabled before the
+// restart.
 func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 	for _, s := range streams {
 		cut, err := s.RecoverGroup()
@@ -66,17 +71,17 @@ func (g *Guard) recoverGroupCommits(streams []store.Stream) error {
 
 // fixConsumerChecksums corrects consumer metadata checksums that an interrupted update left wrong. It is needed after
 // a clean stop too, because an older server keeps running with a wrong checksum.
-func (g *Guard) fixConsumerChecksums(set *workaround.Set, streams []store.Stream) error {
-	if !set.On(workaround.FixMetaChecksum) {
+func (g *Guard) fixConsumerChecksums(workarounds *workaround.Set, streams []store.Stream) error {
+	if !workarounds.On(workaround.FixMetaChecksum) {
 		return nil
 	}
 	for _, s := range streams {
-		names, err := s.ConfirmConsumers()
+		names, err := s.ConfirmConsumers() // returns the consumers that it corrected
 		if err != nil {
 			return fmt.Errorf("correct the checksum of a consumer of %s: %w", s.Target(), err)
 		}
 		for _, name := range names {
-			set.Count(workaround.FixMetaChecksum)
+			workarounds.Count(workaround.FixMetaChecksum)
 			g.log.Warn("the checksum of a consumer's metadata was corrected", "stream", s.Target(), "consumer", name)
 		}
 	}
@@ -88,34 +93,35 @@ func (g *Guard) fixConsumerChecksums(set *workaround.Set, streams []store.Stream
 // writing them again gets them to disk.
 func (g *Guard) rewriteLastBlocks(all []store.Stream) {
 	var lastBlocks []string
-	var latest time.Time
+	var lastWriteAt time.Time
 	for _, s := range all {
 		numbers, _ := s.BlockNumbers() // the audit reports this error
 		if len(numbers) == 0 {
 			continue
 		}
-		end := s.Block(slices.Max(numbers)).Path
-		if info, err := os.Stat(end); err == nil && info.ModTime().After(latest) {
-			latest = info.ModTime()
+		path := s.Block(slices.Max(numbers)).Path
+		if info, err := os.Stat(path); err == nil && info.ModTime().After(lastWriteAt) {
+			lastWriteAt = info.ModTime()
 		}
-		lastBlocks = append(lastBlocks, end)
+		lastBlocks = append(lastBlocks, path)
 	}
-	for _, end := range lastBlocks {
-		if err := durable.Rewrite(end, latest.Add(-syncFailsWithin)); err != nil {
-			g.log.Warn("cannot rewrite the last block", "path", end, "error", err)
+	// The last write of all approximates the time of the crash. Rewrite skips files older than the given time.
+	for _, path := range lastBlocks {
+		if err := durable.Rewrite(path, lastWriteAt.Add(-maxSyncFailureDelay)); err != nil {
+			g.log.Warn("cannot rewrite the last block", "path", path, "error", err)
 		}
 	}
 }
 
 // dropTTLIndexes deletes each stream's TTL index, so that the server rebuilds it from the messages. After a crash, the
 // index on disk may lack an expired message whose removal was not saved. That message would never expire.
-func (g *Guard) dropTTLIndexes(set *workaround.Set, streams []store.Stream) {
-	if !set.On(workaround.RebuildTTLIndex) {
+func (g *Guard) dropTTLIndexes(workarounds *workaround.Set, streams []store.Stream) {
+	if !workarounds.On(workaround.RebuildTTLIndex) {
 		return
 	}
 	for _, s := range streams {
 		err := os.Remove(filepath.Join(s.Dir, ttlIndexFile))
-		set.CountIf(err == nil, workaround.RebuildTTLIndex)
+		workarounds.CountIf(err == nil, workaround.RebuildTTLIndex)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			g.log.Warn("cannot drop the list of TTLs", "stream", s.Target(), "error", err)
 		}
@@ -137,15 +143,15 @@ func (g *Guard) listStore() (logs, streams []store.Stream, err error) {
 
 // resetTornConsumers removes consumer state files that a power failure has torn, if s has persist_mode async. The
 // server does not sync consumer state in such a stream, and cannot start a consumer from a torn file.
-func (g *Guard) resetTornConsumers(set *workaround.Set, s store.Stream) error {
+func (g *Guard) resetTornConsumers(workarounds *workaround.Set, s store.Stream) error {
 	async := s.Config.PersistMode == "async" || errors.Is(s.Err, store.ErrMeta) // torn metadata hides the mode
-	if !async || !set.On(workaround.AsyncMetadata) {
+	if !async || !workarounds.On(workaround.AsyncMetadata) {
 		return nil
 	}
 	consumers, err := s.Consumers()
 	for _, c := range consumers {
 		if errors.Is(c.Err, store.ErrConsumer) {
-			set.Count(workaround.AsyncMetadata)
+			workarounds.Count(workaround.AsyncMetadata)
 			g.log.Error("a consumer has lost its state, and begins again by its deliver policy", "stream", s.Target(),
 				"consumer", c.Name, "error", c.Err)
 			err = errors.Join(err, s.ResetConsumer(c.Name))
@@ -155,7 +161,8 @@ func (g *Guard) resetTornConsumers(set *workaround.Set, s store.Stream) error {
 }
 
 // ProtectCompressed decompresses the blocks that the server would destroy during recovery if they were compressed, and
-// removes false tombstones. Call it after all other changes to the store.
+// removes false tombstones, which are deletion records that the server wrote for live messages. Call it after all other
+// changes to the store.
 func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	logs, streams, err := g.listStore()
 	if err != nil {
@@ -163,7 +170,9 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	}
 	logsOf := byOwner(logs)
 	for _, s := range streams {
-		if err := decompressEnd(ctx, s, logsOf[s.Target()]); err != nil { // may delete index.db, so it comes first
+		// This may delete index.db, without which the server applies tombstones. So it must precede the search for
+		// false ones, which skips a stream whose index is current.
+		if err := decompressEnd(ctx, s, logsOf[s.Target()]); err != nil {
 			return err
 		}
 		changed, err := g.dropFalseTombstones(ctx, s)
@@ -180,8 +189,8 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 // decompressEnd decompresses the blocks of s that the server will modify during recovery: the last block, to which it
 // appends, and the block at which it truncates the stream before it replays one of the Raft logs.
 func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) error {
-	set := workaround.FromContext(ctx)
-	if !set.On(workaround.CompressedBlock) {
+	workarounds := workaround.FromContext(ctx)
+	if !workarounds.On(workaround.CompressedBlock) {
 		return nil
 	}
 	s, replaced := watchBlocks(s)
@@ -191,7 +200,7 @@ func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) err
 			err = errors.Join(err, s.PrepareTruncate(ctx, seq))
 		}
 	}
-	set.CountIf(replaced(), workaround.CompressedBlock)
+	workarounds.CountIf(replaced(), workaround.CompressedBlock)
 	if err != nil {
 		return fmt.Errorf("decompress the end of %s: %w", s.Target(), err)
 	}
@@ -201,15 +210,16 @@ func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) err
 // watchBlocks returns a copy of s that records which block files are opened through it. The replaced function reports
 // whether any of those files has since been replaced or resized.
 func watchBlocks(s store.Stream) (_ store.Stream, replaced func() bool) {
-	read, open := map[string]fs.FileInfo{}, s.Open
+	atFirstOpen := map[string]fs.FileInfo{} // by path
+	open := s.Open
 	s.Open = func(path string) (*os.File, error) {
-		if info, err := os.Stat(path); err == nil && read[path] == nil {
-			read[path] = info
+		if info, err := os.Stat(path); err == nil && atFirstOpen[path] == nil {
+			atFirstOpen[path] = info
 		}
 		return open(path)
 	}
 	return s, func() bool {
-		for path, before := range read {
+		for path, before := range atFirstOpen {
 			if now, err := os.Stat(path); err == nil && (!os.SameFile(before, now) || now.Size() != before.Size()) {
 				return true
 			}

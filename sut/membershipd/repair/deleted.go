@@ -17,16 +17,20 @@ import (
 // has caught up with the meta group. It marks the loss as unconfirmed, and ConfirmLosses decides later.
 
 const (
-	// confirmWithin is how long ConfirmLosses waits for the node to become ready before it reports the losses.
-	confirmWithin = time.Minute
-	confirmPoll   = 20 * time.Millisecond
+	// confirmTimeout is how long ConfirmLosses waits for the node to become ready before it reports the losses.
+	confirmTimeout = time.Minute
+	confirmPoll    = 20 * time.Millisecond
 )
 
-// suggestsDeletion reports whether a replicated stream with the given creation time appears to have been deleted:
-// every node that answered either lacks the stream or has a newer stream with the same name.
+// suggestsDeletion reports whether the other nodes' answers about a replicated stream with the given creation time
+// suggest that it was deleted: every node that answered either lacks the stream or has a newer stream with the same
+// name.
 func (e evidence) suggestsDeletion(created time.Time) bool {
-	return e.replicas != 1 && len(e.others) > 0 &&
-		!slices.ContainsFunc(e.others, func(t testimony) bool { return t.Holds && !t.Created.After(created) })
+	if e.replicas == 1 || len(e.others) == 0 {
+		return false // no other node should have the stream, or none answered
+	}
+	hasSameStream := func(t testimony) bool { return t.Holds && !t.Created.After(created) }
+	return !slices.ContainsFunc(e.others, hasSameStream)
 }
 
 // ConfirmLosses settles the unconfirmed losses, which are losses in streams that no other node had during the repair.
@@ -34,6 +38,8 @@ func (e evidence) suggestsDeletion(created time.Time) bool {
 // were deleted, and reports the rest. If the node does not become ready in time, it reports them all.
 func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	g.mu.Lock()
+	// g.notes has a record for each quarantine of damaged files. While a loss is unconfirmed, the record's Unconfirmed
+	// holds the damaged stream's creation time, which tells it from a later stream with the same name.
 	unconfirmed := slices.DeleteFunc(slices.Collect(maps.Values(g.notes)),
 		func(k kept) bool { return k.Unconfirmed.IsZero() })
 	g.mu.Unlock()
@@ -41,23 +47,23 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 		return nil
 	}
 	slices.SortFunc(unconfirmed, func(a, b kept) int { return cmp.Compare(a.dir, b.dir) })
-	waitCtx, cancel := context.WithTimeout(ctx, confirmWithin)
+	waitCtx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	ready := await.Until(waitCtx, confirmPoll, g.cfg.Ready)
 	js := seam.JetStreamOf(g.server.Load())
 	if js == nil || ctx.Err() != nil { // the next start decides
-		return seam.CheckLayout()
+		return seam.CheckLayout() // an error only if js is nil because this nats-server lacks fields that we need
 	}
-	assigned := js.Assets()
+	assigned := js.Assets() // the meta group's assignments
 	for _, k := range unconfirmed {
 		var err error
 		if ready && g.streamWasDeleted(k, assigned) {
 			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", k.What)
-			err = g.discard(k)
+			err = g.discardLoss(k)
 		} else {
-			k.Unconfirmed = time.Time{}
+			k.Unconfirmed = time.Time{} // the loss is confirmed
 			g.reportLoss(k)
-			err = g.note(&k)
+			err = g.note(&k) // save the record to disk
 		}
 		if err != nil {
 			g.log.Warn("cannot record the outcome of an unconfirmed loss; the next start checks it again",
@@ -67,19 +73,23 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	return nil
 }
 
-// streamWasDeleted reports whether k's stream is no longer assigned, or has been replaced by another incarnation. It
-// compares the creation time with both the assignment and the local files, because the two can differ for a restored
-// stream.
-func (g *Guard) streamWasDeleted(k kept, assigned []seam.Asset) bool {
-	i := slices.IndexFunc(assigned, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == k.Target })
-	local, _ := g.find(k.Target, false)
-	return i < 0 || !assigned[i].Created.Equal(k.Unconfirmed) && !local.Config.Created.Equal(k.Unconfirmed)
+// streamWasDeleted reports whether the stream of a loss is no longer assigned, or has been replaced by another
+// incarnation. It compares the creation time with both the assignment and the local files, because the two can differ
+// for a restored stream.
+func (g *Guard) streamWasDeleted(loss kept, assigned []seam.Asset) bool {
+	i := slices.IndexFunc(assigned, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == loss.Target })
+	local, _ := g.find(loss.Target, false /* log */)
+	if i < 0 {
+		return true
+	}
+	createdAt := loss.Unconfirmed // of the damaged stream
+	return !assigned[i].Created.Equal(createdAt) && !local.Config.Created.Equal(createdAt)
 }
 
-// discard forgets a loss, and deletes its quarantined files.
-func (g *Guard) discard(k kept) error {
+// discardLoss forgets a loss, and deletes its quarantined files.
+func (g *Guard) discardLoss(loss kept) error {
 	g.mu.Lock()
-	delete(g.notes, k.dir)
+	delete(g.notes, loss.dir)
 	g.mu.Unlock()
-	return removeKept(filepath.Join(g.cfg.DataDir, k.dir))
+	return removeKept(filepath.Join(g.cfg.DataDir, loss.dir))
 }

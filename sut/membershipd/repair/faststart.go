@@ -18,13 +18,16 @@ import (
 )
 
 // This file implements the fast start. The audit, which verifies the store before the server starts, takes time in
-// proportion to the store's size. After a clean stop it therefore skips the stream blocks that have not changed since,
-// and "holds" them instead: it takes a lease on each file (see package lease), which blocks any attempt to open it. A
-// held block is verified and released when the server first opens it, or when the scrub (the background verification)
-// reaches it.
+// proportion to the store's size. After a clean stop it therefore skips the blocks (message files) that have not
+// changed since, and "holds" them instead: it takes a lease on each file (see package lease), which blocks any attempt
+// to open it. A held block is verified and released when the server first opens it, or when the scrub (the background
+// verification) reaches it.
 //
 // If the server opens a held block that is damaged, the lease is kept and the node stops. The kernel breaks a lease
 // after a timeout, so the process must exit before then, or the server would read the block after all.
+//
+// A running node stops in two stages (stop.go). It is first frozen: it serves its other streams while it waits for its
+// turn to restart. It is then halted, and stops for good.
 
 const cleanStopFile = mark.CleanStopFile
 
@@ -37,7 +40,7 @@ var ErrDamaged = errors.New("the store is damaged, and the next start repairs it
 // needed after a crash, because the next start verifies the whole store.
 type cleanStop struct {
 	LastPass time.Time `json:"last_pass"`
-	Scrubbed position  `json:"scrubbed"`
+	Scrubbed position  `json:"scrubbed"` // the last block that the scrub has verified in its current pass
 }
 
 // NoteCleanStop writes the marker that allows a fast start, unless the store has known damage or the policy is
@@ -57,7 +60,7 @@ func (g *Guard) NoteCleanStop() error {
 	if err != nil {
 		return err
 	}
-	b, err := json.Marshal(cleanStop{status.Scrub.LastPass, *g.scrubbed.Load()})
+	b, err := json.Marshal(cleanStop{LastPass: status.Scrub.LastPass, Scrubbed: *g.scrubbed.Load()})
 	if err != nil {
 		return err
 	}
@@ -82,28 +85,30 @@ func (g *Guard) takeCleanStop() (time.Time, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return time.Time{}, nil
 	}
-	var at time.Time
+	var stoppedAt time.Time
 	var note cleanStop
 	if b, errRead := os.ReadFile(path); errors.Join(err, errRead, json.Unmarshal(b, &note)) == nil {
-		at = info.ModTime()
+		stoppedAt = info.ModTime()
 		g.scrubbed.Store(&note.Scrubbed)
 		g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = note.LastPass })
 	}
-	return at, errors.Join(os.Remove(path), durable.SyncDir(g.cfg.DataDir))
+	// Remove the marker durably. If it survived a crash of this run, the next start would take that crash for a clean
+	// stop.
+	return stoppedAt, errors.Join(os.Remove(path), durable.SyncDir(g.cfg.DataDir))
 }
 
-// postpone returns a function that reports whether the audit may skip a block of d. The function accepts a block that
-// is unchanged since the clean stop and can be held, and holds it. postpone returns nil for a Raft log, and if there
-// was no clean stop.
-func (g *Guard) postpone(d *damage, stopped time.Time) func(store.Block) bool {
-	if stopped.IsZero() || d.log {
+// auditSkipFunc returns a function that reports whether the audit may skip a block of audited, which is a stream or a
+// Raft log. The function accepts a block that is unchanged since the clean stop and can be held, and holds it.
+// auditSkipFunc returns nil for a Raft log, and if there was no clean stop, in which case stoppedAt is zero.
+func (g *Guard) auditSkipFunc(audited *damage, stoppedAt time.Time) func(store.Block) bool {
+	if stoppedAt.IsZero() || audited.log {
 		return nil
 	}
 	return func(b store.Block) bool {
-		if !unchangedSince(b.Path, stopped) {
+		if !unchangedSince(b.Path, stoppedAt) {
 			return false
 		}
-		err := g.hold(d.Stream, b)
+		err := g.leaseBlock(audited.Stream, b)
 		if err != nil {
 			g.noLease.Do(func() { g.log.Warn("cannot take a lease on a block: starts may be slow", "error", err) })
 		}
@@ -111,23 +116,25 @@ func (g *Guard) postpone(d *damage, stopped time.Time) func(store.Block) bool {
 	}
 }
 
-// hold takes a lease on b, so that opening the file blocks until b has been verified. If b is damaged, the opener
+// leaseBlock takes a lease on b, so that opening the file blocks until b has been verified. If b is damaged, the opener
 // stays blocked and the node stops.
-func (g *Guard) hold(s store.Stream, b store.Block) error {
-	return g.held.Hold(b.Path, func() bool {
+func (g *Guard) leaseBlock(s store.Stream, b store.Block) error {
+	return g.held.Hold(b.Path, func() (mayOpen bool) {
 		found := verifyWithRetries(s, b)
 		if _, err := os.Stat(b.Path); found == nil || errors.Is(err, fs.ErrNotExist) || !g.held.Holds(b.Path) {
 			// Damage does not count if the file is gone or no longer held. The server may have purged the block, or
 			// modified it after the scrub released it.
 			return true
 		}
-		g.stopFor(s, b, *found)
+		g.stopForDamage(s, b, *found)
 		return false
 	})
 }
 
-// verifyWithRetries verifies b, and retries for as long as the file cannot be read. It takes no context, because the
-// server must not get an unverified block even during a shutdown.
+// verifyWithRetries verifies b, and retries for as long as the process is out of file descriptors, which says nothing
+// about the block. Verify reports any other failure to read the file as damage, so a bad disk is not retried.
+//
+// It takes no context, because the server must not get an unverified block even during a shutdown.
 func verifyWithRetries(s store.Stream, b store.Block) *store.Damage {
 	found, err := s.Verify(b)
 	for err != nil {
@@ -140,8 +147,9 @@ func verifyWithRetries(s store.Stream, b store.Block) *store.Damage {
 // locate parses b.Path, which ends in ACCOUNT/streams/STREAM/msgs/NUMBER.blk. It sets b.Number and returns the block's
 // stream.
 func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
-	dir := filepath.Dir(filepath.Dir(b.Path))
-	s, ok := g.find(filepath.Base(filepath.Dir(filepath.Dir(dir)))+"/"+filepath.Base(dir), false)
+	streamDir := filepath.Dir(filepath.Dir(b.Path))
+	accountDir := filepath.Dir(filepath.Dir(streamDir))
+	s, ok := g.find(filepath.Base(accountDir)+"/"+filepath.Base(streamDir), false /* log */)
 	_, err := fmt.Sscanf(filepath.Base(b.Path), "%d.blk", &b.Number)
 	return s, ok && err == nil
 }
@@ -150,6 +158,7 @@ func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
 // a damaged block and leaves no trace for a later audit. So if the block is damaged, MayRebuild returns false and
 // stops the node.
 func (g *Guard) MayRebuild(path string) bool {
+	// mutant.Planted names the deliberate bug of a test build. A release has none.
 	if g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
 		return true
 	}
@@ -162,7 +171,7 @@ func (g *Guard) MayRebuild(path string) bool {
 	b.Last = !slices.ContainsFunc(numbers, func(n uint32) bool { return n > b.Number })
 	found, _ := s.Verify(b) // the server holds the block's lock, so the file is not changing
 	if found != nil {
-		g.stopFor(s, b, *found)
+		g.stopForDamage(s, b, *found)
 	}
 	return found == nil
 }
@@ -194,8 +203,8 @@ func (g *Guard) Await(do func()) bool {
 	}
 }
 
-// report logs damage that was found after the start, and adds it to the node's status.
-func (g *Guard) report(what string) {
+// reportDamage logs damage that was found after the start, and adds it to the node's status.
+func (g *Guard) reportDamage(what string) {
 	g.log.Error("the store is damaged", "what", what, "on_corruption", g.cfg.Policy)
 	g.updateStatus(func(s *health.Store) {
 		if !slices.Contains(s.Damaged, what) {
@@ -204,7 +213,7 @@ func (g *Guard) report(what string) {
 	})
 }
 
-// describe formats one damaged place in a stream, or in a Raft log if log is true.
-func describe(s store.Stream, log bool, found store.Damage) string {
+// describeDamage formats one damaged place in a stream, or in a Raft log if log is true.
+func describeDamage(s store.Stream, log bool, found store.Damage) string {
 	return (&damage{Stream: s, log: log, found: store.Audited{Damaged: []store.Damage{found}}}).String()
 }

@@ -8,8 +8,13 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// The Guard must look up streams and Raft logs only through streams, logs and find. The values that they return carry
-// the encryption keys, and open files through Guard.open, which does not block on the Guard's own leases.
+// This file is how the Guard, which verifies and repairs a node's store, opens the store's files and reports its
+// progress. The Guard must look up streams and Raft logs only through streams, logs and find. The values that they
+// return carry the encryption keys, and open files through Guard.open, which does not block on the Guard's own leases.
+//
+// A lease is a kernel lock that blocks every attempt to open a file. The Guard takes one on each block (message file)
+// that it has not verified yet, to keep the server away from it. Such a block is "held"; see faststart.go. Every block
+// that is opened here also counts towards the progress figure that a starting node reports.
 
 func (g *Guard) streams() ([]store.Stream, error) {
 	return g.withOpener(g.cfg.Keys.Streams(g.cfg.DataDir))

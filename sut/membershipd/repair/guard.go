@@ -53,7 +53,7 @@ type Guard struct {
 	scrubbed atomic.Pointer[position] // the last block of the pass so far
 	watch    atomic.Pointer[watch]    // nil while the node starts or stops
 	leaving  atomic.Int32             // see WaitForTurn
-	frozen   atomic.Bool              // see stopFor
+	frozen   atomic.Bool              // see stopForDamage
 	halted   atomic.Bool              // see halt
 	halts    chan struct{}            // closed at the first halt
 

@@ -3,8 +3,12 @@
 //
 // nats-server drops the rest of a block at the first record that does not verify. It says nothing
 // and may then lead with what is left. So a node verifies every block before the server first reads
-// it: at the start, or after a clean stop when the server opens it. DAMAGE.md has the reasoning. The
-// node decides for each hole in each stream and Raft log, whatever else is damaged and whichever
+// it: at the start, or after a clean stop when the server opens it. A background check would not be
+// enough, because a consumer may reach the damage first: nats-server then skips the message silently, and
+// a snapshot reports it to other replicas as deleted. Keeping an unverified replica from leading would not
+// be enough either, because followers answer direct gets.
+//
+// The node decides for each hole in each stream and Raft log, whatever else is damaged and whichever
 // nodes run:
 //
 //	own Raft log    another copy   all copies
@@ -25,6 +29,24 @@
 // kept below damaged/ in the data directory until the repaired stream verifies and has all that they
 // held. Where messages are lost they stay there, and the node reports the loss until a person removes
 // the directory.
+//
+// # Limits
+//
+// The server can read damage before the node finds it:
+//
+//   - Held blocks and the watch need Linux, do not cover Raft logs, and use at most a quarter of the file descriptors.
+//     Only the scrub checks the remaining blocks of a running node.
+//   - A block is not watched for up to a second after it is created or released, and briefly after a periodic sync.
+//   - The watch finds a file that was truncated to zero bytes only by a periodic search. If the server gets there
+//     first, it drops the messages, and the scrub reports them as lost.
+//   - The kernel breaks a lease after fs.lease-break-time. If the node freezes for longer, the server reads the block.
+//
+// Checksums do not reveal all damage. A flipped bit in a record's length fields can move the boundary between subject
+// and payload, and after SIGKILL a block may be missing or end early between two records. Only package compare notices
+// these cases, so a stream with one replica does not. A consumer's state has no checksum at all.
+//
+// A repair cannot restore everything. In a stream with one replica, an interrupted and unacknowledged write can be
+// reported as lost. A node whose meta group log was damaged may miss that a consumer was deleted and created again.
 //
 // # Terms
 //

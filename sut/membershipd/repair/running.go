@@ -14,13 +14,16 @@ import (
 // This file checks the store against the running server's view of it. Checksums cannot reveal that a whole block is
 // missing, or that a block was truncated exactly between two records. The server knows what it wrote to each block, so
 // comparing the files with its state finds such damage.
+//
+// The second half of the file helps to answer a peer that repairs its own replica. The peer's question names a range
+// of sequences that excludes both ends: After 4 and Before 8 mean the messages 5, 6 and 7. A gap is such a range too.
 
 // Use gives the Guard the embedded server. Call it before the server starts.
 func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 
-// inUse returns the server's view of a stream's blocks. It is nil for a Raft log, and while the server does not
+// serverBlocks returns the server's view of a stream's blocks. It is nil for a Raft log, and while the server does not
 // have the stream open.
-func (g *Guard) inUse(s store.Stream) *seam.Blocks {
+func (g *Guard) serverBlocks(s store.Stream) *seam.Blocks {
 	return seam.FindBlocks(g.server.Load(), s.Account, s.Name)
 }
 
@@ -28,23 +31,24 @@ func (g *Guard) inUse(s store.Stream) *seam.Blocks {
 // a new loss. Call it as soon as the starting server has opened the stream.
 func (g *Guard) Recovered(account, stream string) {
 	s := store.Stream{Account: account, Name: stream}
-	used := g.inUse(s)
-	if used == nil {
+	serverView := g.serverBlocks(s)
+	if serverView == nil {
 		return
 	}
-	if g.held.Bytes() > 0 { // the server must not open a held block just to learn its size
-		used.LoadFileSizes()
+	// Opening a held block waits until it is verified (faststart.go), so the server must not open one just for its size.
+	if g.held.Bytes() > 0 {
+		serverView.LoadFileSizes()
 	}
-	dropped := used.LostSeqs() // after a crash, an outdated index counts messages that were deleted
+	dropped := serverView.LostSeqs() // after a crash, an outdated index counts messages that were deleted
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.droppedAtStart[s.Target()] = dropped
 }
 
-// dropped returns the sequences that the server has dropped from s because it did not find them in their blocks,
-// except for those that it dropped while opening the stream.
-func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
-	all := used.LostSeqs()
+// newlyDroppedSeqs returns the sequences that the server has dropped from s because it did not find them in their
+// blocks, except for those that it dropped while opening the stream.
+func (g *Guard) newlyDroppedSeqs(s store.Stream, serverView *seam.Blocks) []uint64 {
+	all := serverView.LostSeqs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.DeleteFunc(all, func(seq uint64) bool {
@@ -55,58 +59,63 @@ func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
 
 // reportDropped reports newly dropped messages as lost, and records the loss on disk. The record is needed because the
 // server treats those messages as deleted from now on, so no later audit would find them missing.
-func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
-	seqs := slices.DeleteFunc(g.dropped(s, used), func(seq uint64) bool {
+func (g *Guard) reportDropped(s store.Stream, serverView *seam.Blocks) error {
+	seqs := slices.DeleteFunc(g.newlyDroppedSeqs(s, serverView), func(seq uint64) bool {
 		return g.lacks(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
 	})
 	if len(seqs) == 0 {
 		return nil
 	}
-	k, err := g.keep(&damage{Stream: s, why: "the server met a block that was missing or too short"})
+	// keep creates the record of the loss, and note saves it again once it is filled in.
+	record, err := g.keep(&damage{Stream: s, why: "the server met a block that was missing or too short"})
 	if err != nil {
 		return err
 	}
-	k.Lost, k.Dropped = []gap{{seqs[0] - 1, seqs[len(seqs)-1] + 1}}, len(seqs)
-	g.reportLoss(*k)
-	return g.note(k)
+	record.Lost = []gap{{After: seqs[0] - 1, Before: seqs[len(seqs)-1] + 1}}
+	record.Dropped = len(seqs)
+	g.reportLoss(*record)
+	return g.note(record)
 }
 
 // filesAreComplete reports whether the files of s contain every message that the server has stored in the sequence
 // range that another node asks about. It returns false if that cannot be established.
 func (g *Guard) filesAreComplete(s store.Stream, q question) bool {
-	if g.frozen.Load() { // the stream may be locked
+	if g.frozen.Load() { // the server is blocked on a damaged block, and may hold the stream's lock
 		return false
 	}
-	used := g.inUse(s)
-	if used == nil {
-		// The stream is not open, so the audit at the start still holds. But with an unknown release of the server,
-		// inUse is nil for open streams too.
+	serverView := g.serverBlocks(s)
+	if serverView == nil {
+		// The stream is not open, so the audit at the start still holds. But if seam could not resolve the server's
+		// private fields, serverBlocks is nil for open streams too.
 		return seam.CheckLayout() == nil
 	}
-	for _, number := range used.Between(q.After, q.Before) {
+	for _, number := range serverView.Between(q.After, q.Before) {
 		b := s.Block(number)
 		b.Last = true // tolerate a write in progress; the caller has checked for bad records
-		found, err := verifyInUse(s, &b, used)
-		tooShort := found != nil && found.Kind == store.Miscount
+		found, err := verifyInUse(s, &b, serverView)
+		tooShort := found != nil && found.Kind == store.Miscount // fewer records than the server wrote
 		if err != nil || tooShort {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(g.dropped(s, used), func(seq uint64) bool { return seq > q.After && seq < q.Before })
+	inRange := func(seq uint64) bool { return seq > q.After && seq < q.Before }
+	return !slices.ContainsFunc(g.newlyDroppedSeqs(s, serverView), inRange)
 }
 
-// electionWithin is how long a newly started replica may lack a leader before other nodes stop waiting for it to
+// electionTimeout is how long a newly started replica may lack a leader before other nodes stop waiting for it to
 // replay its log.
-const electionWithin = time.Minute
+const electionTimeout = time.Minute
 
 // logMayHold reports whether this node's Raft log for s may contain messages in the range that q asks about. After a
 // power failure, the log can be the only copy of those messages.
 func (g *Guard) logMayHold(ctx context.Context, s store.Stream, q question) bool {
+	// The log holds the messages after the sequence *beginsAfter. It is nil if the stream has no log here.
 	beginsAfter, err := g.ownLog(ctx, s)
 	if err != nil {
 		return true
 	}
-	return beginsAfter != nil && *beginsAfter < q.Before-1
+	lastAsked := q.Before - 1
+	return beginsAfter != nil && *beginsAfter < lastAsked
 }
 
 // flushReplayed writes a stream's cache to its files, if this node has replayed the stream's Raft log. It returns
@@ -134,19 +143,19 @@ func hasReplayed(node server.RaftNode) bool {
 	}
 	// Entries beyond the commit index can only be committed by a leader. Electing one may need the vote of the very
 	// node that is waiting for this replay, so waiting without a limit could deadlock.
-	electionOverdue := node.Leaderless() && time.Since(node.Created()) > electionWithin
+	electionOverdue := node.Leaderless() && time.Since(node.Created()) > electionTimeout
 	return applied >= last || electionOverdue
 }
 
-// verifyInUse verifies a block that the server may be using. If used is not nil, it first sets b.Written from the
+// verifyInUse verifies a block that the server may be using. Unless serverView is nil, it first sets b.Written from the
 // server's state, so that a block with too few records counts as damaged.
-func verifyInUse(s store.Stream, b *store.Block, used *seam.Blocks) (*store.Damage, error) {
-	if used == nil {
+func verifyInUse(s store.Stream, b *store.Block, serverView *seam.Blocks) (*store.Damage, error) {
+	if serverView == nil {
 		return s.Verify(*b)
 	}
-	b.Written = used.WrittenBytes(b.Number)
+	b.Written = serverView.WrittenBytes(b.Number)
 	found, err := s.Verify(*b)
-	if found != nil && found.Kind == store.Miscount && used.WrittenBytes(b.Number) < b.Written {
+	if found != nil && found.Kind == store.Miscount && serverView.WrittenBytes(b.Number) < b.Written {
 		found = nil // the server has removed messages meanwhile
 	}
 	return found, err

@@ -20,6 +20,10 @@ import (
 // A pass reads every block of every stream and Raft log, in a fixed order and at a limited rate. Its position is saved
 // at a clean stop, so that a node that restarts often still completes its passes. The scrub repairs nothing: when it
 // finds damage, the node waits for its turn to restart (turn.go), and the start repairs the store.
+//
+// A block is one message file. After a clean stop, the start skips unchanged blocks and "holds" them with a file
+// lease, so that the server cannot open them unverified (faststart.go). The scrub releases each block that it finds
+// healthy.
 
 const (
 	// The server writes while the scrub reads, so a healthy block can appear damaged for a moment. Damage counts only
@@ -33,7 +37,7 @@ const (
 
 // position identifies a block, and orders the blocks of a pass. The zero value sorts before every block.
 type position struct {
-	Target string `json:"target"`
+	Target string `json:"target"` // names the stream or Raft log
 	Block  uint32 `json:"block"`
 }
 
@@ -45,9 +49,9 @@ func (p position) compare(q position) int {
 type visit struct {
 	position
 
-	of   *damage // the block's stream or Raft log, which need not be damaged
-	size int64
-	last bool // whether this is the stream's last block
+	stream *damage // the block's stream or Raft log, which need not be damaged
+	size   int64
+	last   bool // whether this is the stream's last block
 }
 
 // Scrub verifies the running server's store in repeated passes. It returns true when it finds damage, and false when
@@ -56,13 +60,14 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 	if g.Status().Scrub.Rate == 0 {
 		return false
 	}
-	pause := min(g.cfg.ScrubInterval, time.Until(g.Status().Scrub.LastPass.Add(g.cfg.ScrubInterval)))
-	if g.held.Bytes() > 0 || g.passInProgress() {
+	untilDue := time.Until(g.Status().Scrub.LastPass.Add(g.cfg.ScrubInterval))
+	pause := min(g.cfg.ScrubInterval, untilDue)   // LastPass is in the future if the clock was set back
+	if g.held.Bytes() > 0 || g.passInProgress() { // there is unfinished work
 		pause = 0
 	}
 	for await.Sleep(ctx, pause) {
 		resumed := g.passInProgress()
-		switch err := g.pass(ctx); {
+		switch err := g.scrubPass(ctx); {
 		case errors.Is(err, ErrDamaged):
 			return true
 		case ctx.Err() != nil:
@@ -80,12 +85,13 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 	return false
 }
 
-// passInProgress reports whether a pass has begun and not finished, possibly before a restart.
+// passInProgress reports whether a pass has begun and not finished, possibly before a restart. g.scrubbed is the last
+// block that the current pass has verified.
 func (g *Guard) passInProgress() bool { return *g.scrubbed.Load() != position{} }
 
-// pass verifies the blocks after the current position. It returns ErrDamaged at the first damaged block.
-func (g *Guard) pass(ctx context.Context) error {
-	visits, err := g.plan()
+// scrubPass verifies the blocks after the current position. It returns ErrDamaged at the first damaged block.
+func (g *Guard) scrubPass(ctx context.Context) error {
+	visits, err := g.planScrubPass()
 	if err != nil {
 		return err
 	}
@@ -115,21 +121,27 @@ func (g *Guard) endPass() {
 	g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = g.now().UTC() })
 }
 
-// plan lists the blocks of all streams and Raft logs, in order.
-func (g *Guard) plan() (visits []visit, err error) {
+// planScrubPass lists the blocks of all streams and Raft logs, in order.
+func (g *Guard) planScrubPass() (visits []visit, err error) {
 	logs, errLogs := g.logs()
 	streams, err := g.streams()
 	if err := errors.Join(err, errLogs); err != nil {
 		return nil, fmt.Errorf("list the store: %w", err)
 	}
 	for i, s := range slices.Concat(logs, streams) {
-		of := &damage{Stream: s, log: i < len(logs)}
+		// Here damage merely pairs a stream with whether it is a Raft log.
+		stream := &damage{Stream: s, log: i < len(logs)}
 		numbers, err := g.blocksOf(s)
 		if err != nil {
 			return nil, err
 		}
 		for i, n := range numbers {
-			visits = append(visits, visit{position{of.target(), n}, of, sizeOf(s.Block(n).Path), i == len(numbers)-1})
+			visits = append(visits, visit{
+				position: position{Target: stream.target(), Block: n},
+				stream:   stream,
+				size:     sizeOf(s.Block(n).Path),
+				last:     i == len(numbers)-1,
+			})
 		}
 	}
 	slices.SortFunc(visits, func(a, b visit) int { return a.compare(b.position) })
@@ -139,38 +151,39 @@ func (g *Guard) plan() (visits []visit, err error) {
 // blocksOf returns the block numbers of s. For an open stream it asks the server, which also knows of blocks whose
 // files are missing, and reports any messages that the server has dropped. Otherwise it lists the directory.
 func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
-	used := g.inUse(s)
-	if used == nil {
+	serverView := g.serverBlocks(s)
+	if serverView == nil {
 		return s.BlockNumbers()
 	}
-	return used.Between(0, math.MaxUint64), g.reportDropped(s, used)
+	return serverView.Between(0, math.MaxUint64), g.reportDropped(s, serverView)
 }
 
 // scrubBlock sleeps as long as the rate limit requires, and then verifies one block. It releases a healthy block if it
 // is held, and returns ErrDamaged for a damaged block.
 func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
+	// ScrubRate is in bytes per second.
 	pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
-	var before store.Damage
+	var previous store.Damage // what the previous read found
 	for sightings := 0; await.Sleep(ctx, pause); pause = max(pause, rereadInterval) {
-		b, found, err := g.verifyFromDisk(v)
+		block, found, err := g.verifyFromDisk(v)
 		if err != nil {
 			return err
 		}
 		g.updateStatus(func(s *health.Store) { s.Scrub.ReadBytes += v.size })
 		if found == nil {
-			g.held.Release(b.Path)
+			g.held.Release(block.Path)
 			return nil
 		}
-		if found.Kind != before.Kind || found.Offset != before.Offset {
-			before, sightings = *found, 0
+		if found.Kind != previous.Kind || found.Offset != previous.Offset {
+			previous, sightings = *found, 0
 		}
 		if sightings++; sightings == readsToConfirm {
 			// Keep the server from opening the damaged block until the restart. The last block cannot be leased,
 			// because the server keeps it open.
-			if !v.of.log && !v.last {
-				_ = g.hold(v.of.Stream, b) // fails if the block is open behind a gate; see watch.go
+			if !v.stream.log && !v.last {
+				_ = g.leaseBlock(v.stream.Stream, block) // fails if the server has the file open; watch.go guards it then
 			}
-			g.report(describe(v.of.Stream, v.of.log, *found))
+			g.reportDamage(describeDamage(v.stream.Stream, v.stream.log, *found))
 			return ErrDamaged
 		}
 	}
@@ -180,14 +193,15 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 // verifyFromDisk verifies a block once. It evicts the block from the page cache before, so that the disk itself is
 // checked, and afterwards, so that the scrub does not displace cached data.
 func (g *Guard) verifyFromDisk(v visit) (store.Block, *store.Damage, error) {
-	b := v.of.Block(v.Block)
-	b.Last = v.last
-	used := g.inUse(v.of.Stream)
-	if f, err := g.open(b.Path); err == nil {
+	block := v.stream.Block(v.Block)
+	block.Last = v.last
+	serverView := g.serverBlocks(v.stream.Stream)
+	// The file is opened only to evict it, so a failure is ignored here.
+	if f, err := g.open(block.Path); err == nil {
 		defer f.Close() //nolint:errcheck // opened for reading
 		defer evict(f)
 		evict(f)
 	}
-	found, err := verifyInUse(v.of.Stream, &b, used)
-	return b, found, err
+	found, err := verifyInUse(v.stream.Stream, &block, serverView)
+	return block, found, err
 }

@@ -218,7 +218,9 @@ func TestOneNodeRestartsAtATime(t *testing.T) {
 	refused := func(i int, by string) {
 		t.Helper()
 		stop := inBackground(t, func(ctx context.Context) bool { return guards[i].WaitForTurn(ctx, nc) })
-		servertest.WaitUntil(t, "it waits for "+by, func() bool { return strings.HasPrefix(guards[i].Status().Scrub.Waits, by) })
+		servertest.WaitUntil(t, "it waits for "+by, func() bool {
+			return strings.HasPrefix(guards[i].Status().Scrub.Waits, by)
+		})
 		stop()
 	}
 	refused(2, "n1") // which is not ready

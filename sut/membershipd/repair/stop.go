@@ -20,21 +20,24 @@ import (
 // make progress on this node, and only a restart repairs it. But restarting at once could cost the cluster its quorum.
 // The node therefore freezes the affected stream, gives up its leaderships for that stream, and serves the other
 // streams until it is its turn to restart (turn.go).
+//
+// To freeze a stream is to block its further disk I/O, and to halt is to stop the node at once.
 
 // maxFrozenTime limits how long a node waits for its turn, because a frozen stream's Raft entries queue up in memory.
 const maxFrozenTime = 2 * time.Minute
 
-// stopFor reports a damaged block that the server is trying to read, and stops the node. A running node freezes the
-// stream and waits for its turn in the background. A node that is starting or stopping halts at once.
-func (g *Guard) stopFor(s store.Stream, b store.Block, found store.Damage) {
+// stopForDamage reports a damaged block that the server is trying to read, and stops the node. A running node freezes
+// the stream and waits for its turn in the background. A node that is starting or stopping halts at once.
+func (g *Guard) stopForDamage(s store.Stream, b store.Block, found store.Damage) {
+	// The watch verifies blocks while the node runs. It is nil if the stream could not be frozen.
 	w := g.freeze(b.Path)
-	if found.Kind == store.Miscount {
-		if err := g.markShort(b.Path); err != nil {
+	if found.Kind == store.Miscount { // the block has fewer records than the server wrote to it
+		if err := g.markTruncated(b.Path); err != nil {
 			g.log.Error("cannot mark a block as too short: the next start may not repair it", "path", b.Path, "error", err)
 		}
 	}
-	what := describe(s, false, found)
-	g.report(what)
+	what := describeDamage(s, false /* not in a Raft log */, found)
+	g.reportDamage(what)
 	if w == nil {
 		g.halt(what)
 		return
@@ -62,15 +65,18 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	}()
 	go func() {
 		defer cancel()
-		w.waitForTurn(ctx, w.nc, func(a answer) bool { return !a.Stays && !a.Serves })
+		// A peer sets Stays if it is ready, and Serves if it serves clients. It sets neither if it is about to stop.
+		refuses := func(a answer) bool { return !a.Stays && !a.Serves }
+		w.waitForTurn(ctx, w.nc, refuses)
 	}()
+	// This wait also ends when ctx does: at the timeout, or when the goroutine above has got the turn.
 	await.Until(ctx, askAgain/4, func() bool { return !w.serves() })
 	w.halt(what)
 }
 
-// markShort appends an invalid record to a block that is too short or missing. Only the running server knows that
+// markTruncated appends an invalid record to a block that is too short or missing. Only the running server knows that
 // records are missing, so without this mark the audit at the next start would accept the block.
-func (g *Guard) markShort(path string) error {
+func (g *Guard) markTruncated(path string) error {
 	var content []byte
 	f, err := g.open(path)
 	if err == nil {

@@ -18,13 +18,15 @@ import (
 // There is no coordinator. A node marks itself as leaving before it asks, and answers "not staying" while it is
 // marked. If two nodes ask at the same time, at least one of them therefore sees the other's mark. It clears its own
 // mark, and retries after a random delay.
+//
+// The mark is Guard.leaving. It is a counter because two tasks can wait for a turn at the same time: the background
+// verification (the scrub), and a stream that is blocked on a damaged block (stop.go).
 
 // WaitForTurn waits until this node can restart safely, because all other nodes are ready and none is about to
 // restart. It returns false if ctx ends first. After it returns true, this node denies the other nodes their turn.
-//
-// A node says that it leaves before it asks. So of two that ask at once, at least one hears of the
-// other and steps back.
 func (g *Guard) WaitForTurn(ctx context.Context, nc *nats.Conn) bool {
+	// A peer sets Stays if it is ready and not marked. A peer of an earlier release never sets it, and so denies the
+	// turn.
 	return g.waitForTurn(ctx, nc, func(a answer) bool { return !a.Stays })
 }
 
@@ -33,7 +35,7 @@ func (g *Guard) waitForTurn(ctx context.Context, nc *nats.Conn, refuses func(ans
 	for {
 		g.leaving.Add(1)
 		why := g.whyNeeded(ctx, nc, refuses)
-		g.updateStatus(func(s *health.Store) { s.Scrub.Waits = why })
+		g.updateStatus(func(s *health.Store) { s.Scrub.Waits = why }) // shown in the node's status
 		if why == "" {
 			return true
 		}
@@ -50,7 +52,7 @@ func (g *Guard) whyNeeded(ctx context.Context, nc *nats.Conn, refuses func(answe
 	if peers.size == 1 {
 		return ""
 	}
-	answers, err := peers.ask(ctx, question{Turn: true}, refuses)
+	answers, err := peers.ask(ctx, question{Turn: true}, refuses) // returns early at the first refusal
 	switch i := slices.IndexFunc(answers, refuses); {
 	case err != nil:
 		return err.Error()
@@ -62,12 +64,14 @@ func (g *Guard) whyNeeded(ctx context.Context, nc *nats.Conn, refuses func(answe
 	return ""
 }
 
-// stays returns this node's answer to a peer that asks for its turn: whether it is ready, and whether it serves
+// turnStatus returns this node's answer to a peer that asks for its turn: whether it is ready, and whether it serves
 // clients. Both are false if this node is about to stop.
-func (g *Guard) stays() (ready, serves bool) {
+func (g *Guard) turnStatus() (ready, serves bool) {
 	if g.leaving.Load() > 0 || g.halted.Load() {
 		return false, false
 	}
+	// A frozen node has a stream that is blocked on a damaged block. It is not ready, but may still serve its other
+	// streams.
 	w := g.watch.Load()
 	return !g.frozen.Load() && g.cfg.Ready != nil && g.cfg.Ready(), w != nil && w.serves()
 }

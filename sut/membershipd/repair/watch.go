@@ -22,10 +22,12 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// This file verifies a block each time the running server loads it from disk. A block can become damaged between two
-// passes of the scrub, and nats-server silently drops the rest of a block at the first bad record.
+// This file verifies a block, one of a stream's message files, each time the running server loads it from disk. A
+// block can become damaged between two passes of the scrub (the background check of all files), and nats-server
+// silently drops the rest of a block at the first bad record.
 //
-// The watch makes the server keep each block's file open, and shuts a gate on that file (see package gate):
+// The watch makes the server keep each block's file open, and shuts a gate on that file, which blocks reads of it (see
+// package gate):
 //
 //	1. The server starts to load the block, and blocks at the gate.
 //	2. poll notices the waiting reader, and check verifies the block.
@@ -49,43 +51,45 @@ type watch struct {
 	*Guard
 	leadership *leadership.Owner
 
-	set    *workaround.Set
-	nc     *nats.Conn
-	serves func() bool // reports whether the node accepts clients
-	gates  gate.Set
-	known  map[seam.Block]*watched // written only by search, under Guard.mu
-	round  int                     // number of the current search
-	pinned uint64                  // bytes pinned so far in the current search
-	noGate sync.Once               // logs the first failure to shut a gate
+	set         *workaround.Set
+	nc          *nats.Conn
+	serves      func() bool // reports whether the node accepts clients
+	gates       gate.Set
+	known       map[seam.Block]*watchedBlock // written only by search, under Guard.mu
+	round       int                          // number of the current search
+	pinnedBytes uint64                       // bytes pinned so far in the current search
+	noGate      sync.Once                    // logs the first failure to shut a gate
 }
 
-// watched is the watch's state for one block.
-type watched struct {
+// watchedBlock is the watch's state for one block.
+type watchedBlock struct {
 	seam.Block
 
-	path     string
-	gated    atomic.Bool
-	verified atomic.Int64 // time of the last successful check, in Unix nanoseconds
+	path       string
+	gated      atomic.Bool  // a gate is shut on the file
+	verifiedAt atomic.Int64 // time of the last successful check, in Unix nanoseconds
 
 	// Only search uses these.
-	round   int // the last search that found the block
-	turn    int // offset that spreads the file checks over the searches
-	size    uint64
-	written time.Time
-	pin     seam.Cache
+	round      int        // the last search that found the block
+	statOffset int        // offset that spreads the file checks over the searches
+	size       uint64     // bytes, when the block was last seen as its stream's last
+	writtenAt  time.Time  // when size last changed
+	pin        seam.Cache // see watch.pin
 }
 
 // Watch verifies each block in the given accounts whenever the running server loads it from disk, until ctx ends. The
 // serves function reports whether the node accepts clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
 	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves,
-		leadership: leadership.FromContext(ctx), known: map[seam.Block]*watched{}}
+		leadership: leadership.FromContext(ctx), known: map[seam.Block]*watchedBlock{}}
 	g.watch.Store(w)
 	context.AfterFunc(ctx, func() { g.watch.Store(nil) })
 	disk, err := seam.DiskOf(g.server.Load())
-	if err != nil || !w.set.On(workaround.BadRecord) || g.cfg.Policy == PolicyIgnore ||
-		mutant.Planted == mutant.AuditSkipped {
+	if err != nil {
 		return err
+	}
+	if !w.set.On(workaround.BadRecord) || g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
+		return nil // turned off by the operator, or by the deliberate bug of a test build
 	}
 	go w.poll(ctx, disk)
 	for {
@@ -113,7 +117,7 @@ func (w *watch) poll(ctx context.Context, disk seam.DiskSemaphore) {
 // search protects new blocks, and forgets removed ones.
 func (w *watch) search(ctx context.Context, accounts []string) {
 	w.round++
-	w.pinned = 0
+	w.pinnedBytes = 0
 	for _, name := range accounts {
 		account, err := w.server.Load().LookupAccount(name)
 		if err != nil {
@@ -123,7 +127,7 @@ func (w *watch) search(ctx context.Context, accounts []string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.known, func(_ seam.Block, b *watched) bool { return b.round != w.round })
+	maps.DeleteFunc(w.known, func(_ seam.Block, b *watchedBlock) bool { return b.round != w.round })
 }
 
 // visit registers a block in the current search. It protects the block if it needs a gate, or if its file is due for a
@@ -131,44 +135,48 @@ func (w *watch) search(ctx context.Context, accounts []string) {
 func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	b := w.known[block]
 	if b == nil {
-		b = &watched{Block: block, path: block.Path(), turn: len(w.known)}
+		b = &watchedBlock{Block: block, path: block.Path(), statOffset: len(w.known)}
 		w.mu.Lock()
 		w.known[block] = b
 		w.mu.Unlock()
 	}
 	b.round = w.round
 	if last {
-		b.WithLock(func(bool) { w.pin(b) })
+		b.WithLock(func(bool) { w.pin(b) }) // WithLock holds the server's lock on the block
 	} else {
 		b.pin = nil
 	}
-	statIsDue := (b.turn+w.round)%(1+len(w.known)/maxStatsPerSearch) == 0
-	empty := last && b.size == 0
-	if statIsDue || !empty && w.lacksGate(b) {
+	// Each file is checked once in every statPeriod searches. With 1000 blocks, that is every fourth search.
+	statPeriod := 1 + len(w.known)/maxStatsPerSearch
+	statIsDue := (b.statOffset+w.round)%statPeriod == 0
+	empty := last && b.size == 0 // nothing to load yet
+	if statIsDue || (!empty && w.lacksGate(b)) {
 		w.protect(ctx, b)
 	}
 }
 
 // pin holds a reference to the server's cache of a block that was written to recently. Otherwise each garbage
 // collection could free the cache, and reloading the block would cost another check.
-func (w *watch) pin(b *watched) {
+func (w *watch) pin(b *watchedBlock) {
 	if size := b.Size(); size != b.size {
-		b.size, b.written = size, time.Now()
+		b.size, b.writtenAt = size, time.Now()
 	}
-	if time.Since(b.written) > pinDuration || w.pinned+b.size > maxPinned {
+	if time.Since(b.writtenAt) > pinDuration || w.pinnedBytes+b.size > maxPinned {
 		b.pin = nil
 		return
 	}
 	b.pin = b.Cache()
-	w.pinned += b.size
+	w.pinnedBytes += b.size
 }
 
-// lacksGate reports whether b needs a gate and can get one. It returns false if b is still held after a fast start, or
-// if there is no file descriptor to spare.
-func (w *watch) lacksGate(b *watched) bool {
+// lacksGate reports whether b needs a gate and can get one. After a fast start (faststart.go), a lease keeps the
+// server from opening a block until it is verified, so such a block needs no gate yet. lacksGate also returns false if
+// there is no file descriptor to spare.
+func (w *watch) lacksGate(b *watchedBlock) bool {
 	if b.gated.Load() || w.held.Holds(b.path) {
 		return false
 	}
+	// Gates and leases both keep files open, so they share one budget of file descriptors.
 	return w.canWatch(w.held.Room(w.gates.Len()))
 }
 
@@ -182,7 +190,7 @@ func (w *watch) canWatch(err error) bool {
 
 // protect shuts a gate on b if it lacks one. If the file is missing or empty although the server has written to it,
 // protect checks the block at once instead.
-func (w *watch) protect(ctx context.Context, b *watched) {
+func (w *watch) protect(ctx context.Context, b *watchedBlock) {
 	b.WithLock(func(last bool) {
 		if ctx.Err() != nil {
 			if !last {
@@ -193,25 +201,25 @@ func (w *watch) protect(ctx context.Context, b *watched) {
 		info, err := os.Stat(b.path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size() == 0: // no read would reach a gate
-			if b.WrittenBytes() > 0 && !w.frozen.Load() {
+			if b.WrittenBytes() > 0 && !w.frozen.Load() { // frozen: the node is already stopping for damage
 				w.check(b, last)
 			}
 		case err == nil && w.lacksGate(b):
-			b.gated.Store(w.shut(ctx, b, last))
+			b.gated.Store(w.shutGate(ctx, b, last))
 		}
 	})
 }
 
-// shut makes the server open b's file, and shuts a gate on it. It reports whether it succeeded.
-func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
+// shutGate makes the server open b's file, and shuts a gate on it. It reports whether it succeeded.
+func (w *watch) shutGate(ctx context.Context, b *watchedBlock, last bool) bool {
 	file, err := b.Open(last)
 	if !w.canWatch(err) || file == nil {
 		return false
 	}
-	return w.canWatch(w.gates.Shut(ctx, file, gate.Keeper{
-		Busy:  b.Locked,
-		Check: func() bool { return w.check(b, last) },
-		Opened: func() {
+	return w.canWatch(w.gates.BlockReads(ctx, file, gate.Callbacks{
+		MayHaveReader: b.Locked,
+		Check:         func() bool { return w.check(b, last) },
+		OnOpen: func() { // a gate serves one load, so shut another
 			b.WithLock(func(bool) { b.gated.Store(false) })
 			w.protect(ctx, b)
 		},
@@ -220,21 +228,22 @@ func (w *watch) shut(ctx context.Context, b *watched, last bool) bool {
 
 // check verifies b and reports whether the server may read it. If b is damaged, it stops the node. The block must be
 // locked, by the caller or by the reader that waits at the gate.
-func (w *watch) check(b *watched, last bool) bool {
+func (w *watch) check(b *watchedBlock, last bool) bool {
 	const timestampSlack = time.Second // allows for the granularity of file timestamps
-	now, verifiedAt := time.Now(), time.Unix(0, b.verified.Load())
-	if now.Sub(verifiedAt).Abs() < checkValidFor && unchangedSince(b.path, verifiedAt.Add(-timestampSlack)) {
+	now, verifiedAt := time.Now(), time.Unix(0, b.verifiedAt.Load())
+	recentlyVerified := now.Sub(verifiedAt).Abs() < checkValidFor // the wall clock may have jumped back
+	if recentlyVerified && unchangedSince(b.path, verifiedAt.Add(-timestampSlack)) {
 		return true
 	}
 	block := store.Block{Path: b.path, Last: last, Written: b.WrittenBytes()}
 	if s, ok := w.locate(&block); ok {
 		if found := verifyWithRetries(s, block); found != nil {
 			w.set.Count(workaround.BadRecord)
-			w.stopFor(s, block, *found)
+			w.stopForDamage(s, block, *found)
 			return false
 		}
 	}
-	b.verified.Store(now.UnixNano())
+	b.verifiedAt.Store(now.UnixNano())
 	return true
 }
 

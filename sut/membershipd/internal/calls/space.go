@@ -41,7 +41,7 @@ func (g *Guard) Spend(account string, budget *space.Budget) error {
 	a := &admission{Guard: g, js: js}
 	intercept := func(subject string, charge func(c *seam.Call, stream string) error) error {
 		return seam.Intercept(g.srv, subject, func(c *seam.Call) {
-			budget.CheckFiles() // a burst of new replicas can exhaust file descriptors between two reports
+			budget.CheckDescriptors() // a burst of new replicas can exhaust file descriptors between two reports
 			if c.Account.Name == account && g.srv.JetStreamIsLeader() {
 				stream, _, _ := strings.Cut(c.Subject[strings.Index(subject, "*"):], ".")
 				if err := charge(c, stream); err != nil {
@@ -78,10 +78,10 @@ func (g *Guard) chargePublishes(account string, s *stream) {
 		if budget == nil || budget.account != account {
 			return
 		}
-		purpose := space.Add
+		purpose := space.PurposeAdd
 		if m.Size <= maxRemovalSize && isRemoval(m.Header) {
 			// Deletes may use part of the reserve, so that clients can still free space.
-			purpose = space.Maintain
+			purpose = space.PurposeMaintain
 		}
 		var nodes space.Nodes
 		if known := s.nodes.Load(); known != nil {
@@ -119,7 +119,7 @@ func (a *admission) chargeStream(c *seam.Call, name string) error {
 	if config.MaxMsgs > 0 || config.MaxMsgsPer > 0 || config.MaxAge > 0 || config.Retention != server.LimitsPolicy {
 		copied = 0 // the new stream may keep only a few of the messages
 	}
-	return a.budget.Load().TakeReplica(space.Add, minStreamSize(&config, copied), nil)
+	return a.budget.Load().TakeReplica(space.PurposeAdd, minStreamSize(&config, copied), nil)
 }
 
 // chargeRestore charges the restore of a file-backed stream to the budget.
@@ -128,7 +128,7 @@ func (a *admission) chargeRestore(c *seam.Call, _ string) error {
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.Storage == server.MemoryStorage {
 		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
-	return a.budget.Load().TakeReplica(space.Add, minStreamSize(&request.Config, request.State.Bytes), nil)
+	return a.budget.Load().TakeReplica(space.PurposeAdd, minStreamSize(&request.Config, request.State.Bytes), nil)
 }
 
 // minStreamSize returns a lower bound for the disk usage of a new stream that receives messageBytes of messages.
@@ -152,7 +152,7 @@ func (a *admission) chargeConsumer(c *seam.Call, stream string) error {
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {
 		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
-	err := a.budget.Load().TakeReplica(space.Maintain, replicaSize, nodesOf(a.js, peers))
+	err := a.budget.Load().TakeReplica(space.PurposeMaintain, replicaSize, nodesOf(a.js, peers))
 	if err == nil {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (g *Guard) Streams() (streams []space.Stream) {
 			switch {
 			case s.store.Type() == server.MemoryStorage: // stopping the node would lose a sole replica
 				listed.Vital = listed.Vital || len(nodes) == 1
-			case listed.Fragile():
+			case listed.NeedsAllNodes():
 				listed.Bytes = int64(s.state().Bytes)
 			}
 		}

@@ -56,13 +56,13 @@ type Server struct {
 	NATS       *server.Server
 	Leadership *leadership.Owner
 	Diverged   *diverged.Dir
-	Keeper     *replay.Keeper
+	Keeper     *replay.Tracker
 	Calls      *calls.Guard
 	Probation  *probation.Manager
 	InFlight   *inflight.Tracker
 
 	cfg    Config
-	groups *groupcommit.Streams
+	groups *groupcommit.Manager
 }
 
 // MetaGroup returns the meta group's Raft node, or nil if JetStream is not running.

@@ -119,14 +119,14 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 	}
 	set := workaround.FromContext(ctx)
 	opened, err := opening.Prepare(keys, s.cfg.DataDir, set)
-	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, Limits: opened.Limits,
-		Crashed: crashed, Workarounds: set, Tend: func(m seam.Machine) { s.groups.Tend(m) }})
-	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
+	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, ConfigWithLimits: opened.ConfigWithLimits,
+		Crashed: crashed, Workarounds: set, MaintainStream: func(m seam.Machine) { s.groups.RefreshStream(m) }})
+	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) { s.cfg.Fail(opened.RestoreMetadata(e.Account, e.Stream)) })
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
 		// This must precede Finish, which restores the limits: removed messages must not count towards them.
-		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream))
+		s.cfg.Fail(s.Keeper.PrepareReplay(ctx, e.Account, e.Stream))
 		s.cfg.Guard.Recovered(e.Account, e.Stream)
-		s.cfg.Fail(opened.Finish(s.NATS, e.Account, e.Stream))
+		s.cfg.Fail(opened.FinishOpening(s.NATS, e.Account, e.Stream))
 		s.Keeper.RewriteEmptiedBlocks(e.Account, e.Stream)
 	})
 	return err

@@ -16,11 +16,11 @@ import (
 	"sync"
 )
 
-// A Keeper holds the callbacks of one gate.
-type Keeper struct {
-	Busy   func() bool // whether there may be a reader; false saves Poll a system call
-	Check  func() bool // whether the reader may proceed; false blocks it forever
-	Opened func()      // called after the check passes, the file is closed, or the context ends
+// Callbacks holds the callbacks of one gate.
+type Callbacks struct {
+	MayHaveReader func() bool // whether there may be a reader; false saves Poll a system call
+	Check         func() bool // whether the reader may proceed; false blocks it forever
+	OnOpen        func()      // called after the check passes, the file is closed, or the context ends
 }
 
 // A Set holds the gates that are shut. The zero value is an empty set.
@@ -35,8 +35,9 @@ type gate struct {
 	readerWaiting chan struct{} // closed by Poll when a reader is waiting
 }
 
-// Shut puts a gate on a file, which must not already have one. The caller must keep readers away until Shut returns.
-func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
+// BlockReads puts a gate on a file, which must not already have one. The caller must keep readers away until BlockReads
+// returns.
+func (s *Set) BlockReads(ctx context.Context, f *os.File, k Callbacks) error {
 	conn, err := f.SyscallConn()
 	if err != nil {
 		return err
@@ -44,7 +45,7 @@ func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 	if _, err := f.Seek(1, io.SeekStart); err != nil {
 		return err
 	}
-	g := &gate{f, k.Busy, make(chan struct{})}
+	g := &gate{file: f, busy: k.MayHaveReader, readerWaiting: make(chan struct{})}
 	// The first goroutine holds the read lock for as long as its callback runs. The first value on locked is nil once
 	// it has the lock, or the error if it cannot get it. The buffer has room for the second value, which is unused.
 	locked := make(chan error, 2)
@@ -73,7 +74,7 @@ func (s *Set) Shut(ctx context.Context, f *os.File, k Keeper) error {
 		_ = conn.Read(func(uintptr) bool { return true })
 		close(closed)
 		s.setShut(g, false)
-		k.Opened()
+		k.OnOpen()
 	}()
 	return nil
 }

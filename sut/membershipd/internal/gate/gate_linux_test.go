@@ -25,10 +25,10 @@ func shut(ctx context.Context, t *testing.T, s *gate.Set) (f *os.File, opened ch
 	f, err := os.Create(filepath.Join(t.TempDir(), "block"))
 	must(t, err)
 	opened = make(chan struct{})
-	must(t, s.Shut(ctx, f, gate.Keeper{
-		Busy:   func() bool { return true },
-		Check:  func() bool { return os.WriteFile(f.Name(), []byte("new"), 0) == nil },
-		Opened: func() { close(opened) },
+	must(t, s.BlockReads(ctx, f, gate.Callbacks{
+		MayHaveReader: func() bool { return true },
+		Check:         func() bool { return os.WriteFile(f.Name(), []byte("new"), 0) == nil },
+		OnOpen:        func() { close(opened) },
 	}))
 	_, errWrite := f.WriteAt([]byte("old"), 0)
 	_, errRead := f.ReadAt(make([]byte, 1), 0)

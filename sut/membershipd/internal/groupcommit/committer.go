@@ -16,44 +16,48 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file has the goroutine that performs one stream's writes in place of the server.
+// This file has the goroutine that performs one unreplicated stream's writes in place of the server, so that many
+// publishes and acks can share one sync.
 //
 // The committer claims the stream's queue of publishes and, for a work queue, diverts its consumers' acks to
 // itself. Whenever work arrives, it commits one group while holding the stream's write lock,
-// [seam.Machine.Writes]. If the stream stops qualifying, for example because it is scaled up, the committer
+// [seam.Machine.WriteLock]. If the stream stops qualifying, for example because it is scaled up, the committer
 // hands both back to the server.
+//
+// A change is one publish or one ack, and a group (group.go) is the changes that share one sync. The grouping file
+// (groupingfile.go) tells the next startup how much of the stream's last message block is synced.
 
 // idleTimeout is how long after its last group a stream removes its grouping file.
 const idleTimeout = 2 * time.Second
 
 // A committer performs the writes of one stream, in one goroutine.
 type committer struct {
-	stream      seam.Machine
-	consumers   *seam.ConsumerFiles
+	stream      seam.Machine        // this server's replica
+	consumers   *seam.ConsumerFiles // keeps the consumers' state files from getting ahead of a group
 	workarounds *workaround.Set
-	wake        tick.Signal
+	wake        tick.Signal  // makes run commit the next group
 	active      atomic.Bool  // false while the server performs the writes
 	pauses      atomic.Int64 // while positive, every change gets its own sync
-	failed      bool         // a write or sync has failed; guarded by stream.Writes()
+	failed      bool         // a write or sync has failed; guarded by stream.WriteLock()
 
 	mu   sync.Mutex
 	acks []seam.Ack // diverted acks, in order of arrival
 
 	// Only the committer's goroutine uses these fields.
 	store        server.StreamStore
-	appender     *seam.Appender
-	intake       seam.Intake  // the stream's queue of publishes
-	outbox       *seam.Outbox // holds back what the stream sends
+	appender     *seam.Appender // the write side of store
+	publishQueue seam.Intake    // the stream's queue of publishes
+	outbox       *seam.Outbox   // holds back what the stream sends
 	groupingFile groupingFile
-	idleTimer    *time.Timer
+	idleTimer    *time.Timer // fires idleTimeout after the last group began
 }
 
 func newCommitter(m seam.Machine, store server.StreamStore, workarounds *workaround.Set) *committer {
 	c := &committer{stream: m, workarounds: workarounds, wake: tick.NewSignal(), store: store,
-		appender: seam.AppenderOf(store), intake: m.Intake(), outbox: m.NewOutbox(),
+		appender: seam.AppenderOf(store), publishQueue: m.Intake(), outbox: m.NewOutbox(),
 		idleTimer: time.NewTimer(idleTimeout), consumers: seam.NewConsumerFiles(store)}
 	c.groupingFile.dir = c.appender.Dir()
-	c.intake.OnArrivals(func() {
+	c.publishQueue.OnArrivals(func() {
 		if c.active.Load() {
 			c.wake.Send()
 		}
@@ -63,14 +67,14 @@ func newCommitter(m seam.Machine, store server.StreamStore, workarounds *workaro
 	return c
 }
 
-// tend makes an inactive committer check again whether the stream qualifies, and diverts the acks of new
+// refresh makes an inactive committer check again whether the stream qualifies, and diverts the acks of new
 // consumers.
-func (c *committer) tend() {
+func (c *committer) refresh() {
 	if !c.active.Load() {
 		c.wake.Send()
 	}
 	if c.isWorkQueue() {
-		c.stream.Consumers().All(c.divertAcks)
+		c.stream.Consumers().All(c.divertAcks) // for each of the stream's consumers
 	}
 }
 
@@ -116,8 +120,9 @@ func (c *committer) commitNextGroup() error {
 		return nil
 	}
 	g := group{committer: c, config: c.stream.Config()}
-	publishes := c.intake.Claim()
-	g.mayDefer = publishes+c.waitingAcks() > 1 && c.pauses.Load() == 0
+	waitingPublishes := c.publishQueue.Claim() // Claim may be repeated, and returns the length of the queue
+	// Defer the sync to the end of the group, unless there is only one change or grouping is paused.
+	g.mayDefer = waitingPublishes+c.waitingAcks() > 1 && c.pauses.Load() == 0
 	if err := g.run(); err != nil {
 		c.failed = true
 		return err
@@ -125,8 +130,8 @@ func (c *committer) commitNextGroup() error {
 	if c.groupingFile.exists() {
 		_, _ = c.recordSyncedPosition() // the next group tries again
 	}
-	publishes = c.intake.Claim() // if a batch is next, this hands the queue to the server
-	if publishes+c.waitingAcks() > 0 {
+	waitingPublishes = c.publishQueue.Claim() // if a batch publish is next, this hands the queue to the server
+	if waitingPublishes+c.waitingAcks() > 0 {
 		c.wake.Send()
 		if g.changes == 0 { // let the server finish the publishes that it took from the queue earlier
 			runtime.Gosched()
@@ -141,15 +146,16 @@ func (c *committer) waitingAcks() int {
 	return len(c.acks)
 }
 
+// takeOver makes publishes and acks go to the committer instead of the server.
 func (c *committer) takeOver() {
 	c.active.Store(true)
-	c.intake.Claim()
+	c.publishQueue.Claim()
 }
 
 // handBack returns the queue of publishes and the diverted acks to the server.
 func (c *committer) handBack() {
 	c.active.Store(false)
-	c.intake.Release()
+	c.publishQueue.Release()
 	for ack, ok := c.nextAck(); ok; ack, ok = c.nextAck() {
 		ack.PassToServer()
 	}
@@ -205,7 +211,7 @@ func (c *committer) removeGroupingFile() {
 func (c *committer) betweenGroups(f func()) {
 	// The stream was scaled up, so it has no groups, and a configuration update may hold its write lock for
 	// seconds.
-	if c.stream.Node() != nil {
+	if hasRaftLog := c.stream.Node() != nil; hasRaftLog {
 		f()
 		return
 	}
@@ -221,6 +227,7 @@ func (c *committer) betweenGroups(f func()) {
 func (c *committer) betweenGroupsAndBatches(f func()) {
 	c.betweenGroups(func() {
 		if c.stream.Node() == nil {
+			// The server holds this lock across a whole atomic batch.
 			c.stream.IsolationLock().RLock()
 			defer c.stream.IsolationLock().RUnlock()
 		}
@@ -228,6 +235,7 @@ func (c *committer) betweenGroupsAndBatches(f func()) {
 	})
 }
 
+// pause waits for the current group, and gives every change its own sync until resume is called.
 func (c *committer) pause() (resume func()) {
 	c.pauses.Add(1)
 	c.betweenGroups(func() {}) // wait for the current group

@@ -42,10 +42,38 @@
 //
 //   - A change is one publish, or one ack that removes a message from a work queue.
 //   - A group is the changes that share one sync. It has nothing to do with a Raft group.
-//   - A deferral, [seam.Deferral], keeps a store's writes in the cache of its last block until the group
+//   - A deferral, [seam.GroupCommit], keeps a store's writes in the cache of its last block until the group
 //     commits.
 //   - A [seam.Machine] is this server's replica of a stream. Package seam gives access to nats-server's
 //     internals.
 //
-// ../../GROUP-COMMIT.md lists the streams and operations that keep their own sync, and the known limits.
+// # What keeps its own sync
+//
+//   - Interest streams: deleting a consumer removes messages without taking any lock that a group could hold.
+//   - Mirrors and streams with sources: they store from other goroutines, and keep their positions in other files.
+//   - Streams with a subject transform, counters or schedules: the server rewrites each message, so its evictions
+//     cannot be predicted.
+//   - Batches, traced messages and the publishes queued behind them: the server takes the whole queue.
+//   - Rollups, deletions, purges, expiry, and changes that begin, empty or compact a block: they can remove or
+//     rewrite a file immediately.
+//   - +TERM, +NXT and the acks of a consumer with sample_freq: the server does more for them than remove a message.
+//
+// # Limits
+//
+//   - A power failure during the commit of an atomic batch can keep part of the batch, which was not acknowledged.
+//   - The counts in stream lists, consumer info and monitoring can be one group ahead of the disk.
+//   - After a power failure, the grouping file can lag by the kernel's writeback delay, about 30 s on Linux. If the
+//     disk has also zeroed a sector of such a recent record in the block's last MiB, startup logs a truncation
+//     instead of a loss.
+//   - Without a grouping file, a missing sector inside a single write can look like zeros in the payload. Startup
+//     then reports the message as lost, although it was never acknowledged.
+//   - An ephemeral consumer that is created during a group can save its start sequence before the sync. If a crash
+//     undoes the group, the consumer skips the messages that the group had evicted.
+//
+// # Tests
+//
+// The scenario power-failure-groups cuts the power during groups, and the mutant acks-before-sync must fail it. To
+// cut the power at every write in the simulation, run:
+//
+//	go test -tags long ./scenarios/simulated -run EveryWriteOfAGroup -timeout 0 -crash-every 1
 package groupcommit

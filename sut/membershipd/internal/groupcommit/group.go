@@ -15,41 +15,48 @@ import (
 // Further changes join until no more are waiting or the group is full. The commit then syncs once and releases
 // the messages. A change that cannot join ends the group: the group is committed first, and the server syncs
 // that change by itself.
+//
+// A change is one publish, or one ack of a work queue message. During a deferral ([seam.GroupCommit]), the store keeps
+// its writes in memory instead of syncing each. Only a change that does nothing but append to the store's last file can
+// wait like that, and predict.go works out beforehand what a change will do.
 
 // maxChanges limits the size of a group, and thereby how long its first client waits for the others.
 const maxChanges = 1024
 
-// A group is the changes that share one sync. It is used only while [seam.Machine.Writes] is held.
+// A group is the changes that share one sync. It is used only while [seam.Machine.WriteLock] is held.
 type group struct {
-	*committer
+	*committer // has the stream's store, its waiting publishes (intake) and acks, and its outbox
 
 	config   server.StreamConfig
 	mayDefer bool // if false, the group has one change, which the server syncs
 
 	deferral     *seam.GroupCommit // nil unless writes are being deferred
-	changes      int
-	bytes        uint64 // upper bound on what the deferred changes append
-	earlierBytes uint64 // unsynced bytes from before the group, which share its sync
-	closed       bool   // the group takes no more changes
+	changes      int               // the number applied so far
+	bytes        uint64            // upper bound on what the deferred changes append
+	earlierBytes uint64            // unsynced bytes from before the group, which share its sync
+	closed       bool              // the group takes no more changes
 }
 
 // run applies waiting changes and commits them. It alternates between publishes and acks, so that neither
 // starves.
 func (g *group) run() error {
-	for before := -1; !g.closed && g.changes > before; {
-		before = g.changes
+	for !g.closed {
+		before := g.changes
 		if err := g.applyNextPublish(); err != nil {
 			return err
 		}
 		if err := g.applyNextAck(); err != nil {
 			return err
 		}
+		if g.changes == before { // nothing was waiting
+			break
+		}
 	}
 	return g.commit()
 }
 
 func (g *group) applyNextPublish() error {
-	p, ok := g.intake.Next()
+	p, ok := g.publishQueue.Next()
 	if !ok {
 		return nil
 	}
@@ -85,6 +92,7 @@ func (g *group) apply(do func(), predict func() (_ seam.Change, known bool)) err
 	}
 	do()
 	g.changes++
+	// A change that was synced by itself ends the group.
 	g.closed = g.deferral == nil || g.changes >= maxChanges
 	return nil
 }
@@ -102,7 +110,9 @@ func (g *group) join(predict func() (seam.Change, bool)) bool {
 		}
 	}
 	change, known := predict()
-	if !known || g.earlierBytes+g.bytes+change.AppendedBytes > mark.MaxGroupCommitBytes || !g.appender.OnlyAppends(change) {
+	// Recovery from a power failure accepts a gap only within mark.MaxGroupCommitBytes bytes of the block's end.
+	tooLarge := g.earlierBytes+g.bytes+change.AppendedBytes > mark.MaxGroupCommitBytes
+	if !known || tooLarge || !g.appender.OnlyAppends(change) {
 		return false
 	}
 	g.bytes += change.AppendedBytes
@@ -115,6 +125,7 @@ func (g *group) begin() bool {
 	if g.deferral = g.appender.BeginGroupCommit(); g.deferral == nil {
 		return false
 	}
+	// From here on, a consumer syncs the deferral before it writes its state.
 	g.consumers.Follow(g.deferral)
 	// The mutant is a deliberately broken build that the tests must detect.
 	if mutant.Planted != mutant.AcksBeforeSync {

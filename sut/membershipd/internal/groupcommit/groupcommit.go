@@ -12,25 +12,29 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Streams manages group commit for all streams of one server.
-type Streams struct {
+// Group commit lets several writes of a stream, a group, share one fsync, and holds their replies back until that fsync
+// is done. A committer (committer.go) is the goroutine that does this for one stream, in place of the server. This file
+// starts a committer for each stream that qualifies, and keeps JetStream API calls out of its groups.
+
+// A Manager manages group commit for all streams of one server.
+type Manager struct {
 	srv         *server.Server
 	workarounds *workaround.Set
 	fail        func(error)
 
 	mu         sync.Mutex
-	start      func(*committer) // starts a committer's goroutine; nil before Start and after shutdown
-	committers map[seam.Machine]*committer
+	start      func(*committer)            // starts a committer's goroutine; nil before Start and after shutdown
+	committers map[seam.Machine]*committer // by this server's replica of the stream
 }
 
 // New must be called before the server starts and before events is attached to it. fail is called with the
 // error of a failed write or sync. The affected stream answers nothing from then on, so fail must stop the
 // node.
-func New(srv *server.Server, events *seam.Events, workarounds *workaround.Set, fail func(error)) *Streams {
-	s := &Streams{srv: srv, workarounds: workarounds, fail: fail, committers: map[seam.Machine]*committer{}}
+func New(srv *server.Server, events *seam.Events, workarounds *workaround.Set, fail func(error)) *Manager {
+	s := &Manager{srv: srv, workarounds: workarounds, fail: fail, committers: map[seam.Machine]*committer{}}
 	events.On(seam.StreamLeads, func(e seam.Event) {
 		if m, ok := seam.FindStream(srv, e.Account, e.Stream); ok {
-			s.Tend(m)
+			s.RefreshStream(m)
 		}
 	})
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
@@ -43,7 +47,7 @@ func New(srv *server.Server, events *seam.Events, workarounds *workaround.Set, f
 
 // Start enables group commit on the running server until ctx is done. Its API interceptors must run immediately
 // before the server's handlers, so Start must be called before any other use of [seam.Intercept].
-func (s *Streams) Start(ctx context.Context, tasks *sync.WaitGroup) error {
+func (s *Manager) Start(ctx context.Context, tasks *sync.WaitGroup) error {
 	if !s.workarounds.On(workaround.GroupCommit) {
 		return nil
 	}
@@ -58,15 +62,15 @@ func (s *Streams) Start(ctx context.Context, tasks *sync.WaitGroup) error {
 	return nil
 }
 
-func (s *Streams) setStart(start func(*committer)) {
+func (s *Manager) setStart(start func(*committer)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.start = start
 }
 
-// Tend must be called periodically for each stream. It picks up new streams, configuration updates and new
+// RefreshStream must be called periodically for each stream. It picks up new streams, configuration updates and new
 // consumers.
-func (s *Streams) Tend(m seam.Machine) {
+func (s *Manager) RefreshStream(m seam.Machine) {
 	if !canGroupCommit(m) {
 		return
 	}
@@ -80,11 +84,11 @@ func (s *Streams) Tend(m seam.Machine) {
 	}
 	s.mu.Unlock()
 	if c != nil {
-		c.tend()
+		c.refresh()
 	}
 }
 
-func (s *Streams) run(ctx context.Context, c *committer) {
+func (s *Manager) run(ctx context.Context, c *committer) {
 	if err := c.run(ctx); err != nil {
 		s.fail(err)
 	}
@@ -97,27 +101,27 @@ func (s *Streams) run(ctx context.Context, c *committer) {
 
 // Pause waits for a stream's current group to commit, and makes the stream sync every write until resume is
 // called.
-func (s *Streams) Pause(m seam.Machine) (resume func()) {
+func (s *Manager) Pause(m seam.Machine) (resume func()) {
 	if c := s.find(m); c != nil {
 		return c.pause()
 	}
 	return func() {}
 }
 
-func (s *Streams) find(m seam.Machine) *committer {
+func (s *Manager) find(m seam.Machine) *committer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.committers[m]
 }
 
-func (s *Streams) findByName(account, stream string) *committer {
-	m, _ := seam.FindStream(s.srv, account, stream)
+func (s *Manager) findByName(account, stream string) *committer {
+	m, _ := seam.FindStream(s.srv, account, stream) // an unknown stream yields the zero Machine, which has no committer
 	return s.find(m)
 }
 
 // interceptAll keeps JetStream API calls from overlapping with a group. Their replies do not go through the
 // stream's outbox, so they would not be held back until the sync.
-func (s *Streams) interceptAll() error {
+func (s *Manager) interceptAll() error {
 	err := errors.Join(s.intercept(server.JSApiMsgGet, (*committer).betweenGroups),
 		s.intercept(server.JSApiStreamInfo, (*committer).betweenGroupsAndBatches))
 	// In a cluster, deletions and purges already wait for the stream's write lock, and configuration updates
@@ -128,7 +132,8 @@ func (s *Streams) interceptAll() error {
 	for _, api := range []string{server.JSApiMsgDelete, server.JSApiStreamPurge, server.JSApiStreamUpdate,
 		server.JSApiConsumerCreate, server.JSApiConsumerCreateEx, server.JSApiDurableCreate} {
 		err = errors.Join(err, s.intercept(api, func(c *committer, proceed func()) {
-			defer c.pause()()
+			resume := c.pause()
+			defer resume()
 			proceed()
 		}))
 	}
@@ -137,7 +142,7 @@ func (s *Streams) interceptAll() error {
 
 // intercept wraps an API's handler in around, for streams that have a committer. The first wildcard of the
 // subject api must be the stream's name.
-func (s *Streams) intercept(api string, around func(c *committer, proceed func())) error {
+func (s *Manager) intercept(api string, around func(c *committer, proceed func())) error {
 	nameAt := strings.Index(api, "*")
 	return seam.Intercept(s.srv, api, func(call *seam.Call) {
 		stream, _, _ := strings.Cut(call.Subject[nameAt:], ".")

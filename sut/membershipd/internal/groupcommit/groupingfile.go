@@ -8,7 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// This file maintains a stream's grouping file.
+// This file maintains a stream's grouping file. Group commit lets a group of writes share one sync of the stream's last
+// block (message file).
 //
 // A power failure can keep later pages of a group and lose earlier ones. The result, a bad record before intact
 // records, looks the same as a damaged disk. The grouping file says how much of the last block is synced, so
@@ -18,11 +19,11 @@ import (
 // The file is synced before the first group, updated after each group, and removed after idleTimeout. Updates
 // that move forwards are not synced, because that would double the cost of a group.
 
-// A groupingFile is the open [mark.GroupingFile] of a stream.
+// A groupingFile is the open [mark.GroupCommitFile] of a stream.
 type groupingFile struct {
 	dir    string
 	file   *os.File      // nil unless the file exists
-	synced mark.Position // the position last written to the file
+	synced mark.Position // the block number and offset last written to the file
 }
 
 // set records the synced position, and creates the file if necessary. After an error, no group may begin.
@@ -31,10 +32,11 @@ func (f *groupingFile) set(synced mark.Position) (err error) {
 	case f.file == nil:
 		err = f.create(synced)
 	case synced != f.synced:
-		err = f.write(synced, synced.Before(f.synced))
+		movesBack := synced.Before(f.synced) // the old position would claim that unsynced bytes are on disk
+		err = f.write(synced, movesBack)
 	}
 	if err != nil {
-		f.remove()
+		f.remove() // its content is now unknown
 	}
 	return err
 }
@@ -46,6 +48,7 @@ func (f *groupingFile) create(synced mark.Position) (err error) {
 	return errors.Join(f.write(synced, true), durable.SyncDir(f.dir))
 }
 
+// write overwrites the position in the file, and syncs the file if sync is set.
 func (f *groupingFile) write(synced mark.Position, sync bool) error {
 	f.synced = synced
 	if _, err := f.file.WriteAt(synced.Bytes(), 0); err != nil || !sync {

@@ -28,7 +28,7 @@ type node struct {
 	dir      string
 	keys     store.Keys
 	set      *workaround.Set
-	streams  *groupcommit.Streams
+	streams  *groupcommit.Manager
 	failures chan error
 	js       jetstream.JetStream
 	stream   jetstream.Stream
@@ -61,7 +61,7 @@ func newEncryptedNode(t *testing.T, key string, c config, disable ...string) *no
 	n.must(err)
 	n.replica, _ = seam.FindStream(srv, server.DEFAULT_GLOBAL_ACCOUNT, c.Name)
 	n.end = seam.AppenderOf(n.replica.Store())
-	n.streams.Tend(n.replica)
+	n.streams.RefreshStream(n.replica)
 	return n
 }
 
@@ -105,7 +105,7 @@ func (n *node) fetchAcks(count int) (acks []*nats.Msg) {
 	n.must(err)
 	// The server answers the call before its pause ends. Until then no group would form.
 	servertest.WaitUntil(n.T, "the pause has ended", func() bool { return !n.streams.Paused(n.replica) })
-	n.streams.Tend(n.replica)
+	n.streams.RefreshStream(n.replica)
 	for range count {
 		job, err := servertest.Next(worker)
 		n.must(err)

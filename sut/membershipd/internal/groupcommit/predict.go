@@ -14,6 +14,9 @@ import (
 // depends on the messages that it removes. For example, a publish to a full stream evicts the oldest message.
 // If that is the only message left in its block, the server deletes the block's file at once, so the group must
 // be synced first. A change whose effect cannot be predicted gets its own sync.
+//
+// A group is the writes that share one sync, and a block is one of the store's message files. The prediction is a
+// seam.Change: the bytes appended and the messages removed. Each removal appends a small record, a tombstone.
 
 const (
 	maxEvictions = 64 // a publish that evicts more messages gets its own sync
@@ -35,12 +38,18 @@ func canGroupCommit(m seam.Machine) bool {
 		return false
 	}
 	store := m.Store()
-	return store != nil && m.Node() == nil && seam.AppenderOf(store).SyncsEachWrite()
+	if store == nil || m.Node() != nil { // a Raft log already syncs many messages at once
+		return false
+	}
+	return seam.AppenderOf(store).SyncsEachWrite()
 }
 
 // predictPublish returns an upper bound on the effect of a publish, which the server may also refuse. known is
 // false if the effect cannot be predicted.
-func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.TakenPublish) (_ seam.Change, known bool) {
+func predictPublish(store server.StreamStore, cfg *server.StreamConfig,
+	p seam.TakenPublish,
+) (_ seam.Change, known bool) {
+	// A rollup purges any number of messages.
 	if seam.Header(p.Header, server.JSMsgRollup) != "" {
 		return seam.Change{}, false
 	}
@@ -53,7 +62,8 @@ func predictPublish(store server.StreamStore, cfg *server.StreamConfig, p seam.T
 		return seam.Change{}, false
 	}
 	removes, known := appendLimitEvictions(replaced, store, cfg, size)
-	return seam.Change{StoresMessage: true, AppendedBytes: size + seam.TombstoneSize*uint64(len(removes)), Removes: removes}, known
+	return seam.Change{StoresMessage: true, AppendedBytes: size + seam.TombstoneSize*uint64(len(removes)),
+		Removes: removes}, known
 }
 
 // predictAck returns the effect of acking the work queue message seq. The ack of a message that is gone has no
@@ -76,6 +86,7 @@ func predictSubjectEviction(store server.StreamStore, cfg *server.StreamConfig,
 	switch count, limit := store.SubjectsTotals(subject)[subject], uint64(cfg.MaxMsgsPer); {
 	case count < limit:
 		return nil, true
+	// The publish would evict several messages, or count is not that of a single subject.
 	case count > limit, !server.IsValidLiteralSubject(subject):
 		return nil, false
 	}
@@ -91,7 +102,8 @@ func predictSubjectEviction(store server.StreamStore, cfg *server.StreamConfig,
 // message of the given size, after the removals that are already listed.
 func appendLimitEvictions(removes []seam.Removal, store server.StreamStore, cfg *server.StreamConfig,
 	size uint64) (_ []seam.Removal, known bool) {
-	if cfg.Discard != server.DiscardOld || max(cfg.MaxMsgs, cfg.MaxBytes) <= 0 {
+	hasLimit := cfg.MaxMsgs > 0 || cfg.MaxBytes > 0
+	if cfg.Discard != server.DiscardOld || !hasLimit {
 		return removes, true
 	}
 	var state server.StreamState
@@ -106,7 +118,7 @@ func appendLimitEvictions(removes []seam.Removal, store server.StreamStore, cfg 
 		if err != nil || len(removes) == maxEvictions {
 			return nil, false
 		}
-		if r := removalOf(m); !slices.Contains(removes, r) {
+		if r := removalOf(m); !slices.Contains(removes, r) { // else the subject's limit evicts it already
 			r.Oldest = true
 			removes = append(removes, r)
 			msgs--

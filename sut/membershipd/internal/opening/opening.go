@@ -4,9 +4,9 @@
 // expires messages that have "Nats-TTL: never". The affected streams are therefore opened with their limits lifted,
 // and get them back before any consumer or client sees the stream:
 //
-//	Prepare  before the server starts         removes the limits from the metadata on disk
-//	Begin    after it has read the metadata   restores the metadata on disk
-//	Finish   after it has read the messages   corrects the open store, and applies the limits to it
+//	Prepare          before the server starts         removes the limits from the metadata on disk
+//	RestoreMetadata  after it has read the metadata   restores the metadata on disk
+//	FinishOpening    after it has read the messages   corrects the open store, and applies the limits to it
 package opening
 
 import (
@@ -25,14 +25,18 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// Each correction is a named workaround, which the operator can turn off. A workaround.Set holds those switches, and
+// counts how often each correction changed something.
+
 // Streams holds the streams that were on disk when the server started, keyed by ACCOUNT/NAME.
 type Streams map[string]stream
 
+// A stream is a stream's directory on disk. Its Config has the real limits, even while they are lifted.
 type stream struct {
 	store.Stream
 
-	set    *workaround.Set
-	lifted bool // the server opens the stream without its limits
+	workarounds  *workaround.Set
+	limitsLifted bool // the server opens the stream without its limits
 }
 
 // Prepare lists the streams in dataDir, and lifts the limits of the affected ones. Nothing else may use the store
@@ -45,7 +49,7 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 	all := Streams{}
 	for _, s := range found {
 		if !set.On(workaround.LiftLimitsOnOpen) {
-			all[s.Target()] = stream{Stream: s, set: set}
+			all[s.Target()] = stream{Stream: s, workarounds: set}
 			continue
 		}
 		lifted, err := s.LiftLimits()
@@ -53,46 +57,47 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 		if err != nil {
 			return nil, fmt.Errorf("lift the limits of %s for the start: %w", s.Target(), err)
 		}
-		all[s.Target()] = stream{s, set, lifted}
+		all[s.Target()] = stream{Stream: s, workarounds: set, limitsLifted: lifted}
 	}
 	return all, nil
 }
 
-// Begin restores a stream's limits on disk. Call it when the server has read the stream's metadata.
-func (all Streams) Begin(account, name string) error {
-	if s := all[account+"/"+name]; s.lifted {
+// RestoreMetadata restores a stream's limits on disk. Call it when the server has read the stream's metadata.
+func (all Streams) RestoreMetadata(account, name string) error {
+	if s := all[account+"/"+name]; s.limitsLifted {
 		return s.RestoreLimits()
 	}
 	return nil
 }
 
-// Limits returns c, the configuration with which the server opened a stream, with any lifted limits put back.
-func (all Streams) Limits(account string, c server.StreamConfig) server.StreamConfig {
-	if s := all[account+"/"+c.Name]; s.lifted {
+// ConfigWithLimits returns c, the configuration with which the server opened a stream, with any lifted limits put back.
+func (all Streams) ConfigWithLimits(account string, c server.StreamConfig) server.StreamConfig {
+	if s := all[account+"/"+c.Name]; s.limitsLifted {
 		c.MaxMsgs, c.MaxBytes, c.MaxAge = s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge
 	}
 	return c
 }
 
-// Finish corrects the server's view of a stream's blocks, completes a roll-up that a crash interrupted, and applies
-// the lifted limits. Call it when the server has read the stream's messages.
-func (all Streams) Finish(srv *server.Server, account, name string) error {
+// FinishOpening corrects the server's view of a stream's blocks, completes a roll-up that a crash interrupted, and
+// applies the lifted limits. Call it when the server has read the stream's messages.
+func (all Streams) FinishOpening(srv *server.Server, account, name string) error {
 	s, known := all[account+"/"+name]
 	if !known {
 		return nil
 	}
 	opened, err := seam.FindOpened(srv, account, name)
+	// step runs one correction, unless it is turned off or an earlier step has failed.
 	step := func(id workaround.ID, do func(seam.OpenedStream) (bool, error)) {
-		if err == nil && s.set.On(id) {
+		if err == nil && s.workarounds.On(id) {
 			var acted bool
 			acted, err = do(opened)
-			s.set.CountIf(acted, id)
+			s.workarounds.CountIf(acted, id)
 		}
 	}
-	step(workaround.AdoptEmptiedBlocks, s.adoptBlocks)
-	step(workaround.BlockTimes, seam.OpenedStream.FixBlockTimes)
+	step(workaround.AdoptEmptiedBlocks, s.adoptBlocks)           // emptied blocks that the server's index omits
+	step(workaround.BlockTimes, seam.OpenedStream.FixBlockTimes) // end times of blocks, for reads by time
 	step(workaround.LiftLimitsOnOpen, s.finishRollup)
-	if err == nil && s.lifted {
+	if err == nil && s.limitsLifted {
 		err = opened.SetLimits(s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge)
 	}
 	if err != nil {
@@ -101,6 +106,7 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 	return nil
 }
 
+// adoptBlocks adds to the open store the block files on disk that the server's index omits.
 func (s stream) adoptBlocks(opened seam.OpenedStream) (bool, error) {
 	numbers, err := s.BlockNumbers()
 	if err != nil {
@@ -118,9 +124,11 @@ func (s stream) finishRollup(opened seam.OpenedStream) (bool, error) {
 	return false, nil
 }
 
-// Rewrite is [durable.Rewrite] for the JetStream directory. It preserves the modification times of the streams'
-// metadata files, which [Streams.Finish] uses as the time of the last configuration update.
-func Rewrite(dir string, since time.Time) error {
+// RewriteChanged writes each file in the JetStream directory that has changed since the given time onto itself, and
+// syncs it. The daemon does that before it restarts a server that has failed. Unlike [durable.Rewrite], it preserves
+// the modification times of the streams' metadata files, which [Streams.FinishOpening] uses as the time of the last
+// configuration update.
+func RewriteChanged(dir string, since time.Time) error {
 	files := os.DirFS(dir)
 	modTimes := map[string]time.Time{}
 	names, _ := fs.Glob(files, "*/streams/*/"+server.JetStreamMetaFile) // the pattern is valid

@@ -43,9 +43,9 @@ func (n *node) Noticef(format string, _ ...any) {
 	var err error
 	switch {
 	case strings.Contains(format, "Starting restore"):
-		err = n.streams.Begin("$G", "S")
+		err = n.streams.RestoreMetadata("$G", "S")
 	case strings.Contains(format, "Restored"):
-		err = n.streams.Finish(n.srv, "$G", "S")
+		err = n.streams.FinishOpening(n.srv, "$G", "S")
 	}
 	if err != nil {
 		n.t.Error(err)
@@ -149,7 +149,7 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 				want, reserved := n.info(), n.reserved()
 				n.srv.Shutdown()
 				next := n.crash(tc.unwritten)
-				n.must(nil, opening.Rewrite(filepath.Join(next.dir, server.JetStreamStoreDir), time.Time{}))
+				n.must(nil, opening.RewriteChanged(filepath.Join(next.dir, server.JetStreamStoreDir), time.Time{}))
 				for range 2 { // the first start ends in a crash
 					var err error
 					n.must(nil, store.FinishRepairs(next.dir))

@@ -12,8 +12,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
-// This file frees the disk space of tombstones that are no longer needed. [seam.Cleanup] rewrites the blocks;
-// the code here decides when that is safe.
+// This file frees the disk space of tombstones that are no longer needed. A tombstone is a record in one of a file
+// store's block files that marks an earlier message as removed. The daemon writes the tombstones that nats-server
+// leaves out (recorder.go), so it also has to clean them up. [seam.Cleanup] rewrites the blocks; the code here decides
+// when that is safe.
 //
 // At startup, a message that the Raft snapshot lists and the store lacks counts as lost unless it has a
 // tombstone. So a cleanup is planned first, and carried out only once the replica's snapshot includes all
@@ -24,7 +26,7 @@ const (
 	cleanupRetryDelay = time.Minute
 )
 
-// A cleaner decides when a store drops the tombstones that it no longer needs. Only [Keeper.clean] uses it.
+// A cleaner decides when a store drops the tombstones that it no longer needs. Only [Tracker.clean] uses it.
 type cleaner struct {
 	*seam.Cleanup
 
@@ -50,7 +52,7 @@ func progressOf(appender *seam.Appender, node server.RaftNode) progress {
 }
 
 // CleanStores frees the disk space of removed messages, one store at a time, until ctx ends.
-func (k *Keeper) CleanStores(ctx context.Context) {
+func (k *Tracker) CleanStores(ctx context.Context) {
 	for tick.Wait(ctx, cleanupInterval) {
 		k.mu.Lock()
 		replicas := maps.Clone(k.replicas)
@@ -60,7 +62,7 @@ func (k *Keeper) CleanStores(ctx context.Context) {
 				return
 			}
 			if err := k.clean(ctx, m, replica); err != nil && !m.Closed() {
-				replica.cleaner = cleaner{failedAt: time.Now()}
+				replica.cleaner = cleaner{failedAt: time.Now()} // also discards the plan
 				k.Log.Warn("cannot free the disk space of removed messages; will retry",
 					"stream", m.Config().Name, "error", err)
 			}
@@ -70,7 +72,7 @@ func (k *Keeper) CleanStores(ctx context.Context) {
 
 // clean advances the cleanup of one replica. For an idle replica it makes a plan, takes a snapshot if
 // necessary, and carries the plan out. For a busy replica it makes a plan, and a later call carries it out.
-func (k *Keeper) clean(ctx context.Context, m seam.Machine, replica *trackedReplica) error {
+func (k *Tracker) clean(ctx context.Context, m seam.Machine, replica *trackedReplica) error {
 	c := &replica.cleaner
 	if !replica.recorder.enabled() || time.Since(c.failedAt) < cleanupRetryDelay {
 		return nil
@@ -80,25 +82,27 @@ func (k *Keeper) clean(ctx context.Context, m seam.Machine, replica *trackedRepl
 	}
 	current := progressOf(replica.recorder.appender, m.Group())
 	idle := current == c.previous && current.appliedIndex == current.lastIndex
-	switch c.previous = current; {
-	case current == c.lastIdleAttempt:
+	c.previous = current
+	switch {
+	case current == c.lastIdleAttempt: // nothing has changed since the last attempt
 		return nil
 	case idle:
 		c.lastIdleAttempt = current
 		c.Plan()
-	case !c.Pending():
+	case !c.Pending(): // busy, and without a plan
 		c.Plan()
 		return nil
 	}
-	if !c.Pending() {
+	if !c.Pending() { // the plan found nothing to clean
 		return nil
 	}
-	if idle && !snapshotCovers(m, c.PlannedExtent) { // a busy replica waits for the server's next snapshot
-		if err := k.Checkpoint(m); err != nil {
+	extentAtPlan := c.PlannedExtent
+	if idle && !snapshotCovers(m, extentAtPlan) { // a busy replica waits for the server's next snapshot
+		if err := k.Checkpoint(m); err != nil { // takes a Raft snapshot
 			return err
 		}
 	}
-	if !snapshotCovers(m, c.PlannedExtent) {
+	if !snapshotCovers(m, extentAtPlan) {
 		return nil
 	}
 	return c.run(ctx, replica.recorder)
@@ -106,6 +110,8 @@ func (k *Keeper) clean(ctx context.Context, m seam.Machine, replica *trackedRepl
 
 // run carries out the plan. Each step blocks writes, so run sleeps after a step for as long as the step took.
 func (c *cleaner) run(ctx context.Context, rec *recorder) error {
+	// First make sure that the stream's first and last sequences do not depend on a record that is about to be
+	// dropped.
 	err := rec.flushBounds()
 	for err == nil && c.Pending() && ctx.Err() == nil {
 		began := time.Now()
@@ -116,10 +122,12 @@ func (c *cleaner) run(ctx context.Context, rec *recorder) error {
 }
 
 // snapshotCovers reports whether a replica's Raft snapshot includes all removals up to the given extent of its
-// store. Startup needs the tombstones of later removals to tell them from losses; see [tail.missing].
+// store. Startup needs the tombstones of later removals to tell them from losses; see [raftLogTail.findMissing].
 func snapshotCovers(m seam.Machine, extent seam.Extent) bool {
 	node := m.Group()
 	if node == nil {
+		// An unreplicated stream has no snapshot to contradict its store. A replicated one has to wait for its Raft
+		// node.
 		return m.Config().Replicas <= 1
 	}
 	_, encoded, _ := node.LoadLastSnapshot()
@@ -127,5 +135,6 @@ func snapshotCovers(m seam.Machine, extent seam.Extent) bool {
 	if err != nil {
 		return false
 	}
-	return state.LastSeq > extent.LastSeq || state.LastSeq == extent.LastSeq && state.Msgs <= extent.Msgs
+	// At the same last sequence, only removals change the stream, so the later state has no more messages.
+	return state.LastSeq > extent.LastSeq || (state.LastSeq == extent.LastSeq && state.Msgs <= extent.Msgs)
 }

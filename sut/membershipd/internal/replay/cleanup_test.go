@@ -43,7 +43,7 @@ type aged struct {
 
 	t       *testing.T
 	replica seam.Machine
-	keeper  *replay.Keeper
+	keeper  *replay.Tracker
 }
 
 func (x aging) open(t *testing.T, dir string) (*server.Server, *aged) {
@@ -59,7 +59,7 @@ func (x aging) open(t *testing.T, dir string) (*server.Server, *aged) {
 func followed(t *testing.T, srv *server.Server) *aged {
 	m, _ := seam.FindStream(srv, "$G", "S")
 	a := &aged{m.Store(), t, m, newKeeper(srv)}
-	must(t, a.keeper.Recovered(t.Context(), "$G", "S"))
+	must(t, a.keeper.PrepareReplay(t.Context(), "$G", "S"))
 	return a
 }
 

@@ -10,7 +10,7 @@
 //
 // # The approach
 //
-// A [Keeper] hooks into the store of every stream, and does the following:
+// A [Tracker] hooks into the store of every stream, and does the following:
 //
 //   - It makes the store's files a complete record of what was applied (recorder.go, emptied.go, positions.go).
 //   - At startup it reads the log after the snapshot (tail.go), looks for messages that the store has lost
@@ -19,11 +19,20 @@
 //   - During a replay or a catch-up, it expires messages by the log's timestamps (expiry.go).
 //   - In the background, it drops tombstones that are no longer needed (cleanup.go).
 //
-// ../../repair/README.md describes the same measures for operators.
+// # Limits
+//
+// Suppose that a limit, or a purge with "keep", removed message A because message B took up the room, and that B later
+// expired or was deleted. If a replay removes B too early, there is room for A, and A reappears. That can happen if:
+//
+//   - the server's own timer expires B first, as in a replay that takes more than 250 ms;
+//   - B expired between the last publish before the purge and the first publish after it;
+//   - the power failed when B's removal had reached the disk and A's had not, and the stream has
+//     max_msgs_per_subject, has more than 10,000 messages, or was repaired.
 //
 // # Invariants
 //
-//   - A removed message does not reappear: a tombstone or the mark hides its record, or the record is gone.
+//   - Within the limits above, a removed message does not reappear: a tombstone or the mark hides its record, or
+//     the record is gone.
 //   - The snapshot moves only after the store is synced, and only past entries that are known to be committed.
 //     When in doubt, the server replays from the old snapshot.
 //   - A snapshot must not list a lost message as deleted, because other replicas would then delete their

@@ -5,16 +5,21 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file records removals that empty a block. nats-server writes no tombstones for them, because it expects
-// to delete the block's file. But the file stays if it has tombstones for earlier blocks, and a power failure
-// can undo its deletion. Either way the messages would reappear. [seam.EmptiedBlocks] has an example.
+// This file keeps removed messages from reappearing after a crash. A file store keeps its messages in block files, and
+// normally records a removal by appending a tombstone. nats-server writes no tombstone for a removal that empties a
+// block, because it expects to delete the block's file. But the file stays if it has tombstones for earlier blocks,
+// and a power failure can undo its deletion. Either way the messages would reappear. [seam.EmptiedBlocks] has an
+// example.
+//
+// The recorder is told of each removal. It compares the store's extent (its sequences and blocks) before the removal,
+// in r.extent, with the extent afterwards, and writes what the server left out.
 
 // RewriteEmptiedBlocks must be called when the starting server has opened a stream and adopted its emptied blocks.
 // An earlier release may have left the records of purged messages in those blocks. After a clean stop the index hides
 // these records, but the next crash would bring the messages back.
 //
 // A failure is only logged. The node must be able to start on a full disk, so that an operator can free space.
-func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
+func (k *Tracker) RewriteEmptiedBlocks(account, stream string) {
 	m, _ := seam.FindStream(k.Server, account, stream)
 	replica := k.find(m)
 	if replica == nil || !replica.recorder.enabled() {
@@ -22,8 +27,8 @@ func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 	}
 	replica.recorder.mu.Lock()
 	defer replica.recorder.mu.Unlock()
-	rewrote, err := replica.recorder.emptied.RewriteAll()
-	k.Workarounds.CountIf(rewrote, workaround.RecordRemovals)
+	rewrote, err := replica.recorder.emptiedBlocks.RewriteAll()
+	k.Workarounds.CountIf(rewrote, workaround.RecordRemovals) // the metric for removals that a crash would undo
 	if err != nil {
 		k.Log.Error("cannot drop the records of removed messages, which a crash could bring back", "account", account,
 			"stream", stream, "error", err)
@@ -33,11 +38,12 @@ func (k *Keeper) RewriteEmptiedBlocks(account, stream string) {
 // mayHaveEmptiedBlock reports whether the removal of one message may have emptied the message's block. after is
 // the store's extent after that removal.
 func (r *recorder) mayHaveEmptiedBlock(seq uint64, after seam.Extent) bool {
-	return blocksDiffer(r.extent, after) || r.emptied.MayContain(seq)
+	return blocksDiffer(r.extent, after) || r.emptiedBlocks.MayContain(seq)
 }
 
 // blocksDiffer reports whether the server has added or deleted a block between two states of a store.
 func blocksDiffer(before, after seam.Extent) bool {
+	// Last is the number of the last block. It reveals an addition and a deletion that leave the count unchanged.
 	return after.Last != before.Last || after.Blocks != before.Blocks
 }
 
@@ -49,7 +55,7 @@ func blocksDiffer(before, after seam.Extent) bool {
 func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 	switch seq {
 	case 0:
-		rewrote, err := r.emptied.FinishPurge(blocksDiffer(r.extent, after))
+		rewrote, err := r.emptiedBlocks.FinishPurge(blocksDiffer(r.extent, after))
 		r.workarounds.CountIf(rewrote, workaround.RecordRemovals)
 		return err
 	case after.LastSeq: // the server has written this tombstone, to remember the last sequence
@@ -67,7 +73,9 @@ func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 func (r *recorder) finishFullPurge() (err error) {
 	extent := r.appender.Extent()
 	emptied := extent.LastSeq > 0 && extent.Msgs == 0
-	if emptied && min(extent.FirstSeq, extent.LastBlockFirstSeq) <= extent.LastSeq {
+	lastBlockFirstSeq := extent.LastBlockFirstSeq
+	// In a properly emptied store, both first sequences are LastSeq+1.
+	if emptied && min(extent.FirstSeq, lastBlockFirstSeq) <= extent.LastSeq {
 		r.workarounds.Count(workaround.FinishFullPurge)
 		_, err = r.store.Compact(extent.LastSeq + 1) // begins a new block
 	}

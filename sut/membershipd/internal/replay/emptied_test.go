@@ -27,7 +27,7 @@ func TestPurgeUpToADeletedMessage(t *testing.T) {
 		return answer
 	}
 	ask("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
-	if err := newKeeper(srv).Recovered(t.Context(), "$G", "S"); err != nil {
+	if err := newKeeper(srv).PrepareReplay(t.Context(), "$G", "S"); err != nil {
 		t.Fatal(err)
 	}
 	ask("S", "1", "2", "3")
@@ -43,7 +43,7 @@ func TestPurgeUpToADeletedMessage(t *testing.T) {
 
 	// The same after evictions, where only the block keeps its old first sequence.
 	ask("$JS.API.STREAM.CREATE.K", `{"name":"K","subjects":["a","b"],"max_msgs_per_subject":1}`)
-	if err := newKeeper(srv).Recovered(t.Context(), "$G", "K"); err != nil {
+	if err := newKeeper(srv).PrepareReplay(t.Context(), "$G", "K"); err != nil {
 		t.Fatal(err)
 	}
 	ask("a", "1")

@@ -21,6 +21,8 @@ import (
 //
 // So a message that is overdue by the node's clock is removed just before the first message whose timestamp is
 // at or after its expiry time.
+//
+// The entries that the server is about to apply again are the replayed steps (tail.go).
 
 // minLifetime is the smallest max_age that the server allows, which is also below the smallest TTL. A younger
 // message cannot have expired.
@@ -29,9 +31,9 @@ const minLifetime = 100 * time.Millisecond
 // An expirer removes one replica's overdue messages at the right points of a replay or a catch-up.
 type expirer struct {
 	workarounds *workaround.Set
-	overdue     []expiry // expired by the node's clock but not yet removed; earliest first
-	lookahead   seam.Lookahead
-	keptSeq     uint64 // the last sequence that the replay at startup does not store again
+	overdue     []expiry       // expired by the node's clock but not yet removed; earliest first
+	lookahead   seam.Lookahead // reads the timestamps of committed entries that are not applied yet
+	keptSeq     uint64         // the last sequence that the replay at startup does not store again
 
 	state server.StreamState // reused by onStored, to avoid an allocation per message
 }
@@ -48,32 +50,35 @@ func (e *expirer) enabled() bool { return e.workarounds.On(workaround.ReplayExpi
 // prepareReplay collects a store's overdue messages at startup, because the store's timer may not fire until
 // after the replay. It removes the messages that expired before the first replayed step that adds a message or
 // purges with keep.
-func (e *expirer) prepareReplay(m seam.Machine, appender *seam.Appender, replayed []step, keptSeq uint64) error {
-	if !e.enabled() || !absence.ExpiresUnlogged(m.Config()) {
+func (e *expirer) prepareReplay(replica seam.Machine, appender *seam.Appender, replayed []logStep,
+	keptSeq uint64) error {
+	// Only per-message TTLs without delete markers remove messages without an entry in the log.
+	if !e.enabled() || !absence.ExpiresUnlogged(replica.Config()) {
 		return nil
 	}
 	e.keptSeq = keptSeq
 	e.collectOverdue(appender)
-	var nextTime int64
+	var nextTime int64 // stays 0, so that nothing expires yet, if there is no such step
 	for _, s := range replayed {
+		// A purge with keep leaves the newest N messages, so its result also depends on what has expired.
 		if s.lastSeq > keptSeq || slices.ContainsFunc(s.removals, removal.isPurgeWithKeep) {
-			nextTime = cmp.Or(s.timestamp, time.Now().UnixNano())
+			nextTime = cmp.Or(s.timestamp, time.Now().UnixNano()) // now, if the step has published nothing
 			break
 		}
 	}
-	return e.expire(m.Store(), m.Config(), nextTime)
+	return e.expire(replica.Store(), replica.Config(), nextTime)
 }
 
 // prepareApply is like prepareReplay for a replica whose expiry timer is suspended, and which is about to apply
 // its log.
-func (e *expirer) prepareApply(m seam.Machine, appender *seam.Appender) error {
-	node := m.Group()
-	if !e.enabled() || node == nil || !absence.ExpiresUnlogged(m.Config()) || !hasEvictionLimit(m.Config()) {
+func (e *expirer) prepareApply(replica seam.Machine, appender *seam.Appender) error {
+	node := replica.Group()
+	if !e.enabled() || node == nil || !absence.ExpiresUnlogged(replica.Config()) || !hasEvictionLimit(replica.Config()) {
 		return nil
 	}
 	e.collectOverdue(appender)
 	nextTime, err := seam.FirstTime(node, e.keptSeq)
-	expireErr := e.expire(m.Store(), m.Config(), nextTime) // even if the log could not be read
+	expireErr := e.expire(replica.Store(), replica.Config(), nextTime) // even if the log could not be read
 	if err != nil {
 		return err
 	}
@@ -82,20 +87,21 @@ func (e *expirer) prepareApply(m seam.Machine, appender *seam.Appender) error {
 
 func (e *expirer) collectOverdue(appender *seam.Appender) {
 	e.overdue = nil
-	appender.Overdue(func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
+	appender.Overdue(func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq: seq, at: at}) })
 	slices.SortFunc(e.overdue, byTime)
 }
 
 // onStored is called for each new message. It queues the message if it is already overdue, and removes the
 // overdue messages that expired before the log's next message.
-func (e *expirer) onStored(m seam.Machine, store server.StreamStore, seq uint64) error {
+func (e *expirer) onStored(replica seam.Machine, store server.StreamStore, seq uint64) error {
 	state := &e.state
 	store.FastState(state)
 	age := time.Since(state.LastTime)
+	// The common case: the replica is current, and nothing is overdue.
 	if age < minLifetime && len(e.overdue) == 0 {
 		return nil
 	}
-	cfg := m.Config()
+	cfg := replica.Config()
 	if cfg.MaxAge > 0 && seq == state.FirstSeq {
 		e.workarounds.Count(workaround.ReplayExpiry)
 		seam.ExpireSoon(store) // the server's timer would count max_age from now
@@ -105,8 +111,8 @@ func (e *expirer) onStored(m seam.Machine, store server.StreamStore, seq uint64)
 		return nil
 	}
 	msg, err := loadMsg(store, seq)
-	if msg.Expired(&cfg, time.Now()) {
-		x := expiry{seq, msg.Time + int64(msg.Lifetime(&cfg))}
+	if msg.Expired(&cfg, time.Now()) { // false for the nil message after an error
+		x := expiry{seq: seq, at: msg.Time + int64(msg.Lifetime(&cfg))}
 		i, _ := slices.BinarySearchFunc(e.overdue, x, byTime)
 		e.overdue = slices.Insert(e.overdue, i, x)
 		// Apply a roll-up now. Once this message is gone, the server would keep the message that it replaces.
@@ -114,7 +120,7 @@ func (e *expirer) onStored(m seam.Machine, store server.StreamStore, seq uint64)
 	}
 	nextTime := time.Now().UnixNano()
 	if err == nil && len(e.overdue) > 0 && cfg.Mirror == nil { // a mirror has the timestamps of its origin
-		nextTime, err = e.lookahead.NextTime(m, seq)
+		nextTime, err = e.lookahead.NextTime(replica, seq)
 	}
 	expireErr := e.expire(store, cfg, nextTime) // even after an error
 	if err != nil {
@@ -136,6 +142,8 @@ func (e *expirer) expire(store server.StreamStore, cfg server.StreamConfig, upTo
 	return ignoreAbsent(err)
 }
 
+// hasEvictionLimit reports whether a new message can evict another. Without that, the moment of expiry does not affect
+// what a publish removes.
 func hasEvictionLimit(cfg server.StreamConfig) bool {
 	return cfg.MaxMsgs > 0 || cfg.MaxBytes > 0 || cfg.MaxMsgsPer > 0
 }

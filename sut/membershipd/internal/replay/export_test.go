@@ -7,9 +7,9 @@ import (
 )
 
 // Clean is one tick of the clean-up, for a replica that the keeper follows.
-func (k *Keeper) Clean(ctx context.Context, m seam.Machine) error { return k.clean(ctx, m, k.find(m)) }
+func (k *Tracker) Clean(ctx context.Context, m seam.Machine) error { return k.clean(ctx, m, k.find(m)) }
 
 // BeforePeriodicSync does what precedes each periodic sync of a replica that the keeper follows.
-func (k *Keeper) BeforePeriodicSync(m seam.Machine) error {
+func (k *Tracker) BeforePeriodicSync(m seam.Machine) error {
 	return k.find(m).recorder.beforePeriodicSync()
 }

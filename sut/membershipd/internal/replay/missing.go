@@ -18,22 +18,32 @@ import (
 // store lacks is accounted for if the mark, a tombstone or a log entry records its removal. Any other message
 // is either "unseen", if it could have been removed without a trace, or "lost". Package absence keeps both
 // sets.
+//
+// The tail is the part of the log after the snapshot, with one step per entry (tail.go). A block is one of the
+// store's message files, and a tombstone is a record in it that marks a message as removed. The mark is a small
+// file that states the stream's first sequence (recorder.go).
+//
+// For example, the snapshot lists messages 1 to 10 of a stream without limits, the tail deletes message 4, and the
+// store lacks 4 and 7. Message 7 is lost, unless it has a tombstone.
 
-// missing returns the messages that the Raft log shows and the store lacks, although neither records their
+// findMissing returns the messages that the Raft log shows and the store lacks, although neither records their
 // removal. Unseen messages may have been removed legitimately, since the server drops tombstones together with
 // their block. Lost messages have no such explanation. markedFirstSeq is the first sequence according to the
 // store's mark.
-func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg server.StreamConfig,
+func (t *raftLogTail) findMissing(messages server.StreamStore, appender *seam.Appender, cfg server.StreamConfig,
 	markedFirstSeq uint64) (lost, unseen seqset.Set, err error) {
 	held, err := seqset.InStore(messages)
 	if err != nil {
 		return nil, nil, err
 	}
-	extent := appender.Extent()
-	published := seqset.Range(t.snapshot.LastSeq+1, t.lastSeq)
-	removed, purgedUpTo := t.removed()
-	unexplained := seqset.Union(seqset.Held(&t.snapshot), published).
-		Intersect(seqset.Range(markedFirstSeq, extent.LastSeq)).Without(held).Without(removed)
+	extent := appender.Extent()                                // the store's first and last sequence
+	published := seqset.Range(t.snapshot.LastSeq+1, t.lastSeq) // by the tail
+	removed, purgedUpTo := t.removedSeqs()
+	// Messages before the mark are removed, and messages after the store's end are yet to be replayed.
+	expected := seqset.Union(seqset.Held(&t.snapshot), published).Intersect(seqset.Range(markedFirstSeq, extent.LastSeq))
+	unexplained := expected.Without(held).Without(removed)
+	// Look for tombstones, unless the node stopped cleanly with an empty tail and only the oldest messages are
+	// missing.
 	hasInteriorGap := len(unexplained) > 0 && unexplained[len(unexplained)-1].Last > extent.FirstSeq
 	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || hasInteriorGap) {
 		unexplained = unexplained.Without(appender.TombstonesSince(t.snapshot.LastSeq))
@@ -47,6 +57,7 @@ func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg
 	if markedFirstSeq > 0 && t.crashed {
 		cfg.MaxAge = 0
 	}
+	// These streams remove their oldest messages without a log entry.
 	if absence.LimitsRemoveOldest(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
 		maybeRemoved = seqset.Union(maybeRemoved, seqset.Range(1, extent.FirstSeq))
 	}
@@ -59,9 +70,9 @@ func (t *tail) missing(messages server.StreamStore, appender *seam.Appender, cfg
 	return lost, unexplained.Without(lost), nil
 }
 
-// removed returns the sequences that the tail is known to have removed. Roll-ups and purges by subject or with
+// removedSeqs returns the sequences that the tail is known to have removed. Roll-ups and purges by subject or with
 // keep do not name their sequences; upTo is the highest sequence that they can have removed.
-func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
+func (t *raftLogTail) removedSeqs() (exactly seqset.Set, upTo uint64) {
 	if len(t.rollups) > 0 {
 		upTo = t.rollups[len(t.rollups)-1]
 	}
@@ -71,9 +82,11 @@ func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
 			case r.snapshot != nil:
 				exactly = append(exactly, seqset.Range(1, r.snapshot.LastSeq).Without(seqset.Held(r.snapshot))...)
 			case r.delete != nil:
+				// The range is empty if the message did not exist yet.
 				exactly = append(exactly, seqset.Range(r.delete.Seq, min(r.delete.Seq, r.upTo))...)
 			case isUnfiltered(r.purge.Request.Subject) && !r.isPurgeWithKeep():
-				exactly = append(exactly, seqset.Range(1, cmp.Or(r.purge.Request.Sequence, r.purge.LastSeq+1)-1)...)
+				firstKept := cmp.Or(r.purge.Request.Sequence, r.purge.LastSeq+1) // no sequence means everything
+				exactly = append(exactly, seqset.Range(1, firstKept-1)...)
 			default:
 				upTo = max(upTo, r.upTo)
 			}
@@ -84,14 +97,14 @@ func (t *tail) removed() (exactly seqset.Set, upTo uint64) {
 
 // recordMissing adds the missing messages to the replica's absence record. It must be called before the
 // snapshot is moved, because the new snapshot describes the store as it is and would hide the loss.
-func (r *trackedReplica) recordMissing(t *tail, cfg server.StreamConfig, markedFirstSeq uint64,
+func (r *trackedReplica) recordMissing(t *raftLogTail, cfg server.StreamConfig, markedFirstSeq uint64,
 	log *slog.Logger) error {
-	lost, unseen, err := t.missing(r.recorder.store, r.recorder.appender, cfg, markedFirstSeq)
+	lost, unseen, err := t.findMissing(r.recorder.store, r.recorder.appender, cfg, markedFirstSeq)
 	if err != nil {
 		return err
 	}
 	r.absences.AddGaps(lost, unseen)
-	r.absences.InitPresumedEvictions(cfg)
+	r.absences.InitPresumedEvictions(cfg) // notes which removed messages the stream's limits may have evicted
 	if len(lost) > 0 {
 		log.Warn("the store lacks messages that its Raft log shows: the other replicas will be asked",
 			"from", lost[0].First, "to", lost[len(lost)-1].Last)
@@ -102,21 +115,21 @@ func (r *trackedReplica) recordMissing(t *tail, cfg server.StreamConfig, markedF
 }
 
 // Absences returns the record of a replica's missing messages, or nil if the replica is not tracked yet.
-func (k *Keeper) Absences(m seam.Machine) *absence.Record {
+func (k *Tracker) Absences(m seam.Machine) *absence.Record {
 	if replica := k.find(m); replica != nil {
 		return replica.absences
 	}
 	return nil
 }
 
-// ConfineLoss keeps a replica's Raft snapshot from listing lost messages as deleted. A follower that got that
+// UnmarkLostAsDeleted keeps a replica's Raft snapshot from listing lost messages as deleted. A follower that got that
 // snapshot would delete them too, and may have the last copy.
-func (k *Keeper) ConfineLoss(m seam.Machine) {
-	lost := k.Absences(m).Lost()
+func (k *Tracker) UnmarkLostAsDeleted(m seam.Machine) {
+	lost := k.Absences(m).Lost() // a nil record has none
 	if len(lost) == 0 {
 		return
 	}
-	raft := seam.RaftOf(k.Server)
+	raft := seam.RaftOf(k.Server) // package seam gives access to nats-server's internals
 	node := m.Group()
 	if raft == nil || node == nil {
 		return

@@ -50,9 +50,9 @@ func TestOnlyWhatNothingExplainsIsLost(t *testing.T) {
 		"few new values":     {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 2, want: "[1 4 5] []"},
 		"many new values":    {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 3, want: "[] [1 4 5]"},
 	} {
-		log := tail{snapshot: server.StreamReplicatedState{FirstSeq: 1, LastSeq: 10 - c.logged}, lastSeq: 10,
-			crashed: true, steps: []step{{removals: c.removals}}}
-		lost, unseen, err := log.missing(messages, files, c.cfg, c.marked)
+		log := raftLogTail{snapshot: server.StreamReplicatedState{FirstSeq: 1, LastSeq: 10 - c.logged}, lastSeq: 10,
+			crashed: true, steps: []logStep{{removals: c.removals}}}
+		lost, unseen, err := log.findMissing(messages, files, c.cfg, c.marked)
 		if got := fmt.Sprint(slices.Collect(lost.All), slices.Collect(unseen.All)); got != c.want || err != nil {
 			t.Errorf("%s: got %s, want %s: %v", name, got, c.want, err)
 		}

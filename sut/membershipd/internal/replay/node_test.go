@@ -32,7 +32,7 @@ type node struct {
 	srv     *server.Server
 	replica seam.Machine
 	store   server.StreamStore
-	keeper  *replay.Keeper // nil for plain nats-server
+	keeper  *replay.Tracker // nil for plain nats-server
 }
 
 // nodeSettings stay the same when a node restarts.
@@ -59,7 +59,7 @@ func startNode(t *testing.T, dir string, settings nodeSettings) *node {
 		n.configure("CREATE", settings.stream)
 		n.replica, _ = seam.FindStream(n.srv, "$G", "S")
 		if settings.daemon {
-			must(t, n.keeper.Recovered(t.Context(), "$G", "S"))
+			must(t, n.keeper.PrepareReplay(t.Context(), "$G", "S"))
 		}
 	}
 	n.store = n.replica.Store()
@@ -87,7 +87,7 @@ func (n *node) guardStart(srv *server.Server, dir string, keys store.Keys) error
 	must(n.t, guard.ProtectCompressed(n.t.Context()))
 	streams, err := opening.Prepare(keys, dir, nil)
 	must(n.t, err)
-	n.keeper.Limits, n.keeper.Crashed = streams.Limits, true
+	n.keeper.ConfigWithLimits, n.keeper.Crashed = streams.ConfigWithLimits, true
 	// The daemon would take the test's backdated messages for a replay of a Raft log, and expire them at once.
 	n.keeper.Workarounds, err = workaround.New([]string{"replay-expiry"})
 	must(n.t, err)
@@ -97,10 +97,10 @@ func (n *node) guardStart(srv *server.Server, dir string, keys store.Keys) error
 		}
 	}
 	events := seam.NewEvents(log)
-	events.On(seam.StreamOpening, func(e seam.Event) { report(streams.Begin(e.Account, e.Stream)) })
+	events.On(seam.StreamOpening, func(e seam.Event) { report(streams.RestoreMetadata(e.Account, e.Stream)) })
 	events.On(seam.StreamOpened, func(e seam.Event) {
-		report(n.keeper.Recovered(context.WithoutCancel(n.t.Context()), e.Account, e.Stream))
-		report(streams.Finish(srv, e.Account, e.Stream))
+		report(n.keeper.PrepareReplay(context.WithoutCancel(n.t.Context()), e.Account, e.Stream))
+		report(streams.FinishOpening(srv, e.Account, e.Stream))
 		n.keeper.RewriteEmptiedBlocks(e.Account, e.Stream)
 	})
 	return events.Attach(srv, false)

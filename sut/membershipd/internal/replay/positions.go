@@ -24,11 +24,17 @@ import (
 // nats-server saves these positions every two minutes, and otherwise derives them from the stored messages.
 // That fails once the messages are removed: after a kill, a drained work queue would copy its finished jobs
 // again. So the positions are saved whenever a message is removed that the saved positions do not cover.
+//
+// A position is the last sequence copied from a source. Its Ident identifies the source stream, so that a position is
+// not applied to a stream that was recreated.
 
 // positionsFile is a file in the stream's directory. Its first line is a CRC-32, a space, and savedPositions as
 // JSON. The file is overwritten in place and never synced: if it is outdated or unreadable, the stream merely
 // copies some messages again.
 const positionsFile = "source-positions"
+
+// anySeq makes [sourcePositions.save] check for changes whichever messages were removed.
+const anySeq = 0
 
 type savedPositions struct {
 	LastSeq uint64                              `json:"last_seq"` // the stream's last sequence at the time
@@ -63,7 +69,7 @@ func restorePositions(r *recorder, replicated bool, warn func(error)) *sourcePos
 		(replicated || file.LastSeq <= p.appender.Extent().LastSeq) {
 		p.saved = file.Sources
 	}
-	p.save(0)
+	p.save(anySeq)
 	return p
 }
 
@@ -71,9 +77,8 @@ func (p *sourcePositions) path() string { return filepath.Join(p.appender.Dir(),
 
 func checksum(b []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(b)) }
 
-// save updates the file unless it already covers the message removedSeq. A removedSeq of 0 always checks for
-// changes. save also advances the store's positions where they are behind the saved ones, as after a restart or
-// the replay of a snapshot.
+// save updates the file unless it already covers the message removedSeq, which may be anySeq. save also advances
+// the store's positions where they are behind the saved ones, as after a restart or the replay of a snapshot.
 func (p *sourcePositions) save(removedSeq uint64) {
 	if p == nil {
 		return
@@ -83,6 +88,7 @@ func (p *sourcePositions) save(removedSeq uint64) {
 	if removedSeq > 0 && removedSeq <= p.coveredSeq {
 		return
 	}
+	// Read the last sequence before the positions, so that coveredSeq never includes a message that they lack.
 	before := p.appender.Extent()
 	if before.Blocks == 0 { // the store is closed, and its directory may belong to a new stream
 		return
@@ -91,6 +97,7 @@ func (p *sourcePositions) save(removedSeq uint64) {
 	behind := false
 	for name, position := range current {
 		savedPosition := p.saved[name]
+		// A store without a position has no Ident to compare, so it takes the saved position.
 		sameSource := position.Seq == 0 || position.Ident == savedPosition.Ident
 		if sameSource && savedPosition.Seq > position.Seq {
 			current[name] = savedPosition
@@ -102,8 +109,10 @@ func (p *sourcePositions) save(removedSeq uint64) {
 		p.store.ApplySourcesState(current)
 	}
 	if !maps.Equal(current, p.saved) {
-		if err := p.write(savedPositions{p.appender.Extent().LastSeq, current}); !errors.Is(err, fs.ErrNotExist) {
-			p.warn(err)
+		content := savedPositions{LastSeq: p.appender.Extent().LastSeq, Sources: current}
+		// ErrNotExist means that the stream's directory has been removed, and the positions with it.
+		if err := p.write(content); !errors.Is(err, fs.ErrNotExist) {
+			p.warn(err) // does nothing if err is nil
 		}
 	}
 	p.saved = current

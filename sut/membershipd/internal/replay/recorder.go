@@ -21,6 +21,20 @@ import (
 // The recorder prevents this with extra tombstones, and with the mark (see [mark.Mark]), which hides all
 // messages below a sequence. Syncing the mark is expensive, so the recorder does it only when a power failure
 // could otherwise bring messages back; see [recorder.markMustSync].
+//
+// A file store keeps its messages in files called blocks, and appends only to the last one. A tombstone is a record
+// in a block that marks an earlier message as removed. The mark is a small file next to the blocks with two fields:
+// First, the stream's first sequence, and Block, before which all blocks are synced.
+//
+// Package seam gives access to the store's private state. A store "relies on its Raft log" if only the log, and not
+// the store, is synced on every write. Each workaround is a switch and a counter for one fix of nats-server's
+// behaviour; the fix described here is RecordRemovals.
+
+// Values for the sync argument of updateMark and writeMark.
+const (
+	withSync    = true
+	withoutSync = false
+)
 
 // maxEagerTombstones is the largest stream, in messages, that gets a tombstone for each eviction of its oldest
 // message. A larger stream would spend much of its disk space on them, and relies on the mark instead. The
@@ -34,10 +48,10 @@ const maxEagerTombstones = 10_000
 // be called.
 type recorder struct {
 	store       server.StreamStore
-	appender    *seam.Appender
+	appender    *seam.Appender // writes tombstones to the store's last block
 	workarounds *workaround.Set
 
-	sources *sourcePositions // nil if the source-forgotten workaround is off
+	sources *sourcePositions // saves how far each source was copied; nil if that workaround is off
 
 	mu   sync.Mutex // guards the fields below
 	mark mark.Mark  // as last written, but not necessarily synced
@@ -48,10 +62,10 @@ type recorder struct {
 	// and trimmedSinceSync record the two causes after which a deletion can require a sync.
 	syncedFirstSeq uint64
 
-	emptied         *seam.EmptiedBlocks
-	appended        bool        // a message was stored since startup, so the server will no longer truncate the store
-	lastReportedSeq uint64      // the last sequence that the store has reported as stored, or is known to have skipped
-	extent          seam.Extent // the store's extent after the latest update
+	emptiedBlocks    *seam.EmptiedBlocks
+	storedSinceStart bool        // a message was stored since startup, so the server will no longer truncate the store
+	lastReportedSeq  uint64      // the last sequence that the store has reported as stored, or is known to have skipped
+	extent           seam.Extent // the store's sequence range and blocks after the latest update
 
 	// markNeedsWrite is set when the oldest messages may have been removed without tombstones. Any write of
 	// the mark clears it, synced or not.
@@ -63,20 +77,21 @@ type recorder struct {
 	// a lowered limit or by max_age. A sync of the mark clears the flag.
 	trimmedSinceSync bool
 
-	unflushed  bool // tombstones may be waiting in the last block's cache
-	backfilled bool // backfillTombstones has run, or is not needed
-	active     bool // the store was updated since the last sweep
+	unflushed       bool // tombstones may be waiting in the last block's cache
+	backfilled      bool // backfillTombstones has succeeded, or is not needed
+	recentlyUpdated bool // the store was updated since the last call of flushIfIdle
 }
 
 func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn func(error)) (_ *recorder, err error) {
 	appender := seam.AppenderOf(store)
 	extent := appender.Extent()
 	r := &recorder{store: store, appender: appender, workarounds: workarounds, mark: mark.Read(appender.Dir()),
-		lastReportedSeq: extent.LastSeq, extent: extent, emptied: appender.EmptiedBlocks(), markNeedsWrite: true,
+		lastReportedSeq: extent.LastSeq, extent: extent, emptiedBlocks: appender.EmptiedBlocks(), markNeedsWrite: true,
 		backfilled: extent.Msgs == 0}
 	if !r.enabled() {
 		err = r.clearMark() // a mark that is no longer updated could become false
 	}
+	// Without this, max_msgs_per_subject can make the server try forever to evict a message that is already gone.
 	if workarounds.On(workaround.SubjectLimitLoop) {
 		appender.KeepSubjectsCurrent(store, func() { workarounds.Count(workaround.SubjectLimitLoop) })
 	}
@@ -96,8 +111,10 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 		return nil
 	}
 	if msgDelta < 0 {
+		// The server derives a source's position from stored messages, so save the positions when a message goes.
 		r.sources.save(seq)
 	}
+	// After a purge that empties the stream, the purged messages could reappear when the last block is read again.
 	if seq == 0 && r.workarounds.On(workaround.FinishFullPurge) {
 		if err := r.finishFullPurge(); err != nil {
 			return err
@@ -112,16 +129,19 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 	madeRoom := false
 	if msgDelta > 0 {
 		r.lastReportedSeq = seq
-		r.appended = true
+		r.storedSinceStart = true
 	} else {
 		madeRoom, err = r.recordRemoval(seq)
 	}
 	r.extent = r.appender.Extent()
-	r.active = true
+	r.recentlyUpdated = true
 	stale := r.markIsStale(before, madeRoom)
 	mustSync := msgDelta < 0 && r.markMustSync(before, seq, madeRoom)
-	if err != nil || !stale && !mustSync {
+	if err != nil {
 		return err
+	}
+	if !stale && !mustSync {
+		return nil
 	}
 	return r.updateMark(mustSync)
 }
@@ -148,13 +168,14 @@ func (r *recorder) markMustSync(before seam.Extent, seq uint64, madeRoom bool) b
 
 // syncedMarkIsBehind reports whether a power failure could leave a mark with an earlier first sequence than the
 // store's. This matters because the server drops tombstones below the first sequence even if the first block
-// still has their messages. From then on, only the mark hides those messages.
+// still has their messages. From then on, only the mark hides those messages. A stream that still starts at 1 has
+// nothing to hide.
 func (r *recorder) syncedMarkIsBehind() bool { return r.extent.FirstSeq > max(r.syncedFirstSeq, 1) }
 
 // beforePeriodicSync runs before the store's periodic sync, which compacts blocks and drops tombstones. It
 // makes sure that none of those tombstones is still needed.
 func (r *recorder) beforePeriodicSync() error {
-	if err := r.compactHeads(); err != nil || !r.enabled() {
+	if err := r.compactBlockHeads(); err != nil || !r.enabled() {
 		return err
 	}
 	r.mu.Lock()
@@ -162,7 +183,7 @@ func (r *recorder) beforePeriodicSync() error {
 	if !r.syncedMarkIsBehind() {
 		return nil
 	}
-	return r.updateMark(true)
+	return r.updateMark(withSync)
 }
 
 // markIsStale reports whether the mark must be rewritten after an update. The arguments are as for
@@ -174,7 +195,8 @@ func (r *recorder) markIsStale(before seam.Extent, madeRoom bool) bool {
 	case madeRoom && r.markNeedsWrite: // messages without tombstones could return
 		return true
 	}
-	return r.extent.Last != r.mark.Block && r.tracksSyncedBlocks() // the second test takes the store's lock
+	lastBlock := r.extent.Last
+	return lastBlock != r.mark.Block && r.tracksSyncedBlocks() // the second test takes the store's lock
 }
 
 // recordRemoval works out why the store removed a message, which the callback does not say, and writes the
@@ -183,8 +205,11 @@ func (r *recorder) markIsStale(before seam.Extent, madeRoom bool) bool {
 func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 	after := r.appender.Extent()
 	isEviction, skipped := r.explainLastSeq(after)
-	r.evictedSinceSync = r.evictedSinceSync || isEviction && seq < after.FirstSeq
+	if isEviction && seq < after.FirstSeq {
+		r.evictedSinceSync = true
+	}
 	switch {
+	// A purge or a deletion may have emptied a block, in which case the server writes no tombstone.
 	case !isEviction && (seq == 0 || r.mayHaveEmptiedBlock(seq, after)):
 		if err := r.backfillTombstones(); err != nil {
 			return true, err
@@ -195,7 +220,7 @@ func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 	case skipped:
 		r.unflushed = true
 		return true, errors.Join(r.writeTombstone(seq), r.backfillTombstones())
-	// A limit removed whole blocks, or the server wrote the tombstone itself.
+	// A limit removed whole blocks, or the last block has grown because the server wrote the tombstone itself.
 	case seq == 0, !isEviction && after.Size != r.extent.Size:
 		return true, r.backfillTombstones()
 	// The mark cannot hide a message in the middle of the stream. Small streams get a tombstone for every
@@ -255,7 +280,7 @@ func (r *recorder) backfillTombstones() error {
 
 // tracksSyncedBlocks reports whether the mark's Block should follow the store's last block. That is useful only
 // for a store that relies on a Raft log, and safe only once the server will no longer truncate the store.
-func (r *recorder) tracksSyncedBlocks() bool { return r.appended && r.appender.ReliesOnLog() }
+func (r *recorder) tracksSyncedBlocks() bool { return r.storedSinceStart && r.appender.ReliesOnLog() }
 
 // updateMark brings the mark up to date with r.extent, and syncs it if sync is set. The mark claims that all
 // blocks before its Block are synced, so updateMark syncs the store before it extends that claim. r.mu must be
@@ -268,7 +293,9 @@ func (r *recorder) updateMark(sync bool) error {
 	if r.tracksSyncedBlocks() {
 		next.Block = r.extent.Last
 	}
-	claimsMoreBlocks := next.Block > r.mark.Block && r.extent.PreviousBlock >= max(r.mark.Block, 1)
+	// Moving Block forwards needs a sync only if it passes a block that the old mark did not cover.
+	secondLastBlock := r.extent.PreviousBlock
+	claimsMoreBlocks := next.Block > r.mark.Block && secondLastBlock >= max(r.mark.Block, 1)
 	if next.Block < r.mark.Block || claimsMoreBlocks {
 		if err := r.syncStore(r.store); err != nil {
 			return err
@@ -321,10 +348,10 @@ func (r *recorder) removeResurrected() error {
 	return nil
 }
 
-// gapless reports whether the store can be trusted to have every write before its last one, because all blocks
+// isGapless reports whether the store can be trusted to have every write before its last one, because all blocks
 // but the last are synced. It is also true for a store that does not rely on its Raft log: with periodic syncs
 // the log is no more reliable than the store, and the server trusts the store too.
-func (r *recorder) gapless() bool {
+func (r *recorder) isGapless() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return !r.appender.ReliesOnLog() || r.appender.Extent().Last <= r.mark.Block
@@ -335,7 +362,7 @@ func (r *recorder) gapless() bool {
 func (r *recorder) clearMark() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.writeMark(mark.Mark{}, false)
+	return r.writeMark(mark.Mark{}, withoutSync) // writeMark syncs anyway if the mark moves backwards
 }
 
 // flush writes all pending tombstones and syncs an up-to-date mark.
@@ -350,13 +377,15 @@ func (r *recorder) flush() error {
 	}
 	r.extent = r.appender.Extent()
 	r.unflushed = false
-	return r.updateMark(true)
+	return r.updateMark(withSync)
 }
 
 // flushBounds is like flush, but also makes sure that the stream's last sequence can be recovered from the last
 // block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so
 // the cleaner may drop such records.
 func (r *recorder) flushBounds() error {
+	// Begins is the last block's first sequence, so here that block has no message yet. If the last message is removed
+	// too, record its sequence in a tombstone.
 	if extent := r.appender.Extent(); extent.LastBlockFirstSeq > extent.LastSeq {
 		last, err := loadMsg(r.store, extent.LastSeq)
 		if last == nil && err == nil {
@@ -377,14 +406,16 @@ func (r *recorder) flushBounds() error {
 func (r *recorder) syncStore(store server.StreamStore) error {
 	// FlushAllPending compacts blocks only in a store that relies on a Raft log. Otherwise it just flushes.
 	if r != nil && r.workarounds.On(workaround.CompactBlockHeads) && r.appender.ReliesOnLog() {
-		if err := r.compactHeads(); err != nil {
+		if err := r.compactBlockHeads(); err != nil {
 			return err
 		}
 	}
 	return store.FlushAllPending()
 }
 
-func (r *recorder) compactHeads() error {
+// compactBlockHeads rewrites the blocks that begin with the record of a removed message. The server's next
+// compaction could drop that message's tombstone, and a crash would then bring the message back.
+func (r *recorder) compactBlockHeads() error {
 	compacted, err := r.appender.CompactHeads()
 	r.workarounds.CountIf(compacted, workaround.CompactBlockHeads)
 	return err
@@ -401,13 +432,14 @@ func (r *recorder) flushIfIdle() {
 		return
 	}
 	defer r.mu.Unlock()
-	r.sources.save(0) // a Raft snapshot may have changed the positions
-	if r.unflushed && !r.active {
+	r.sources.save(anySeq) // a Raft snapshot may have changed the positions
+	if r.unflushed && !r.recentlyUpdated {
 		r.unflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
 	}
-	if r.enabled() && r.markNeedsWrite && r.extent.FirstSeq > r.mark.FirstSeq && r.extent.FirstSeq > 1 {
+	markIsBehind := r.extent.FirstSeq > r.mark.FirstSeq && r.extent.FirstSeq > 1
+	if r.enabled() && r.markNeedsWrite && markIsBehind {
 		// Otherwise a restart would consider the expired messages lost, and ask the other replicas for them.
-		_ = r.updateMark(false)
+		_ = r.updateMark(withoutSync)
 	}
-	r.active = false
+	r.recentlyUpdated = false
 }

@@ -36,7 +36,7 @@ func must(t *testing.T, err error) {
 func recorded(t *testing.T, settings string) server.StreamStore {
 	t.Helper()
 	srv, messages := logged(t, settings)
-	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(srv).PrepareReplay(t.Context(), "$G", "S"))
 	return messages
 }
 
@@ -127,7 +127,7 @@ func churn(t *testing.T, store server.StreamStore, rng *rand.Rand) {
 	}
 }
 
-func newKeeper(srv *server.Server, logs ...store.Stream) *replay.Keeper {
+func newKeeper(srv *server.Server, logs ...store.Stream) *replay.Tracker {
 	return replay.New(replay.Config{Server: srv, Logs: logs, Log: slog.New(slog.DiscardHandler)})
 }
 

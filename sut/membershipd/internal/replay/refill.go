@@ -6,10 +6,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// Emptied must be called for a replica that is about to be refilled from its peers. It discards the saved
+// ResetSourcePositions must be called for a replica that is about to be refilled from its peers. It discards the saved
 // source positions. These never decrease, so positions from the discarded contents would make the stream skip
 // source messages.
-func (k *Keeper) Emptied(m seam.Machine) {
+func (k *Tracker) ResetSourcePositions(m seam.Machine) {
 	replica := k.find(m)
 	if replica == nil || replica.recorder == nil || replica.recorder.sources == nil {
 		return

@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file repeats the removals in a Raft log on a stream's store. A crash can undo a removal that the store had
+// already applied, so startup repeats them before it lets the server skip their entries (skip.go). A roll-up is a
+// message that replaces the earlier messages of its subject or of the whole stream.
+
 // A removal is a purge, a message deletion or a snapshot from the Raft log. It applies only to the messages
 // that the stream had at the time, so it can be repeated on any later state of the store. Exactly one of its
 // pointers is set.
@@ -21,8 +25,8 @@ type removal struct {
 
 func (r removal) isPurgeWithKeep() bool { return r.purge != nil && r.purge.Request.Keep > 0 }
 
-// repeat applies the removal again. Messages that are already gone are not an error.
-func (r removal) repeat(store server.StreamStore) (err error) {
+// reapply applies the removal again. Messages that are already gone are not an error.
+func (r removal) reapply(store server.StreamStore) (err error) {
 	switch {
 	case r.snapshot != nil:
 		var state server.StreamState
@@ -49,19 +53,23 @@ func (r removal) repeat(store server.StreamStore) (err error) {
 // newest N as of r.upTo, not the newest N that the store has now.
 func (r removal) repeatPurge(store server.StreamStore) error {
 	request := r.purge.Request
-	before := r.upTo + 1
+	before := r.upTo + 1 // the purge removes the matching messages below this sequence
 	if request.Keep == 0 {
+		// A request without a sequence purges up to the stream's last sequence from when the leader got the request.
 		before = min(before, cmp.Or(request.Sequence, r.purge.LastSeq+1))
 	}
 	filter := cmp.Or(request.Subject, ">")
+	// Walk backwards over the messages to keep. If there are fewer than Keep, nothing is purged.
 	for kept := uint64(0); kept < request.Keep && before > 1; kept++ {
-		_, seq, err := store.LoadPrevMsg(filter, strings.ContainsAny(filter, "*>"), before-1, nil)
+		hasWildcard := strings.ContainsAny(filter, "*>")
+		_, seq, err := store.LoadPrevMsg(filter, hasWildcard, before-1, nil)
 		if err != nil {
 			return ignoreAbsent(err)
 		}
 		before = seq
 	}
-	_, err := store.PurgeEx(request.Subject, before, 0)
+	const keep = 0 // before already accounts for request.Keep
+	_, err := store.PurgeEx(request.Subject, before, keep)
 	return err
 }
 
@@ -75,7 +83,7 @@ func repeatRemovals(store server.StreamStore, cfg server.StreamConfig, rollupSeq
 	for _, r := range removals {
 		// A sealed stream refuses purges, and this purge may have come after the stream was sealed.
 		if err == nil && (r.purge == nil || !cfg.Sealed) {
-			err = r.repeat(store)
+			err = r.reapply(store)
 		}
 	}
 	return err

@@ -27,7 +27,7 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 		t.Run(fmt.Sprint("S", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			srv, store := logged(t, `"max_msgs_per_subject":1,"max_bytes":127000`)
-			must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+			must(t, newKeeper(srv).PrepareReplay(t.Context(), "$G", "S"))
 			var calls []string
 			for range 8 {
 				for range 20 {
@@ -58,7 +58,7 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	remove(3)
 	write(1)
 	remove(5)
-	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(srv).PrepareReplay(t.Context(), "$G", "S"))
 	timer, err := seamtest.Field[*time.Timer](reflect.ValueOf(store).Elem(), "syncTmr")
 	must(t, err)
 	(*timer).Reset(0)
@@ -107,7 +107,7 @@ func reopened(t *testing.T, srv *server.Server, store server.StreamStore) server
 	must(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(srv.StoreDir())))
 	must(t, os.RemoveAll(filepath.Join(dir, "jetstream/$G/streams/S/msgs/index.db")))
 	next := serve(t, dir)
-	must(t, newKeeper(next).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(next).PrepareReplay(t.Context(), "$G", "S"))
 	m, _ := seam.FindStream(next, "$G", "S")
 	return m.Store()
 }
@@ -129,7 +129,7 @@ func sequences(store server.StreamStore) (live []uint64) {
 func TestSourcePositionOutlivesItsMessage(t *testing.T) {
 	t.Parallel()
 	srv, store := logged(t, `"sources":[{"name":"ORIGIN"}]`)
-	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(srv).PrepareReplay(t.Context(), "$G", "S"))
 	seq, _, err := store.StoreMsg("a", []byte("NATS/1.0\r\nNats-Stream-Source: ORIGIN 7 > > a\r\n\r\n"), nil, 0)
 	must(t, err)
 	_, err = store.RemoveMsg(seq)

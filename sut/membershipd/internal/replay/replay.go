@@ -20,27 +20,41 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// sweepInterval is how often the Keeper looks for streams that appeared without a create request, for example
+// This file has the Tracker, which hooks into each stream's store and prepares the stream's Raft log at startup.
+// After a crash, nats-server replays the log with the current limits and the current time, which can remove other
+// messages than the first time. The Tracker therefore lets the server skip the entries that the store has already
+// applied.
+//
+// For that, the store's files must be a complete record of all removals. A recorder ensures this with tombstones and
+// with the mark, a small file that states the stream's first sequence (recorder.go).
+
+// Values for the atStartup argument of [Tracker.track].
+const (
+	openedAtStartup = true
+	alreadyRunning  = false
+)
+
+// sweepInterval is how often the Tracker looks for streams that appeared without a create request, for example
 // during a catch-up.
 const sweepInterval = time.Second
 
-// Config configures a [Keeper].
+// Config configures a [Tracker].
 type Config struct {
 	Server      *server.Server // must not have started yet
 	Logs        []store.Stream // the Raft logs found on disk
 	Log         *slog.Logger
 	Workarounds *workaround.Set
 	Crashed     bool // the node's previous run did not stop cleanly
-	// Limits returns a stream's configuration including the limits that are lifted while the server opens the
+	// ConfigWithLimits returns a stream's configuration including the limits that are lifted while the server opens the
 	// stream. It may be nil if no limits are lifted.
-	Limits func(account string, opened server.StreamConfig) server.StreamConfig
-	// Tend is called for each stream when the stream is created, and then once a second. It may be nil.
-	Tend func(seam.Machine)
+	ConfigWithLimits func(account string, opened server.StreamConfig) server.StreamConfig
+	// MaintainStream is called for each stream when the stream is created, and then once a second. It may be nil.
+	MaintainStream func(seam.Machine)
 }
 
-// A Keeper records the changes to all streams of one server, and prepares their Raft logs for replay at
+// A Tracker records the changes to all streams of one server, and prepares their Raft logs for replay at
 // startup.
-type Keeper struct {
+type Tracker struct {
 	Config
 
 	logs map[string][]store.Stream // Config.Logs by "account/stream"
@@ -49,7 +63,7 @@ type Keeper struct {
 	replicas map[seam.Machine]*trackedReplica
 }
 
-// A trackedReplica holds the hooks that the Keeper has installed in one stream's store.
+// A trackedReplica holds the hooks that the Tracker has installed in one stream's store.
 type trackedReplica struct {
 	recorder *recorder // nil for a memory store
 	expirer  expirer
@@ -57,14 +71,14 @@ type trackedReplica struct {
 	absences *absence.Record // why messages are missing from the store
 }
 
-// New returns a Keeper. It starts no goroutines; see [Keeper.Run] and [Keeper.CleanStores].
-func New(cfg Config) *Keeper {
-	k := &Keeper{Config: cfg, logs: map[string][]store.Stream{}, replicas: map[seam.Machine]*trackedReplica{}}
-	if k.Limits == nil {
-		k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
+// New returns a Tracker. It starts no goroutines; see [Tracker.Run] and [Tracker.CleanStores].
+func New(cfg Config) *Tracker {
+	k := &Tracker{Config: cfg, logs: map[string][]store.Stream{}, replicas: map[seam.Machine]*trackedReplica{}}
+	if k.ConfigWithLimits == nil {
+		k.ConfigWithLimits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
 	}
-	if k.Tend == nil {
-		k.Tend = func(seam.Machine) {}
+	if k.MaintainStream == nil {
+		k.MaintainStream = func(seam.Machine) {}
 	}
 	for _, l := range cfg.Logs {
 		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
@@ -72,17 +86,17 @@ func New(cfg Config) *Keeper {
 	return k
 }
 
-// Recovered prepares a stream for the replay of its Raft log. It must be called during startup, after the
+// PrepareReplay prepares a stream for the replay of its Raft log. It must be called during startup, after the
 // server has opened the stream and before the stream's Raft group runs.
 //
-// If the applied entries cannot be skipped safely, Recovered logs why and lets the server replay from the old
+// If the applied entries cannot be skipped safely, PrepareReplay logs why and lets the server replay from the old
 // snapshot.
-func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
-	m, ok := seam.FindStream(k.Server, account, stream)
+func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) error {
+	machine, ok := seam.FindStream(k.Server, account, stream)
 	if !ok {
 		return nil
 	}
-	replica, err := k.track(m, true)
+	replica, err := k.track(machine, openedAtStartup)
 	if err != nil || replica.recorder == nil {
 		return err
 	}
@@ -91,10 +105,12 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	log := k.Log.With("account", account, "stream", stream)
 	logs := k.logs[account+"/"+stream]
 	// Read both before removeResurrected, which can move or clear the mark.
-	gapless := rec.gapless()
+	gapless := rec.isGapless() // the store has every write before its last one
 	markedFirstSeq := mark.Read(rec.appender.Dir()).FirstSeq
-	// The removals below repeat earlier removals that a crash has undone.
-	defer replica.absences.IgnoreRemovals()()
+	// The removals below repeat earlier removals that a crash has undone, so the record of why messages are absent
+	// must not count them as new.
+	stopIgnoring := replica.absences.IgnoreRemovals()
+	defer stopIgnoring()
 	if err := rec.removeResurrected(); err != nil || len(logs) == 0 {
 		return err
 	}
@@ -102,26 +118,30 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	if len(logs) > 1 {
 		return rec.clearMark()
 	}
-	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
-	t.crashed = k.Crashed
+	// Read the log's entries after its snapshot, note the messages that the store has lost, add writes that bypassed
+	// the log to the snapshot, and move the snapshot past the applied entries. An error in any of these four steps is
+	// not fatal. The server then replays from the old snapshot.
+	logTail, err := readTail(ctx, logs[0], machine.Config().FirstSeq)
+	logTail.crashed = k.Crashed
 	if err == nil {
-		err = replica.recordMissing(t, k.Limits(account, m.Config()), markedFirstSeq, log)
+		err = replica.recordMissing(logTail, k.ConfigWithLimits(account, machine.Config()), markedFirstSeq, log)
 	}
 	if err == nil {
-		err = t.coverLocalWrites(rec)
+		err = logTail.snapshotLocalWrites(rec)
 	}
 	skipped := 0
 	if err == nil {
-		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), rec, gapless)
+		skipped, err = logTail.skipApplied(machine, k.ConfigWithLimits(account, machine.Config()), rec, gapless)
 	}
 	logFailure := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
 	// keptSeq is the last sequence that the server will not store again during the replay.
 	keptSeq := rec.appender.Extent().LastSeq
 	if err != nil {
 		log.Info("the Raft log is replayed from its last snapshot", "why", err)
-		// The server is about to truncate such a store to the snapshot.
+		// The server is about to truncate such a store to the snapshot. The mark must be cleared before that, because
+		// block numbers are reused afterwards.
 		if rec.appender.ReliesOnLog() {
-			keptSeq = min(keptSeq, t.snapshot.LastSeq)
+			keptSeq = min(keptSeq, logTail.snapshot.LastSeq)
 		}
 		err = rec.clearMark()
 	}
@@ -132,21 +152,22 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		if err := rec.flush(); err != nil {
 			logFailure(err)
 		}
-		exists := func() bool { current, _ := seam.FindStream(k.Server, account, stream); return current == m }
-		go restoreMsgIDs(ctx, m, t.steps[:skipped], exists)
+		exists := func() bool { current, _ := seam.FindStream(k.Server, account, stream); return current == machine }
+		// The server will not see the skipped entries, so give it their message IDs for deduplication.
+		go restoreMsgIDs(ctx, machine, logTail.steps[:skipped], exists)
 	}
-	replayed := t.steps[skipped:]
-	err = errors.Join(err, expiry.prepareReplay(m, rec.appender, replayed, keptSeq))
-	t.repeatPurgesWithKeep(m, k.Workarounds, replayed, keptSeq, logFailure)
+	replayed := logTail.steps[skipped:]
+	err = errors.Join(err, expiry.prepareReplay(machine, rec.appender, replayed, keptSeq))
+	logTail.repeatPurgesWithKeep(machine, k.Workarounds, replayed, keptSeq, logFailure)
 	return err
 }
 
 // BeforeApply must be called just before a replica whose expiry timer is suspended begins to apply its Raft log. It
 // makes messages expire by the log's timestamps in the meantime.
-func (k *Keeper) BeforeApply(m seam.Machine) {
-	k.ConfineLoss(m)
+func (k *Tracker) BeforeApply(m seam.Machine) {
+	k.UnmarkLostAsDeleted(m)
 	// A memory store is empty after a restart, so nothing in it is overdue. The next sweep reports any error.
-	replica, _ := k.track(m, false)
+	replica, _ := k.track(m, alreadyRunning)
 	if replica != nil && replica.recorder != nil {
 		if err := replica.expirer.prepareApply(m, replica.recorder.appender); err != nil {
 			k.Log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
@@ -155,7 +176,7 @@ func (k *Keeper) BeforeApply(m seam.Machine) {
 }
 
 // Run tracks the streams of the given accounts, including new streams, until ctx is done or tracking fails.
-func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
+func (k *Tracker) Run(ctx context.Context, accounts ...string) error {
 	err := seam.Intercept(k.Server, server.JSApiStreamCreate, func(c *seam.Call) {
 		go k.trackWhenCreated(ctx, c.Account.Name, c.Stream())
 		c.Proceed()
@@ -168,18 +189,20 @@ func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 
 // trackWhenCreated polls briefly for a stream that a client has asked to create, so that recording begins
 // before the next sweep. The stream may never appear on this server.
-func (k *Keeper) trackWhenCreated(ctx context.Context, account, stream string) {
+func (k *Tracker) trackWhenCreated(ctx context.Context, account, stream string) {
+	// The pause grows by a quarter each time. The pauses add up to about sweepInterval, after which a sweep takes
+	// over.
 	for pause := time.Millisecond; pause < sweepInterval/4 && await.Sleep(ctx, pause); pause += pause / 4 {
 		if m, ok := seam.FindStream(k.Server, account, stream); ok {
-			_, _ = k.track(m, false) // the next sweep reports any error
-			k.Tend(m)
+			_, _ = k.track(m, alreadyRunning) // the next sweep reports any error
+			k.MaintainStream(m)
 			return
 		}
 	}
 }
 
 // sweep tracks new streams, does the periodic work for each stream, and forgets streams that no longer exist.
-func (k *Keeper) sweep(accounts []string) error {
+func (k *Tracker) sweep(accounts []string) error {
 	k.mu.Lock()
 	gone := maps.Clone(k.replicas)
 	k.mu.Unlock()
@@ -190,13 +213,13 @@ func (k *Keeper) sweep(accounts []string) error {
 		}
 		for _, m := range seam.StreamReplicas(account) {
 			delete(gone, m)
-			replica, err := k.track(m, false)
+			replica, err := k.track(m, alreadyRunning)
 			if err != nil {
 				return err
 			}
 			replica.recorder.flushIfIdle()
-			k.ConfineLoss(m)
-			k.Tend(m)
+			k.UnmarkLostAsDeleted(m)
+			k.MaintainStream(m)
 		}
 	}
 	k.mu.Lock()
@@ -207,7 +230,7 @@ func (k *Keeper) sweep(accounts []string) error {
 	return nil
 }
 
-func (k *Keeper) find(m seam.Machine) *trackedReplica {
+func (k *Tracker) find(m seam.Machine) *trackedReplica {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.replicas[m]
@@ -215,7 +238,7 @@ func (k *Keeper) find(m seam.Machine) *trackedReplica {
 
 // track installs the hooks in a stream's store, unless they are installed already. atStartup reports whether
 // the starting server has just read the store from disk.
-func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err error) {
+func (k *Tracker) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if replica := k.replicas[m]; replica != nil {
@@ -239,6 +262,7 @@ func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err e
 	}
 	replica.absences = absence.Track(m, dir, atStartup)
 	seam.AfterUpdates(messages, func(msgDelta int64, seq uint64, _ string) {
+		// onStoreUpdate accepts the nil recorder of a memory store.
 		err := replica.recorder.onStoreUpdate(msgDelta, seq)
 		if err == nil && msgDelta > 0 && replica.expirer.enabled() {
 			err = replica.expirer.onStored(m, messages, seq)
@@ -252,12 +276,13 @@ func (k *Keeper) track(m seam.Machine, atStartup bool) (_ *trackedReplica, err e
 // Checkpoint makes everything that a replica has applied durable in its store, so that a restart does not apply
 // it again. If the replica is idle, Checkpoint also takes a Raft snapshot. A lagging replica then catches up by
 // copying this replica's messages instead of applying its log entries.
-func (k *Keeper) Checkpoint(m seam.Machine) error {
-	replica, err := k.track(m, false)
+func (k *Tracker) Checkpoint(m seam.Machine) error {
+	replica, err := k.track(m, alreadyRunning)
 	if err != nil {
 		return err
 	}
-	defer k.ConfineLoss(m) // in case the previous snapshot is not replaced
+	// A snapshot must not list lost messages as deleted, or a follower would delete what may be the last copy.
+	defer k.UnmarkLostAsDeleted(m) // in case the previous snapshot is not replaced
 	rec := replica.recorder
 	if err := rec.flush(); err != nil {
 		return err
@@ -267,11 +292,12 @@ func (k *Keeper) Checkpoint(m seam.Machine) error {
 		return rec.syncStore(m.Store())
 	}
 	_, _, applied := node.Progress()
-	snapshot, err := node.CreateSnapshotCheckpoint(false)
+	const force = false
+	snapshot, err := node.CreateSnapshotCheckpoint(force)
 	if err != nil { // no new entry, or a snapshot or catch-up is in progress
 		return rec.syncStore(m.Store())
 	}
-	state, err := seam.Undeleted(m.State(), replica.absences.Lost()) // see ConfineLoss
+	state, err := seam.Undeleted(m.State(), replica.absences.Lost()) // lost messages must not appear as deleted
 	// The state matches the snapshot's index only if no further entry was committed while the state was read.
 	_, committed, _ := node.Progress()
 	if err := errors.Join(err, rec.syncStore(m.Store())); err != nil || committed != applied || state == nil {

@@ -26,8 +26,14 @@ import (
 // that entry in case the crash undid them, syncs the store, and installs a snapshot at that entry. The server
 // then replays only messages 141 to 150. A crash in between is safe, because the removals can be repeated and
 // the snapshot is installed last.
+//
+// The tail is the part of the Raft log after the snapshot, and each of its steps is one entry with the sequences and
+// removals that result from it (tail.go).
 
 const raftStartPollInterval = 10 * time.Millisecond
+
+// withSources makes EncodedStreamState include the positions of the stream's sources.
+const withSources = true
 
 var (
 	errDisabled          = fmt.Errorf("the workaround %s is off", workaround.SkipAppliedEntries)
@@ -35,16 +41,21 @@ var (
 	errNotKnownCommitted = errors.New("the store's last messages are in no entry that is known to be committed")
 )
 
-// coverLocalWrites adds messages that bypassed the Raft log to its snapshot. A stream writes such messages
+// snapshotLocalWrites adds messages that bypassed the Raft log to its snapshot. A stream writes such messages
 // while it is scaled from or to one replica. Without this, the restarted server would either truncate the store
 // to the snapshot, or log the next messages after a gap that new replicas cannot cross.
-func (t *tail) coverLocalWrites(rec *recorder) error {
-	if !t.singlePeer || t.lastSeq > t.snapshot.LastSeq || rec.appender.Extent().LastSeq <= t.lastSeq ||
-		!rec.workarounds.On(workaround.KeepUnloggedMessages) {
+func (t *raftLogTail) snapshotLocalWrites(rec *recorder) error {
+	logHasNewMessages := t.lastSeq > t.snapshot.LastSeq
+	// singlePeer means that the group had one peer when the snapshot was taken.
+	if !t.singlePeer || logHasNewMessages {
+		return nil
+	}
+	storeIsAhead := rec.appender.Extent().LastSeq > t.lastSeq
+	if !storeIsAhead || !rec.workarounds.On(workaround.KeepUnloggedMessages) {
 		return nil
 	}
 	rec.workarounds.Count(workaround.KeepUnloggedMessages)
-	encoded, err := rec.store.EncodedStreamState(t.snapshot.Failed, true)
+	encoded, err := rec.store.EncodedStreamState(t.snapshot.Failed, withSources)
 	if err := errors.Join(err, rec.syncStore(rec.store), store.Stream{Dir: rec.appender.Dir()}.SyncEnd()); err != nil {
 		return err
 	}
@@ -60,10 +71,12 @@ func (t *tail) coverLocalWrites(rec *recorder) error {
 	return nil
 }
 
-// skipApplied moves the snapshot past the entries that the store has applied, and returns their number. After
-// an error the log is unchanged. limits is the stream's configuration with all limits in place, and gapless is
-// the result of [recorder.gapless].
-func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *recorder, gapless bool) (int, error) {
+// skipApplied moves the snapshot past the entries that the replica's store has applied, and returns their number.
+// After an error the log is unchanged. limits is the stream's configuration with all limits in place. gapless reports
+// that a crash can only have cut off the end of the store; otherwise its last sequence proves nothing about earlier
+// messages.
+func (t *raftLogTail) skipApplied(replica seam.Machine, limits server.StreamConfig, rec *recorder,
+	gapless bool) (int, error) {
 	storeLastSeq := rec.appender.Extent().LastSeq
 	if len(t.steps) == 0 || storeLastSeq <= t.snapshot.LastSeq {
 		return 0, nil
@@ -75,14 +88,15 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 		return 0, errMayHaveGaps
 	}
 	mayBeRemoved := t.mayHaveRemoved(limits) || t.predatesConfigUpdate(rec.appender.Dir())
-	applied, err := t.appliedSteps(m.Store(), storeLastSeq, mayBeRemoved)
+	applied, err := t.appliedSteps(replica.Store(), storeLastSeq, mayBeRemoved)
 	if err != nil {
 		return 0, err
 	}
+	// Sync the store's last block. The new snapshot will replace the log entries that could restore its messages.
 	if err := (store.Stream{Dir: rec.appender.Dir()}).SyncEnd(); err != nil {
 		return 0, err
 	}
-	if err := t.repeatRollups(m.Store(), m.Config(), rec.appender.Dir()); err != nil {
+	if err := t.repeatRollups(replica.Store(), replica.Config(), rec.appender.Dir()); err != nil {
 		return 0, err
 	}
 	// Repeat all removals, including the snapshot's. A crash may have interrupted them, or a power failure
@@ -91,12 +105,13 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 	for _, s := range applied {
 		removals = append(removals, s.removals...)
 	}
-	if err := repeatRemovals(m.Store(), m.Config(), storeLastSeq, removals); err != nil {
+	if err := repeatRemovals(replica.Store(), replica.Config(), storeLastSeq, removals); err != nil {
 		return 0, err
 	}
 	lastApplied := applied[len(applied)-1]
-	state, err := m.Store().EncodedStreamState(lastApplied.failed, true)
-	if err := errors.Join(err, rec.syncStore(m.Store())); err != nil {
+	// A snapshot also records the number of publishes that got no sequence (failed).
+	state, err := replica.Store().EncodedStreamState(lastApplied.failedPublishes, withSources)
+	if err := errors.Join(err, rec.syncStore(replica.Store())); err != nil {
 		return 0, err
 	}
 	if err := t.log.InstallSnapshot(lastApplied.entry, state); err != nil {
@@ -111,7 +126,7 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, rec *reco
 //
 // A mirror, or a stream with sources, also stores roll-ups while its configuration ignores them. After a configuration
 // update it is unknown which of them took effect, so none is repeated.
-func (t *tail) repeatRollups(messages server.StreamStore, cfg server.StreamConfig, dir string) error {
+func (t *raftLogTail) repeatRollups(messages server.StreamStore, cfg server.StreamConfig, dir string) error {
 	if (cfg.Mirror != nil || len(cfg.Sources) > 0) && t.predatesConfigUpdate(dir) {
 		return nil
 	}
@@ -127,8 +142,8 @@ func (t *tail) repeatRollups(messages server.StreamStore, cfg server.StreamConfi
 // error if there are none. The store may also have part of the next step, which is harmless because the server
 // skips messages that it already has. mayBeRemoved reports whether a message of the tail may legitimately be
 // missing from the store.
-func (t *tail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
-	mayBeRemoved bool) (applied []step, err error) {
+func (t *raftLogTail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
+	mayBeRemoved bool) (applied []logStep, err error) {
 	if t.lastSeq < storeLastSeq {
 		return nil, errNotKnownCommitted
 	}
@@ -138,17 +153,22 @@ func (t *tail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
 			break
 		}
 		var msg *seam.Message
-		if s.timestamp != 0 {
+		if s.timestamp != 0 { // the entry has published the message s.lastSeq
 			if msg, err = loadMsg(messages, s.lastSeq); err != nil {
 				return nil, err
 			}
-			if msg == nil && !mayBeRemoved || msg != nil && msg.Time != s.timestamp {
+			missing := msg == nil && !mayBeRemoved
+			otherMessage := msg != nil && msg.Time != s.timestamp
+			if missing || otherMessage {
 				return nil, fmt.Errorf("the store lacks message %d of entry %d", s.lastSeq, s.entry.Index)
 			}
 		}
 		// Removals after the store's last message are left to the server, which also notifies the consumers. A
 		// stored message proves that its entry was committed, because only committed entries are applied.
-		if prevSeq < storeLastSeq && !s.inBatch && (msg != nil || s.entry.Index <= t.commitIndex) {
+		afterLastMessage := prevSeq >= storeLastSeq
+		committed := msg != nil || s.entry.Index <= t.commitIndex
+		// A snapshot must not split an atomic batch: inBatch means that the batch is incomplete after this entry.
+		if !afterLastMessage && !s.inBatch && committed {
 			applied = t.steps[:i+1]
 		}
 		prevSeq = s.lastSeq
@@ -161,28 +181,28 @@ func (t *tail) appliedSteps(messages server.StreamStore, storeLastSeq uint64,
 
 // mayHaveRemoved reports whether a limit, the retention policy or a log entry can have removed a message of the
 // tail.
-func (t *tail) mayHaveRemoved(cfg server.StreamConfig) bool {
+func (t *raftLogTail) mayHaveRemoved(cfg server.StreamConfig) bool {
 	return hasEvictionLimit(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup ||
 		cfg.Retention != server.LimitsPolicy ||
-		slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
+		slices.ContainsFunc(t.steps, func(s logStep) bool { return len(s.removals) > 0 })
 }
 
 // predatesConfigUpdate reports whether a message of the tail may have been published under an earlier
 // configuration, judging by the modification time of the stream's metadata file. This can happen because a
 // replica that is busy during a configuration update syncs its store but takes no snapshot.
-func (t *tail) predatesConfigUpdate(dir string) bool {
+func (t *raftLogTail) predatesConfigUpdate(dir string) bool {
 	meta, err := os.Stat(filepath.Join(dir, server.JetStreamMetaFile))
 	return err == nil &&
-		slices.ContainsFunc(t.steps, func(s step) bool {
+		slices.ContainsFunc(t.steps, func(s logStep) bool {
 			return s.timestamp != 0 && s.timestamp <= meta.ModTime().UnixNano()
 		})
 }
 
-// repeatPurgesWithKeep arranges for purges with keep to be applied during the replay, because the server leaves
-// them out. Each removal runs as soon as the store has the message that preceded it in the log. The store
-// already has the messages up to keptSeq.
-func (t *tail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set, replayed []step, keptSeq uint64,
-	onError func(error)) {
+// repeatPurgesWithKeep arranges for purges with keep, which leave the newest N messages, to be applied during the
+// replay, because the server leaves them out. Each removal runs as soon as the store has the message that preceded it
+// in the log (removal.upTo). The store already has the messages up to keptSeq.
+func (t *raftLogTail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set, replayed []logStep,
+	keptSeq uint64, onError func(error)) {
 	var pending []removal
 	for _, s := range replayed {
 		if s.entry.Index <= t.commitIndex { // the server applies later entries normally, not as a replay
@@ -206,14 +226,14 @@ func (t *tail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set,
 		}
 		pending = pending[n:]
 	}
-	onUpdate(1, keptSeq, "")
+	onUpdate(1, keptSeq, "") // as if keptSeq had just been stored, to run the removals that are due already
 	seam.AfterUpdates(messages, onUpdate)
 }
 
 // restoreMsgIDs adds the IDs of the skipped messages to the stream's duplicate window. The server rebuilds that
 // window when the Raft group starts, but only from messages that the store still has, so restoreMsgIDs waits
 // for the group to start and then adds the IDs.
-func restoreMsgIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) {
+func restoreMsgIDs(ctx context.Context, m seam.Machine, skipped []logStep, exists func() bool) {
 	var ids []seam.MsgID
 	for _, s := range skipped {
 		ids = append(ids, s.ids...)

@@ -18,11 +18,11 @@ import (
 func TestAnEditExplainsAMissingMessage(t *testing.T) {
 	t.Parallel()
 	m, check := newMachine(t)
-	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, lastSeq: 2, commitIndex: 2}
+	log := &raftLogTail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, lastSeq: 2, commitIndex: 2}
 	for range log.lastSeq {
 		seq, at, err := m.Store().StoreMsg("S", nil, nil, 0)
 		check(err)
-		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}},
+		log.steps = append(log.steps, logStep{entry: store.Entry{Position: store.Position{Index: seq}},
 			lastSeq: seq, timestamp: at})
 	}
 	_, err := m.Store().RemoveMsg(1)

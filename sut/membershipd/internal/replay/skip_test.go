@@ -24,7 +24,7 @@ func TestSnapshotCoversLocalWrites(t *testing.T) {
 		write()
 
 		keeper := newKeeper(srv, log)
-		must(t, keeper.Recovered(t.Context(), "$G", "S"))
+		must(t, keeper.PrepareReplay(t.Context(), "$G", "S"))
 
 		snapshot, err := log.Snapshot()
 		must(t, err)

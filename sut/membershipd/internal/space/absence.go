@@ -10,10 +10,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file decides when a node that has stepped out starts its server again. It returns for one of two reasons: it
-// has room to catch up and still have ample space, or the other nodes need it and the catch-up fits on its disk. To
-// estimate the catch-up, it compares the size of its streams with their size on the other nodes. A purge on the others
-// thus lets the node return, even though its own disk is as full as before.
+// A node "steps out" when it stops its server for lack of disk space. This file decides when it starts the server
+// again. It returns for one of two reasons: it has room to catch up and still have ample space, or the other nodes need
+// it and the catch-up fits on its disk. To estimate the catch-up, it compares the size of its streams with their size
+// on the other nodes. A purge on the others thus lets the node return, even though its own disk is as full as before.
+//
+// Each disk has a reserve for writes that cannot be refused. Free space is "ample" from 5/4 of that reserve, and
+// "exhausted" below half of it. While its server is stopped, the node asks the others over a temporary connection.
 
 const (
 	// A reason to return must hold for at least this long. That also gives the routes time to connect.
@@ -25,46 +28,48 @@ const (
 	listTimeout = 3 * time.Second
 )
 
-// An Absence keeps a node that lacks disk space from starting its server. It is kept across server restarts within one
-// process. The zero value is a node that has not stepped out.
-type Absence struct {
-	out        bool          // the node has stepped out, or has found at its start that it can
+// A ReturnGate keeps a node that lacks disk space from starting its server. It is kept across server restarts within
+// one process. The zero value is a node that has not stepped out.
+type ReturnGate struct {
+	steppedOut bool          // the node has stepped out, or has found at its start that it can
 	stableTime time.Duration // how long the node must have room before it returns
 	returnedAt time.Time
 	growth     int64 // bytes by which catching up will grow this node's store; negative after a purge
 }
 
-// Begin records that the node has stepped out.
-func (a *Absence) Begin() {
+// MarkSteppedOut records that the node has stepped out.
+func (a *ReturnGate) MarkSteppedOut() {
 	if time.Since(a.returnedAt) > relapseWindow {
 		a.stableTime = 0
 	}
-	a.out = true
-	a.stableTime = min(max(2*a.stableTime, minStableTime), maxStableTime)
+	a.steppedOut = true
+	doubled := max(2*a.stableTime, minStableTime)
+	a.stableTime = min(doubled, maxStableTime)
 	a.growth = 0
 }
 
 // Wait blocks until the node has room to catch up, or the other nodes need it. It returns immediately if the node has
 // not stepped out, unless the disk is exhausted and the cluster has at least three nodes. setReason receives the
 // reason for the wait, and "" when the wait ends.
-func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector, setReason func(string)) error {
-	v := c.Volume()
-	wouldStay := !v.Exhausted() || c.ClusterSize() < 3
-	if !a.out && wouldStay {
+func (a *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connector, setReason func(string)) error {
+	volume := c.Volume()
+	wouldStay := !volume.Exhausted() || c.ClusterSize() < 3 // a smaller cluster has no quorum without this node
+	if !a.steppedOut && wouldStay {
 		return nil
 	}
-	setReason(v.shortageMessage())
+	setReason(volume.shortageMessage())
 	defer setReason("")
 	nc, stop, err := connect()
 	if err != nil {
 		return err
 	}
 	defer stop()
+	waitForAll := func(answers) bool { return false }
 	for lastWithoutRoom, lastNotNeeded := time.Now(), time.Now(); ; {
 		askedAt := time.Now()
-		replies := c.ask(ctx, nc, question{Streams: true}, listTimeout, func(answers) bool { return false })
-		v = c.Volume()
-		hasRoom, needed := a.reasonsToReturn(c, v, replies)
+		replies := c.ask(ctx, nc, question{Streams: true}, listTimeout, waitForAll)
+		volume = c.Volume()
+		hasRoom, needed := a.reasonsToReturn(c, volume, replies)
 		if !hasRoom {
 			lastWithoutRoom = time.Now()
 		}
@@ -75,13 +80,14 @@ func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector,
 		roomIsStable := askedAt.Sub(lastWithoutRoom) >= max(a.stableTime, minStableTime)
 		needIsStable := askedAt.Sub(lastNotNeeded) >= minStableTime
 		if roomIsStable || needIsStable {
-			a.out = false
+			a.steppedOut = false
 			a.returnedAt = time.Now()
 			return ctx.Err()
 		}
 		setReason(fmt.Sprintf("this node stays out until its disk has space: %d MiB are free, and it needs %d MiB to "+
-			"catch up; purge or delete streams, remove other files, or enlarge the disk", v.Free>>20, a.spaceToReturn(v)>>20))
-		if !await.Sleep(ctx, interval) {
+			"catch up; purge or delete streams, remove other files, or enlarge the disk", volume.Free>>20,
+			a.spaceToReturn(volume)>>20))
+		if !await.Sleep(ctx, reportInterval) {
 			return ctx.Err()
 		}
 	}
@@ -89,12 +95,15 @@ func (a *Absence) Wait(ctx context.Context, c Config, connect streams.Connector,
 
 // spaceToReturn returns the free space that the node needs in order to return. It is never zero, because even applying
 // a purge needs some space.
-func (a *Absence) spaceToReturn(v Volume) int64 { return max(v.ampleLevel()+a.growth, v.Reserve()/64) }
+func (a *ReturnGate) spaceToReturn(v Volume) int64 {
+	return max(v.ampleLevel()+a.growth, v.Reserve()/64)
+}
 
 // reasonsToReturn evaluates the two reasons to return, and updates the growth estimate. needed is false if catching up
 // would fill the disk, because the node would then be of no use to a quorum.
-func (a *Absence) reasonsToReturn(c Config, v Volume, replies answers) (hasRoom, needed bool) {
+func (a *ReturnGate) reasonsToReturn(c Config, volume Volume, replies answers) (hasRoom, needed bool) {
 	assigned, growth := c.estimateGrowth(replies)
+	// A node is current if it knows all streams and none of its replicas is behind.
 	anyCurrent := slices.ContainsFunc(replies, func(s answer) bool { return s.Current })
 	// A node that is behind may not know all streams, so its answer can raise the estimate but not lower it.
 	if anyCurrent || growth > max(a.growth, 0) {
@@ -103,13 +112,17 @@ func (a *Absence) reasonsToReturn(c Config, v Volume, replies answers) (hasRoom,
 	available := nodesWithRoom(replies.reports())
 	// Once the node is out, only a lost quorum calls it back, not another node's shortage. Otherwise it would keep
 	// stepping out and returning.
-	if a.out {
+	if a.steppedOut {
 		available = replies.nodes()
+		// Nor does it return for streams with one or two replicas, unless they are marked as vital.
 		assigned = slices.DeleteFunc(assigned, Stream.mayStop)
 	}
-	spared := c.whyNeeded(v, assigned, available) == ""
-	a.out = a.out || spared
-	return v.Free >= a.spaceToReturn(v), !spared && a.growth < v.Free
+	spared := c.whyNeeded(volume, assigned, available) == "" // the available nodes can do without this one
+	// A node that starts with an exhausted disk counts as out from the moment that the others can spare it.
+	a.steppedOut = a.steppedOut || spared
+	hasRoom = volume.Free >= a.spaceToReturn(volume)
+	catchUpFits := a.growth < volume.Free
+	return hasRoom, !spared && catchUpFits
 }
 
 // estimateGrowth returns the streams that are assigned to this node, with their local sizes, and the bytes by which

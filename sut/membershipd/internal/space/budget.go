@@ -7,8 +7,8 @@
 // files.
 //
 // A node that runs short "steps out" if the cluster can do without it: it stops its server, so that its full disk does
-// not block writes, and waits until it has room to catch up (see [Absence]). If the node is needed, it keeps running,
-// and the leaders refuse the writes that would reach it.
+// not block writes, and waits until it has room to catch up (see [ReturnGate]). If the node is needed, it keeps
+// running, and the leaders refuse the writes that would reach it.
 //
 // Each disk has a reserve for writes that cannot be refused (see [Volume.Reserve]). The thresholds are multiples of
 // it:
@@ -39,19 +39,19 @@ type Config struct {
 
 // Server holds the callbacks through which a Budget queries the running node.
 type Server struct {
-	NoFiles  func() bool     // the node has no file descriptors for another replica
-	FewFiles func() bool     // NoFiles may be true; unlike NoFiles, this takes no server lock
-	Current  func() bool     // the node knows all streams, and none of its replicas is behind
-	Streams  func() []Stream // all streams in the cluster
+	NoDescriptors  func() bool     // the node has no file descriptors for another replica
+	FewDescriptors func() bool     // NoDescriptors may be true; unlike NoDescriptors, this takes no server lock
+	CaughtUp       func() bool     // the node knows all streams, and none of its replicas is behind
+	Streams        func() []Stream // all streams in the cluster
 }
 
 // A Budget decides, on one node, which writes fit on the cluster's disks.
 type Budget struct {
-	cfg       Config
-	server    Server
-	kicks     tick.Signal // wakes Run for an early report
-	complaint atomic.Pointer[string]
-	noFiles   atomic.Bool // NoFiles in this node's last report
+	cfg           Config
+	server        Server
+	reportNow     tick.Signal // wakes Run for an early report
+	shortage      atomic.Pointer[string]
+	noDescriptors atomic.Bool // NoDescriptors in this node's last report
 
 	mu         sync.Mutex
 	disks      []*disk       // one for each node that has reported recently, including this node
@@ -61,7 +61,7 @@ type Budget struct {
 
 // New returns a Budget. It refuses nothing until Run is called.
 func New(cfg Config, server Server) *Budget {
-	return &Budget{cfg: cfg, server: server, kicks: tick.NewSignal()}
+	return &Budget{cfg: cfg, server: server, reportNow: tick.NewSignal()}
 }
 
 // Nodes lists the nodes that have a replica of a stream. nil means that they are unknown, and matches every node.
@@ -75,12 +75,14 @@ func (b *Budget) Take(p Purpose, bytes int64, nodes Nodes) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, d := range b.disks {
-		if !nodes.has(d.Node) || d.leavesFree(d.floor(p), bytes) {
+		// The floor is the free space that must remain: the reserve for new data, and half of it for maintenance.
+		if !nodes.has(d.Node) || d.leavesFree(d.minFreeAfter(p), bytes) {
 			continue
 		}
 		// The write takes this disk below its floor. That is tolerable if the node can step out or is still above the
-		// overdraft level, provided that a quorum has ample space.
-		mayOverdraw := d.Spare || d.leavesFree(d.overdraftLevel(), bytes)
+		// overdraft level (2/3 of the reserve), provided that a quorum has ample space.
+		canStepOut := d.Spare
+		mayOverdraw := canStepOut || d.leavesFree(d.noNewDataLevel(), bytes)
 		if !mayOverdraw || !b.quorumHasRoom(bytes, nodes) {
 			return fmt.Errorf("the disk of %s is too full for this write: %d MiB are free, %d MiB are reserved, and other "+
 				"writes may be under way; delete data, or enlarge the disk", d.Node, d.Free>>20, d.Reserve()>>20)
@@ -93,7 +95,7 @@ func (b *Budget) Take(p Purpose, bytes int64, nodes Nodes) error {
 		}
 		d.unreported += bytes
 		if d.worthReporting(d.unreported) {
-			b.Kick()
+			b.ReportNow() // report early, so that the other leaders learn of these writes
 		}
 	}
 	return nil
@@ -129,24 +131,24 @@ func (b *Budget) TakeReplica(p Purpose, bytes int64, on Nodes) error {
 func (b *Budget) TakeRecord(bytes int, isNew bool) error {
 	const copies = 6
 	if isNew {
-		return b.Take(Add, copies*int64(bytes), nil)
+		return b.Take(PurposeAdd, copies*int64(bytes), nil /* every node */)
 	}
-	return b.Take(Maintain, copies*int64(bytes), nil)
+	return b.Take(PurposeMaintain, copies*int64(bytes), nil /* every node */)
 }
 
 // A Log estimates the recent growth of one stream's Raft log. The zero value is ready to use. A Log is not safe for
 // concurrent use.
 type Log struct {
-	since time.Time
-	grown int64
+	burstStartedAt time.Time // start of the current burst, which lasts for inFlightWindow
+	grown          int64     // bytes counted for the log in this burst
 }
 
 // TakeMessage is Take for a message, which is written to the Raft log and then to a message block. The server compacts
 // the log as it grows, so only the first few MiB of a burst are counted twice.
 func (b *Budget) TakeMessage(p Purpose, bytes int64, on Nodes, log *Log) error {
 	const compactedAt = 8 << 20 // the log size at which nats-server compacts
-	if time.Since(log.since) > inFlightWindow {
-		*log = Log{since: time.Now()}
+	if time.Since(log.burstStartedAt) > inFlightWindow {
+		*log = Log{burstStartedAt: time.Now()}
 	}
 	logGrowth := min(bytes, compactedAt-log.grown)
 	if err := b.Take(p, bytes+logGrowth, on); err != nil {

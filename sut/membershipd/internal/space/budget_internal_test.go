@@ -33,8 +33,8 @@ func TestShortNodeStopsOnlyWritesThatNeedIt(t *testing.T) {
 		"two replicas":          {free: []int64{500, 500, 60}, on: Nodes{"n2", "n3"}, spare: true},
 		"another node is down":  {free: []int64{500, 60}, on: three, spare: true},
 		"all fill up together":  {free: []int64{70, 70, 60}, on: three, spare: true},
-		"a deletion":            {free: []int64{40, 40, 40}, on: three, purpose: Maintain, fits: true},
-		"a deletion, too late":  {free: []int64{30, 30, 30}, on: three, purpose: Maintain},
+		"a deletion":            {free: []int64{40, 40, 40}, on: three, purpose: PurposeMaintain, fits: true},
+		"a deletion, too late":  {free: []int64{30, 30, 30}, on: three, purpose: PurposeMaintain},
 		"any nodes, one short":  {free: []int64{500, 500, 500, 0}, spare: true, fits: true},
 		"any nodes, half short": {free: []int64{500, 500, 60, 60}, spare: true},
 	} {
@@ -55,7 +55,7 @@ func TestWritesInFlight(t *testing.T) {
 	b, now := New(configOf(3), Server{}), time.Now()
 	take := func(when string, bytes int64, fits bool) {
 		t.Helper()
-		if err := b.Take(Add, bytes, Nodes{"n2"}); (err == nil) != fits {
+		if err := b.Take(PurposeAdd, bytes, Nodes{"n2"}); (err == nil) != fits {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
@@ -65,14 +65,14 @@ func TestWritesInFlight(t *testing.T) {
 	take("a third of the room", 4*mib, true)
 	take("other nodes have taken the rest", 1, false)
 	own := report{Node: "n1"}
-	b.account(&own, now)
-	if len(b.kicks) == 0 || own.InFlight != 4*mib || own.Accepted["n2"] != 4*mib {
+	b.recordOwnReport(&own, now)
+	if len(b.reportNow) == 0 || own.InFlight != 4*mib || own.Accepted["n2"] != 4*mib {
 		t.Errorf("the other nodes do not hear of a large write: %+v", own)
 	}
 	take("the disk does not show it yet", 1, false)
-	b.account(&own, now.Add(inFlightWindow+1))
+	b.recordOwnReport(&own, now.Add(inFlightWindow+1))
 	take("the writes have not stayed on the disk", 8*mib, true)
-	b.account(&own, now.Add(reportTTL+1))
+	b.recordOwnReport(&own, now.Add(reportTTL+1))
 	take("n2 is down", 1<<40, true)
 }
 
@@ -81,9 +81,9 @@ func TestUploadCountsOnce(t *testing.T) {
 	for _, lands := range []int64{0, 1} { // whether the disk shows each part at once
 		b, now := New(configOf(1), Server{}), time.Now()
 		var taken int64
-		for log := (Log{since: now.Add(time.Hour)}); taken < 100; taken++ {
-			b.account(new(node("n1", 130-lands*taken)), now)
-			if b.TakeMessage(Add, mib, nil, &log) != nil {
+		for log := (Log{burstStartedAt: now.Add(time.Hour)}); taken < 100; taken++ {
+			b.recordOwnReport(new(node("n1", 130-lands*taken)), now)
+			if b.TakeMessage(PurposeAdd, mib, nil, &log) != nil {
 				break
 			}
 		}
@@ -97,10 +97,10 @@ func TestNewReplicaCausesAReportOnlyNearTheLimitOfFiles(t *testing.T) {
 	for _, c := range []struct{ hadNone, few, reports bool }{
 		{}, {few: true, reports: true}, {hadNone: true, reports: true},
 	} {
-		b := New(configOf(3), Server{FewFiles: func() bool { return c.few }})
-		b.account(&report{Node: "n1", NoFiles: c.hadNone}, time.Now())
-		b.CheckFiles()
-		if got := len(b.kicks) > 0; got != c.reports {
+		b := New(configOf(3), Server{FewDescriptors: func() bool { return c.few }})
+		b.recordOwnReport(&report{Node: "n1", NoFiles: c.hadNone}, time.Now())
+		b.CheckDescriptors()
+		if got := len(b.reportNow) > 0; got != c.reports {
 			t.Errorf("%+v: got %t", c, got)
 		}
 	}

@@ -6,6 +6,10 @@ import "time"
 // once, and a report does not show the writes that are still on their way. So each accepted write is subtracted from
 // the reported free space until the disk shows it. For example, if a disk reports 100 MiB free and leaders accept 30
 // MiB, the estimate is 70 MiB. If the next report says 80 MiB, 20 MiB have arrived and 10 MiB remain in flight.
+//
+// A report (reports.go) is a node's periodic broadcast. It gives the Size and the Free bytes of the node's disk, and
+// the writes that the node has accepted as a leader. Reserve is the part of a disk that is set aside for writes that
+// cannot be refused.
 
 const (
 	// inFlightWindow is the longest time that an accepted write counts as in flight. A write may never show up as used
@@ -32,7 +36,7 @@ func (t *pendingWrites) add(bytes int64, now time.Time) {
 		t.settle(t.list[0].bytes)
 	}
 	if bytes > 0 {
-		t.list = append(t.list, pendingWrite{now, bytes})
+		t.list = append(t.list, pendingWrite{at: now, bytes: bytes})
 		t.sum += bytes
 	}
 }
@@ -61,32 +65,35 @@ type disk struct {
 	unmeasured   int64         // bytes reported as accepted since the disk's own last report
 	unattributed int64         // bytes in flight from nodes whose reports do not say for which disks
 
-	// low is the lowest recent value of Free. Only a new low counts as the arrival of pending writes, because a Raft
-	// log repeatedly takes and frees the same space.
-	low   int64
-	lowAt time.Time
+	// lowestFree is the lowest recent value of Free. Only a new low counts as the arrival of pending writes, because a
+	// Raft log repeatedly takes and frees the same space.
+	lowestFree   int64
+	lowestFreeAt time.Time
 }
 
 // update stores a new report from the disk's node, and settles the pending writes that the report shows.
 func (d *disk) update(r report, now time.Time) {
-	if r.Free < d.low || now.Sub(d.lowAt) > inFlightWindow {
-		d.pending.settle(max(d.low-r.Free, 0))
-		d.low, d.lowAt = r.Free, now
+	if r.Free < d.lowestFree || now.Sub(d.lowestFreeAt) > inFlightWindow {
+		d.pending.settle(max(d.lowestFree-r.Free, 0))
+		d.lowestFree, d.lowestFreeAt = r.Free, now
 	}
 	d.report = r
 	d.heardAt = now
 	d.unmeasured = 0
 }
 
-// left returns the estimated free space once all writes in flight have arrived.
-func (d *disk) left() int64 { return d.Free - d.pending.sum - d.unreported - d.unattributed }
+// estimatedFree returns the estimated free space once all writes in flight have arrived.
+func (d *disk) estimatedFree() int64 { return d.Free - d.pending.sum - d.unreported - d.unattributed }
 
 // leavesFree reports whether at least free bytes remain after a write of the given bytes. It is always true for a
 // volume of unknown size.
-func (d *disk) leavesFree(free, bytes int64) bool { return d.Size == 0 || d.left()-bytes >= free }
+func (d *disk) leavesFree(free, bytes int64) bool {
+	return d.Size == 0 || d.estimatedFree()-bytes >= free
+}
 
 // worthReporting reports whether bytes is large enough, relative to the disk's remaining room, for an early report.
 func (d *disk) worthReporting(bytes int64) bool {
-	room := max(d.left()-d.Reserve(), d.Reserve()/4)
+	// The lower bound keeps an almost full disk from triggering a report for every small write.
+	room := max(d.estimatedFree()-d.Reserve(), d.Reserve()/4)
 	return d.Size > 0 && bytes > room/reportDivisor
 }

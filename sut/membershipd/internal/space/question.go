@@ -13,9 +13,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file lets a node ask all other nodes for a fresh report of their disk space, instead of waiting for their
+// periodic broadcasts (reports.go). A node asks just before it "steps out", that is, stops its server for lack of
+// space (stepout.go). It keeps asking while it is out, then also for the sizes of its streams, to estimate how much
+// space it needs to catch up (absence.go).
+
 // questionSubject is the subject on which a node asks the running nodes for fresh reports. Release 0.5.0 does not
 // answer.
-const questionSubject = subject + ".ask"
+const questionSubject = reportSubject + ".ask"
 
 type question struct {
 	Node    string `json:"node"`              // the asking node

@@ -12,9 +12,17 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
+// This file runs the loop in which each node measures its disk, broadcasts a report, and checks whether it must "step
+// out", that is, stop its server for lack of space (stepout.go). From all nodes' reports, the Budget keeps one disk
+// value per node, which estimates the free space that is left after the writes in flight (pending.go).
+//
+// The bytes of a write move through three counters. They are disk.unreported on the node that accepted the write,
+// until that node reports them in Accepted. Every node then adds them to disk.pending, until the disk's own report
+// shows them, and to disk.unmeasured, which triggers an early measurement by the disk's node if it grows large.
+
 const (
-	subject  = "unibus.internal.space" // in account CONTROL, which users cannot reach
-	interval = time.Second
+	reportSubject  = "unibus.internal.space" // in account CONTROL, which users cannot reach
+	reportInterval = time.Second
 	// A node that is near its reserve and can step out measures more often, because catch-ups, mirrors and other
 	// programs write without going through the budget.
 	fastInterval = 100 * time.Millisecond
@@ -27,8 +35,8 @@ const (
 type report struct {
 	Volume
 	Node    string `json:"node"`
-	NoFiles bool   `json:"no_files,omitempty"` // see Server.NoFiles
-	Current bool   `json:"current,omitempty"`  // see Server.Current
+	NoFiles bool   `json:"no_files,omitempty"` // see Server.NoDescriptors
+	Current bool   `json:"current,omitempty"`  // see Server.CaughtUp
 	Spare   bool   `json:"spare,omitempty"`    // the node is not needed, and will step out before its disk is full
 	// Accepted holds the bytes that the node has accepted since its last report, by destination node. Release 0.5.0
 	// sends and reads only InFlight, the total of the recently accepted bytes for all destinations.
@@ -36,21 +44,21 @@ type report struct {
 	InFlight int64            `json:"in_flight"`
 }
 
-// Kick makes this node measure and report immediately. It does not block.
-func (b *Budget) Kick() { b.kicks.Send() }
+// ReportNow makes this node measure and report immediately. It does not block.
+func (b *Budget) ReportNow() { b.reportNow.Send() }
 
-// CheckFiles triggers a report if this node is short of file descriptors, or was at its last report. It does not
+// CheckDescriptors triggers a report if this node is short of file descriptors, or was at its last report. It does not
 // block.
-func (b *Budget) CheckFiles() {
-	if b.noFiles.Load() || b.server.FewFiles() {
-		b.Kick()
+func (b *Budget) CheckDescriptors() {
+	if b.noDescriptors.Load() || b.server.FewDescriptors() {
+		b.ReportNow()
 	}
 }
 
 // Run exchanges reports with the other nodes until ctx ends. It returns an error that wraps ErrStepsOut when the node
 // must stop and wait for space.
 func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
-	reports, err := nc.Subscribe(subject, func(m *nats.Msg) {
+	reports, err := nc.Subscribe(reportSubject, func(m *nats.Msg) {
 		var r report
 		if json.Unmarshal(m.Data, &r) == nil && r.Node != b.cfg.Node {
 			b.mu.Lock()
@@ -67,19 +75,19 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		return fmt.Errorf("subscribe to disk space queries: %w", err)
 	}
 	defer questions.Unsubscribe() //nolint:errcheck // the connection is about to close
-	w := &stepOutWatch{Budget: b, began: time.Now(), freeAtStart: b.cfg.Volume().Free}
+	w := &stepOutWatch{Budget: b, startedAt: time.Now(), freeAtStart: b.cfg.Volume().Free}
 	for {
 		r := b.measure()
 		w.assess(&r)
-		left := b.account(&r, time.Now())
-		if r.Size > 0 || r.NoFiles {
-			body, _ := json.Marshal(r)    // cannot fail
-			_ = nc.Publish(subject, body) // the next report follows
+		left := b.recordOwnReport(&r, time.Now())
+		if r.Size > 0 || r.NoFiles { // a size of 0 means unknown, which is not worth a report
+			body, _ := json.Marshal(r)          // cannot fail
+			_ = nc.Publish(reportSubject, body) // the next report follows
 		}
-		if w.due(r, left) && w.confirm(ctx, nc) {
+		if w.shouldStepOut(r, left) && w.confirm(ctx, nc) {
 			return fmt.Errorf("%w: %d MiB are free", ErrStepsOut, r.Free>>20)
 		}
-		pause := interval
+		pause := reportInterval
 		if r.Spare && left < 2*r.Reserve() {
 			pause = fastInterval
 		}
@@ -87,21 +95,23 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(tick.Next(pause)):
-		case <-b.kicks:
+		case <-b.reportNow:
 		}
 	}
 }
 
 func (b *Budget) measure() report {
-	return report{Volume: b.cfg.Volume(), Node: b.cfg.Node, NoFiles: b.server.NoFiles(), Current: b.server.Current()}
+	return report{
+		Volume: b.cfg.Volume(), Node: b.cfg.Node, NoFiles: b.server.NoDescriptors(), Current: b.server.CaughtUp(),
+	}
 }
 
-// account fills in the accepted writes of this node's report, and records the report locally. It returns the free
-// space on this node's disk after the writes in flight.
-func (b *Budget) account(r *report, now time.Time) (left int64) {
+// recordOwnReport fills in the accepted writes of this node's report, and records the report locally. It returns the
+// free space on this node's disk after the writes in flight.
+func (b *Budget) recordOwnReport(r *report, now time.Time) (left int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.noFiles.Store(r.NoFiles)
+	b.noDescriptors.Store(r.NoFiles)
 	b.accepted.add(b.unreported, now)
 	b.unreported = 0
 	r.InFlight = b.accepted.sum
@@ -110,7 +120,7 @@ func (b *Budget) account(r *report, now time.Time) (left int64) {
 		r.Accepted[d.Node] = d.unreported
 		d.unreported = 0
 	}
-	return b.recordReport(*r, now).left()
+	return b.recordReport(*r, now).estimatedFree()
 }
 
 // recordReport updates the estimates from a report by any node, including this one, and returns that node's disk. The
@@ -136,7 +146,7 @@ func (b *Budget) recordReport(r report, now time.Time) *disk {
 	for _, d := range b.disks {
 		d.unattributed = unattributed
 		if d.Node == b.cfg.Node && d.worthReporting(d.unmeasured) {
-			b.Kick()
+			b.ReportNow()
 		}
 	}
 	return b.disks[i]

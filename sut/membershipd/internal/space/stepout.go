@@ -9,13 +9,20 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+// This file decides when a running node "steps out": it stops its server, so that its full disk does not block the
+// cluster's writes. absence.go decides when it returns.
+//
+// The levels of free space are multiples of the disk's reserve (volume.go): ample from 5/4, short below 1, and
+// exhausted below 1/2. A node steps out when its disk is about to be exhausted, provided that the other nodes keep a
+// quorum without it. Each node broadcasts a report of its free space, from which the others judge that.
+
 // ErrStepsOut is wrapped by the error with which [Budget.Run] stops a node whose disk is almost full, and that the
 // other nodes can do without.
 var ErrStepsOut = errors.New("the disk has almost no space left")
 
-// Complaint describes this node's shortage of disk space, or returns "" if there is none.
-func (b *Budget) Complaint() string {
-	if c := b.complaint.Load(); c != nil {
+// ShortageMessage describes this node's shortage of disk space, or returns "" if there is none.
+func (b *Budget) ShortageMessage() string {
+	if c := b.shortage.Load(); c != nil {
 		return *c
 	}
 	return ""
@@ -25,51 +32,53 @@ func (b *Budget) Complaint() string {
 type stepOutWatch struct {
 	*Budget
 
-	began       time.Time
-	freeAtStart int64
-	caughtUp    bool     // the node has been caught up at some point since it started
-	streams     []Stream // cached result of Server.Streams
+	startedAt   time.Time // when Budget.Run started
+	freeAtStart int64     // bytes
+	caughtUp    bool      // the node has been caught up at some point since it started
+	streams     []Stream  // cached result of Server.Streams
 	listedAt    time.Time
 }
 
-// assess sets r.Spare, which says whether the cluster can do without this node, and updates the node's complaint.
-func (w *stepOutWatch) assess(r *report) {
-	if r.Size == 0 {
+// assess completes this node's report: it sets own.Spare, which says whether the cluster can do without the node. It
+// also updates the node's complaint.
+func (w *stepOutWatch) assess(own *report) {
+	if own.Size == 0 { // the volume could not be measured
 		return
 	}
-	if time.Since(w.listedAt) > interval/2 {
+	if time.Since(w.listedAt) > reportInterval/2 {
 		w.streams, w.listedAt = w.server.Streams(), time.Now()
 	}
 	reports := w.reports()
-	why := w.cfg.whyNeeded(r.Volume, w.streams, nodesWithRoom(reports))
+	// whyNeeded is "" if the nodes with room form a quorum of the cluster and of the streams without this node.
+	whyNeeded := w.cfg.whyNeeded(own.Volume, w.streams, nodesWithRoom(reports))
 	// A node that has just returned must not block writes merely because the others' reports have not arrived yet.
-	awaitingReports := time.Since(w.began) < reportTTL && len(reports) < w.cfg.ClusterSize()
-	r.Spare = why == "" || awaitingReports
-	w.caughtUp = w.caughtUp || r.Current
+	awaitingReports := time.Since(w.startedAt) < reportTTL && len(reports) < w.cfg.ClusterSize()
+	own.Spare = whyNeeded == "" || awaitingReports
+	w.caughtUp = w.caughtUp || own.Current // Current: none of this node's replicas is behind
 
 	// Once raised, the complaint stays until space is ample again, so that the node's health does not flap.
 	var complaint string
-	recovering := w.Complaint() != "" && r.Free < r.ampleLevel()
-	if r.isShort() || recovering {
-		complaint = r.shortageMessage()
-		if why != "" {
-			complaint += "; this node cannot step out: " + why
+	recovering := w.ShortageMessage() != "" && own.Free < own.ampleLevel()
+	if own.isShort() || recovering {
+		complaint = own.shortageMessage()
+		if whyNeeded != "" {
+			complaint += "; this node cannot step out: " + whyNeeded
 		}
 	}
-	w.complaint.Store(&complaint)
+	w.shortage.Store(&complaint)
 }
 
-// due reports whether the node should step out now. left is its free space after the writes in flight.
-func (w *stepOutWatch) due(r report, left int64) bool {
+// shouldStepOut reports whether the node should step out now. left is its free space after the writes in flight.
+func (w *stepOutWatch) shouldStepOut(own report, left int64) bool {
 	switch {
-	case !r.Spare || !r.isShort():
+	case !own.Spare || !own.isShort():
 		return false
 	// The node may have returned to an almost full disk in order to apply a purge. Let it use most of the space that
 	// it started with.
 	case !w.caughtUp:
-		return r.Free <= min(r.exhaustedLevel(), w.freeAtStart/4)
+		return own.Free <= min(own.exhaustedLevel(), w.freeAtStart/4)
 	}
-	return left < r.exhaustedLevel()
+	return left < own.exhaustedLevel()
 }
 
 // confirm reports whether the node can still step out according to fresh measurements from the other nodes. If two
@@ -77,7 +86,8 @@ func (w *stepOutWatch) due(r report, left int64) bool {
 func (w *stepOutWatch) confirm(ctx context.Context, nc *nats.Conn) bool {
 	v, streams := w.cfg.Volume(), w.server.Streams()
 	spared := func(replies answers) bool { return w.cfg.whyNeeded(v, streams, nodesWithRoom(replies.reports())) == "" }
-	return spared(w.cfg.ask(ctx, nc, question{}, interval, spared))
+	// ask collects the other nodes' answers for up to one reporting interval, and stops early once spared is true.
+	return spared(w.cfg.ask(ctx, nc, question{}, reportInterval, spared))
 }
 
 func (v Volume) shortageMessage() string {

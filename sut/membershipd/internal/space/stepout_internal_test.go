@@ -67,8 +67,8 @@ func TestNodeReturnsIfItCanCatchUp(t *testing.T) {
 		"it could not help the quorum":  {30, has(200, "n2"), false},
 		"no other node runs":            {30, nil, true},
 	} {
-		var a Absence
-		a.Begin()
+		var a ReturnGate
+		a.MarkSteppedOut()
 		if hasRoom, needed := a.reasonsToReturn(cfg, node("n1", c.free).Volume, c.replies); (hasRoom || needed) != c.returns {
 			t.Errorf("%s: has room %t, is needed %t", name, hasRoom, needed)
 		}
