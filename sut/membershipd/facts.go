@@ -31,7 +31,7 @@ func (c facts) collect() health.Facts {
 	r.observer.Observe(&f)
 	f.Data = r.census.Facts()
 	f.Space = r.budget.ShortageMessage()
-	r.compare.Amend(&f.Data.Data)
+	r.compare.AmendHealth(&f.Data.Data)
 	r.server.Probation.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {
 		f.Data = &health.DataFacts{Data: health.Data{Examined: true}}

@@ -101,7 +101,7 @@ func (p *reporter) freshStatus() health.Status {
 	s := p.status()
 	if r := p.running(); r != nil && s.Data.Examined {
 		s.Data = r.census.Fresh()
-		r.compare.Amend(&s.Data)
+		r.compare.AmendHealth(&s.Data)
 	}
 	return s
 }

@@ -34,7 +34,7 @@ func (s *storage) newBudget(r *running) *space.Budget {
 	return space.New(s.spaceConfig(), space.Server{
 		NoDescriptors:  func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
 		FewDescriptors: descriptors.Scarce,
-		Streams:        r.server.Calls.Streams,
+		Streams:        r.server.Calls.BudgetStreams,
 		CaughtUp: func() bool {
 			data := r.census.Facts()
 			return data.Examined && data.Behind.Count == 0
@@ -45,7 +45,7 @@ func (s *storage) newBudget(r *running) *space.Budget {
 // startBudget starts enforcing the disk budget. When space runs short, the server refuses users' writes, or the node
 // steps out (stops its server until there is room).
 func startBudget(_ context.Context, tasks *supervisor.Group, r *running) error {
-	if err := r.server.Calls.Spend(streams.AccountBus, r.budget); err != nil {
+	if err := r.server.Calls.EnforceBudget(streams.AccountBus, r.budget); err != nil {
 		return err
 	}
 	tasks.GoOrFail("disk budget", func(ctx context.Context) error { return r.budget.Run(ctx, r.Control) })

@@ -80,9 +80,9 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 	}
 	c := compare.New(compare.Config{
 		Server: srv.NATS, SysConn: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
-		Heal: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, Interval: s.cfg.ScrubInterval,
-		Up: s.eval.peersUp, VerifyAhead: s.guard.VerifyAhead, Changed: s.eval.Kick, Leadership: srv.Leadership,
-		Absences: srv.Keeper.Absences, Emptied: srv.Keeper.ResetSourcePositions, Probation: srv.Probation, Diverged: srv.Diverged,
+		AutoResync: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, FullScanInterval: s.cfg.ScrubInterval,
+		PeersUp: s.eval.peersUp, VerifyAhead: s.guard.VerifyAhead, OnHealthChange: s.eval.Kick, Leadership: srv.Leadership,
+		AbsenceRecordOf: srv.Keeper.Absences, OnEmptied: srv.Keeper.ResetSourcePositions, Probation: srv.Probation, QuarantineDir: srv.QuarantineDir,
 	})
 	tasks.GoOrFail("comparison of replicas", c.Run)
 	return c

@@ -15,6 +15,10 @@ import (
 // its delivery time. Only the leader's memory has the delivery time. If a message was published an
 // hour ago and delivered a second ago, a new leader therefore finds its ack wait expired and
 // redelivers it at once.
+//
+// A seam.Ledger is the delivery state of a local consumer replica, and a consumerLeader embeds the Ledger of a consumer
+// that this node leads. In a server.Pending, Sequence is the consumer sequence of the delivery, and Timestamp is the
+// start of the ack wait in Unix nanoseconds.
 
 // replicateAckWaitAfter is how long a message must be pending before its delivery time is replicated.
 // Most messages are acked sooner, and so cause no extra write.
@@ -25,12 +29,13 @@ const replicateAckWaitAfter = time.Second
 func (l *consumerLeader) replicateAckWaits(s *stream) {
 	until := time.Now().Add(-replicateAckWaitAfter).UnixNano()
 	for seq, p := range l.Pending() {
-		if l.ackWaitsReplicated < p.Timestamp && p.Timestamp <= until && !l.AwaitsRedelivery(seq) {
+		newlyDue := l.ackWaitsSyncedUpTo < p.Timestamp && p.Timestamp <= until
+		if newlyDue && !l.AwaitsRedelivery(seq) {
 			s.workarounds.Count(workaround.AckWait)
 			l.SetAckWaitStart(p.Sequence, seq, p.Timestamp)
 		}
 	}
-	l.ackWaitsReplicated = until
+	l.ackWaitsSyncedUpTo = until
 }
 
 // restartAckWaits corrects a new leader's store before the server loads it. A pending message that
@@ -46,6 +51,7 @@ func (s *stream) restartAckWaits(c seam.Ledger) {
 		p := state.Pending[seq]
 		if msg, err := seam.Read(s.store.LoadMsg(seq, nil)); err == nil && msg.Time == p.Timestamp {
 			s.workarounds.Count(workaround.AckWait)
+			// With a delivery count of 1, the store changes only the timestamp of a pending message.
 			_ = c.Store().UpdateDelivered(p.Sequence, seq, 1, now) // cannot fail
 		}
 	}

@@ -15,13 +15,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file intercepts JetStream API requests before nats-server handles them. Each check is a workaround for one
+// server bug. An operator can turn a workaround off, and its interventions are counted.
+
 // admission checks JetStream API requests before the server handles them. It rejects requests that the
 // meta leader would accept although they break a stream or a consumer. Requests that cannot be parsed
 // are passed on, so that the client gets the server's usual error.
 type admission struct {
 	*Guard
 
-	js *seam.Assigner
+	js *seam.Assigner // reads the meta group's record of streams and consumers
 	// checkMu is held from a check until the server has handled the request, so that each check sees
 	// the assignments proposed for all earlier requests.
 	checkMu sync.Mutex
@@ -41,8 +44,11 @@ func (a *admission) intercept() error {
 		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeletedDetails),
 		seam.Intercept(a.srv, server.JSApiStreamPurge, a.handlePurge),
 		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
-			// Scan on every tick for a while, so that a failed restore is cleaned up quickly.
+			// The assignment monitor, which cleans up after a failed restore, scans a healthy node only every few
+			// ticks. Make it scan on every tick for a while.
 			a.forcedScans.Store(2 * ticksPerIdleScan)
+			// Mark the stream as being restored until its replica runs, unless this node already has a replica of that
+			// name.
 			if name := (streamName{c.Account.Name, c.Stream()}); a.streamFor(name) == nil {
 				a.restoring.Store(name, true)
 			}
@@ -56,6 +62,7 @@ func (a *admission) interceptWith(subject string, checkRequest check) error {
 	nameOffset := strings.Index(subject, "*")
 	return seam.Intercept(a.srv, subject, func(c *seam.Call) {
 		stream, _, _ := strings.Cut(c.Subject[nameOffset:], ".")
+		// Every replica prepares for a consumer with a start time; see start_time.go.
 		if s := a.streamFor(streamName{c.Account.Name, stream}); s != nil && subject != server.JSApiStreamUpdate {
 			s.prepareCreateRequest(c)
 		}
@@ -71,7 +78,8 @@ func (a *admission) interceptWith(subject string, checkRequest check) error {
 	})
 }
 
-// handlePurge passes the purge of an object store to package objects, and lets any other purge proceed.
+// handlePurge passes the purge of an object store to the bucket that package objects keeps for it, and lets any other
+// purge proceed.
 func (a *admission) handlePurge(c *seam.Call) {
 	s := a.streamFor(streamName{c.Account.Name, c.Stream()})
 	if s == nil || s.bucket == nil {
@@ -90,6 +98,8 @@ func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
 		return nil //nolint:nilerr // the server responds to this request
 	}
+	// The workaround SourceFilter covers invalid filters. SealedInvalid covers all the checks after it, including that
+	// of max_msg_size.
 	if err := checkSources(&config); err != nil && a.workarounds.On(workaround.SourceFilter) {
 		a.workarounds.Count(workaround.SourceFilter)
 		return server.NewJSStreamInvalidConfigError(err)
@@ -169,10 +179,11 @@ func (a *admission) checkConsumer(c *seam.Call, stream string) *server.ApiError 
 	wanted := exclusiveFilters(request.Config)
 	others := a.js.Consumers(c.Account.Name, stream)
 	existing, exists := others[name]
-	switch {
-	case exists && (request.Action == server.ActionCreate || slices.Equal(exclusiveFilters(existing), wanted)),
-		!exists && (request.Action == server.ActionUpdate || unfiltered(&request.Config)):
-		return nil // the server handles these cases correctly
+	if exists && (request.Action == server.ActionCreate || slices.Equal(exclusiveFilters(existing), wanted)) {
+		return nil // the request cannot change the existing consumer's filters
+	}
+	if !exists && (request.Action == server.ActionUpdate || unfiltered(&request.Config)) {
+		return nil // the server itself rejects the update of a missing consumer, and checks a new one without filters
 	}
 	delete(others, name)
 	for _, other := range others {

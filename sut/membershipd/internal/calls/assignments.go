@@ -12,6 +12,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file holds the periodic scan that repairs streams and consumers (assets) which failed to start on this node. An
+// asset's assignment is the meta group's record of its configuration, Raft group and peers. A restore, the upload of a
+// backup to one node, is also recorded in the assignment, and can leave it unusable.
+
 // maxRetryScans is the largest number of scans between two attempts to repair an asset.
 const maxRetryScans = 16
 
@@ -21,7 +25,7 @@ const maxRetryScans = 16
 // Each scan diagnoses every local asset (diagnosis.go) and applies the matching remedy (remedies.go).
 // Most remedies ask the meta leader for a new assignment (peers.go).
 type assignmentMonitor struct {
-	*Guard
+	*Guard // the state that all of this package's workarounds share
 
 	js          *seam.Assigner
 	raft        *seam.Raft
@@ -49,16 +53,18 @@ func (m *assignmentMonitor) scan(ctx context.Context) {
 		name := streamName{a.Account, a.Stream}
 		assignedHere := slices.Contains(a.Peers, m.self)
 		s := m.streamFor(name)
+		// This node has no restore to wait for if it has no replica, or already runs the only one.
 		if a.Consumer == nil && (!assignedHere || runsUnreplicated(s)) {
 			m.forgetRestore(a)
 		}
+		// A stand-in is a hidden consumer that makes an interest stream keep another consumer's messages.
 		if a.Consumer != nil && s != nil && m.workarounds.On(workaround.InterestMoved) && m.needsStandIn(a) {
 			m.syncStandIn(m.js, name, s, a.ConsumerName)
 		}
 		if assignedHere {
 			localStreams[name] = true
-			m.admitJoiningPeer(ctx, a)
-			m.resetIfStranded(ctx, a)
+			m.admitJoiningPeer(ctx, a) // see voters.go
+			m.resetIfStranded(ctx, a)  // see memory_reset.go
 			m.repairIfFailed(ctx, a, s, failedBefore[a.Group])
 		}
 	}
@@ -67,7 +73,7 @@ func (m *assignmentMonitor) scan(ctx context.Context) {
 
 // runsUnreplicated reports whether a stream has accepted its assignment and has no Raft group. s may be nil.
 func runsUnreplicated(s *stream) bool {
-	return s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")
+	return s != nil && s.replica.Group() == nil && s.hasAssignment()
 }
 
 // forgetRestore clears the pending restore from this node's copy of an assignment, so that the server
@@ -77,6 +83,7 @@ func (m *assignmentMonitor) forgetRestore(a seam.Asset) {
 		return
 	}
 	m.js.WithAssignment(a.Account, a.Stream, func(now seam.Assignment) {
+		// The assignment may have been replaced since the scan listed it.
 		if now.Group == a.Group {
 			now.ForgetRestore()
 		}
@@ -109,9 +116,11 @@ func (m *assignmentMonitor) repairIfFailed(ctx context.Context, a seam.Asset, s 
 	}
 	scans++
 	m.failedScans[a.Group] = scans
-	confirmed := scans > 1 || a.Err != nil // without an error, the replica may only be starting
+	creationFailed := a.Err != nil
+	confirmed := scans > 1 || creationFailed // without an error, the replica may only be starting
 	// Back off exponentially: try at the 1st, 2nd, 4th and 8th scan, then at every 16th.
-	due := bits.OnesCount(scans) == 1 || scans%maxRetryScans == 0
+	isPowerOfTwo := bits.OnesCount(scans) == 1
+	due := isPowerOfTwo || scans%maxRetryScans == 0
 	if !confirmed || !due {
 		return
 	}
@@ -131,7 +140,7 @@ func (m *assignmentMonitor) clearRestoreState(a seam.Asset) {
 	}
 	name := streamName{a.Account, a.Stream}
 	if _, restored := m.restoring.LoadAndDelete(name); restored {
-		m.releaseLog(name)
+		m.resumeLogApply(name) // lets the replica apply its Raft log again
 	}
 	m.failedRestores.Delete(a.Group)
 }
@@ -142,6 +151,7 @@ func (m *assignmentMonitor) clearRestoreState(a seam.Asset) {
 func (g *Guard) noteFailedRestore(name streamName) {
 	if js := g.assigner.Load(); js != nil {
 		go js.WithAssignment(name.Account, name.Stream, func(a seam.Assignment) {
+			// Only an assignment whose Raft log the server has deleted, and not created again, is marked as failed.
 			if a.LogDeleted() {
 				g.failedRestores.Store(a.Group, true)
 			}

@@ -13,15 +13,20 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file checks that an atomic batch fits within the storage limits (workaround BatchAtLimit). On a
-// stream with one replica, nats-server checks those limits before each message of a commit. If it
-// reaches a limit halfway, it keeps the messages that it has already stored and sends no response.
+// This file checks that an atomic batch fits within the storage limits (workaround BatchAtLimit). On a stream with one
+// replica, nats-server's processJetStreamAtomicBatchMsg stores the messages of a commit one by one, and checks those
+// limits before each. If it reaches a limit halfway, it keeps the messages that it has already stored and sends no
+// response.
+//
+// The batchTracker (batches.go) calls fits when a batch's commit arrives, and rejects the whole batch if the result is
+// false. Only the application's account, streams.AccountBus, is checked.
 
 // writeWaitTimeout is how long fits waits for a write in progress to finish.
 const writeWaitTimeout = time.Second
 
 // storageLimits holds the usage of this node, in bytes, at which the application's streams reach a
-// limit. For file storage that is the node's or the account's limit, and for memory the node's.
+// limit. For file storage that is the node's or the account's limit. For memory it is always the
+// node's, because the daemon defines the account itself and gives it no memory limit.
 type storageLimits struct {
 	js           *seam.JetStream
 	file, memory int64
@@ -38,10 +43,12 @@ func (g *Guard) measureStorageLimits() {
 	if js == nil || node == nil || err != nil {
 		return // the server is shutting down
 	}
-	limits := &storageLimits{js, node.MaxStore, node.MaxMemory}
+	limits := &storageLimits{js: js, file: node.MaxStore, memory: node.MaxMemory}
 	if account := bus.JetStreamUsage(); account.Limits.MaxStore > 0 {
+		// The account's limit covers the whole cluster. This node reaches it by storing what the account has left.
 		usedHere, _ := js.Used()
-		limits.file = min(limits.file, usedHere+account.Limits.MaxStore-int64(account.Store)) //nolint:gosec // < 2^63
+		accountFree := account.Limits.MaxStore - int64(account.Store) //nolint:gosec // < 2^63
+		limits.file = min(limits.file, usedHere+accountFree)
 	}
 	g.storageLimits.Store(limits)
 }
@@ -65,13 +72,14 @@ func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
 	if !b.checkStorage || config.Replicas > 1 || bytes <= b.guard.freeBytes(config.Storage) {
 		return true
 	}
-	if config.MaxBytes <= 0 {
+	if config.MaxBytes <= 0 { // nothing is evicted to make room
 		return false
 	}
 	// The stream stops growing at max_bytes, so it is enough if the remainder up to max_bytes fits.
-	// The stream's byte count agrees with the node's only between writes, hence the lock. The wait
-	// needs a timeout, because the writer may itself be waiting for the inbound queue, which is locked
-	// during this call.
+	//
+	// The stream's byte count agrees with the node's only between writes, hence the isolation lock, which the server
+	// holds during each write. The wait needs a timeout, because the writer may itself be waiting for the inbound
+	// queue, which is locked during this call. After a timeout, the counts are compared without the lock.
 	ctx, cancel := context.WithTimeout(context.Background(), writeWaitTimeout)
 	defer cancel()
 	if await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock) {

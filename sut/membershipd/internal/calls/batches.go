@@ -21,6 +21,8 @@ import (
 //
 // The check runs when the commit enters the stream's inbound queue. Messages ahead of it in the queue
 // are not stored yet, so they are tracked too, and counted as if they were.
+//
+// Three headers define a batch: its ID, the message's position in it, and a commit header on the last message.
 
 const (
 	// maxOpenBatches and batchIdleTimeout limit the uncommitted batches that are tracked for one
@@ -38,7 +40,7 @@ type batchTracker struct {
 	checkStorage bool // whether commits are checked against the storage limits
 
 	active      bool              // whether the stream allowed atomic batches when last checked
-	flooded     bool              // whether a batch was ever evicted from open, which the server may still have
+	overflowed  bool              // open has overflowed, so the server may have a batch that is not tracked
 	open        map[string]*batch // uncommitted batches by ID
 	queued      []growth          // one entry for each message in the stream's inbound queue, oldest first
 	queuedBytes int64             // the total size of queued
@@ -58,7 +60,7 @@ type batch struct {
 	growth
 
 	// counted is like subjects, but leaves out the rollup messages that come after a subject's last
-	// ordinary message.
+	// ordinary message. A rollup replaces the subject's messages, so it cannot exceed the limit.
 	counted    subjectCounts
 	lastActive time.Time
 }
@@ -80,17 +82,19 @@ func (b *batchTracker) onArrival(m seam.Arrival) {
 		return
 	}
 	config := b.stream.replica.Config()
-	if b.active = config.AllowAtomicPublish; !b.active {
+	b.active = config.AllowAtomicPublish
+	if !b.active {
 		b.trimQueue(0)
 		return
 	}
 	b.trimQueue(m.QueuedAhead)
-	added := growth{bytes: m.Size + recordOverhead}
+	added := growth{bytes: m.Size + recordOverhead} // the message with its framing on disk
 	if b.serverMiscounts(&config) {
 		added.subjects = subjectCounts{storedSubject(config.SubjectTransform, m.Subject): 1}
 	}
 	if id != "" {
 		b.stage(id, m, added)
+		// A batch adds nothing to the stream until its commit, and then everything.
 		added = b.commit(id, m, &config)
 	}
 	b.queued = append(b.queued, added)
@@ -105,8 +109,9 @@ func (b *batchTracker) trimQueue(remaining int) {
 }
 
 // serverMiscounts reports whether the workaround BatchEvicts applies to a stream with this
-// configuration. The server then counts a batch's messages under the wrong subject, and so accepts too
-// many.
+// configuration. The server's checkMsgHeadersPreClusteredProposal then counts a batch's messages under the wrong
+// subject, because its loop for the stream-wide limit overwrites the variable that holds the subject's count. So it
+// accepts too many.
 func (b *batchTracker) serverMiscounts(c *server.StreamConfig) bool {
 	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
 	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
@@ -119,7 +124,7 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 		b.begin(id)
 	}
 	staged := b.open[id]
-	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // an "eob" commit is not stored
+	if staged == nil || seam.Header(m.Header, server.JSBatchCommit) == "eob" { // "end of batch" is not stored
 		return
 	}
 	staged.bytes += added.bytes
@@ -140,12 +145,12 @@ func (b *batchTracker) begin(id string) {
 	}
 	maps.DeleteFunc(b.open, func(_ string, x *batch) bool { return time.Since(x.lastActive) > batchIdleTimeout })
 	if len(b.open) >= maxOpenBatches {
-		b.flooded = true
+		b.overflowed = true
 		delete(b.open, slices.MinFunc(slices.Collect(maps.Keys(b.open)), func(x, y string) int {
 			return b.open[x].lastActive.Compare(b.open[y].lastActive)
 		}))
 	}
-	b.open[id] = &batch{growth{subjects: subjectCounts{}}, subjectCounts{}, time.Now()}
+	b.open[id] = &batch{growth: growth{subjects: subjectCounts{}}, counted: subjectCounts{}, lastActive: time.Now()}
 }
 
 // commit returns what a batch message adds to the stream: the whole batch if the message is an
@@ -157,7 +162,8 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 	staged := b.open[id]
 	delete(b.open, id)
 	switch {
-	case staged == nil && (b.flooded || b.serverMiscounts(config)):
+	// The batch is not tracked and so cannot be checked, but the server might store it.
+	case staged == nil && (b.overflowed || b.serverMiscounts(config)):
 		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
 	case staged == nil: // the server reports the error for an unknown batch
 	case b.serverMiscounts(config) &&
@@ -180,6 +186,7 @@ func (b *batchTracker) exceedsSubjectLimit(staged *batch, commit seam.Arrival, l
 		if count == 1 {
 			continue
 		}
+		// commit.Count is the number of messages on the subject that are stored or proposed.
 		if count+b.queuedAhead(commit, subject)+commit.Count(subject) > limit {
 			return true
 		}
@@ -191,9 +198,10 @@ func (b *batchTracker) exceedsSubjectLimit(staged *batch, commit seam.Arrival, l
 // a commit. Messages that were queued before a configuration update turned tracking on have unknown
 // subjects, and all count.
 func (b *batchTracker) queuedAhead(commit seam.Arrival, subject string) uint64 {
+	// Start with the messages that have no entry in queued.
 	count := uint64(commit.QueuedAhead - len(b.queued)) //nolint:gosec // see trimQueue
 	for _, g := range b.queued {
-		if g.subjects == nil && g.bytes > 0 {
+		if subjectUnknown := g.subjects == nil && g.bytes > 0; subjectUnknown {
 			count++
 		}
 		count += g.subjects[subject]

@@ -19,6 +19,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file has the Guard, which holds the package's state and drives its periodic work. A workaround counters one bug
+// of nats-server. An assignment is the meta group's record of a stream or consumer, and a restore is the upload of a
+// backup to one node (restore.go).
+
 const (
 	// tickInterval is the period of the Guard's two background loops.
 	tickInterval = time.Second
@@ -30,15 +34,15 @@ const (
 type Guard struct {
 	srv         *server.Server
 	workarounds *workaround.Set
-	leadership  *leadership.Owner
-	quarantine  *diverged.Dir
+	leadership  *leadership.Owner // starts elections, and puts replicas on hold
+	quarantine  *diverged.Dir     // keeps a copy of messages that a repair discards
 	log         *slog.Logger
 	failOn      func(error)
 
 	mu      sync.Mutex
 	streams map[streamName]*stream // guarded by mu; see streamFor
 
-	budget        atomic.Pointer[accountBudget] // nil until Spend
+	budget        atomic.Pointer[accountBudget] // disk space; nil until EnforceBudget
 	storageLimits atomic.Pointer[storageLimits] // nil until measureStorageLimits has run
 	assigner      atomic.Pointer[seam.Assigner] // nil until Start
 	sysConn       atomic.Pointer[nats.Conn]     // in the system account; nil until Start
@@ -49,11 +53,11 @@ type Guard struct {
 	awaitedRestores sync.Map
 	// restoring has the streamName of each restore, from the request until the replica runs.
 	restoring sync.Map
-	// heldLogs maps a streamName to the seam.Member that holdLog has put on hold.
+	// heldLogs maps a streamName to the seam.Member that pauseLogApply has put on hold.
 	heldLogs sync.Map
 	// restoreMarkers maps a streamName to the path of the file that marks its restore as unfinished.
 	restoreMarkers sync.Map
-	// restoreResponders maps a streamName to the func(seam.Answer) that sends the final response to its restore.
+	// restoreResponders maps a streamName to the func(seam.APIResponse) that sends the final response to its restore.
 	restoreResponders sync.Map
 	// forcedScans is the number of upcoming ticks that scan the assignments even if the node is healthy.
 	forcedScans atomic.Int64
@@ -96,8 +100,8 @@ func (g *Guard) streamFor(name streamName) *stream {
 	}
 	g.mu.Unlock()
 	s.once.Do(func() {
-		g.chargePublishes(name.Account, s)
-		s.open()
+		g.chargePublishes(name.Account, s) // against the disk budget
+		s.installWorkarounds()
 		g.trackBatches(name.Account, s)
 	})
 	return s
@@ -115,26 +119,30 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	g.assigner.Store(assigner)
 	g.sysConn.Store(sys)
 	g.measureStorageLimits()
+	// The first loop repairs assignments that do not work on this node.
 	m := &assignmentMonitor{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, tickInterval); n++ {
+			// The counter goes negative while no scans are forced.
 			forced := g.forcedScans.Add(-1) >= 0
 			if forced || n%ticksPerIdleScan == 0 || !nodeHealthy() {
-				m.endPreferences()
+				m.clearPreferredLeaders() // so that a group does not wait for a preferred leader that is partitioned
 				m.scan(ctx)
 			}
 		}
 	})
+	// The second loop does the periodic work for each local stream.
 	tasks.Go(func() {
 		clock := newClockJumpDetector()
-		snapshot := map[streamName]*stream{}
+		snapshot := map[streamName]*stream{} // a copy of g.streams, so that the work runs without g.mu
 		for tick.Wait(ctx, tickInterval) {
-			// Sample the clock on every tick. Otherwise a stream that has been idle would take an old
-			// jump for a new one.
-			clock.remainingDistrust()
+			// remainingGrace samples the wall clock, and says how long message IDs must be kept after a jump
+			// forwards. Call it on every tick. Otherwise a stream that has been idle would take an old jump for a new
+			// one.
+			clock.remainingGrace()
 			// A marked stream that has accepted an assignment is no longer being restored.
 			for name := range g.restoreMarkers.Range {
-				if s := g.streamFor(name.(streamName)); s != nil && !s.replica.Unassigned("") {
+				if s := g.streamFor(name.(streamName)); s != nil && s.hasAssignment() {
 					g.unmarkRestore(name.(streamName))
 				}
 			}
@@ -144,8 +152,8 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			maps.Copy(snapshot, g.streams)
 			g.mu.Unlock()
 			for name, s := range snapshot {
-				s.tick(clock.remainingDistrust)
-				g.tickStandIns(assigner, name, s)
+				s.tick(clock.remainingGrace)
+				g.tickStandIns(assigner, name, s) // hidden consumers that keep an interest stream's messages
 				s.checkInterest()
 			}
 		}

@@ -13,9 +13,9 @@ import (
 const (
 	// minClockJump is the change between two samples above which the clock counts as having jumped.
 	minClockJump = time.Second
-	// distrustFor is how long IDs are kept after a jump. It gives a node with a wrong clock time to
+	// clockJumpGracePeriod is how long IDs are kept after a jump. It gives a node with a wrong clock time to
 	// leave the cluster.
-	distrustFor = 10 * time.Second
+	clockJumpGracePeriod = 10 * time.Second
 )
 
 // clockJumpDetector compares the wall clock with the monotonic clock.
@@ -35,13 +35,13 @@ func newClockJumpDetector() *clockJumpDetector {
 	}}
 }
 
-// remainingDistrust samples the clock, and returns how much longer message IDs must be kept, or 0.
-func (j *clockJumpDetector) remainingDistrust() time.Duration {
+// remainingGrace samples the clock, and returns how much longer message IDs must be kept, or 0.
+func (j *clockJumpDetector) remainingGrace() time.Duration {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	offset := j.offset()
 	if offset-j.lastOffset > minClockJump {
-		j.distrustUntil = time.Now().Add(distrustFor)
+		j.distrustUntil = time.Now().Add(clockJumpGracePeriod)
 	}
 	j.lastOffset = offset
 	return max(time.Until(j.distrustUntil), 0)

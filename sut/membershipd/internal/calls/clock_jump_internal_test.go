@@ -18,15 +18,15 @@ func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
 		var j clockJumpDetector
 		for i, step := range []struct{ after, ahead, want time.Duration }{
 			{0, time.Millisecond, 0},
-			{0, time.Hour, distrustFor},
-			{time.Second, time.Hour, distrustFor - time.Second},
-			{distrustFor, time.Hour, 0},
+			{0, time.Hour, clockJumpGracePeriod},
+			{time.Second, time.Hour, clockJumpGracePeriod - time.Second},
+			{clockJumpGracePeriod, time.Hour, 0},
 			{0, -time.Hour, 0},
-			{0, 0, distrustFor},
+			{0, 0, clockJumpGracePeriod},
 		} {
 			await.Sleep(t.Context(), step.after)
 			j.offset = func() time.Duration { return step.ahead }
-			if got := j.remainingDistrust(); got != step.want {
+			if got := j.remainingGrace(); got != step.want {
 				t.Errorf("step %d: got %v, want %v", i, got, step.want)
 			}
 		}

@@ -106,11 +106,11 @@ func (c *cluster) start(guarded bool) {
 			}
 		})
 		events := c.listen(srv)
-		guard.Attach(events)
+		guard.RegisterHooks(events)
 		c.lastGuard = guard
 		c.overhear = append(c.overhear, func() { c.check(events.Attach(srv, false)) })
 		if guarded {
-			c.check(calls.DropUnfinished(dir, "BUS", log))
+			c.check(calls.DropUnfinishedRestores(dir, "BUS", log))
 			c.overhear[i]()
 		}
 		srv.Start()

@@ -18,10 +18,9 @@ import (
 // This file holds the state of a consumer leader, and handles the removal of messages that are still
 // pending (workaround AckAllRemoved).
 //
-// nats-server treats the removal of a pending message as an ack of that message. With the ack policy
-// "all", the ack also covers every earlier message: if 1, 2 and 3 are pending and 3 is deleted, then 1
-// and 2 are never redelivered. To prevent that, the removed message is parked until all earlier
-// messages have been acked:
+// nats-server (consumer.decStreamPending) treats the removal of a pending message as an ack of that message. With the
+// ack policy "all", the ack also covers every earlier message: if 1, 2 and 3 are pending and 3 is deleted, then 1 and 2
+// are never redelivered. To prevent that, the removed message is parked until all earlier messages have been acked:
 //   - It is taken out of the leader's in-memory pending map, so that the server does not notice the
 //     removal.
 //   - It stays pending in the consumer stores, so that a client's ack of it still counts.
@@ -31,9 +30,15 @@ import (
 // nats-server 2.15.4 marks such an ack as covering only one message. But 2.15.3 ignores the mark, both
 // as a follower and when it replays its log after a rollback, so leaders park messages on both
 // versions.
+//
+// A seam.Ledger is the delivery state of one local consumer replica. The leader has that state twice: in memory
+// (Pending) and in its consumer store (Store), which is replicated and is all that a follower has.
 
-// parkFor is how far the ack wait of a parked message is moved into the future.
-const parkFor = 10 * 365 * 24 * time.Hour
+// anyRemoved is a value for removedSeq, which means that any messages may have been removed.
+const anyRemoved = 0
+
+// parkedAckDelay is how far the ack wait of a parked message is moved into the future.
+const parkedAckDelay = 10 * 365 * 24 * time.Hour
 
 // consumerLeader is the state that the workarounds keep for one term in which this node leads a
 // consumer. It is guarded by the consumer's lock.
@@ -42,39 +47,41 @@ type consumerLeader struct {
 
 	lastDelivered        server.SequencePair // the store's delivered pair at the last undoFalseDelivery
 	term                 uint64
-	ackWaitsReplicated   int64                      // delivery times up to this one (Unix ns) are replicated
+	ackWaitsSyncedUpTo   int64                      // delivery times up to this one (Unix ns) are replicated
 	parked               map[uint64]*server.Pending // by stream sequence
 	parkedFrom           map[uint64]*server.Pending // the server's pending map when a message was last parked
 	removedAtRecount     uint64                     // the stream's LastSeq minus Msgs at the last recount
-	scanned              bool                       // removals from before this term have been handled
+	removalsScanned      bool                       // removals from before this term have been handled
 	countedAtIdle        bool                       // recountIfDue has corrected num_pending
 	countedBetweenWrites bool                       // countBetweenWrites has corrected num_pending
 	hadSkipList          bool                       // the consumer had a skip list at the last skipRemoved
 	releaseScheduled     bool                       // a goroutine is about to call releaseParked
 }
 
-// leaderOf returns the state for the consumer's current term, or nil if this replica does not lead.
+// consumerLeaderOf returns the state for the consumer's current term, or nil if this replica does not lead.
 // The consumer must be locked.
-func (s *stream) leaderOf(c seam.Ledger) *consumerLeader {
-	if c.Term() == 0 {
+func (s *stream) consumerLeaderOf(c seam.Ledger) *consumerLeader {
+	if c.Term() == 0 { // a follower
 		return nil
 	}
-	if l, ok := s.leaders.Load(c); ok && l.(*consumerLeader).term == c.Term() {
+	if l, ok := s.consumerLeaders.Load(c); ok && l.(*consumerLeader).term == c.Term() {
 		return l.(*consumerLeader)
 	}
 	l := &consumerLeader{Ledger: c, term: c.Term(), parked: map[uint64]*server.Pending{}}
-	s.leaders.Store(c, l)
+	s.consumerLeaders.Store(c, l)
 	return l
 }
 
 // handleRemoval updates a locked consumer after the message with sequence removedSeq was removed from
-// the stream, and before the server tells the consumer. A removedSeq of 0 means that any messages may
-// have been removed.
+// the stream, and before the server tells the consumer. removedSeq may be anyRemoved. With the ack policy "explicit", a
+// removed pending message is acked at once instead of being parked.
 func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
+	// A separate workaround (paced.go): for a consumer that delays its deliveries, a purge records the delayed
+	// message as delivered.
 	if s.needsPacingFix(c) {
-		if l := s.leaderOf(c); l != nil {
+		if l := s.consumerLeaderOf(c); l != nil {
 			l.undoFalseDelivery(s)
-			s.lowerFloor(c) // a purge acknowledges the pending messages below it
+			s.lowerAckFloor(c) // a purge acknowledges the pending messages below it
 			go s.afterPurge(c, func() { l.undoFalseDelivery(s) })
 		}
 	}
@@ -89,24 +96,26 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 	if len(removed) == 0 {
 		return
 	}
-	l := s.leaderOf(c)
+	l := s.consumerLeaderOf(c)
 	if l == nil {
 		return
 	}
-	if l.pendingMapReplaced() {
+	if l.pendingMapReplaced() { // settle the messages from the old map before parking any from the new one
 		l.releaseParked()
 	}
 	l.parkedFrom = c.Pending()
 	for _, seq := range removed {
 		s.workarounds.Count(workaround.AckAllRemoved)
+		// The result has the message's consumer sequence, and is the basis of the advisory below.
 		advisory := c.DropPending(seq)
 		if cumulative {
-			l.parked[seq] = &server.Pending{Sequence: advisory.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
+			// Timestamp is the start of the ack wait.
+			l.parked[seq] = &server.Pending{Sequence: advisory.ConsumerSeq, Timestamp: time.Now().Add(parkedAckDelay).UnixNano()}
 			c.SetAckWaitStart(advisory.ConsumerSeq, seq, l.parked[seq].Timestamp)
 		} else {
 			c.AckOnAllReplicas(advisory.ConsumerSeq, seq)
 		}
-		if removedSeq != 0 {
+		if removedSeq != anyRemoved { // the server can no longer send its own advisory for this message
 			advisory.Type = server.JSConsumerDeliveryTerminatedAdvisoryType
 			advisory.ID = nuid.Next()
 			advisory.Time = time.Now().UTC()
@@ -132,23 +141,29 @@ func (s *stream) afterPurge(c seam.Ledger, f func()) {
 func (s *stream) parkInStore(store server.ConsumerStore, removedSeq uint64) {
 	if state, err := store.BorrowState(); err == nil && state != nil {
 		for _, seq := range s.removedPending(state.Pending, removedSeq) {
-			_ = store.UpdateDelivered(state.Pending[seq].Sequence, seq, 1, time.Now().Add(parkFor).UnixNano()) // cannot fail
+			// With a delivery count of 1, the store changes only the timestamp of a pending message.
+			parkedUntil := time.Now().Add(parkedAckDelay).UnixNano()
+			_ = store.UpdateDelivered(state.Pending[seq].Sequence, seq, 1, parkedUntil) // cannot fail
 		}
 	}
 }
 
 // removedPending returns, in order, the pending sequences that are interior deletes: above the
-// stream's first sequence, but no longer stored. If removedSeq is not 0, it considers only that
-// sequence.
+// stream's first sequence, but no longer stored. If removedSeq is not anyRemoved, it considers only
+// that sequence.
 func (s *stream) removedPending(pending map[uint64]*server.Pending, removedSeq uint64) []uint64 {
-	if len(pending) == 0 || removedSeq != 0 && pending[removedSeq] == nil {
+	if len(pending) == 0 {
+		return nil
+	}
+	if removedSeq != anyRemoved && pending[removedSeq] == nil {
 		return nil
 	}
 	state := s.state()
 	candidates := []uint64{removedSeq}
-	if removedSeq == 0 && state.NumDeleted > 0 {
+	if removedSeq == anyRemoved && state.NumDeleted > 0 {
 		candidates = slices.Sorted(maps.Keys(pending))
 	}
+	// Removals from the front need no parking, because no earlier message is left for their ack to cover.
 	return slices.DeleteFunc(candidates, func(seq uint64) bool {
 		if seq <= state.FirstSeq || seq > state.LastSeq {
 			return true
@@ -173,19 +188,20 @@ func (g *Guard) parkInherited(e seam.Event) {
 	if !inherits {
 		return
 	}
-	s.isolation.RLock()
+	s.isolation.RLock() // blocks the stream's publishes, deletions and purges
 	go func() {
 		defer s.isolation.RUnlock()
 		ctx, cancel := context.WithTimeout(context.Background(), tickInterval) // the election may fail
 		defer cancel()
-		await.Until(ctx, commitPoll, func() bool { return !s.awaitsScan(consumer) })
+		await.Until(ctx, commitPollInterval, func() bool { return !s.awaitsScan(consumer) })
 	}()
 }
 
 // mayHaveParked reports whether the consumer's store can contain parked messages.
 func mayHaveParked(c seam.Ledger) bool {
 	state, err := c.Store().BorrowState()
-	return c.Config().AckPolicy != server.AckExplicit && err == nil && state != nil && len(state.Pending) > 0
+	hasPending := err == nil && state != nil && len(state.Pending) > 0
+	return hasPending && c.Config().AckPolicy != server.AckExplicit
 }
 
 // awaitsScan scans the consumer if it leads and has loaded its store, and reports whether a scan is
@@ -193,7 +209,7 @@ func mayHaveParked(c seam.Ledger) bool {
 func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
 	c.WithLock(func(c seam.Ledger) {
 		scanned := false
-		if l := s.leaderOf(c); l != nil {
+		if l := s.consumerLeaderOf(c); l != nil {
 			scanned = l.scanRemovals(s)
 		}
 		waits = !scanned && mayHaveParked(c)
@@ -209,19 +225,19 @@ func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
 // lost a pending message that a resync will bring back, and the scan would ack that message. The
 // exception is a consumer with parked messages, which cannot wait; see parkInherited.
 func (l *consumerLeader) scanRemovals(s *stream) bool {
-	if l.scanned || len(l.Pending()) == 0 {
-		return l.scanned
+	if l.removalsScanned || len(l.Pending()) == 0 {
+		return l.removalsScanned
 	}
 	if !l.Paused() || hasParked(l.Pending()) {
-		l.scanned = true
-		s.handleRemoval(l.Ledger, 0)
+		l.removalsScanned = true
+		s.handleRemoval(l.Ledger, anyRemoved)
 	}
 	return true
 }
 
 // hasParked reports whether any pending message has the far-future timestamp of a parked message.
 func hasParked(pending map[uint64]*server.Pending) bool {
-	parkedAfter := time.Now().Add(parkFor / 2).UnixNano()
+	parkedAfter := time.Now().Add(parkedAckDelay / 2).UnixNano()
 	for _, p := range pending {
 		if p.Timestamp > parkedAfter {
 			return true
@@ -233,18 +249,18 @@ func hasParked(pending map[uint64]*server.Pending) bool {
 // tick does the periodic work for a consumer that this node leads.
 func (l *consumerLeader) tick(s *stream) {
 	if s.workarounds.On(workaround.TrimSkipList) {
-		l.skipRemoved(s)
+		l.skipRemoved(s) // see pending.go
 	}
 	if l.Config().AckPolicy == server.AckNone {
 		return
 	}
 	if s.workarounds.On(workaround.AckAllStale) {
-		s.vetAcks(l.Ledger) // the election of an ephemeral consumer fires no hook
+		s.correctAcks(l.Ledger) // the election of an ephemeral consumer fires no hook
 	}
 	l.scanRemovals(s)
 	l.releaseParked()
 	if s.workarounds.On(workaround.AckWait) {
-		l.replicateAckWaits(s)
+		l.replicateAckWaits(s) // see ackwait.go
 	}
 	if s.needsPacingFix(l.Ledger) {
 		l.undoFalseDelivery(s)
@@ -278,6 +294,7 @@ func (l *consumerLeader) releaseParked() {
 // pendingMapReplaced reports whether the server has replaced its pending map since a message was last
 // parked. The server does so when the consumer is reset, and may do so when the map becomes empty.
 func (l *consumerLeader) pendingMapReplaced() bool {
+	// Go cannot compare maps for identity with ==.
 	return reflect.ValueOf(l.parkedFrom).Pointer() != reflect.ValueOf(l.Pending()).Pointer()
 }
 
@@ -290,7 +307,7 @@ func (l *consumerLeader) storeParked() {
 	}
 	before := len(state.Pending)
 	for seq, p := range l.parked {
-		if seq > state.AckFloor.Stream && seq <= state.Delivered.Stream {
+		if awaitsAck := seq > state.AckFloor.Stream && seq <= state.Delivered.Stream; awaitsAck {
 			state.Pending[seq] = p
 		}
 	}
@@ -299,7 +316,8 @@ func (l *consumerLeader) storeParked() {
 	}
 }
 
-// vetAcks turns on the workaround AckAllStale for a consumer; see [seam.Ledger.VetAcks].
-func (s *stream) vetAcks(c seam.Ledger) {
+// correctAcks turns on the workaround AckAllStale for a consumer. It corrects acks of messages that are no longer
+// pending, after which a consumer with the ack policy "all" would ignore valid acks.
+func (s *stream) correctAcks(c seam.Ledger) {
 	c.CorrectAcks(func() { s.workarounds.Count(workaround.AckAllStale) })
 }

@@ -8,13 +8,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// hookConsumerAssignments registers callbacks that run just before and just after the server applies
-// the assignment or removal of a consumer. Three workarounds need them:
+// hookConsumerAssignments registers callbacks that run just before and just after the server applies a meta log entry
+// that assigns a consumer to its peers, or removes it. Three workarounds for nats-server bugs need them:
 //   - ConsumerStart chooses the first sequence of an ephemeral consumer (start_time.go).
 //   - PendingRefiltered keeps a consumer signaled when its filters are removed (filter_removal.go).
 //   - InterestMoved updates the consumer's stand-in (standin.go).
 //
-// A server that is starting or catching up may run the callbacks out of order or skip them; see [seam.Cues].
+// A stand-in is a hidden consumer that makes an interest stream keep the messages of a consumer that runs on other
+// nodes, or that is paced (delays deliveries).
+//
+// A server that is starting or catching up may run the callbacks out of order or skip them; see [seam.AssignmentHooks].
 func (g *Guard) hookConsumerAssignments(cues *seam.AssignmentHooks) {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
@@ -22,8 +25,10 @@ func (g *Guard) hookConsumerAssignments(cues *seam.AssignmentHooks) {
 	}
 	self := meta.ID()
 	cues.Around(meta, func(c seam.ConsumerEntry) (before, after func()) {
-		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
+		// Service is set if the request came through an import, and is then the stream's account.
+		name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
 		assignedHere := slices.Contains(c.Group.Peers, self)
+		// ifOpen calls f with this node's state for the stream, if the stream is set up here.
 		ifOpen := func(f func(*stream)) {
 			if s := g.streamFor(name); s != nil && s.opened.Load() {
 				f(s)
@@ -32,18 +37,21 @@ func (g *Guard) hookConsumerAssignments(cues *seam.AssignmentHooks) {
 		singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
 		var mayLoseFilters bool
 		switch {
-		case !assignedHere || !c.Assigned():
+		case !assignedHere || !c.Assigned(): // the consumer runs elsewhere, or the entry removes it
 		case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
+			// The start is written into the log entry, so reserve room for it now. Its value can be chosen only once
+			// the earlier entries are applied.
 			setStart := c.ReserveStart()
 			before = func() { ifOpen(func(s *stream) { s.setEphemeralStart(c, setStart) }) }
 		case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
-			mayLoseFilters = true
+			mayLoseFilters = true // the entry may update a consumer that has filters now
 			before = func() { ifOpen(func(s *stream) { s.beforeFilterRemoval(c.Name) }) }
 		}
-		if mayLoseFilters || g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config)) {
+		affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config))
+		if mayLoseFilters || affectsStandIn {
 			after = func() {
 				if mayLoseFilters {
-					ifOpen(func(s *stream) { s.resubscribe(c.Name) })
+					ifOpen(func(s *stream) { s.resubscribeConsumer(c.Name) })
 				}
 				g.syncStandIns(name, c.Name)
 			}

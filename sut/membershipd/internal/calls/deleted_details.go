@@ -12,6 +12,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file keeps one stream info request from exhausting the node's memory. The daemon intercepts the request before
+// nats-server's handler, jsStreamInfoRequest, and either passes it on (Proceed) or answers with an error (Refuse).
+
 // maxDeletedDetails is the most deleted messages that a stream info request may list. The server could
 // not send a longer list anyway: it would exceed the 64 MiB that are buffered for a connection by
 // default.
@@ -25,23 +28,27 @@ func (a *admission) limitDeletedDetails(c *seam.Call) {
 	if a.workarounds.On(workaround.DeletedDetails) && asksForDeleted(c.Body) {
 		s = a.streamFor(streamName{c.Account.Name, c.Stream()})
 	}
-	if s == nil || !s.opened.Load() {
+	if s == nil || !s.opened.Load() { // nothing to limit, or this node has no store for the stream
 		c.Proceed()
 		return
 	}
-	// If no case matches, this node is a follower. It drops the request, and the leader responds.
-	switch deleted, node := s.state().NumDeleted, s.replica.Group(); {
-	case deleted <= maxDeletedDetails:
+	deleted := s.state().NumDeleted
+	raftNode := s.replica.Group() // nil if the stream is not replicated
+	if deleted <= maxDeletedDetails {
 		c.Proceed()
-	case node == nil || node.Leader() || node.Leaderless():
-		a.workarounds.Count(workaround.DeletedDetails)
-		c.Refuse(&server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSBadRequestErr),
-			Description: fmt.Sprintf("the stream has %d deleted messages, and deleted_details lists %d at most",
-				deleted, maxDeletedDetails)})
+		return
 	}
+	// Every replica receives the request. A follower drops it, because its leader responds.
+	if followsLeader := raftNode != nil && !raftNode.Leader() && !raftNode.Leaderless(); followsLeader {
+		return
+	}
+	a.workarounds.Count(workaround.DeletedDetails)
+	c.Refuse(&server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSBadRequestErr),
+		Description: fmt.Sprintf("the stream has %d deleted messages, and deleted_details lists %d at most",
+			deleted, maxDeletedDetails)})
 }
 
-// asksForDeleted reports whether a stream info request sets deleted_details. Like the server, it
+// asksForDeleted reports whether a stream info request sets deleted_details. Like the server's unmarshalRequest, it
 // merges consecutive JSON objects into one request.
 func asksForDeleted(body []byte) bool {
 	var request server.JSApiStreamInfoRequest

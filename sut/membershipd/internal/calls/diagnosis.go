@@ -9,6 +9,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file finds out why a stream or consumer that the meta group has assigned to this node does not work here. The
+// assignment monitor (assignments.go) calls diagnose at each scan, and then applies a remedy (remedies.go).
+//
+// There are two sources of evidence. A seam.Asset is the assignment: Consumer is nil for a stream, and Err says why
+// this node could not create its replica. m.js.Replica(a) is the replica's status: Running says that the server applies
+// its Raft log, and Err is a write error. In a restore, the client uploads a backup to one node, the receiver, which is
+// the assignment's preferred leader.
+
 // diagnosis names the reason why an asset (a stream or a consumer) does not work on a node to which it
 // is assigned.
 type diagnosis string
@@ -17,9 +25,9 @@ type diagnosis string
 const (
 	healthy diagnosis = ""
 
-	restoreMissed  diagnosis = "restore-missed"  // this node was to receive a restore, but did not become the leader
-	restoreFailed  diagnosis = "restore-failed"  // the backup did not arrive completely
-	restoreAwaited diagnosis = "restore-awaited" // the replica runs, but its assignment announces the restore again
+	restoreMissed      diagnosis = "restore-missed"  // this node was to receive a restore, but did not become the leader
+	restoreFailed      diagnosis = "restore-failed"  // the backup did not arrive completely
+	restoreReannounced diagnosis = "restore-awaited" // the replica runs, but its assignment announces the restore again
 
 	logUnapplied diagnosis = "log-unapplied" // the Raft node runs, but the server does not apply its entries
 	strayVoter   diagnosis = "stray-voter"   // the Raft group has a voter that has no replica
@@ -46,7 +54,7 @@ func (m *assignmentMonitor) diagnose(a seam.Asset, s *stream) diagnosis {
 	case m.hasFailedRestore(a, s):
 		return restoreFailed
 	case m.awaitsRestoreAgain(a):
-		return restoreAwaited
+		return restoreReannounced
 	case a.Err != nil:
 		return configRejected
 	case m.stoppedAtGap(a, s):
@@ -59,7 +67,7 @@ func (m *assignmentMonitor) diagnoseConsumer(a seam.Asset, s *stream) diagnosis 
 	switch {
 	case s == nil: // the stream must be repaired first
 	case a.Err != nil && !server.IsNatsErr(a.Err, server.JSStreamNotFoundErr): // a retry would fail too
-	case s.replica.Unassigned(a.ConsumerName):
+	case s.replica.Unassigned(a.ConsumerName): // a consumer of this name exists, but has not accepted the assignment
 		return consumerOutdated
 	case !m.js.Replica(a).Exists:
 		return consumerAbsent
@@ -74,7 +82,10 @@ func (m *assignmentMonitor) hasUnappliedLog(a seam.Asset) bool {
 		return false // during a restore the server does apply the log, but records that only at the end
 	}
 	r := m.js.Replica(a)
-	return a.Err == nil && r.Err == nil && r.Node != nil && !r.Running && !r.Node.IsDeleted()
+	if a.Err != nil || r.Err != nil {
+		return false
+	}
+	return r.Node != nil && !r.Running && !r.Node.IsDeleted()
 }
 
 // hasFailedRestore reports whether a restore of the stream failed on this node. Either
@@ -89,7 +100,7 @@ func (m *assignmentMonitor) hasFailedRestore(a seam.Asset, s *stream) bool {
 	}
 	assigned := m.assignmentOf(a)
 	wasReceiver := assignedByRestore(assigned) && assigned.Preferred == m.self
-	return wasReceiver && (s == nil || s.replica.Unassigned(""))
+	return wasReceiver && (s == nil || !s.hasAssignment())
 }
 
 // assignedByRestore reports whether the stream's latest assignment comes from a restore request, which

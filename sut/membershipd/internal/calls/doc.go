@@ -2,8 +2,8 @@
 //
 // Some valid requests, such as restoring a stream, scaling it or changing a consumer's filters, make nats-server lose
 // messages or leave a replica that cannot start. This package makes most of them work and rejects the rest. It reaches
-// the server's private state through package seam. Package workaround lists the bugs, and CALLS.md describes what
-// users see.
+// the server's private state through package seam. Package workaround lists the bugs, and docs/clients.md describes
+// what users see.
 //
 // # Structure
 //
@@ -25,6 +25,20 @@
 //   - Hooks can fire before [Guard.Start] and during shutdown, when the meta group or a replica may not exist.
 //   - A stream's locks come before a consumer's lock. Code that holds a consumer's lock must not look up a consumer.
 //   - Other nodes may run an earlier release, and may not respond to this package's requests.
+//
+// # Side effects and limits
+//
+//   - While a replica with a stand-in leads an interest stream, acked messages stay and count against the stream's
+//     limits. A node that is catching up with the meta group can see a new or updated consumer five seconds late, and
+//     its replica can then differ until it is resynced.
+//   - A parked message counts in num_ack_pending until up to a second after the earlier messages are acked.
+//   - After a restart, an ack wait can end a second early, and messages that were delivered in the last two seconds
+//     can be redelivered at once.
+//   - Corrections that run on the tick take up to a second. Until then, num_pending can be wrong after an election or
+//     a deletion, and a last_per_subject consumer can wait at a removed message.
+//   - A message expires without a delete marker if subject_transform would give the marker another subject, or if the
+//     marker does not fit into a full stream with discard policy new.
+//   - Sealing a stream turns subject_delete_marker_ttl off, as it does max_age.
 //
 // # Terms
 //

@@ -24,8 +24,8 @@ func (c *cluster) orderEdits(set *workaround.Set) *sync.Map {
 	ctx, cancel := context.WithCancel(workaround.NewContext(c.Context(), set))
 	for _, srv := range c.servers {
 		cfg := edits.Config{Server: srv, SysConn: c.connect(srv, "SYS"), Log: slog.New(slog.DiscardHandler),
-			Peers:  func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
-			Missed: func(_ string, m seam.Machine) { checkpoints.Store(m, true) },
+			Peers:              func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
+			OnMissedCheckpoint: func(_ string, m seam.Machine) { checkpoints.Store(m, true) },
 			Checkpoint: func(m seam.Machine) error {
 				if f, ok := checkpoints.Load(m.Config().Name); ok {
 					return f.(func(seam.Machine) error)(m)

@@ -13,10 +13,11 @@ import (
 
 // This file preserves the Raft log of a replica that fails to start (workaround UnstartedLog).
 //
-// nats-server deletes that log, although this node's copy has counted towards commits, and may hold
-// acknowledged writes that the store lacks. The hooks here run just before the deletion and detach the
-// Raft node from the assignment, so that the server finds nothing to delete. The assignment monitor
-// retries the replica later.
+// nats-server deletes that log (in processClusterCreateStream and processClusterCreateConsumer), although this node's
+// copy has counted towards commits, and may hold acknowledged writes that the store lacks. The hooks here (see
+// hooks.go) run just before the deletion. They detach the Raft node from the assignment, which is the meta group's
+// record of the stream or consumer, so that the server finds nothing to delete. The assignment monitor
+// (assignments.go) retries the replica later.
 
 // keepStreamLog preserves the Raft log of a stream that failed to start, if the stream has files on this node.
 func (g *Guard) keepStreamLog(name streamName) {
@@ -38,19 +39,24 @@ func (g *Guard) hasFiles(name streamName) bool {
 // consumers'. A node that restarts in between rejects the consumers for having more replicas than
 // their stream, so they are started with the stream's replica count instead.
 func (g *Guard) keepConsumerLog(e seam.Event) {
-	js := g.assignments()
-	if js == nil {
+	assigner := g.assignments()
+	if assigner == nil {
 		return
 	}
 	g.workarounds.Count(workaround.UnstartedLog)
-	a := seam.Asset{Account: e.Account, Stream: e.Stream, Consumer: new(server.ConsumerConfig), ConsumerName: e.Consumer}
-	if !server.IsNatsErr(e.Err, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
-		g.syncStandIns(nameOf(e), e.Consumer)
-		stopGroup(js, a)
+	// Any non-nil Consumer marks the asset as consumer consumer.
+	consumer := seam.Asset{Account: e.Account, Stream: e.Stream, Consumer: new(server.ConsumerConfig),
+		ConsumerName: e.Consumer}
+	tooManyReplicas := server.IsNatsErr(e.Err, server.JSConsumerReplicasExceedsStream)
+	// The immediate repair is possible only while the meta group still replays its log, before it counts as running.
+	if !tooManyReplicas || assigner.Meta().Running {
+		g.syncStandIns(nameOf(e), e.Consumer) // makes an interest stream keep this consumer's messages
+		stopGroup(assigner, consumer)
 		return
 	}
-	js.DetachRaftNode(a)
-	js.StartWithStreamReplicas(a)
+	// Hide the Raft node from the server's cleanup, and apply the assignment again as if num_replicas were unset.
+	assigner.DetachRaftNode(consumer)
+	assigner.StartWithStreamReplicas(consumer)
 }
 
 // stopGroup detaches an asset's local Raft node from its assignment and stops it, which leaves its log on disk.

@@ -11,9 +11,10 @@ import (
 
 // This file keeps a consumer working after an update removes all its filters (workaround PendingRefiltered).
 //
-// A stream signals each consumer about new messages on the subjects for which the consumer is
-// registered. After such an update, nats-server registers the consumer for no subject at all. The
-// consumer is never woken again, and an interest stream drops its messages.
+// A stream signals each consumer about new messages on the subjects for which the consumer is registered. After
+// such an update, nats-server registers the consumer for no subject at all: consumer.updateConfig passes an empty
+// list to stream.swapSigSubs, where only nil means all subjects. The consumer is never woken again, and an interest
+// stream drops its messages.
 
 func unfiltered(c *server.ConsumerConfig) bool {
 	return c.FilterSubject == "" && len(c.FilterSubjects) == 0
@@ -23,10 +24,12 @@ func unfiltered(c *server.ConsumerConfig) bool {
 // the consumer for all subjects in a way that the update does not undo, so that no message is dropped
 // in between.
 func (s *stream) beforeFilterRemoval(consumer string) {
+	// The callback runs under the consumer's lock, and the registration can be changed only without that lock. So
+	// the callback just picks the consumer.
 	var filtered *seam.Ledger
-	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
-		if !unfiltered(c.Config()) {
-			filtered = &c
+	s.ledgers.WithConsumer(consumer, func(replica seam.Ledger) {
+		if !unfiltered(replica.Config()) {
+			filtered = &replica
 		}
 	})
 	if filtered != nil {
@@ -35,18 +38,18 @@ func (s *stream) beforeFilterRemoval(consumer string) {
 	}
 }
 
-// resubscribe registers a consumer for the subjects that its configuration selects, if it is
+// resubscribeConsumer registers a consumer for the subjects that its configuration selects, if it is
 // registered for others. It runs after the update, and on each tick in case the callbacks for the
 // update were missed.
-func (s *stream) resubscribe(consumer string) {
+func (s *stream) resubscribeConsumer(consumer string) {
 	s.resubscribeMu.Lock()
 	defer s.resubscribeMu.Unlock()
-	var stale *seam.Ledger
+	var stale *seam.Ledger // the consumer, if it is registered wrongly; changed only after its lock is released
 	var filters []string
-	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
-		filters = seam.FiltersOf(c.Config())
-		if !slices.Equal(c.SignalFilters(), filters) {
-			stale = &c
+	s.ledgers.WithConsumer(consumer, func(replica seam.Ledger) {
+		filters = seam.FiltersOf(replica.Config())
+		if !slices.Equal(replica.SignalFilters(), filters) {
+			stale = &replica
 		}
 	})
 	if stale == nil || !s.workarounds.On(workaround.PendingRefiltered) {
@@ -54,10 +57,11 @@ func (s *stream) resubscribe(consumer string) {
 	}
 	s.workarounds.Count(workaround.PendingRefiltered)
 	stale.SignalFor(filters)
-	stale.WithLock(func(c seam.Ledger) {
-		if c.Term() != 0 {
-			c.RecountPending()
-			c.Wake()
+	// The consumer has missed signals, so its num_pending may be too low and messages may be waiting.
+	stale.WithLock(func(replica seam.Ledger) {
+		if leads := replica.Term() != 0; leads {
+			replica.RecountPending()
+			replica.Wake()
 		}
 	})
 }

@@ -5,14 +5,22 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// Attach registers the Guard's hooks for the server's events. The hooks already work before
+// This file connects the package's workarounds, each of which counters one bug of nats-server, to the server's events.
+// An event is a log line that package seam recognizes; see [seam.Kind] for when each occurs. The server logs
+// synchronously, so a hook runs before the server takes its next step. Each hook is explained where it is defined.
+//
+// Here a stream is the Guard's state for a local stream replica, and a seam.Ledger is a local consumer replica.
+
+// RegisterHooks registers the Guard's hooks for the server's events. The hooks already work before
 // [Guard.Start], while the server opens its store.
-func (g *Guard) Attach(events *seam.Events) {
+func (g *Guard) RegisterHooks(events *seam.Events) {
+	// At this event the meta group runs, but has not heard from another node yet.
 	events.On(seam.RoutesListen, func(seam.Event) {
 		g.watchAssignments()
 		g.hookConsumerAssignments(&events.AssignmentHooks)
 	})
 	events.On(seam.RestoreBegins, byName(func(name streamName) { g.restoring.Store(name, true) }))
+	// streamFor installs the per-stream workarounds the first time that it sees a replica.
 	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamLeads, seam.ConsumerLeads} {
 		events.On(kind, byName(func(name streamName) { g.streamFor(name) }))
 	}
@@ -33,6 +41,7 @@ type hook struct {
 
 // hooks lists the hooks of the workarounds. Hooks for the same kind of event run in this order.
 func (g *Guard) hooks() []hook {
+	// A stand-in is a hidden consumer that makes an interest stream keep another consumer's messages.
 	standIn := func(e seam.Event) { g.syncStandIns(nameOf(e), e.Consumer) }
 	return []hook{
 		// Before it replays the Raft log, the server looks up the start of the duplicate window by time.
@@ -41,13 +50,13 @@ func (g *Guard) hooks() []hook {
 		{seam.StreamStarts, workaround.RestoreReceiver, g.leadOrStop},
 		{seam.StreamAwaitsConsumers, workaround.InterestMoved, byName(func(name streamName) { g.syncStandIns(name) })},
 		{seam.StreamLeads, workaround.RestoreCommit, byName(g.unmarkRestore)},
-		{seam.StreamLeads, workaround.RestoreReceiver, byName(g.releaseLog)},
+		{seam.StreamLeads, workaround.RestoreReceiver, byName(g.resumeLogApply)},
 		// A scale-down to one replica ends with this event, before the server applies the next assignment.
 		{seam.StreamLeads, workaround.FailedAssignment, g.withStream(func(s *stream) { s.replica.ClearMonitorFlag() })},
-		{seam.StreamLeads, workaround.MirrorStart, g.withStream((*stream).leadMirror)},
+		{seam.StreamLeads, workaround.MirrorStart, g.withStream((*stream).prepareMirrorLeader)},
 		{seam.StreamLeads, workaround.SourceDuplicates, g.withStream((*stream).startSources)},
 
-		{seam.RestoreBegins, workaround.RestoreReceiver, byName(g.holdLog)},
+		{seam.RestoreBegins, workaround.RestoreReceiver, byName(g.pauseLogApply)},
 		{seam.RestoreBegins, workaround.RestoreCommit, byName(g.markRestore)},
 		{seam.RestoreEnds, workaround.RestoreCommit, byName(g.completeRestore)},
 		{seam.RestoreFailed, workaround.FailedAssignment, byName(g.noteFailedRestore)},
@@ -56,18 +65,19 @@ func (g *Guard) hooks() []hook {
 		{seam.ConsumerRemoving, workaround.InterestMoved, standIn},
 		{seam.ConsumerFailed, workaround.UnstartedLog, g.keepConsumerLog},
 		{seam.ConsumerRetried, workaround.RestoredConsumer, g.abortStaleRetry},
-		{seam.ConsumerLeads, workaround.ConsumerStart, g.selectStart},
+		{seam.ConsumerLeads, workaround.ConsumerStart, g.fixConsumerStart},
 		{seam.ConsumerLeads, workaround.InterestMoved, standIn},
 		{seam.ConsumerLeads, workaround.AckWait, g.withConsumer((*stream).restartAckWaits)},
 		{seam.ConsumerLeads, workaround.StaleRedeliveryCount, g.withConsumer((*stream).clearStaleRedeliveries)},
 		{seam.ConsumerLeads, workaround.PendingCount, g.withConsumer((*stream).recountAfterElection)},
-		{seam.ConsumerLeads, workaround.AckAllStale, g.withConsumer((*stream).vetAcks)},
+		{seam.ConsumerLeads, workaround.AckAllStale, g.withConsumer((*stream).correctAcks)},
 		{seam.ConsumerLeads, workaround.AckAllRemoved, g.parkInherited},
 	}
 }
 
 func nameOf(e seam.Event) streamName { return streamName{e.Account, e.Stream} }
 
+// byName returns a hook that calls f with the name of the event's stream.
 func byName(f func(streamName)) func(seam.Event) {
 	return func(e seam.Event) { f(nameOf(e)) }
 }

@@ -15,6 +15,10 @@ import (
 // removes everything below the consumers' ack floors. But an ack floor also moves past a message that
 // reached max_deliver without an ack. So once a consumer has max_deliver, the server's check is turned
 // off and replaced by removeAcknowledged, which stops at the first such message.
+//
+// removeAcknowledged mirrors the server's stream.checkInterestState. There, each consumer searches the
+// stream for messages that it has acked, starting at a sequence called its check floor, and then raises that floor.
+// The stream is then compacted up to the lowest check floor.
 
 const (
 	// interestCheckInterval is the time between two calls of removeAcknowledged.
@@ -30,13 +34,15 @@ const (
 // searchesEarly reports whether a consumer should search for missed acks without waiting for the next
 // full search: either it has never searched, or it has new acks and little to read. first is the
 // stream's first sequence.
-func searchesEarly(c seam.Ledger, first uint64) bool {
-	stored, err := c.Store().State()
-	if err != nil || *c.InterestFloor() == 0 {
+func searchesEarly(consumer seam.Ledger, first uint64) bool {
+	stored, err := consumer.Store().State()
+	if err != nil || *consumer.InterestFloor() == 0 { // the floor is 0 until the first search
 		return true
 	}
-	from := max(*c.InterestFloor(), first)
-	return from <= stored.AckFloor.Stream && stored.Delivered.Stream < from+maxEarlySearch
+	from := max(*consumer.InterestFloor(), first)
+	hasNewAcks := from <= stored.AckFloor.Stream
+	littleToRead := stored.Delivered.Stream < from+maxEarlySearch
+	return hasNewAcks && littleToRead
 }
 
 // checkInterest runs on every tick. It decides whether the server or this package checks an interest
@@ -46,20 +52,21 @@ func (s *stream) checkInterest() {
 		return
 	}
 	if s.workarounds.On(workaround.StaleRedeliveryCount) {
-		s.ledgers.EachAcking("", s.clearStaleRedeliveries)
+		s.ledgers.EachAcking("", s.clearStaleRedeliveries) // "" selects every local consumer that requires acks
 	}
 	switch {
 	case !s.ownsInterestCheck && s.hasMaxDeliver() && s.workarounds.On(workaround.InterestFailedJobs):
 		s.workarounds.Count(workaround.InterestFailedJobs)
-		s.ownsInterestCheck = s.replica.EndInterestChecks()
-	// open turned the server's check off before the consumers were known, and none of them needs the replacement.
-	case s.ownsInterestCheck && s.lastInterestCheck.IsZero() && !s.hasMaxDeliver():
+		s.ownsInterestCheck = s.replica.EndInterestChecks() // false during a check by the server; the next tick retries
+	// stream.installWorkarounds turned the server's check off before the consumers were known, and none of them needs the
+	// replacement.
+	case s.ownsInterestCheck && s.lastInterestCheckAt.IsZero() && !s.hasMaxDeliver():
 		s.ownsInterestCheck = false
 		s.replica.ResumeInterestChecks()
 	}
-	if s.ownsInterestCheck && time.Since(s.lastInterestCheck) >= interestCheckInterval {
+	if s.ownsInterestCheck && time.Since(s.lastInterestCheckAt) >= interestCheckInterval {
 		s.removeAcknowledged()
-		s.lastInterestCheck = time.Now()
+		s.lastInterestCheckAt = time.Now()
 	}
 }
 
@@ -72,11 +79,12 @@ func (s *stream) hasMaxDeliver() (limited bool) {
 // removeAcknowledged removes the messages that every consumer has acked. After an error, the next call retries.
 func (s *stream) removeAcknowledged() {
 	state := s.state()
-	full := time.Since(s.lastFullSearch) >= fullSearchInterval
+	full := time.Since(s.lastFullSearchAt) >= fullSearchInterval
 	if full {
-		s.lastFullSearch = time.Now()
+		s.lastFullSearchAt = time.Now()
 	}
-	floor, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
+	// keepFrom starts as the lowest check floor, below which no consumer will deliver anything.
+	keepFrom, err := s.ledgers.CheckInterest(&state, func(c seam.Ledger) bool {
 		return full || searchesEarly(c, state.FirstSeq)
 	})
 	s.ledgers.EachAcking("", func(c seam.Ledger) {
@@ -87,10 +95,11 @@ func (s *stream) removeAcknowledged() {
 		}
 		// A message that reached max_deliver keeps its redelivery count, and must stay in the stream.
 		for seq := range stored.Redelivered {
-			floor = min(floor, seq)
+			keepFrom = min(keepFrom, seq)
 		}
 	})
-	if floor = min(floor, state.LastSeq+1); err == nil && state.Msgs > 0 && floor > state.FirstSeq {
-		_, _ = s.store.Compact(floor)
+	keepFrom = min(keepFrom, state.LastSeq+1)
+	if err == nil && state.Msgs > 0 && keepFrom > state.FirstSeq {
+		_, _ = s.store.Compact(keepFrom)
 	}
 }

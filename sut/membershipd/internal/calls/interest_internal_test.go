@@ -73,7 +73,7 @@ func TestABacklogIsReadOnlyInFullSearches(t *testing.T) {
 	if first := s.state().FirstSeq; first != 4 {
 		t.Errorf("the stream begins at %d, want 4", first)
 	}
-	s.lastFullSearch = time.Now().Add(-fullSearchInterval)
+	s.lastFullSearchAt = time.Now().Add(-fullSearchInterval)
 	expect("after its interval", true)
 	check(js.DeleteConsumer(t.Context(), "S", "away"))
 	expect("after a consumer's deletion", false)

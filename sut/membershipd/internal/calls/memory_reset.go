@@ -15,17 +15,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file resets an in-memory replica that can neither lead nor follow (workaround MemoryAfresh).
+// This file resets an in-memory replica that can neither lead nor follow (workaround ResetMemoryReplica).
 //
 // The Raft log of an in-memory stream or consumer is lost in a restart. If all other peers restart,
 // one replica is left with the only data. Normally that replica becomes the leader, but during a
 // scale-up the empty peers may not know of it. Either they elect an empty leader, which the replica
 // can never follow, or the replica blocks the election. The group recovers only if the replica gives
 // up its data, so a stream's messages are first quarantined in a file.
+//
+// The assignment monitor (assignments.go) calls resetIfStranded for each local asset, that is, stream or consumer.
 
-// boundSubject is a prefix that, followed by a peer ID, asks a leader up to which index a follower's
+// logMatchSubject is a prefix that, followed by a peer ID, asks a leader up to which index a follower's
 // log can match the leader's log.
-const boundSubject = "unibus.assignment.bound."
+const logMatchSubject = "unibus.assignment.bound."
 
 // resetIfStranded empties the local replica of an asset if it is an in-memory follower that is stuck
 // as described above.
@@ -34,7 +36,7 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 	if node == nil || !m.workarounds.On(workaround.ResetMemoryReplica) {
 		return
 	}
-	status, _ := m.raft.Status(node)
+	status, _ := m.raft.Status(node) // zero if the node is locked, so the next scan tries again
 	if !status.InMemory || status.State != server.Follower {
 		return
 	}
@@ -43,6 +45,7 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 		return
 	}
 	member := m.js.Member(a)
+	// Wait if the replica was replaced meanwhile, or has yet to apply committed entries.
 	if member.Node != node || m.js.Log(member).Processed < status.Commit {
 		return
 	}
@@ -58,8 +61,8 @@ func (m *assignmentMonitor) resetIfStranded(ctx context.Context, a seam.Asset) {
 }
 
 // quarantineAndReset empties a replica and its Raft log, and reports whether it did. A stream is
-// emptied only after its messages have been written to a quarantine file. A consumer's state is only
-// logged.
+// emptied only after its messages have been written to a quarantine file. A consumer's state is only logged. The reset,
+// ResetFollower, gives up if the Raft node has changed since status was read, and may have emptied the replica by then.
 func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, member seam.Member,
 	status seam.RaftStatus) (bool, error) {
 	if a.ConsumerName != "" {
@@ -76,7 +79,7 @@ func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, m
 	if before.Msgs == 0 {
 		return m.raft.ResetFollower(member, status)
 	}
-	file, err := m.quarantine.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
+	file, err := m.quarantine.Write(a, diverged.StoredMessages(member, seqset.Range(before.FirstSeq, before.LastSeq)))
 	if err != nil {
 		return false, fmt.Errorf("quarantine the replica's messages: %w", err)
 	}
@@ -92,21 +95,25 @@ func (m *assignmentMonitor) quarantineAndReset(log *slog.Logger, a seam.Asset, m
 // leaderLacksCommits reports whether this follower has committed entries that its leader does not
 // have. The server never truncates committed entries, so the follower would never catch up.
 func (m *assignmentMonitor) leaderLacksCommits(ctx context.Context, a seam.Asset, status seam.RaftStatus) bool {
+	// A follower that has an entry from the current term has already matched the leader's log.
 	if status.Leader == "" || status.Commit == 0 || status.LastTerm >= status.Term {
 		return false
 	}
-	bound, err := ask[*seam.Position](ctx, m.sys, boundSubject+status.Leader,
+	lastMatch, err := ask[*seam.Position](ctx, m.sys, logMatchSubject+status.Leader,
 		seam.MatchLimitRequest{Group: a.Group, Term: status.Term, Last: status.Last()})
-	return err == nil && bound != nil && bound.Index < status.Commit
+	return err == nil && lastMatch != nil && lastMatch.Index < status.Commit
 }
 
 // neverAdded reports whether this node has the group's only log, but was never added to the group.
 // Such a node has applied nothing and cannot campaign, yet it refuses to vote for the peer that had
 // begun to add it.
 func (m *assignmentMonitor) neverAdded(ctx context.Context, a seam.Asset, status seam.RaftStatus) bool {
-	if status.LastIndex == 0 || status.Commit > 0 || slices.Contains(status.Members, m.self) || len(a.Peers) == 1 {
+	hasOnlyUncommitted := status.LastIndex > 0 && status.Commit == 0
+	if !hasOnlyUncommitted || slices.Contains(status.Members, m.self) || len(a.Peers) == 1 {
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(a.Peers), func(id string) bool { return id == m.self })
-	return m.allYield(ctx, a.Group, others, seam.RaftStatus{})
+	// A peer yields to an empty log only if its own log is empty too, and it does not lead.
+	var emptyLog seam.RaftStatus
+	return m.allLogsNotNewer(ctx, a.Group, others, emptyLog)
 }

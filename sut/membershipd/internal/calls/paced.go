@@ -13,15 +13,18 @@ import (
 // This file has the workaround PacedSkip. A paced consumer is one that delays deliveries, because it
 // has a rate limit or the replay policy "original".
 //
-// During the delay, nats-server has already advanced past the delayed message, but has not yet
-// recorded it as pending. A purge or the ack of another message in that interval makes the server
-// treat the delayed message as done, so that it is skipped or never redelivered. The functions here
-// correct the leader's state afterwards. In an interest stream, a stand-in also keeps the message from
-// being removed; see standin.go.
+// In consumer.loopAndGatherMsgs, nats-server takes the next message, and then releases the consumer's lock to wait.
+// During the delay it has already advanced past the message, but has not yet recorded it as pending. A purge
+// (consumer.purge) or the ack of another message (consumer.processAckMsg) in that interval makes the server treat the
+// delayed message as done, so that it is skipped or never redelivered. The functions here correct the leader's state
+// afterwards. In an interest stream, a hidden consumer also keeps the message from being removed; see standin.go.
+//
+// A consumer's leader has its delivery state twice: in memory, and in its replicated consumer store. A seam.Ledger
+// gives access to both.
 
 // needsPacingFix reports whether the consumer is paced and the workaround is on.
-func (s *stream) needsPacingFix(c seam.Ledger) bool {
-	return isPaced(c.Config()) && s.workarounds.On(workaround.PacedSkip)
+func (s *stream) needsPacingFix(consumer seam.Ledger) bool {
+	return isPaced(consumer.Config()) && s.workarounds.On(workaround.PacedSkip)
 }
 
 func isPaced(c *server.ConsumerConfig) bool {
@@ -33,16 +36,13 @@ func isPaced(c *server.ConsumerConfig) bool {
 // sequence has not.
 func (l *consumerLeader) undoFalseDelivery(s *stream) {
 	state, err := l.Store().State()
-	if err != nil || l.Term() != l.term {
+	if err != nil || l.Term() != l.term { // l is valid for one Raft term only
 		return
 	}
 	delivered := &state.Delivered
 	noNewDelivery := delivered.Consumer > 0 && delivered.Consumer == l.lastDelivered.Consumer
 	if noNewDelivery && delivered.Stream > l.lastDelivered.Stream {
-		delayed, err := seam.Read(s.store.LoadMsg(delivered.Stream, nil))
-		matches := func(filter string) bool { return server.SubjectsCollide(filter, delayed.Subject) }
-		unreadable := err != nil && !seam.IsAbsent(err)
-		if unreadable || err == nil && slices.ContainsFunc(exclusiveFilters(*l.Config()), matches) {
+		if l.mayStillDeliver(s, delivered.Stream) {
 			s.workarounds.Count(workaround.PacedSkip)
 			delivered.Stream--
 			state.AckFloor.Stream = min(state.AckFloor.Stream, delivered.Stream)
@@ -52,30 +52,45 @@ func (l *consumerLeader) undoFalseDelivery(s *stream) {
 	l.lastDelivered = state.Delivered
 }
 
-func (s *stream) fixPacedState(c seam.Ledger) {
-	s.reapplyAcks(c)
-	s.lowerFloor(c)
+// mayStillDeliver reports whether a message is stored and matches the consumer's filters. A message that cannot be read
+// counts as matching.
+func (l *consumerLeader) mayStillDeliver(s *stream, seq uint64) bool {
+	msg, err := seam.Read(s.store.LoadMsg(seq, nil))
+	if err != nil {
+		return !seam.IsAbsent(err)
+	}
+	matches := func(filter string) bool { return server.SubjectsCollide(filter, msg.Subject) }
+	return slices.ContainsFunc(exclusiveFilters(*l.Config()), matches)
 }
 
-// lowerFloor moves the leader's ack floor back below its first pending message.
-func (s *stream) lowerFloor(c seam.Ledger) {
-	s.workarounds.CountIf(*c.AckFloor() >= c.FirstPending(), workaround.PacedSkip)
-	c.LowerAckFloor()
+// fixPacedState corrects the acks and the ack floor in the leader's memory.
+func (s *stream) fixPacedState(consumer seam.Ledger) {
+	s.reapplyAcks(consumer)
+	s.lowerAckFloor(consumer)
+}
+
+// lowerAckFloor moves the leader's ack floor back below its first pending message.
+func (s *stream) lowerAckFloor(consumer seam.Ledger) {
+	// Count, for the metrics, only the calls in which the floor really moves.
+	s.workarounds.CountIf(*consumer.AckFloor() >= consumer.FirstPending(), workaround.PacedSkip)
+	consumer.LowerAckFloor()
 }
 
 // reapplyAcks acks again each message that a client acked while its redelivery was being delayed. The
 // delayed redelivery makes the message pending again, but only in the leader's memory and as if it
 // were a first delivery.
-func (s *stream) reapplyAcks(c seam.Ledger) {
-	state, err := c.Store().State()
+func (s *stream) reapplyAcks(consumer seam.Ledger) {
+	state, err := consumer.Store().State()
 	if err != nil {
 		return
 	}
 	for _, seq := range slices.Sorted(maps.Keys(state.Redelivered)) {
-		if state.Pending[seq] != nil || c.Pending()[seq] == nil || c.Redelivered(seq) {
+		pendingOnlyInMemory := state.Pending[seq] == nil && consumer.Pending()[seq] != nil
+		if !pendingOnlyInMemory || consumer.Redelivered(seq) {
 			continue
 		}
 		s.workarounds.Count(workaround.PacedSkip)
-		c.AckOnAllReplicas(c.DropPending(seq).ConsumerSeq, seq) // also clears the redelivery count in the stores
+		// AckOnAllReplicas also clears the redelivery count in the stores.
+		consumer.AckOnAllReplicas(consumer.DropPending(seq).ConsumerSeq, seq)
 	}
 }

@@ -19,6 +19,10 @@ import (
 // state of a stream's replicas, and asking the meta leader for a new assignment. Requests and
 // responses are JSON, and the field names are the keys, so renaming a field breaks clusters that run
 // mixed releases.
+//
+// An assignment is the meta group's record of a stream or consumer. A node's assignment monitor (assignments.go)
+// repairs the assignments that do not work there, mostly by having them proposed again, which makes the server retry.
+// m.js.WithAssignment passes a stream's current assignment to a callback, and m.self is this node's Raft peer ID.
 
 // Each subject is in the system account, and is followed by the peer ID of the node that should
 // respond. Nodes that run earlier releases do not respond.
@@ -41,17 +45,21 @@ type replicaReport struct {
 type amendment struct {
 	streamName
 
-	Group    string
+	Group    string               // the name of the stream's Raft group
 	From, To *server.StreamConfig // To is nil to delete the stream
 	Consumer string               // if set, only this consumer is assigned again
 }
 
 // subscribe starts responding to the other nodes' requests.
 func (m *assignmentMonitor) subscribe() error {
-	return errors.Join(serve(m.sys, reportSubject+m.self, m.reportReplica),
+	return errors.Join(
+		serve(m.sys, reportSubject+m.self, m.reportReplica),
 		serve(m.sys, amendSubject+m.self, m.handleAmendment),
-		serve(m.sys, leftSubject+m.self, m.hasLeft), serve(m.sys, logSubject+m.self, m.endOfLog),
-		serve(m.sys, boundSubject+m.self, m.raft.MatchLimit), serve(m.sys, progressSubject+m.self, m.localProgress))
+		serve(m.sys, leftGroupSubject+m.self, m.hasLeft),        // see voters.go
+		serve(m.sys, logEndSubject+m.self, m.endOfLog),          // see voters.go
+		serve(m.sys, logMatchSubject+m.self, m.raft.MatchLimit), // see memory_reset.go
+		serve(m.sys, progressSubject+m.self, m.localProgress),   // see restore_confirm.go
+	)
 }
 
 // collectReports returns the reports of the stream's replicas that respond, including the local replica.
@@ -75,6 +83,7 @@ func (m *assignmentMonitor) reportReplica(name streamName) (r replicaReport) {
 		}
 	})
 	m.mu.Lock()
+	// Unlike streamFor, the map also has a replica that has stopped, with the configuration that it last ran.
 	s := m.streams[name]
 	m.mu.Unlock()
 	if s == nil || !s.opened.Load() {
@@ -83,8 +92,9 @@ func (m *assignmentMonitor) reportReplica(name streamName) (r replicaReport) {
 	r.Config = new(s.replica.Config())
 	if runs {
 		state, node := s.state(), s.replica.Node()
-		r.InUse = state.LastSeq >= max(1, r.Config.FirstSeq) || state.Consumers > 0 || node == nil ||
-			node.State() == server.Leader
+		everStored := state.LastSeq >= max(1, r.Config.FirstSeq) // a new stream's LastSeq is just below FirstSeq
+		leads := node == nil || node.State() == server.Leader    // without a Raft node, it is the only replica
+		r.InUse = everStored || state.Consumers > 0 || leads
 	}
 	return r
 }

@@ -8,13 +8,13 @@ import (
 )
 
 // This file corrects a consumer's num_pending (workaround PendingCount), and keeps a last_per_subject
-// consumer from stalling at a removed message (workaround ListedRemoved).
+// consumer from stalling at a removed message (workaround TrimSkipList).
 //
-// nats-server counts a consumer's undelivered messages at an election or on a client's request, and
-// then adjusts the count on each notification from the stream's store. If the store changes while the
-// server is counting, that change is counted twice, and the count stays wrong. With last_per_subject,
-// the server also leaves out messages that it will deliver. The fix is to count again at a moment when
-// the store is not changing.
+// nats-server counts a consumer's undelivered messages (consumer.streamNumPending) at an election or on a client's
+// request, and then adjusts the count on each notification from the stream's store (as in consumer.decStreamPending).
+// If the store changes while the server is counting, that change is counted twice, and the count stays wrong. With
+// last_per_subject, the server also leaves out messages that it will deliver. The fix is to count again at a moment
+// when the store is not changing.
 
 const (
 	// recountPauseFactor limits the cost of recounting: a stream waits this many times as long as its
@@ -24,8 +24,8 @@ const (
 	electionCountDelay = 50 * time.Millisecond
 )
 
-// recountAfterElection runs during a consumer's election, and counts again shortly afterwards if the
-// stream has changed in the meantime.
+// recountAfterElection runs when the local consumer replica c becomes the leader, and counts again shortly afterwards
+// if the stream has changed in the meantime.
 func (s *stream) recountAfterElection(c seam.Ledger) {
 	before := s.state()
 	time.AfterFunc(electionCountDelay, func() {
@@ -38,11 +38,11 @@ func (s *stream) recountAfterElection(c seam.Ledger) {
 // countBetweenWrites corrects num_pending at most once per term, with the stream's writes blocked. It
 // covers streams that are never idle.
 func (s *stream) countBetweenWrites(c seam.Ledger) {
-	s.isolation.RLock()
+	s.isolation.RLock() // the server holds this lock exclusively during each write
 	defer s.isolation.RUnlock()
 	c.WithLock(func(c seam.Ledger) {
-		if l := s.leaderOf(c); l != nil && !l.countedBetweenWrites {
-			l.countedBetweenWrites = l.count(s)
+		if l := s.consumerLeaderOf(c); l != nil && !l.countedBetweenWrites { // l lasts for one term of leadership
+			l.countedBetweenWrites = l.recountPending(s)
 		}
 	})
 }
@@ -50,19 +50,22 @@ func (s *stream) countBetweenWrites(c seam.Ledger) {
 // recountIfDue corrects num_pending while the stream is idle: once in each term, and again after
 // messages were removed.
 func (l *consumerLeader) recountIfDue(s *stream) {
-	removed := s.lastSample.lastSeq - s.lastSample.msgs
-	if l.countedAtIdle && (l.removedAtRecount == removed || time.Now().Before(s.nextRecountAt)) {
-		return
+	removed := s.lastSample.lastSeq - s.lastSample.msgs // grows with each removal, but not with a publish
+	if l.countedAtIdle {
+		nothingRemoved := l.removedAtRecount == removed
+		if nothingRemoved || time.Now().Before(s.nextRecountAt) {
+			return
+		}
 	}
 	began := time.Now()
-	l.countedAtIdle = l.count(s)
+	l.countedAtIdle = l.recountPending(s)
 	l.removedAtRecount = removed
-	s.recountTime += time.Since(began)
+	s.recountDuration += time.Since(began) // determines nextRecountAt; see recountPauseFactor
 }
 
-// count recomputes num_pending from the stream's store. It returns false, and changes nothing, while a
+// recountPending recomputes num_pending from the stream's store. It returns false, and changes nothing, while a
 // last_per_subject consumer is still delivering its initial messages.
-func (l *consumerLeader) count(s *stream) bool {
+func (l *consumerLeader) recountPending(s *stream) bool {
 	before := l.NumPending()
 	counted := l.RecountPending()
 	s.workarounds.CountIf(l.NumPending() != before, workaround.PendingCount)

@@ -8,7 +8,7 @@ import (
 )
 
 // clearStaleRedeliveries removes the redelivery counts of acked messages from the local store of a
-// consumer with the ack policy "all" (workaround RedeliveredStays).
+// consumer with the ack policy "all" (workaround StaleRedeliveryCount).
 //
 // A restarting replica replays its Raft log onto a store that already contains some of the entries. It
 // records a redelivery again, but ignores the later ack that covered it. An interest stream would then
@@ -27,7 +27,7 @@ func (s *stream) clearStaleRedeliveries(c seam.Ledger) {
 		reachedMaxDeliver := config.MaxDeliver > 0 && redeliveries >= uint64(config.MaxDeliver)
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !reachedMaxDeliver {
 			s.workarounds.Count(workaround.StaleRedeliveryCount)
-			c.AckLocally(0, seq)
+			c.AckLocally(0, seq) // the message is not pending, so this only clears its count
 		}
 	}
 }

@@ -12,22 +12,27 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file repairs an asset, that is, a stream or consumer, that is assigned to this node but does not work here. The
+// assignment monitor (assignments.go) calls repair with a diagnosis from diagnosis.go.
+//
+// An assignment is the meta group's record of an asset.
+
 // remedies maps each diagnosis to its repair. Most repairs end by asking the meta leader to assign the
 // asset again, because a new assignment makes the server retry starting the replica.
-var remedies = map[diagnosis]func(failure, context.Context) error{
-	restoreMissed:    failure.abandonRestore,
-	restoreFailed:    failure.undoRestore,
-	restoreAwaited:   failure.assignAgain, // the new assignment announces no restore
-	logUnapplied:     failure.detachLog,
-	strayVoter:       failure.evictStrays,
-	consumerOutdated: failure.replaceConsumer,
-	consumerAbsent:   failure.assignAgain,
-	configRejected:   failure.correctConfig,
-	mirrorAtGap:      failure.discardLog,
+var remedies = map[diagnosis]func(failedAsset, context.Context) error{
+	restoreMissed:      failedAsset.abandonRestore,
+	restoreFailed:      failedAsset.undoRestore,
+	restoreReannounced: failedAsset.assignAgain, // the new assignment announces no restore
+	logUnapplied:       failedAsset.detachLog,
+	strayVoter:         failedAsset.evictStrays,
+	consumerOutdated:   failedAsset.replaceConsumer,
+	consumerAbsent:     failedAsset.assignAgain,
+	configRejected:     failedAsset.correctConfig,
+	mirrorAtGap:        failedAsset.discardLog,
 }
 
-// failure is an asset for which diagnose has found a problem.
-type failure struct {
+// failedAsset is an asset for which diagnose has found a problem.
+type failedAsset struct {
 	monitor  *assignmentMonitor
 	asset    seam.Asset
 	stream   *stream         // the asset's stream; nil if this node does not run it
@@ -38,31 +43,32 @@ type failure struct {
 func (m *assignmentMonitor) repair(ctx context.Context, a seam.Asset, s *stream, d diagnosis) error {
 	assigned := m.assignmentOf(a)
 	deleted := assigned.Config == nil
+	// Err says why this node could not create or update its replica. Another group or error means a new assignment.
 	replaced := a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err))
 	if deleted || replaced {
 		return nil
 	}
-	return remedies[d](failure{m, a, s, assigned}, ctx)
+	return remedies[d](failedAsset{monitor: m, asset: a, stream: s, assigned: assigned}, ctx)
 }
 
 // assign asks the meta leader to assign the asset again, with the given stream configuration. A nil
 // configuration deletes the stream.
-func (f failure) assign(ctx context.Context, config *server.StreamConfig) error {
+func (f failedAsset) assign(ctx context.Context, config *server.StreamConfig) error {
 	return f.monitor.requestAmendment(ctx, amendment{streamName: streamName{f.asset.Account, f.asset.Stream},
 		Group: f.assigned.Group, From: f.assigned.Config, To: config, Consumer: f.asset.ConsumerName})
 }
 
-func (f failure) assignAgain(ctx context.Context) error { return f.assign(ctx, f.assigned.Config) }
+func (f failedAsset) assignAgain(ctx context.Context) error { return f.assign(ctx, f.assigned.Config) }
 
 // abandonRestore gives up a restore that this node will never receive.
-func (f failure) abandonRestore(ctx context.Context) error {
+func (f failedAsset) abandonRestore(ctx context.Context) error {
 	f.monitor.workarounds.Count(workaround.RestoreReceiver)
 	stopGroup(f.monitor.js, f.asset)
 	return f.deleteUnlessUsed(ctx)
 }
 
 // undoRestore deletes what a failed restore has left on this node.
-func (f failure) undoRestore(ctx context.Context) error {
+func (f failedAsset) undoRestore(ctx context.Context) error {
 	if f.stream != nil {
 		if err := f.stream.replica.Discard(); err != nil {
 			return err
@@ -75,7 +81,7 @@ func (f failure) undoRestore(ctx context.Context) error {
 // unsafe if a client has also created the stream, if the other replicas have elected a leader, or if a
 // replica does not respond. In those cases the stream is assigned again and stays, without any data
 // from the backup.
-func (f failure) deleteUnlessUsed(ctx context.Context) error {
+func (f failedAsset) deleteUnlessUsed(ctx context.Context) error {
 	reports := f.monitor.collectReports(ctx, f.assigned.Asset)
 	allResponded := len(reports) >= len(f.assigned.Peers)
 	inUse := slices.ContainsFunc(reports, func(r replicaReport) bool { return r.InUse })
@@ -87,34 +93,37 @@ func (f failure) deleteUnlessUsed(ctx context.Context) error {
 
 // detachLog makes the server apply the Raft log again. A new assignment has that effect only if the
 // old Raft node was detached first.
-func (f failure) detachLog(ctx context.Context) error {
+func (f failedAsset) detachLog(ctx context.Context) error {
 	f.monitor.js.DetachRaftNode(f.asset)
 	return f.assignAgain(ctx)
 }
 
-func (f failure) evictStrays(ctx context.Context) error {
+// evictStrays removes the voters that count towards the quorum but are not in the assignment.
+func (f failedAsset) evictStrays(ctx context.Context) error {
 	if strays := f.monitor.strayVoters(f.asset); len(strays) > 0 {
-		return f.monitor.evict(ctx, f.asset, strays)
+		return f.monitor.evictStrayVoters(ctx, f.asset, strays)
 	}
 	return nil
 }
 
-func (f failure) replaceConsumer(ctx context.Context) error {
+// replaceConsumer deletes the replica of an earlier consumer of the same name, so that the assigned one can start.
+func (f failedAsset) replaceConsumer(ctx context.Context) error {
 	if err := f.monitor.js.DiscardPredecessor(f.stream.replica, f.asset); err != nil {
 		return err
 	}
 	return f.assignAgain(ctx)
 }
 
-// discardLog restarts a mirror's replica with an empty Raft log, so that it catches up from its leader.
-func (f failure) discardLog(context.Context) error {
+// discardLog restarts a mirror's replica with an empty Raft log, so that it catches up from its leader. The replica is
+// empty, and has stopped at a sequence gap that an earlier leader left in the log.
+func (f failedAsset) discardLog(context.Context) error {
 	f.monitor.workarounds.Count(workaround.FailedAssignment)
 	f.stream.replica.DiscardLog(server.ErrSequenceMismatch)
 	return nil
 }
 
 // correctConfig assigns the stream again with a configuration that its replicas can run.
-func (f failure) correctConfig(ctx context.Context) error {
+func (f failedAsset) correctConfig(ctx context.Context) error {
 	config, err := workingConfig(f.assigned, f.monitor.collectReports(ctx, f.asset), f.stream != nil)
 	if err != nil {
 		return err
@@ -122,13 +131,16 @@ func (f failure) correctConfig(ctx context.Context) error {
 	return f.assign(ctx, config)
 }
 
-// workingConfig returns a configuration with which a stream can run after a replica has rejected assignment a.
+// workingConfig returns a configuration with which a stream can run after a replica has rejected assignment a. In each
+// report, Config is the configuration with which that replica last ran, which is the previous one if it has rejected
+// the update. runsHere says whether this node runs the stream.
 //
 // It returns to the previous configuration only if no replica can have accepted the update, because
 // the previous limits could delete messages on a replica that has.
 func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*server.StreamConfig, error) {
 	config := *a.Config
-	invalidSeal := checkSeal(a.Config) != nil
+	invalidSeal := checkSeal(a.Config) != nil // sealed with schedules or counters, which no replica accepts
+	// Sealing conflicts with subject delete markers. Keep the seal, and turn the markers off.
 	if !invalidSeal && sealedWithMarkers(&config) {
 		config.SubjectDeleteMarkerTTL = 0
 		return &config, nil
@@ -141,20 +153,31 @@ func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*
 	}
 	// Look for a previous configuration on which a majority of the replicas, all of them failed, agree.
 	for _, r := range reports {
-		agreeing := len(slices.DeleteFunc(slices.Clone(reports), func(other replicaReport) bool {
-			return !other.Failed || !sameConfig(r.Config, other.Config)
-		}))
+		agreeing := countFailedWith(reports, r.Config)
+		if agreeing <= len(a.Peers)/2 {
+			continue
+		}
+		allRejected := invalidSeal || runsHere && agreeing == len(a.Peers)
 		switch {
-		case agreeing <= len(a.Peers)/2:
-		case r.Config != nil && (invalidSeal || runsHere && agreeing == len(a.Peers)):
+		case r.Config != nil && allRejected:
 			// Keep the new replica count and placement, which the Raft group already has.
 			r.Config.Replicas, r.Config.Placement = config.Replicas, config.Placement
 			return r.Config, nil //nolint:nilerr // this configuration resolves a.Err
 		case invalidSeal: // the replicas were in memory and know no previous configuration
-			config.Sealed, config.Discard = false, server.DiscardOld
-			return &config, nil //nolint:nilerr // this configuration resolves a.Err
+			config.Sealed, config.Discard = false, server.DiscardOld // sealing had forced "discard: new"
+			return &config, nil                                      //nolint:nilerr // this configuration resolves a.Err
 		}
 	}
 	return nil, fmt.Errorf("%d of %d replicas responded, and agree on no previous configuration: %w", len(reports),
 		len(a.Peers), a.Err)
+}
+
+// countFailedWith returns the number of replicas that have failed, and last ran with the given configuration.
+func countFailedWith(reports []replicaReport, config *server.StreamConfig) (n int) {
+	for _, r := range reports {
+		if r.Failed && sameConfig(config, r.Config) {
+			n++
+		}
+	}
+	return n
 }

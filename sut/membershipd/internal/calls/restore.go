@@ -19,9 +19,12 @@ import (
 //
 // nats-server writes the backup directly into the stream's directory, so a crash would leave a stream
 // with part of the backup. To prevent that, a marker file is created before the first write and
-// removed once the stream is complete and flushed. At startup, DropUnfinished deletes every stream
+// removed once the stream is complete and flushed. At startup, DropUnfinishedRestores deletes every stream
 // that still has a marker. restore_confirm.go delays the response to the client until the other
 // replicas have the data too.
+//
+// markRestore, completeRestore, unmarkRestore and abortStaleRetry are hooks (hooks.go), for which the server's
+// goroutine waits.
 
 // restoreMarkerDir is relative to an account's directory, and holds a marker file for each stream that
 // this node is restoring. Every nats-server release deletes __snapshots__ at startup, so no stale
@@ -54,7 +57,7 @@ func (g *Guard) raftNodeOf(name streamName) (node server.RaftNode) {
 func (g *Guard) completeRestore(name streamName) {
 	g.unmarkRestore(name)
 	s := g.streamFor(name)
-	if s == nil || !s.opened.Load() {
+	if s == nil || !s.opened.Load() { // there is no local replica, or its store is not available
 		return
 	}
 	node := g.raftNodeOf(name)
@@ -62,12 +65,13 @@ func (g *Guard) completeRestore(name streamName) {
 	// Followers get the consumers one at a time, and an interest stream keeps only the messages that
 	// its consumers so far need. So the consumers are assigned in order of their ack floors.
 	s.ledgers.SortByAckFloor()
-	if node == nil || s.blocks == nil {
+	if inMemory := s.blocks == nil; node == nil || inMemory {
 		return
 	}
 	// After a crash the server truncates the store to its last Raft snapshot and replays the log. The
 	// restored messages are not in the log, so a snapshot must cover them.
-	if err := node.InstallSnapshot(s.replica.State(), true); err != nil {
+	const force = true
+	if err := node.InstallSnapshot(s.replica.State(), force); err != nil {
 		g.log.Warn("cannot snapshot a restored stream; a crash would empty it until its followers have caught up",
 			"account", name.Account, "stream", name.Stream, "error", err)
 	}
@@ -87,13 +91,13 @@ func (g *Guard) withholdRestoreResponse(answer seam.APIResponse) bool {
 }
 
 // abortStaleRetry keeps a deleted consumer from coming back (workaround RestoredConsumer). Five
-// seconds after a restore, the server proposes again each restored consumer that has no assignment.
-// That includes a consumer that a client has deleted since, even if the stream was replaced too. So
-// abortStaleRetry ends the server's goroutine, unless the consumer really is still waiting for its
+// seconds after a restore, the server (requestConsumerAssignment) proposes again each restored consumer that has no
+// assignment in the meta group. That includes a consumer that a client has deleted since, even if the stream was
+// replaced too. So abortStaleRetry ends the server's goroutine, unless the consumer really is still waiting for its
 // assignment.
 func (g *Guard) abortStaleRetry(e seam.Event) {
 	name, consumer := nameOf(e), e.Consumer
-	_, nextRestore := g.restoreMarkers.Load(name)
+	_, nextRestore := g.restoreMarkers.Load(name) // the stream is being restored again
 	if s := g.streamFor(name); s == nil || nextRestore || !s.replica.Unassigned(consumer) {
 		g.log.Info("a restored consumer has been deleted, and is not assigned again", "account", name.Account,
 			"stream", name.Stream, "consumer", consumer)
@@ -114,19 +118,21 @@ func (g *Guard) unmarkRestore(name streamName) {
 		return // keep the marker until the stream is on disk
 	}
 	if err := os.Remove(marker.(string)); !errors.Is(err, fs.ErrNotExist) {
+		// A marker that stays would delete the complete stream at the next startup, so an error stops the node.
 		g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(marker.(string)))))
 	}
 	g.restoreMarkers.Delete(name)
 }
 
-// DropUnfinished deletes the streams of an account whose restore was interrupted. Call it before
+// DropUnfinishedRestores deletes the streams of an account whose restore was interrupted. Call it before
 // anything reads the store.
-func DropUnfinished(dataDir, account string, log *slog.Logger) error {
+func DropUnfinishedRestores(dataDir, account string, log *slog.Logger) error {
 	dir := filepath.Join(dataDir, server.JetStreamStoreDir, account)
 	markers, _ := os.ReadDir(filepath.Join(dir, restoreMarkerDir)) // the directory usually does not exist
 	for _, marker := range markers {
 		log.Warn("a restore did not finish, and its messages are dropped", "account", account, "stream", marker.Name())
 		streamsDir := filepath.Join(dir, "streams")
+		// The deletion must be on disk before the marker goes. MkdirAll ensures that there is a directory to sync.
 		if err := errors.Join(os.RemoveAll(filepath.Join(streamsDir, marker.Name())), durable.MkdirAll(streamsDir),
 			durable.SyncDir(streamsDir)); err != nil {
 			return err
@@ -135,5 +141,6 @@ func DropUnfinished(dataDir, account string, log *slog.Logger) error {
 	if len(markers) == 0 {
 		return nil
 	}
+	// Remove all of __snapshots__, as the server is about to do anyway.
 	return errors.Join(os.RemoveAll(filepath.Join(dir, filepath.Dir(restoreMarkerDir))), durable.SyncDir(dir))
 }

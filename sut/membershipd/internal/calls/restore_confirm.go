@@ -26,14 +26,18 @@ import (
 //   - a majority of the replicas have caught up (awaitReplicas).
 //
 // If a step fails, the client gets an error instead.
+//
+// The receiving node is the one to which the client uploads the backup. respondOnceDurable runs there just before
+// the server responds. withholdRestoreResponse (restore.go) then intercepts the response, and hands it to the
+// function that respondOnceDurable has registered.
 
 const (
 	// progressSubject is a prefix that, followed by a peer ID, asks a node for its replicaProgress.
 	// The subject is in the system account. Nodes that run earlier releases do not respond.
 	progressSubject = "unibus.assignment.copy."
 
-	// restorePoll is the polling interval while a client waits for the response.
-	restorePoll = 10 * time.Millisecond
+	// restorePollInterval is the polling interval while a client waits for the response.
+	restorePollInterval = 10 * time.Millisecond
 	// restoreStallTimeout is how long a restore may make no progress after its last chunk.
 	restoreStallTimeout = time.Minute
 	// followerGrace is how long to wait for the remaining responsive followers once a majority has
@@ -72,7 +76,7 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 	} else {
 		r.term = node.Term()
 		r.index, _, _ = node.Progress()
-		r.watchCatchUps(catchUpCtx)
+		r.watchCatchUps(catchUpCtx) // resends a follower's first catch-up request if the server drops it
 	}
 	g.restoreResponders.Store(name, func(answer seam.APIResponse) {
 		defer stop()
@@ -87,13 +91,14 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		}
 		_ = answer.Send(g.srv) // fails only if the server is shutting down
 	})
+	// nats-server answers a restore with the response type of a stream creation.
 	seam.WithholdResponses(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
 }
 
 // saveConsumers writes the state of every consumer to its store now. The server would do so only
 // later, and with one replica no assignment carries the state.
 func (s *stream) saveConsumers() (errs error) {
-	s.ledgers.All(func(c seam.Ledger) {
+	s.ledgers.All(func(c seam.Ledger) { // a Ledger is one of the stream's consumers on this node
 		if state, err := c.Store().State(); err == nil { // else the consumer has stopped
 			errs = errors.Join(errs, c.Store().ForceUpdate(state))
 		}
@@ -104,12 +109,12 @@ func (s *stream) saveConsumers() (errs error) {
 // awaitCommit waits until the entry that announces the backup to the followers is committed. Until
 // then, the followers could elect a leader whose stream is empty.
 func (r receivedRestore) awaitCommit() error {
-	for r.node != nil && await.Sleep(context.Background(), restorePoll) {
+	for r.node != nil && await.Sleep(context.Background(), restorePollInterval) {
 		_, commit, _ := r.node.Progress()
 		if r.node.State() != server.Leader || r.node.Term() != r.term { // also true during shutdown
 			return errDeposed
 		}
-		if commit > r.index {
+		if commit > r.index { // the announcement follows r.index in the log
 			break
 		}
 	}
@@ -120,8 +125,8 @@ func (r receivedRestore) awaitCommit() error {
 // delete any consumer that has no assignment.
 func (r receivedRestore) awaitConsumers() error {
 	var unassigned []string
-	r.stream.ledgers.All(func(c seam.Ledger) {
-		if !c.Config().Direct {
+	r.stream.ledgers.All(func(c seam.Ledger) { // each local consumer
+		if !c.Config().Direct { // the internal consumer of a mirror or source never gets an assignment
 			unassigned = append(unassigned, c.Name())
 		}
 	})
@@ -141,6 +146,7 @@ type replicaProgress struct {
 	Copying     bool // the replica does not exist yet, or is still fetching messages
 }
 
+// localProgress responds to a request on progressSubject.
 func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
 	c := replicaProgress{Assignments: m.js.Meta().Processed, Copying: true}
 	if s := m.streamFor(name); s != nil && s.opened.Load() {
@@ -155,10 +161,11 @@ func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
 // node that learns of a consumer from a meta snapshot does not get the consumer's state. For a
 // file-backed stream, it stops waiting and reports success after fileCatchUpTimeout.
 func (r receivedRestore) awaitReplicas() error {
-	js := r.assignments()
+	js := r.assignments() // the server's view of the meta group
 	if r.node == nil || js == nil {
 		return nil
 	}
+	// A follower knows the restored consumers once it has applied the meta log up to the current commit index.
 	goal := replicaProgress{Assignments: js.Meta().Commit, LastSeq: r.lastSeq}
 	var followers []*follower
 	for _, p := range r.node.Peers() {
@@ -166,14 +173,15 @@ func (r receivedRestore) awaitReplicas() error {
 			followers = append(followers, &follower{id: p.ID})
 		}
 	}
-	began, lastMinority := time.Now(), time.Now()
+	began := time.Now()
+	lastMinorityAt := time.Now() // when a majority was last missing
 	return r.retryWhileProgressing(func() (progress uint64, _ error) {
 		var requests sync.WaitGroup
 		for _, f := range followers {
 			requests.Go(func() { r.pollFollower(f, goal) })
 		}
 		requests.Wait()
-		caughtUp := 1
+		caughtUp := 1 // this node
 		replicas := 1 + len(followers)
 		expectMore := false
 		for _, f := range followers {
@@ -181,14 +189,16 @@ func (r receivedRestore) awaitReplicas() error {
 			if f.complete {
 				caughtUp++
 			}
-			expectMore = expectMore || !f.complete && f.noRespondersSince.IsZero()
+			if !f.complete && f.noRespondersSince.IsZero() { // still catching up, and not known to be absent
+				expectMore = true
+			}
 		}
 		if caughtUp <= replicas/2 {
-			lastMinority = time.Now()
-		} else if !expectMore || time.Since(lastMinority) > followerGrace {
+			lastMinorityAt = time.Now()
+		} else if !expectMore || time.Since(lastMinorityAt) > followerGrace {
 			return 0, nil
 		}
-		if r.stream.blocks != nil && time.Since(began) > fileCatchUpTimeout {
+		if fileBacked := r.stream.blocks != nil; fileBacked && time.Since(began) > fileCatchUpTimeout {
 			r.log.Warn("a restored stream needs this node until other replicas have copied it", "account", r.name.Account,
 				"stream", r.name.Stream)
 			return 0, nil
@@ -214,10 +224,12 @@ func (r receivedRestore) pollFollower(f *follower, goal replicaProgress) {
 	switch got, err := ask[replicaProgress](context.Background(), sys, progressSubject+f.id, r.name); {
 	case err == nil:
 		f.complete = !got.Copying && got.LastSeq >= goal.LastSeq && got.Assignments >= goal.Assignments
+		// Only changes of this sum matter. The caps keep new writes beyond the goal from looking like progress.
 		f.progress = min(got.LastSeq, goal.LastSeq) + min(got.Assignments, goal.Assignments)
 		f.noRespondersSince = time.Time{}
 	case !errors.Is(err, nats.ErrNoResponders): // ask again at the next poll
 	case f.noRespondersSince.IsZero() || !r.recentlySeen(f.id):
+		// Start the grace period, and restart it for as long as the follower is silent in Raft too, and so is down.
 		f.noRespondersSince = time.Now()
 	default:
 		// The follower takes part in Raft but has no subscription, so it runs an earlier release. The
@@ -237,7 +249,7 @@ func (r receivedRestore) recentlySeen(id string) bool {
 // same for restoreStallTimeout, it returns try's error. It returns errStopped if the stream stops.
 func (r receivedRestore) retryWhileProgressing(try func() (progress uint64, err error)) error {
 	var lastProgress uint64
-	for progressedAt := time.Now(); ; await.Sleep(context.Background(), restorePoll) {
+	for progressedAt := time.Now(); ; await.Sleep(context.Background(), restorePollInterval) {
 		progress, err := try()
 		// This check must follow try: a stopped stream has no consumers left to wait for, which looks
 		// like success.

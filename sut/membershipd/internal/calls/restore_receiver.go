@@ -15,11 +15,11 @@ import (
 // This file protects the receiver of a replicated restore: the node to which the client uploads the
 // backup, which is the group's preferred leader (workaround RestoreReceiver).
 //
-// nats-server begins the restore once the receiver leads the Raft group, and has no stream to apply
-// log entries to until the restore ends. If another node leads first, or takes over during the upload,
-// the receiver waits forever or panics at the first entry. So the receiver's Raft node is stopped in
-// the first case and put on hold in the second. The restore then fails, and the assignment monitor
-// cleans up.
+// nats-server begins the restore once the receiver leads the Raft group, and has no stream to apply log entries to
+// until the restore ends. If another node leads first, or takes over during the upload, the receiver waits forever or
+// panics at the first entry. So the receiver's Raft node is stopped in the first case and put on hold in the second.
+// The restore then fails, and the assignment monitor (assignments.go), which periodically repairs streams that do not
+// work on this node, cleans up. A Raft node on hold keeps working while it leads, but applies no entries as a follower.
 
 // expectRestore records an assignment that makes this node the receiver of a replicated restore.
 func (g *Guard) expectRestore(assignment []byte, self string) {
@@ -29,11 +29,14 @@ func (g *Guard) expectRestore(assignment []byte, self string) {
 			Peers           []string
 		} `json:"group"`
 	}
-	if !bytes.Contains(assignment, []byte(`"restore_state":`)) || json.Unmarshal(assignment, &a) != nil ||
-		a.Group.Preferred != self || len(a.Group.Peers) == 1 {
+	isRestore := bytes.Contains(assignment, []byte(`"restore_state":`))
+	if !isRestore || json.Unmarshal(assignment, &a) != nil {
 		return
 	}
-	waiting := new(atomic.Bool)
+	if a.Group.Preferred != self || len(a.Group.Peers) == 1 {
+		return
+	}
+	waiting := new(atomic.Bool) // true until the restore begins
 	waiting.Store(true)
 	g.awaitedRestores.LoadOrStore(a.Group.Name, waiting)
 }
@@ -51,7 +54,7 @@ func (g *Guard) leadOrStop(e seam.Event) {
 		return
 	}
 	if stopped := seam.StopAsFollower(node, waiting.(*atomic.Bool)); stopped {
-		e.Abort()
+		e.Abort() // runtime.Goexit: the server must not go on to read the apply queue
 	}
 }
 
@@ -82,22 +85,25 @@ func (m *assignmentMonitor) missedRestore(a seam.Asset) bool {
 		return false
 	}
 	node := m.raftNodeOf(streamName{a.Account, a.Stream})
-	return node == nil || node.State() == server.Closed || node.State() == server.Follower && !node.Leaderless()
+	if node == nil || node.State() == server.Closed {
+		return true
+	}
+	return node.State() == server.Follower && !node.Leaderless()
 }
 
-// holdLog runs when a restore begins, and keeps the receiver from applying the entries of a later leader.
-func (g *Guard) holdLog(name streamName) {
+// pauseLogApply runs when a restore begins, and keeps the receiver from applying the entries of a later leader.
+func (g *Guard) pauseLogApply(name streamName) {
 	if node := g.raftNodeOf(name); node != nil {
 		g.stopAwaitingRestore(node.Group())
-		g.workarounds.Count(workaround.RestoreReceiver)
+		g.workarounds.Count(workaround.RestoreReceiver) // counts one intervention
 		receiver := seam.Member{Node: node}
 		g.heldLogs.Store(name, receiver)
 		_ = g.leadership.Hold(receiver, leadership.Restore) // a hold for a restore also applies to a leader
 	}
 }
 
-// releaseLog undoes holdLog. Call it only once the server has a stream to apply the log to.
-func (g *Guard) releaseLog(name streamName) {
+// resumeLogApply undoes pauseLogApply. Call it only once the server has a stream to apply the log to.
+func (g *Guard) resumeLogApply(name streamName) {
 	if receiver, held := g.heldLogs.LoadAndDelete(name); held {
 		g.leadership.Release(receiver.(seam.Member), leadership.Restore)
 	}

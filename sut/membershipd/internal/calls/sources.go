@@ -11,7 +11,10 @@ import (
 )
 
 // This file makes a stream resume each of its sources at the right message, so that it neither copies
-// messages twice (workaround SourceTwice) nor skips any (workaround SourceSkip).
+// messages twice (workaround SourceDuplicates) nor skips any (workaround SourceSkip).
+//
+// A stream copies from each source through a consumer that its leader creates on the origin, the stream that the source
+// names. s.replica is the server's stream.
 
 const (
 	sourceTimerPoll = 5 * time.Millisecond
@@ -33,6 +36,7 @@ func (s *stream) startSources() {
 	go func() { // the server starts its timer only after this hook returns
 		ctx, cancel := context.WithTimeout(context.Background(), maxSourceDelay)
 		defer cancel()
+		// delay.FireNow returns false until the timer exists.
 		s.workarounds.CountIf(await.Until(ctx, sourceTimerPoll, delay.FireNow), workaround.SourceDuplicates)
 	}()
 }
@@ -57,7 +61,7 @@ func (s *stream) resumeSources() {
 // server starts at the time of the stream's last message, which may come from another source. And a
 // retry left over from an earlier term starts after messages that were proposed but never committed.
 func resumeSource(c *server.ConsumerConfig, source *server.StreamSource, copied uint64) bool {
-	if c.OptStartTime == nil && c.OptStartSeq <= copied+1 {
+	if c.OptStartTime == nil && c.OptStartSeq <= copied+1 { // such a start skips nothing
 		return false
 	}
 	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = server.DeliverAll, 0, nil

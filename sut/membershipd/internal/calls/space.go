@@ -16,6 +16,10 @@ import (
 // This file rejects publishes, streams, restores and consumers that would use up the disk space that a
 // node keeps in reserve. Package space keeps the budget; this file estimates what each request will
 // write.
+//
+// To charge a request is to subtract that estimate from the budget, which fails if there is no room. New data
+// (space.PurposeAdd) must leave the reserve alone. Writes that help to read or remove data (space.PurposeMaintain) may
+// use half of it.
 
 // Sizes in bytes.
 const (
@@ -31,9 +35,9 @@ type accountBudget struct {
 	account string
 }
 
-// Spend starts enforcing a disk budget for an account's file storage. Call it after Start.
-func (g *Guard) Spend(account string, budget *space.Budget) error {
-	g.budget.Store(&accountBudget{budget, account})
+// EnforceBudget starts enforcing a disk budget for an account's file storage. Call it after Start.
+func (g *Guard) EnforceBudget(account string, budget *space.Budget) error {
+	g.budget.Store(&accountBudget{Budget: budget, account: account})
 	js := g.assigner.Load()
 	if js == nil {
 		return nil // the server is shutting down
@@ -42,7 +46,9 @@ func (g *Guard) Spend(account string, budget *space.Budget) error {
 	intercept := func(subject string, charge func(c *seam.Call, stream string) error) error {
 		return seam.Intercept(g.srv, subject, func(c *seam.Call) {
 			budget.CheckDescriptors() // a burst of new replicas can exhaust file descriptors between two reports
+			// Every node sees the request, but only the meta leader acts on it, and so charges it.
 			if c.Account.Name == account && g.srv.JetStreamIsLeader() {
+				// The first wildcard of the API subject stands for the stream's name.
 				stream, _, _ := strings.Cut(c.Subject[strings.Index(subject, "*"):], ".")
 				if err := charge(c, stream); err != nil {
 					c.Refuse(noSpaceError(err))
@@ -72,7 +78,7 @@ func (g *Guard) chargePublishes(account string, s *stream) {
 	if store := s.replica.Store(); store == nil || store.Type() != server.FileStorage {
 		return
 	}
-	var log space.Log
+	var raftLog space.Log // estimates the growth of the stream's Raft log
 	s.replica.OnArrivals(func(m seam.Arrival) {
 		budget := g.budget.Load()
 		if budget == nil || budget.account != account {
@@ -83,11 +89,11 @@ func (g *Guard) chargePublishes(account string, s *stream) {
 			// Deletes may use part of the reserve, so that clients can still free space.
 			purpose = space.PurposeMaintain
 		}
-		var nodes space.Nodes
+		var nodes space.Nodes // the nodes that will store the message; nil means all
 		if known := s.nodes.Load(); known != nil {
 			nodes = *known
 		}
-		if err := budget.TakeMessage(purpose, m.Size+recordOverhead, nodes, &log); err != nil {
+		if err := budget.TakeMessage(purpose, m.Size+recordOverhead, nodes, &raftLog); err != nil {
 			m.Refuse(noSpaceError(err))
 		}
 	})
@@ -109,6 +115,7 @@ func (a *admission) chargeStream(c *seam.Call, name string) error {
 	}
 	var copied uint64
 	for _, source := range append(config.Sources, config.Mirror) {
+		// With any setting but its name, such as a filter or a start, a source may copy only part of its origin.
 		if source == nil || !reflect.DeepEqual(*source, server.StreamSource{Name: source.Name}) {
 			continue
 		}
@@ -119,6 +126,7 @@ func (a *admission) chargeStream(c *seam.Call, name string) error {
 	if config.MaxMsgs > 0 || config.MaxMsgsPer > 0 || config.MaxAge > 0 || config.Retention != server.LimitsPolicy {
 		copied = 0 // the new stream may keep only a few of the messages
 	}
+	// The stream's nodes are not chosen yet, so nil charges all of them.
 	return a.budget.Load().TakeReplica(space.PurposeAdd, minStreamSize(&config, copied), nil)
 }
 
@@ -133,11 +141,15 @@ func (a *admission) chargeRestore(c *seam.Call, _ string) error {
 
 // minStreamSize returns a lower bound for the disk usage of a new stream that receives messageBytes of messages.
 func minStreamSize(config *server.StreamConfig, messageBytes uint64) int64 {
-	if config.Compression != server.NoCompression {
+	if config.Compression != server.NoCompression { // the messages may shrink to almost nothing
 		return replicaSize
 	}
 	const maxSize = 1 << 56 // larger than any disk; prevents overflow, since a request can claim any size
-	return replicaSize + min(int64(min(messageBytes, maxSize)), cmp.Or(max(config.MaxBytes, 0), maxSize))
+	stored := int64(min(messageBytes, maxSize))
+	if config.MaxBytes > 0 {
+		stored = min(stored, config.MaxBytes)
+	}
+	return replicaSize + stored
 }
 
 // chargeConsumer charges the creation of a file-backed consumer to the budget. It never rejects the
@@ -152,6 +164,7 @@ func (a *admission) chargeConsumer(c *seam.Call, stream string) error {
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {
 		return nil //nolint:nilerr // nothing to charge, or the server rejects the request
 	}
+	// A consumer may use the reserve, because clients need one to read and ack messages.
 	err := a.budget.Load().TakeReplica(space.PurposeMaintain, replicaSize, nodesOf(a.js, peers))
 	if err == nil {
 		return nil

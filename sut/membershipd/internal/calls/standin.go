@@ -19,7 +19,8 @@ import (
 //   - While a stream moves or scales, its consumers reach a new node later than the stream does,
 //     and leave an old node earlier.
 //   - A consumer fails to start on one node.
-//   - A paced consumer (see paced.go) treats the message that it is delaying as done.
+//   - A paced consumer (one with a rate limit or the replay policy original; see paced.go) treats the
+//     message that it is delaying as done.
 //
 // In these cases the replica gets a stand-in: a hidden local consumer with the same filters. It
 // delivers nothing, so the replica keeps every message that matches.
@@ -37,9 +38,11 @@ type standIn struct {
 	remote  bool // the real consumer is assigned only to other nodes
 }
 
-// needsStandIn reports whether a consumer needs a stand-in on this node.
-func (g *Guard) needsStandIn(a seam.Asset) bool {
-	return !slices.Contains(a.Peers, g.srv.NodeName()) || isPaced(a.Consumer) || a.Err != nil
+// needsStandIn reports whether a consumer needs a stand-in on this node: it is assigned only to other nodes, is paced,
+// or has failed to start here.
+func (g *Guard) needsStandIn(assignment seam.Asset) bool {
+	config, startErr := assignment.Consumer, assignment.Err
+	return !slices.Contains(assignment.Peers, g.srv.NodeName()) || isPaced(config) || startErr != nil
 }
 
 // syncStandIns calls syncStandIn for the named consumers of an interest stream. Without names, it does
@@ -88,14 +91,16 @@ func (s *stream) releaseDelivered(consumer string) {
 	if !has || proxy.remote || !s.opened.Load() {
 		return
 	}
-	var ledger *seam.Ledger
+	var ledger *seam.Ledger // the real consumer's local replica
 	var delivered uint64
 	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
-		c.LowerAckFloor() // from now on, only the ack floor protects the pending messages
+		// From now on, only the ack floor protects the pending messages, and pacing can have moved it past them.
+		c.LowerAckFloor()
 		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
 			ledger, delivered = &c, stored.Delivered.Stream
 		}
 	})
+	// Release locks the consumer, so it cannot be called inside WithConsumer, which holds that lock.
 	if ledger != nil {
 		proxy.Release(*ledger, delivered, new(s.state()))
 	}
@@ -105,20 +110,24 @@ func (s *stream) releaseDelivered(consumer string) {
 func (g *Guard) syncStandIn(js *seam.Assigner, name streamName, s *stream, consumer string) {
 	s.standIns.mu.Lock()
 	defer s.standIns.mu.Unlock()
-	a, assigned := js.Consumer(name.Account, name.Stream, consumer)
+	a, assigned := js.Consumer(name.Account, name.Stream, consumer) // the meta group's assignment
+	config := a.Consumer
 	old, had := s.standIns.byConsumer[consumer]
 	remote := !slices.Contains(a.Peers, g.srv.NodeName())
 	switch {
+	// The consumer was deleted, or the stream keeps messages regardless of interest.
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
 		delete(s.standIns.byConsumer, consumer)
-	case !remote && !isPaced(a.Consumer) && js.Replica(a).Exists:
+	// The real consumer runs here, and protects its own messages.
+	case !remote && !isPaced(config) && js.Replica(a).Exists:
 		delete(s.standIns.byConsumer, consumer)
-	case had && old.remote == remote && slices.Equal(old.filters, seam.FiltersOf(a.Consumer)):
+	// The existing stand-in is still right.
+	case had && old.remote == remote && slices.Equal(old.filters, seam.FiltersOf(config)):
 		return
 	default:
-		added := s.replica.AddStandIn(seam.FiltersOf(a.Consumer))
+		added := s.replica.AddStandIn(seam.FiltersOf(config))
 		g.workarounds.Count(workaround.InterestMoved)
-		s.standIns.byConsumer[consumer] = standIn{added, seam.FiltersOf(a.Consumer), remote}
+		s.standIns.byConsumer[consumer] = standIn{StandIn: added, filters: seam.FiltersOf(config), remote: remote}
 	}
 	// Delete the old stand-in last. Deleting it removes the messages that no other local consumer needs.
 	if had {

@@ -14,40 +14,45 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// This file ties the package's workarounds, each of which counters one bug of nats-server, to the local replica of a
+// stream. installWorkarounds installs their callbacks when the replica is first seen, and tick runs their periodic work
+// once a second. The workarounds themselves are in the neighbouring files.
+
 // stream is the Guard's state for the local replica of one stream. A stream that is deleted and
 // created again gets a new one; see [Guard.streamFor].
 type stream struct {
 	name        string
 	workarounds *workaround.Set
 	log         *slog.Logger
-	replica     seam.Machine
+	replica     seam.Machine                // the server's stream
 	mirror      atomic.Pointer[mirror]      // nil until this node has led the stream as a replicated mirror
 	nodes       atomic.Pointer[space.Nodes] // the nodes that have replicas; see cacheNodes
 
-	once          sync.Once   // runs open
-	opened        atomic.Bool // open has succeeded, and has set store and the fields up to isolation
-	store         server.StreamStore
-	blocks        *seam.Blocks     // nil for memory storage
-	bucket        *objects.Bucket  // nil unless the stream is a guarded object store
-	ledgers       seam.ConsumerSet // the stream's local consumers
-	dedupeTimer   *seam.IDTimer    // expires IDs from the duplicate window
-	isolation     *sync.RWMutex    // held by the server during each publish, deletion and purge
-	leaders       sync.Map         // seam.Ledger -> *consumerLeader
-	standIns      standIns
-	resubscribeMu sync.Mutex // serializes resubscribe
+	once            sync.Once   // runs installWorkarounds
+	opened          atomic.Bool // installWorkarounds has set store and the fields up to isolation
+	store           server.StreamStore
+	blocks          *seam.Blocks     // the store's message files; nil for memory storage
+	bucket          *objects.Bucket  // nil unless the stream is a guarded object store
+	ledgers         seam.ConsumerSet // the delivery state of each local consumer replica
+	dedupeTimer     *seam.IDTimer    // expires IDs from the duplicate window
+	isolation       *sync.RWMutex    // held by the server during each publish, deletion and purge
+	consumerLeaders sync.Map         // seam.Ledger -> *consumerLeader
+	standIns        standIns         // hidden consumers that keep an interest stream's messages; see standin.go
+	resubscribeMu   sync.Mutex       // serializes resubscribeConsumer
 
-	lastSample    streamSample  // taken by sampleIdle
-	recountTime   time.Duration // spent on recounts in this tick
-	nextRecountAt time.Time     // the earliest time for a repeated recount
+	// These fields schedule the corrections of num_pending; see pending.go.
+	lastSample      streamSample  // taken by sampleIdle
+	recountDuration time.Duration // spent on recounts in this tick
+	nextRecountAt   time.Time     // the earliest time for a repeated recount
 
 	// After open, only checkInterest and removeAcknowledged use these fields.
-	ownsInterestCheck bool // the server's check is off, and removeAcknowledged replaces it
-	lastInterestCheck time.Time
-	lastFullSearch    time.Time
+	ownsInterestCheck   bool // the server's check is off, and removeAcknowledged replaces it
+	lastInterestCheckAt time.Time
+	lastFullSearchAt    time.Time
 }
 
-// open installs the per-stream workarounds. It leaves s.opened false if the replica has no store.
-func (s *stream) open() {
+// installWorkarounds installs the per-stream workarounds. It leaves s.opened false if the replica has no store.
+func (s *stream) installWorkarounds() {
 	s.store = s.replica.Store()
 	s.ledgers = s.replica.Consumers()
 	if s.store == nil {
@@ -60,17 +65,24 @@ func (s *stream) open() {
 	if s.replica.Config().Retention == server.InterestPolicy && s.workarounds.On(workaround.InterestFailedJobs) {
 		s.ownsInterestCheck = s.replica.EndInterestChecks()
 	}
-	s.orderTimers()
-	s.resumeSources()
-	s.bucket = objects.Guard(s.replica, s.workarounds)
+	s.orderTimers()   // orders delete markers and scheduled messages with other writes; see timers.go
+	s.resumeSources() // corrects where a source resumes; see sources.go
+	s.bucket = objects.GuardBucket(s.replica, s.workarounds)
 	s.opened.Store(true)
 	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
-		if seq == 0 {
+		if seq == anyRemoved { // a purge or a truncation
 			// After truncating the store, the server looks up the start of the duplicate window by time.
 			s.fixBlockTimes()
 		}
+		// Only consumers that require acks, and whose filters match, can have the message pending.
 		s.ledgers.EachAcking(subject, func(c seam.Ledger) { s.handleRemoval(c, seq) })
 	})
+}
+
+// hasAssignment reports whether the replica has accepted an assignment from the meta group. A stream that is being
+// restored has not.
+func (s *stream) hasAssignment() bool {
+	return !s.replica.Unassigned("" /* the stream, not a consumer */)
 }
 
 func (s *stream) state() (state server.StreamState) {
@@ -95,44 +107,44 @@ func (s *stream) tick(keepIDsFor func() time.Duration) {
 	if s.workarounds.On(workaround.DuplicateWindow) {
 		s.dedupeTimer.Delay(keepIDsFor, func() { s.workarounds.Count(workaround.DuplicateWindow) })
 	}
-	s.proposeMirrorStart()
+	s.proposeMirrorStart() // makes the replicas of an empty mirror agree on its sequence; see mirror.go
 	s.fixBlockTimes()
-	idle := s.sampleIdle()
-	// resubscribe and countBetweenWrites take stream locks, which come before a consumer's lock in the
+	idle := s.sampleIdle() // the stream has a leader, and has not changed since the last tick
+	// resubscribeConsumer and countBetweenWrites take stream locks, which come before a consumer's lock in the
 	// lock order. So they run after the loop.
-	var unsignaled []string
-	var uncounted []seam.Ledger
-	s.ledgers.All(func(c seam.Ledger) {
-		if len(c.SignalFilters()) == 0 {
-			unsignaled = append(unsignaled, c.Name())
+	var unsignaled []string     // consumers that the stream wakes for no subject; see filter_removal.go
+	var uncounted []seam.Ledger // leaders whose num_pending has not been corrected in this term
+	s.ledgers.All(func(consumer seam.Ledger) {
+		if len(consumer.SignalFilters()) == 0 {
+			unsignaled = append(unsignaled, consumer.Name())
 		}
-		if l := s.leaderOf(c); l != nil {
-			l.tick(s)
+		if leader := s.consumerLeaderOf(consumer); leader != nil {
+			leader.tick(s)
 			switch {
 			case !s.workarounds.On(workaround.PendingCount):
 			case idle:
-				l.recountIfDue(s)
-			case !l.countedAtIdle && !l.countedBetweenWrites:
-				uncounted = append(uncounted, c)
+				leader.recountIfDue(s)
+			case !leader.countedAtIdle && !leader.countedBetweenWrites:
+				uncounted = append(uncounted, consumer)
 			}
 		}
 	})
 	for _, name := range unsignaled {
-		s.resubscribe(name)
+		s.resubscribeConsumer(name)
 	}
-	for _, c := range uncounted {
-		s.countBetweenWrites(c)
+	for _, consumer := range uncounted {
+		s.countBetweenWrites(consumer)
 	}
-	if s.recountTime > 0 {
-		s.nextRecountAt = time.Now().Add(recountPauseFactor * s.recountTime)
-		s.recountTime = 0
+	if s.recountDuration > 0 { // pause in proportion to the cost, which limits the share of time spent recounting
+		s.nextRecountAt = time.Now().Add(recountPauseFactor * s.recountDuration)
+		s.recountDuration = 0
 	}
 	// Drop the state of consumers that this node no longer leads.
-	for key, l := range s.leaders.Range {
+	for key, leader := range s.consumerLeaders.Range {
 		var leads bool
-		key.(seam.Ledger).WithLock(func(c seam.Ledger) { leads = c.Term() != 0 })
+		key.(seam.Ledger).WithLock(func(consumer seam.Ledger) { leads = consumer.Term() != 0 })
 		if !leads {
-			s.leaders.CompareAndDelete(key, l)
+			s.consumerLeaders.CompareAndDelete(key, leader)
 		}
 	}
 }

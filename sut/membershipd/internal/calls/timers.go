@@ -21,16 +21,19 @@ import (
 // writes blocked, after checking the subject again, and are dropped if a newer write has superseded
 // them.
 //
-// In a seam.Timed, a Schedule of 0 means that the message is a delete marker.
+// For example, the last value of key k expires, and the timer prepares a marker for k. A client then writes k again.
+// Storing the marker now would remove the new value.
 
-// commitPoll is the polling interval for short waits on the server, such as for a proposal to be applied.
-const commitPoll = 2 * time.Millisecond
+// commitPollInterval is the polling interval for short waits on the server, such as for a proposal to be applied.
+const commitPollInterval = 2 * time.Millisecond
 
 // scheduledReplaces reports whether a message produced by one schedule cancels another schedule on its
 // target subject, as any other message does. That depends on the nats-server version.
 var scheduledReplaces = semver.Compare("v"+server.VERSION, "v2.15.4") >= 0
 
-// orderTimers routes the store's delete markers and scheduled messages through fireInOrder.
+// orderTimers routes the store's delete markers (handleRemovalOrSdm in nats-server) and scheduled messages
+// (runMsgScheduling) through fireInOrder. The callback gets the message that a timer is about to publish, and a
+// seam.TimerPublisher with which to publish and remove messages on the timer's behalf.
 func (s *stream) orderTimers() {
 	if !s.workarounds.On(workaround.TimerOrder) {
 		return
@@ -39,14 +42,16 @@ func (s *stream) orderTimers() {
 	s.replica.OnTimerMessages(func(t seam.TimerPublisher, m seam.TimerMessage) {
 		// If the subject transform would move a marker to another subject, the marker would empty the
 		// wrong subject. Expire the message without a marker.
-		if m.ScheduleSeq == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
+		if m.IsMarker() && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			s.expireLast(t, m.Subject)
 			return
 		}
 		// A full stream with "discard: new" rejects its own markers. The server ignores that error, so
 		// nothing would ever expire. Remove the expired message first, and retry the marker.
-		err := s.fireInOrder(writes, t, m, 0)
-		if m.ScheduleSeq == 0 && (errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)) {
+		const noRemoval = 0
+		err := s.fireInOrder(writes, t, m, noRemoval)
+		streamFull := errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)
+		if m.IsMarker() && streamFull {
 			_ = s.fireInOrder(writes, t, m, s.expireLast(t, m.Subject))
 		}
 	})
@@ -65,11 +70,11 @@ func (s *stream) expireLast(t seam.TimerPublisher, subject string) uint64 {
 }
 
 // fireInOrder publishes a timer message or drops it as superseded. It retries until that is decided,
-// or until this replica no longer leads. If removing is not 0, it first waits for the removal of that
+// or until this replica no longer leads. If removingSeq is not 0, it first waits for the removal of that
 // sequence to make room.
-func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removing uint64) error {
-	for poll := time.Tick(commitPoll); t.Leads(); <-poll {
-		if decided, err := s.tryFire(writes, t, m, removing); decided {
+func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removingSeq uint64) error {
+	for poll := time.Tick(commitPollInterval); t.Leads(); <-poll {
+		if decided, err := s.tryFire(writes, t, m, removingSeq); decided {
 			return err
 		}
 	}
@@ -78,15 +83,19 @@ func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.T
 
 // tryFire makes one attempt for fireInOrder. It returns false if a write to the subject is proposed
 // but not yet applied, so that it is not known whether the timer message is superseded.
-func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage, removing uint64) (bool, error) {
+func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage,
+	removingSeq uint64,
+) (bool, error) {
+	// The subject that m would empty: a scheduled message names its schedule's subject in a header.
 	subject := cmp.Or(seam.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
 	defer writes.Unlock()
-	if removing > 0 {
-		s.awaitRemoval(removing)
+	if removingSeq > 0 {
+		s.awaitRemoval(removingSeq)
 	}
 	node := s.replica.Node()
-	// Check this before reading the store. In the other order, a write applied in between would be missed by both.
+	// A write to the subject is undecided while it is proposed and the Raft node has entries left to apply. Check this
+	// before reading the store. In the other order, a write applied in between would be missed by both.
 	undecided := node != nil && t.InFlight(subject) && !seam.ProposalsApplied(node)
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	switch {
@@ -105,9 +114,9 @@ func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.Timer
 	return true, t.Publish(m)
 }
 
-// awaitRemoval waits at most a second for a message to disappear from the store.
+// awaitRemoval waits at most tickInterval, one second, for a message to disappear from the store.
 func (s *stream) awaitRemoval(seq uint64) {
-	for began, poll := time.Now(), time.Tick(commitPoll); time.Since(began) < tickInterval; <-poll {
+	for began, poll := time.Now(), time.Tick(commitPollInterval); time.Since(began) < tickInterval; <-poll {
 		if _, err := s.store.LoadMsg(seq, nil); err != nil {
 			return
 		}
@@ -120,10 +129,14 @@ func (s *stream) supersedes(last *seam.Message, m seam.TimerMessage) bool {
 	switch {
 	case last == nil:
 		return false
-	case m.ScheduleSeq == 0:
+	case m.IsMarker():
 		return !last.Expired(new(s.replica.Config()), time.Now())
 	}
-	return last.Seq > m.ScheduleSeq && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
+	if last.Seq <= m.ScheduleSeq { // nothing was written after the schedule
+		return false
+	}
+	fromClient := seam.Header(last.Header, server.JSScheduler) == ""
+	return fromClient || scheduledReplaces
 }
 
 // storedSubject returns the subject under which a stream with the given subject transform stores a message.

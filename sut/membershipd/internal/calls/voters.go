@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -26,11 +25,14 @@ import (
 //
 // Changing the membership without a quorum bypasses Raft's safety rules, so each repair first asks the
 // other nodes whether it is safe.
+//
+// The assignment monitor (assignments.go) runs these repairs for each local asset, that is, stream or consumer. An
+// asset's Peers are those that the meta group has assigned, whereas its Raft node has its own list of voters.
 
 // Requests about a Raft group, in the system account. Each subject is followed by a peer ID.
 const (
-	leftSubject = "unibus.assignment.left." // has the node left the group?
-	logSubject  = "unibus.assignment.log."  // where does the node's log end?
+	leftGroupSubject = "unibus.assignment.left." // has the node left the group?
+	logEndSubject    = "unibus.assignment.log."  // where does the node's log end?
 )
 
 // strayVoters returns the stray voters in an asset's Raft group, unless the group has a leader that
@@ -47,32 +49,33 @@ func (m *assignmentMonitor) strayVoters(a seam.Asset) []string {
 	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return slices.Contains(a.Peers, id) })
 }
 
-// evict removes stray voters from a group without a quorum, and starts an election. It does nothing
-// until each of the voters has left the cluster or has confirmed that it has no replica. If the asset
+// evictStrayVoters removes stray voters from a group without a quorum, and starts an election. It does nothing
+// until each of the strays has left the cluster or has confirmed that it has no replica. If the asset
 // has several peers, none of them may lead or have a newer log than this node.
-func (m *assignmentMonitor) evict(ctx context.Context, a seam.Asset, voters []string) error {
+func (m *assignmentMonitor) evictStrayVoters(ctx context.Context, a seam.Asset, strays []string) error {
 	node, meta := m.js.Replica(a).Node, m.js.Meta().Node
 	if node == nil || meta == nil || node.Group() != a.Group {
 		return nil
 	}
-	for _, id := range voters {
-		left, err := ask[bool](ctx, m.sys, leftSubject+id, a.Group)
-		if !left && slices.Contains(meta.VotingPeerNames(), id) {
-			return err
+	for _, id := range strays {
+		left, err := ask[bool](ctx, m.sys, leftGroupSubject+id, a.Group)
+		if !left && slices.Contains(meta.VotingPeerNames(), id) { // still in the cluster, and may have a replica
+			return err // nil if the voter has responded
 		}
 	}
-	status, known := m.raft.Status(node)
+	status, known := m.raft.Status(node) // not known while the server holds the node's lock
 	if len(a.Peers) == 1 {
 		m.leadership.StepDown(node, leadership.StrayVoter) // the server evicts peers only in a leaderless group
 		// A move may have replaced this node in the group with a node that an operator has since removed.
-		m.raft.Rejoin(node)
-	} else if !known || !m.allYield(ctx, a.Group, a.Peers, status) {
+		m.raft.Rejoin(node) // adds this node back to its own list of voters
+	} else if !known || !m.allLogsNotNewer(ctx, a.Group, a.Peers, status) {
 		return nil
 	}
-	if others := len(status.Members) - len(voters) - 1; known && others >= status.Quorum {
+	otherVoters := len(status.Members) - len(strays) - 1 // neither the strays nor this node
+	if known && otherVoters >= status.Quorum {
 		return m.countEmptyVotes(a, node, status.Quorum) // the server refuses to evict if the rest is a quorum
 	}
-	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
+	if evicted, err := node.EvictPeers(strays); len(evicted) == 0 {
 		return err
 	}
 	m.workarounds.Count(workaround.StrayVoters)
@@ -113,26 +116,31 @@ type logEnd struct {
 // yields reports whether the node neither leads nor has a newer log than candidate. A nil logEnd is
 // unknown, and does not yield.
 func (e *logEnd) yields(candidate seam.RaftStatus) bool {
-	return e != nil && !e.Leads &&
-		cmp.Or(cmp.Compare(e.Term, candidate.LastTerm), cmp.Compare(e.Index, candidate.LastIndex)) <= 0
+	if e == nil || e.Leads {
+		return false
+	}
+	if e.Term != candidate.LastTerm {
+		return e.Term < candidate.LastTerm
+	}
+	return e.Index <= candidate.LastIndex
 }
 
 // endOfLog returns the end of this node's log for a Raft group, or nil if it is unknown.
 func (m *assignmentMonitor) endOfLog(group string) *logEnd {
 	if node := seam.RaftNode(m.srv, group); node != nil {
 		if s, ok := m.raft.Status(node); ok && s.State != server.Closed {
-			return &logEnd{s.LastTerm, s.LastIndex, s.State == server.Leader}
+			return &logEnd{Term: s.LastTerm, Index: s.LastIndex, Leads: s.State == server.Leader}
 		}
 	}
 	return nil
 }
 
-// allYield reports whether all the nodes respond, and none of them leads the group or has a newer log
+// allLogsNotNewer reports whether all the nodes respond, and none of them leads the group or has a newer log
 // than candidate.
-func (m *assignmentMonitor) allYield(ctx context.Context, group string, nodes []string,
+func (m *assignmentMonitor) allLogsNotNewer(ctx context.Context, group string, nodes []string,
 	candidate seam.RaftStatus) bool {
 	return !slices.ContainsFunc(nodes, func(id string) bool {
-		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, group)
+		end, err := ask[*logEnd](ctx, m.sys, logEndSubject+id, group)
 		return err != nil || !end.yields(candidate)
 	})
 }
@@ -147,11 +155,11 @@ func (m *assignmentMonitor) admitJoiningPeer(ctx context.Context, a seam.Asset) 
 	if node == nil {
 		return
 	}
-	status, _ := m.raft.Status(node)
+	status, _ := m.raft.Status(node) // zero if the node is locked, so the next scan tries again
 	if !status.Joining || status.LastIndex == 0 || !m.workarounds.On(workaround.StrayVoters) {
 		return
 	}
-	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.AllowCampaign(node, status) {
+	if m.allLogsNotNewer(ctx, a.Group, a.Peers, status) && m.raft.AllowCampaign(node, status) {
 		m.workarounds.Count(workaround.StrayVoters)
 		m.log.Warn("letting a joining Raft peer campaign: it has the newest log and there is no leader",
 			"account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)

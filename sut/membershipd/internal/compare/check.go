@@ -18,6 +18,16 @@ import (
 // To be cheap, a check reads only a sample of the sequences on which the surveys disagree, plus the sequences that
 // earlier checks or other nodes have flagged as suspect. A resync repeats the comparison on all messages before it
 // changes anything.
+//
+// A round is one comparison of all replicas (round.go). It begins with a survey, in which each replica lists its
+// sequences, and ends with a vote on each difference (vote.go). A replica on the losing side is outvoted, and the
+// round is decided if the replicas that did not respond could not change the result. An ambiguity is a difference
+// that the nodes cannot settle by themselves.
+//
+// An outvoted replica is fenced, so that it neither leads nor answers direct gets (fence.go), and then resynced, so
+// that its contents are replaced (resync.go). Config.AutoResync and the status output call a resync healing. A stream
+// replica that has just returned is on probation: it does not serve until a check has found that it agrees with its
+// peers.
 
 const (
 	// confirmDelay is the time between the round that finds a difference and the round that confirms it. A leader
@@ -34,15 +44,15 @@ type finding struct {
 	fenced   bool   // another replica is better than this one
 	decided  bool   // the latest round had enough responses to be final; see tally.decided
 
-	// outvoted is set if the replica is fenced and any round so far was decided. It pauses the stream's unreplicated
+	// fenceConfirmed is set if the replica is fenced and any round so far was decided. It pauses the stream's unreplicated
 	// consumers. Unlike decided, it stays set when a peer stops responding or a new peer joins.
-	outvoted bool
+	fenceConfirmed bool
 
 	ambiguity ambiguity
 
-	// tolerated keeps the finding from failing /healthz. Only upgrading the remaining nodes can settle it, and an
+	// ignoredByHealthz keeps the finding from failing /healthz. Only upgrading the remaining nodes can settle it, and an
 	// unhealthy node would stop the upgrade.
-	tolerated bool
+	ignoredByHealthz bool
 }
 
 // check runs one check of a replica, passes the result to its probation, and schedules the next check. An incomplete
@@ -57,13 +67,16 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	migrating := r.Migrating()
 	defer c.wake.Send()
 	c.withLock(func() {
-		concluded := err == nil && rd.decided() || errors.Is(err, errAlone)
+		// With no peer to compare with, there is nothing more to wait for.
+		concluded := (err == nil && rd.decided()) || errors.Is(err, errNoPeerResponds)
 		r.checking = false
 		r.checked = r.checked || concluded
 		c.runningChecks--
 		r.nextPeriodicAt = time.Now().Add(checkInterval)
-		complete := err == nil && rd.responders == rd.groupSize && !rd.partial
-		if complete && !rd.resyncDeferred && !r.chosen && r.finding == nil {
+		// A round is incomplete if a replica did not respond, or may not have applied all acks yet.
+		complete := err == nil && rd.responders == rd.groupSize && !rd.mayLackAcks
+		// A postponed resync, an operator's choice (see resolve.go) and a finding each need another check.
+		if complete && !rd.resyncDeferred && !r.chosenByOperator && r.finding == nil {
 			r.retryDelay = 0
 			r.notBefore = time.Now().Add(confirmDelay)
 			return
@@ -73,7 +86,8 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		if err == nil && r.finding == nil {
 			limit = checkInterval
 		}
-		if migrating && c.Heal && r.finding != nil && r.finding.ambiguity == unambiguous {
+		// A scale or move can be waiting for this replica's resync. Retry quickly; see migration.go.
+		if migrating && c.AutoResync && r.finding != nil && r.finding.ambiguity == unambiguous {
 			limit = migrationRetryDelay
 		}
 		r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), limit)
@@ -89,44 +103,50 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 // checkOnce compares the replica with its peers. It records a finding and attempts a resync if the replica is
 // outvoted, and clears the finding otherwise. It returns the last round, or nil with an error.
 func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
+	// A replica whose Raft log has forked from the leader's cannot be compared, and must rejoin its group.
 	if c.detectFork(ctx, r.Node, &r.fork) {
-		return nil, c.rejoin(ctx, r)
+		return nil, c.repairFork(ctx, r)
 	}
 	var suspected seqset.Set
 	var previous *finding
 	var first, chosen bool
 	c.withLock(func() {
-		suspected = r.suspected
+		suspected = r.suspectSeqs
 		previous = r.finding
 		first = !r.checked
-		chosen = r.chosen
+		chosen = r.chosenByOperator
 	})
-	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStreamBytes
-	rd, err := c.runRound(ctx, r, suspected, whole)
+	scanEnabled := c.Rate > 0
+	// Rate is the budget of the background content scan. A small stream is cheap enough to compare in full at once.
+	compareAll := first && scanEnabled && r.isStream() && r.state().Bytes <= smallStreamBytes
+	rd, err := c.runRound(ctx, r, suspected, compareAll)
 	if err != nil {
 		return nil, err
 	}
 	// The operator's choice has served its purpose once all replicas agree.
 	anyDiffers := slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Differs })
 	if chosen && len(rd.disputes) == 0 && !anyDiffers {
-		c.withLock(func() { r.chosen = false })
+		c.withLock(func() { r.chosenByOperator = false })
 	}
-	seqs := rd.outvoted(rd.self)
+	seqs := rd.outvotedSeqs(rd.self) // where the local replica lost the vote
+	// A new difference counts only if a second round, confirmDelay later, shows it again.
 	if len(seqs) > 0 && previous == nil {
 		// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
-		if r.stream == nil {
+		if r.isStream() {
 			c.Probation.ReportComparison(r.StreamReplica(), time.Now(), probation.Pending)
 		}
 		end := rd.surveys[rd.self].End
 		await.Sleep(ctx, confirmDelay)
-		if rd, err = c.runRound(ctx, r, seqs.Sample(), false); err != nil {
+		const compareAll = false
+		if rd, err = c.runRound(ctx, r, seqs.Sample(), compareAll); err != nil {
 			return nil, err
 		}
-		seqs = seqs.Intersect(rd.outvoted(rd.self))
-		// At each roll-up, a consumer's leader stores its deliveries ahead of its log, so its end can differ briefly
-		// and repeatedly. A difference in the ends is confirmed only if the local end has not moved.
-		if r.stream != nil && rd.surveys[rd.self].End != end {
-			seqs = withoutEndMarker(seqs)
+		seqs = seqs.Intersect(rd.outvotedSeqs(rd.self))
+		// A consumer's end is its number of deliveries. At each roll-up, a consumer's leader stores its deliveries
+		// ahead of its log, so its end can differ briefly and repeatedly. A difference in the ends is confirmed only if
+		// the local end has not moved.
+		if r.isConsumer() && rd.surveys[rd.self].End != end {
+			seqs = withoutEndMarker(seqs) // in a vote, the marker is the sequence that stands for the ends
 		}
 	}
 	if len(seqs) == 0 {
@@ -134,11 +154,13 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 		switch jobs, err := c.lostJobs(ctx, r, rd); {
 		case err != nil:
 			return nil, err
+		// The responding replicas agree, but all lack unacknowledged messages that an absent replica may have.
 		case len(jobs) > 0:
 			c.setFinding(r, &finding{location: describeRange(jobs), ambiguity: awaitingReplica,
 				status: r.resolveHint(awaitingReplica)})
-		case previous != nil && previous.fenced && !r.replaced && len(rd.unproven.Intersect(suspected)) > 0:
-			// Keep the fence. The difference is still there, and counts again once the migration has ended.
+		case previous != nil && previous.fenced && !r.resyncUnconfirmed && len(rd.unprovenSeqs.Intersect(suspected)) > 0:
+			// Keep the fence. The difference is still there, but the round could not vote on it ("unproven"). It
+			// counts again once the migration has ended.
 		default:
 			c.clearFinding(r, rd, suspected)
 		}
@@ -147,7 +169,9 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	c.rememberSuspects(r, rd, seqs)
 	// Keep a decided finding that this round agrees with. It may be based on all messages, whereas this round has
 	// read only a sample.
-	if amb, _ := rd.ambiguity(); previous == nil || !previous.decided || !rd.decided() || amb != previous.ambiguity {
+	amb, _ := rd.ambiguity()
+	confirmsPrevious := previous != nil && previous.decided && rd.decided() && amb == previous.ambiguity
+	if !confirmsPrevious {
 		c.recordFinding(r, rd)
 	}
 	c.tryResync(ctx, r, rd)
@@ -157,7 +181,7 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 // runRound compares the replicas at seqs and at a sample of the sequences that only some replicas have. If whole is
 // set, it compares all sequences.
 func (c *Comparer) runRound(ctx context.Context, r *replica, seqs seqset.Set, whole bool) (*round, error) {
-	rd, err := c.beginRound(ctx, r, false)
+	rd, err := c.beginRound(ctx, r, fullSurvey)
 	if err != nil {
 		return nil, err
 	}
@@ -175,25 +199,26 @@ func (c *Comparer) runRound(ctx context.Context, r *replica, seqs seqset.Set, wh
 // the next check is sure to see the ambiguity again.
 func (c *Comparer) rememberSuspects(r *replica, rd *round, seqs seqset.Set) {
 	_, ambiguous := rd.ambiguity()
-	c.withLock(func() { r.suspected = seqset.Union(seqs.Sample(), ambiguous.Sample()) })
+	c.withLock(func() { r.suspectSeqs = seqset.Union(seqs.Sample(), ambiguous.Sample()) })
 }
 
 // recordFinding records that a round has outvoted the local replica.
 func (c *Comparer) recordFinding(r *replica, rd *round) {
 	f := &finding{
-		location:  "in its last sequence",
-		status:    "it is being healed",
-		fenced:    !slices.Contains(rd.best(), rd.self),
-		decided:   rd.decided(),
-		tolerated: rd.upgrading && !rd.decided(),
+		location:         "in its last sequence",
+		status:           "it is being healed",
+		fenced:           !slices.Contains(rd.bestReplicas(), rd.self),
+		decided:          rd.decided(),
+		ignoredByHealthz: rd.hasOldNode && !rd.decided(),
 	}
-	if seqs := withoutEndMarker(rd.outvoted(rd.self)); len(seqs) > 0 {
+	if seqs := withoutEndMarker(rd.outvotedSeqs(rd.self)); len(seqs) > 0 {
 		f.location = describeRange(seqs)
 	}
 	if f.ambiguity, _ = rd.ambiguity(); f.ambiguity != unambiguous {
 		f.status = r.resolveHint(f.ambiguity)
+		// A node of an older release does not say why it lacks a message, so an upgrade may settle this.
 		if rd.missingEvidence && f.ambiguity == unexplainedRemoval {
-			f.tolerated = true
+			f.ignoredByHealthz = true
 		}
 	}
 	c.setFinding(r, f)
@@ -210,11 +235,12 @@ func (c *Comparer) setFinding(r *replica, f *finding) {
 		if r.finding == nil {
 			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.location)
 		}
-		f.outvoted = f.fenced && (f.decided || r.finding != nil && r.finding.outvoted)
+		wasConfirmed := r.finding != nil && r.finding.fenceConfirmed
+		f.fenceConfirmed = f.fenced && (f.decided || wasConfirmed)
 		r.finding = f
 	})
 	c.updateFences()
-	c.Changed()
+	c.OnHealthChange()
 }
 
 // clearFinding handles a round that did not outvote the local replica. It drops the finding, lifts the fence, and
@@ -224,9 +250,9 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	if !rd.decided() && len(rd.disputes) == 0 {
 		return
 	}
-	record := c.Absences(r.StreamReplica())
-	err := errors.Join(c.dropLeftovers(r, rd), record.MarkRemoved(rd.settled))
-	if r.stream == nil {
+	record := c.absenceRecord(r) // says why the replica lacks messages
+	err := errors.Join(c.dropLeftovers(r, rd), record.MarkRemoved(rd.goneEverywhere))
+	if r.isStream() {
 		err = errors.Join(err, record.SaveAgreedLimits())
 	}
 	if err != nil {
@@ -236,19 +262,19 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	c.withLock(func() {
 		previous = r.finding
 		r.finding = nil
-		r.suspected = r.suspected.Without(examined)
-		if r.replaced {
+		r.suspectSeqs = r.suspectSeqs.Without(examined)
+		if r.resyncUnconfirmed {
 			c.resynced.Add(func() string { return r.name + ": differed " + previous.location })
 		}
-		r.replaced = false
-		r.overruled = false
+		r.resyncUnconfirmed = false
+		r.forkOverruled = false
 		r.disputeSaved = false
-		r.quarantined = nil
+		r.quarantinedSeqs = nil
 	})
 	if previous != nil {
 		c.Log.Warn("this node's replica agrees with the others again", "what", r.name)
 		c.updateFences()
-		c.Changed()
+		c.OnHealthChange()
 	}
 }
 
@@ -257,15 +283,16 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 // nats-server does that only on the leader.
 func (c *Comparer) dropLeftovers(r *replica, rd *round) error {
 	switch {
-	case !c.Heal || r.stream != nil && r.Node.Leader():
+	case !c.AutoResync, r.isConsumer() && r.Node.Leader():
 		return nil
-	case r.stream != nil:
-		return r.DropRemovedPending(slices.Collect(rd.leftovers.All))
+	case r.isConsumer():
+		return r.DropRemovedPending(slices.Collect(rd.missedRemovals.All))
 	}
-	if _, err := c.quarantine(r, rd.skipped); err != nil {
+	// A consumer may never have received these messages, so save them in a file for the operator first.
+	if _, err := c.quarantine(r, rd.maybeSkippedSeqs); err != nil {
 		return err
 	}
-	for seq := range seqset.Union(rd.leftovers, rd.evictedByMajority).All {
+	for seq := range seqset.Union(rd.missedRemovals, rd.evictedByMajority).All {
 		_, _ = r.Store().RemoveMsg(seq) // the message may be gone by now
 	}
 	return nil

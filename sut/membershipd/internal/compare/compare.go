@@ -25,6 +25,13 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file has the Comparer's main loop and its health reporting. Raft makes replicas agree on their log, but does
+// not notice if their stored messages differ, for example after disk damage. So a check compares one local replica of
+// a stream or consumer with its peers (check.go). A confirmed difference is a finding, which makes the node unhealthy.
+// A replica with a finding is fenced, so that it does not lead or answer direct gets, and resynced from its peers.
+// Messages that it loses thereby are quarantined in files. The content scan compares message bodies in the background
+// (scan.go).
+
 const (
 	pollInterval      = time.Second      // between two polls of the local replicas
 	checkInterval     = 30 * time.Second // between periodic checks of a replica that keeps changing
@@ -38,31 +45,31 @@ const (
 
 // Config holds a Comparer's settings and dependencies.
 type Config struct {
-	Server   *server.Server // must have started
-	SysConn  *nats.Conn     // connected to Server's system account
-	Log      *slog.Logger
-	DataDir  string
-	Keys     store.Keys
-	Heal     bool          // resync replicas that differ; if false, they are only reported and fenced
-	Rate     int64         // bytes per second that the content scan may read; 0 disables the scan
-	Interval time.Duration // between two full passes of the content scan
+	Server           *server.Server // must have started
+	SysConn          *nats.Conn     // connected to Server's system account
+	Log              *slog.Logger
+	DataDir          string
+	Keys             store.Keys
+	AutoResync       bool          // resync replicas that differ; if false, they are only reported and fenced
+	Rate             int64         // bytes per second that the content scan may read; 0 disables the scan
+	FullScanInterval time.Duration // between two full passes of the content scan
 
-	// Up reports which other nodes are reachable, by node name.
-	Up func() map[string]bool
+	// PeersUp reports which other nodes are reachable, by node name.
+	PeersUp func() map[string]bool
 	// VerifyAhead returns the last sequence up to which the server can read a stream, starting at seq, without
 	// hitting a damaged block.
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
-	// Absences returns the record of why a stream replica lacks messages. The record may be nil.
-	Absences func(seam.Machine) *absence.Record
-	// Emptied is called after a stream replica has been emptied for a resync.
-	Emptied func(seam.Machine)
+	// AbsenceRecordOf returns the record of why a stream replica lacks messages. The record may be nil.
+	AbsenceRecordOf func(seam.Machine) *absence.Record
+	// OnEmptied is called after a stream replica has been emptied for a resync.
+	OnEmptied func(seam.Machine)
 
-	Probation  *probation.Manager
-	Leadership *leadership.Owner
-	Diverged   *diverged.Dir // receives quarantined messages
+	Probation     *probation.Manager // holds returning replicas back until they have been compared
+	Leadership    *leadership.Owner  // keeps replicas from leading, serving or applying their log
+	QuarantineDir *diverged.Dir      // receives quarantined messages
 
-	// Changed is called when the result of Comparer.Amend may have changed.
-	Changed func()
+	// OnHealthChange is called when the result of Comparer.AmendHealth may have changed.
+	OnHealthChange func()
 }
 
 // A Comparer checks one node's replicas against their peers, resyncs the replicas that differ, and responds to the
@@ -75,12 +82,12 @@ type Comparer struct {
 	raft      *seam.Raft
 	wake      tick.Signal // makes Run look for due checks
 
-	wasCurrent  atomic.Bool   // all of the node's groups have had a leader and caught up, at some time since the start
-	running     atomic.Bool   // Run has set js and raft, and serves requests
-	metaFork    forkState     // whether the meta group's log has forked
-	startupDone atomic.Bool   // the first checks no longer keep the node unhealthy
-	readBytes   atomic.Int64  // read to compute digests, for any node
-	uncompared  atomic.Uint64 // sequences that the content scan has yet to compare
+	wasCurrent     atomic.Bool   // all of the node's groups have had a leader and caught up, at some time since the start
+	running        atomic.Bool   // Run has set js and raft, and serves requests
+	metaFork       forkState     // whether the meta group's log has forked
+	startupDone    atomic.Bool   // the first checks no longer keep the node unhealthy
+	readBytes      atomic.Int64  // read to compute digests, for any node
+	uncomparedSeqs atomic.Uint64 // sequences that the content scan has yet to compare
 
 	listMu      sync.Mutex // serializes refreshReplicas, and guards listedIndex
 	listedIndex uint64     // the meta group's index for which replicas is complete; 0 forces a refresh
@@ -110,7 +117,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 		return nil // the server is shutting down
 	}
 	c.js, c.raft = js, raft
-	c.Diverged.Refresh()
+	c.QuarantineDir.Refresh() // list the quarantine files of earlier runs
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -145,7 +152,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 // finishStartup lets the node become healthy once every replica has been checked, or once the first checks have
 // stalled for startupStallTimeout.
 func (c *Comparer) finishStartup() {
-	if !c.wasCurrent.Load() || c.startupDone.Load() {
+	if !c.wasCurrent.Load() || c.startupDone.Load() { // AmendHealth sets wasCurrent
 		return
 	}
 	c.refreshReplicas()
@@ -154,7 +161,7 @@ func (c *Comparer) finishStartup() {
 		unchecked := 0
 		for _, r := range c.replicas {
 			// Only initial replicas count as progress, so that new consumers cannot prolong the startup.
-			if r.initial && !r.checked {
+			if r.existedAtStartup && !r.checked {
 				unchecked++
 			}
 		}
@@ -163,7 +170,7 @@ func (c *Comparer) finishStartup() {
 	})
 	if !waiting {
 		c.startupDone.Store(true)
-		c.Changed()
+		c.OnHealthChange()
 	}
 }
 
@@ -173,15 +180,18 @@ func (c *Comparer) withLock(change func()) {
 	change()
 }
 
-// Amend adds the replicas that differ to d.Behind, which makes the node unhealthy. During startup it also keeps an
-// otherwise healthy node unhealthy until its replicas have been checked. It does nothing on a nil Comparer.
-func (c *Comparer) Amend(d *health.Data) {
+// AmendHealth adds the replicas that differ to d.Behind, which makes the node unhealthy. During startup it also keeps
+// an otherwise healthy node unhealthy until its replicas have been checked. It does nothing on a nil Comparer.
+func (c *Comparer) AmendHealth(d *health.Data) {
 	if c == nil {
 		return
 	}
-	// Clip the slice so that appending cannot write to an array that the caller shares.
+	// d.Behind is a count, plus the first few lines in First. Clip that slice so that appending cannot write to an
+	// array that the caller shares.
 	d.Behind.First = slices.Clip(d.Behind.First)
-	if !c.startupDone.Load() && d.Examined && d.Behind.Count+d.Leaderless.Count == 0 {
+	// Examined says that the lists of lagging and leaderless groups are complete.
+	otherwiseHealthy := d.Examined && d.Behind.Count+d.Leaderless.Count == 0
+	if !c.startupDone.Load() && otherwiseHealthy {
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 		// The node has just caught up. Retry the checks that failed before, without their backoff.
 		if c.wasCurrent.CompareAndSwap(false, true) {
@@ -194,7 +204,10 @@ func (c *Comparer) Amend(d *health.Data) {
 			c.wake.Send()
 		}
 	}
-	c.listDifferences(&d.Behind, false)
+	// A finding is tolerated if only upgrading the remaining nodes can settle it. It must not fail the health check,
+	// because an unhealthy node would stop the upgrade.
+	const includeTolerated = false
+	c.listDifferences(&d.Behind, includeTolerated)
 }
 
 // Status reports the differences, resyncs and quarantine files of this node. It is zero for a nil Comparer.
@@ -203,21 +216,24 @@ func (c *Comparer) Status() (s health.Replicas) {
 		return s
 	}
 	s.ReadBytes = c.readBytes.Load()
-	s.Uncompared = c.uncompared.Load()
-	c.listDifferences(&s.Differ, true)
+	s.Uncompared = c.uncomparedSeqs.Load()
+	const includeTolerated = true
+	c.listDifferences(&s.Differ, includeTolerated)
 	c.withLock(func() { s.Healed = c.resynced })
-	for _, path := range c.Diverged.Files() {
+	for _, path := range c.QuarantineDir.Files() {
 		s.Kept.Add(func() string { return escape(path) })
 	}
 	return s
 }
 
 // listDifferences adds a line to l for each finding, and one if the meta group's log has forked.
+//
+// A log has forked if it has committed entries that its leader lacks; see fork.go.
 func (c *Comparer) listDifferences(l *health.List, includeTolerated bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.replicas {
-		if f := r.finding; f != nil && (includeTolerated || !f.tolerated) {
+		if f := r.finding; f != nil && (includeTolerated || !f.ignoredByHealthz) {
 			l.Add(func() string { return r.name + ": differs from other replicas " + f.location + "; " + escape(f.status) })
 		}
 	}

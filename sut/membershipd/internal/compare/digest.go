@@ -14,10 +14,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// This file computes digests: one number per sequence that says what a replica has there.
+// This file computes digests: one number per sequence that says what a replica has there. A node that compares the
+// replicas of a stream or consumer asks each for a page of digests (verbRead in protocol.go).
 //
 // Replicas remove expired and acknowledged messages at their own pace. Such messages get a marker instead of a
-// checksum, so that a round can tell a pending removal from a real difference.
+// checksum, so that a comparison can tell a pending removal from a real difference.
 
 const (
 	// maxPageCost is the number of bytes after which a response to verbRead ends.
@@ -30,7 +31,8 @@ const (
 	expirySlack = 2 * time.Second
 )
 
-// Special digests. A stream's checksums are digestPresent or higher.
+// Special digests. A stream's checksums are digestPresent or higher. For a consumer, a message is outstanding if it is
+// undelivered or awaits its ack.
 const (
 	digestAbsent     uint64 = iota // the stream lacks the message, or it is not outstanding for the consumer
 	digestIrrelevant               // the message is expiring; for a consumer, it is filtered out or gone from the stream
@@ -41,12 +43,14 @@ const (
 // A digestFunc returns a replica's digest at a sequence, and the number of bytes that it read.
 type digestFunc func(seq uint64) (sum uint64, size int, err error)
 
-// verifiedSpans holds, for each recent scan cursor, the sequences ahead of it that Config.VerifyAhead has already
-// verified. The cursors of several nodes take turns, and each would otherwise verify its block again for every page.
-// A span is used up as it is read, so that no reader relies on an old verification.
+// verifiedSpans avoids verifying a block again for every page. The background scan (scan.go) works through a stream
+// from several positions, its cursors, which take turns. For each cursor, verifiedSpans holds the sequences ahead of
+// it whose block Config.VerifyAhead has checked for damage. A span is used up as it is read, so that no reader relies
+// on an old verification.
 type verifiedSpans []seqset.Span
 
-const maxCursors = 6 // one recent cursor for each of up to five replicas, plus the pass
+// maxCursors allows for a cursor over recent messages on each of up to five replicas, plus one for the full pass.
+const maxCursors = 6
 
 // take removes and returns the span that contains seq and begins closest to it, or the zero Span if there is none.
 func (spans *verifiedSpans) take(seq uint64) (closest seqset.Span) {
@@ -63,13 +67,15 @@ func (spans *verifiedSpans) take(seq uint64) (closest seqset.Span) {
 
 // put adds a span, dropping the oldest if there are maxCursors already.
 func (spans *verifiedSpans) put(span seqset.Span) {
-	*spans = append((*spans)[max(len(*spans)+1-maxCursors, 0):], span)
+	excess := max(len(*spans)+1-maxCursors, 0)
+	*spans = append((*spans)[excess:], span)
 }
 
 // readDigests responds to verbRead with the digests of the first requested sequences, up to maxPageCost.
 func (c *Comparer) readDigests(r *replica, req request) (resp response, err error) {
 	var digestOf digestFunc
-	if r.stream == nil {
+	if r.isStream() {
+		// Use the request's time instead of the local clock, so that all replicas agree on what has expired.
 		digestOf, resp.End, err = r.streamDigester(time.Unix(0, req.After.Time).Add(expirySlack))
 	} else {
 		digestOf, resp.End, err = r.consumerDigester()
@@ -95,14 +101,14 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 			}
 			verified.Last = last
 		}
-		verified.First = seq + 1
+		verified.First = seq + 1 // use up the span
 		digest, size, err := digestOf(seq)
 		if err != nil {
 			return resp, fmt.Errorf("read message %d: %w", seq, err)
 		}
 		c.readBytes.Add(int64(size))
 		resp.Digests = binary.LittleEndian.AppendUint64(resp.Digests, digest)
-		if resp.Cost += max(int64(size), minMessageCost); resp.Cost >= maxPageCost {
+		if resp.BytesRead += max(int64(size), minMessageCost); resp.BytesRead >= maxPageCost {
 			break
 		}
 	}
@@ -112,15 +118,15 @@ func (c *Comparer) readDigests(r *replica, req request) (resp response, err erro
 	return resp, err
 }
 
-// collectEvidence returns evidence for the first n of seqs. It saves the absence record, so that the replica gives
-// the same reasons after a restart.
+// collectEvidence returns evidence for the first n of seqs: the message's timestamp, or why the replica lacks the
+// message. It saves the absence record, which holds those reasons, so that they are the same after a restart.
 func (c *Comparer) collectEvidence(r *replica, seqs seqset.Set, n int) (list evidenceList, _ error) {
 	blocks := r.StreamReplica().Blocks()
 	var unreadable []uint64
 	if blocks != nil {
-		unreadable = blocks.LostSeqs()
+		unreadable = blocks.LostSeqs() // the sequences that nats-server has recorded as lost
 	}
-	record := c.Absences(r.StreamReplica())
+	record := c.absenceRecord(r)
 	load := r.Loader()
 	for seq := range seqs.All {
 		if len(list) == n {
@@ -155,7 +161,7 @@ func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err e
 		}
 		consumers = append(consumers, d)
 	}
-	hash, err := highwayhash.New64(make([]byte, highwayhash.Size))
+	hash, err := highwayhash.New64(make([]byte, highwayhash.Size)) // the same all-zero key on every node
 	var head []byte
 	return func(seq uint64) (uint64, int, error) {
 		m, err := load(seq)
@@ -169,6 +175,7 @@ func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err e
 		if isAcked(cfg.Retention, consumers, m) {
 			return digestAcked, size, nil
 		}
+		// Include the lengths, so that moving bytes between subject, headers and payload changes the checksum.
 		head = head[:0]
 		for _, n := range []int64{m.Time, int64(len(m.Subject)), int64(len(m.Header))} {
 			head = binary.AppendVarint(head, n)
@@ -177,7 +184,7 @@ func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err e
 		hash.Reset()
 		hash.Write(head)
 		hash.Write(m.Body)
-		return max(hash.Sum64(), digestPresent), size, nil
+		return max(hash.Sum64(), digestPresent), size, nil // a checksum must not look like a lower marker
 	}, r.state().LastSeq, err
 }
 
@@ -185,11 +192,12 @@ func (r *replica) streamDigester(now time.Time) (_ digestFunc, end uint64, err e
 // messages that match no consumer, and both work queues and interest streams keep messages that have used up
 // max_deliver.
 func isAcked(retention server.RetentionPolicy, consumers []consumerState, m *seam.Message) bool {
-	done := retention == server.InterestPolicy
+	done := retention == server.InterestPolicy // the result if no consumer matches
 	for _, d := range consumers {
 		if !d.matches(m.Subject) {
 			continue
 		}
+		// An ack clears the redelivery count, so a count without a pending delivery means that max_deliver is used up.
 		if d.isOutstanding(m.Seq) || d.Redelivered[m.Seq] > 0 {
 			return false
 		}

@@ -2,8 +2,8 @@
 // and resyncs them.
 //
 // Raft keeps the replicas' logs equal, but never checks the messages in their stores. After a lost file or a bug in
-// nats-server, one replica can hold different messages than its peers, and nothing would notice. REPLICAS.md in
-// sut/membershipd describes the feature for operators, and lists its limits.
+// nats-server, one replica can hold different messages than its peers, and nothing would notice. The section
+// "Replicas differ" of docs/troubleshoot.md tells operators what to do.
 //
 // # Approach
 //
@@ -25,6 +25,36 @@
 // Raft log that has forked (fork.go), a group that is being scaled or moved (migration.go), a replica that has just
 // returned (probation.go), the operator's decision (resolve.go), and a catch-up that loses its leader (stranded.go).
 //
+// # Limits
+//
+// The last copy of a message can be deleted without a report. Suppose that two replicas have lost a message while the
+// third is down or behind. When the third replica catches up, the leader's snapshot deletes its copy if the snapshot
+// is less than a second old, or if the leader cannot prove the loss. The leader has no proof if a purge, a roll-up, a
+// size limit, a TTL, interest retention or later writes to a bucket could explain why the message is missing. A
+// message that a replica never stored even counts as removed if the node restarts before a comparison asks about it.
+//
+// A replica can serve while it lacks messages, and a consumer that skips a message then does not go back:
+//
+//   - A running replica serves until a check finds the difference.
+//   - Two replicas with the same loss serve while the third is down, except in a work queue or an interest stream.
+//   - A replica serves when its probation times out, even if it knows that it has lost messages.
+//   - A scale-down to one replica keeps the stream leader, even if no check has yet found that it lacks messages.
+//
+// Some differences are found late, or never:
+//
+//   - No comparison detects a message that every replica has lost.
+//   - Configurations and redelivery counts are not compared. Ack floors matter only if they change which messages
+//     are outstanding.
+//   - A check reads only a sample of the sequences on which replicas disagree. If the sample has only expiring or
+//     acknowledged messages, a real difference waits for the scan.
+//   - The scan needs all replicas, begins again when its node restarts, and falls behind a stream that is written
+//     faster than --scrub-rate.
+//   - While a group is scaled or moved, only replicas that are fenced or on probation are checked.
+//   - While a new consumer of an interest stream waits for its first leader, only proven losses count.
+//
+// A vote can bring a deleted message back, if at least half of the replicas still have it. After a resync, the
+// duplicate window knows only the messages that the stream still has.
+//
 // # Invariants
 //
 //   - A node fences and resyncs only its own replicas. It asks other nodes to check theirs.
@@ -32,7 +62,8 @@
 //   - A majority that lacks a message is not enough to delete it, or two replicas with the same loss would destroy
 //     the last copy. One of them must have applied its removal, or the operator must decide. Only the nodes bucket,
 //     which is rewritten every second, is exempt.
-//   - A resync first saves the messages that the vote takes from the replica.
+//   - A resync first saves the messages that the vote takes from the replica, and the live messages that the
+//     leader lacks for no known reason.
 //
 // # Terms
 //
@@ -45,7 +76,7 @@
 //   - A finding is a confirmed difference of a local replica.
 //   - An ambiguity is a reason why the nodes cannot settle a difference without the operator or an absent replica.
 //   - A fenced replica does not lead and answers no direct gets.
-//   - To resync a replica is to replace its contents. Status output and Config.Heal call this healing.
+//   - To resync a replica is to replace its contents. Status output and Config.AutoResync call this healing.
 //   - To quarantine messages is to save them in a file for the operator; see package diverged.
 //   - A replica is on probation from its return until it has been compared; see package probation.
 package compare

@@ -22,30 +22,34 @@ import (
 //     too.
 //   - No majority lacks it, and no consumer needs it: there is no vote, and the replicas stay different.
 //   - No majority lacks it, and a consumer needs it: the vote takes place, so the replicas that lack it are
-//     resynced. This is deferred until all of them are ready; see evictionsOf.
+//     resynced. This is deferred until all of them are ready; see handleEvictions.
+//
+// A round is one comparison of a group's replicas (round.go). It votes on each difference, and the losers are
+// resynced from their peers. A replica reports an eviction as Known if it has seen it happen, and as Presumed if it
+// can only infer it, as after a restart. Wanted lists the messages that the replica is ready to get back.
 
 // evictionQuietPeriod is how long after its last eviction a replica stops counting as being at its limit.
 const evictionQuietPeriod = 10 * time.Second
 
 // allowEvictions asks the replicas which of the missing sequences were evicted, and adds the sequences that need no
-// vote to rd.evicted. lacking holds the missing sequences of each replica.
+// vote to rd.evictedSeqs. lacking holds the missing sequences of each replica.
 func (rd *round) allowEvictions(ctx context.Context, lacking []seqset.Set) error {
-	if !slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Evicts }) {
+	if !slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.MayHaveEvictions }) {
 		return nil
 	}
-	for part := range slices.Chunk(seqset.Union(lacking...).Without(rd.evicted), maxSpans) {
+	for part := range slices.Chunk(seqset.Union(lacking...).Without(rd.evictedSeqs), maxSpans) {
 		responses, errs := rd.askAll(ctx, request{Verb: verbEvictions, Spans: part})
 		for i, err := range errs {
 			// Ignore errors from replicas that reported no evictions: older releases do not know this request.
-			if err != nil && rd.surveys[i].Evicts {
+			if err != nil && rd.surveys[i].MayHaveEvictions {
 				return err
 			}
 		}
 		e := rd.classifyEvictions(part, responses, lacking)
-		rd.evicted = seqset.Union(rd.evicted, e.allowed)
+		rd.evictedSeqs = seqset.Union(rd.evictedSeqs, e.allowed)
 		rd.evictedByMajority = seqset.Union(rd.evictedByMajority, e.byMajority.Without(lacking[rd.self]))
 		rd.resyncDeferred = rd.resyncDeferred || len(e.deferred.Intersect(lacking[rd.self])) > 0
-		rd.c.Absences(rd.r.StreamReplica()).PresumeEvicted(e.allowed)
+		rd.c.absenceRecord(rd.r).PresumeEvicted(e.allowed)
 	}
 	return nil
 }
@@ -70,9 +74,15 @@ func (t *tally) classifyEvictions(seqs seqset.Set, responses []response, lacking
 		needed = seqset.Union(needed, resp.Outstanding)
 		unwanted = seqset.Union(unwanted, gone[i].Without(resp.Evictions.Wanted))
 	}
+	// The third rule: a consumer needs the message, and no majority lacks it.
 	toRestore := evicted.Intersect(needed).Without(t.inMajority(gone))
-	return evictionVerdict{allowed: evicted.Without(toRestore.Without(unwanted)), deferred: toRestore.Intersect(unwanted),
-		byMajority: t.inMajority(known)}
+	// The vote takes place only once every replica that lacks the message wants it back.
+	toRestoreNow := toRestore.Without(unwanted)
+	return evictionVerdict{
+		allowed:    evicted.Without(toRestoreNow),
+		deferred:   toRestore.Intersect(unwanted),
+		byMajority: t.inMajority(known),
+	}
 }
 
 // inMajority takes one set per replica, and returns the sequences that are in the sets of a majority of the whole
@@ -91,28 +101,30 @@ func (t *tally) inMajority(sets []seqset.Set) seqset.Set {
 // refreshEvictions updates the replica's absence record with its current limits and probation state, and reports
 // whether the replica may have evictions to report.
 func (c *Comparer) refreshEvictions(r *replica) bool {
-	if r.stream != nil {
+	if r.isConsumer() {
 		return false
 	}
-	record := c.Absences(r.StreamReplica())
-	onProbation := c.Probation.Holds(r.StreamReplica())
+	record := c.absenceRecord(r)
+	onProbation := c.onProbation(r)
 	record.NoteLimits(onProbation)
 	var refilled bool
-	c.withLock(func() { refilled = r.replaced })
+	c.withLock(func() { refilled = r.resyncUnconfirmed })
+	// A replica that has just returned may have been full only because it had missed an update. Its evictions are then
+	// not routine, that is, not a result of normal operation under the current limits.
 	if onProbation && !refilled {
 		record.ResetRoutineEvictions()
 	}
 	return record.MayHaveEvictions()
 }
 
-// evictionsOf responds to verbEvictions for the local replica.
+// handleEvictions responds to verbEvictions for the local replica.
 //
 // A replica that keeps evicting at its limit would differ again right after a resync. So it asks for routinely
 // evicted messages only once it has evicted nothing for evictionQuietPeriod, and has not been resynced for
 // maxResyncBackoff.
-func (c *Comparer) evictionsOf(r *replica, seqs seqset.Set) response {
-	record := c.Absences(r.StreamReplica())
-	resp := response{Evicts: c.refreshEvictions(r), Evictions: record.Evictions(seqs),
+func (c *Comparer) handleEvictions(r *replica, seqs seqset.Set) response {
+	record := c.absenceRecord(r)
+	resp := response{MayHaveEvictions: c.refreshEvictions(r), Evictions: record.Evictions(seqs),
 		Outstanding: r.neededByConsumers(seqs)}
 	var lastResyncAt time.Time
 	c.withLock(func() { lastResyncAt = r.lastResyncAt })

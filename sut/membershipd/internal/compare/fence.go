@@ -10,10 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file fences replicas that differ, so that clients do not read from them. A fenced replica and its stream's
-// local consumers do not lead, and the stream answers no direct gets. Once the vote is decided, the stream's
-// unreplicated consumers pause too. A fenced replica still votes and stores log entries, so the group keeps its
-// quorum.
+// The replicas of a stream compare their contents, and vote on which of them is wrong. This file fences the local
+// replicas that differ, so that clients do not read from them. A fenced replica and its stream's local consumers do not
+// lead, and the stream answers no direct gets. Once the vote is decided, the stream's unreplicated consumers pause too.
+// A fenced replica still takes part in Raft elections and stores log entries, so the group keeps its quorum.
 //
 // The fenced replica may have the longest Raft log, in which case no other replica can win an election. So if a
 // quorum is up but has had no leader for fenceWaiverTimeout, the fenced replica may lead until another replica has
@@ -31,17 +31,18 @@ type fence struct {
 	waived           bool // the replica may lead despite the fence
 }
 
-// updateFences fences the replicas whose finding calls for it, along with their consumers, and lifts all other
-// fences. It runs at every poll, which also renews the consumers' pauses.
+// updateFences fences the replicas whose finding (a confirmed difference from their peers) calls for it, along with
+// their consumers, and lifts all other fences. It runs at every poll, which also renews the consumers' pauses.
 func (c *Comparer) updateFences() {
 	c.fenceMu.Lock()
 	defer c.fenceMu.Unlock()
-	wanted := map[*replica]bool{} // the replicas to fence; the value is finding.outvoted
+	wanted := map[*replica]bool{} // the replicas to fence; the value says whether the vote is decided
 	c.withLock(func() {
 		for _, r := range c.replicas {
+			// A consumer is fenced by its own finding or by its stream's.
 			for _, cause := range []*replica{r, r.stream} {
 				if cause != nil && cause.finding != nil && cause.finding.fenced {
-					wanted[r] = cause.finding.outvoted
+					wanted[r] = cause.finding.fenceConfirmed
 				}
 			}
 		}
@@ -58,8 +59,8 @@ func (c *Comparer) updateFences() {
 		if c.fences[r] == nil {
 			c.fences[r] = &fence{waiverClockStart: time.Now()}
 		}
-		c.setHold(r, leadership.ReplicaDiffers, true)
-		c.setHold(r, leadership.Outvoted, outvoted)
+		c.setHold(r, leadership.ReplicaDiffers, true) // stops direct gets
+		c.setHold(r, leadership.Outvoted, outvoted)   // pauses unreplicated consumers
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
@@ -67,8 +68,8 @@ func (c *Comparer) updateFences() {
 // keepFromLeading makes a fenced replica step down and stay a follower, unless its fence is waived.
 func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 	if s, known := c.raft.Status(r.Node); known {
-		up := c.Up()
-		nodesUp := 1
+		up := c.PeersUp() // the other nodes, by name
+		nodesUp := 1      // this node
 		for _, id := range s.Members {
 			if up[c.js.NodeName(id)] {
 				nodesUp++
@@ -90,7 +91,7 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 	}
 	// A consumer's only voter must lead to hand over its state during a scale or move. It delivers nothing if its
 	// stream is outvoted, because it is paused then.
-	held := !f.waived && (r.stream == nil || !seam.OnlyVoter(r.Node))
+	held := !f.waived && (r.isStream() || !seam.OnlyVoter(r.Node))
 	c.setHold(r, leadership.Fence, held)
 	if held {
 		c.Leadership.StepDown(r.Node, leadership.Fence)

@@ -19,6 +19,9 @@ import (
 // This file is the responding side of a comparison: it handles requests about this node's replicas. A request
 // carries a watermark, and a replica responds only after it has applied its logs up to there. See round.go for why
 // that separates lag from real differences.
+//
+// A watermark holds a commit index for each relevant Raft log, and a time. The kinds of request, called verbs, are
+// described in protocol.go.
 
 const (
 	// applyTimeout is how long to wait for a lagging replica that makes no progress.
@@ -30,30 +33,31 @@ var errNotCurrent = errors.New("the replica is not current")
 
 // handle executes a request from any node, including this one.
 func (c *Comparer) handle(ctx context.Context, req request) (resp response, err error) {
-	if req.Verb == verbBound {
+	if req.Verb == verbLogMatch { // asks a leader how far a follower's log can match its own
 		return response{Bound: c.raft.MatchLimit(req.Follower)}, nil
 	}
-	r := c.find(req.Group)
-	// Fetch and choose must also work on a replica that is not comparable, such as one without a leader.
+	r := c.replicaByGroup(req.Group)
+	// verbFetch and verbChoose must also work on a replica that is not comparable, such as one without a leader.
 	switch {
 	case r == nil:
 		return resp, errNotCurrent
 	case req.Verb == verbFetch:
-		return c.fetch(r, req)
+		return c.handleFetch(r, req)
 	case req.Verb == verbChoose:
-		return c.choose(r, req.Chosen), nil
+		return c.handleChoose(r, req.Chosen), nil
 	case !c.isComparable(r) || !c.waitForWatermark(ctx, r, req.After):
 		return resp, errNotCurrent
 	}
 	switch req.Verb {
 	case verbSurvey:
 		resp, err = r.survey(req.Brief)
-		resp.Evicts = c.refreshEvictions(r)
+		resp.MayHaveEvictions = c.refreshEvictions(r)
 		c.withLock(func() {
-			resp.Chosen = r.chosen
-			resp.Differs = r.finding != nil || len(r.suspected) > 0
+			resp.Chosen = r.chosenByOperator
+			resp.Differs = r.finding != nil || len(r.suspectSeqs) > 0
 		})
 	case verbRead:
+		// Tell the requester whether a message here may merely await an ack that other replicas have applied.
 		behind := slices.ContainsFunc(c.relevantLogs(r), req.After.lacksAcks)
 		// Sample the migration state both before and after the read, because it can change in between.
 		wasMigrating := r.Migrating()
@@ -62,15 +66,15 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		resp.AcksBehind = behind
 		resp.Migrating = wasMigrating || r.Migrating()
 		resp.KnowsAcks = resp.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
-	case verbEvictions:
-		resp = c.evictionsOf(r, req.Spans)
-	case verbLend:
-		resp, err = r.lend(req.Spans)
-	case verbSuspect:
+	case verbEvictions: // which of these sequences have the stream's limits evicted?
+		resp = c.handleEvictions(r, req.Spans)
+	case verbLend: // send these messages, for a merge
+		resp, err = r.handleLend(req.Spans)
+	case verbSuspect: // a peer asks for a check of these sequences
 		c.withLock(func() {
-			r.suspected = seqset.Union(r.suspected, req.Spans).Sample()
+			r.suspectSeqs = seqset.Union(r.suspectSeqs, req.Spans).Sample()
 			r.due = true
-			if r.finding == nil {
+			if r.finding == nil { // check at once, unless the replica is already known to differ
 				r.notBefore = time.Time{}
 			}
 		})
@@ -80,7 +84,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 			return resp, errors.New("the replica does not lead")
 		}
 		resp.Snapshot, err = c.raft.TakeSnapshot(r.Member)
-		c.js.Log(r.Member).SendHeartbeat()
+		c.js.Log(r.Member).SendHeartbeat() // a heartbeat, which tells the followers the commit index
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
@@ -89,6 +93,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 	for _, l := range c.relevantLogs(r) {
 		resp.At.Commits[l.Node.Group()] = l.Commit
 	}
+	// Check again: a resync or a catch-up may have begun during the read.
 	if !c.isComparable(r) {
 		return resp, errNotCurrent
 	}
@@ -119,7 +124,7 @@ func (c *Comparer) relevantLogs(r *replica) []seam.ReplicaStatus {
 	if !c.metaFork.forked.Load() {
 		logs = append(logs, c.js.Meta())
 	}
-	if r.stream != nil {
+	if r.isConsumer() {
 		logs = append(logs, c.js.Log(r.stream.Member))
 	}
 	for _, consumer := range r.removingConsumers() {
@@ -131,42 +136,45 @@ func (c *Comparer) relevantLogs(r *replica) []seam.ReplicaStatus {
 // removingConsumers returns the local replicated consumers whose acks remove the stream's messages. Only work queues
 // and interest streams have any.
 func (r *replica) removingConsumers() []seam.Member {
-	if r.stream != nil || r.StreamConfig().Retention == server.LimitsPolicy {
+	if r.isConsumer() || r.StreamConfig().Retention == server.LimitsPolicy {
 		return nil
 	}
 	return r.Consumers()
 }
 
-// waitForWatermark waits until the replica has applied all relevant logs up to m, and reports whether it has.
+// waitForWatermark waits until the replica has applied all relevant logs up to mark, and reports whether it has.
 //
 // A stream does not wait for consumers that have no leader. After a start, probation keeps them from electing one
 // until the stream has been compared, so the wait would be circular.
-func (c *Comparer) waitForWatermark(ctx context.Context, r *replica, m watermark) bool {
-	if len(m.Commits) == 0 {
+func (c *Comparer) waitForWatermark(ctx context.Context, r *replica, mark watermark) bool {
+	if len(mark.Commits) == 0 {
 		return true
 	}
+	// Where this node leads, send a heartbeat now, so that the followers learn the commit index without delay.
 	for _, l := range c.relevantLogs(r) {
 		l.SendHeartbeat()
 	}
 	return waitWhileProgressing(ctx, func() (left uint64) {
 		for _, l := range c.relevantLogs(r) {
-			electing := r.stream == nil && l.Node != r.Node && l.Node.Group() != streams.MetaGroup && l.Node.Leaderless()
-			if m.isAheadOf(l) && !electing {
-				left += m.Commits[l.Node.Group()] - l.Processed
+			isConsumerLog := r.isStream() && l.Node != r.Node && l.Node.Group() != streams.MetaGroup
+			electing := isConsumerLog && l.Node.Leaderless()
+			if mark.isAheadOf(l) && !electing {
+				left += mark.Commits[l.Node.Group()] - l.Processed
 			}
 		}
 		return left
 	})
 }
 
-// drain waits until a paused replica has applied the entries that it had already committed, or stops making
+// awaitApplied waits until a paused replica has applied the entries that it had already committed, or stops making
 // progress.
-func (c *Comparer) drain(ctx context.Context, r *replica) {
+func (c *Comparer) awaitApplied(ctx context.Context, r *replica) {
 	goal := c.js.Log(r.Member).Commit
 	waitWhileProgressing(ctx, func() uint64 { return goal - min(goal, c.js.Log(r.Member).Processed) })
 }
 
-// isAheadOf reports whether log l has yet to apply entries that the watermark covers.
+// isAheadOf reports whether log l has yet to apply entries that the watermark covers. Processed is the index of the
+// last applied entry.
 func (m watermark) isAheadOf(l seam.ReplicaStatus) bool {
 	return l.Processed < m.Commits[l.Node.Group()]
 }
@@ -203,14 +211,16 @@ func (r *replica) state() (s server.StreamState) {
 	return s
 }
 
-// survey returns the replica's end and its sequences: a stream's stored messages, or a consumer's outstanding ones.
-// A brief survey of a stream omits the sequences. No messages are read.
+// survey returns the replica's sequences: a stream's stored messages, or a consumer's outstanding ones. It also
+// returns the replica's end: a stream's last sequence, or a consumer's number of deliveries. A brief survey of a
+// stream omits the sequences. No messages are read.
 func (r *replica) survey(brief bool) (resp response, err error) {
-	if r.stream == nil {
+	if r.isStream() {
 		state := r.state()
 		resp.First, resp.End = state.FirstSeq, state.LastSeq
 		if !brief {
-			resp.State, err = r.Store().EncodedStreamState(0, false)
+			const failedPublishes, withSources = 0, false // a survey needs only the sequences
+			resp.State, err = r.Store().EncodedStreamState(failedPublishes, withSources)
 		}
 		return resp, err
 	}

@@ -15,6 +15,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file repairs a stream of which every replica lacks some messages, so that copying the leader is not enough.
+//
+// It works from a round, a finished comparison of all replicas (round.go). For each set of sequences at which the
+// replicas differ, the round has a dispute: the side that each replica is on, and the side that won the vote
+// (vote.go).
+
 // merge resyncs a follower when no replica is complete, for example when the leader lacks message 3 and the
 // followers lack message 5. The follower then has the best replica, and the others resync from it once it leads.
 //
@@ -22,9 +28,10 @@ import (
 // of all replicas to a file, empties its store and refills it from the file. If the node crashes in between, the
 // file remains and is reported like any quarantine file.
 func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
-	if rd.outvoted(rd.self).Has(endMarker) { // its end differs, which a merge cannot fix
+	if rd.outvotedSeqs(rd.self).Has(endMarker) { // its end differs, which a merge cannot fix
 		return errors.New("it waits for a complete replica")
 	}
+	// The hold keeps the follower from applying its Raft log while its store is rewritten.
 	if err := c.Leadership.Hold(r.Member, leadership.Resyncing); err != nil {
 		return err
 	}
@@ -37,36 +44,39 @@ func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
 	if err != nil {
 		return err
 	}
-	file, err := c.Diverged.Write(r.asset, rd.winningMessages(ctx, seqset.Held(state), before.Index))
+	file, err := c.QuarantineDir.Write(r.asset, rd.winningMessages(ctx, seqset.Held(state), before.Index))
 	if err != nil {
 		return fmt.Errorf("collect the messages of all replicas: %w", err)
 	}
-	quarantined, err := c.quarantine(r, rd.surplus(rd.self))
+	// Save the local messages that lost the vote in a file for the operator, because the refill drops them.
+	quarantined, err := c.quarantine(r, rd.surplusSeqs(rd.self))
 	if err != nil {
 		return errors.Join(err, file.Remove())
 	}
 	c.Log.Warn("this node merges the other replicas into its own", "what", r.name, "kept", quarantined.Path)
 	r.resyncing.Store(true)
 	defer r.resyncing.Store(false)
-	defer c.noteReplaced(r)
+	defer c.recordResync(r)
 	if err := c.refill(ctx, r, state, file); err != nil {
 		// Keep the file, and let the server fetch the rest from the leader.
 		return errors.Join(err, c.Leadership.ReplaySnapshot(r.Member, leadership.Resyncing))
 	}
-	c.Absences(r.StreamReplica()).PresumeEvicted(rd.evicted) // the refill has cleared the record
+	// The refill has cleared the record of why the replica lacks messages. Restore the evictions that the round saw.
+	c.absenceRecord(r).PresumeEvicted(rd.evictedSeqs)
 
 	// Replace the earlier snapshot even during a shutdown, because it lists the restored messages as deleted.
 	if _, err := c.snapshotPaused(context.WithoutCancel(ctx), r); err != nil {
 		return err
 	}
-	return errors.Join(c.Absences(r.StreamReplica()).MarkRemoved(rd.removedByVote()), file.Remove())
+	// Record the messages that lost the vote as removed on purpose.
+	return errors.Join(c.absenceRecord(r).MarkRemoved(rd.removedByVote()), file.Remove())
 }
 
 // snapshotPaused takes a snapshot of a paused follower's state, and installs it as the follower's Raft snapshot.
 func (c *Comparer) snapshotPaused(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
-	c.drain(ctx, r)
+	c.awaitApplied(ctx, r)
 	if !waitBriefly(ctx, func() (done bool) {
-		if l := c.js.Log(r.Member); l.Processed != l.Commit {
+		if l := c.js.Log(r.Member); l.Processed != l.Commit { // committed entries are still being applied
 			return false
 		}
 		s, err = c.raft.TakeSnapshot(r.Member)
@@ -84,12 +94,14 @@ func (c *Comparer) snapshotPaused(ctx context.Context, r *replica) (s seam.RaftS
 // state.
 func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamReplicatedState,
 	from diverged.File) error {
-	if err := c.empty(ctx, r, state.Failed); err != nil {
+	// state.Failed counts the replicated publishes that got no sequence. The refilled replica keeps that count.
+	if err := c.emptyReplica(ctx, r, state.Failed); err != nil {
 		return err
 	}
+	// Afterwards, reset what nats-server has derived from the old contents, such as num_pending.
 	defer r.ResetDerivedState()
 	defer r.Store().ApplySourcesState(state.Sources)
-	if err := c.Diverged.Read(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
+	if err := c.QuarantineDir.Read(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
 		return err
 	}
 	return r.SkipTo(state.LastSeq)
@@ -97,7 +109,7 @@ func (c *Comparer) refill(ctx context.Context, r *replica, state *server.StreamR
 
 // removedByVote returns the disputed sequences that no replica should have.
 func (t *tally) removedByVote() seqset.Set {
-	return t.where(func(d *dispute) bool { return d.winner == sideAbsent })
+	return t.disputedSeqs(func(d *dispute) bool { return d.winner == sideAbsent })
 }
 
 // winningMessages yields the merged stream in order: the local messages in held, except that the winning side's
@@ -109,20 +121,21 @@ func (rd *round) winningMessages(ctx context.Context, held seqset.Set, index uin
 		node string
 	}
 	var parts []part
-	for _, span := range held.Without(rd.outvoted(rd.self)) {
-		parts = append(parts, part{span, rd.c.self})
+	for _, span := range held.Without(rd.outvotedSeqs(rd.self)) {
+		parts = append(parts, part{Span: span, node: rd.c.self})
 	}
 	for _, d := range rd.disputes {
+		// Borrow the message from the first replica on the winning side.
 		if d.sides[rd.self] != d.winner && d.winner != sideAbsent {
 			for _, span := range d.seqs {
-				parts = append(parts, part{span, rd.nodes[slices.Index(d.sides, d.winner)]})
+				parts = append(parts, part{Span: span, node: rd.nodes[slices.Index(d.sides, d.winner)]})
 			}
 		}
 	}
 	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.First, b.First) })
 	return func(each func(*seam.Message) error) error {
 		for _, p := range parts {
-			from := diverged.Stored(rd.r.Member, seqset.Set{p.Span})
+			from := diverged.StoredMessages(rd.r.Member, seqset.Set{p.Span})
 			if p.node != rd.c.self {
 				from = rd.borrowedMessages(ctx, p.node, p.Span, index)
 			}
@@ -147,7 +160,7 @@ func (rd *round) borrowedMessages(ctx context.Context, node string, span seqset.
 			if err != nil {
 				return err
 			}
-			for _, m := range resp.Lent {
+			for _, m := range resp.MergeMessages {
 				if err := each(m.Message()); err != nil {
 					return err
 				}
@@ -158,9 +171,9 @@ func (rd *round) borrowedMessages(ctx context.Context, node string, span seqset.
 	}
 }
 
-// lend responds to verbLend with about maxFetchBytes of the messages at seqs. End is the last sequence that the
+// handleLend responds to verbLend with about maxFetchBytes of the messages at seqs. End is the last sequence that the
 // response covers.
-func (r *replica) lend(seqs seqset.Set) (resp response, err error) {
+func (r *replica) handleLend(seqs seqset.Set) (resp response, err error) {
 	load := r.Loader()
 	for seq := range seqs.All {
 		m, err := load(seq)
@@ -168,12 +181,12 @@ func (r *replica) lend(seqs seqset.Set) (resp response, err error) {
 			return resp, err
 		}
 		resp.End = seq
-		resp.Cost = resp.Cost + minMessageCost
+		resp.BytesRead = resp.BytesRead + minMessageCost // absent messages count too, so that a long gap ends the response
 		if m != nil {
-			resp.Lent = append(resp.Lent, diverged.LineOf(m))
-			resp.Cost = resp.Cost + int64(len(m.Header)+len(m.Body))
+			resp.MergeMessages = append(resp.MergeMessages, diverged.LineOf(m))
+			resp.BytesRead = resp.BytesRead + int64(len(m.Header)+len(m.Body))
 		}
-		if resp.Cost >= maxFetchBytes {
+		if resp.BytesRead >= maxFetchBytes {
 			break
 		}
 	}

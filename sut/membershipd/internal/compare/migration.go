@@ -8,17 +8,18 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 )
 
-// This file has the rules for a stream or consumer that is migrating: being scaled or moved.
+// This file adapts the comparison of replicas to a stream or consumer that is migrating: being scaled or moved.
+// Replicas are compared in rounds (round.go), and a replica that differs is resynced from its peers.
 //
-// A migration can wait for a held replica, that is, one that is fenced or on probation. For example, nats-server
-// drops a stream's old replicas only after each consumer has a leader on a node that stays, and a replica that
-// differs may not lead. So comparisons and resyncs must not wait for the migration, or neither would end. Every
-// comparable voter responds as usual, but only a replica that needs a verdict begins a round. All others wait until
-// the group is stable.
+// A migration can wait for a replica that is fenced (known to differ) or on probation (not compared since it
+// returned). For example, nats-server drops a stream's old replicas only after each consumer has a leader on a node
+// that stays, and a replica that differs may not lead. So comparisons and resyncs must not wait for the migration, or
+// neither would end. Every comparable voter responds as usual, but only a replica that needs a verdict begins a round.
+// All others wait until the group is stable.
 //
 // The replicas of a migrating work queue or interest stream differ for good reasons. Consumers leave a node before
 // their stream does, and arrive after it, so some replicas do not see the acks. In such a stream a missing message
-// counts only in the cases that countLoss lists.
+// counts only in the cases that classifyMigrating lists.
 
 // migrationRetryDelay is the longest delay between two checks of a migrating replica that needs a resync. A leader
 // that is to hand over to a fenced replica steps down again and again, so most checks fail for lack of a leader.
@@ -26,10 +27,11 @@ const migrationRetryDelay = 100 * time.Millisecond
 
 var errMigrating = errors.New("the replica is being scaled or moved")
 
-// needsVerdict reports whether a replica has a finding, is suspected of differing, or is on probation.
+// needsVerdict reports whether a replica has a confirmed difference (a finding), is suspected of differing, or is on
+// probation.
 func (c *Comparer) needsVerdict(r *replica) (needed bool) {
-	c.withLock(func() { needed = r.finding != nil || len(r.suspected) > 0 })
-	return needed || r.stream == nil && c.Probation.Holds(r.StreamReplica())
+	c.withLock(func() { needed = r.finding != nil || len(r.suspectSeqs) > 0 })
+	return needed || r.isStream() && c.onProbation(r)
 }
 
 // hasAllConsumers reports whether this node has a replica of every consumer whose acks remove the stream's messages.
@@ -48,26 +50,32 @@ func (c *Comparer) hasAllConsumers(r *replica) bool {
 // consumers have not arrived would never agree, and the migration would not end.
 func (c *Comparer) mustExplainGaps(r *replica) bool {
 	var resynced bool
-	c.withLock(func() { resynced = r.replaced })
+	c.withLock(func() { resynced = r.resyncUnconfirmed })
 	return !resynced && c.needsVerdict(r)
 }
 
-// countLoss replaces classify while a work queue or interest stream migrates. It votes on a missing message only if:
+// classifyMigrating replaces classify while a work queue or interest stream migrates. It votes on a missing message
+// only if:
 //
 //   - a replica that has seen all acks still needs the message; or
 //   - no replica has removed the message, and either one replica has lost it, or the local replica must explain
 //     its gaps and cannot (see mustExplainGaps).
 //
-// It adds all other differences to rd.unproven.
-func (rd *round) countLoss(seq uint64, digests []uint64, ev evidenceList) {
-	unexplainedGap := rd.explainsGaps && ev != nil && ev[rd.self].Absent == absence.Unseen
+// It adds all other differences to rd.unprovenSeqs. digests says what each replica has at seq (digest.go). ev, which
+// may be nil, says why each lacks the message: it removed the message on purpose, has provably lost it, or does not
+// know (absence.Unseen).
+func (rd *round) classifyMigrating(seq uint64, digests []uint64, ev evidenceList) {
+	unexplainedGap := rd.mustExplainGaps && ev != nil && ev[rd.self].Absent == absence.Unseen
 	lost := (ev.hasReason(absence.Lost) || unexplainedGap) && !ev.hasReason(absence.Removed)
+	// A digest of digestPresent or more is a message that is neither acknowledged nor expiring.
 	for i, digest := range digests {
 		lost = lost || rd.knowsAcks[i] && digest >= digestPresent
 	}
-	if !lost || slices.Contains(digests, digestIrrelevant) || rd.evicted.Has(seq) ||
-		!slices.Contains(digests, digestAbsent) {
-		rd.unproven.Add(seq, seq)
+	expiring := slices.Contains(digests, digestIrrelevant)
+	someReplicaLacks := slices.Contains(digests, digestAbsent)
+	// Healthy replicas expire and evict messages at their own pace (evictions.go), so neither proves a loss.
+	if !lost || expiring || rd.evictedSeqs.Has(seq) || !someReplicaLacks {
+		rd.unprovenSeqs.Add(seq, seq)
 		return
 	}
 	// A replica of an interest stream without its consumers reports every message as acked, and sends no checksum.

@@ -14,11 +14,16 @@ import (
 
 // This file connects checks to package probation, which keeps a returning stream replica from serving until a check
 // has shown that it agrees with its peers.
+//
+// A check compares the local replica with its peers in one or more rounds (check.go), and records a confirmed
+// difference as a finding. The probation ends at once on the result Agrees, after a short timeout on Unanswered,
+// after a long timeout on Pending, and never on Differs. A message that a replica lacks is "lost" if its Raft log
+// shows the message and no removal, and "unseen" if the replica cannot say why it lacks it (package absence).
 
 // checkNow schedules an immediate check of a replica on probation, unless a check is running or has found a
 // difference already. It returns false if the Comparer does not know the group.
 func (c *Comparer) checkNow(group string) bool {
-	r := c.find(group)
+	r := c.replicaByGroup(group)
 	if r != nil {
 		c.withLock(func() {
 			if !r.checking && r.finding == nil {
@@ -31,9 +36,10 @@ func (c *Comparer) checkNow(group string) bool {
 	return r != nil
 }
 
-// reportToProbation passes a check's result to the stream's probation, if it has one. rd is nil if the check failed.
+// reportToProbation passes a check's result to the stream's probation, if it has one. rd is the check's last round, or
+// nil if the check failed with err.
 func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round, err error, began time.Time) {
-	if r.stream != nil || !c.Probation.Holds(r.StreamReplica()) {
+	if r.isConsumer() || !c.onProbation(r) {
 		return
 	}
 	var f finding
@@ -44,18 +50,23 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	})
 	result := probation.Agrees
 	switch {
+	// Another replica is better than this one (fenced), or a replica that is down may have the only copy of some
+	// messages.
 	case f.fenced || f.ambiguity == awaitingReplica:
 		result = probation.Differs
-	// Outvoted but not fenced: the replica is incomplete, but the best one until a follower has merged.
-	case f.decided && f.ambiguity == unambiguous && c.Heal:
+	// The vote is final and this replica is incomplete, but it is the best one until a follower has merged. That needs
+	// resyncs, which c.AutoResync enables.
+	case f.decided && f.ambiguity == unambiguous && c.AutoResync:
 		result = probation.Pending
+	// The check has failed.
 	case rd == nil:
-		record := c.Absences(r.StreamReplica())
+		record := c.absenceRecord(r)
 		result = failedCheck{err: err, lost: len(record.Lost()) > 0, unseen: record.HasUnseen(),
 			leads: r.Node.Leader()}.result()
+	// The messages agree, but this node may still have an outdated stream configuration.
 	case !c.waitForMeta(ctx, rd.after):
 		result = probation.Unanswered
-	case rd.responders < rd.groupSize && len(c.Absences(r.StreamReplica()).Lost()) > 0 && len(rd.disputes) == 0:
+	case rd.responders < rd.groupSize && len(c.absenceRecord(r).Lost()) > 0 && len(rd.disputes) == 0:
 		result = probation.Unanswered // the replica that did not respond may have the lost messages
 	}
 	c.Probation.ReportComparison(r.StreamReplica(), began, result)
@@ -76,7 +87,9 @@ type failedCheck struct {
 // waits: unseen messages are common in healthy streams.
 func (f failedCheck) result() probation.Result {
 	waits := f.lost || f.unseen
-	if errors.Is(f.err, errAlone) {
+	// errNoPeerResponds means that there was no other replica to compare with, and that no request failed other than with
+	// "no responders".
+	if errors.Is(f.err, errNoPeerResponds) {
 		waits = f.lost && !f.leads
 	}
 	if waits {
@@ -88,8 +101,8 @@ func (f failedCheck) result() probation.Result {
 // waitForMeta waits until this node has applied the meta group's log as far as its peers had, and so has their
 // stream configuration. A node that resumes after a freeze cannot tell that by itself, because it first receives old
 // heartbeats.
-func (c *Comparer) waitForMeta(ctx context.Context, m watermark) bool {
-	goal := m.Commits[streams.MetaGroup]
+func (c *Comparer) waitForMeta(ctx context.Context, peers watermark) bool {
+	goal := peers.Commits[streams.MetaGroup]
 	return waitWhileProgressing(ctx, func() uint64 { return goal - min(goal, c.js.Meta().Processed) })
 }
 
@@ -99,25 +112,29 @@ func (c *Comparer) waitForMeta(ctx context.Context, m watermark) bool {
 // acknowledged.
 func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs seqset.Set, err error) {
 	var abandoned bool
-	c.withLock(func() { abandoned = r.lostJobsAbandoned })
+	c.withLock(func() { abandoned = r.lostJobsAbandoned }) // an operator has given the messages up
 	maxAge := r.StreamConfig().MaxAge
-	if rd.responders == rd.groupSize || abandoned || !c.Probation.Holds(r.StreamReplica()) {
+	if rd.responders == rd.groupSize || abandoned || !c.onProbation(r) {
 		return nil, nil
 	}
-	if maxAge > 0 && time.Since(c.createdAt) > maxAge { // the jobs have expired
+	// The messages were lost before this node started, so they are older than the Comparer, and have expired by now.
+	if maxAge > 0 && time.Since(c.createdAt) > maxAge {
 		return nil, nil
 	}
-	var seqs seqset.Set
+	var unread seqset.Set
 	for _, consumer := range r.removingConsumers() {
-		d, err := consumerStateOf(consumer)
+		state, err := consumerStateOf(consumer)
 		if err != nil {
 			return nil, err
 		}
-		seqs = seqset.Union(seqs, c.Absences(r.StreamReplica()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
+		acked := seqset.Range(0, state.AckFloor.Stream)
+		unread = seqset.Union(unread, c.absenceRecord(r).Lost().Without(acked).Sample())
 	}
-	for err == nil && len(seqs) > 0 {
-		_, err = rd.readPage(ctx, &seqs, true, func(seq uint64, digests []uint64, ev evidenceList) {
-			if slices.Max(digests) == digestAbsent && !ev.hasReason(absence.Removed) {
+	// readPage asks all responding replicas about some of the sequences, and removes those from unread.
+	for err == nil && len(unread) > 0 {
+		_, err = rd.readPage(ctx, &unread, withEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
+			allLack := slices.Max(digests) == digestAbsent // digestAbsent is 0, the lowest digest
+			if allLack && !ev.hasReason(absence.Removed) {
 				jobs.Add(seq, seq)
 			}
 		})

@@ -15,9 +15,9 @@ func TestAReplicaWithGapsWaitsLongerForAComparison(t *testing.T) {
 		"a loss":                     {failedCheck{err: errNotCurrent, lost: true}, probation.Pending},
 		"a leader's loss":            {failedCheck{err: errNotCurrent, lost: true, leads: true}, probation.Pending},
 		"unseen messages":            {failedCheck{err: errNotCurrent, unseen: true}, probation.Pending},
-		"alone with a loss":          {failedCheck{err: errAlone, lost: true}, probation.Pending},
-		"alone with a leader's loss": {failedCheck{err: errAlone, lost: true, leads: true}, probation.Unanswered},
-		"alone with unseen messages": {failedCheck{err: errAlone, unseen: true}, probation.Unanswered},
+		"alone with a loss":          {failedCheck{err: errNoPeerResponds, lost: true}, probation.Pending},
+		"alone with a leader's loss": {failedCheck{err: errNoPeerResponds, lost: true, leads: true}, probation.Unanswered},
+		"alone with unseen messages": {failedCheck{err: errNoPeerResponds, unseen: true}, probation.Unanswered},
 	} {
 		if got := c.check.result(); got != c.want {
 			t.Errorf("%s: the result is %d, want %d", name, got, c.want)

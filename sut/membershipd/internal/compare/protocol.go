@@ -18,6 +18,11 @@ import (
 
 // This file defines the protocol between Comparers: JSON requests and responses over NATS, in the system account.
 // Nodes of different releases talk to each other, so never change or remove a JSON key or a verb.
+//
+// A Comparer is the part of each node that compares its stream and consumer replicas with those of the other nodes.
+// It first surveys which sequences each replica has, and then reads digests, which are checksums or markers such as
+// "absent", where they disagree (round.go). The other verbs serve repairs. Some JSON keys differ from their field
+// names because the keys are released.
 
 const (
 	subjectPrefix   = "unibus.compare." // followed by the receiving node's peer ID
@@ -34,9 +39,9 @@ const (
 	verbRead     verb = "read"     // what are your digests at these sequences?
 	verbSuspect  verb = "suspect"  // check your replica at these sequences
 	verbSnapshot verb = "snapshot" // to the leader: take a snapshot and send it
-	verbFetch    verb = "fetch"    // send these messages, for a stranded replica
-	verbLend     verb = "lend"     // send these messages, for a merge
-	verbBound    verb = "bound"    // to the leader: how far can this follower's log match yours?
+	verbFetch    verb = "fetch"    // send these messages, for a replica that lost its leader during a catch-up
+	verbLend     verb = "lend"     // send these messages, for a merge of replicas that are all incomplete
+	verbLogMatch verb = "bound"    // to the leader: how far can this follower's log match yours?
 	verbChoose   verb = "choose"   // apply the operator's decision, or ask whether one is needed
 
 	verbEvictions verb = "evictions" // which of these sequences have the stream's limits evicted?
@@ -52,7 +57,7 @@ type request struct {
 	Brief      bool       `json:"brief,omitempty"`  // a survey may omit response.State
 
 	Snapshot     seam.Position          `json:"snapshot,omitzero"` // verbFetch: the requester's snapshot
-	Follower     seam.MatchLimitRequest `json:"follower,omitzero"` // verbBound
+	Follower     seam.MatchLimitRequest `json:"follower,omitzero"` // verbLogMatch
 	WantEvidence bool                   `json:"testify,omitempty"` // verbRead: include response.Evidence
 	Chosen       string                 `json:"chosen,omitempty"`  // verbChoose: the chosen node's peer ID
 }
@@ -68,23 +73,23 @@ type response struct {
 	State       []byte            `json:"state,omitempty"` // a stream's sequences, encoded as in a Raft snapshot
 	Outstanding seqset.Set        `json:"owed,omitempty"`  // for a consumer; for verbEvictions, for any local consumer
 	Digests     []byte            `json:"sums,omitempty"`  // for the first requested sequences, digestSize bytes each
-	Cost        int64             `json:"cost,omitempty"`  // bytes read
+	BytesRead   int64             `json:"cost,omitempty"`  // bytes read
 	Snapshot    seam.RaftSnapshot `json:"snapshot,omitzero"`
 	Messages    []catchUpMessage  `json:"messages,omitempty"`
 
 	Evidence       evidenceList    `json:"testimonies,omitempty"` // one for each digest
-	Lent           []diverged.Line `json:"lent,omitempty"`
+	MergeMessages  []diverged.Line `json:"lent,omitempty"`
 	Bound          *seam.Position  `json:"bound,omitempty"`
 	AcksBehind     bool            `json:"acks_behind,omitempty"` // some relevant log may be missing acks; see lacksAcks
 	Migrating      bool            `json:"migrating,omitempty"`   // the group is being scaled or moved
 	KnowsAcks      bool            `json:"knows_acks,omitempty"`  // it is migrating, but has all consumers' acks
 	Chosen         bool            `json:"chosen,omitempty"`      // the operator has chosen this replica
-	Differs        bool            `json:"differs,omitempty"`     // it has a finding, or suspected sequences
-	AwaitsDecision bool            `json:"doubts,omitempty"`      // its finding is ambiguous
-	Forked         bool            `json:"forked,omitempty"`      // its Raft log has forked
+	Differs        bool            `json:"differs,omitempty"`     // it has a confirmed or suspected difference
+	AwaitsDecision bool            `json:"forked,omitempty"`      // the operator must choose a replica
+	Forked         bool            `json:"evicts,omitempty"`      // its Raft log has forked
 
-	Evicts    bool              `json:"evicts,omitempty"` // it may have something to report for verbEvictions
-	Evictions absence.Evictions `json:"evictions,omitzero"`
+	MayHaveEvictions bool              `json:"evicts,omitempty"` // it may have something to report for verbEvictions
+	Evictions        absence.Evictions `json:"evictions,omitzero"`
 }
 
 const digestSize = 8

@@ -7,20 +7,23 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file saves the messages that a replica is about to lose in a repair, so that the operator can inspect and
+// republish them. Package diverged writes the files.
+
 // quarantine saves the stream's messages at seqs in a new file, except for the messages that quarantineDisputed has
 // saved already. It returns the zero File if there is nothing to save. For a consumer, it logs the state instead.
 func (c *Comparer) quarantine(r *replica, seqs seqset.Set) (diverged.File, error) {
-	if r.stream != nil {
-		resp, err := r.survey(false)
+	if r.isConsumer() {
+		resp, err := r.survey(fullSurvey)
 		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", resp.End,
 			"unacknowledged", resp.Outstanding[:min(len(resp.Outstanding), maxSpans)])
 		return diverged.File{}, err
 	}
-	if seqs = seqs.Without(r.quarantined); len(seqs) == 0 {
+	if seqs = seqs.Without(r.quarantinedSeqs); len(seqs) == 0 {
 		return diverged.File{}, nil
 	}
-	defer c.Diverged.Refresh()
-	f, err := c.Diverged.Write(r.asset, diverged.Stored(r.Member, seqs))
+	defer c.QuarantineDir.Refresh()
+	f, err := c.QuarantineDir.Write(r.asset, diverged.StoredMessages(r.Member, seqs))
 	if err != nil {
 		return f, fmt.Errorf("save the messages that only this replica has: %w", err)
 	}
@@ -33,7 +36,7 @@ func (c *Comparer) quarantineDisputed(r *replica, seqs seqset.Set) error {
 	_, err := c.quarantine(r, seqs)
 	if err == nil {
 		r.disputeSaved = true
-		r.quarantined = seqset.Union(r.quarantined, seqs)
+		r.quarantinedSeqs = seqset.Union(r.quarantinedSeqs, seqs)
 	}
 	return err
 }

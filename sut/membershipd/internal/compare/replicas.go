@@ -8,34 +8,43 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 // This file tracks the node's replicas, and decides when each is due for a check.
+//
+// A check compares one replica with its peers on the other nodes (check.go). It becomes due after a start, a
+// catch-up or a configuration update, and periodically if the replica has changed. A check looks mainly at which
+// sequences exist. The content scan compares the messages themselves (scan.go), and its "recent cursor" rescans the
+// latest messages after the same three events.
+//
+// The replicas to track come from the meta group's assignments (seam.Asset). Each is paired with its running instance
+// in this node's nats-server (seam.Member).
 
 // startupTailBytes is how much of a stream's tail the content scan compares first after a start. The node may have
 // applied those messages from its Raft log under a different configuration than its peers did. The server compacts a
-// log at 8 MiB.
+// log at 8 MiB (compactSizeMin in its monitorStream), and this is twice that size.
 const startupTailBytes = 16 << 20
 
 // A replica is this node's replica of a replicated stream or consumer.
 type replica struct {
 	seam.Member
-	asset     seam.Asset
-	name      string      // escaped, for logs and status output
-	stream    *replica    // a consumer's stream; nil if this replica is itself a stream
-	resyncing atomic.Bool // the contents are being replaced, so they must not be compared
-	fork      forkState
-	initial   bool                // it existed before the node first caught up
-	config    server.StreamConfig // as last seen, to detect updates; guarded by Comparer.listMu
+	asset            seam.Asset
+	name             string              // escaped, for logs and status output
+	stream           *replica            // a consumer's stream; nil if this replica is itself a stream
+	resyncing        atomic.Bool         // the contents are being replaced, so they must not be compared
+	fork             forkState           // whether its Raft log has diverged from the leader's in committed entries
+	existedAtStartup bool                // it existed before the node first caught up
+	config           server.StreamConfig // as last seen, to detect updates; guarded by Comparer.listMu
 	scanState
 
 	// Only the replica's check uses these fields, and at most one check runs at a time.
-	nextResyncAt  time.Time // no resync is attempted earlier
-	resyncBackoff time.Duration
-	disputeSaved  bool       // quarantineDisputed has succeeded for the current finding
-	quarantined   seqset.Set // the sequences that quarantineDisputed has saved
+	nextResyncAt    time.Time // no resync is attempted earlier
+	resyncBackoff   time.Duration
+	disputeSaved    bool       // the disputed messages of the current finding are saved in quarantine files
+	quarantinedSeqs seqset.Set // the sequences that are saved in quarantine files
 
 	// Comparer.mu guards the remaining fields.
 	due        bool // a check should start at notBefore
@@ -45,27 +54,38 @@ type replica struct {
 	retryDelay time.Duration
 
 	nextPeriodicAt time.Time
-	lastProgress   progress // at the latest periodic poll
-	trustedSeq     uint64   // the last sequence as of the periodic poll before that; a rescan starts after it
-	rescanAfter    *uint64  // if set, the recent cursor must scan the messages after this sequence
-	verified       verifiedSpans
+	lastProgress   progress      // at the latest periodic poll
+	rescanBaseSeq  uint64        // the last sequence as of the periodic poll before that; a rescan starts after it
+	rescanAfter    *uint64       // if set, the recent cursor must scan the messages after this sequence
+	verified       verifiedSpans // sequences ahead of the scan cursors whose blocks are already verified
 
-	suspected seqset.Set // sequences that the next check must read
-	finding   *finding   // nil unless the replica is known to differ
+	suspectSeqs seqset.Set // sequences that the next check must read
+	finding     *finding   // nil unless the replica is known to differ
 
 	// The operator's decisions; see resolve.go.
-	chosen            bool // this replica wins every vote
-	overruled         bool // its log has forked, and another replica was chosen
-	lostJobsAbandoned bool // stop waiting for the messages that lostJobs returns
+	chosenByOperator  bool // this replica wins every vote
+	forkOverruled     bool // its log has forked, and another replica was chosen
+	lostJobsAbandoned bool // stop waiting for unacked messages that only an absent replica may have
 
 	// Only the replica's check writes these two fields, so the check may read them without the lock.
-	replaced     bool // it was resynced, and no check has confirmed the result yet
-	lastResyncAt time.Time
+	resyncUnconfirmed bool // it was resynced, and no check has confirmed the result yet
+	lastResyncAt      time.Time
 }
 
 // progress tells whether a replica has changed between two polls: its applied log index, message count and last
 // sequence.
 type progress struct{ index, messages, last uint64 }
+
+func (r *replica) isStream() bool   { return r.stream == nil }
+func (r *replica) isConsumer() bool { return r.stream != nil }
+
+// onProbation reports whether the stream of r is held back until it has been compared; see package probation.
+func (c *Comparer) onProbation(r *replica) bool { return c.Probation.Holds(r.StreamReplica()) }
+
+// absenceRecord returns the record of why the stream of r lacks messages. The record may be nil.
+func (c *Comparer) absenceRecord(r *replica) *absence.Record {
+	return c.AbsenceRecordOf(r.StreamReplica())
+}
 
 func (r *replica) closed() bool { return r.Node.State() == server.Closed }
 
@@ -76,7 +96,7 @@ func (r *replica) requestCheck() {
 	r.retryDelay = 0
 	r.notBefore = time.Time{}
 	if r.rescanAfter == nil {
-		r.rescanAfter = new(r.trustedSeq)
+		r.rescanAfter = new(r.rescanBaseSeq)
 	}
 }
 
@@ -85,8 +105,8 @@ func (c *Comparer) allReplicas() (replicas []*replica) {
 	return replicas
 }
 
-// find returns the local replica of a Raft group, or nil.
-func (c *Comparer) find(group string) (r *replica) {
+// replicaByGroup returns the local replica of a Raft group, or nil.
+func (c *Comparer) replicaByGroup(group string) (r *replica) {
 	c.withLock(func() { r = c.byGroup[group] })
 	// During startup, a peer's request can arrive before a poll has found the replica.
 	if r == nil && !c.startupDone.Load() {
@@ -102,7 +122,11 @@ func (c *Comparer) refreshReplicas() {
 	c.listMu.Lock()
 	defer c.listMu.Unlock()
 	meta := c.js.Meta()
-	if !meta.Running || meta.Processed == c.listedIndex && !slices.ContainsFunc(c.allReplicas(), (*replica).closed) {
+	if !meta.Running {
+		return
+	}
+	// The list is still valid if no assignment has changed and no Raft node has been closed.
+	if meta.Processed == c.listedIndex && !slices.ContainsFunc(c.allReplicas(), (*replica).closed) {
 		return
 	}
 	c.listedIndex = meta.Processed
@@ -110,27 +134,29 @@ func (c *Comparer) refreshReplicas() {
 	var config server.StreamConfig // declared outside the loop, so that it is allocated only once
 	byGroup := map[string]*replica{}
 	streams := map[[2]string]*replica{}
-	for _, a := range c.js.Assets() {
-		if len(a.Peers) < 2 || !slices.Contains(a.Peers, c.self) {
-			continue
+	for _, asset := range c.js.Assets() {
+		if len(asset.Peers) < 2 || !slices.Contains(asset.Peers, c.self) {
+			continue // nothing to compare with, or not on this node
 		}
-		m := c.js.Member(a)
-		key := [2]string{a.Account, a.Stream}
-		if m.Node == nil || a.Consumer != nil && streams[key] == nil {
+		member := c.js.Member(asset)
+		key := [2]string{asset.Account, asset.Stream}
+		// Assets lists streams before consumers, so asset consumer's stream is in streams if it is running.
+		if member.Node == nil || asset.Consumer != nil && streams[key] == nil {
 			c.listedIndex = 0 // it has not started yet, so refresh again next time
 			continue
 		}
-		r := c.byGroup[a.Group]
-		if r == nil || r.Member != m || r.stream != streams[key] {
-			r = newReplica(a, m, streams[key])
-			r.initial = !c.wasCurrent.Load()
+		r := c.byGroup[asset.Group]
+		// Keep the existing state, unless the server has recreated the replica or the consumer's stream.
+		if r == nil || r.Member != member || r.stream != streams[key] {
+			r = newReplica(asset, member, streams[key])
+			r.existedAtStartup = !c.wasCurrent.Load()
 		}
 		replicas = append(replicas, r)
-		byGroup[a.Group] = r
-		if a.Consumer == nil {
+		byGroup[asset.Group] = r
+		if asset.Consumer == nil {
 			streams[key] = r
 		}
-		if config = m.StreamConfig(); !reflect.DeepEqual(&config, &r.config) {
+		if config = member.StreamConfig(); !reflect.DeepEqual(&config, &r.config) {
 			r.config = config
 			c.withLock(r.requestCheck)
 		}
@@ -144,19 +170,20 @@ func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
 	r.lastProgress.last = s.LastSeq
 	// Estimate where the tail begins from the average message size.
 	if s.Bytes > startupTailBytes {
-		r.trustedSeq = s.LastSeq - min(s.LastSeq, s.Msgs/(s.Bytes/startupTailBytes))
+		tailMsgs := s.Msgs / (s.Bytes / startupTailBytes)
+		r.rescanBaseSeq = s.LastSeq - min(s.LastSeq, tailMsgs)
 	}
 	return r
 }
 
 // poll marks replicas as due if they are behind, or have changed since their last periodic check. It also renews the
-// fences, and notices quarantine files that the operator has removed.
+// fences, which keep replicas that differ from leading, and notices quarantine files that the operator has removed.
 func (c *Comparer) poll() {
 	c.refreshReplicas()
 	now := time.Now()
 	for _, r := range c.allReplicas() {
-		l := c.js.Log(r.Member)
-		behind := !isCaughtUp(l)
+		raftLog := c.js.Log(r.Member)
+		behind := !isCaughtUp(raftLog)
 		periodicDue := false
 		c.withLock(func() {
 			if behind {
@@ -166,18 +193,18 @@ func (c *Comparer) poll() {
 		})
 		if periodicDue {
 			s := r.state()
-			p := progress{l.Processed, s.Msgs, s.LastSeq}
+			p := progress{index: raftLog.Processed, messages: s.Msgs, last: s.LastSeq}
 			c.withLock(func() {
 				r.due = r.due || p != r.lastProgress
-				r.trustedSeq = r.lastProgress.last
+				r.rescanBaseSeq = r.lastProgress.last
 				r.lastProgress = p
 				r.nextPeriodicAt = now.Add(checkInterval)
 			})
 		}
 	}
 	c.updateFences()
-	if len(c.Diverged.Files()) > 0 {
-		c.Diverged.Refresh()
+	if len(c.QuarantineDir.Files()) > 0 {
+		c.QuarantineDir.Refresh()
 	}
 }
 

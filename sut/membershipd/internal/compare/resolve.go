@@ -16,6 +16,10 @@ import (
 // This file implements "membershipd resolve", with which the operator settles an ambiguous difference by choosing a
 // replica. The choice is kept only in memory. The chosen replica announces it in its surveys and wins every vote,
 // until all replicas agree with it.
+//
+// A difference is ambiguous if a repair would lose messages and nothing proves that it should, for example if one
+// replica has deleted a message that another has lost (vote.go). A survey is the first request of each comparison.
+// A replica has forked if its Raft log has committed entries that the leader lacks (fork.go).
 
 // downNodeTimeout is how long Resolve waits for a node that appears to be down. The whole request has two seconds.
 const downNodeTimeout = 250 * time.Millisecond
@@ -35,8 +39,8 @@ var shellWord = regexp.MustCompile(`^[\w/-]+$`)
 // Resolve declares that the stream's replica on node req.Keep is the right one. It fails unless some replica awaits
 // a decision. The other replicas are resynced after it returns.
 //
-// Resolve calls record after validating the choice and before applying it, and stops if record fails.
-func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, record func() error) error {
+// Resolve calls recordChoice after validating the choice and before applying it, and stops if it fails.
+func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, recordChoice func() error) error {
 	if c == nil || !c.running.Load() {
 		return control.Errorf(control.Unavailable, "this node compares no replicas: ask another one")
 	}
@@ -47,15 +51,15 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 			req.Stream)
 	}
 	group := assets[i].Group
-	chosen := store.PeerID(req.Keep)
+	chosen := store.PeerID(req.Keep) // the Raft peer ID for that node name
 	if !slices.Contains(assets[i].Peers, chosen) {
 		return control.Errorf(control.NotFound, "%q has no replica of that stream", req.Keep)
 	}
 	// First find out whether a decision is needed, and which nodes can be told.
-	nodes := []string{chosen}
+	nodes := []string{chosen} // the chosen node is told first
 	awaitsDecision := false
 	for _, node := range assets[i].Peers {
-		needed := node == chosen || node == c.self || c.Up()[c.js.NodeName(node)]
+		needed := node == chosen || node == c.self || c.PeersUp()[c.js.NodeName(node)]
 		resp, err := c.queryAmbiguity(ctx, node, group, needed)
 		switch {
 		case err != nil && !needed: // the node is down
@@ -73,7 +77,7 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	if !awaitsDecision {
 		return control.Errorf(control.Conflict, "no replica of that stream waits for a decision")
 	}
-	if err := record(); err != nil {
+	if err := recordChoice(); err != nil {
 		return err
 	}
 	for _, node := range nodes {
@@ -92,20 +96,24 @@ func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, neede
 		ctx, cancel = context.WithTimeout(ctx, downNodeTimeout)
 		defer cancel()
 	}
-	return c.ask(ctx, node, request{Verb: verbChoose, Group: group})
+	return c.ask(ctx, node, request{Verb: verbChoose, Group: group}) // without Chosen, this only asks
 }
 
-// choose responds to verbChoose. It reports whether the replica awaits a decision and, unless node is empty, records
-// that the operator has chosen that node's replica.
-func (c *Comparer) choose(r *replica, node string) (resp response) {
-	defer c.wake.Send()
+// handleChoose responds to verbChoose. It reports whether the replica awaits a decision and, unless node is empty,
+// records that the operator has chosen that node's replica.
+func (c *Comparer) handleChoose(r *replica, node string) (resp response) {
+	defer c.wake.Send() // wakes the comparer's loop, for the check requested below
 	c.withLock(func() {
 		resp.Forked = r.fork.forked.Load()
 		resp.AwaitsDecision = r.finding != nil && r.finding.ambiguity != unambiguous
 		if node != "" {
-			r.chosen = node == c.self
-			r.overruled = resp.Forked
-			r.lostJobsAbandoned = r.lostJobsAbandoned || resp.AwaitsDecision && r.finding.ambiguity == awaitingReplica
+			r.chosenByOperator = node == c.self
+			// Resolve never chooses a forked replica, so this one has lost, and its repair may proceed (fork.go).
+			r.forkOverruled = resp.Forked
+			// By choosing, the operator gives up the messages that only an absent replica may have.
+			if resp.AwaitsDecision && r.finding.ambiguity == awaitingReplica {
+				r.lostJobsAbandoned = true
+			}
 			r.requestCheck()
 		}
 	})

@@ -22,6 +22,10 @@ import (
 //	   the messages from the leader. It does the same after a crash.
 //
 // A consumer's snapshot contains its whole state, so a consumer simply adopts it.
+//
+// The input is a round, a comparison of all replicas with a vote on each difference (round.go, vote.go). The round is
+// decided if the replicas that did not respond could not change it, and ambiguous if the operator must choose. To
+// quarantine messages is to save them in a file. Log messages and options call a resync "healing".
 
 const (
 	// The delay between resyncs of one replica grows, so that a persistent cause does not lead to a resync loop.
@@ -39,6 +43,7 @@ const haltedMessage = "it is not healed, because of --on-corruption=halt"
 func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	setStatus := func(why string) {
 		c.withLock(func() {
+			// The finding is what the operator sees about this replica.
 			if r.finding.ambiguity == unambiguous { // otherwise the status names the resolve command
 				r.finding.status = why
 			}
@@ -46,12 +51,12 @@ func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	}
 	switch amb, _ := rd.ambiguity(); {
 	case amb != unambiguous && r.disputeSaved: // quarantined already; wait for the operator
-	case amb == unambiguous && !c.Heal:
+	case amb == unambiguous && !c.AutoResync:
 		setStatus(haltedMessage)
 	case amb == unambiguous && !rd.decided():
 		setStatus(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", rd.responders, rd.groupSize))
 	case time.Now().Before(r.nextResyncAt):
-		if r.replaced {
+		if r.resyncUnconfirmed {
 			setStatus("it differs again after a repair; the next one begins at " + r.nextResyncAt.UTC().Format(time.RFC3339))
 		}
 	case c.resyncMu.TryLock():
@@ -69,44 +74,47 @@ func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	began := time.Now()
 	var suspected seqset.Set
-	c.withLock(func() { suspected = r.suspected })
+	c.withLock(func() { suspected = r.suspectSeqs })
 	waitBriefly(ctx, func() bool { return c.isComparable(r) }) // it may have just stepped down
-	rd, err := c.runRound(ctx, r, suspected, r.stream == nil)
+	compareAll := r.isStream()
+	rd, err := c.runRound(ctx, r, suspected, compareAll)
 	// A full comparison is expensive, so space out the attempts in proportion to its duration.
 	r.nextResyncAt = time.Now().Add(max(time.Second, resyncBackoffFactor*time.Since(began)))
 	if err != nil {
 		return err
 	}
-	seqs := rd.outvoted(rd.self)
+	seqs := rd.outvotedSeqs(rd.self) // the sequences on which the local replica lost the vote
 	if len(seqs) == 0 {
 		return nil // the next check clears the finding
 	}
 	c.rememberSuspects(r, rd, seqs)
 	c.recordFinding(r, rd)
 	if amb, _ := rd.ambiguity(); amb != unambiguous {
-		return c.quarantineDisputed(r, rd.surplus(rd.self))
+		return c.quarantineDisputed(r, rd.surplusSeqs(rd.self))
 	}
-	best := rd.best()
+	best := rd.bestReplicas()
 	leader := slices.Index(rd.nodes, r.Node.GroupLeader())
+	// best lists the replica that lost the fewest votes, and all replicas that are identical to it.
 	canCopyLeader := leader != rd.self && slices.Contains(best, leader)
 	// Consumers cannot be merged, so one that is identical to the best replica has nothing to gain.
-	bestConsumer := r.stream != nil && slices.Contains(best, rd.self)
+	bestConsumer := r.isConsumer() && slices.Contains(best, rd.self)
 	switch {
-	case !rd.decided() || !c.Heal:
+	case !rd.decided() || !c.AutoResync:
 		return nil
 	case !canCopyLeader || bestConsumer:
 		rd.notifyPeers(ctx)
 		return errors.New("it waits for other replicas that differ")
-	case r.stream == nil && len(withoutEndMarker(rd.outvoted(leader))) > 0: // even the best replica is incomplete
+	// A vote on where the replicas end is recorded under a marker sequence, which is not a missing message.
+	case r.isStream() && len(withoutEndMarker(rd.outvotedSeqs(leader))) > 0: // even the best replica is incomplete
 		return c.merge(ctx, r, rd)
 	default:
 		return c.copyLeader(ctx, r, rd, rd.nodes[leader])
 	}
 }
 
-// copyLeader quarantines the replica's surplus messages, and replaces its contents with the leader's.
+// copyLeader quarantines the messages that the leader lacks, and replaces the replica's contents with the leader's.
 func (c *Comparer) copyLeader(ctx context.Context, r *replica, rd *round, leader string) error {
-	quarantined, err := c.quarantine(r, rd.surplus(rd.self))
+	quarantined, err := c.quarantine(r, rd.surplusSeqs(rd.self))
 	if err != nil {
 		return err
 	}
@@ -117,12 +125,13 @@ func (c *Comparer) copyLeader(ctx context.Context, r *replica, rd *round, leader
 		return errors.Join(err, quarantined.Remove()) // the replica still has the messages
 	}
 	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", quarantined.Path)
-	defer c.noteReplaced(r)
-	return c.replace(ctx, r, s)
+	defer c.recordResync(r)
+	return c.replaceFromSnapshot(ctx, r, s)
 }
 
-// noteReplaced records a resync, and increases the backoff before the next one.
-func (c *Comparer) noteReplaced(r *replica) {
+// recordResync records a resync, and increases the backoff before the next one.
+func (c *Comparer) recordResync(r *replica) {
+	// Start over if the replica has needed no resync for a long time.
 	if time.Since(r.lastResyncAt) > 2*maxResyncBackoff {
 		r.resyncBackoff = 0
 	}
@@ -130,11 +139,13 @@ func (c *Comparer) noteReplaced(r *replica) {
 	r.nextResyncAt = time.Now().Add(r.resyncBackoff)
 	// The same sequences now hold different messages, which a new dispute must quarantine again.
 	r.disputeSaved = false
-	r.quarantined = nil
+	r.quarantinedSeqs = nil
 	c.withLock(func() {
-		r.replaced, r.lastResyncAt, r.retryDelay = true, time.Now(), 0
+		r.resyncUnconfirmed = true
+		r.lastResyncAt = time.Now()
+		r.retryDelay = 0
 	})
-	c.Diverged.Refresh()
+	c.QuarantineDir.Refresh()
 }
 
 // adoptSnapshot pauses the replica and installs a fresh snapshot from the leader. On success the replica stays
@@ -143,11 +154,13 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	if leader == "" {
 		return s, errors.New("the group has no leader")
 	}
+	// This hold keeps the follower from applying its log.
 	if err := c.Leadership.Hold(r.Member, leadership.Resyncing); err != nil {
 		return s, err
 	}
-	c.drain(ctx, r)
+	c.awaitApplied(ctx, r)
 	group := r.asset.Group
+	// Ask for a snapshot that covers everything that this replica knows to be committed.
 	resp, err := c.ask(ctx, leader, request{Verb: verbSnapshot, Group: group,
 		After: watermark{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})
 	if err == nil && !waitBriefly(ctx, func() (done bool) {
@@ -163,15 +176,17 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	return resp.Snapshot, nil
 }
 
-// replace discards the state of a replica that adoptSnapshot has paused, and waits until the server has refilled it
-// from snapshot s and the leader.
-func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot) error {
+// replaceFromSnapshot discards the state of a replica that adoptSnapshot has paused, and waits until the server has
+// refilled it from snapshot s and the leader.
+func (c *Comparer) replaceFromSnapshot(ctx context.Context, r *replica, s seam.RaftSnapshot) error {
 	var err error
-	if r.stream == nil {
-		err = c.empty(ctx, r, 0)
+	if r.isStream() {
+		const failedPublishes = 0 // nats-server's clfs, which restarts together with the last sequence
+		err = c.emptyReplica(ctx, r, failedPublishes)
 	} else {
 		err = r.SetConsumerState(s)
 	}
+	// Replay the snapshot even if the step above has failed, because the replica would otherwise stay paused.
 	if err := c.Leadership.ReplaySnapshot(r.Member, leadership.Resyncing); err != nil {
 		return err
 	}

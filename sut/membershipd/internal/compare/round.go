@@ -26,42 +26,52 @@ import (
 // For example, A has message 7 and B does not. If B was merely behind, it has applied the publish before the second
 // read. If B had applied a deletion, A has now applied it too. Either way a digest changes, and the sequence is
 // ignored.
+//
+// A round begins with a survey, which asks each replica which sequences it has, and for its end: a stream's last
+// sequence, or a consumer's number of deliveries. The round then reads digests. The digest at a sequence is the
+// checksum of a live message, or a marker for one that is absent, expiring or acknowledged. A replica that lacks a
+// message also gives evidence: whether it has removed the message, has provably lost it, or has never seen it. The
+// replicas then vote on each difference (vote.go).
 
 // A round is one comparison of a group's replicas, run by the local replica r. Replicas are identified by their
 // index in nodes.
 type round struct {
-	tally
-	c *Comparer
-	r *replica
+	tally // the votes so far
+	c     *Comparer
+	r     *replica
 
 	nodes       []string   // the peer IDs of the replicas that responded to the survey, with the leader first
 	self        int        // the local replica's index in nodes
 	surveys     []response // by replica
-	after       watermark  // covers all responses so far
+	after       watermark  // Raft commit indexes and a time that cover all responses so far
 	background  bool       // the round belongs to the content scan; see request.Background
 	requiredEnd uint64     // if the surveyed ends differed, the end that all must have reached by the next read; else 0
 
-	upgrading       bool // some node is up but takes no requests, as with a release before 0.4.0
+	hasOldNode      bool // some node is up but takes no requests, as with a release before 0.4.0
 	missingEvidence bool // some node runs a release that sends no evidence
-	partial         bool // some replica may not have applied all acks, so only proven losses count
+	mayLackAcks     bool // some replica may not have applied all acks, so only proven losses count
+
+	unprovenSeqs seqset.Set // the differences that did not count because of lossesOnly
 
 	// Leftovers are acknowledged or expired messages that a replica has missed the removal of.
-	leftovers          seqset.Set   // of the local replica
-	skipped            seqset.Set   // leftovers that another replica has lost, so a consumer may have skipped them
+	missedRemovals     seqset.Set   // of the local replica
+	maybeSkippedSeqs   seqset.Set   // leftovers that another replica has lost, so a consumer may have skipped them
 	peersWithLeftovers map[int]bool // the other replicas that have leftovers
-	settled            seqset.Set   // sequences that every replica has reached and none has
+	goneEverywhere     seqset.Set   // sequences that every replica has reached and none has
 
 	// See evictions.go.
-	evicted           seqset.Set // evicted on some replicas, and exempt from the vote
+	evictedSeqs       seqset.Set // evicted on some replicas, and exempt from the vote
 	evictedByMajority seqset.Set // evicted by a majority, but still on the local replica
 	resyncDeferred    bool       // a later resync should restore some evicted messages to the local replica
 
 	// See migration.go.
-	lossesOnly   bool       // a work queue or interest stream is being scaled or moved
-	knowsAcks    []bool     // response.KnowsAcks of each replica, at the latest read
-	explainsGaps bool       // the result of mustExplainGaps
-	unproven     seqset.Set // the differences that did not count because of lossesOnly
+	lossesOnly      bool   // a work queue or interest stream is being scaled or moved
+	knowsAcks       []bool // response.KnowsAcks of each replica, at the latest read
+	mustExplainGaps bool   // the local replica is to get back messages that it lacks for no known reason
 }
+
+// fullSurvey is the value of brief that makes a survey list the stream's sequences.
+const fullSurvey = false
 
 // beginRound starts a round by surveying the group's voters. It fails unless the local replica and at least one
 // other respond. A brief survey omits the stream's sequences.
@@ -69,16 +79,18 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	if !c.isComparable(r) {
 		return nil, errNotCurrent
 	}
+	// While a group is scaled or moved, compare only a replica that is already in doubt or on probation.
 	if r.Migrating() && !c.needsVerdict(r) {
 		return nil, errMigrating
 	}
 	nodes := slices.Sorted(slices.Values(r.Node.VotingPeerNames()))
-	up := c.Up()
+	up := c.PeersUp()
+	// The leader goes first, so that it wins ties in the vote.
 	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
 		nodes[0], nodes[i] = nodes[i], nodes[0]
 	}
 	rd := &round{tally: tally{groupSize: len(nodes)}, c: c, r: r, after: watermark{Commits: map[string]uint64{}},
-		peersWithLeftovers: map[int]bool{}, explainsGaps: c.mustExplainGaps(r)}
+		peersWithLeftovers: map[int]bool{}, mustExplainGaps: c.mustExplainGaps(r)}
 	// Skip the nodes that are down, except right after the start, when their state is not yet known.
 	rd.nodes = slices.DeleteFunc(nodes, func(id string) bool {
 		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.createdAt) > responseTimeout
@@ -87,7 +99,7 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	nodes = rd.nodes
 	rd.nodes = nil
 	for i, id := range nodes {
-		rd.upgrading = rd.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
+		rd.hasOldNode = rd.hasOldNode || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
 		if errs[i] == nil {
 			rd.nodes = append(rd.nodes, id)
 			rd.surveys = append(rd.surveys, responses[i])
@@ -96,16 +108,16 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	rd.responders = len(rd.nodes)
 	rd.self = slices.Index(rd.nodes, c.self)
 	switch {
-	case rd.self >= 0 && rd.responders > 1:
+	case rd.self >= 0 && rd.responders > 1: // there is something to compare
 	case slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }):
 		return nil, errors.Join(errs...)
 	default:
-		return nil, errAlone
+		return nil, errNoPeerResponds
 	}
 	// The ends of a mirror's replicas may differ: only the leader skips ahead to the origin's first sequence.
-	mirror := r.stream == nil && r.StreamConfig().Mirror != nil
+	mirror := r.isStream() && r.StreamConfig().Mirror != nil
 	for i, resp := range rd.surveys {
-		if resp.Chosen {
+		if resp.Chosen { // by the operator, so it wins every vote
 			rd.chosen = &i
 		}
 		if resp.End != rd.surveys[0].End && !mirror {
@@ -115,7 +127,7 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	return rd, nil
 }
 
-var errAlone = errors.New("no other replica answers")
+var errNoPeerResponds = errors.New("no other replica answers")
 
 // askAll sends a request to all of the round's replicas in parallel, and advances the round's watermark. It returns
 // a response and an error for each replica.
@@ -136,7 +148,7 @@ func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) 
 }
 
 // sequences decodes the surveys. It returns all sequences that any replica has, and a sample of the sequences that
-// only some replicas have. It also sets rd.settled.
+// only some replicas have. It also sets rd.goneEverywhere.
 func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
 	sets := make([]seqset.Set, rd.responders)
 	lacking := make([]seqset.Set, rd.responders)
@@ -166,11 +178,11 @@ func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err err
 	}
 	for _, set := range lacking {
 		// Sample a second time without the evicted messages, which could otherwise crowd out real differences.
-		uneven = seqset.Union(uneven, set.Sample(), set.Without(rd.evicted).Sample())
+		uneven = seqset.Union(uneven, set.Sample(), set.Without(rd.evictedSeqs).Sample())
 	}
-	if rd.responders == rd.groupSize && rd.r.stream == nil {
+	if rd.responders == rd.groupSize && rd.r.isStream() {
 		shortest := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.End, b.End) })
-		rd.settled = seqset.Range(1, shortest.End).Without(all)
+		rd.goneEverywhere = seqset.Range(1, shortest.End).Without(all)
 	}
 	return all, uneven, nil
 }
@@ -189,7 +201,7 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 	var differing seqset.Set
 	firstRead := map[uint64][]uint64{}
 	lacking := make([]seqset.Set, rd.responders)
-	cost, err = rd.readPage(ctx, seqs, false, func(seq uint64, digests []uint64, _ evidenceList) {
+	cost, err = rd.readPage(ctx, seqs, withoutEvidence, func(seq uint64, digests []uint64, _ evidenceList) {
 		if slices.Min(digests) == slices.Max(digests) {
 			return
 		}
@@ -204,7 +216,8 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 	if err == nil {
 		err = rd.allowEvictions(ctx, lacking) // messages may have been evicted since the survey
 	}
-	wantEvidence := rd.r.stream == nil && !rd.r.expendable()
+	// The second read. Only streams give evidence, and a stream whose messages are expendable needs none.
+	wantEvidence := rd.r.isStream() && !rd.r.isNodesBucket()
 	for err == nil && len(differing) > 0 {
 		_, err = rd.readPage(ctx, &differing, wantEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
 			if slices.Equal(digests, firstRead[seq]) {
@@ -219,23 +232,25 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 // message is at most a leftover.
 func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	lost := ev.hasReason(absence.Lost)
+	// digestIrrelevant marks a message that is about to expire.
 	live := !slices.Contains(digests, digestIrrelevant) && !slices.Contains(digests, digestAcked)
 	switch {
+	// During a scale or move, acks explain most differences, so stricter rules apply.
 	case rd.lossesOnly:
-		rd.countLoss(seq, digests, ev)
-	case rd.partial && !lost: // an ack may explain the difference
-	case live && rd.evicted.Has(seq): // the stream's limits explain it
+		rd.classifyMigrating(seq, digests, ev)
+	case rd.mayLackAcks && !lost: // an ack may explain the difference
+	case live && rd.evictedSeqs.Has(seq): // the stream's limits explain it
 	case live:
 		rd.vote(seq, digests, ev)
 	case !rd.mayRemove(digests): // too few replicas have removed it
 	case rd.awaitsRemoval(digests[rd.self]):
-		rd.leftovers.Add(seq, seq)
+		rd.missedRemovals.Add(seq, seq)
 		// Only a replica on probation quarantines it. Any other replica has been serving the message.
-		if lost && digests[rd.self] == digestAcked && rd.c.Probation.Holds(rd.r.StreamReplica()) {
-			rd.skipped.Add(seq, seq)
+		if lost && digests[rd.self] == digestAcked && rd.c.onProbation(rd.r) {
+			rd.maybeSkippedSeqs.Add(seq, seq)
 		}
-	// Without Heal, leftovers are never dropped, and two nodes would keep notifying each other.
-	case digests[rd.self] == digestAbsent && rd.c.Heal:
+	// With resyncs turned off (AutoResync), leftovers are never dropped, and two nodes would keep notifying each other.
+	case digests[rd.self] == digestAbsent && rd.c.AutoResync:
 		for i, digest := range digests {
 			rd.peersWithLeftovers[i] = rd.peersWithLeftovers[i] || digest == digestAcked
 		}
@@ -245,17 +260,30 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 // awaitsRemoval reports whether a message with this digest would stay on the local replica until the leader proposes
 // its removal. Otherwise the replica's own expiry takes care of it.
 func (rd *round) awaitsRemoval(digest uint64) bool {
-	leaderRemoves := rd.r.stream != nil || rd.r.StreamConfig().SubjectDeleteMarkerTTL > 0
-	return digest == digestAcked || digest == digestIrrelevant && leaderRemoves && !rd.r.Node.Leader()
+	// With delete markers, an expiry goes through the Raft log. In a consumer, only the leader drops the pending
+	// entries of removed messages.
+	leaderRemoves := rd.r.isConsumer() || rd.r.StreamConfig().SubjectDeleteMarkerTTL > 0
+	return digest == digestAcked || (digest == digestIrrelevant && leaderRemoves && !rd.r.Node.Leader())
 }
 
 // mayRemove reports whether an expiring or acknowledged message may be removed from the replicas that still have it:
 // either a majority lacks it, or some replica lacks it and the leader has no use for it.
 func (rd *round) mayRemove(digests []uint64) bool {
-	leaderDone := rd.nodes[0] == rd.r.Node.GroupLeader() && (digests[0] == digestAbsent || digests[0] == digestAcked)
-	return leaderDone && slices.Contains(digests, digestAbsent) ||
-		rd.responders > rd.groupSize/2 && slices.Sorted(slices.Values(digests))[rd.groupSize/2] == digestAbsent
+	leaderResponded := rd.nodes[0] == rd.r.Node.GroupLeader()
+	leaderDone := leaderResponded && (digests[0] == digestAbsent || digests[0] == digestAcked)
+	if leaderDone && slices.Contains(digests, digestAbsent) {
+		return true
+	}
+	// digestAbsent is the lowest digest, so it reaches this index of the sorted digests only if a majority has it.
+	middle := rd.groupSize / 2
+	return rd.responders > middle && slices.Sorted(slices.Values(digests))[middle] == digestAbsent
 }
+
+// Values for the wantEvidence argument of readPage.
+const (
+	withEvidence    = true
+	withoutEvidence = false
+)
 
 // readPage reads one page of digests from all replicas. It removes the sequences that all responses cover from the
 // front of *seqs, and calls each for every one. The slices passed to each are indexed by replica, and are reused
@@ -267,24 +295,26 @@ func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bo
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
 	}
-	covered := maxPageCost
+	covered := maxPageCost // the number of digests in the shortest response; starts above any possible number
 	digests := make([]uint64, rd.responders)
 	rd.knowsAcks = make([]bool, rd.responders)
 	for i, resp := range responses {
 		rd.knowsAcks[i] = resp.KnowsAcks
 		covered = min(covered, len(resp.Digests)/digestSize)
-		cost = max(cost, resp.Cost)
+		cost = max(cost, resp.BytesRead)
+		// Only a node with an earlier release ignores the request for evidence.
 		rd.missingEvidence = rd.missingEvidence || wantEvidence && len(resp.Evidence) == 0
-		rd.partial = rd.partial || resp.AcksBehind && rd.r.StreamConfig().Retention == server.InterestPolicy
-		if resp.Migrating && rd.r.stream == nil && rd.r.StreamConfig().Retention != server.LimitsPolicy {
+		rd.mayLackAcks = rd.mayLackAcks || resp.AcksBehind && rd.r.StreamConfig().Retention == server.InterestPolicy
+		if resp.Migrating && rd.r.isStream() && rd.r.StreamConfig().Retention != server.LimitsPolicy {
 			rd.lossesOnly = true
-			rd.partial = true
+			rd.mayLackAcks = true
 		}
 		if resp.End >= rd.requiredEnd {
 			digests[i] = digestPresent
 		}
 	}
-	// Vote on the ends: a replica that has not reached requiredEnd counts as lacking the end marker.
+	// Vote on the ends, as the pseudo-sequence endMarker. A replica that has not reached requiredEnd still has the
+	// zero digest, digestAbsent, and so counts as lacking it.
 	rd.vote(endMarker, digests, nil)
 	rd.requiredEnd = 0
 	var ev evidenceList
@@ -307,7 +337,7 @@ func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bo
 // its own replicas. Errors are ignored, since a later round notifies them again.
 func (rd *round) notifyPeers(ctx context.Context) {
 	for i, node := range rd.nodes {
-		if seqs := rd.outvoted(i); len(seqs) > 0 || rd.peersWithLeftovers[i] {
+		if seqs := rd.outvotedSeqs(i); len(seqs) > 0 || rd.peersWithLeftovers[i] {
 			_, _ = rd.c.ask(ctx, node, request{Verb: verbSuspect, Group: rd.r.asset.Group, Spans: seqs.Sample()})
 		}
 	}

@@ -22,6 +22,10 @@ import (
 //
 // The scan records no findings. It asks the outvoted replicas to check themselves, and retries the same page until
 // all replicas agree on it.
+//
+// A check is the regular comparison of one replica with its peers (check.go), and a finding is a difference that it
+// has confirmed. The scan reads a page of messages with each request, and moves on to the next stream after a turn of
+// up to pagesPerTurn pages. It learns which sequences exist from a survey, in which each replica lists its sequences.
 
 const (
 	scanInterval = time.Minute // between two scans of a stream's new messages
@@ -60,6 +64,7 @@ type scanState struct {
 
 // scanContents runs the content scan until ctx is done, giving each stream a turn in round-robin order.
 func (c *Comparer) scanContents(ctx context.Context) {
+	// Go on without a pause as long as some cursor advances; scanTurn enforces the rate limit.
 	for worked := false; ctx.Err() == nil && (worked || tick.Wait(ctx, pollInterval)); {
 		if !c.startupDone.Load() && time.Since(c.createdAt) < responseTimeout {
 			continue // the first checks have priority
@@ -67,7 +72,7 @@ func (c *Comparer) scanContents(ctx context.Context) {
 		worked = false
 		var left uint64
 		for _, r := range c.allReplicas() {
-			if r.stream == nil {
+			if r.isStream() {
 				c.planRecent(r)
 				c.planPass(r)
 				advanced := c.advanceCursor(ctx, r, &r.recent)
@@ -78,7 +83,7 @@ func (c *Comparer) scanContents(ctx context.Context) {
 				left += max(r.recent.remaining(), r.pass.remaining())
 			}
 		}
-		c.uncompared.Store(left)
+		c.uncomparedSeqs.Store(left)
 	}
 }
 
@@ -95,6 +100,7 @@ func (c *Comparer) planRecent(r *replica) {
 	if after == nil {
 		return
 	}
+	// Start after the flagged sequence, unless an unfinished cursor is still further back.
 	if r.recent.remaining() == 0 || *after < r.recent.done {
 		r.recent.done = *after
 	}
@@ -102,10 +108,10 @@ func (c *Comparer) planRecent(r *replica) {
 	r.recent.seqs = nil
 }
 
-// planPass gives a finished pass cursor its next goal: the new messages, or the whole stream once Config.Interval
-// has elapsed since the last full pass.
+// planPass gives a finished pass cursor its next goal: the new messages, or the whole stream once
+// Config.FullScanInterval has elapsed since the last full pass.
 func (c *Comparer) planPass(r *replica) {
-	if r.pass.remaining() > 0 || time.Since(r.passPlannedAt) < min(scanInterval, c.Interval) {
+	if r.pass.remaining() > 0 || time.Since(r.passPlannedAt) < min(scanInterval, c.FullScanInterval) {
 		return
 	}
 	r.passPlannedAt = time.Now()
@@ -116,9 +122,9 @@ func (c *Comparer) planPass(r *replica) {
 	}
 	switch {
 	case r.pass.goal == 0: // the first pass has not begun
-	case r.passEndedAt.IsZero():
+	case r.passEndedAt.IsZero(): // a full pass has just ended; follow the new messages from now on
 		r.passEndedAt = time.Now()
-	case time.Since(r.passEndedAt) >= c.Interval:
+	case time.Since(r.passEndedAt) >= c.FullScanInterval: // start over
 		r.pass.done = 0
 		r.passEndedAt = time.Time{}
 	}
@@ -142,31 +148,35 @@ func (c *Comparer) advanceCursor(ctx context.Context, r *replica, cur *cursor) b
 // scanTurn compares up to pagesPerTurn pages, and returns how long to wait before the cursor's next turn. It
 // requires a response from every replica, and advances only past messages on which all agree.
 func (c *Comparer) scanTurn(ctx context.Context, r *replica, cur *cursor) (wait time.Duration, _ error) {
-	rd, err := c.beginRound(ctx, r, cur.seqs != nil)
-	if err != nil || rd.responders < rd.groupSize {
+	briefSurvey := cur.seqs != nil // an earlier turn has listed the sequences
+	comparison, err := c.beginRound(ctx, r, briefSurvey)
+	if err != nil || comparison.responders < comparison.groupSize {
 		return maxRetryDelay, err
 	}
-	rd.background = true
+	comparison.background = true
 	if cur.seqs == nil {
-		all, _, err := rd.sequences(ctx)
+		all, _, err := comparison.sequences(ctx)
 		if err != nil {
 			return maxRetryDelay, err
 		}
 		cur.seqs = all.Intersect(seqset.Range(cur.done+1, cur.goal))
 	}
-	first := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.First, b.First) }).First
+	// Skip the messages that every replica has removed from its front since the sequences were listed.
+	first := slices.MinFunc(comparison.surveys, func(a, b response) int { return cmp.Compare(a.First, b.First) }).First
 	cur.moveTo(max(first, cur.done+1))
 	for pages := 0; pages < pagesPerTurn && cur.remaining() > 0; pages++ {
 		began := time.Now()
-		seqs := slices.Clone(cur.seqs[:min(len(cur.seqs), maxSpans)])
+		seqs := slices.Clone(cur.seqs[:min(len(cur.seqs), maxSpans)]) // one request takes at most maxSpans ranges
 		next := seqs[len(seqs)-1].Last + 1
-		cost, err := rd.comparePage(ctx, &seqs)
-		rd.notifyPeers(ctx)
-		// Enforce the rate limit.
+		cost, err := comparison.comparePage(ctx, &seqs)
+		comparison.notifyPeers(ctx)
+		// Enforce the rate limit: cost is in bytes, and Rate in bytes per second.
 		await.Sleep(ctx, time.Duration(cost)*time.Second/time.Duration(c.Rate)-time.Since(began))
-		if err != nil || len(rd.disputes) > 0 || rd.partial {
+		// Stay at this page if the replicas differ, or if missing acks may have hidden a difference.
+		if err != nil || len(comparison.disputes) > 0 || comparison.mayLackAcks {
 			return maxRetryDelay, err
 		}
+		// comparePage leaves in seqs what did not fit into the page.
 		if len(seqs) > 0 {
 			next = seqs[0].First
 		}

@@ -38,9 +38,10 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 		return
 	}
 	for _, r := range c.allReplicas() {
-		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream {
+		if r.isConsumer() || r.asset.Account+"/"+r.asset.Stream != stream {
 			continue
 		}
+		// Keep the follower from applying its log during the copy.
 		if err := c.Leadership.Hold(r.Member, leadership.Stranded); err != nil {
 			continue
 		}
@@ -48,7 +49,7 @@ func (c *Comparer) CatchUp(ctx context.Context, stream string) {
 		if err := c.catchUp(ctx, r); err != nil {
 			c.Log.Warn("a replica cannot catch up without a leader", "what", r.name, "why", err)
 		}
-		c.Leadership.ReleaseKeepPaused(r.Member, leadership.Stranded)
+		c.Leadership.ReleaseKeepPaused(r.Member, leadership.Stranded) // the server resumes the log after the snapshot
 	}
 }
 
@@ -79,7 +80,7 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 			"from", rest[0].First, "to", goal.LastSeq)
 	}
 	c.Log.Info("a replica has caught up without a leader", "what", r.name)
-	return r.SkipTo(goal.LastSeq)
+	return r.SkipTo(goal.LastSeq) // the snapshot may end with removed messages
 }
 
 // copyFrom appends the missing messages that one node has. It returns nil once nothing is missing, or the node has
@@ -88,7 +89,7 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 	missing func() seqset.Set) error {
 	group := r.asset.Group
 	for rest := missing(); len(rest) > 0; rest = missing() {
-		if name := c.js.NodeName(node); !c.Up()[name] {
+		if name := c.js.NodeName(node); !c.PeersUp()[name] {
 			return fmt.Errorf("%s is down", name)
 		}
 		resp, err := c.ask(ctx, node, request{Verb: verbFetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
@@ -108,12 +109,13 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 	return nil
 }
 
-// fetch responds to verbFetch with the first of the requested messages. Sequences up to End that the response omits
-// were removed. An End of 0 means that the replica has no more.
+// handleFetch responds to verbFetch with the first of the requested messages. Sequences up to End that the response
+// omits were removed. An End of 0 means that the replica has no more.
 //
-// A replica that differs responds too: it cannot be resynced without a leader, and the election waits for this
-// catch-up. But it stops at the first message that it lacks, because that message may be lost rather than removed.
-func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
+// A replica that is known to differ from its peers (it has a finding) responds too: it cannot be resynced without a
+// leader, and the election waits for this catch-up. But it stops at the first message that it lacks, because that
+// message may be lost rather than removed.
+func (c *Comparer) handleFetch(r *replica, req request) (resp response, err error) {
 	var differs, otherHistory bool
 	c.withLock(func() {
 		differs = r.finding != nil
@@ -127,7 +129,8 @@ func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
 	logged, committed, _ := r.Node.Progress()
 	stillApplying := c.js.Replica(r.asset).Processed < committed
 	load := r.Loader()
-	for seq := range req.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.MaxSeq)).All {
+	beyondEnd := seqset.Range(r.state().LastSeq+1, seqset.MaxSeq)
+	for seq := range req.Spans.Without(beyondEnd).All {
 		m, err := load(seq)
 		if err != nil {
 			return resp, err
@@ -140,17 +143,18 @@ func (c *Comparer) fetch(r *replica, req request) (resp response, err error) {
 		}
 		if m != nil {
 			command := m.Command()
-			resp.Messages = append(resp.Messages, catchUpMessage{seq, command})
-			resp.Cost = resp.Cost + int64(len(command))
+			resp.Messages = append(resp.Messages, catchUpMessage{Seq: seq, Command: command})
+			resp.BytesRead = resp.BytesRead + int64(len(command))
 		}
 		resp.End = seq
-		if resp.Cost >= maxFetchBytes {
+		if resp.BytesRead >= maxFetchBytes {
 			break
 		}
 	}
 	switch {
 	case r.state().LastSeq < resp.End: // the store was truncated meanwhile
 		return resp, errNotCurrent
+	// The requester takes an End of 0 as final, so fail instead if this replica's log may still yield messages.
 	case resp.End == 0 && commitAdvanced && stillApplying:
 		return resp, errors.New("it is still applying its log")
 	case resp.End == 0 && !commitAdvanced && committed < min(logged, req.After.Commits[req.Group]):

@@ -20,12 +20,18 @@ import (
 //	removed  unseen   has    the absence wins
 //	removed  lost     has    ambiguous: the operator decides
 //
-// The replica that is outvoted least often is the best one.
+// "Lost" means that the replica's Raft log shows the message and no removal, and "unseen" that the replica cannot say
+// why it lacks the message (package absence).
+//
+// The replica that is outvoted least often is the best one. The replicas that differ from it are fenced, so that they
+// do not lead, and are resynced from their peers.
 
-// endMarker is the sequence that stands for the replicas' ends in a vote. No message has it.
+// endMarker is the sequence under which the replicas vote on their ends: a stream's last sequence, or a consumer's
+// number of deliveries. No message has this sequence.
 const endMarker = 0
 
-// A tally collects the votes of a round. Replicas are identified by index, with the leader first if it responded.
+// A tally collects the votes of a round, which is one comparison of a group's replicas. Replicas are identified by
+// index, with the leader first if it responded.
 type tally struct {
 	groupSize  int // the number of voters in the Raft group, including any that did not respond
 	responders int
@@ -78,15 +84,16 @@ func (list evidenceList) hasReason(reason absence.Reason) bool {
 	return slices.Contains(list, evidence{Absent: reason})
 }
 
-// vote decides one sequence, given each replica's digest and evidence. ev is nil where there is no evidence, as for
-// consumers and for the end marker (sequence 0).
+// vote decides one sequence, given each replica's digest and evidence. A digest is the message's checksum, or
+// digestAbsent. ev is nil where there is no evidence, as for consumers and for the end marker (sequence 0).
 func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 	if slices.Min(digests) == slices.Max(digests) {
-		return
+		return // all replicas agree
 	}
 	d := &dispute{sides: make([]byte, len(digests))}
 	for i, digest := range digests {
 		if digest != digestAbsent {
+			// Number each side after its first replica, counting from 1 because 0 is sideAbsent.
 			d.sides[i] = byte(slices.Index(digests, digest) + 1)
 		}
 	}
@@ -131,20 +138,22 @@ func (d *dispute) applyEvidence(ev evidenceList) {
 		}
 	}
 	switch removed := lackers.hasReason(absence.Removed); {
-	case len(slices.Compact(times)) > 1:
+	case len(slices.Compact(times)) > 1: // different messages have this sequence
 		d.ambiguity = twoHistories
 	case d.winner != sideAbsent: // a message has won, so nothing is lost
-	case lackers.hasReason(absence.Unreached): // the winners will reuse this sequence for their next message
+	// A winner's stream ends before this sequence, so it will reuse the sequence for another message.
+	case lackers.hasReason(absence.Unreached):
 		d.ambiguity = twoHistories
+	// The reasons conflict, or a node of an older release gives none.
 	case removed && lackers.hasReason(absence.Lost), !removed && lackers.hasReason(absence.Unknown):
 		d.ambiguity = unexplainedRemoval
-	case !removed:
+	case !removed: // the absence has won, but no replica has removed the message
 		d.winner = plurality(holders)
 	}
 }
 
-// where returns the sequences of all disputes that match.
-func (t *tally) where(wanted func(*dispute) bool) (seqs seqset.Set) {
+// disputedSeqs returns the sequences of all disputes that match.
+func (t *tally) disputedSeqs(wanted func(*dispute) bool) (seqs seqset.Set) {
 	for _, d := range t.disputes {
 		if wanted(d) {
 			seqs = seqset.Union(seqs, d.seqs)
@@ -153,14 +162,16 @@ func (t *tally) where(wanted func(*dispute) bool) (seqs seqset.Set) {
 	return seqs
 }
 
-// outvoted returns the sequences at which replica i is not on the winning side. They can include the end marker.
-func (t *tally) outvoted(i int) seqset.Set {
-	return t.where(func(d *dispute) bool { return d.sides[i] != d.winner })
+// outvotedSeqs returns the sequences at which replica i is not on the winning side. They can include the end marker.
+func (t *tally) outvotedSeqs(i int) seqset.Set {
+	return t.disputedSeqs(func(d *dispute) bool { return d.sides[i] != d.winner })
 }
 
-// surplus returns the messages that replica i has and a resync would remove or replace.
-func (t *tally) surplus(i int) seqset.Set {
-	return withoutEndMarker(t.where(func(d *dispute) bool { return d.sides[i] != sideAbsent && d.sides[i] != d.winner }))
+// surplusSeqs returns the messages that replica i has and a resync would remove or replace.
+func (t *tally) surplusSeqs(i int) seqset.Set {
+	return withoutEndMarker(t.disputedSeqs(func(d *dispute) bool {
+		return d.sides[i] != sideAbsent && d.sides[i] != d.winner
+	}))
 }
 
 // withoutEndMarker returns only the sequences of messages.
@@ -173,15 +184,15 @@ func (t *tally) ambiguity() (worst ambiguity, seqs seqset.Set) {
 	for _, d := range t.disputes {
 		worst = max(worst, d.ambiguity)
 	}
-	return worst, t.where(func(d *dispute) bool { return d.ambiguity != unambiguous })
+	return worst, t.disputedSeqs(func(d *dispute) bool { return d.ambiguity != unambiguous })
 }
 
-// best returns the replica that is outvoted least often, together with all replicas that are identical to it. The
-// result is never empty.
-func (t *tally) best() (replicas []int) {
+// bestReplicas returns the replica that is outvoted least often, together with all replicas that are identical to it.
+// The result is never empty.
+func (t *tally) bestReplicas() (replicas []int) {
 	counts := make([]uint64, t.responders)
 	for i := range counts {
-		counts[i] = t.outvoted(i).Len()
+		counts[i] = t.outvotedSeqs(i).Len()
 	}
 	first := slices.Index(counts, slices.Min(counts))
 	for i := range counts {
@@ -194,5 +205,5 @@ func (t *tally) best() (replicas []int) {
 
 // decided reports whether the result is final, meaning that the replicas that did not respond could not change it.
 func (t *tally) decided() bool {
-	return t.responders == t.groupSize || t.chosen != nil || len(t.best()) > t.groupSize/2
+	return t.responders == t.groupSize || t.chosen != nil || len(t.bestReplicas()) > t.groupSize/2
 }

@@ -37,8 +37,8 @@ func TestVerdict(t *testing.T) {
 			}
 			v.vote(uint64(seq+1), sums, nil)
 		}
-		if !slices.Equal(v.best(), c.best) || v.decided() != c.decided {
-			t.Errorf("%s: the best are %v, decided %t", name, v.best(), v.decided())
+		if !slices.Equal(v.bestReplicas(), c.best) || v.decided() != c.decided {
+			t.Errorf("%s: the best are %v, decided %t", name, v.bestReplicas(), v.decided())
 		}
 	}
 }
@@ -90,8 +90,8 @@ func TestOnlyARemovalOutvotesAMessage(t *testing.T) {
 		}
 		v := tally{groupSize: len(sums), responders: len(sums)}
 		v.vote(1, sums, said)
-		if doubt, _ := v.ambiguity(); v.best()[0] != want.winner || doubt != want.doubt {
-			t.Errorf("%s: the best are %v with the doubt %d, want %+v", replicas, v.best(), doubt, want)
+		if doubt, _ := v.ambiguity(); v.bestReplicas()[0] != want.winner || doubt != want.doubt {
+			t.Errorf("%s: the best are %v with the doubt %d, want %+v", replicas, v.bestReplicas(), doubt, want)
 		}
 	}
 }

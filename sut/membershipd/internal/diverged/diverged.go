@@ -68,8 +68,9 @@ func (d *Dir) Files() []string {
 // only during the call.
 type Source func(each func(*seam.Message) error) error
 
-// Stored returns a Source of the messages that a replica has at seqs.
-func Stored(replica seam.Member, seqs seqset.Set) Source {
+// StoredMessages returns a Source of the messages that this node's replica of a stream has at seqs. It skips the
+// sequences that the replica lacks.
+func StoredMessages(replica seam.Member, seqs seqset.Set) Source {
 	return func(each func(*seam.Message) error) error {
 		load := replica.Loader()
 		for seq := range seqs.All {
@@ -115,10 +116,11 @@ type File struct{ root, Path string }
 // Remove deletes the file and its directories. It does nothing for the zero File.
 func (f File) Remove() error { return os.RemoveAll(f.root) }
 
-// Write saves a stream's messages in a new file, and syncs it. On failure it leaves no file behind.
+// Write saves a stream's messages in a new file, and syncs it. asset names the account and the stream. On failure
+// Write leaves no file behind.
 func (d *Dir) Write(asset seam.Asset, from Source) (File, error) {
 	root := filepath.Join(d.DataDir, Name, time.Now().UTC().Format("20060102T150405.000000Z"))
-	f := File{root, filepath.Join(root, asset.Account, asset.Stream, "messages.jsonl")}
+	f := File{root: root, Path: filepath.Join(root, asset.Account, asset.Stream, "messages.jsonl")}
 	write := writeMessages
 	if d.Key != "" {
 		f.Path = f.Path + ".age"
@@ -145,7 +147,9 @@ type reserveGuard struct {
 }
 
 func (s reserveGuard) Write(b []byte) (int, error) {
-	if v := space.Measure(s.dir); v.Size > 0 && v.Free-int64(len(b)) < v.Reserve() {
+	volume := space.Measure(s.dir)
+	measured := volume.Size > 0
+	if measured && volume.Free-int64(len(b)) < volume.Reserve() {
 		return 0, errors.New("the disk is too full")
 	}
 	return s.Writer.Write(b)
@@ -160,7 +164,7 @@ func (d *Dir) create(path string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriterSize(reserveGuard{f, d.DataDir}, bufferSize)
+	w := bufio.NewWriterSize(reserveGuard{Writer: f, dir: d.DataDir}, bufferSize)
 	return errors.Join(write(w), w.Flush(), f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path)))
 }
 

@@ -18,7 +18,8 @@
 //
 // Every step has a timeout. An edit that could lose messages is refused if the stream leader misses the hold or the
 // checkpoint, or if any checkpoint fails. A follower that misses a step is treated like a follower that is down: it
-// may diverge, and is then resynced. Until then it is on probation; see [Config.Missed].
+// may diverge, and is then resynced. Until then it is on probation: it expires no messages, answers no gets
+// and leads no consumer. See [Config.OnMissedCheckpoint].
 //
 // round.go has the meta leader's side of the protocol, and replica.go the replicas' side. rules.go decides which calls
 // need the barrier.
@@ -46,26 +47,26 @@ const (
 	pollInterval = time.Millisecond
 )
 
-// Config holds the barrier's dependencies.
+// Config holds the barrier's dependencies. A seam.Machine is this node's replica of a stream.
 type Config struct {
 	Server     *server.Server
 	SysConn    *nats.Conn // a connection in the system account
 	Log        *slog.Logger
 	Peers      func() map[string]bool   // the other nodes, and whether each is up
 	Checkpoint func(seam.Machine) error // makes the replica's applied state durable
-	// Pause makes a replica without a Raft log sync every write, until resume is called. It may be nil.
-	Pause func(seam.Machine) (resume func())
-	// Missed is called for a replica whose limits change without a checkpoint having been taken for the change. Such a
-	// replica may evict different messages than its peers.
-	Missed func(account string, m seam.Machine)
+	// PauseGroupCommit makes a replica without a Raft log sync every write, until resume is called. It may be nil.
+	PauseGroupCommit func(seam.Machine) (resume func())
+	// OnMissedCheckpoint is called for a replica whose limits change without a checkpoint having been taken for the
+	// change. Such a replica may evict different messages than its peers.
+	OnMissedCheckpoint func(account string, m seam.Machine)
 }
 
 // A barrier is one node's state, both as the meta leader and as a host of replicas.
 type barrier struct {
 	Config
 
-	js   *seam.Assigner
-	held sync.Map // target -> *hold
+	js    *seam.Assigner // reads the meta group's assignments
+	holds sync.Map       // target -> *hold
 
 	mu      sync.Mutex
 	waiting map[target][]edit // has an entry for a stream exactly while processQueue runs for it
@@ -79,10 +80,10 @@ type target struct {
 
 // An edit is an intercepted API call that is queued at the barrier.
 type edit struct {
-	*seam.Call
+	*seam.Call // Proceed passes it to the server, and Refuse responds with an error
 
-	needsBarrier rule // whether the call should run inside a round
-	risky        rule // whether the call could lose messages without a round, and so is refused if the round fails
+	needsBarrier    rule // whether the call should run inside a round
+	mayLoseMessages rule // whether the call could lose messages without a round, and so is refused if the round fails
 }
 
 // Run runs the barrier until ctx ends. If the workaround is off, this node intercepts no calls, but still takes part
@@ -112,6 +113,7 @@ func (b *barrier) interceptAll(ctx context.Context) error {
 	if meta := seam.MetaNode(b.Server); meta != nil {
 		b.js.OnConfigUpdates(meta, b.beforeEdit)
 	}
+	// The two rules (rules.go) say when a call needs the barrier, and when it is refused if the barrier fails.
 	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesWriteSemantics, changesWriteSemantics),
 		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
 	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
@@ -137,12 +139,12 @@ func (b *barrier) applies(r rule, t target, c *seam.Call) bool {
 func (b *barrier) intercept(ctx context.Context, api string, needsBarrier, risky rule) error {
 	streamToken := slices.Index(strings.Split(api, "."), "*")
 	return seam.Intercept(b.Server, api, func(c *seam.Call) {
-		t := target{c.Account.Name, strings.Split(c.Subject, ".")[streamToken]}
+		t := target{Account: c.Account.Name, Stream: strings.Split(c.Subject, ".")[streamToken]}
 		if !b.Server.JetStreamIsLeader() {
 			c.Proceed()
 			return
 		}
-		if !b.enqueue(ctx, t, edit{c, needsBarrier, risky}) {
+		if !b.enqueue(ctx, t, edit{Call: c, needsBarrier: needsBarrier, mayLoseMessages: risky}) {
 			c.Proceed()
 		}
 	})

@@ -12,9 +12,18 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file is a replica's side of the barrier. It executes the steps that the meta leader requests (see the package
-// comment), and detects limit changes that reach the replica without a checkpoint.
+// This file is a replica's side of the barrier, which makes all replicas of a stream apply a configuration update (an
+// edit) after the same write. Otherwise a change of limits could evict different messages on each replica. For each
+// edit, the meta leader (round.go) runs a round of four steps:
+//
+//	hold:       the stream leader stops proposing writes, and reports its commit index
+//	checkpoint: each replica applies its log up to that index, and makes the result durable
+//	confirm:    each replica waits until it has applied the edit, which the meta leader has now proposed
+//	release:    the stream leader resumes writes
+//
+// The file executes these steps, and detects limit changes that reach the replica without a checkpoint.
 
+// subject returns the subject on which a node receives the meta leader's requests.
 func subject(node string) string { return "unibus.internal.edit." + node }
 
 type step string
@@ -27,7 +36,7 @@ const (
 )
 
 type request struct {
-	target
+	target // the stream's account and name
 
 	Step  step   `json:"step"`
 	Index uint64 `json:"index,omitempty"`
@@ -37,20 +46,20 @@ type response struct {
 	Replica bool   `json:"replica"`         // the node has a replica of the stream
 	Index   uint64 `json:"index,omitempty"` // for stepHold, the commit index of the stream's log
 
-	// Earlier releases do not send these two fields.
-	Unheld bool `json:"unheld,omitempty"` // the replica is not the leader, or has not applied all its proposals
-	Failed bool `json:"failed,omitempty"` // the checkpoint failed
+	// Earlier releases do not send these two fields, so false must mean success.
+	HoldFailed bool `json:"unheld,omitempty"` // the replica is not the leader, or has not applied all its proposals
+	Failed     bool `json:"failed,omitempty"` // the checkpoint failed
 }
 
 // A hold is a replica's state during a round. It ends with stepRelease, with the next stepHold, or after holdTimeout.
 type hold struct {
-	release context.CancelFunc
-	ready   atomic.Bool // the replica has applied all writes before the edit
+	release      context.CancelFunc
+	checkpointed atomic.Bool // the replica has applied all writes before the edit
 }
 
 // currentHold returns the stream's hold, or nil outside a round.
 func (b *barrier) currentHold(t target) *hold {
-	found, _ := b.held.Load(t)
+	found, _ := b.holds.Load(t)
 	h, _ := found.(*hold)
 	return h
 }
@@ -69,8 +78,8 @@ func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 	case stepHold:
 		held, release := context.WithTimeout(ctx, holdTimeout)
 		h := &hold{release: release}
-		b.held.Store(r.target, h)
-		context.AfterFunc(held, func() { b.held.CompareAndDelete(r.target, h) })
+		b.holds.Store(r.target, h)
+		context.AfterFunc(held, func() { b.holds.CompareAndDelete(r.target, h) })
 		go b.answer(held, r, msg)
 	case stepCheckpoint, stepConfirm:
 		go b.answer(ctx, r, msg)
@@ -82,46 +91,51 @@ func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout/2) // leave half for the disk and the network
 	defer cancel()
-	m, ok := seam.FindStream(b.Server, r.Account, r.Stream)
+	replica, ok := seam.FindStream(b.Server, r.Account, r.Stream)
 	resp := response{Replica: ok}
 	switch {
-	case !ok:
+	case !ok: // no replica, so nothing to do
 	case r.Step == stepHold:
-		if node := m.Node(); node != nil {
-			held := holdWrites(ctx, m, node)
+		if node := replica.Node(); node != nil {
+			held := holdWrites(ctx, replica, node)
 			index, drained := drain(stepCtx, node)
 			resp.Index = index
-			resp.Unheld = !held || !drained
-		} else if b.Pause != nil {
-			context.AfterFunc(ctx, b.Pause(m))
+			resp.HoldFailed = !held || !drained
+		} else if b.PauseGroupCommit != nil {
+			// Without a Raft log there are no proposals to hold, but writes must not share a sync during the edit.
+			resume := b.PauseGroupCommit(replica)
+			context.AfterFunc(ctx, resume)
 		}
 	case r.Step == stepConfirm:
 		waitApplied(stepCtx, seam.MetaNode(b.Server), r.Index)
 	default: // stepCheckpoint
-		node := m.Node()
+		node := replica.Node()
 		h := b.currentHold(r.target)
 		reached := waitApplied(stepCtx, node, r.Index)
-		if err := b.Checkpoint(m); err != nil {
+		if err := b.Checkpoint(replica); err != nil {
 			b.Log.Warn("cannot checkpoint a stream before a configuration update", "stream", r.Stream, "error", err)
 			resp.Failed = true
 		}
 		if h != nil {
-			h.ready.Store(reached)
+			h.checkpointed.Store(reached)
 		}
-		resp.Unheld = node != nil && !node.Leader()
+		// Writes have stopped only if the replica that led during the hold still leads, so report the leadership
+		// again.
+		resp.HoldFailed = node != nil && !node.Leader()
 	}
 	body, _ := json.Marshal(resp) // cannot fail
 	_ = msg.Respond(body)         // if the response is lost, the step times out
 }
 
-// beforeEdit is called just before the local server applies a configuration update. It calls Missed if the update
-// changes the stream's limits and the replica has not reached the round's checkpoint. old is nil if the current
-// configuration could not be read without blocking.
+// beforeEdit is called just before the local server applies a configuration update. If the update changes the stream's
+// limits and the replica has not reached the round's checkpoint, the replica may evict different messages than its
+// peers, and beforeEdit reports it to b.OnMissedCheckpoint. old is nil if the current configuration could not be read
+// without blocking.
 //
 // It runs under the lock of the meta group's Raft node, and must not take any server lock.
 func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
 	h := b.currentHold(target{account, next.Name})
-	checkpointed := h != nil && h.ready.Load()
+	checkpointed := h != nil && h.checkpointed.Load()
 	sameLimits := old != nil && limitsOf(old) == limitsOf(next)
 	if checkpointed || sameLimits {
 		return
@@ -129,9 +143,13 @@ func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
 	// Looking up the replica takes locks. The goroutine has some time, because the server writes the new configuration
 	// to disk before it evicts anything.
 	go func() {
-		m, ok := seam.FindStream(b.Server, account, next.Name)
-		if ok && (old != nil || limitsOf(new(m.Config())) != limitsOf(next)) {
-			b.Missed(account, m)
+		replica, ok := seam.FindStream(b.Server, account, next.Name)
+		if !ok {
+			return
+		}
+		// If old is set, the limits are already known to differ. Otherwise compare with the replica's configuration.
+		if old != nil || limitsOf(new(replica.Config())) != limitsOf(next) {
+			b.OnMissedCheckpoint(account, replica)
 		}
 	}()
 }
@@ -142,11 +160,11 @@ func limitsOf(c *server.StreamConfig) [4]int64 {
 }
 
 // holdWrites blocks a leader's proposals until ctx ends. On a follower it does nothing and returns false.
-func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool {
+func holdWrites(ctx context.Context, replica seam.Machine, node server.RaftNode) bool {
 	if !node.Leader() {
 		return false
 	}
-	writes := m.WriteLock()
+	writes := replica.WriteLock()
 	writes.Lock()
 	context.AfterFunc(ctx, writes.Unlock)
 	return true

@@ -18,14 +18,28 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file is the meta leader's side of the barrier. A round holds a stream's writes, has its replicas checkpoint,
-// runs the queued API calls, waits for the replicas to apply them, and releases the writes. See the package comment.
+// This file is the meta leader's side of the barrier, which makes all replicas of a stream apply a configuration update
+// (an edit) after the same write. A round has these steps, which each node executes in replica.go:
+//
+//	hold:       the stream leader stops proposing writes, and reports its commit index
+//	checkpoint: each replica applies its log up to that index, and makes the result durable
+//	            (the queued API calls now run, and propose their edits)
+//	confirm:    each replica waits until it has applied the edits
+//	release:    the stream leader resumes writes
+//
+// An edit is risky if it could lose messages without the hold and the checkpoint.
 
 // A round is retried so that it can outlast an election or a write backlog, but only briefly, so that the client gets
 // a response before its request times out.
 const (
-	retryFor   = 2 * time.Second
-	retryPause = 100 * time.Millisecond
+	retryTimeout = 2 * time.Second
+	retryDelay   = 100 * time.Millisecond
+)
+
+// Values for the parameter includeDown. The first attempt does not wait for nodes that appear to be down.
+const (
+	onlyNodesUp = false
+	allNodes    = true
 )
 
 var errNotHeld = errors.New("the stream has no leader that finishes its writes in time")
@@ -37,7 +51,7 @@ type round struct {
 
 	asked         []string // nodes that were sent stepHold in any attempt, and must be released
 	replicas      []string // nodes whose replica answered both the hold and the checkpoint in the last attempt
-	hasOldRelease bool     // one of the stream's nodes is up, but runs a release without the barrier
+	hasOldVersion bool     // one of the stream's nodes is up, but runs a version without the barrier
 }
 
 // An answer is the outcome of a request to one node.
@@ -54,8 +68,9 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 	workaround.FromContext(ctx).Count(workaround.ConfigUpdateBarrier)
 	r := &round{barrier: b, target: t}
 	defer r.release()
-	risky := func(e edit) bool { return b.applies(e.risky, t, e.Call) }
-	err := r.prepare(ctx, false)
+	// e.mayLoseMessages is a rule that looks at the stream's current assignment and at the request.
+	risky := func(e edit) bool { return b.applies(e.mayLoseMessages, t, e.Call) }
+	err := r.prepare(ctx, onlyNodesUp)
 	if err != nil && slices.ContainsFunc(calls, risky) {
 		err = r.retry(ctx)
 	}
@@ -72,23 +87,23 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 	if meta := seam.MetaNode(b.Server); meta != nil {
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
-		index, _ := drain(stepCtx, meta)
+		index, _ := drain(stepCtx, meta) // the meta log's commit index, once the edits are applied here
 		r.ask(stepCtx, r.replicas, stepConfirm, index)
 	}
 }
 
-// retry repeats prepare until it succeeds or retryFor has passed. It sends no release between attempts, so that a
+// retry repeats prepare until it succeeds or retryTimeout has passed. It sends no release between attempts, so that a
 // write backlog can shrink.
 //
-// A stream leader that runs a release without the barrier can never be held. If the stream has such a node, the edit
+// A stream leader that runs a version without the barrier can never be held. If the stream has such a node, the edit
 // proceeds without the hold.
 func (r *round) retry(ctx context.Context) error {
 	began := time.Now()
-	err := r.prepare(ctx, true)
-	for err != nil && time.Since(began) < retryFor && await.Sleep(ctx, retryPause) {
-		err = r.prepare(ctx, true)
+	err := r.prepare(ctx, allNodes)
+	for err != nil && time.Since(began) < retryTimeout && await.Sleep(ctx, retryDelay) {
+		err = r.prepare(ctx, allNodes)
 	}
-	if errors.Is(err, errNotHeld) && r.hasOldRelease {
+	if errors.Is(err, errNotHeld) && r.hasOldVersion {
 		r.Log.Warn("applying an update without the edit barrier: one of the stream's nodes runs an earlier release",
 			"stream", r.Stream)
 		return nil
@@ -99,19 +114,20 @@ func (r *round) retry(ctx context.Context) error {
 // prepare runs the hold and checkpoint steps. It fails if a checkpoint fails, or if the stream may still be accepting
 // writes. Nodes that appear to be down are asked only if includeDown is set.
 func (r *round) prepare(ctx context.Context, includeDown bool) error {
+	// The replicas end a hold by themselves after holdTimeout. Leave time to apply the edit.
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout-stepTimeout)
 	defer cancel()
-	held, writable := r.hold(ctx, includeDown)
+	holdAnswers, writable := r.hold(ctx, includeDown)
 	var nodes []string
-	var index uint64
-	for _, a := range held {
+	var commitIndex uint64 // the highest that any replica reports
+	for _, a := range holdAnswers {
 		nodes = append(nodes, a.node)
-		index = max(index, a.Index)
+		commitIndex = max(commitIndex, a.Index)
 	}
 	var checkpointErr error
 	r.replicas = nil
-	for i, a := range r.ask(ctx, nodes, stepCheckpoint, index) {
-		if !a.Replica {
+	for i, a := range r.ask(ctx, nodes, stepCheckpoint, commitIndex) {
+		if !a.Replica { // the node has no replica, or did not answer
 			continue
 		}
 		r.replicas = append(r.replicas, a.node)
@@ -119,7 +135,9 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 			checkpointErr = fmt.Errorf("%s cannot make the stream durable", a.node) // its log says why
 		}
 		// Writes have stopped only if the same replica was the leader in both steps.
-		if !held[i].Unheld && !a.Unheld {
+		// HoldFailed is set unless the replica leads and has applied all its proposals.
+		heldInBothSteps := !holdAnswers[i].HoldFailed && !a.HoldFailed
+		if heldInBothSteps {
 			writable = false
 		}
 	}
@@ -136,7 +154,7 @@ func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, 
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	peers := r.assignment(r.target).Peers
-	up := r.Peers()
+	up := r.Peers() // the other nodes that appear to be up, by name
 	var nodes []string
 	for _, id := range peers {
 		if node := r.js.NodeName(id); includeDown || up[node] || node == r.Server.Name() {
@@ -144,13 +162,15 @@ func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, 
 		}
 	}
 	r.asked = append(r.asked, nodes...)
-	r.hasOldRelease = false
+	r.hasOldVersion = false
 	// A replica counts as running unless its node is known not to have it, or has no subscriber. A timeout proves
 	// nothing.
 	running := len(peers)
 	for _, a := range r.ask(ctx, nodes, stepHold, 0) {
 		noResponders := errors.Is(a.err, nats.ErrNoResponders)
-		r.hasOldRelease = r.hasOldRelease || noResponders && up[a.node]
+		if noResponders && up[a.node] { // the node runs, but does not subscribe to the steps
+			r.hasOldVersion = true
+		}
 		if a.Replica {
 			replicas = append(replicas, a)
 		} else if a.err == nil || noResponders {
@@ -160,8 +180,9 @@ func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, 
 	return replicas, running > len(peers)/2
 }
 
+// release ends the hold on every node that was asked for one.
 func (r *round) release() {
-	body, _ := json.Marshal(request{r.target, stepRelease, 0}) // cannot fail
+	body, _ := json.Marshal(request{target: r.target, Step: stepRelease}) // cannot fail
 	slices.Sort(r.asked)
 	for _, node := range slices.Compact(r.asked) {
 		_ = r.SysConn.Publish(subject(node), body) // if this is lost, the hold times out
@@ -170,16 +191,17 @@ func (r *round) release() {
 
 // ask sends a step to the nodes in parallel, and returns their answers in the order of nodes.
 func (r *round) ask(ctx context.Context, nodes []string, s step, index uint64) []answer {
+	req := request{target: r.target, Step: s, Index: index}
 	answers := make([]answer, len(nodes))
 	var wg sync.WaitGroup
 	for i, node := range nodes {
 		wg.Go(func() {
-			resp, err := sysreq.JSON[response](ctx, r.SysConn, subject(node), request{r.target, s, index})
-			// Having no responders is expected of a node that has stopped or runs an earlier release.
+			resp, err := sysreq.JSON[response](ctx, r.SysConn, subject(node), req)
+			// Having no responders is expected of a node that has stopped or runs an earlier version.
 			if err != nil && !errors.Is(err, nats.ErrNoResponders) {
 				r.Log.Warn("a node misses a step of an edit", "stream", r.Stream, "peer", node, "step", s, "error", err)
 			}
-			answers[i] = answer{resp, node, err}
+			answers[i] = answer{response: resp, node: node, err: err}
 		})
 	}
 	wg.Wait()

@@ -11,9 +11,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file decides which API calls need the barrier, which stops a stream's writes so that all replicas apply the call
+// after the same write. A call needs it if it changes which messages a replica keeps. A seam.Assignment is the meta
+// group's record of a stream: its configuration and its peers.
+
 // A rule is a predicate on a JetStream API request, given the current assignment of the stream that it addresses.
 type rule func(stream seam.Assignment, request []byte) bool
 
+// never is the rule for calls that do not need the barrier.
 func never(seam.Assignment, []byte) bool { return false }
 
 // changesWriteSemantics reports whether a stream update changes the effect of applying an entry of the stream's log,
@@ -35,7 +40,8 @@ func changesWriteSemantics(old seam.Assignment, request []byte) bool {
 }
 
 // addImpliedSettings adds the settings that the server derives before it stores a configuration. Without them, an
-// unchanged request would appear to differ from the stored configuration.
+// unchanged request would appear to differ from the stored configuration. The server turns on TTLs and roll-ups for
+// delete markers and schedules in checkStreamCfg, and adjusts a stream when an update seals it.
 func addImpliedSettings(c *server.StreamConfig) {
 	markers := c.SubjectDeleteMarkerTTL > 0
 	c.AllowMsgTTL = c.AllowMsgTTL || markers
@@ -51,7 +57,8 @@ func addImpliedSettings(c *server.StreamConfig) {
 // consumers affects which messages each replica stores. A stream that is moving or scaling down has more peers than
 // its configured replica count.
 func changesInterest(stream seam.Assignment, _ []byte) bool {
-	return stream.Config.Retention == server.InterestPolicy && max(stream.Config.Replicas, len(stream.Peers)) > 1
+	replicated := stream.Config.Replicas > 1 || len(stream.Peers) > 1
+	return stream.Config.Retention == server.InterestPolicy && replicated
 }
 
 // declaresInterest is changesInterest for a request that creates or updates a consumer. It is false if the consumer

@@ -53,13 +53,13 @@ type Config struct {
 
 // A Server is a nats-server that runs on a node's store, together with the guards that work around its bugs.
 type Server struct {
-	NATS       *server.Server
-	Leadership *leadership.Owner
-	Diverged   *diverged.Dir
-	Keeper     *replay.Tracker
-	Calls      *calls.Guard
-	Probation  *probation.Manager
-	InFlight   *inflight.Tracker
+	NATS          *server.Server
+	Leadership    *leadership.Owner
+	QuarantineDir *diverged.Dir
+	Keeper        *replay.Tracker
+	Calls         *calls.Guard
+	Probation     *probation.Manager
+	InFlight      *inflight.Tracker
 
 	cfg    Config
 	groups *groupcommit.Manager

@@ -57,9 +57,9 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	}
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(set, bad) })
-	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
+	s.QuarantineDir = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
 	s.Leadership = leadership.New(s.NATS, cfg.Log)
-	s.Calls = calls.New(s.NATS, set, s.Leadership, s.Diverged, cfg.Log, cfg.Fail)
+	s.Calls = calls.New(s.NATS, set, s.Leadership, s.QuarantineDir, cfg.Log, cfg.Fail)
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
 		OnRelease: cfg.Released, StartsAlone: cfg.Alone, CampaignOnRelease: cfg.Campaigns, Workarounds: set,
 		BeforeApply: func(m seam.Machine) { s.Keeper.BeforeApply(m) }})
@@ -69,7 +69,7 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	}
 	// The order matters: group commit must see a new consumer before Calls saves the consumer's start position.
 	s.groups = groupcommit.New(s.NATS, cfg.Events, set, func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
-	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
+	s.Calls.RegisterHooks(cfg.Events) //nolint:contextcheck // the server calls the hooks
 	s.InFlight = inflight.New(s.NATS, cfg.Events)
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
@@ -91,7 +91,7 @@ func (cfg Config) preserveDamagedBlock(set *workaround.Set, bad seam.Event) {
 
 // prepareFiles cleans up, repairs and converts the store's files. It reports whether the server may start.
 func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
-	if err := calls.DropUnfinished(cfg.DataDir, streams.AccountBus, cfg.Log); err != nil {
+	if err := calls.DropUnfinishedRestores(cfg.DataDir, streams.AccountBus, cfg.Log); err != nil {
 		return false, fmt.Errorf("drop an unfinished restore: %w", err)
 	}
 	if repaired, err := cfg.Guard.Repair(ctx, cfg.Peers); !repaired {
@@ -149,7 +149,7 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 	tasks.Go("clean-up of stores", s.Keeper.CleanStores)
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
 		return edits.Run(ctx, edits.Config{Server: s.NATS, SysConn: sys, Log: s.cfg.Log, Peers: peersUp,
-			Checkpoint: s.Keeper.Checkpoint, Pause: s.groups.Pause, Missed: s.Probation.OnMisorderedUpdate})
+			Checkpoint: s.Keeper.Checkpoint, PauseGroupCommit: s.groups.Pause, OnMissedCheckpoint: s.Probation.OnMisorderedUpdate})
 	})
 	return nil
 }

@@ -24,6 +24,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
+// interval is how often the Tracker looks for orphaned pull requests: those that this node still holds for a consumer
+// that it no longer leads.
 const interval = 250 * time.Millisecond
 
 // A Tracker tracks the pull requests of the replicated consumers on one server.
@@ -55,6 +57,7 @@ func (t *Tracker) track(e seam.Event) {
 	group := consumer.Node.Group()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	// The hook from the earlier term is still installed on this consumer, so reuse its log.
 	if p := t.consumers[group]; p != nil && p.PullConsumer == consumer {
 		p.clear()
 		return
@@ -101,8 +104,8 @@ func (t *Tracker) orphaned() (orphaned []*pullLog) {
 
 // answer tells a former leader which pull requests have reached this node.
 func (t *Tracker) answer(req pullsRequest) pullsResponse {
-	if p := t.pullLogOf(req.Group); p != nil && p.Serves() {
-		return pullsResponse{true, p.replies()}
+	if p := t.pullLogOf(req.Group); p != nil && p.Serves() { // it has begun to take pull requests
+		return pullsResponse{Leads: true, Replies: p.replies()}
 	}
 	return pullsResponse{}
 }

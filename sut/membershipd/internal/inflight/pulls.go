@@ -14,6 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 )
 
+// This file records the pull requests that reach a consumer leader. If that leader is deposed, the requests are
+// "orphaned": their clients still wait, but the new leader may never have seen them. The former leader then sends a
+// pullsRequest to the new one, and answers the requests that it does not list with 409 Leadership Change.
+
 const (
 	subjectPulls = "unibus.internal.pulls." // followed by a node id
 
@@ -25,17 +29,17 @@ const (
 // Nodes of different releases exchange these messages, so fields may only be added.
 type (
 	pullsRequest struct {
-		Group string `json:"group"`
+		Group string `json:"group"` // the consumer's Raft group
 	}
 	pullsResponse struct {
-		Leads   bool     `json:"leads"`
-		Replies []string `json:"replies,omitempty"`
+		Leads   bool     `json:"leads"`             // the responder takes the consumer's pull requests
+		Replies []string `json:"replies,omitempty"` // reply subjects of the requests that it has seen
 	}
 )
 
 // A pullLog holds the most recent pull requests that reached a consumer replica while it was the leader.
 type pullLog struct {
-	seam.PullConsumer
+	seam.PullConsumer // the embedded server's consumer; its field Node is the consumer's Raft node
 
 	ending atomic.Bool // endOrphaned is running
 
@@ -44,8 +48,8 @@ type pullLog struct {
 }
 
 type pull struct {
-	reply string
-	at    time.Time
+	reply string    // the request's reply subject
+	at    time.Time // when the request arrived
 }
 
 // record adds a pull request, dropping the oldest if the log is full.
@@ -53,7 +57,7 @@ func (p *pullLog) record(reply string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	excess := max(len(p.latest)+1-maxPulls, 0)
-	p.latest = append(p.latest[excess:], pull{reply, time.Now()})
+	p.latest = append(p.latest[excess:], pull{reply: reply, at: time.Now()})
 }
 
 func (p *pullLog) clear() {
@@ -74,6 +78,7 @@ func (p *pullLog) replies() (subjects []string) {
 	return slices.Compact(subjects)
 }
 
+// orphaned reports whether this replica has become a follower while it still has recent pull requests.
 func (p *pullLog) orphaned() bool {
 	if p.Node.State() != server.Follower {
 		return false
@@ -91,7 +96,7 @@ func (p *pullLog) endOrphaned(ctx context.Context, sys *nats.Conn) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	successor, err := sysreq.JSON[pullsResponse](ctx, sys, subjectPulls+leader, pullsRequest{p.Node.Group()})
+	successor, err := sysreq.JSON[pullsResponse](ctx, sys, subjectPulls+leader, pullsRequest{Group: p.Node.Group()})
 	if err != nil || !successor.Leads {
 		return
 	}

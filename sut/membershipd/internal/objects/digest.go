@@ -9,37 +9,41 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
-// This file computes the digest of an upload from its stored chunks. Hashing gigabytes only when the record arrives
-// would outlast the client's timeout, so the leader hashes a large upload while the upload is still running.
+// This file computes the digest of an upload to an object store from its stored chunks, so that the stream leader can
+// check the upload against its record. Hashing gigabytes only when the record arrives would outlast the client's
+// timeout, so the leader hashes a large upload while the upload is still running.
+//
+// An upload is the chunks of one Put, which all have the same subject. Its record is the metadata message that follows
+// them, with the size and digest that the chunks must have. A block is one of the store's message files.
 
 const (
 	mebibyte = 1 << 20
 
-	// readAheadInterval is the average number of bytes of an upload between two requests to hash it.
-	readAheadInterval = 1 << 20
+	// hashAheadBytes is the average number of bytes of an upload between two requests to hash it.
+	hashAheadBytes = 1 << 20
 	// maxHashedPerRound limits how long one upload can delay the other requests of its bucket.
 	maxHashedPerRound = 32 << 20
-	// releaseLag is how many MiB hashing must be past a block before the store may drop the block from
+	// releaseLagMiB is how far hashing must be past a block before the store may drop the block from
 	// its cache. No block is that large, so this upload will not read the block again.
-	releaseLag = 9
-	// digestSize is a generous estimate of the memory of a digest and its subject, in bytes.
-	digestSize = 1 << 10
+	releaseLagMiB = 9
+	// digestMemoryBytes is a generous estimate of the memory of a digest and its subject, in bytes.
+	digestMemoryBytes = 1 << 10
 )
 
-var errUnfinished = errors.New("more chunks remain to be hashed")
+var errHashUnfinished = errors.New("more chunks remain to be hashed")
 
 // A digest summarizes the stored chunks of one upload below the sequence nextSeq.
 type digest struct {
 	nextSeq      uint64
 	chunks, size uint64
 	hash         hash.Hash
-	cached       []uint64 // the sequence of a chunk in each of the last releaseLag MiB
+	cachedSeqs   []uint64 // the sequence of a chunk in each of the last releaseLagMiB MiB
 }
 
 // sampleChunk sometimes asks the leader to hash the upload that a chunk belongs to. Picking chunks at random, in
 // proportion to their size, finds the large uploads without keeping a counter for each upload.
 func (b *Bucket) sampleChunk(chunk seam.Arrival) {
-	if rand.Int64N(readAheadInterval) >= chunk.Size {
+	if rand.Int64N(hashAheadBytes) >= chunk.Size {
 		return
 	}
 	b.enqueue(func(queue *requests) {
@@ -50,7 +54,7 @@ func (b *Bucket) sampleChunk(chunk seam.Arrival) {
 	})
 }
 
-// hashChunks returns the digest of all chunks that are stored on a subject. If it returns errUnfinished, the next
+// hashChunks returns the digest of all chunks that are stored on a subject. If it returns errHashUnfinished, the next
 // call continues the work.
 func (l *leader) hashChunks(subject string) (*digest, error) {
 	d := l.digests[subject]
@@ -63,32 +67,33 @@ func (l *leader) hashChunks(subject string) (*digest, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m == nil {
-			if l.countOn(subject) >= d.chunks {
+		if m == nil { // no further chunk is stored
+			if l.countMessages(subject) >= d.chunks {
 				return d, nil
 			}
 			delete(l.digests, subject) // a limit or a client has removed a chunk that is already hashed
-			break
+			break                      // the next call starts again from the first chunk
 		}
 		d.hash.Write(m.Body)
 		d.nextSeq = m.Seq + 1
 		d.chunks++
 		before := d.size
 		d.size += uint64(len(m.Body))
-		if d.size/mebibyte != before/mebibyte {
+		if crossedMiB := d.size/mebibyte != before/mebibyte; crossedMiB {
 			l.releaseCache(d, m.Seq)
 		}
 	}
-	return nil, errUnfinished
+	return nil, errHashUnfinished
 }
 
 // releaseCache lets the store drop the blocks that have been hashed. Call it once for each MiB, with
 // the current sequence. The store caches a block for ten seconds after a read, and would otherwise
 // hold most of a fast upload in memory.
 func (l *leader) releaseCache(d *digest, seq uint64) {
-	d.cached = append(d.cached, seq)
-	if len(d.cached) > releaseLag {
-		l.replica.Member().ReleaseWriteCache(d.cached[0])
-		d.cached = d.cached[1:]
+	d.cachedSeqs = append(d.cachedSeqs, seq)
+	if len(d.cachedSeqs) > releaseLagMiB {
+		// Expire the cache of the block that holds this sequence.
+		l.replica.Member().ReleaseWriteCache(d.cachedSeqs[0])
+		d.cachedSeqs = d.cachedSeqs[1:]
 	}
 }

@@ -8,6 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
+// This file answers the question "which objects use these chunks?", which decides whether chunks may be purged. An
+// object consists of chunks, which share a chunk subject, and a record: a metadata message, on a subject of its own,
+// that names the chunk subject. The leader is the goroutine that checks records and purges, in rounds (leader.go).
+
 const (
 	// maxPutAge is how long after its last chunk a Put counts as finished. Older chunks need no protection from the
 	// Put's cleanup, so the search for their record never reads more than the last hour of the stream.
@@ -36,13 +40,15 @@ type index struct {
 func newIndex(b *Bucket) *index {
 	var state server.StreamState
 	b.store.FastState(&state)
-	return &index{bucket: b, subjects: map[string][]string{}, searched: seqset.Range(state.LastSeq+1, seqset.MaxSeq)}
+	futureSeqs := seqset.Range(state.LastSeq+1, seqset.MaxSeq)
+	return &index{bucket: b, subjects: map[string][]string{}, searched: futureSeqs}
 }
 
 // add notes that the record on recordSubject refers to chunkSubject. It ignores a record without chunks.
 func (x *index) add(chunkSubject, recordSubject string) {
 	known := x.subjects[chunkSubject]
-	if chunkSubject == "" || len(known) > 0 && known[len(known)-1] == recordSubject {
+	isLatest := len(known) > 0 && known[len(known)-1] == recordSubject
+	if chunkSubject == "" || isLatest {
 		return
 	}
 	x.subjects[chunkSubject] = append(known, recordSubject)
@@ -62,7 +68,7 @@ func (x *index) forget(chunkSubject string) { delete(x.subjects, chunkSubject) }
 // lookup returns the subjects of the records that have referred to chunkSubject. If the last chunk is
 // older than maxPutAge, it does not search, and returns only old = true.
 func (x *index) lookup(chunkSubject string) (recordSubjects []string, old bool, err error) {
-	lastChunk, err := x.bucket.lastOn(chunkSubject)
+	lastChunk, err := x.bucket.lastMessage(chunkSubject)
 	if lastChunk == nil {
 		return nil, false, err
 	}
@@ -79,7 +85,8 @@ func (x *index) lookup(chunkSubject string) (recordSubjects []string, old bool, 
 func (x *index) search(wanted string, seq uint64) error {
 	for seq < seqset.MaxSeq && x.subjects[wanted] == nil {
 		if x.searched.Has(seq) {
-			seq = x.searched.From(seq)[0].Last + 1
+			span := x.searched.From(seq)[0] // the run of searched sequences that starts at seq
+			seq = span.Last + 1
 			continue
 		}
 		m, err := x.bucket.nextMatch(x.bucket.recordPrefix+">", seq, nil)
@@ -90,8 +97,9 @@ func (x *index) search(wanted string, seq uint64) error {
 			x.searched.Insert(seqset.Span{First: seq, Last: seqset.MaxSeq})
 			return nil
 		}
+		chunkSubject := x.bucket.parseRecord(m.Body).chunkSubject
 		// A full index is replaced only in the next round, and until then it must not keep growing.
-		if chunkSubject := x.bucket.parseRecord(m.Body).chunkSubject; chunkSubject == wanted || x.bytes <= maxCachedBytes {
+		if hasRoom := x.bytes <= maxCachedBytes; hasRoom || chunkSubject == wanted {
 			x.add(chunkSubject, m.Subject)
 			x.searched.Insert(seqset.Span{First: seq, Last: m.Seq})
 		}

@@ -8,6 +8,10 @@ import (
 
 // This file has the goroutine that decides a bucket's records and purges. The first request starts the goroutine. It
 // ends when the bucket is idle or this replica does not lead, so followers and unused buckets cost nothing.
+//
+// An object is stored as chunks, followed by a record: a metadata message that names the chunks. The goroutine lets a
+// record through only if its chunks are intact (verify.go), and a purge of chunks only if no record names them
+// (purge.go). Both checks read the store, so each round first waits for the writes that are on their way.
 
 const (
 	// tidyInterval is the time between two checks for applied purges and for idleness.
@@ -15,9 +19,9 @@ const (
 	// idleTimeout is how long the goroutine and its caches outlive the last request.
 	idleTimeout = time.Minute
 
-	// firstPoll and longestPoll are the range of await's backoff. A publish that the stream refuses does not change
-	// the store, so waiting for storeChanged alone is not enough.
-	firstPoll, longestPoll = 100 * time.Microsecond, 50 * time.Millisecond
+	// minPollInterval and maxPollInterval are the range of await's backoff. A publish that the stream refuses does not
+	// change the store, so waiting for storeChanged alone is not enough.
+	minPollInterval, maxPollInterval = 100 * time.Microsecond, 50 * time.Millisecond
 
 	// maxCachedBytes limits the index and the digests of one bucket, which is enough for about 500,000 objects.
 	// Beyond it, the leader starts again with empty caches.
@@ -38,7 +42,7 @@ func (b *Bucket) enqueue(add func(queue *requests)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	add(&b.queue)
-	b.requested.Send()
+	b.requestAdded.Send()
 	if !b.running {
 		b.running = true
 		go b.serve()
@@ -83,6 +87,7 @@ func (b *Bucket) stopIfIdle() bool {
 // no response, as on plain nats-server: the new leader may have received the record too, and an error
 // would contradict its ack.
 func (b *Bucket) abandon(work *requests) {
+	// unreserve returns a request's share of the bucket's limit on waiting bytes.
 	for _, r := range work.records {
 		b.unreserve(r.size)
 	}
@@ -99,9 +104,9 @@ type leader struct {
 
 	term uint64
 
-	// purging has the chunk subjects whose purge was let through but may not be applied yet, each with the sequence of
-	// the last chunk that the purge can remove.
-	purging map[string]uint64
+	// pendingPurges has the chunk subjects whose purge was let through but may not be applied yet, each with the sequence
+	// of the last chunk that the purge can remove.
+	pendingPurges map[string]uint64
 
 	index   *index             // nil until the first round
 	digests map[string]*digest // by chunk subject, for uploads whose record is not decided yet
@@ -109,9 +114,10 @@ type leader struct {
 }
 
 func (b *Bucket) newLeader() *leader {
-	return &leader{Bucket: b, term: b.replica.Term(), purging: map[string]uint64{}}
+	return &leader{Bucket: b, term: b.replica.Term(), pendingPurges: map[string]uint64{}}
 }
 
+// leads reports whether this replica is still the stream leader in l's term.
 func (l *leader) leads() bool {
 	return !l.replica.Closed() && l.replica.Leads() && l.replica.Term() == l.term
 }
@@ -120,35 +126,35 @@ func (l *leader) leads() bool {
 func (l *leader) run(work *requests) {
 	tidy := time.NewTicker(tidyInterval)
 	defer tidy.Stop()
-	l.requested.Send() // an earlier term may have consumed the signal
+	l.requestAdded.Send() // an earlier term may have consumed the signal
 	for lastRound := time.Now(); l.leads(); {
 		select {
-		case <-l.requested:
+		case <-l.requestAdded:
 			l.takeQueue(work)
-			l.round(work)
+			l.decideRound(work)
 			lastRound = time.Now()
 			if !work.empty() {
-				l.requested.Send()
+				l.requestAdded.Send()
 			}
 		case <-tidy.C:
 			l.forgetAppliedPurges()
-			if len(l.purging) == 0 && time.Since(lastRound) > idleTimeout {
+			if len(l.pendingPurges) == 0 && time.Since(lastRound) > idleTimeout {
 				return
 			}
 		}
 	}
 }
 
-// round decides one round of requests, and removes the decided requests from work. It waits until all
+// decideRound decides one round of requests, and removes the decided requests from work. It waits until all
 // earlier publishes are applied, so that a missing chunk is known to be lost. It then decides the
-// records, waits until those are applied too, and decides the purges. The package comment explains why
-// this order is safe.
-func (l *leader) round(work *requests) {
-	if !l.awaitArrivals() || !l.await(l.replica.ProposalBarrier()) {
+// records, waits until those are applied too, and decides the purges. In this order, each check sees
+// all writes that were let through before it.
+func (l *leader) decideRound(work *requests) {
+	if !l.awaitArrivals() || !l.awaitProposals() {
 		return
 	}
 	// A new index expects to find all earlier records in the store, which is true only here.
-	if l.index == nil || l.index.bytes+len(l.digests)*digestSize > maxCachedBytes {
+	if l.index == nil || l.index.bytes+len(l.digests)*digestMemoryBytes > maxCachedBytes {
 		l.index = newIndex(l.Bucket)
 		l.digests = map[string]*digest{}
 	}
@@ -159,31 +165,36 @@ func (l *leader) round(work *requests) {
 
 	work.records = l.decideRecords(work.records)
 
-	if len(work.purges) > 0 && l.await(l.replica.ProposalBarrier()) {
+	if len(work.purges) > 0 && l.awaitProposals() {
 		work.purges = l.decidePurges(work.purges)
 	}
 }
 
 // awaitArrivals waits until the stream has proposed, stored or refused every publish that has arrived so far.
 func (l *leader) awaitArrivals() bool {
-	target := l.arrivals.Load()
+	arrivedBefore := l.arrivalCount.Load()
 	return l.await(func() bool {
-		later := l.arrivals.Load() - target // read first: an arrival between the two reads can then only delay the result
-		return int64(l.replica.PendingArrivals()) <= later
+		// The stream works in order of arrival. So the earlier publishes are done once no more are unfinished than have
+		// arrived since. Read arrivals first: a publish between the two reads can then only delay the result.
+		arrivedSince := l.arrivalCount.Load() - arrivedBefore
+		return int64(l.replica.PendingArrivals()) <= arrivedSince
 	})
 }
 
+// awaitProposals waits until the stream has applied every publish that it has proposed so far.
+func (l *leader) awaitProposals() bool { return l.await(l.replica.ProposalBarrier()) }
+
 // await waits until done returns true. It returns false if the term ends first.
 func (l *leader) await(done func() bool) bool {
-	for pause := firstPoll; l.leads(); {
+	for pause := minPollInterval; l.leads(); {
 		if done() {
 			return l.leads() // the end of a term discards the proposals, which can make done true
 		}
 		select {
 		case <-l.storeChanged:
-			pause = firstPoll
+			pause = minPollInterval
 		case <-time.After(pause):
-			pause = min(2*pause, longestPoll)
+			pause = min(2*pause, maxPollInterval)
 		}
 	}
 	return false

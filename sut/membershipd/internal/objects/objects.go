@@ -26,6 +26,14 @@
 //
 // What the goroutine remembers (index.go, digest.go) only saves reading the store again, and is dropped when the Raft
 // term changes. A new leader has applied all writes of earlier terms, so it needs nothing from its predecessor.
+//
+// # Limits
+//
+//   - Only a SHA-256 digest is verified. With any other digest, only the size is checked.
+//   - If the last chunk is older than maxPutAge, the chunks are only counted, and are not protected from a purge.
+//   - A record in a batch, or with Nats-Expected-Last-Sequence, is not verified.
+//   - A rename reads no chunks. The exception is nats.rs, which purges the old record first: if an election falls
+//     between its two requests, the new leader verifies the chunks again.
 package objects
 
 import (
@@ -49,15 +57,15 @@ const (
 
 // A Bucket guards this node's replica of an object store.
 type Bucket struct {
-	replica     seam.Machine
+	replica     seam.Machine // the server's stream
 	store       server.StreamStore
 	workarounds *workaround.Set
 
 	chunkPrefix, recordPrefix string // "$O.BUCKET.C." and "$O.BUCKET.M."
 
-	arrivals     atomic.Int64 // messages that have entered the stream's queue
+	arrivalCount atomic.Int64 // messages that have entered the stream's queue
 	waitingBytes atomic.Int64 // see maxWaitingBytes
-	requested    tick.Signal  // signaled when a request is added to queue
+	requestAdded tick.Signal  // signaled when a request is added to queue
 	storeChanged tick.Signal  // signaled when the store adds or removes messages
 
 	mu      sync.Mutex // guards queue and running
@@ -65,9 +73,9 @@ type Bucket struct {
 	running bool // the goroutine that serves the queue exists
 }
 
-// Guard starts guarding a replica, and returns nil unless the stream is an object store. Call it once, before the
+// GuardBucket starts guarding a replica, and returns nil unless the stream is an object store. Call it once, before the
 // replica takes publishes.
-func Guard(replica seam.Machine, workarounds *workaround.Set) *Bucket {
+func GuardBucket(replica seam.Machine, workarounds *workaround.Set) *Bucket {
 	name, isBucket := strings.CutPrefix(replica.Config().Name, "OBJ_") // only the name marks a stream as a bucket
 	if !isBucket || !workarounds.On(workaround.ProtectObjects) {
 		return nil
@@ -75,18 +83,18 @@ func Guard(replica seam.Machine, workarounds *workaround.Set) *Bucket {
 	b := &Bucket{
 		replica: replica, store: replica.Store(), workarounds: workarounds,
 		chunkPrefix: "$O." + name + ".C.", recordPrefix: "$O." + name + ".M.",
-		requested: tick.NewSignal(), storeChanged: tick.NewSignal(),
+		requestAdded: tick.NewSignal(), storeChanged: tick.NewSignal(),
 	}
 	seam.AfterUpdates(b.store, func(int64, uint64, string) { b.storeChanged.Send() })
 	replica.OnArrivals(b.onArrival)
 	return b
 }
 
-// arrive sees each publish before the stream does. It runs on the publisher's connection and must not block.
+// onArrival sees each publish before the stream does. It runs on the publisher's connection and must not block.
 func (b *Bucket) onArrival(m seam.Arrival) {
-	b.arrivals.Add(1)
+	b.arrivalCount.Add(1)
 	switch {
-	case m.Refused(), !b.keepsChunks():
+	case m.Refused(), !b.keepsChunks(): // another hook has rejected the message, or the stream is not guarded
 	case b.isChunkSubject(m.Subject):
 		b.sampleChunk(m)
 	case strings.HasPrefix(m.Subject, b.recordPrefix):
@@ -114,15 +122,17 @@ func (b *Bucket) reserve(size int64) *server.ApiError {
 
 func (b *Bucket) unreserve(size int64) { b.waitingBytes.Add(-size - requestOverhead) }
 
-// count returns the number of stored messages on a subject.
-func (b *Bucket) countOn(subject string) uint64 { return b.store.SubjectsTotals(subject)[subject] }
+// countMessages returns the number of stored messages on a subject.
+func (b *Bucket) countMessages(subject string) uint64 {
+	return b.store.SubjectsTotals(subject)[subject]
+}
 
-// last returns the last message on a subject, or nil.
-func (b *Bucket) lastOn(subject string) (*seam.Message, error) {
+// lastMessage returns the last message on a subject, or nil.
+func (b *Bucket) lastMessage(subject string) (*seam.Message, error) {
 	return seam.ReadIfPresent(b.store.LoadLastMsg(subject, nil))
 }
 
-// next returns the first message that matches a filter at or after a sequence, or nil. buffer may be nil.
+// nextMatch returns the first message that matches a filter at or after a sequence, or nil. buffer may be nil.
 func (b *Bucket) nextMatch(filter string, from uint64, buffer *server.StoreMsg) (*seam.Message, error) {
 	m, _, err := b.store.LoadNextMsg(filter, !server.IsValidLiteralSubject(filter), from, buffer)
 	return seam.ReadIfPresent(m, err)

@@ -93,7 +93,7 @@ func newFixture(t *testing.T) *fixture {
 }
 
 func (f *fixture) guard() *fixture {
-	f.bucket = Guard(f.replica, nil)
+	f.bucket = GuardBucket(f.replica, nil)
 	f.counted = &countingStore{StreamStore: f.bucket.store}
 	f.bucket.store = f.counted
 	must(f.T, seam.Intercept(f.srv, server.JSApiStreamPurge, f.bucket.Purge))
@@ -212,7 +212,7 @@ func TestStoreReadsPerOperationAreConstant(t *testing.T) {
 			return f.purge("$O.b.C.abandoned" + name)
 		},
 		"cleanUpAfterLostAck": func(f *fixture, name string) error {
-			if err := f.purge("$O.b.C.stored" + name); err == nil || !strings.Contains(err.Error(), errInUse.Error()) {
+			if err := f.purge("$O.b.C.stored" + name); err == nil || !strings.Contains(err.Error(), errChunksInUse.Error()) {
 				return fmt.Errorf("the purge of a stored object's chunks returned %w", err)
 			}
 			return nil
@@ -311,7 +311,9 @@ func TestRequestsBeyondTheMemoryLimitAreRefused(t *testing.T) {
 		t.Errorf("the refusals are %v, want 429 for the %d records beyond the limit", refusals, beyond)
 	}
 	must(t, f.purge("$O.b.M.x"))
-	servertest.WaitUntil(t, "all reservations are returned", func() bool { return f.bucket.waitingBytes.Load() == occupied })
+	servertest.WaitUntil(t, "all reservations are returned", func() bool {
+		return f.bucket.waitingBytes.Load() == occupied
+	})
 
 	f.bucket.waitingBytes.Store(maxWaitingBytes)
 	if err := f.purge("$O.b.C.x"); err == nil || !strings.Contains(err.Error(), "retry with fewer") {
@@ -323,22 +325,22 @@ func TestFullCachesAreDroppedWithoutLosingProtection(t *testing.T) {
 	f := newFixture(t)
 	f.putChunksFirst(3)
 	l := f.guard().bucket.newLeader()
-	l.round(&requests{})
+	l.decideRound(&requests{})
 	l.index.bytes = maxCachedBytes + 1
-	if err := l.checkUnused("$O.b.C.stored1"); !errors.Is(err, errInUse) || len(l.index.subjects) != 1 {
+	if err := l.checkUnused("$O.b.C.stored1"); !errors.Is(err, errChunksInUse) || len(l.index.subjects) != 1 {
 		t.Errorf("a search with a full index returned %v, and left %d entries", err, len(l.index.subjects))
 	}
 
 	l.index.bytes = 0
-	for i := range maxCachedBytes/digestSize + 1 {
+	for i := range maxCachedBytes/digestMemoryBytes + 1 {
 		l.digests[fmt.Sprint("abandoned", i)] = nil
 	}
-	l.round(&requests{})
+	l.decideRound(&requests{})
 	if len(l.digests)+len(l.index.subjects) > 0 {
 		t.Errorf("%d digests and %d index entries remain", len(l.digests), len(l.index.subjects))
 	}
 	for i := range 3 {
-		if err := l.checkUnused(fmt.Sprint("$O.b.C.stored", i)); !errors.Is(err, errInUse) {
+		if err := l.checkUnused(fmt.Sprint("$O.b.C.stored", i)); !errors.Is(err, errChunksInUse) {
 			t.Errorf("the check of object %d returned %v", i, err)
 		}
 	}
@@ -434,7 +436,7 @@ func TestARecordCannotNameChunksWhosePurgeIsOnItsWay(t *testing.T) {
 			l.takeQueue(&work)
 			return len(work.records)+len(work.purges) > 0
 		})
-		l.round(&work)
+		l.decideRound(&work)
 		return answer
 	}
 	info, err := f.upload("x", "nuid")

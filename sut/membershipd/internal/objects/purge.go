@@ -13,17 +13,22 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file enforces the second of the package's two rules: chunks are purged only if no current record (an object's
-// metadata message) refers to them. A client that misses the ack of its record purges the chunks that it has just
-// uploaded. If the record was stored after all, that purge would destroy the only remaining version of the object.
+// This file protects objects in an object store from their own clients: chunks are purged only if no current record
+// (an object's metadata message) refers to them. A client that misses the ack of its record purges the chunks that it
+// has just uploaded. If the record was stored after all, that purge would destroy the only remaining version of the
+// object.
+//
+// Purge intercepts each API request before nats-server sees it, and queues it on the Bucket. The methods of leader run
+// in the one goroutine that serves this queue during a Raft term (leader.go), and either pass a request on to the
+// server (Proceed) or refuse it.
 
-var errInUse = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
+var errChunksInUse = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
 
 // A purgeRequest is a purge of one chunk subject or record subject that waits for the leader's decision.
 type purgeRequest struct {
 	call    *seam.Call
 	subject string
-	size    int64 // reserved bytes
+	size    int64 // bytes counted against maxWaitingBytes
 }
 
 // Purge handles a request to purge the bucket's stream. It checks only the form that object store clients send, which
@@ -33,12 +38,14 @@ func (b *Bucket) Purge(c *seam.Call) {
 	err := json.Unmarshal(c.Body, &request)
 	wholeSubject := err == nil && request.Sequence == 0 && request.Keep == 0
 	namesOneObject := b.isChunkSubject(request.Subject) || b.isRecordSubject(request.Subject)
+	// Also leave it to the server if the stream's settings do not keep chunks until they are purged, or if another
+	// replica is the leader and so decides.
 	if !wholeSubject || !namesOneObject || !b.keepsChunks() || b.isFollower() {
 		c.Proceed()
 		return
 	}
 	p := purgeRequest{call: c, subject: request.Subject, size: int64(len(c.Body))}
-	if refusal := b.reserve(p.size); refusal != nil {
+	if refusal := b.reserve(p.size); refusal != nil { // limits the memory of waiting requests
 		c.Refuse(refusal)
 		return
 	}
@@ -49,7 +56,7 @@ func (b *Bucket) isRecordSubject(subject string) bool {
 	return strings.HasPrefix(subject, b.recordPrefix) && server.IsValidLiteralSubject(subject)
 }
 
-// follows reports whether this replica is a Raft follower. A candidate is not one: it may be the
+// isFollower reports whether this replica is a Raft follower. A candidate is not one: it may be the
 // leader by the time the server handles a request, so its purges must be checked.
 func (b *Bucket) isFollower() bool {
 	node := b.replica.Node()
@@ -87,18 +94,18 @@ func (l *leader) purgeChunks(p purgeRequest) {
 	}
 	p.call.Proceed()
 	l.index.forget(p.subject)
-	delete(l.digests, p.subject)
+	delete(l.digests, p.subject) // the digest of the upload is no longer needed
 
 	// With several replicas, Proceed has only proposed the purge. The proposal covers the messages that were stored
 	// at that time, and no later ones.
 	var state server.StreamState
 	l.store.FastState(&state)
-	l.purging[p.subject] = state.LastSeq
+	l.pendingPurges[p.subject] = state.LastSeq
 }
 
-// checkUnused returns errInUse if a current record names the chunks of a recent Put.
+// checkUnused returns errChunksInUse if a current record names the chunks of a recent Put.
 func (l *leader) checkUnused(chunkSubject string) error {
-	recordSubjects, _, err := l.index.lookup(chunkSubject)
+	recordSubjects, _, err := l.index.lookup(chunkSubject) // the records that have named these chunks
 	if err != nil {
 		return err
 	}
@@ -109,7 +116,7 @@ func (l *leader) checkUnused(chunkSubject string) error {
 		}
 		if current == chunkSubject {
 			l.workarounds.Count(workaround.ProtectObjects)
-			return errInUse
+			return errChunksInUse
 		}
 	}
 	return nil
@@ -117,7 +124,7 @@ func (l *leader) checkUnused(chunkSubject string) error {
 
 // isPurging reports whether a purge that was let through is still to remove some of the chunks.
 func (l *leader) isPurging(chunkSubject string) (bool, error) {
-	upTo, purged := l.purging[chunkSubject]
+	upTo, purged := l.pendingPurges[chunkSubject]
 	if !purged {
 		return false, nil
 	}
@@ -125,14 +132,17 @@ func (l *leader) isPurging(chunkSubject string) (bool, error) {
 	return first != nil && first.Seq <= upTo, err
 }
 
-// forgetAppliedPurges removes the purges that have been applied from l.purging. It avoids reading
+// forgetAppliedPurges removes the purges that have been applied from l.pendingPurges. It avoids reading
 // messages, because it runs every second while thousands of purges may be in flight.
 func (l *leader) forgetAppliedPurges() {
-	if len(l.purging) == 0 {
+	if len(l.pendingPurges) == 0 {
 		return
 	}
+	// Without a Raft log, or once all proposals are applied, no purge is in flight.
 	if node := l.replica.Node(); node == nil || seam.ProposalsApplied(node) {
-		clear(l.purging)
+		clear(l.pendingPurges)
 	}
-	maps.DeleteFunc(l.purging, func(chunkSubject string, _ uint64) bool { return l.countOn(chunkSubject) == 0 })
+	maps.DeleteFunc(l.pendingPurges, func(chunkSubject string, _ uint64) bool {
+		return l.countMessages(chunkSubject) == 0
+	})
 }

@@ -10,6 +10,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file decodes an object's record: the metadata message that a client publishes after the object's chunks. The
+// record names the chunks by a NUID, which is the last part of their subject, $O.BUCKET.C.NUID.
+
 // maxNUID limits the length of the chunk subjects that the guard remembers. Clients use 22 characters.
 const maxNUID = 256
 
@@ -45,9 +48,9 @@ func (b *Bucket) isChunkSubject(subject string) bool {
 	return ok && len(nuid) <= maxNUID && server.IsValidLiteralSubject(nuid)
 }
 
-// currentChunks returns the chunk subject of the record that is now stored on a subject, or "".
+// currentChunkSubject returns the chunk subject of the record that is now stored on a subject, or "".
 func (b *Bucket) currentChunkSubject(recordSubject string) (string, error) {
-	m, err := b.lastOn(recordSubject)
+	m, err := b.lastMessage(recordSubject)
 	if m == nil {
 		return "", err
 	}

@@ -12,19 +12,23 @@ import (
 
 // This file enforces the first of the package's two rules: a record (an object's metadata message) is stored only if
 // its chunks are intact. Otherwise a Put that has lost a chunk would replace a good object with an unreadable one.
+//
+// holdRecord queues each published record on the Bucket. The methods of leader run in the one goroutine that serves
+// this queue, in rounds (leader.go). Its index maps a chunk subject to the records that have named it, and its digests
+// are the hashes of uploads so far. hashChunks returns errHashUnfinished if a large upload needs another round.
 
 // maxRecordsPerRound keeps purges from piling up behind a burst of records. Each nats.go Put ends a
 // wildcard subscription, for which nats-server scans all unanswered API requests, so a pile of purges
 // costs quadratic time.
 const maxRecordsPerRound = 500
 
-var errPurged = errors.New("the object is unchanged: its new chunks were purged, so put it again")
+var errChunksPurged = errors.New("the object is unchanged: its new chunks were purged, so put it again")
 
 // A recordRequest is a published record that waits for the leader's decision.
 type recordRequest struct {
 	subject string
 	body    []byte
-	size    int64      // reserved bytes
+	size    int64      // bytes counted against maxWaitingBytes
 	held    *seam.Held // nil if the record stays in the stream's queue and only needs indexing
 }
 
@@ -47,7 +51,7 @@ func (b *Bucket) holdRecord(m seam.Arrival) {
 func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordRequest) {
 	postponedSubjects := map[string]bool{}
 	for i, r := range records {
-		if i-len(postponed) == maxRecordsPerRound {
+		if decided := i - len(postponed); decided == maxRecordsPerRound {
 			return append(postponed, records[i:]...)
 		}
 		if !postponedSubjects[r.subject] && l.decideRecord(r) {
@@ -64,14 +68,14 @@ func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordReq
 func (l *leader) decideRecord(request *recordRequest) (decided bool) {
 	r := l.parseRecord(request.body)
 	currentChunks, err := l.index.addCurrent(request.subject)
-	if request.held == nil {
+	if request.held == nil { // the stream stores the record unchecked: see holdRecord
 		l.index.add(r.chunkSubject, request.subject)
 		return true
 	}
 	if err == nil && r.chunkSubject != "" {
 		err = l.verify(r, currentChunks)
 	}
-	if errors.Is(err, errUnfinished) || !l.leads() {
+	if errors.Is(err, errHashUnfinished) || !l.leads() {
 		return false
 	}
 	delete(l.digests, r.chunkSubject)
@@ -92,7 +96,7 @@ func (l *leader) verify(r record, currentChunks string) error {
 	}
 	if purged {
 		l.workarounds.Count(workaround.ProtectObjects)
-		return errPurged
+		return errChunksPurged
 	}
 	if r.chunkSubject == currentChunks { // only the metadata changes
 		return nil
@@ -116,9 +120,10 @@ func (l *leader) verify(r record, currentChunks string) error {
 // isRename reports whether a record names the complete chunks of an earlier Put. Their digest was checked then, and
 // checking it again would make a rename as slow as a download.
 func (l *leader) isRename(r record) (bool, error) {
-	if l.countOn(r.chunkSubject) != r.Chunks {
+	if l.countMessages(r.chunkSubject) != r.Chunks {
 		return false, nil
 	}
-	subjects, old, err := l.index.lookup(r.chunkSubject)
-	return old || len(subjects) > 0, err
+	// Chunks that are too old for the index to search belong to a finished Put.
+	recordSubjects, old, err := l.index.lookup(r.chunkSubject)
+	return old || len(recordSubjects) > 0, err
 }
